@@ -11,8 +11,9 @@ from typing import Any, TypeVar
 from . import _system
 from ._errors import Closed, Error
 from ._lookups import Lookups
+from ._tasks import Cleanup, cancel_all
 from ._threads import log
-from ._transport import Cleanup, Request, Transport, cancel_all
+from ._transport import Request, Transport
 
 T = TypeVar("T")
 

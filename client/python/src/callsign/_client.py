@@ -31,16 +31,18 @@ from ._model import (
 from ._session import AsyncSession, OnLost
 from ._settings import Settings
 from ._target import Target
-from ._transport import Cleanup, Transport
+from ._tasks import Cleanup
+from ._transport import Transport
 from ._watch import AsyncWatch
 
 
 class AsyncClient:
     """A client of one cluster and one environment, for one event loop in each process.
 
-    `endpoints` replaces CALLSIGN_ENDPOINTS; a `Settings` replaces all variables. Each request
-    tries all replicas for up to `timeout`, and may raise `Refused` or `Unavailable`. A write may
-    also raise `OutcomeUnknown`, and its outcome is unknown as well if it is cancelled.
+    `endpoints` replaces CALLSIGN_ENDPOINTS; a `Settings` replaces all variables except
+    CALLSIGN_FIXED_ENDPOINTS. Each request tries all replicas for up to `timeout`, and may raise
+    `Refused` or `Unavailable`. A write may also raise `OutcomeUnknown`, and its outcome is unknown
+    as well if it is cancelled.
     """
 
     def __init__(

@@ -21,8 +21,10 @@ from aiohttp.client_proto import ResponseHandler
 from aiohttp.connector import Connection
 
 from . import _green
-from ._resolver import Host, Resolver, find_host, format_address
+from ._members import Endpoint
+from ._resolver import Host, Resolver, format_address
 from ._system import now
+from ._tasks import Cleanup
 
 _HANDSHAKE_MAX = 10.0  # after its request has ended
 _ADOPT_MAX = 1.0  # an older handshake may be with a frozen replica, so no request waits for it
@@ -206,6 +208,11 @@ def _make_http(pool: _Pool) -> aiohttp.ClientSession:
     )
 
 
+async def _close_pool(pool: _Pool, http: aiohttp.ClientSession) -> None:
+    await pool.close_lines()
+    await http.close()
+
+
 class Pools:
     """Two pools for each endpoint.
 
@@ -213,48 +220,66 @@ class Pools:
     file descriptors.
     """
 
-    def __init__(self, urls: Sequence[str]) -> None:
+    def __init__(self, endpoints: Sequence[Endpoint]) -> None:
         self._loop = asyncio.get_running_loop()
-        self._hosts = [find_host(url) for url in urls]
-        for host in filter(None, self._hosts):
-            host.refresh()  # a name server may fail together with the first replica
-        self._pools: dict[tuple[int, bool], _Pool] = {}
-        self._http: dict[tuple[int, bool], aiohttp.ClientSession] = {}
+        self._pools: dict[tuple[Endpoint, bool], _Pool] = {}
+        self._http: dict[tuple[Endpoint, bool], aiohttp.ClientSession] = {}
         self._timer: asyncio.TimerHandle | None = None
+        self._closing: set[asyncio.Task[None]] = set()
+        self._endpoints: Sequence[Endpoint] = ()
+        self.follow(endpoints)
 
-    def http(self, index: int, vital: bool) -> aiohttp.ClientSession:
-        key = index, vital
+    def follow(self, endpoints: Sequence[Endpoint]) -> None:
+        """Sets the endpoints. The pools of others are closed when they are idle."""
+        for endpoint in endpoints:
+            if endpoint.host and endpoint not in self._endpoints:
+                endpoint.host.refresh()  # a name server may fail together with the first replica
+        self._endpoints = endpoints
+        self._close_dropped()
+
+    def http(self, endpoint: Endpoint, vital: bool) -> aiohttp.ClientSession:
+        key = endpoint, vital
         if key not in self._http:
-            self._pools[key] = _Pool(self._hosts[index], self._plan_sweep)
+            self._pools[key] = _Pool(endpoint.host, self._plan_sweep)
             self._http[key] = _make_http(self._pools[key])
         return self._http[key]
 
-    def may_have_moved(self, index: int, since: float) -> bool:
-        host = self._hosts[index]
-        return host is not None and host.may_have_moved(since)
-
-    def distrust(self, index: int, since: float, task: asyncio.Task[Any] | None = None) -> None:
+    def distrust(
+        self, endpoint: Endpoint, since: float, task: asyncio.Task[Any] | None = None
+    ) -> None:
         """Leaves the replica that has failed a task, by default the current one.
 
         Its address is tried last from now on. The connections to its endpoint are closed if they
         have been idle since the failure began, so that a balancer chooses again.
         """
         task = task or asyncio.current_task()
-        for (pool_index, _), pool in self._pools.items():
-            if pool_index == index and task in pool.last_lines:
+        for (its_endpoint, _), pool in self._pools.items():
+            if its_endpoint == endpoint and task in pool.last_lines:
                 pool.last_lines.pop(task).resolver.note_failure()
-        for line in self._open_lines(lambda its_index, _: its_index == index):
+        for line in self._open_lines(lambda its_endpoint, _: its_endpoint == endpoint):
             if line.used <= since:
                 line.abort()
 
     async def close(self) -> None:
-        for key, pool in self._pools.items():
-            await pool.close_lines()
-            await self._http[key].close()
+        for key in list(self._pools):
+            self._begin_close(key)
+        if self._closing:
+            await asyncio.wait(self._closing)
         if self._timer is not None:
             self._timer.cancel()
 
-    def _open_lines(self, selects: Callable[[int, bool], bool]) -> list[_Line]:
+    def _begin_close(self, key: tuple[Endpoint, bool]) -> None:
+        pool, http = self._pools.pop(key), self._http.pop(key)
+        task = Cleanup(_close_pool(pool, http))
+        self._closing.add(task)
+        task.add_done_callback(self._closing.discard)
+
+    def _close_dropped(self) -> None:
+        for key in [key for key in self._pools if key[0] not in self._endpoints]:
+            if all(line.used < math.inf for line in self._pools[key].lines):
+                self._begin_close(key)
+
+    def _open_lines(self, selects: Callable[[Endpoint, bool], bool]) -> list[_Line]:
         """Returns them in the order of their last use."""
         pools = [pool for key, pool in self._pools.items() if selects(*key)]
         lines = [line for pool in pools for line in pool.lines if line.is_open]
@@ -267,6 +292,7 @@ class Pools:
     def _sweep(self) -> None:
         """Closes unused connections, except the one for heartbeats and one spare."""
         self._timer = None
+        self._close_dropped()
         for_heartbeats = self._open_lines(lambda _, vital: vital)[-1:]
         lines = self._open_lines(lambda *_: True)
         idle = [line for line in lines if line.used < math.inf and line not in for_heartbeats]

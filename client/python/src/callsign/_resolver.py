@@ -39,6 +39,11 @@ class Host:
         self._failure = ""
         self._looked_up = self._changed = -math.inf
 
+    @property
+    def addresses(self) -> list[str]:
+        """The result of the last successful lookup."""
+        return list(self._addresses)
+
     def refresh(self) -> None:
         """Begins a lookup, unless one is running or recent."""
         if self._addresses and now() - self._looked_up < _FRESH:
@@ -114,13 +119,15 @@ def format_address(address: tuple[str, int] | tuple[str, int, int, int]) -> str:
     return address[0]
 
 
-def find_host(endpoint: str) -> Host | None:
-    """Returns None unless the endpoint has a host name."""
+def find_host(endpoint: str, keep: bool) -> Host | None:
+    """Returns None unless the endpoint has a host name. With `keep`, later clients share it."""
     url = URL(endpoint, encoded=True)
     name, port = url.raw_host or "", url.port or 0
     with contextlib.suppress(ValueError):
         ipaddress.ip_address(name)
         return None
+    if not keep:
+        return Host(name, port)
     return _hosts.setdefault((name, port), Host(name, port))
 
 

@@ -22,9 +22,10 @@ from ._lock_requests import NO_LEASE
 from ._model import Claim, Entry, Put, Remove
 from ._registrations import Registration, gather_batches
 from ._system import backoff, now, random_id
+from ._tasks import Cleanup
 from ._tenure import History, check_margin, send_last, send_last_late, with_identity
 from ._tickets import Ticket, Tickets
-from ._transport import Cleanup, Request
+from ._transport import Request
 
 T = TypeVar("T")
 OnLost = Callable[[str, Error], object]

@@ -45,6 +45,9 @@ class Settings:
     An endpoint is "http://host:port", "https://host:port" or "host:port". `token_file` is read
     again when a replica refuses the token. A token is sent over plain HTTP only to `localhost`
     and loopback addresses, unless `insecure_token` is set.
+
+    A client learns the other members of its cluster, unless `fixed_endpoints` is set, or the
+    variable CALLSIGN_FIXED_ENDPOINTS is 1.
     """
 
     endpoints: Sequence[str]
@@ -54,6 +57,7 @@ class Settings:
     cert: str | os.PathLike[str] | None = None
     key: str | os.PathLike[str] | None = None
     insecure_token: bool = False
+    fixed_endpoints: bool = False
 
     @classmethod
     def load(
@@ -205,7 +209,7 @@ def _read_profile(name: str | None) -> dict[str, str]:
     return values
 
 
-def _is_loopback(host: str) -> bool:
+def is_loopback(host: str) -> bool:
     try:
         address = ipaddress.ip_address(host)
     except ValueError:
@@ -239,7 +243,7 @@ def make_urls(settings: Settings) -> list[str]:
         except ValueError:
             # The text is not shown, because it may contain a password.
             raise ConfigError(f"endpoint {number} is not of the form http://host:port") from None
-        if guarded and url.scheme == "http" and not _is_loopback(url.host or ""):
+        if guarded and url.scheme == "http" and not is_loopback(url.host or ""):
             raise ConfigError(
                 f"{url} would get the token without encryption: "
                 "use https, or set CALLSIGN_INSECURE_TOKEN=yes",
@@ -249,6 +253,14 @@ def make_urls(settings: Settings) -> list[str]:
     if not urls:
         raise ConfigError("there is no endpoint")
     return list(dict.fromkeys(urls))
+
+
+def has_fixed_endpoints(settings: Settings) -> bool:
+    """The variable also applies to settings from code, so that an operator can stop learning."""
+    value = os.environ.get("CALLSIGN_FIXED_ENDPOINTS", "")
+    if value not in ("", "0", "1"):
+        raise ConfigError(f"CALLSIGN_FIXED_ENDPOINTS must be 0 or 1, not {value!r}")
+    return settings.fixed_endpoints or value == "1"
 
 
 def read_ca(path: str | os.PathLike[str]) -> str:

@@ -8,6 +8,7 @@ as its difference to the names that were reported before.
 import asyncio
 import contextlib
 import dataclasses
+import itertools
 import json
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Any, NamedTuple
@@ -16,9 +17,10 @@ import aiohttp
 
 from ._activity import Scope
 from ._errors import Closed, Error, Refused, Unavailable
+from ._members import Endpoint, Rank
 from ._model import Entry, Event, Value, member, parse_entry, parse_value, with_node
 from ._system import backoff, between, now
-from ._transport import NETWORK_ERRORS, Request, Response
+from ._transport import NETWORK_ERRORS, Request, Response, Scout, Transport
 
 _SILENCE = 3.0  # of a replica that has promised a ping every second
 _IDLE = 15.0  # without an event; replicas send a bookmark every 5 to 10 s
@@ -46,6 +48,55 @@ _Change = Entry | str | int | _NodeChange | Value | _Unset
 
 class _HomeIsBack(Exception):
     """Ends a healthy stream at another endpoint."""
+
+
+class _Turns:
+    """The order in which a watch tries the endpoints, from `first` until one has served it.
+
+    A learned endpoint or former member is passed over until it has responded to a probe.
+    """
+
+    def __init__(self, transport: Transport, first: Endpoint) -> None:
+        self._transport = transport
+        self._order = sorted(transport.home.order(), key=lambda endpoint: endpoint != first)
+        self._scout = Scout(transport)
+        self._passed_over: set[Endpoint] = set()
+        is_expected = first in transport.responsive or first == transport.home.endpoint
+        self._trusted = first if is_expected else None  # it needs no probe, until it has failed
+
+    @property
+    def count(self) -> int:
+        """The number of endpoints that take turns."""
+        return max(len(set(self._order) - self._passed_over), 1)
+
+    async def take(self, on_failure: Callable[[Endpoint, str], None]) -> Endpoint | None:
+        """Returns the next endpoint, or None after a pause. `on_failure` gets failed probes."""
+        roster = self._transport.sync_roster()
+        new = [endpoint for endpoint in roster.endpoints if endpoint not in self._order]
+        self._order = [endpoint for endpoint in new + self._order if endpoint in roster.endpoints]
+        self._passed_over.intersection_update(self._order)
+        for endpoint in self._order:
+            if not self._needs_probe(endpoint) or self._scout.admits(endpoint, on_failure):
+                self._passed_over.discard(endpoint)
+                return endpoint
+            self._passed_over.add(endpoint)
+        awaited: list[asyncio.Future[Any]] = [self._transport.closing]
+        awaited += self._scout.probes_of(self._order)
+        pause = between(*_AFTER_FAILURE)
+        await asyncio.wait(awaited, timeout=pause, return_when=asyncio.FIRST_COMPLETED)
+        return None
+
+    def put_last(self, failed: Endpoint) -> None:
+        """Also begins the probes for the next turn, so that they run during the pause."""
+        self._trusted = None
+        self._order.sort(key=lambda endpoint: endpoint == failed)
+        for endpoint in itertools.takewhile(self._needs_probe, self._order[:-1]):
+            if endpoint in self._transport.sync_roster().endpoints:
+                self._scout.begin(endpoint)
+
+    def _needs_probe(self, endpoint: Endpoint) -> bool:
+        rank = self._transport.sync_roster().rank(endpoint)
+        return rank is not Rank.GIVEN and endpoint != self._trusted
 
 
 class _Names:
@@ -116,7 +167,7 @@ class Stream:
         self._query = {"env_id": scope.env_id, **query}
         self._with_nodes = "node" in query
         self._deliver, self._on_outage = deliver, on_outage
-        self._causes: dict[int, Error] = {}  # by endpoint, since one has last served the watch
+        self._causes: dict[Endpoint, Error] = {}  # since one has last served the watch
         self._names = _Names()  # as reported
         self._place: int | None = None  # the revision of `_names`; None: a listing is needed
         self._mark: str | None = None  # the history mark of `_place`
@@ -134,26 +185,30 @@ class Stream:
 
     async def follow(self) -> None:
         """Never returns. Raises an `Error` if no endpoint will ever serve the watch."""
-        transport, count = self._transport, len(self._transport.target.urls)
-        order, failures = transport.home.order(), 0
+        transport = self._transport
+        transport.sync_roster()
+        turns, failures = _Turns(transport, transport.home.current), 0
         verdicts: list[Error | None] = []  # of the last attempts
         while not transport.closed:
-            index, passes = order[0], failures // count
+            endpoint = await turns.take(self._note_unreachable)
+            if endpoint is None:
+                continue
+            count = turns.count
+            passes = failures // count
             begin = _BEGIN_MAX
-            if count > 1:
+            if len(transport.sync_roster().endpoints) > 1:
                 begin = 2 * transport.patience * (1 << min(passes, 4))
             self._advanced, token = False, transport.target.token
             try:
-                response = await self._connect(index, min(begin, _BEGIN_MAX))
+                response = await self._connect(endpoint, min(begin, _BEGIN_MAX))
                 cause = _describe(response)
             except _HomeIsBack:
-                order.remove(transport.home.index)
-                order.insert(0, transport.home.index)
+                turns = _Turns(transport, transport.home.endpoint)
                 failures, verdicts = 0, []
                 continue
             except NETWORK_ERRORS as error:
                 if isinstance(error, TimeoutError):
-                    transport.pools.distrust(index, now() - min(begin, _SILENCE))
+                    transport.pools.distrust(endpoint, now() - min(begin, _SILENCE))
                 code = "broken_stream" if self.connected else "unreachable"
                 response, cause = None, Unavailable(code, transport.describe(error))
             except ValueError as error:
@@ -163,18 +218,20 @@ class Stream:
             failures = 0 if self._advanced else failures + 1
             verdict = None
             if response:
-                verdict = self._judge(index, response)
+                verdict = self._judge(endpoint, response)
             elif failures and verdicts and _is_denial(verdicts[-1]):
                 verdict = verdicts[-1]  # an unreachable replica has not accepted the token either
             if token == transport.target.token:
                 verdicts = [*verdicts, verdict][-count:]
             else:
                 verdicts = []
-            if verdict and len(verdicts) == count and all(verdicts):
+            if verdict and len(verdicts) == count and all(verdicts) and self._is_last(endpoint):
                 raise verdict
             if not self._advanced and token == transport.target.token:
-                self._note_failure(index, cause)
-            order = [*order[1:], index]
+                self._note_failure(endpoint, cause)
+            if self._advanced:
+                turns = _Turns(transport, endpoint)
+            turns.put_last(endpoint)
             pause: float | None = None
             if response and count == 1:
                 pause = response.number("Retry-After")
@@ -187,11 +244,18 @@ class Stream:
             await asyncio.sleep(pause)
         raise Closed("closed", "the client was closed")
 
-    def _note_failure(self, index: int, cause: Error) -> None:
-        urls = self._transport.target.urls
-        self._causes.pop(index, None)
-        self._causes[index] = Unavailable(cause.code, f"{urls[index]}: {cause.message}")
-        if len(self._causes) == len(urls):
+    def _is_last(self, endpoint: Endpoint) -> bool:
+        """Whether all other endpoints have failed."""
+        return {endpoint, *self._causes}.issuperset(self._transport.sync_roster().endpoints)
+
+    def _note_unreachable(self, endpoint: Endpoint, reason: str) -> None:
+        self._note_failure(endpoint, Unavailable("unreachable", reason))
+
+    def _note_failure(self, endpoint: Endpoint, cause: Error) -> None:
+        others = set(self._transport.sync_roster().endpoints) - {endpoint}
+        self._causes = {one: error for one, error in self._causes.items() if one in others}
+        self._causes[endpoint] = Unavailable(cause.code, f"{endpoint.url}: {cause.message}")
+        if self._is_last(endpoint):
             why = "; ".join(error.message for error in self._causes.values())
             self._on_outage(Unavailable(cause.code, f"no replica serves the watch: {why}"))
 
@@ -200,10 +264,10 @@ class Stream:
             self._causes.clear()
             self._on_outage(None)
 
-    def _judge(self, index: int, response: Response) -> Error | None:
+    def _judge(self, endpoint: Endpoint, response: Response) -> Error | None:
         """Returns the error that ends the watch if all endpoints respond like this."""
         if response.lacks_cluster:
-            self._transport.pools.distrust(index, now())
+            self._transport.pools.distrust(endpoint, now())
         if response.is_denial:
             self._transport.target.reload_token()
             return response.to_error()
@@ -219,7 +283,7 @@ class Stream:
             return Unavailable("bad_answer", "the endpoints are not replicas of callsign")
         return None
 
-    async def _connect(self, index: int, begin: float) -> Response | None:
+    async def _connect(self, endpoint: Endpoint, begin: float) -> Response | None:
         """Reads one stream until it ends. Returns a response that is not a stream."""
         headers = {"Callsign-Ping": "1", "Callsign-Names-Only": "1"}
         if self._place is not None and self._mark:
@@ -229,29 +293,29 @@ class Stream:
         async with contextlib.AsyncExitStack() as stack:
             async with asyncio.timeout(begin):
                 request = Request("GET", "/api/watch", bool, query, headers=headers)
-                response = await self._transport.open(index, request)
+                response = await self._transport.open(endpoint, request)
                 stack.callback(response.close)
                 if response.status != 200 or response.content_type != "text/event-stream":
                     return await Response.read(response)
             self.connected = True
             # If this server's last stream broke without progress, only an event ends the outage.
-            if index not in self._causes or self._causes[index].code != "broken_stream":
+            if endpoint not in self._causes or self._causes[endpoint].code != "broken_stream":
                 self._note_success()
-            home_is_back = self._transport.spawn(self._await_home(index))
+            home_is_back = self._transport.spawn(self._await_home(endpoint))
             stack.callback(home_is_back.cancel)
-            await self._read(response, home_is_back)
+            await self._read(endpoint, response, home_is_back)
         return None
 
-    async def _await_home(self, index: int) -> None:
+    async def _await_home(self, endpoint: Endpoint) -> None:
         """Returns when the home is another endpoint, and a connection to it is ready."""
         home = self._transport.home
         while True:
             await asyncio.sleep(between(*_RETURN))
-            if index != home.index and await self._transport.responds(home.index):
+            if endpoint != home.endpoint and await self._transport.responds(home.endpoint):
                 return
 
     async def _read(
-        self, response: aiohttp.ClientResponse, home_is_back: asyncio.Task[None]
+        self, endpoint: Endpoint, response: aiohttp.ClientResponse, home_is_back: asyncio.Task[None]
     ) -> None:
         silence = _SILENCE if "Callsign-Ping" in response.headers else _IDLE
         fields: dict[str, str] = {}
@@ -261,7 +325,7 @@ class Stream:
                 raise _HomeIsBack
             async with asyncio.timeout(silence):
                 chunk = await response.content.readany()
-            if not chunk:
+            if not chunk or endpoint not in self._transport.sync_roster().endpoints:
                 return
             *lines, rest = (rest + chunk).split(b"\n")
             for line in lines:
@@ -274,6 +338,8 @@ class Stream:
                     continue
                 if fields.get("event") == "unavailable":
                     return
+                if fields.get("event") == "members":
+                    self._transport.learn(endpoint, fields.get("data", ""))
                 if fields.get("event") in _KINDS:
                     data = json.loads(fields.get("data", ""))
                     await self._deliver(self._on_event(fields["event"], data, "id" in fields))

@@ -8,7 +8,8 @@ import ssl
 from pathlib import Path
 
 from ._errors import ConfigError
-from ._settings import Settings, make_tls, make_urls, read_token
+from ._members import Members
+from ._settings import Settings, has_fixed_endpoints, make_tls, make_urls, read_token
 from ._system import now
 
 _RETRY = 1.0  # until files that could not be used are read again
@@ -21,7 +22,7 @@ class Target:
     """
 
     def __init__(self, settings: Settings) -> None:
-        self.urls = make_urls(settings)
+        urls = make_urls(settings)
         # The program may change its working directory before the files are read again.
         self._settings = dataclasses.replace(
             settings, token_file=_absolute(settings.token_file), ca=_absolute(settings.ca),
@@ -31,6 +32,8 @@ class Target:
         self._retry_at = math.inf
         self._tls = make_tls(self._settings)
         self.token = read_token(self._settings)
+        fixed = has_fixed_endpoints(settings)
+        self.members = Members(urls, has_token=bool(self.token), fixed=fixed)
         self.tls_problem: ConfigError | None = None  # why the present files are not in use
 
     def reload_token(self) -> None:

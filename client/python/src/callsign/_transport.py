@@ -9,6 +9,10 @@
     about 1 s of silence, then twice as much          a new connection to the same one as well
     any other response of a replica                   it is the result
 
+A learned endpoint or former member is *doubtful*, unless it is in use and responds. No attempt
+waits for a doubtful one, so these are all asked together. A request that a replica would hold goes
+only to one of them, which has responded to a probe.
+
 Every write has an Idempotency-Key, so all its attempts together take effect once. A lost write has
 an unknown outcome unless a later attempt gets a result.
 """
@@ -16,10 +20,11 @@ an unknown outcome unless a later attempt gets a result.
 import asyncio
 import contextlib
 import errno
+import functools
 import itertools
 import json
 import resource
-from collections.abc import Callable, Coroutine, Mapping
+from collections.abc import Callable, Collection, Coroutine, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Generic, NamedTuple, TypeVar
 from urllib.parse import quote, urlencode
@@ -39,12 +44,15 @@ from ._errors import (
     Unavailable,
 )
 from ._home import Home
+from ._members import Endpoint, Rank, Roster
 from ._model import parse_entry
 from ._pool import Pools
 from ._sequence import Sequence
 from ._target import Target
+from ._tasks import Cleanup, cancel_all
 
 T = TypeVar("T")
+Probe = asyncio.Task[str | None]  # its result is the reason of a failure
 
 NETWORK_ERRORS = (aiohttp.ClientError, aiohttp.http.HttpProcessingError, OSError)
 _TRANSIENT = (TimeoutError, aiohttp.ServerDisconnectedError)
@@ -179,26 +187,36 @@ class Request(Generic[T]):
     copies: int = 0  # attempts of a write that may take effect; counted by the transport
 
 
+class _WrongCluster(aiohttp.ClientError):
+    """The response of a learned endpoint has not named the cluster."""
+
+    def __init__(self, status: int) -> None:
+        super().__init__(f"status {status}, not confirmed as a response of this cluster")
+        self.harmless = 400 <= status < 500
+
+
 class Transport:
     """The connections of one client, in one process and one event loop."""
 
     def __init__(self, target: Target) -> None:
         self.target = target
         self.loop = asyncio.get_running_loop()
-        self.first = 0  # the endpoint that gave the last result of a request that is not vital
-        self.home = Home(len(target.urls))
-        self.pools = Pools(target.urls)
+        self._roster = roster = target.members.roster
+        self.first = roster.homes[0]  # it gave the last result of a request that is not vital
+        self.responsive: set[Endpoint] = set()  # they gave a result, and have not failed since
+        self.home = Home(roster)
+        self.pools = Pools(roster.endpoints)
         self.last_round_trip = 0.0
         self._round_trip = 0.0
         self._sequence = Sequence()
         self._process = _system.process()
         self.last_failure: str | None = None  # of an attempt, if no result has arrived since
         self._tasks: set[asyncio.Task[Any]] = set()
-        self._probes: dict[int, tuple[asyncio.Task[bool], float]] = {}  # with when they began
+        self._probes: dict[Endpoint, tuple[Probe, float]] = {}  # with when they began
         self.closing: asyncio.Future[None] = self.loop.create_future()
         files = resource.getrlimit(resource.RLIMIT_NOFILE)[0]
         share = (files if files > 0 else 1 << 16) // 4
-        self._calls = asyncio.Semaphore(max(min(share // len(target.urls), _CALLS_MAX), 1))
+        self._calls = asyncio.Semaphore(max(min(share // len(roster.given), _CALLS_MAX), 1))
         self._held_calls = asyncio.Semaphore(share)
         _system.protect_in_children(self)
 
@@ -220,6 +238,31 @@ class Transport:
         """Whether another request with a wait would be sent immediately."""
         return not self._held_calls.locked()
 
+    def sync_roster(self) -> Roster:
+        """Returns the endpoints, and adapts to what any transport of the client has learned."""
+        roster = self.target.members.roster
+        if roster is not self._roster:
+            if self.first in roster.former - self._roster.former:
+                self.first = roster.homes[0]
+            self._roster = roster
+            self.home.follow(roster)
+            self.pools.follow(roster.endpoints)
+            self.responsive.intersection_update(roster.endpoints)
+            for dropped in self._probes.keys() - roster.endpoints:
+                del self._probes[dropped]
+        return roster
+
+    def learn(self, source: Endpoint, members: str) -> None:
+        self.target.members.learn(source, members)
+        self.sync_roster()
+
+    def doubtful(self, order: list[Endpoint]) -> set[Endpoint]:
+        """Returns those that may be out of reach. `order` begins with the endpoint in use."""
+        doubtful = {*self._roster.learned, *self._roster.former}
+        if order[0] in self.responsive:
+            doubtful.discard(order[0])
+        return doubtful
+
     def note_round_trip(self, seconds: float) -> None:
         self.last_round_trip = seconds
         self._round_trip += (seconds - self._round_trip) / 8
@@ -238,23 +281,36 @@ class Transport:
         task.add_done_callback(self._tasks.discard)
         return task
 
-    async def responds(self, index: int) -> bool:
-        """Whether an endpoint is alive. All requests that it holds share one probe."""
-        probe, begun = self._probes.get(index, (None, 0.0))
+    def probe(self, endpoint: Endpoint) -> Probe:
+        """Returns a running or recent probe. All requests and watches share it."""
+        probe, begun = self._probes.get(endpoint, (None, 0.0))
         if probe is None or (probe.done() and _system.now() - begun > _PROBE_EVERY / 2):
-            probe = self.spawn(self._probe(index))
-            self._probes[index] = probe, _system.now()
-        await asyncio.wait([probe])
-        return probe.cancelled() or probe.result()
+            probe = self.spawn(self._probe(endpoint))
+            self._probes[endpoint] = probe, _system.now()
+        return probe
 
-    async def _probe(self, index: int) -> bool:
+    async def responds(self, endpoint: Endpoint) -> bool:
+        probe = self.probe(endpoint)
+        await asyncio.wait([probe])
+        return probe.cancelled() or probe.result() is None
+
+    async def _probe(self, endpoint: Endpoint) -> str | None:
+        is_former = endpoint in self._roster.former  # it may be alive without a cluster
+        request = Request("GET", "/readyz" if is_former else "/livez", bool)
+        begun = _system.now()
         try:
             async with asyncio.timeout(_PROBE_EVERY + self.patience):
-                async with await self.open(index, Request("GET", "/livez", bool)) as opened:
+                async with await self.open(endpoint, request) as opened:
                     await Response.read(opened)
         except NETWORK_ERRORS as error:
-            return _is_shortage(error)  # which says nothing about the endpoint
-        return True
+            if _is_shortage(error):  # which says nothing about the endpoint
+                return None
+            if self._roster.rank(endpoint) is not Rank.GIVEN:
+                self.pools.distrust(endpoint, begun)  # no request follows that would do it
+            return self.describe(error)
+        if is_former and opened.status != 200:
+            return "it is no member any longer"
+        return None
 
     def describe(self, error: Exception) -> str:
         """Says why an attempt has failed."""
@@ -262,31 +318,48 @@ class Transport:
         return f"{text}, and {self.target.tls_problem}" if self.target.tls_problem else text
 
     async def open(
-        self, index: int, request: Request[Any], on_send: Callable[[], None] | None = None
+        self, endpoint: Endpoint, request: Request[Any], on_send: Callable[[], None] | None = None
     ) -> aiohttp.ClientResponse:
         """Makes one attempt, and returns when the headers of the response have arrived."""
+        response = await self._request(endpoint, request, on_send)
+        if endpoint.cluster and response.headers.get("Callsign-Cluster") != endpoint.cluster:
+            response.close()
+            raise _WrongCluster(response.status)
+        members = response.headers.get("Callsign-Members")
+        if members:
+            self.learn(endpoint, members)
+        return response
+
+    async def _request(
+        self, endpoint: Endpoint, request: Request[Any], on_send: Callable[[], None] | None
+    ) -> aiohttp.ClientResponse:
         if self.closed:
             raise aiohttp.ClientConnectionError("the client is closed")
-        query = urlencode(without_none(request.query), quote_via=quote)
+        parameters = without_none(request.query)
+        if endpoint.cluster:
+            parameters["cluster"] = endpoint.cluster
+        query = urlencode(parameters, quote_via=quote)
         headers = dict(request.headers)
+        if not self.target.members.fixed:
+            headers["Callsign-Members"] = self._roster.version_for(endpoint)
         if self.target.token:
             headers["Authorization"] = f"Bearer {self.target.token}"
         if request.key:
             headers["Idempotency-Key"] = request.key
         tls = self.target.load_tls()
         options: dict[str, Any] = {"ssl": tls} if tls else {}
-        url = URL(f"{self.target.urls[index]}{request.path}?{query}".rstrip("?"), encoded=True)
+        url = URL(f"{endpoint.url}{request.path}?{query}".rstrip("?"), encoded=True)
         body = None if request.body is None else without_none(request.body)
         options.update(json=body, data=request.data)
         options.update(headers=headers, allow_redirects=False, trace_request_ctx=on_send)
         if request.vital:
-            http = self.pools.http(index, vital=True)
+            http = self.pools.http(endpoint, vital=True)
             try:
                 return await http.request(request.method, url, **options)
             except OSError as error:
                 if not _is_shortage(error):  # otherwise the other pool may have an idle connection
                     raise
-        return await self.pools.http(index, vital=False).request(request.method, url, **options)
+        return await self.pools.http(endpoint, vital=False).request(request.method, url, **options)
 
     async def send(self, request: Request[T], timeout: float) -> T:
         """Returns the result, or raises an `Error`, within `timeout` plus the request's wait."""
@@ -344,8 +417,39 @@ def without_none(values: Mapping[str, object]) -> dict[str, object]:
     return {key: value for key, value in values.items() if value is not None}
 
 
+class Scout:
+    """Probes doubtful endpoints for one watch or held request, and never waits for them."""
+
+    def __init__(self, transport: Transport) -> None:
+        self._transport = transport
+        self._probes: dict[Endpoint, Probe] = {}  # until `admits` has used their results
+
+    def begin(self, endpoint: Endpoint) -> Probe:
+        if endpoint not in self._probes:
+            self._probes[endpoint] = self._transport.probe(endpoint)
+        return self._probes[endpoint]
+
+    def probes_of(self, endpoints: Collection[Endpoint]) -> list[Probe]:
+        """Returns those whose results have not been used."""
+        return [probe for endpoint, probe in self._probes.items() if endpoint in endpoints]
+
+    def has_result(self, endpoint: Endpoint) -> bool:
+        return endpoint in self._probes and self._probes[endpoint].done()
+
+    def admits(self, endpoint: Endpoint, on_failure: Callable[[Endpoint, str], None]) -> bool:
+        """Returns whether the endpoint has responded. Each result counts once."""
+        if not self.begin(endpoint).done():
+            return False
+        probe = self._probes.pop(endpoint)
+        failure = None if probe.cancelled() else probe.result()
+        if failure:
+            on_failure(endpoint, failure)
+        return not failure
+
+
 class _Attempt(NamedTuple):
-    endpoint: int
+    endpoint: Endpoint
+    rank: Rank  # attempts are repeated regardless of those of other ranks
     task: asyncio.Task[None]
     begun: float
     overdue: float  # when another attempt at this endpoint may begin
@@ -360,8 +464,10 @@ class _Call(Generic[T]):
         self._begun = _system.now()
         self._deadline = self._begun + timeout
         self._attempts: list[_Attempt] = []
-        self._latest: dict[int, _Attempt] = {}  # by endpoint
-        self._repeats = 0  # attempts at an endpoint that was silent
+        self._latest: dict[Endpoint, _Attempt] = {}
+        self._repeats: dict[Rank, int] = {}  # attempts at an endpoint that was silent
+        self._scout = Scout(transport)
+        self._probes: list[Probe] = []  # of the endpoints that this round has passed over
         self._result: asyncio.Future[Callable[[], T]] = transport.loop.create_future()
         self._lost = False  # a write may have taken effect
         self._worth_a_round = False
@@ -369,7 +475,7 @@ class _Call(Generic[T]):
         self._denial: Response | None = None
         self._admitted = False  # a replica has accepted the token
         self._code = "unreachable"
-        self._reasons: dict[int, str] = {}
+        self._reasons: dict[Endpoint, str] = {}
 
     @property
     def time_left(self) -> float:
@@ -386,8 +492,7 @@ class _Call(Generic[T]):
             await cancel_all(*(attempt.task for attempt in running))
         if self._result.done():
             return self._result.result()()
-        urls = self._transport.target.urls
-        why = "; ".join(f"{urls[i]}: {reason}" for i, reason in self._reasons.items())
+        why = "; ".join(f"{endpoint.url}: {reason}" for endpoint, reason in self._reasons.items())
         if self._lost:
             raise OutcomeUnknown("outcome_unknown", f"the write may have taken effect: {why}")
         if self._denial and not self._admitted:
@@ -397,35 +502,40 @@ class _Call(Generic[T]):
     def _running(self) -> list[_Attempt]:
         return [attempt for attempt in self._attempts if not attempt.task.done()]
 
-    def _order(self) -> list[int]:
+    def _order(self) -> tuple[list[Endpoint], set[Endpoint]]:
+        """Returns the endpoints for a round, and the doubtful ones among them."""
         transport, urgency = self._transport, self._request.urgency
+        roster = transport.sync_roster()
         if not self._request.vital:
-            count = len(transport.target.urls)
-            return [(transport.first + i) % count for i in range(count)]
+            order = roster.order_from(transport.first)
+            return order, transport.doubtful(order)
         order = transport.home.order()
+        doubtful = transport.doubtful(order)
         if urgency and not self._attempts and urgency.stop - self._begun > urgency.ttl / 3:
             trial = transport.home.take_trial(urgency.ttl)
+            if trial != order[0] or trial == transport.home.endpoint:
+                doubtful.discard(trial)  # it would lose each race against an open connection
             order.remove(trial)
             order.insert(0, trial)
-        return order
+        return order, doubtful
 
-    def _silence(self) -> float:
+    def _silence(self, rank: Rank = Rank.GIVEN) -> float:
         """Returns an interval that doubles, but shrinks as holders get close to their end."""
         transport, urgency = self._transport, self._request.urgency
         interval = max(_SILENCE, transport.patience, 2 * transport.last_round_trip)
         doublings_max = 1 if self._request.frees else 4
-        interval *= 1 << min(self._repeats, doublings_max)
+        interval *= 1 << min(self._repeats.get(rank, 0), doublings_max)
         if urgency and urgency.stop > _system.now():
             share = (urgency.stop - _system.now()) / 4
             interval = min(interval, max(share, urgency.ttl / 40))
         return interval * _system.between(0.8, 1.2)
 
-    def _patience(self, attempt: _Attempt) -> float:
-        """Returns the time until the next endpoint is asked as well."""
+    def _patience(self, attempt: _Attempt, steps: int) -> float:
+        """Returns the time until the next of the `steps` of a round begins as well."""
         silence = attempt.overdue - attempt.begun
         if self._request.wait:
             return silence
-        share = (self._deadline - self._begun) / len(self._transport.target.urls)
+        share = (self._deadline - self._begun) / steps
         if self._request.urgency:
             return min(silence, share)
         return min(self._transport.patience, share)
@@ -435,9 +545,17 @@ class _Call(Generic[T]):
         least = 1 if self._request.key else 0
         return max(self._request.wait - int(_system.now() - self._begun), least)
 
-    def _repeat_if_overdue(self) -> None:
-        """If all attempts are overdue, asks the endpoint again that was asked least recently."""
-        running = self._running()
+    def _running_by_rank(self) -> list[list[_Attempt]]:
+        """Leaves out the attempts at endpoints that were dropped."""
+        endpoints = self._transport.sync_roster().endpoints
+        groups: dict[Rank, list[_Attempt]] = {}
+        for attempt in self._running():
+            if attempt.endpoint in endpoints:
+                groups.setdefault(attempt.rank, []).append(attempt)
+        return list(groups.values())
+
+    def _repeat_if_overdue(self, running: list[_Attempt]) -> None:
+        """If all these are overdue, asks the endpoint again that was asked least recently."""
         unanswered = [attempt for attempt in self._latest.values() if attempt in running]
         if not unanswered or any(_system.now() < attempt.overdue for attempt in running):
             return
@@ -447,69 +565,91 @@ class _Call(Generic[T]):
         if silent is not first and not keeps_all:
             silent.task.cancel()
         self._transport.pools.distrust(silent.endpoint, silent.begun, silent.task)
-        self._repeats += 1
+        self._repeats[silent.rank] = self._repeats.get(silent.rank, 0) + 1
         self._begin_attempt(silent.endpoint)
 
-    def _begin_attempt(self, index: int) -> _Attempt:
+    def _begin_attempt(self, endpoint: Endpoint) -> _Attempt:
         request, begun = self._request, _system.now()
-        overdue = begun + self._silence()
+        rank = self._transport.sync_roster().rank(endpoint)
+        overdue = begun + self._silence(rank)
         if request.wait and request.probed:
             overdue += request.wait + _WAIT_LATE
         elif request.wait:
             overdue += self._rest_of_wait()
-        attempt = _Attempt(index, self._transport.spawn(self._attempt(index)), begun, overdue)
+        task = self._transport.spawn(self._attempt(endpoint))
+        attempt = _Attempt(endpoint, rank, task, begun, overdue)
         self._attempts = [*self._running(), attempt]
-        self._latest[index] = attempt
+        self._latest[endpoint] = attempt
         return attempt
+
+    async def _try_round(self) -> bool:
+        """Asks each endpoint that has no running attempt. Returns whether the call is over."""
+        self._worth_a_round, self._retry_after, self._probes = False, [], []
+        order, doubtful = self._order()
+        steps = len(order) - len(doubtful) + bool(doubtful)
+        if self._request.wait:  # an endpoint that has missed its turn for a probe gets it now
+            order.sort(key=self._scout.has_result, reverse=True)
+        for endpoint in order:
+            latest = self._latest.get(endpoint)
+            is_dropped = endpoint not in self._transport.sync_roster().endpoints
+            if is_dropped or (latest and not latest.task.done()):
+                continue
+            if endpoint in doubtful and not self._request.wait:
+                self._begin_attempt(endpoint)
+            elif endpoint in doubtful and not self._scout.admits(endpoint, self._note):
+                self._reasons.setdefault(endpoint, "no response")
+                self._probes += self._scout.probes_of([endpoint])
+            else:
+                attempt = self._begin_attempt(endpoint)
+                if await self._wait(self._patience(attempt, steps), attempt.task):
+                    return True
+                self._transport.responsive.discard(endpoint)
+        self._worth_a_round |= not set(order).issuperset(self._transport.sync_roster().endpoints)
+        return False
+
+    def _has_failed(self) -> bool:
+        """Whether nothing is left to wait for, or to try again."""
+        may_succeed = self._worth_a_round and not self._request.optional
+        return not (self._running() or self._probes or may_succeed or self._lost)
 
     async def _try_rounds(self) -> None:
         spare = _WRITE_AGAIN_MIN if self._request.key else 0
         for rounds in itertools.count():
-            self._worth_a_round, self._retry_after = False, []
-            for index in self._order():
-                latest = self._latest.get(index)
-                if latest and not latest.task.done():
-                    continue
-                attempt = self._begin_attempt(index)
-                if await self._wait(self._patience(attempt), attempt.task):
-                    return
-            self._repeat_if_overdue()
-            running = self._running()
-            may_succeed = self._worth_a_round and not self._request.optional
-            if not (running or may_succeed or self._lost):
+            if await self._try_round():
+                return
+            for attempts in self._running_by_rank():
+                self._repeat_if_overdue(attempts)
+            if self._has_failed():
                 return
             pause = self._pause(rounds)
             if _system.now() + pause + spare >= self._deadline:
-                for attempt in running:
+                for attempt in self._running():
                     await self._wait(None, attempt.task)
                 return
-            if await self._wait(pause):
+            if await self._wait(pause, *self._probes) or self._has_failed():
                 return
 
     def _pause(self, rounds: int) -> float:
         """Returns the time until the next round."""
         pause = min(_system.backoff(rounds), self._silence())
-        overdue = [attempt.overdue for attempt in self._running()]
-        until_repeat = max(overdue, default=0.0) - _system.now()
-        if until_repeat > 0:
-            pause = min(pause, until_repeat)
+        for attempts in self._running_by_rank():
+            until_repeat = max(attempt.overdue for attempt in attempts) - _system.now()
+            if until_repeat > 0:
+                pause = min(pause, until_repeat)
         return max(pause, min(self._retry_after, default=0))
 
-    async def _wait(self, timeout: float | None, *attempts: asyncio.Task[None]) -> bool:
-        """Waits for the result or the end of an attempt. Returns whether the call is over."""
+    async def _wait(self, timeout: float | None, *tasks: asyncio.Task[Any]) -> bool:
+        """Waits for the result or the end of a task. Returns whether the call is over."""
         left = self.time_left
         if timeout is not None:
             left = min(timeout, left)
-        awaited: list[asyncio.Future[Any]] = [self._result, self._transport.closing, *attempts]
+        awaited: list[asyncio.Future[Any]] = [self._result, self._transport.closing, *tasks]
         done, _ = await asyncio.wait(awaited, timeout=left, return_when=asyncio.FIRST_COMPLETED)
-        for future in done:
-            if future.cancelled():  # by a program that cancels all tasks
-                self._worth_a_round = True
-            else:
-                future.result()  # raises errors of the caller, such as a value that is not JSON
+        # A program may cancel all tasks, also one that has not begun.
+        self._worth_a_round |= any(future.cancelled() for future in done)
         return self._result.done() or self._transport.closed or _system.now() >= self._deadline
 
-    async def _attempt(self, index: int) -> None:
+    async def _attempt(self, endpoint: Endpoint) -> None:
         request, target, begun = self._request, self._transport.target, _system.now()
         token, sent, harmless = target.token, False, False
         connected = begun
@@ -522,32 +662,41 @@ class _Call(Generic[T]):
                 self._lost |= sent  # aiohttp sends it again if a kept connection breaks
             sent = True
 
-        self._reasons.setdefault(index, "no response")
+        self._reasons.setdefault(endpoint, "no response")
         if request.wait:
             request.query = {**request.query, "wait": self._rest_of_wait()}
         try:
             async with asyncio.timeout(None) as limit:
                 probes = []
                 if request.wait and request.probed:
-                    probes.append(asyncio.create_task(self._probe(self._latest[index], limit)))
+                    probes.append(asyncio.create_task(self._probe(self._latest[endpoint], limit)))
                 try:
-                    opened = await self._transport.open(index, request, on_send)
+                    opened = await self._transport.open(endpoint, request, on_send)
                     async with opened:
                         response = await Response.read(opened)
                     # Judged before the next await, where the deadline could discard it.
-                    harmless = self._judge(index, response, token)
+                    harmless = self._judge(endpoint, response, token)
                 finally:
                     await cancel_all(*probes)
             if request.response is response and not request.wait:
                 self._transport.note_round_trip(_system.now() - begun)
                 if request.urgency and response.status == 200:
-                    self._transport.home.note_response(index, _system.now() - connected)
+                    self._transport.home.note_response(endpoint, _system.now() - connected)
         except NETWORK_ERRORS as error:
             if request.vital and not _is_shortage(error):
-                self._transport.home.note_failure(index)
-            self._note(index, self._transport.describe(error))
-            self._worth_a_round |= sent or isinstance(error, _TRANSIENT) or _is_shortage(error)
-            self._worth_a_round |= self._transport.pools.may_have_moved(index, begun)
+                self._transport.home.note_failure(endpoint)
+            self._note(endpoint, self._transport.describe(error))
+            harmless = isinstance(error, _WrongCluster) and error.harmless
+            self._worth_a_round |= sent and not harmless
+            self._worth_a_round |= isinstance(error, _TRANSIENT) or _is_shortage(error)
+            if endpoint.host:
+                self._worth_a_round |= endpoint.host.may_have_moved(begun)
+        except Exception as error:  # of the caller, such as a value that is not JSON
+            if not self._result.done():
+                self._result.set_result(functools.partial(_raise, error))
+        except asyncio.CancelledError:  # perhaps by a program that cancels all tasks
+            self._worth_a_round = True
+            raise
         finally:
             if request.key and sent:
                 if harmless:
@@ -555,10 +704,10 @@ class _Call(Generic[T]):
                 else:
                     self._lost = True
 
-    def _note(self, index: int, reason: str) -> None:
-        self._reasons[index] = reason
+    def _note(self, endpoint: Endpoint, reason: str) -> None:
+        self._reasons[endpoint] = reason
         if not self._result.done():
-            self._transport.last_failure = f"{self._transport.target.urls[index]}: {reason}"
+            self._transport.last_failure = f"{endpoint.url}: {reason}"
 
     async def _probe(self, attempt: _Attempt, limit: asyncio.Timeout) -> None:
         """Ends a held attempt if its replica does not respond on another connection either."""
@@ -568,9 +717,9 @@ class _Call(Generic[T]):
         self._transport.pools.distrust(attempt.endpoint, _system.now() - _PROBE_EVERY, attempt.task)
         limit.reschedule(0)
 
-    def _judge(self, index: int, response: Response, token: str | None) -> bool:
+    def _judge(self, endpoint: Endpoint, response: Response, token: str | None) -> bool:
         """Takes note of a response. Returns whether it shows that the attempt had no effect."""
-        self._note(index, f"status {response.status} {response.code}".rstrip())
+        self._note(endpoint, f"status {response.status} {response.code}".rstrip())
         if response.is_denial:  # other replicas may have other tokens
             self._transport.target.reload_token()
             self._worth_a_round |= self._transport.target.token != token
@@ -578,13 +727,13 @@ class _Call(Generic[T]):
             return True
         self._admitted |= response.from_replica
         if response.is_refusal or response.code in self._request.refusals:
-            self._decide(index, response, lambda: _raise(response.to_error()))
+            self._decide(endpoint, response, lambda: _raise(response.to_error()))
             return True
         if self._request.needs_upgrade and response.code == "route_not_found":
             self._code = "upgrade_in_progress"
             return True
         if response.lacks_cluster:
-            self._transport.pools.distrust(index, _system.now())
+            self._transport.pools.distrust(endpoint, _system.now())
         if response.is_busy or response.status >= 500:
             self._worth_a_round = True
             self._code = response.code or self._code
@@ -598,19 +747,25 @@ class _Call(Generic[T]):
         with contextlib.suppress(ValueError, TypeError):
             if response.status in (200, 201, 304):
                 value = self._request.parse(response)
-                self._decide(index, response, lambda: value)
+                self._decide(endpoint, response, lambda: value)
                 return False
         self._code = "bad_answer"
-        self._note(index, f"{self._reasons[index]}, not a response of callsign")
+        self._note(endpoint, f"{self._reasons[endpoint]}, not a response of callsign")
         return response.status >= 400
 
-    def _decide(self, index: int, response: Response, result: Callable[[], T]) -> None:
+    def _prefer(self, endpoint: Endpoint) -> None:
+        """Lets further requests of this kind begin with an endpoint."""
+        transport = self._transport
+        transport.responsive.add(endpoint)
+        if not self._request.vital:
+            transport.first = endpoint
+        elif transport.home.current in self._reasons:  # otherwise another call has just chosen it
+            transport.home.current = endpoint
+
+    def _decide(self, endpoint: Endpoint, response: Response, result: Callable[[], T]) -> None:
         if not self._result.done():
-            home = self._transport.home
-            if not self._request.vital:
-                self._transport.first = index
-            elif home.current in self._latest:
-                home.current = index
+            if endpoint in self._transport.sync_roster().endpoints:
+                self._prefer(endpoint)
             self._transport.last_failure = None
             self._request.response = response
             self._result.set_result(result)
@@ -621,19 +776,5 @@ def _is_shortage(error: Exception) -> bool:
     return isinstance(error, OSError) and error.errno in (errno.EMFILE, errno.ENFILE)
 
 
-def _raise(error: Error) -> Any:
+def _raise(error: Exception) -> Any:
     raise error
-
-
-class Cleanup(asyncio.Task[None]):
-    """A task that ignores cancellation, also that by `asyncio.run`. It must end by itself."""
-
-    def cancel(self, msg: object = None) -> bool:
-        return False
-
-
-async def cancel_all(*tasks: asyncio.Task[Any]) -> None:
-    """Cancels tasks, and waits until they have ended."""
-    running = [task for task in tasks if task.cancel()]
-    if running:
-        await asyncio.wait(running)

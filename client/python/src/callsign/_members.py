@@ -1,0 +1,230 @@
+"""The endpoints of a client: the given ones, and those that it learns from lists of members.
+
+This module only computes. A `Roster` never changes, so threads and child processes share it without
+a lock. If two threads replace it concurrently, one list is lost together with its version, and the
+next response has it again.
+"""
+
+import enum
+import ipaddress
+import itertools
+import json
+import re
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import NamedTuple, Self
+
+from yarl import URL
+
+from ._model import member
+from ._resolver import Host, find_host
+from ._settings import is_loopback
+
+_ADDRESSES_MAX = 15
+_NO_VERSION = "0"
+_VERSION = re.compile(r"[0-9a-fA-F]{16}")
+_CLUSTER = re.compile(r"[0-9a-fA-F]{1,64}")
+_IPV6 = r"[0-9a-fA-F:.]+(?:%[-\w]{1,15})?"
+_NAME = r"[-\w]{1,63}(?:\.[-\w]{1,63})*\.?"
+_ADDRESS = re.compile(rf"(?:\[(?P<ipv6>{_IPV6})\]|(?P<name>{_NAME})):(?P<port>\d{{1,5}})", re.ASCII)
+_numbers = itertools.count()  # of learned endpoints
+
+
+class _Address(NamedTuple):
+    host: str  # in one spelling, so that addresses can be compared
+    port: int
+
+    def __str__(self) -> str:
+        host = f"[{self.host}]" if ":" in self.host else self.host
+        return f"{host}:{self.port}"
+
+
+def _make_address(host: str, port: int) -> _Address:
+    try:
+        number = ipaddress.ip_address(host)
+    except ValueError:
+        return _Address(host.lower(), port)
+    if isinstance(number, ipaddress.IPv6Address):
+        number = number.ipv4_mapped or number
+    return _Address(str(number), port)
+
+
+def _parse_address(text: object) -> _Address:
+    """Raises ValueError."""
+    parts = _ADDRESS.fullmatch(text) if isinstance(text, str) else None
+    if parts is None or not 0 < int(parts["port"]) < 1 << 16:
+        raise ValueError("an address must be HOST:PORT")
+    if parts["ipv6"]:
+        ipaddress.IPv6Address(parts["ipv6"])
+    return _make_address(parts["ipv6"] or parts["name"], int(parts["port"]))
+
+
+class _List(NamedTuple):
+    """The content of the header Callsign-Members."""
+
+    version: str
+    cluster: str
+    addresses: tuple[_Address, ...]
+    sender: _Address | None  # the field "self"
+    local: _Address | None
+
+
+def _parse_list(text: str) -> _List:
+    """Raises ValueError or RecursionError."""
+    data = json.loads(text)
+    version, cluster = member(data, "version", str), member(data, "cluster", str)
+    if not _VERSION.fullmatch(version) or not _CLUSTER.fullmatch(cluster):
+        raise ValueError("the version and the cluster must be hexadecimal")
+    addresses = member(data, "addresses", list)
+    if not 0 < len(addresses) <= _ADDRESSES_MAX:
+        raise ValueError(f"a list must have 1 to {_ADDRESSES_MAX} addresses")
+    sender, local = member(data, "self", str), member(data, "local", str)
+    return _List(
+        version, cluster,
+        addresses=tuple(dict.fromkeys(map(_parse_address, addresses))),
+        sender=_parse_address(sender) if sender else None,
+        local=_parse_address(local) if local else None,
+    )
+
+
+class Endpoint(int):
+    """A number that its client never uses again. The given endpoints count from 0.
+
+    It has all that a request needs, so an attempt can outlive its place in the roster.
+    """
+
+    url: str
+    address: _Address
+    host: Host | None  # unless it has an IP address
+    cluster: str | None  # to which it must belong; None for a given endpoint
+
+    def __new__(cls, number: int, url: str, cluster: str | None = None) -> Self:
+        self = super().__new__(cls, number)
+        parsed = URL(url, encoded=True)
+        self.url, self.cluster = url, cluster
+        self.address = _make_address(parsed.raw_host or "", parsed.port or 0)
+        self.host = find_host(url, keep=cluster is None)
+        return self
+
+    def __reduce__(self) -> tuple[type[Self], tuple[int, str, str | None]]:
+        """A client that is not yet in use can be pickled, as multiprocessing does."""
+        return type(self), (int(self), self.url, self.cluster)
+
+    def aliases(self) -> set[_Address]:
+        """Returns its address, and those to which that has last resolved."""
+        resolved = self.host.addresses if self.host else []
+        return {self.address, *(_make_address(host, self.address.port) for host in resolved)}
+
+
+class Rank(enum.IntEnum):
+    """The order in which endpoints are tried."""
+
+    GIVEN = enum.auto()
+    LEARNED = enum.auto()
+    FORMER = enum.auto()  # given, but no member any longer
+
+
+@dataclass(frozen=True)
+class Roster:
+    """What a client knows of its endpoints at one moment."""
+
+    given: tuple[Endpoint, ...]
+    learned: tuple[Endpoint, ...] = ()
+    former: frozenset[Endpoint] = frozenset()
+    cluster: str | None = None
+    version: str = _NO_VERSION
+    # Given endpoints: the direct ones with the sender of their last list, others with its version.
+    direct: Mapping[Endpoint, _Address | None] = field(default_factory=dict)
+    indirect: Mapping[Endpoint, str] = field(default_factory=dict)
+
+    @property
+    def endpoints(self) -> tuple[Endpoint, ...]:
+        return self.given + self.learned
+
+    @property
+    def homes(self) -> tuple[Endpoint, ...]:
+        """The endpoints that may be the home of sessions and watches. There is at least one."""
+        return tuple(one for one in self.given if one not in self.former) or self.learned
+
+    def rank(self, endpoint: Endpoint) -> Rank:
+        if endpoint.cluster:
+            return Rank.LEARNED
+        return Rank.FORMER if endpoint in self.former else Rank.GIVEN
+
+    def order_from(self, first: Endpoint) -> list[Endpoint]:
+        """Returns all endpoints, beginning with `first` if that is still one of them."""
+        endpoints = self.endpoints
+        if first not in endpoints:
+            return sorted(endpoints, key=self.rank)
+        place = endpoints.index(first)
+        others = endpoints[place + 1:] + endpoints[:place]
+        return [endpoints[place], *sorted(others, key=self.rank)]
+
+    def version_for(self, endpoint: Endpoint) -> str:
+        """Returns the value of Callsign-Members for a request."""
+        if endpoint.cluster or endpoint in self.direct:
+            return self.version
+        return self.indirect.get(endpoint, _NO_VERSION)
+
+
+class Members:
+    """Keeps the `roster` of a client. If it is `fixed`, it learns nothing."""
+
+    def __init__(self, urls: Sequence[str], *, has_token: bool, fixed: bool) -> None:
+        given = tuple(Endpoint(number, url) for number, url in enumerate(urls))
+        self.roster = Roster(given)
+        self.fixed = fixed
+        has_tls = any(url.startswith("https:") for url in urls)
+        is_local = all(is_loopback(one.address.host) for one in given)
+        self._scheme = "https" if has_tls else "http"
+        self._only_loopback = has_token and is_local and not has_tls
+
+    def learn(self, source: Endpoint, text: str) -> None:
+        """Takes note of a list that `source` has sent. A malformed one is ignored."""
+        roster = self.roster
+        if self.fixed or source not in roster.endpoints:
+            return
+        try:
+            members = _parse_list(text)
+        except (ValueError, RecursionError):
+            return
+        if source.cluster is None:
+            self.roster = self._learn_from_given(roster, source, members)
+        elif source.cluster == members.cluster:
+            self.roster = self._adopt(roster, members)
+
+    def _learn_from_given(self, roster: Roster, source: Endpoint, members: _List) -> Roster:
+        if members.cluster != roster.cluster:
+            roster = Roster(roster.given, indirect=roster.indirect)
+        is_listed = not source.aliases().isdisjoint([members.local, *members.addresses])
+        if not is_listed and source not in roster.direct:
+            return replace(roster, indirect={**roster.indirect, source: members.version})
+        roster = replace(roster, direct={**roster.direct, source: members.sender})
+        return self._adopt(roster, members)
+
+    def _adopt(self, roster: Roster, members: _List) -> Roster:
+        direct, former = dict(roster.direct), set()
+        covered = {one.address for one in roster.given}
+        for one in roster.given:
+            listed = one.aliases().intersection(members.addresses)
+            if listed:
+                direct.setdefault(one, None)
+            elif one in direct and direct[one] not in members.addresses:
+                former.add(one)
+            if len(listed) == 1:  # a name for several members reaches only one at a time
+                covered |= listed
+        known = {one.address: one for one in roster.learned}
+        learned = []
+        for address in members.addresses:
+            is_exposed = self._only_loopback and not is_loopback(address.host)
+            if address in covered or is_exposed:
+                continue
+            if address not in known:
+                number = len(roster.given) + next(_numbers)
+                known[address] = Endpoint(number, f"{self._scheme}://{address}", members.cluster)
+            learned.append(known[address])
+        if not learned and len(former) == len(roster.given):
+            former.clear()  # there is nothing to prefer to them
+        indirect = {one: version for one, version in roster.indirect.items() if one not in direct}
+        return Roster(roster.given, tuple(learned), frozenset(former), members.cluster,
+                      members.version, direct, indirect)
