@@ -1,10 +1,15 @@
 """The commands in docs/operations/ work without changes, on a cluster bootstrapped with them."""
 
+import pathlib
 import re
+import sys
 
 import pytest
 
+import cluster as clusters
 import operations
+import rehearsal
+import release
 from operations import BOOTSTRAP, READY
 
 PAGES = [page for page in operations.PAGES if page != operations.LUNATIC_PAGE]
@@ -53,7 +58,7 @@ OWN_CERTIFICATES = [
     READY,
     "All replicas in doubt",
     READY,
-    "Move a replica to another address",
+    "Move an initial member",
     "until curl -sf --cacert ca.crt https://10.0.0.1:8101/readyz; do sleep 0.1; done\n",
     "ssh root@10.0.0.3 systemctl stop callsignd\n",
     "callsign member remove 3\n",
@@ -134,16 +139,97 @@ STORIES = {"managed": MANAGED, "own": OWN_CERTIFICATES, "unattended": UNATTENDED
            **{f"emergencies-{n}": emergencies(n) for n in (1, 2, 3)}}
 
 
+def start_programs(group: str, host: int) -> str:
+    """They get only the address of that host."""
+    return (f"sed s/10.0.0.1:/10.0.0.{host}:/ shop.env >{group}.env\n"
+            f"programs start {group} {group}.env\n")
+
+
+def unplug(host: int) -> str:
+    return f"ip address delete 10.0.0.{host}/32 dev lo\n"
+
+
+def renumber(old: int, new: int) -> str:
+    """The machine has only the new address from now on, and the operator uses that."""
+    return (f"{unplug(old)}mv ../{new} ../{new}.unused && ln -s {old} ../{new}\n"
+            f"CALLSIGN_ENDPOINTS=${{CALLSIGN_ENDPOINTS/10.0.0.{old}/10.0.0.{new}}}\n")
+
+
+def tell_members(count: int) -> str:
+    """Checks how many of the first three replicas send their members to clients."""
+    return ("[ $(curl -si --cacert ca.crt -H @admin.header -H 'Callsign-Members: 0' "
+            "'https://10.0.0.[1-3]:8101/api/cluster' | "
+            f"grep -ci ^callsign-members:) = {count} ]\n")
+
+
+OLD_RELEASE = "0.6.0"  # the last one whose replicas tell no members
+CHECK = "programs check\n"
+# Packets for an unplugged address get no response.
+SILENT_NETWORK = """
+ip link add void arp off type veth peer name void-end
+ip address add 10.0.0.100/24 dev void
+ip link set void up
+ip link set void-end up
+"""
+# Each group of programs loses its only address in another way. All run until the end.
+REHEARSAL = [
+    SILENT_NETWORK,
+    "Bootstrap the first replica",
+    "Get access from your machine",
+    "Connect a program",
+    start_programs("moved", 1),
+    "Bootstrap the other replicas",
+    *BOOTSTRAP[2:],
+    CHECK,
+    tell_members(0),
+    "mkdir -p build/deb && touch build/deb/callsignd_2_amd64.deb\n",
+    "Upgrades",
+    CHECK,
+    tell_members(3),
+    "Rolling restart",
+    CHECK,
+    "Rotate the CA",
+    CHECK,
+    "Rotate a token",
+    "[ $(callsign token list | grep -c $old) = 0 ]\n",
+    CHECK,
+    ("Move an initial member", {3: 1, 5: 4}),
+    renumber(1, 4),
+    voters(3),
+    CHECK,
+    "Move a later member",
+    renumber(3, 5),
+    voters(3),
+    start_programs("dead", 2),
+    # With the long election timeout of these machines, a silent leader would be an outage.
+    "callsign member lead 1\n",
+    unplug(2),
+    "ssh root@10.0.0.2 systemctl kill callsignd\n",
+    voters(2),
+    ("Replace a dead replica", {3: 2, 5: 9}),
+    voters(3),
+    start_programs("replaced", 4),
+    ("Replace all replicas", {1: 4, 2: 5, 3: 9}),
+    *(unplug(n) for n in (4, 5, 9)),
+    "[ \"$(callsign member list | cut -f 1 | xargs)\" = '5 6 7' ]\n",
+    CHECK,
+    "Restart the new replicas",
+    "programs outlast\n",
+    KEPT,
+]
+
+
 def script(page, step):
     if isinstance(step, str):
         return page.get(step, step)
     heading, hosts = step
-    return re.sub(r"(10\.0\.0\.|--replace )(\d)\b",
+    return re.sub(r"(10\\?\.0\\?\.0\\?\.|--replace )(\d)\b",
                   lambda m: f"{m[1]}{hosts.get(int(m[2]), m[2])}", page[heading])
 
 
 def test_all_commands_are_run():
-    steps = {s if isinstance(s, str) else s[0] for story in STORIES.values() for s in story}
+    stories = [*STORIES.values(), REHEARSAL]
+    steps = {s if isinstance(s, str) else s[0] for story in stories for s in story}
     assert set(operations.commands(PAGES)) - steps == set()
 
 
@@ -151,3 +237,37 @@ def test_all_commands_are_run():
 def test_the_commands_of_the_page(folder, story):
     page = operations.commands(PAGES)
     operations.run(folder, [script(page, step) for step in STORIES[story]])
+
+
+def prepare_rehearsal(folder: pathlib.Path) -> str:
+    """Installs the old release, and defines `programs`, which sends a request to rehearsal.py."""
+    old = release.Release(OLD_RELEASE)
+    return f"""
+        for n in 1 2 3; do install '{old.DAEMON}' '{old.COMMAND}' ../$n/bin; done
+        trap 'sort -u ../?/log >"{folder}/replicas.log"' EXIT
+        coproc env CALLSIGN_BUILDDIR='{clusters.BUILD}' \\
+            '{sys.executable}' '{rehearsal.__file__}' '{folder}'
+        programs() {{ echo "$@" >&"${{COPROC[1]}}" && read -r <&"${{COPROC[0]}}"; }}
+        PS4='+ \\t '
+    """
+
+
+def test_programs_keep_working(folder: pathlib.Path) -> None:
+    """No lock is lost, no checkpoint fails or goes back, and no watch misses a change."""
+    if not all(driver.exists() for driver in rehearsal.DRIVERS.values()):
+        pytest.skip("the drivers are missing: run tests/conformance/build")
+    try:
+        release.require(OLD_RELEASE)
+    except release.Missing as why:
+        pytest.skip(str(why))
+    page = operations.commands(PAGES)
+    first, *others = page["Bootstrap a cluster"].splitlines(keepends=True)
+    page["Bootstrap the first replica"] = first
+    page["Bootstrap the other replicas"] = "".join(others)
+    page["Restart the new replicas"] = page["Rolling restart"].replace("1 2 3", "6 7 8")
+    # The machines hide their directory, so the logs are outside of it.
+    machines = folder / "machines"
+    machines.mkdir()
+    folder.chmod(0o755)
+    steps = [script(page, step) for step in REHEARSAL]
+    operations.run(machines, [prepare_rehearsal(folder), *steps])

@@ -52,4 +52,6 @@ def run(folder, scripts):
                           text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False)
     if done.returncode == 77:
         pytest.skip(f"no namespaces here: {done.stdout.strip()}")
-    assert done.returncode == 0, done.stdout[-8000:]
+    (folder / "commands").write_text(done.stdout, encoding="utf-8")
+    commands_run, _, logs = done.stdout.partition("==> ")
+    assert done.returncode == 0, f"{commands_run[-5000:]}\n{logs[-8000:]}"

@@ -39,6 +39,10 @@ run([<<"locks">>, Ttl | _Node]) ->
     each_line(fun(Line) -> callsign_lock_driver:call(string:lexemes(Line, " \n")) end),
     callsign_lock_driver:stop(),
     ok = application:stop(callsign);
+run([<<"watch">>, Prefix]) ->
+    callsign_watch_driver:start(Prefix),
+    start(),
+    timer:sleep(infinity);
 run([<<"lookups">>]) ->
     start(),
     print("ready"),
