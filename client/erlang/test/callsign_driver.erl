@@ -91,9 +91,12 @@ path(Path) -> Path.
 read_entry(Name) ->
     ok = callsign_config:load(),
     [{ok, _} = application:ensure_all_started(ssl) || uses_tls()],
+    ok = callsign_addresses:init(),
+    ok = callsign_members:init(),
     {ok, Workers} = supervisor:start_link(?MODULE, lookup),
     Result = callsign_lookup:entry(callsign_codec:key(Name), callsign_clock:now() + timeout_ms()),
     ok = gen_server:stop(Workers),
+    lists:foreach(fun ets:delete/1, [callsign_members, callsign_addresses]),
     case Result of
         {ok, #{<<"node_id">> := Node, <<"process_id">> := Process, <<"revision">> := Revision}} ->
             io_lib:format("ok ~b ~b ~b", [Node, Process, Revision]);

@@ -6,18 +6,25 @@
 %% costs an attempt, which then makes the change again.
 -module(callsign_addresses).
 
--export([init/0, find/1, demote/2, promote/2]).
+-export([init/0, track/1, find/1, known/1, demote/2, promote/2]).
 
 %% Lets a lookup get past several silent name servers.
 -define(RESOLVE_MS, 30000).
 
 -type endpoint() :: callsign_config:endpoint().
 
-%% Looks up all endpoints now: a name server may fail together with the first replica.
 -spec init() -> ok.
 init() ->
     ?MODULE = ets:new(?MODULE, [named_table, public]),
-    lists:foreach(fun refresh/1, callsign_config:get(endpoints)).
+    track(callsign_config:get(endpoints)).
+
+%% Forgets all other endpoints, and looks up new ones now: a name server may fail together with the
+%% first replica.
+-spec track([endpoint()]) -> ok.
+track(Endpoints) ->
+    Stored = [Endpoint || {Endpoint, _Addresses} <- ets:tab2list(?MODULE)],
+    lists:foreach(fun(Dropped) -> ets:delete(?MODULE, Dropped) end, Stored -- Endpoints),
+    lists:foreach(fun refresh/1, Endpoints -- Stored).
 
 %% Begins a lookup, and waits for it only if no address is known.
 -spec find(endpoint()) -> {ok, [inet:ip_address(), ...]} | {error, atom()}.
@@ -91,6 +98,7 @@ replace(Endpoint, Found) ->
 common(Addresses, Others) ->
     [Address || Address <- Addresses, lists:member(Address, Others)].
 
+-spec known(endpoint()) -> [inet:ip_address()].
 known(Endpoint) ->
     try ets:lookup(?MODULE, Endpoint) of
         [{_, Addresses}] -> Addresses;

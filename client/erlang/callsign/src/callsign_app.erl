@@ -14,6 +14,7 @@ start(_Type, []) ->
     case callsign_config:load() of
         ok ->
             callsign_addresses:init(),
+            callsign_members:init(),
             callsign_codec:init(),
             callsign_table:init(),
             callsign_tree:init(),

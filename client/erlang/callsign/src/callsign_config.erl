@@ -2,14 +2,16 @@
 %% The settings, from the application environment or the CALLSIGN_* variables.
 -module(callsign_config).
 
--export([load/0, unload/0, get/1]).
+-export([load/0, unload/0, get/1, member/1, is_private/1]).
 -export_type([endpoint/0]).
 
+%% A learned endpoint has the identity of its `cluster'.
 -type endpoint() :: #{
     transport := gen_tcp | ssl,
     host := string() | inet:ip_address(),
     port := inet:port_number(),
-    authority := string()
+    authority := string(),
+    cluster => binary()
 }.
 
 %% {Setting, Default, Lowest, Highest}
@@ -50,8 +52,15 @@ get(Setting) ->
         undefined -> exit({callsign, not_started})
     end.
 
+%% The plain endpoint for HOST:PORT from a list of members. Any other text raises an exception.
+-spec member(binary()) -> endpoint().
+member(Address) ->
+    {match, _} = re:run(Address, "^[^/]{1,255}:[1-9][0-9]*\\z"),
+    endpoint(string:lowercase(binary_to_list(Address)), "http").
+
 read() ->
-    Known = [mode, endpoints, insecure_token | ?FILES] ++ [Name || {Name, _, _, _} <- ?NUMBERS],
+    Others = [mode, endpoints, fixed_endpoints, insecure_token | ?FILES],
+    Known = Others ++ [Name || {Name, _, _, _} <- ?NUMBERS],
     Unknown = proplists:get_keys(application:get_all_env(callsign)) -- Known,
     require(Unknown =:= [], io_lib:format("there is no such setting: ~w", [Unknown])),
     Numbers = maps:from_list([number(Number) || Number <- ?NUMBERS]),
@@ -60,10 +69,10 @@ read() ->
 %% No variable selects the mode, because a node could inherit it by accident.
 access(cluster) ->
     Files = maps:from_list([{Setting, file(Setting)} || Setting <- ?FILES]),
-    Files#{mode => cluster, endpoints => endpoints(Files)};
+    Files#{mode => cluster, endpoints => endpoints(Files), fixed_endpoints => is_fixed()};
 access(local) ->
     Files = maps:from_keys(?FILES, none),
-    Files#{mode => local, endpoints => []};
+    Files#{mode => local, endpoints => [], fixed_endpoints => true};
 access(_Other) ->
     throw({bad_config, "mode must be cluster or local"}).
 
@@ -98,6 +107,12 @@ switch(Setting) ->
     IsOff = lists:member(Word, ["no", "false", "off", "0", ""]),
     require(IsOn orelse IsOff, [atom_to_list(Setting), " must be yes or no"]),
     IsOn.
+
+%% The variable counts whatever the setting is, so that an operator needs no change of the program.
+is_fixed() ->
+    Variable = os:getenv("CALLSIGN_FIXED_ENDPOINTS", ""),
+    require(lists:member(Variable, ["", "0", "1"]), "CALLSIGN_FIXED_ENDPOINTS must be 0 or 1"),
+    switch(fixed_endpoints) orelse Variable =:= "1".
 
 %% There is no default: nodes that silently used different clusters would each run a singleton.
 endpoints(Files) ->
@@ -141,6 +156,8 @@ host(Text) ->
         {error, _} -> throw({bad_config, "an endpoint has an invalid IPv6 address"})
     end.
 
+%% Whether a token is hidden from the network on its way there.
+-spec is_private(endpoint()) -> boolean().
 is_private(#{transport := ssl}) -> true;
 is_private(#{host := "localhost"}) -> true;
 is_private(#{host := {127, _, _, _}}) -> true;

@@ -20,17 +20,18 @@
 
 -spec init() -> ok.
 init() ->
-    draw(callsign_config:get(endpoints)).
+    _ = draw(homes()),
+    ok.
 
+%% Draws again if a change of the members has ruled out the present home.
 -spec endpoint() -> callsign_config:endpoint().
 endpoint() ->
-    persistent_term:get(?MODULE).
+    choose(homes()).
 
 %% It tries the home first, and then the others in a random order.
 -spec client() -> callsign_request:client().
 client() ->
-    Client = callsign_request:new(shuffle(callsign_config:get(endpoints))),
-    callsign_request:prefer(endpoint(), Client).
+    callsign_request:prefer(endpoint(), callsign_request:shuffled()).
 
 %% When a client that is elsewhere tries the home again.
 -spec return_time() -> callsign_clock:time().
@@ -47,7 +48,7 @@ new() ->
     {callsign_config:endpoint() | anywhere, survey()}.
 steer(Endpoint, Ms, #survey{fastest_ms = Fastest} = Survey0) ->
     Least = min(Ms, maps:get(Endpoint, Fastest, Ms)),
-    Survey = Survey0#survey{fastest_ms = Fastest#{Endpoint => Least}},
+    Survey = Survey0#survey{fastest_ms = maps:with(homes(), Fastest#{Endpoint => Least})},
     case {callsign_clock:left(Survey#survey.return_at), Survey#survey.visits} of
         {0, []} -> visit(unmeasured(Survey), Survey);
         {0, [_Visited | Others]} -> visit(Others, Survey);
@@ -56,24 +57,36 @@ steer(Endpoint, Ms, #survey{fastest_ms = Fastest} = Survey0) ->
 
 unmeasured(#survey{fastest_ms = Fastest}) ->
     case maps:get(endpoint(), Fastest, 0) > ?NEAR_MS of
-        true -> callsign_config:get(endpoints) -- maps:keys(Fastest);
+        true -> homes() -- maps:keys(Fastest);
         false -> []
     end.
 
 visit([Next | _] = Visits, Survey) ->
     {Next, Survey#survey{visits = Visits}};
 visit([], #survey{fastest_ms = Fastest} = Survey) ->
-    Limit = 2 * lists:min(maps:values(Fastest)) + ?NEAR_MS,
-    Near = [One || One <- callsign_config:get(endpoints), maps:get(One, Fastest, 0) =< Limit],
-    case lists:member(endpoint(), Near) of
-        true -> ok;
-        false -> draw(Near)
-    end,
-    {endpoint(), Survey#survey{visits = [], return_at = return_time()}}.
+    Home = choose(near(homes(), Fastest)),
+    {Home, Survey#survey{visits = [], return_at = return_time()}}.
+
+near(Homes, Fastest) ->
+    case maps:values(maps:with(Homes, Fastest)) of
+        [] ->
+            Homes;
+        Times ->
+            Limit = 2 * lists:min(Times) + ?NEAR_MS,
+            [Home || Home <- Homes, maps:get(Home, Fastest, 0) =< Limit]
+    end.
+
+choose(Endpoints) ->
+    Present = persistent_term:get(?MODULE),
+    case lists:member(Present, Endpoints) of
+        true -> Present;
+        false -> draw(Endpoints)
+    end.
 
 draw(Endpoints) ->
-    persistent_term:put(?MODULE, hd(shuffle(Endpoints))).
+    [Home | _] = callsign_route:shuffle(Endpoints),
+    persistent_term:put(?MODULE, Home),
+    Home.
 
-shuffle(Endpoints) ->
-    Numbered = [{rand:uniform(), Endpoint} || Endpoint <- Endpoints],
-    [Endpoint || {_, Endpoint} <- lists:sort(Numbered)].
+homes() ->
+    callsign_roster:homes(callsign_members:roster()).

@@ -1,6 +1,8 @@
 %% @private
 %% One HTTP/1.1 connection, on OTP's parser. Failures are thrown as {http, Reason}; the caller then
 %% exits, which closes the connection. Decision 0117 says why this is not httpc.
+%%
+%% A learned endpoint must confirm its cluster in each response, or {foreign, Status} is thrown.
 -module(callsign_http).
 
 -export([connect/2, allow_wait/2, demote/1, exchange/5, exchange/6, read_part/2, read_body/2]).
@@ -93,7 +95,8 @@ priority_options() ->
     Priority = process_info(self(), priority),
     [{receiver_spawn_opts, [Priority]}, {sender_spawn_opts, [Priority]}].
 
-%% Sends a request, and reads the head of the response. Its headers are in lower case.
+%% Sends a request, and reads the head of the response. Its headers are in lower case, except the
+%% value of Callsign-Members.
 -spec exchange(connection(), string(), iodata(), iodata(), time()) ->
     {Status :: integer(), Headers :: #{binary() => binary()}, connection()}.
 exchange(Used, Method, Target, Body, Deadline) ->
@@ -104,12 +107,31 @@ exchange(Used, Method, Target, Body, Deadline) ->
     {Status :: integer(), Headers :: #{binary() => binary()}, connection()}.
 exchange(Used, Method, Target, Lines, Body, Deadline) ->
     C0 = reuse(Used, Deadline),
-    #connection{transport = Transport, socket = Socket, headers = Common} = C0,
+    #connection{endpoint = Endpoint, transport = Transport, socket = Socket, headers = Common} = C0,
+    Uri = name_cluster(Endpoint, Target),
     Length = ["Content-Length: ", integer_to_binary(iolist_size(Body)), "\r\n"],
-    Request = [Method, " ", Target, " HTTP/1.1\r\n", Common(), Lines, Length, "\r\n", Body],
+    Request = [Method, " ", Uri, " HTTP/1.1\r\n", Common(), Lines, Length, "\r\n", Body],
     ok = value(Transport:send(Socket, Request)),
     C1 = await_response(C0, Used#connection.wait_ms, Deadline),
-    read_head(C1, ?INTERIM_RESPONSES_MAX, Deadline).
+    Head = read_head(C1, ?INTERIM_RESPONSES_MAX, Deadline),
+    check_cluster(Endpoint, Head),
+    Head.
+
+name_cluster(#{cluster := Cluster}, Target) ->
+    case binary:match(iolist_to_binary(Target), <<"?">>) of
+        nomatch -> [Target, "?cluster=", Cluster];
+        _ -> [Target, "&cluster=", Cluster]
+    end;
+name_cluster(#{}, Target) ->
+    Target.
+
+check_cluster(#{cluster := Cluster}, {_Status, #{<<"callsign-cluster">> := Cluster}, _C}) ->
+    ok;
+check_cluster(#{cluster := _}, {Status, _Headers, C}) ->
+    demote(C),
+    throw({foreign, Status});
+check_cluster(#{}, _Head) ->
+    ok.
 
 %% A silent address is demoted while the request waits. If it was only slow, it is first again.
 await_response(#connection{endpoint = Endpoint, address = Address} = C0, WaitMs, Deadline) ->
@@ -150,14 +172,17 @@ read_head(C0, Tries, Deadline) ->
 read_headers(C0, Headers, Deadline) ->
     case read_packet(C0, httph_bin, Deadline) of
         {{http_header, _, _, Name, Value}, C1} when length(Headers) < ?HEADERS_MAX ->
-            read_headers(C1, [{normalize(Name), normalize(Value)} | Headers], Deadline);
+            read_headers(C1, [header(normalize(Name), Value) | Headers], Deadline);
         {http_eoh, C1} ->
             {lists:reverse(Headers), C1};
         _ ->
             throw({http, malformed})
     end.
 
-%% Neither case nor white space matters in the headers that this application reads.
+header(<<"callsign-members">> = Name, Json) -> {Name, Json};
+header(Name, Value) -> {Name, normalize(Value)}.
+
+%% Neither case nor white space matters in the other headers that this application reads.
 normalize(Text) ->
     <<<<(lower_case(Byte))>> || <<Byte>> <= Text, Byte > $\s>>.
 

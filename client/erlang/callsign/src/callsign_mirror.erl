@@ -185,7 +185,7 @@ probe(Client) ->
     {Epoch, Position} = position(),
     case revision(Position) > 0 andalso ets:info(?MODULE, size) > 0 of
         true -> probe(prove(Client, Epoch, Position));
-        false -> probe(Client)
+        false -> probe(callsign_request:refresh(Client))
     end.
 
 prove(Client0, Epoch, Position) ->

@@ -4,10 +4,13 @@
 %%
 %% An attempt that is silent continues, and the next one begins on a new connection, also to the
 %% same endpoint. A client belongs to one process.
+%%
+%% The homes of callsign_route take turns in this way. After the first failure or silence, its
+%% reserves are tried concurrently with them, and change nothing about the times of those turns.
 -module(callsign_request).
 
--export([new/0, new/1, send/3, start/2, finish/3, cancel/1, read_stream/2]).
--export([endpoint/1, prefer/2, abandon/1, disconnect/1, unanswered/1]).
+-export([new/0, new/1, shuffled/0, refresh/1, send/3, start/2, finish/3, cancel/1, read_stream/2]).
+-export([endpoint/1, prefer/2, abandon/1, disconnect/1, unanswered/1, back_off/2]).
 -export_type([client/0, request/0, response/0, result/0, pending/0]).
 
 %% Limits of the silence after which the next attempt begins.
@@ -23,16 +26,25 @@
 -define(TYPE, <<"content-type">>).
 
 -record(client, {
-    %% The first one gets the next attempt.
-    endpoints :: [callsign_config:endpoint(), ...],
-    %% The first one was used last. There is a second one only after start/2 or prefer/2.
+    route :: callsign_route:route(),
+    %% What the route was made from. `fixed' does not follow the members.
+    members = fixed :: {callsign_members:generation(), callsign_roster:roster()} | fixed,
+    %% When a turn has last failed, unless a request was decided since.
+    failed_at = none :: callsign_clock:time() | none,
+    %% The first one was used last. There are more only after start/2, prefer/2 or a failure.
     idle = [] :: [connection()],
     spare = none :: callsign_spare:spare() | none,
     unanswered = 0 :: non_neg_integer(),
     patience_ms = ?PATIENCE_MS_MIN :: pos_integer()
 }).
 
--record(attempt, {number :: pos_integer(), connection :: connection(), is_reused :: boolean()}).
+-record(attempt, {
+    %% The number of the turn. It is 0 if the request begins at an endpoint that is no home.
+    number :: non_neg_integer() | reserve,
+    began = callsign_clock:now() :: callsign_clock:time(),
+    connection :: connection(),
+    is_reused :: boolean()
+}).
 
 -record(call, {
     request :: request(),
@@ -42,7 +54,8 @@
     %% A failed attempt may have had an effect.
     is_lost = false :: boolean(),
     next_at :: callsign_clock:time(),
-    %% The endpoint of the last attempt, until that has failed or is late.
+    reserves = callsign_reserves:new() :: callsign_reserves:plan(),
+    %% The endpoint of the last turn, until that has failed or is late.
     awaited = none :: callsign_config:endpoint() | none,
     pause_ms = ?PAUSE_MS_MIN :: pos_integer(),
     %% The last failure of each endpoint.
@@ -83,17 +96,52 @@
 
 -spec new() -> client().
 new() ->
-    new(callsign_config:get(endpoints)).
+    follow_members(new(callsign_config:get(endpoints))).
 
+%% This client keeps to these endpoints.
 -spec new([callsign_config:endpoint(), ...]) -> client().
 new(Endpoints) ->
-    #client{endpoints = Endpoints}.
+    #client{route = callsign_route:new(Endpoints)}.
+
+%% As new/0, with the given endpoints in a random order.
+-spec shuffled() -> client().
+shuffled() ->
+    follow_members(new(callsign_route:shuffle(callsign_config:get(endpoints)))).
+
+follow_members(Client) ->
+    case callsign_config:get(fixed_endpoints) of
+        true -> Client;
+        false -> load_members(Client)
+    end.
+
+%% Follows a change of the members, and closes idle connections to endpoints that were dropped.
+%% Each request does this too.
+-spec refresh(client()) -> client().
+refresh(#client{members = fixed} = Client) ->
+    Client;
+refresh(#client{members = {Generation, _}, route = Route} = Client) ->
+    IsOnRoute = callsign_route:has(endpoint(Client), Route),
+    case callsign_members:generation() of
+        none -> Client;
+        Generation when IsOnRoute -> Client;
+        _ -> load_members(Client)
+    end.
+
+load_members(#client{idle = Idle} = Client) ->
+    Generation = callsign_members:generation(),
+    Roster = callsign_members:roster(),
+    Route = callsign_route:update(Roster, Client#client.route),
+    IsKept = fun(One) -> callsign_route:has(callsign_connection:endpoint(One), Route) end,
+    {Kept, Dropped} = lists:partition(IsKept, Idle),
+    lists:foreach(fun callsign_connection:close/1, Dropped),
+    Client#client{route = Route, members = {Generation, Roster}, idle = Kept}.
 
 -spec send(client(), request(), callsign_clock:time()) -> {result(), client()}.
 send(Client, Request, Deadline) ->
     proceed(Client, #call{request = Request, deadline = Deadline, next_at = callsign_clock:now()}).
 
-proceed(Client, #call{running = Running, next_at = NextAt} = Call) ->
+proceed(Client, #call{running = Running} = Call) ->
+    {NextAt, Next} = next_attempt(Call),
     Now = callsign_clock:now(),
     IsWaiting = map_size(Running) > 0,
     End =
@@ -104,33 +152,84 @@ proceed(Client, #call{running = Running, next_at = NextAt} = Call) ->
     if
         Now >= End -> give_up(Client, Call);
         NextAt >= End, not IsWaiting -> give_up(Client, Call);
-        Now >= NextAt -> attempt(Client, Call);
+        Now >= NextAt, Next =:= turn -> take_turn(Client, Call);
+        Now >= NextAt -> try_reserve(Next, Client, Call);
         true -> await(Client, Call, min(NextAt, End))
+    end.
+
+next_attempt(#call{next_at = TurnAt, reserves = Plan}) ->
+    case callsign_reserves:next(Plan) of
+        {Due, Reserve} when Due < TurnAt -> {Due, Reserve};
+        _ -> {TurnAt, turn}
     end.
 
 last_moment(#call{request = Request, deadline = Deadline}) ->
     max(Deadline, maps:get(needed_by, Request, Deadline)).
 
-attempt(Client0, Call0) ->
-    {Client1, #call{running = Running} = Call} = note_silence(Client0, Call0),
-    {Connection, IsReused, Client} = take_connection(Client1),
-    Number = Call#call.attempts + 1,
-    Attempt = #attempt{number = Number, connection = Connection, is_reused = IsReused},
-    NextAt = callsign_clock:now() + silence_ms(Attempt, Client, Call),
-    Monitor = run(Connection, Call#call.request, last_moment(Call)),
-    proceed(Client, Call#call{
-        running = Running#{Monitor => Attempt},
-        attempts = Number,
-        next_at = NextAt,
-        awaited = endpoint(Client)
-    }).
+take_turn(Client0, Call0) ->
+    {Client1, Call1} = note_silence(Client0, Call0),
+    Client2 = refresh(Client1),
+    Endpoint = endpoint(Client2),
+    Number = turn_number(Client2, Call1),
+    {Attempt, Client, Call2} = attempt(Endpoint, Number, Client2, Call1),
+    NextAt = callsign_clock:now() + silence_ms(Attempt, Client#client.patience_ms, Call2),
+    Call = Call2#call{attempts = Number, next_at = NextAt, awaited = Endpoint},
+    proceed(Client, enlist_reserves(Client, Call)).
 
-silence_ms(#attempt{connection = Connection, is_reused = IsReused}, Client, Call) ->
+turn_number(#client{route = Route} = Client, #call{attempts = Last}) ->
+    case lists:member(endpoint(Client), callsign_route:homes(Route)) of
+        false when Last =:= 0 -> 0;
+        _ -> Last + 1
+    end.
+
+try_reserve(Reserve, Client0, Call0) ->
+    {_Attempt, Client, Call} = attempt(Reserve, reserve, Client0, Call0),
+    proceed(Client, Call).
+
+attempt(Endpoint, Number, Client0, #call{request = Request, running = Running} = Call0) ->
+    {Connection, IsReused, Client} = take_connection(Endpoint, Client0),
+    Attempt = #attempt{number = Number, connection = Connection, is_reused = IsReused},
+    Job = job(Endpoint, Request, ?PATIENCE_MS_MAX, Client),
+    Monitor = callsign_connection:run(Connection, Job, last_moment(Call0)),
+    Call = Call0#call{running = Running#{Monitor => Attempt}},
+    case is_to_reserve(Attempt, Client) of
+        true -> {Attempt, Client, await_reserve(Attempt, Client, Call)};
+        false -> {Attempt, Client, Call}
+    end.
+
+is_to_reserve(#attempt{connection = Connection}, #client{route = Route}) ->
+    lists:member(callsign_connection:endpoint(Connection), callsign_route:reserves(Route)).
+
+%% Must follow each refresh/1. A home that has not failed in this request gets a head start.
+enlist_reserves(#client{failed_at = none, route = Route}, #call{reserves = Plan} = Call) ->
+    Call#call{reserves = callsign_reserves:keep(callsign_route:reserves(Route), Plan)};
+enlist_reserves(#client{route = Route}, #call{failures = Failures, reserves = Plan} = Call) ->
+    Ms =
+        case [Home || Home <- callsign_route:homes(Route), not is_map_key(Home, Failures)] of
+            [] -> 0;
+            _ -> min(?PATIENCE_MS_MIN, callsign_clock:left(Call#call.deadline) div 4)
+        end,
+    Reserves = callsign_route:reserves(Route),
+    Call#call{reserves = callsign_reserves:enlist(Reserves, callsign_clock:now() + Ms, Plan)}.
+
+await_reserve(#attempt{connection = Connection} = Attempt, Client, #call{reserves = Plan} = Call) ->
+    Reserve = callsign_connection:endpoint(Connection),
+    Doublings = callsign_reserves:attempts(Reserve, Plan) + 1,
+    Patience = patience(Client#client.patience_ms bsl Doublings),
+    Due = callsign_clock:now() + silence_ms(Attempt, Patience, Call),
+    Call#call{reserves = callsign_reserves:note_attempt(Reserve, Due, Plan)}.
+
+pause_reserve(Endpoint, #call{request = Request, reserves = Plan} = Call) ->
+    Ms = min(?PAUSE_MS_MIN bsl callsign_reserves:attempts(Endpoint, Plan), ?PAUSE_MS_MAX),
+    Due = callsign_clock:now() + callsign_clock:jitter(maps:get(pause_ms, Request, Ms)),
+    Call#call{reserves = callsign_reserves:note_failure(Endpoint, Due, Plan)}.
+
+silence_ms(#attempt{connection = Connection, is_reused = IsReused}, Patience, Call) ->
     Longest = maps:get(patience_ms_max, Call#call.request, ?PATIENCE_MS_MAX),
-    Usual = callsign_clock:jitter(min(Client#client.patience_ms, Longest)),
+    Usual = callsign_clock:jitter(min(Patience, Longest)),
     IsConnecting = callsign_connection:is_connecting(Connection),
     Ms =
-        case endpoint(Client) of
+        case callsign_connection:endpoint(Connection) of
             %% The handshake has outlasted a request, and must not use up this one too.
             _ when IsConnecting, IsReused ->
                 min(Usual, callsign_clock:left(Call#call.deadline) div 2);
@@ -147,8 +246,11 @@ silence_ms(#attempt{connection = Connection, is_reused = IsReused}, Client, Call
 note_silence(Client, #call{awaited = none} = Call) ->
     {Client, Call};
 note_silence(#client{patience_ms = Patience} = Client, #call{awaited = Endpoint} = Call) ->
-    Moved = abandon(Client#client{patience_ms = patience(2 * Patience)}),
+    Moved = end_turn(Client#client{patience_ms = patience(2 * Patience)}),
     {Moved, note_failure(Endpoint, {http, timeout}, Call#call{awaited = none})}.
+
+end_turn(Client) ->
+    abandon(Client#client{failed_at = callsign_clock:now()}).
 
 note_failure(Endpoint, Failure, Call) ->
     Failures = note(Endpoint, Failure, Call#call.failures),
@@ -173,17 +275,26 @@ outcome(Message) ->
 
 on_outcome({decided, Result, Ms}, #attempt{connection = Connection}, Client0, Call) ->
     Client1 = cancel_all(Call#call.running, Client0#client{patience_ms = patience(4 * Ms)}),
-    Client2 = prefer(callsign_connection:endpoint(Connection), Client1),
+    Client2 = prefer(callsign_connection:endpoint(Connection), Client1#client{failed_at = none}),
     {Result, tend_spare(Call#call.request, keep(Connection, Client2))};
 on_outcome({failed, Failure}, Attempt, #client{unanswered = Count} = Client, Call) ->
     IsLost = Call#call.is_lost orelse may_have_effect(Failure, Attempt),
     Counted = Client#client{unanswered = Count + 1},
-    on_failure(Failure, Attempt, Counted, Call#call{is_lost = IsLost}).
+    Paused = pause_reserve(callsign_connection:endpoint(Attempt#attempt.connection), Call),
+    on_failure(Failure, Attempt, Counted, Paused#call{is_lost = IsLost}).
 
 may_have_effect({denied, _}, _Attempt) -> false;
+may_have_effect({foreign, Status}, _Attempt) -> Status < 400 orelse Status > 499;
 may_have_effect({refused, Code, _}, _Attempt) -> Code =:= <<"outcome_unknown">>;
 may_have_effect(_Failure, #attempt{connection = C}) -> not callsign_connection:is_connecting(C).
 
+on_failure(Failure, #attempt{number = reserve, connection = Connection}, Client, Call0) ->
+    Reserve = callsign_connection:endpoint(Connection),
+    Call = note_failure(Reserve, Failure, Call0),
+    case {Failure, Call0#call.failures} of
+        {{denied, _}, #{Reserve := {denied, _}}} -> give_up(Client, Call#call{awaited = none});
+        _ -> proceed(Client, enlist_reserves(Client, Call))
+    end;
 on_failure(Failure, #attempt{number = Number} = Attempt, Client, Call) when
     Number < Call#call.attempts
 ->
@@ -191,19 +302,30 @@ on_failure(Failure, #attempt{number = Number} = Attempt, Client, Call) when
     proceed(Client, note_failure(Endpoint, Failure, Call));
 %% Replicas close connections that are idle.
 on_failure({http, closed}, #attempt{number = Number, is_reused = true}, Client, Call) ->
-    attempt(disconnect(Client), Call#call{attempts = Number - 1, awaited = none});
-on_failure(Failure, #attempt{number = Number}, #client{endpoints = All} = Client, Call0) ->
-    Call = note_failure(endpoint(Client), Failure, Call0#call{awaited = none}),
+    take_turn(disconnect(Client), Call#call{attempts = max(0, Number - 1), awaited = none});
+on_failure(Failure, #attempt{number = Number}, #client{route = Route} = Client0, Call0) ->
+    Homes = callsign_route:homes(Route),
+    Call1 = note_failure(endpoint(Client0), Failure, Call0#call{awaited = none}),
+    Call =
+        case Number > 0 andalso Number rem length(Homes) =:= 0 of
+            true -> pause([endpoint(Client0) | Homes], Call1);
+            false -> Call1#call{next_at = callsign_clock:now()}
+        end,
     case Failure of
         %% Only a new connection has the present token, and one replica may not know it yet.
-        {denied, _} when Number > length(All) -> give_up(abandon(Client), Call);
-        _ when Number rem length(All) =:= 0 -> proceed(abandon(Client), pause(Call));
-        _ -> proceed(abandon(Client), Call#call{next_at = callsign_clock:now()})
+        {denied, _} when Number > length(Homes) ->
+            give_up(abandon(Client0), Call);
+        {denied, _} ->
+            proceed(abandon(Client0#client{failed_at = none}), Call);
+        _ ->
+            Client = refresh(end_turn(Client0)),
+            proceed(Client, enlist_reserves(Client, Call))
     end.
 
 %% The endpoint of the spare connection is the next one to be tried.
-tend_spare(#{needed_by := _}, #client{endpoints = [Present | Others]} = Client) ->
-    case callsign_spare:tend(Client#client.spare, Present, Others) of
+tend_spare(#{needed_by := _}, #client{route = Route} = Client) ->
+    Present = endpoint(Client),
+    case callsign_spare:tend(Client#client.spare, Present, callsign_route:alternatives(Route)) of
         none ->
             Client#client{spare = none};
         Spare ->
@@ -213,23 +335,49 @@ tend_spare(#{needed_by := _}, #client{endpoints = [Present | Others]} = Client) 
 tend_spare(#{}, Client) ->
     Client.
 
-%% The oldest handshake continues, for the next request.
 give_up(Client0, Call0) ->
-    {Client1, #call{running = Running} = Call} = note_silence(Client0, Call0),
-    Reason = final_reason(Call),
+    {Client1, Call1} = note_silence(Client0, Call0),
+    {Handshakes, Call} = take_reserve_handshakes(Client1, Call1),
+    {Result, Client} = end_attempts(Client1, Call),
+    {Result, Client#client{idle = Client#client.idle ++ Handshakes}}.
+
+%% One handshake with each reserve continues, but the next request does not begin there.
+take_reserve_handshakes(Client, #call{running = Running} = Call) ->
+    %% From now on, a connection drops this request at the end of its handshake.
+    IsOver = callsign_clock:left(last_moment(Call)) =:= 0,
     Handshakes = [
-        {Number, Monitor, Connection}
-     || {Monitor, #attempt{number = Number, connection = Connection}} <- maps:to_list(Running),
+        {callsign_connection:endpoint(Connection), Monitor, Connection}
+     || IsOver,
+        {Monitor, #attempt{connection = Connection} = Attempt} <- oldest_first(Running),
+        is_to_reserve(Attempt, Client),
         callsign_connection:is_connecting(Connection)
     ],
-    case lists:sort(Handshakes) of
-        [{_, Monitor, Oldest} | _] when element(1, Reason) =:= unavailable ->
+    {_, Monitors, All} = lists:unzip3(Handshakes),
+    {_, _, Kept} = lists:unzip3(lists:ukeysort(1, Handshakes)),
+    lists:foreach(fun callsign_connection:forget/1, Monitors),
+    lists:foreach(fun callsign_connection:close/1, All -- Kept),
+    {Kept, Call#call{running = maps:without(Monitors, Running)}}.
+
+oldest_first(Running) ->
+    IsOlder = fun({_, A}, {_, B}) -> A#attempt.began =< B#attempt.began end,
+    lists:sort(IsOlder, maps:to_list(Running)).
+
+%% The oldest handshake continues, for the next request.
+end_attempts(Client0, #call{running = Running} = Call) ->
+    Reason = final_reason(Call),
+    Handshakes = [
+        {Monitor, Connection}
+     || {Monitor, #attempt{connection = Connection}} <- oldest_first(Running),
+        callsign_connection:is_connecting(Connection)
+    ],
+    case Handshakes of
+        [{Monitor, Oldest} | _] when element(1, Reason) =:= unavailable ->
             callsign_connection:forget(Monitor),
-            Client2 = cancel_all(maps:remove(Monitor, Running), Client1),
-            Client3 = prefer(callsign_connection:endpoint(Oldest), Client2),
-            {{error, Reason}, keep(Oldest, Client3)};
+            Client1 = cancel_all(maps:remove(Monitor, Running), Client0),
+            Client2 = prefer(callsign_connection:endpoint(Oldest), Client1),
+            {{error, Reason}, keep(Oldest, Client2)};
         _ ->
-            {{error, Reason}, cancel_all(Running, Client1)}
+            {{error, Reason}, cancel_all(Running, Client0)}
     end.
 
 final_reason(#call{request = #{idempotency_key := _}, is_lost = IsLost} = Call) when
@@ -252,7 +400,8 @@ notify(#{}, _Reason) -> ok.
 note(Endpoint, {http, timeout}, Failures) when is_map_key(Endpoint, Failures) -> Failures;
 note(Endpoint, Failure, Failures) -> Failures#{Endpoint => Failure}.
 
-pause(#call{failures = Failures, pause_ms = Ms} = Call) ->
+pause(Endpoints, #call{pause_ms = Ms} = Call) ->
+    Failures = maps:with(Endpoints, Call#call.failures),
     Demanded = lists:min([retry_after_ms(Failure) || Failure <- maps:values(Failures)]),
     Own = callsign_clock:jitter(maps:get(pause_ms, Call#call.request, Ms)),
     NextAt = callsign_clock:now() + max(Demanded, Own),
@@ -265,8 +414,10 @@ retry_after_ms(_Failure) -> 0.
 %% monitor.
 -spec start(client(), request()) -> {pending(), client()}.
 start(#client{patience_ms = Patience} = Client0, #{wait_ms := Wait} = Request) ->
-    {Connection, _IsReused, Client} = take_connection(Client0),
-    Job = fun(Http) -> exchange(Http, Request, Wait + Patience + ?OVERDUE_MS) end,
+    Client1 = refresh(Client0),
+    Endpoint = endpoint(Client1),
+    {Connection, _IsReused, Client} = take_connection(Endpoint, Client1),
+    Job = job(Endpoint, Request, Wait + Patience + ?OVERDUE_MS, Client),
     {{callsign_connection:run(Connection, Job, infinity), Connection}, Client}.
 
 -spec finish(tuple(), pending(), client()) -> {result() | undecided, client()}.
@@ -296,22 +447,22 @@ read_stream(#client{idle = [Connection | _]}, Deadline) ->
 
 %% After a success, it is the one that has responded.
 -spec endpoint(client()) -> callsign_config:endpoint().
-endpoint(#client{endpoints = [First | _]}) ->
-    First.
+endpoint(#client{route = Route}) ->
+    callsign_route:present(Route).
 
 %% The next request tries this endpoint first.
 -spec prefer(callsign_config:endpoint() | anywhere, client()) -> client().
 prefer(anywhere, Client) ->
     Client;
-prefer(Endpoint, #client{endpoints = All} = Client) ->
-    Client#client{endpoints = [Endpoint | lists:delete(Endpoint, All)]}.
+prefer(Endpoint, #client{route = Route} = Client) ->
+    Client#client{route = callsign_route:prefer(Endpoint, Route)}.
 
 %% Closes the connections to the present endpoint, and moves on to the next.
 -spec abandon(client()) -> client().
-abandon(#client{endpoints = [First | Others]} = Client) ->
-    {Here, Elsewhere} = partition_idle(Client),
+abandon(#client{route = Route, idle = Idle} = Client) ->
+    {Here, Elsewhere} = partition(endpoint(Client), Idle),
     lists:foreach(fun callsign_connection:close/1, Here),
-    Client#client{endpoints = Others ++ [First], idle = Elsewhere}.
+    Client#client{route = callsign_route:abandon(Route), idle = Elsewhere}.
 
 -spec disconnect(client()) -> client().
 disconnect(#client{idle = Idle} = Client) ->
@@ -323,44 +474,56 @@ disconnect(#client{idle = Idle} = Client) ->
 unanswered(#client{unanswered = Count}) ->
     Count.
 
-take_connection(Client) ->
-    case partition_idle(Client) of
+%% Sleeps after a failed request. The time in which that has waited only for reserves counts too.
+-spec back_off(client(), pos_integer()) -> ok.
+back_off(#client{failed_at = none}, Ms) ->
+    timer:sleep(Ms);
+back_off(#client{failed_at = Time}, Ms) ->
+    timer:sleep(callsign_clock:left(Time + Ms)).
+
+take_connection(Endpoint, #client{idle = Idle} = Client) ->
+    case partition(Endpoint, Idle) of
         {[Connection | Here], Elsewhere} ->
             {Connection, true, Client#client{idle = Here ++ Elsewhere}};
         {[], _} ->
-            take_unused(Client)
+            take_unused(Endpoint, Client)
     end.
 
-take_unused(#client{patience_ms = Patience, spare = Spare} = Client) ->
-    case callsign_spare:take(Spare, endpoint(Client)) of
+take_unused(Endpoint, #client{patience_ms = Patience, spare = Spare} = Client) ->
+    case callsign_spare:take(Spare, Endpoint) of
         {ok, Connection} ->
             {Connection, true, Client#client{spare = none}};
         none ->
             Soon = callsign_clock:now() + 2 * Patience,
-            {callsign_connection:open(endpoint(Client), Soon), false, Client}
+            {callsign_connection:open(Endpoint, Soon), false, Client}
     end.
 
 %% Only connections to the present endpoint stay open.
 keep(Connection, #client{idle = Idle} = Client) ->
-    {Here, Elsewhere} = partition_idle(Client#client{idle = [Connection | Idle]}),
+    {Here, Elsewhere} = partition(endpoint(Client), [Connection | Idle]),
     lists:foreach(fun callsign_connection:close/1, Elsewhere),
     Client#client{idle = Here}.
 
-partition_idle(#client{endpoints = [Endpoint | _], idle = Idle}) ->
-    lists:partition(fun(One) -> callsign_connection:endpoint(One) =:= Endpoint end, Idle).
+partition(Endpoint, Connections) ->
+    lists:partition(fun(One) -> callsign_connection:endpoint(One) =:= Endpoint end, Connections).
 
-run(Connection, Request, Deadline) ->
-    Job = fun(Http) -> exchange(Http, Request, ?PATIENCE_MS_MAX) end,
-    callsign_connection:run(Connection, Job, Deadline).
+job(Endpoint, Request, TimeoutMs, Client) ->
+    Lines = [members_header(Endpoint, Client), headers(Request)],
+    fun(Http) -> exchange(Http, Endpoint, Request, Lines, TimeoutMs) end.
+
+members_header(_Endpoint, #client{members = fixed}) ->
+    [];
+members_header(Endpoint, #client{members = {_, Roster}}) ->
+    ["Callsign-Members: ", callsign_roster:version(Endpoint, Roster), "\r\n"].
 
 %% Runs in the process of the connection.
-exchange(Http, #{target := Target} = Request, TimeoutMs) ->
+exchange(Http, Endpoint, #{target := Target} = Request, Lines, TimeoutMs) ->
     C0 = callsign_http:allow_wait(Http, maps:get(wait_ms, Request, 0)),
     Sent = callsign_clock:now(),
     Limit = Sent + TimeoutMs,
     Method = maps:get(method, Request, "GET"),
-    {Status, Headers, C1} =
-        callsign_http:exchange(C0, Method, Target, headers(Request), body(Request), Limit),
+    {Status, Headers, C1} = callsign_http:exchange(C0, Method, Target, Lines, body(Request), Limit),
+    learn_members(Endpoint, Headers),
     {Body, C2} = read_object(C1, Headers, Request, Limit),
     Revision = number(<<"callsign-revision">>, Headers),
     Response = #{status => Status, body => Body, revision => Revision, sent => Sent},
@@ -371,6 +534,9 @@ exchange(Http, #{target := Target} = Request, TimeoutMs) ->
             callsign_http:demote(C2),
             throw(Failure)
     end.
+
+learn_members(From, #{<<"callsign-members">> := Text}) -> callsign_members:learn(From, Text);
+learn_members(_From, #{}) -> ok.
 
 patience(Ms) ->
     min(max(Ms, ?PATIENCE_MS_MIN), ?PATIENCE_MS_MAX).
@@ -440,6 +606,7 @@ conclude(_Last, Failures) ->
 cause({denied, Refusal}) -> cause(Refusal);
 cause({refused, Code, Detail}) -> [Code, " (", Detail, ")"];
 cause({gateway, Status, _}) -> ["status ", integer_to_list(Status), ", not from callsign"];
+cause({foreign, Status}) -> ["status ", integer_to_list(Status), ", not from this cluster"];
 cause({bad_config, Message}) -> Message;
 cause({http, timeout}) -> "no response";
 cause({http, closed}) -> "the connection was closed";

@@ -53,7 +53,14 @@ tend(Spare0, Endpoints) ->
             probe(Spare);
         true ->
             callsign_connection:close(Connection),
-            open(lists:last(Endpoints), CloseAt)
+            open(successor(endpoint(Spare), Endpoints), CloseAt)
+    end.
+
+%% Each endpoint gets its turn, however the caller orders them.
+successor(Failed, Endpoints) ->
+    case [Endpoint || Endpoint <- Endpoints, Endpoint > Failed] of
+        [] -> lists:min(Endpoints);
+        Later -> lists:min(Later)
     end.
 
 %% After a success, the connection belongs to the caller.

@@ -27,7 +27,7 @@ connect(Client0, PauseMs) ->
             connect(Next, ?PAUSE_MS_MIN);
         {error, Reason} ->
             callsign_log:report(watch, {error, Reason}),
-            timer:sleep(callsign_clock:jitter(PauseMs)),
+            callsign_request:back_off(Client, callsign_clock:jitter(PauseMs)),
             connect(after_error(Reason, Client), min(2 * PauseMs, ?PAUSE_MS_MAX))
     end.
 
@@ -36,12 +36,20 @@ after_error(_Refusal, Client) -> callsign_request:abandon(Client).
 
 %% Returns the client for the next stream.
 follow(Client, Unparsed, ReturnAt) ->
-    Home = callsign_home:endpoint(),
-    IsAway = callsign_request:endpoint(Client) =/= Home,
-    case IsAway andalso callsign_clock:left(ReturnAt) =:= 0 of
-        true -> callsign_request:prefer(Home, callsign_request:disconnect(Client));
+    Endpoint = callsign_request:endpoint(Client),
+    IsDue = callsign_clock:left(ReturnAt) =:= 0 andalso Endpoint =/= callsign_home:endpoint(),
+    case IsDue orelse is_dropped(Endpoint) of
+        true -> return_home(Client);
         false -> read(Client, Unparsed, ReturnAt)
     end.
+
+is_dropped(#{cluster := _} = Endpoint) ->
+    not lists:member(Endpoint, callsign_roster:learned(callsign_members:roster()));
+is_dropped(_Given) ->
+    false.
+
+return_home(Client) ->
+    callsign_request:prefer(callsign_home:endpoint(), callsign_request:disconnect(Client)).
 
 read(Client, Unparsed, ReturnAt) ->
     case callsign_request:read_stream(Client, callsign_clock:now() + ?SILENCE_MS) of
@@ -50,9 +58,18 @@ read(Client, Unparsed, ReturnAt) ->
             callsign_request:abandon(Client);
         Part ->
             Blocks = binary:split(<<Unparsed/binary, Part/binary>>, <<"\n\n">>, [global]),
-            callsign_mirror:apply_events([parse(Block) || Block <- lists:droplast(Blocks)]),
+            Events = [parse(Block) || Block <- lists:droplast(Blocks)],
+            deliver(Events, callsign_request:endpoint(Client)),
             follow(Client, lists:last(Blocks), ReturnAt)
     end.
+
+deliver(Events, From) ->
+    {Lists, Changes} = lists:partition(fun is_member_list/1, Events),
+    lists:foreach(fun(#{<<"data">> := Text}) -> callsign_members:learn(From, Text) end, Lists),
+    callsign_mirror:apply_events(Changes).
+
+is_member_list(#{<<"event">> := <<"members">>, <<"data">> := _}) -> true;
+is_member_list(#{}) -> false.
 
 parse(Block) ->
     Fields = [binary:split(Line, <<": ">>) || Line <- binary:split(Block, <<"\n">>, [global])],

@@ -1,0 +1,175 @@
+%% @private
+%% Decides which endpoints follow from the settings and from the replicas' lists of members: rules
+%% 32 to 36 of docs/internals/clients.md. This record only computes; callsign_members stores it.
+-module(callsign_roster).
+
+-export([new/2, learn/4, version/2, homes/1, learned/1, former/1, endpoints/1]).
+-export_type([roster/0]).
+
+-define(ADDRESSES_MAX, 15).
+-define(NO_VERSION, <<"0">>).
+
+-record(list, {
+    version :: binary(),
+    cluster :: binary(),
+    members :: [endpoint()],
+    self :: address() | none,
+    local :: address() | none
+}).
+
+%% What is known about a given endpoint. `version' and `self' are those of its own last list.
+-record(source, {
+    kind = indirect :: indirect | member | former,
+    version = ?NO_VERSION :: binary(),
+    self = none :: address() | none
+}).
+
+-record(roster, {
+    given :: [endpoint()],
+    has_token :: boolean(),
+    sources :: #{endpoint() => #source{}},
+    cluster = none :: binary() | none,
+    version = ?NO_VERSION :: binary(),
+    learned = [] :: [endpoint()]
+}).
+
+-opaque roster() :: #roster{}.
+-type endpoint() :: callsign_config:endpoint().
+-type address() :: {string() | inet:ip_address(), inet:port_number()}.
+
+-spec new([endpoint()], HasToken :: boolean()) -> roster().
+new(Given, HasToken) ->
+    #roster{given = Given, has_token = HasToken, sources = maps:from_keys(Given, #source{})}.
+
+%% Takes the JSON of a list that `From' has sent. `Resolved' has the addresses of given host names.
+-spec learn(endpoint(), binary(), #{endpoint() => [inet:ip_address()]}, roster()) -> roster().
+learn(From, Text, Resolved, #roster{cluster = Cluster, sources = Sources} = Roster) ->
+    case {parse(Text), From} of
+        {#list{cluster = Cluster} = List, #{cluster := Cluster}} ->
+            adopt(List, Resolved, Roster);
+        {#list{} = List, _} when is_map_key(From, Sources) ->
+            learn_from_given(From, List, Resolved, forget_other_cluster(List, Roster));
+        _ ->
+            Roster
+    end.
+
+%% The value of Callsign-Members in a request to the endpoint. A former member gets its own version,
+%% so that it says who it is if its host name leads to a member again.
+-spec version(endpoint(), roster()) -> binary().
+version(Endpoint, #roster{sources = Sources, version = Current}) ->
+    case Sources of
+        #{Endpoint := #source{kind = Kind, version = Own}} when Kind =/= member -> Own;
+        #{} -> Current
+    end.
+
+%% The endpoints that a client uses by choice.
+-spec homes(roster()) -> [endpoint()].
+homes(#roster{given = Given, learned = Learned} = Roster) ->
+    case Given -- former(Roster) of
+        [] when Learned =:= [] -> Given;
+        [] -> Learned;
+        Remaining -> Remaining
+    end.
+
+-spec learned(roster()) -> [endpoint()].
+learned(#roster{learned = Learned}) ->
+    Learned.
+
+-spec former(roster()) -> [endpoint()].
+former(#roster{given = Given, sources = Sources}) ->
+    [Endpoint || Endpoint <- Given, (map_get(Endpoint, Sources))#source.kind =:= former].
+
+-spec endpoints(roster()) -> [endpoint()].
+endpoints(#roster{given = Given, learned = Learned}) ->
+    Given ++ Learned.
+
+forget_other_cluster(#list{cluster = New}, #roster{cluster = Old} = Roster) when
+    Old =:= none; Old =:= New
+->
+    Roster;
+forget_other_cluster(_List, #roster{given = Given, has_token = HasToken}) ->
+    new(Given, HasToken).
+
+learn_from_given(From, #list{self = Self} = List, Resolved, #roster{sources = Sources} = Roster) ->
+    #source{kind = Kind} = map_get(From, Sources),
+    IsNamed = overlap(addresses(From, Resolved), [List#list.local | listed(List)]),
+    %% Behind address translation, the list of a removed member has no trace of its address.
+    IsRemoved = Kind =/= indirect andalso Self =:= none,
+    Source = #source{version = List#list.version},
+    case IsNamed orelse IsRemoved of
+        true ->
+            Direct = Source#source{kind = member, self = Self},
+            adopt(List, Resolved, Roster#roster{sources = Sources#{From := Direct}});
+        false ->
+            Roster#roster{sources = Sources#{From := Source}}
+    end.
+
+adopt(#list{cluster = Cluster, version = Version} = List, Resolved, Roster) ->
+    Classify = fun(Endpoint, Source) -> classify(addresses(Endpoint, Resolved), List, Source) end,
+    Roster#roster{
+        sources = maps:map(Classify, Roster#roster.sources),
+        cluster = Cluster,
+        version = Version,
+        learned = usable(List, Roster)
+    }.
+
+classify(Addresses, List, #source{kind = Kind, self = Self} = Source) ->
+    case overlap([Self | Addresses], listed(List)) of
+        true -> Source#source{kind = member};
+        false when Kind =:= indirect -> Source;
+        false -> Source#source{kind = former}
+    end.
+
+usable(#list{cluster = Cluster, members = Members}, #roster{given = Given} = Roster) ->
+    Known = lists:map(fun address/1, Given),
+    Transport = transport(Given),
+    Endpoints = [
+        Member#{transport := Transport, cluster => Cluster}
+     || Member <- Members, not lists:member(address(Member), Known)
+    ],
+    case Roster#roster.has_token andalso lists:all(fun callsign_config:is_private/1, Given) of
+        true -> lists:filter(fun callsign_config:is_private/1, Endpoints);
+        false -> Endpoints
+    end.
+
+transport(Given) ->
+    case [Endpoint || #{transport := ssl} = Endpoint <- Given] of
+        [] -> gen_tcp;
+        _ -> ssl
+    end.
+
+addresses(#{port := Port} = Endpoint, Resolved) ->
+    [address(Endpoint) | [{Ip, Port} || Ip <- maps:get(Endpoint, Resolved, [])]].
+
+listed(#list{members = Members}) ->
+    lists:map(fun address/1, Members).
+
+address(#{host := Host, port := Port}) ->
+    {Host, Port}.
+
+overlap(Addresses, Others) ->
+    lists:any(fun(Address) -> lists:member(Address, Others) end, Addresses).
+
+parse(Text) ->
+    try
+        parse_object(callsign_codec:from_json(Text))
+    catch
+        _:_ -> malformed
+    end.
+
+parse_object(#{<<"addresses">> := [_ | _] = Texts} = Object) when length(Texts) =< ?ADDRESSES_MAX ->
+    #list{
+        version = parse_hex(map_get(<<"version">>, Object), 16),
+        cluster = parse_hex(map_get(<<"cluster">>, Object), 32),
+        members = lists:usort(lists:map(fun callsign_config:member/1, Texts)),
+        self = parse_address(map_get(<<"self">>, Object)),
+        local = parse_address(map_get(<<"local">>, Object))
+    }.
+
+%% These values become parts of requests.
+parse_hex(Text, Digits) when byte_size(Text) =:= Digits ->
+    nomatch = re:run(Text, "[^0-9a-f]"),
+    binary:copy(Text).
+
+parse_address(<<>>) -> none;
+parse_address(Text) -> address(callsign_config:member(Text)).

@@ -1,0 +1,88 @@
+%% What tests/conformance cannot see from outside of a node. The lists name scripted servers.
+-module(callsign_members_tests).
+
+-include_lib("eunit/include/eunit.hrl").
+
+-define(CLUSTER, "e470487619e541254d280c03376980c4").
+-define(CONFIRMED, "200 OK\r\nCallsign-Cluster: " ?CLUSTER).
+-define(GET, #{target => "/test", expect => <<"a">>}).
+
+members_test_() ->
+    callsign_fixture:tests(#{}, [
+        fun members_outlive_the_processes/0,
+        fun the_setting_prevents_learning/0,
+        fun short_requests_get_past_silent_endpoints/0,
+        fun only_a_refusal_by_another_cluster_has_no_effect/0
+    ]).
+
+members_outlive_the_processes() ->
+    start(#{}, serve("503 No"), [serve(?CONFIRMED)]),
+    [
+        begin
+            ok = supervisor:terminate_child(callsign_sup, Id),
+            {ok, _} = supervisor:restart_child(callsign_sup, Id)
+        end
+     || {Id, _, _, _} <- supervisor:which_children(callsign_sup)
+    ],
+    ?assertEqual(#{<<"a">> => 1}, callsign_fixture:ask(?GET)).
+
+the_setting_prevents_learning() ->
+    start(#{fixed_endpoints => true}, serve("503 No"), [serve(?CONFIRMED)]),
+    ?assertEqual([], callsign_roster:learned(callsign_members:roster())).
+
+%% Each request ends before a silence would begin another turn.
+short_requests_get_past_silent_endpoints() ->
+    start(#{}, serve(silent), [serve(?CONFIRMED) | [serve(silent) || _ <- lists:seq(1, 13)]]),
+    ?assertMatch({ok, _}, retry(20, callsign_request:new())).
+
+retry(Times, Client0) ->
+    case callsign_request:send(Client0, ?GET, callsign_clock:now() + 240) of
+        {{error, _}, Client} when Times > 1 -> retry(Times - 1, Client);
+        {Result, _Client} -> Result
+    end.
+
+only_a_refusal_by_another_cluster_has_no_effect() ->
+    ?assertMatch({error, {unknown, _}}, change_at("200 OK")),
+    ?assertMatch({error, {unknown, _}}, change_at("200 OK\r\nCallsign-Cluster: 1")),
+    ?assertMatch({error, {unavailable, _}}, change_at("421 Wrong")).
+
+%% With this pause, each endpoint gets one attempt.
+change_at(Head) ->
+    start(#{}, serve("503 No"), [serve(Head)]),
+    Change = maps:merge(?GET, #{idempotency_key => <<"k">>, headers => [], pause_ms => 30000}),
+    Deadline = callsign_clock:now() + 30000,
+    {Result, _Client} = callsign_request:send(callsign_request:new(), Change, Deadline),
+    Result.
+
+%% The settings last only for this run of the application.
+start(Settings, Given, Others) ->
+    callsign_fixture:restart(Settings#{endpoints => <<"http://", Given/binary>>}),
+    [application:unset_env(callsign, Key) || Key <- [endpoints | maps:keys(Settings)]],
+    Json = callsign_codec:to_json(#{
+        version => <<"7be1c4a09d3f5e62">>,
+        cluster => <<?CLUSTER>>,
+        addresses => [Given | Others],
+        self => Given,
+        local => Given
+    }),
+    callsign_members:learn(callsign_config:member(Given), iolist_to_binary(Json)).
+
+serve(Head) ->
+    {ok, Listener} = gen_tcp:listen(0, [binary, {ip, loopback}, {active, false}]),
+    {ok, Port} = inet:port(Listener),
+    [spawn(fun() -> accept(Listener, Head) end) || Head =/= silent],
+    <<"127.0.0.1:", (integer_to_binary(Port))/binary>>.
+
+accept(Listener, Head) ->
+    case gen_tcp:accept(Listener) of
+        {ok, Socket} ->
+            spawn(fun() -> accept(Listener, Head) end),
+            gen_tcp:recv(Socket, 0),
+            gen_tcp:send(Socket, ["HTTP/1.0 ", Head, "\r\n\r\n", body(Head)]),
+            gen_tcp:close(Socket);
+        {error, _} ->
+            ok
+    end.
+
+body("503" ++ _) -> "{\"type\":\"urn:callsign:problem:no_leader\"}";
+body(_Head) -> "{\"a\":1}".
