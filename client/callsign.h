@@ -167,6 +167,10 @@ struct callsign_config {
      * Programs that were built with version 0.3 or older print nothing. */
     callsign_trouble_cb on_trouble;
     void *trouble_data;
+    /* A handle that was given a member's own address learns the other members, and uses them when
+     * its endpoints fail. This switches that off, as CALLSIGN_FIXED_ENDPOINTS=1 in the environment
+     * does. A value of that variable other than "", "0" and "1" is INVALID. */
+    bool fixed_endpoints;
 };
 
 struct callsign_entry {

@@ -137,14 +137,30 @@ static bool find_token(const struct callsign_config *config, char from_file[TOKE
     return false;
 }
 
+/* Applies CALLSIGN_FIXED_ENDPOINTS. Returns false if its value is invalid. */
+static bool read_fixed_variable(struct channel_config *config)
+{
+    const char *value = getenv("CALLSIGN_FIXED_ENDPOINTS");
+
+    if (value == NULL || value[0] == '\0' || strcmp(value, "0") == 0) {
+        return true;
+    }
+    config->fixed_endpoints = true;
+    return strcmp(value, "1") == 0;
+}
+
 static enum callsign_result open_transport(struct callsign *c, const struct callsign_config *config,
                                            char *ret_why)
 {
-    struct channel_config owned = {.insecure_token = config->insecure_token};
+    struct channel_config owned = {.insecure_token = config->insecure_token,
+                                   .fixed_endpoints = config->fixed_endpoints};
     char why[CHANNEL_WHY_MAX] = "", from_file[TOKEN_FILE_MAX];
     const char *token;
     bool copied;
 
+    if (!read_fixed_variable(&owned)) {
+        return fail(ret_why, CALLSIGN_INVALID, "CALLSIGN_FIXED_ENDPOINTS must be 0 or 1");
+    }
     if (!is_readable(config->ca_file, why) || !is_readable(config->cert_file, why) ||
         !is_readable(config->key_file, why) || !find_token(config, from_file, &token, why)) {
         return fail(ret_why, CALLSIGN_INVALID, why);

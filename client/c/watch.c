@@ -9,7 +9,8 @@
  *
  * A replica ends its streams if it is not up to date, and sends a ping every second otherwise. So a
  * stream that is silent for 3 s is left (channel.h). The next replica gets only a short time to
- * begin, which doubles after each pass over all addresses.
+ * begin, which doubles after each pass over all addresses. Learned endpoints and former members
+ * are tried during the pauses, as soon as a scout has reached them (tour.h).
  *
  * `place` is the id of the last event that had one, until a reset. Without a place, a new
  * stream begins with all current names again, after a reset. Changes are reported in the
@@ -24,6 +25,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 #include <time.h>
 
 #include "base/clock.h"
@@ -34,7 +36,9 @@
 #include "client/c/local/local.h"
 #include "client/c/mark.h"
 #include "client/c/mirror/mirror.h"
+#include "client/c/net/scouts.h"
 #include "client/c/net/sse.h"
+#include "client/c/net/tour.h"
 
 enum {
     IDLE_MS = 15000,     /* replicas send a bookmark every 5 s; those of release 0.1.0 every 10 s */
@@ -44,6 +48,11 @@ enum {
 
 struct event_stream {
     struct watch *watch;
+    struct tour tour;
+    size_t index;       /* the endpoint of the last attempt */
+    uint64_t resume_ms; /* the end of the pause before the next attempt */
+    uint64_t broken_ms; /* when the last stream ended, or the watch began */
+    bool has_bytes;     /* the body of this response has begun */
     struct sse sse;
     struct callsign_event event; /* the event that is being processed */
     struct json_doc doc;
@@ -284,6 +293,10 @@ static bool on_sse(void *data, const struct sse_event *event)
     struct event_stream *s = data;
     bool continues = true;
 
+    if (strcmp(event->type, "members") == 0) {
+        transport_learn(s->watch->c->transport, s->index, event->data);
+        return true;
+    }
     s->event.kind = kind_of(event->type);
     if (s->event.kind == 0) {
         return true; /* an event of a later version */
@@ -319,6 +332,46 @@ static bool on_sse(void *data, const struct sse_event *event)
 
 /* --- Connections -------------------------------------------------------------- */
 
+static void learn_from_header(const struct event_stream *s)
+{
+    const struct channel_answer *from = channel_answer(s->watch->channel);
+
+    transport_learn(s->watch->c->transport, s->index, text_string(&from->members));
+}
+
+/* Begins another tour, at the endpoint of the last attempt. Returns false if that was dropped. */
+static bool renew_tour(struct event_stream *s)
+{
+    struct endpoints *before = s->tour.set;
+    size_t index;
+
+    transport_begin_tour(s->watch->c->transport, &s->tour);
+    index = endpoints_find(s->tour.set, &before->at[s->index]);
+    endpoints_release(before);
+    s->tour.trusted = 0;
+    if (index != ENDPOINTS_NONE) {
+        s->tour.first = index;
+    }
+    s->index = s->tour.first;
+    return index != ENDPOINTS_NONE;
+}
+
+/* Whether the endpoint of the stream was learned, and is not on the current list. */
+static bool is_dropped(const struct event_stream *s)
+{
+    const struct endpoint *e = &s->tour.set->at[s->index];
+    struct endpoints *current;
+    size_t index;
+
+    if (e->kind != ENDPOINT_LEARNED || !atomic_load(&s->tour.set->is_replaced)) {
+        return false;
+    }
+    current = transport_endpoints(s->watch->c->transport);
+    index = endpoints_find(current, e);
+    endpoints_release(current);
+    return index == ENDPOINTS_NONE;
+}
+
 static bool on_bytes(void *data, const char *bytes, size_t n)
 {
     struct event_stream *s = data;
@@ -326,6 +379,14 @@ static bool on_bytes(void *data, const char *bytes, size_t n)
     if (bytes == NULL) {
         sse_restart(&s->sse);
         return true;
+    }
+    if (!s->has_bytes) {
+        s->has_bytes = true;
+        atomic_store(&s->tour.set->is_doubted, false);
+        learn_from_header(s);
+    }
+    if (is_dropped(s)) {
+        return false;
     }
     if (!sse_feed(&s->sse, bytes, n)) {
         s->malformed = !s->ended;
@@ -358,10 +419,8 @@ static void put_target(const struct event_stream *s, struct text_buf *target)
 }
 
 /* Returns false if the watch has to stop. */
-static bool pause_ms(struct watch *w, uint64_t ms)
+static bool pause_until(struct watch *w, uint64_t until_ms)
 {
-    uint64_t until_ms = clock_now_ms() + ms;
-
     (void)pthread_mutex_lock(&w->lock);
     while (!atomic_load(&w->stopping) && transport_wait(&w->wake, &w->lock, until_ms)) {
     }
@@ -387,41 +446,55 @@ static enum callsign_result refuse(struct callsign_answer *a, const struct chann
     return call_finish(a, CALLSIGN_INVALID, from->code, message);
 }
 
-/* Counts the addresses of all endpoints. A host name may have one address for each replica. */
-static size_t count_addresses(const struct transport *t, struct channel *ch)
+/* Counts the addresses that each pass tries, but at least 1. A host name may have one address for
+ * each replica. Also starts the lookups that a failover needs. */
+static size_t count_addresses(const struct endpoints *set, struct channel *ch)
 {
-    size_t all = transport_addresses(t, ch, 0);
+    size_t all = 0;
 
-    for (size_t i = 1; i < transport_endpoints(t); i++) {
-        all += transport_addresses(t, ch, i);
+    for (size_t i = 0; i < set->count; i++) {
+        const size_t count = channel_addresses(ch, set->at[i].host, 0);
+
+        if (set->at[i].kind == ENDPOINT_GIVEN) {
+            all += count;
+        }
     }
-    return all;
+    return MAX(all, 1);
 }
 
 /* How long the next replica may take to begin its stream. */
 static uint64_t plan_begin(const struct event_stream *s, size_t addresses)
 {
+    const bool has_others = addresses > 1 || s->tour.set->count > 1;
     uint64_t ms = 2 * transport_patience_ms(s->watch->c->transport);
 
     for (size_t passes = s->failures / addresses; passes > 0 && ms < BEGIN_MAX_MS; passes--) {
         ms *= 2;
     }
-    return addresses > 1 && ms < BEGIN_MAX_MS ? ms : BEGIN_MAX_MS;
+    return has_others && ms < BEGIN_MAX_MS ? ms : BEGIN_MAX_MS;
+}
+
+static void take_scouted_connection(struct watch *w, struct endpoint *e)
+{
+    (void)pthread_mutex_lock(&w->lock);
+    if (!atomic_load(&w->stopping)) {
+        scouts_pass_connection(e, w->channel);
+    }
+    (void)pthread_mutex_unlock(&w->lock);
 }
 
 /* Reads the stream of one connection until it ends. */
-static enum channel_attempt follow_one(struct event_stream *s, struct channel *ch, size_t *index,
+static enum channel_attempt follow_one(struct event_stream *s, struct channel *ch,
                                        uint64_t begin_ms, char *why)
 {
-    struct transport *t = s->watch->c->transport;
+    struct endpoint *e = &s->tour.set->at[s->index];
     char header[MARK_HEADER_MAX];
-    const struct channel_request request = {.method = "GET",
-                                            .target = text_string(channel_target(ch)),
-                                            .condition =
-                                                s->has_place && s->mark != 0 ? header : NULL,
-                                            .sink = on_bytes,
-                                            .data = s,
-                                            .idle_ms = s->watch->idle_ms};
+    struct channel_request request = {.method = "GET",
+                                      .target = text_string(channel_target(ch)),
+                                      .condition = s->has_place && s->mark != 0 ? header : NULL,
+                                      .sink = on_bytes,
+                                      .data = s,
+                                      .idle_ms = s->watch->idle_ms};
     enum channel_attempt attempt;
 
     mark_format_header(s->mark, header);
@@ -431,13 +504,16 @@ static enum channel_attempt follow_one(struct event_stream *s, struct channel *c
     s->listing = !s->has_place;
     s->part_sent = 0;
     s->event_ms = clock_now_ms();
-    attempt = channel_try(ch, transport_url(t, *index), &request, begin_ms, why);
+    s->has_bytes = false;
+    endpoints_address(e, &request);
+    take_scouted_connection(s->watch, e);
+    attempt = channel_try(ch, e->url, &request, begin_ms, why);
+    if (!s->has_bytes) {
+        learn_from_header(s);
+    }
     if (attempt == CHANNEL_ANSWERED && !channel_is_type(ch, "text/event-stream") &&
         !channel_answer(ch)->denied) {
         s->malformed = true;
-    }
-    if (attempt != CHANNEL_ANSWERED || !s->connected) {
-        *index = (*index + 1) % transport_endpoints(t);
     }
     return attempt;
 }
@@ -445,8 +521,11 @@ static enum channel_attempt follow_one(struct event_stream *s, struct channel *c
 /* Whether no endpoint can serve the watch; then the response is filled in. */
 static bool no_endpoint_can_serve(struct event_stream *s, const struct channel *ch, const char *why)
 {
-    size_t endpoints = transport_endpoints(s->watch->c->transport);
+    const size_t endpoints = s->tour.set->count;
 
+    if (s->tour.set->counts[ENDPOINT_LEARNED] > 0) {
+        return false; /* these were replicas, and may return */
+    }
     s->strange = s->malformed && !s->connected ? s->strange + 1 : 0;
     s->guarded = channel_answer(ch)->guarded ? s->guarded + 1 : 0;
     if (s->strange == endpoints) {
@@ -490,7 +569,8 @@ static bool is_refused(struct event_stream *s, const struct channel *ch,
     } else {
         s->denials = 0;
     }
-    if (s->denials < addresses || awaits_token(s, ch)) {
+    if (s->denials < addresses || endpoints_have_hope(s->tour.set, s->broken_ms) ||
+        awaits_token(s, ch)) {
         return false;
     }
     *s->watch->answer = s->denial;
@@ -510,78 +590,154 @@ static void report_loss(const struct event_stream *s, const struct channel *ch, 
                  why[0] != '\0' ? why : "the stream ended without an event");
 }
 
-/* Counts a finished attempt, which found `failed` addresses unusable. Reports DISCONNECTED once all
- * addresses have failed. Returns false if the callback has ended the watch. */
-static bool note_end(struct event_stream *s, size_t failed, size_t addresses)
+/* Reports DISCONNECTED once all addresses have failed. Returns false if the callback has ended the
+ * watch. */
+static bool tell_loss(struct event_stream *s, const struct channel *ch, size_t addresses, char *why)
 {
-    if (s->connected && !s->malformed) {
-        s->failures = 0;
-        s->lost = 0;
-    } else {
-        s->failures++;
-        s->lost += failed;
+    const bool is_lost = s->lost >= addresses && !endpoints_have_hope(s->tour.set, s->broken_ms);
+
+    if (is_lost && !s->loss_told) {
+        s->loss_told = true;
+        if (!tell_kind(s, CALLSIGN_EVENT_DISCONNECTED)) {
+            return false;
+        }
     }
-    if (s->lost < addresses || s->loss_told) {
-        return true;
+    if (s->loss_told) {
+        tour_explain(&s->tour, why);
+        report_loss(s, ch, why);
     }
-    s->loss_told = true;
-    return tell_kind(s, CALLSIGN_EVENT_DISCONNECTED);
+    return true;
 }
 
 /* Returns the pause before the next attempt. It grows with each pass over all addresses. */
-static uint64_t plan_pause(const struct event_stream *s, const struct channel *ch,
-                           enum channel_attempt attempt, size_t addresses)
+static uint64_t plan_pause(const struct event_stream *s, const struct channel *ch, size_t addresses)
 {
     const uint64_t ms = transport_pause_ms(s->failures / addresses);
     const uint64_t wanted_ms = channel_answer(ch)->retry_after_ms;
 
-    if (s->failures == 0) {
-        return attempt == CHANNEL_LOST ? transport_jitter_ms(YIELD_MAX_MS) : 0;
-    }
     return addresses == 1 && wanted_ms > ms ? wanted_ms : ms / addresses;
+}
+
+/* After a stream that has worked, a new tour begins. If its end was orderly, the same endpoint gets
+ * the next attempt. Returns false if the watch has to stop. */
+static bool end_stream(struct event_stream *s, enum channel_attempt attempt)
+{
+    const bool remains = renew_tour(s);
+    struct endpoint *e = &s->tour.set->at[s->index];
+
+    s->failures = 0;
+    s->lost = 0;
+    s->broken_ms = clock_now_ms();
+    s->resume_ms = s->broken_ms;
+    if (remains && attempt != CHANNEL_ANSWERED) {
+        endpoints_note(e, false);
+        tour_visit(&s->tour, s->index);
+    } else if (remains && e->kind == ENDPOINT_LEARNED) {
+        tour_trust(&s->tour, s->index);
+    }
+    if (attempt != CHANNEL_LOST) {
+        return true;
+    }
+    s->resume_ms += transport_jitter_ms(YIELD_MAX_MS);
+    (void)tour_next(&s->tour); /* the scouts use that pause */
+    return pause_until(s->watch, s->resume_ms);
+}
+
+/* Makes an attempt at endpoint s->index. Returns false if the watch ends. */
+static bool try_endpoint(struct event_stream *s, struct channel *ch)
+{
+    struct endpoint *e = &s->tour.set->at[s->index];
+    const uint64_t begun_ms = clock_now_ms();
+    const uint64_t begin_ms = plan_begin(s, count_addresses(s->tour.set, ch));
+    char why[CHANNEL_WHY_MAX] = "";
+    enum channel_attempt attempt;
+    size_t addresses, failed = 1;
+
+    if (!s->has_place && s->told && !tell_kind(s, CALLSIGN_EVENT_RESET)) {
+        return false;
+    }
+    put_target(s, channel_target(ch));
+    tour_visit(&s->tour, s->index);
+    attempt = follow_one(s, ch, begin_ms, why);
+    addresses = count_addresses(s->tour.set, ch);
+    if (s->ended || atomic_load(&s->watch->stopping) || is_refused(s, ch, attempt, addresses) ||
+        no_endpoint_can_serve(s, ch, why)) {
+        return false;
+    }
+    if (s->connected && !s->malformed) {
+        return end_stream(s, attempt);
+    }
+    endpoints_note(e, false);
+    if (e->kind != ENDPOINT_GIVEN) {
+        return true;
+    }
+    if (attempt == CHANNEL_UNREACHABLE) {
+        failed = channel_addresses(ch, e->host, 0);
+    }
+    if (s->failures < addresses && begin_ms < BEGIN_MAX_MS &&
+        clock_now_ms() - begun_ms >= begin_ms) {
+        failed = 0; /* the replica may only be slow */
+    }
+    s->failures++;
+    s->lost += failed;
+    s->resume_ms = clock_now_ms() + plan_pause(s, ch, addresses);
+    return tell_loss(s, ch, addresses, why);
+}
+
+/* Waits for the end of the pause, and begins the next pass. Without a given member, whole passes
+ * count as failures. Returns false if the watch ends. */
+static bool begin_pass(struct event_stream *s, const struct channel *ch)
+{
+    const uint64_t until_ms = s->resume_ms;
+
+    if (s->tour.set->counts[ENDPOINT_GIVEN] == 0) {
+        char why[CHANNEL_WHY_MAX] = "";
+        const uint64_t now_ms = clock_now_ms();
+
+        s->resume_ms = MAX(now_ms, until_ms) + transport_pause_ms(s->failures);
+        s->failures++;
+        s->lost++;
+        if (!tell_loss(s, ch, 1, why)) {
+            return false;
+        }
+    }
+    if (!pause_until(s->watch, until_ms)) {
+        return false;
+    }
+    s->index = s->tour.first;
+    (void)renew_tour(s);
+    return true;
+}
+
+/* Makes the next attempt, or waits for it. Returns false if the watch ends. */
+static bool advance_watch(struct event_stream *s, struct channel *ch)
+{
+    const size_t index = tour_next(&s->tour);
+
+    if (index == ENDPOINTS_NONE) {
+        const uint64_t wait_ms = tour_wait_ms(&s->tour);
+        const uint64_t now_ms = clock_now_ms();
+
+        if (wait_ms != 0 && now_ms < s->resume_ms) {
+            return pause_until(s->watch, MIN(now_ms + wait_ms, s->resume_ms));
+        }
+        return begin_pass(s, ch);
+    }
+    if (s->tour.set->at[index].kind == ENDPOINT_GIVEN && !pause_until(s->watch, s->resume_ms)) {
+        return false;
+    }
+    s->index = index;
+    return try_endpoint(s, ch);
 }
 
 /* Reads one stream after the other until the watch ends. */
 static void follow(struct event_stream *s, struct channel *ch)
 {
-    struct watch *w = s->watch;
-    struct transport *t = w->c->transport;
-    size_t index = transport_first(t);
-
-    while (!atomic_load(&w->stopping)) {
-        char why[CHANNEL_WHY_MAX] = "";
-        const size_t tried = index;
-        const uint64_t begun_ms = clock_now_ms();
-        const uint64_t begin_ms = plan_begin(s, count_addresses(t, ch));
-        enum channel_attempt attempt;
-        size_t addresses, failed = 1;
-        bool continues;
-
-        if (!s->has_place && s->told && !tell_kind(s, CALLSIGN_EVENT_RESET)) {
-            return;
-        }
-        put_target(s, channel_target(ch));
-        attempt = follow_one(s, ch, &index, begin_ms, why);
-        addresses = count_addresses(t, ch);
-        if (s->ended || atomic_load(&w->stopping) || is_refused(s, ch, attempt, addresses) ||
-            no_endpoint_can_serve(s, ch, why)) {
-            return;
-        }
-        if (attempt == CHANNEL_UNREACHABLE) {
-            failed = transport_addresses(t, ch, tried);
-        }
-        if (s->failures < addresses && begin_ms < BEGIN_MAX_MS &&
-            clock_now_ms() - begun_ms >= begin_ms) {
-            failed = 0; /* the replica may only be slow */
-        }
-        continues = note_end(s, failed, addresses);
-        if (continues && s->loss_told) {
-            report_loss(s, ch, why);
-        }
-        if (!continues || !pause_ms(w, plan_pause(s, ch, attempt, addresses))) {
-            return;
-        }
+    s->broken_ms = clock_now_ms();
+    transport_begin_tour(s->watch->c->transport, &s->tour);
+    while (advance_watch(s, ch)) {
     }
+    endpoints_release(s->tour.set);
 }
 
 static void set_channel(struct watch *w, struct channel *ch)

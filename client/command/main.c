@@ -108,7 +108,8 @@ static int run(const struct options *o)
                                      .cert_file = o->cert_file,
                                      .key_file = o->key_file,
                                      .insecure_token = o->insecure_token,
-                                     .on_trouble = on_trouble};
+                                     .on_trouble = on_trouble,
+                                     .fixed_endpoints = o->fixed_endpoints};
     static char why[CALLSIGN_MESSAGE_MAX];
     static char token[TOKEN_FILE_MAX];
     struct callsign *c = NULL;

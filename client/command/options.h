@@ -212,6 +212,7 @@ struct options {
     const char *cert_file;
     const char *key_file;
     bool insecure_token;
+    bool fixed_endpoints;
     /* These settings as the profile has them, for the job of `callsign run`, or NULL. */
     const char *profile_timeout;
     const char *profile_color;

@@ -464,6 +464,8 @@ const struct options_spec options_specs[] = {
     {"endpoint", "URL", ON_ALL, set_endpoint, 0,
      "address of a replica. Several with commas, or by\nrepeating it: if one fails, the next is "
      "tried\n(default: CALLSIGN_ENDPOINTS, or\n" OPTIONS_ENDPOINT_DEFAULT ")"},
+    {"fixed-endpoints", NULL, ON_ALL, NULL, TO(fixed_endpoints),
+     "do not learn the other members of the cluster\n(CALLSIGN_FIXED_ENDPOINTS=1)"},
     {"profile", "NAME", ON_ALL, NULL, TO(profile),
      "section of ~/.config/callsign/config, which has\nthese options (default: CALLSIGN_PROFILE, "
      "or "

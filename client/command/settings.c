@@ -375,7 +375,32 @@ static bool check_ca(const char *path, char *ret_why)
     return true;
 }
 
-static bool choose_cluster(struct options *o, char *ret_why)
+/* --- The cluster ----------------------------------------------------------------------------- */
+
+/* Whether the command asks only its given endpoints. `is_explicit`: they are neither those of a
+ * profile nor those of a lock. */
+static bool keeps_to_endpoints(enum options_command command, bool is_explicit)
+{
+    switch (command) {
+    case OPTIONS_HEALTH:
+    case OPTIONS_DOCTOR:
+    case OPTIONS_KUBERNETES_PREPARE:
+    case OPTIONS_KUBERNETES_PUBLISH:
+    case OPTIONS_KUBERNETES_SHRINK:
+    case OPTIONS_KUBERNETES_RESTORE:
+        return true;
+    case OPTIONS_LEAD:
+    case OPTIONS_WATCH:
+    case OPTIONS_GROUP_WATCH:
+    case OPTIONS_NODE_KEEP:
+    case OPTIONS_GATEWAY:
+        return false;
+    default:
+        return is_explicit;
+    }
+}
+
+static bool choose_cluster(struct options *o, bool *is_explicit, char *ret_why)
 {
     const char *name = o->profile;
     bool has_endpoint = o->endpoints_count > 0;
@@ -394,13 +419,18 @@ static bool choose_cluster(struct options *o, char *ret_why)
     if (name != NULL || (!has_endpoint && !has_variables())) {
         return use_profile(o, name, ret_why);
     }
+    *is_explicit = has_endpoint || get_variable("CALLSIGN_ENDPOINTS") != NULL;
     return use_variables(o, ret_why);
 }
 
 bool settings_complete(struct options *o, char *ret_why)
 {
-    const bool done = choose_cluster(o, ret_why);
+    bool is_explicit = o->endpoints_count > 0;
+    const bool done = choose_cluster(o, &is_explicit, ret_why);
 
+    if (keeps_to_endpoints(o->command, is_explicit)) {
+        o->fixed_endpoints = true;
+    }
     if (o->endpoints_count == 0) {
         o->endpoints[o->endpoints_count++] = OPTIONS_ENDPOINT_DEFAULT;
     }

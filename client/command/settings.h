@@ -20,6 +20,7 @@
  *      that worked without the file still do the same.
  *   4. A file that exists and cannot be understood is an error, never the default endpoint.
  *   5. A job of `callsign run` that names no cluster uses that of its lock (job_variables.h).
+ *   6. A single request with --endpoint or CALLSIGN_ENDPOINTS asks only those endpoints.
  *
  * Threads: one. Memory: static, which the options refer to.
  */

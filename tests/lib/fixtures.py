@@ -35,7 +35,24 @@ def pytest_report_header():
     return [f"callsign: programs of {clusters.BUILD}, CALLSIGN_SEED={SEED}"]
 
 
+class MemberCaches:
+    """Keeps the command's cache of members out of the home directory, and empties it for each test.
+    XDG_CACHE_HOME would also move the caches of compilers."""
+
+    def __init__(self) -> None:
+        self.path = pathlib.Path(tempfile.mkdtemp(prefix="callsign-cache-"))
+        os.environ["CACHE_DIRECTORY"] = str(self.path)
+
+    def pytest_runtest_logstart(self) -> None:
+        shutil.rmtree(self.path / "callsign", ignore_errors=True)
+
+    def pytest_unconfigure(self) -> None:
+        shutil.rmtree(self.path, ignore_errors=True)
+
+
 def pytest_configure(config):
+    if not config.pluginmanager.has_plugin("member-caches"):
+        config.pluginmanager.register(MemberCaches(), "member-caches")
     # Linux may divide the CPU among sessions first, and each daemon has its own. In one common
     # session, all workers together would get only as much CPU time as one daemon.
     if hasattr(config, "workerinput") and os.getsid(0) != os.getpid():

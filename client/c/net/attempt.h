@@ -41,8 +41,7 @@ struct channel_config {
     char *key_file;
     bool insecure_token;             /* the token may be sent over http to other machines */
     struct credentials *credentials; /* tracks changes of the files; needed with `token_file` */
-    /* Resolvers that the channels share, or NULL. For other endpoints, each has its own. */
-    struct host *hosts;
+    bool fixed_endpoints;            /* no members are learned */
     /* Called before each TLS connection, by any thread, to update `ca_file`; may be NULL. */
     void (*update_ca)(const char *path);
 };
@@ -50,7 +49,7 @@ struct channel_config {
 /* The result of one attempt. */
 enum channel_attempt {
     CHANNEL_ANSWERED,    /* a replica decided */
-    CHANNEL_UNREACHABLE, /* nothing was sent */
+    CHANNEL_UNREACHABLE, /* nothing was sent, or another cluster has refused it */
     CHANNEL_REFUSED,     /* 503, or 429 and the like of a gateway: nothing was done */
     CHANNEL_LOST,        /* sent, and the outcome is not known */
 };
@@ -91,12 +90,16 @@ struct channel_request {
     uint64_t idle_ms;
     uint64_t connect_ms;         /* limit for connecting; 0: that of the attempt */
     struct channel_alarm *alarm; /* NULL: none */
+    struct host *host;           /* that of the endpoint; NULL: the channel resolves it alone */
+    const char *members_version; /* Callsign-Members, or NULL */
+    const char *cluster; /* a response counts only if it confirms this identity; may be NULL */
 };
 
 /* Owned by the channel; valid until its next attempt. */
 struct channel_answer {
     long status; /* the HTTP status, or 0 without a response */
     struct text_buf body;
+    struct text_buf members;     /* Callsign-Members; empty if the header is missing */
     struct json_doc doc;         /* the body; no nodes if it is not JSON */
     char code[CHANNEL_CODE_MAX]; /* the error code, or "" */
     bool has_revision;

@@ -72,6 +72,7 @@ struct channel *channel_new(const struct channel_config *config)
     text_init(&ch->common, HEADERS_MAX);
     text_init(&ch->out, 2 * REQUEST_MAX + HEADERS_MAX);
     text_init(&ch->answer.body, CHANNEL_BODY_MAX);
+    text_init(&ch->answer.members, HEADERS_MAX);
     return ch;
 }
 
@@ -92,6 +93,7 @@ void channel_free(struct channel *ch)
     text_fini(&ch->common);
     text_fini(&ch->out);
     text_fini(&ch->answer.body);
+    text_fini(&ch->answer.members);
     json_doc_fini(&ch->answer.doc);
     free(ch);
 }
@@ -247,7 +249,12 @@ static bool set_out(struct channel *ch, const struct channel_request *request)
     text_put_string(t, request->method);
     text_put(t, " ", 1);
     text_put_string(t, request->target);
+    if (request->cluster != NULL) {
+        text_put_string(t, strchr(request->target, '?') != NULL ? "&cluster=" : "?cluster=");
+        text_put_string(t, request->cluster);
+    }
     text_put(t, ch->common.data, ch->common.len);
+    put_header(t, "Callsign-Members: ", request->members_version);
     put_header(t, "", request->condition);
     put_header(t, "Idempotency-Key: ", request->key);
     if (request->sequence != 0) {
@@ -292,8 +299,14 @@ static void reset_answer(struct channel_answer *a)
         json_doc_fini(&a->doc);
     }
     text_clear(&a->body);
+    text_clear(&a->members);
     a->doc.count = 0;
-    *a = (struct channel_answer){.body = a->body, .doc = a->doc};
+    *a = (struct channel_answer){.body = a->body, .members = a->members, .doc = a->doc};
+}
+
+void channel_forget_answer(struct channel *ch)
+{
+    reset_answer(&ch->answer);
 }
 
 static void read_answer(struct channel_answer *a)
@@ -392,6 +405,9 @@ static bool open_connection(struct channel *ch, struct roundtrip *x, const char 
         ch->config->update_ca(ch->config->ca_file);
     }
     set_common(ch, endpoint);
+    if (x->request->host != NULL) {
+        connection_share_host(x->connection, x->request->host);
+    }
     if (connection_open(x->connection, endpoint, left_ms)) {
         return true;
     }
@@ -477,6 +493,8 @@ enum channel_attempt channel_try(struct channel *ch, const char *endpoint,
         is_outdated = answered && kept && has_old_token(ch);
         if (is_outdated) {
             connection_close(ch->connection);
+        } else if (x.declined) {
+            connection_avoid(ch->connection);
         } else {
             sent = sent || x.sent; /* a refused request had no effect */
         }
@@ -504,19 +522,7 @@ enum channel_attempt channel_try(struct channel *ch, const char *endpoint,
     return attempt;
 }
 
-unsigned channel_addresses(struct channel *ch, const char *endpoint, uint64_t timeout_ms)
+unsigned channel_addresses(struct channel *ch, const struct host *host, uint64_t timeout_ms)
 {
-    return connection_addresses(ch->connection, endpoint, timeout_ms);
-}
-
-unsigned channel_known_addresses(struct channel *ch, const char *endpoint)
-{
-    struct resolver *host = connection_resolver(ch->connection, endpoint);
-    unsigned count;
-
-    if (host == NULL) {
-        return 1;
-    }
-    count = resolver_count(host);
-    return MAX(count, 1);
+    return connection_addresses(ch->connection, host, timeout_ms);
 }

@@ -5,7 +5,7 @@
  *   1. An attempt ends at its timeout, including name resolution.
  *   2. Redirects are not followed and no proxy is used: a status always comes
  *      from the endpoint.
- *   3. CHANNEL_UNREACHABLE means that no byte of the request was sent.
+ *   3. CHANNEL_UNREACHABLE means that no byte of the request has reached the cluster.
  *   4. A request that is refused with 401 or 403 over a kept connection is sent again if the file
  *      has another token now.
  *   5. A token is sent only over TLS or to a loopback address, unless the configuration allows
@@ -39,10 +39,7 @@ enum channel_attempt channel_try(struct channel *ch, const char *endpoint,
 
 /* Returns the number of addresses of an endpoint, at least 1. After a failure, the next attempt
  * uses the next address. Looks up a name that is not known yet, for at most timeout_ms. */
-unsigned channel_addresses(struct channel *ch, const char *endpoint, uint64_t timeout_ms);
-
-/* The same without a lookup. */
-unsigned channel_known_addresses(struct channel *ch, const char *endpoint);
+unsigned channel_addresses(struct channel *ch, const struct host *host, uint64_t timeout_ms);
 
 enum channel_course { CHANNEL_SAME_ADDRESS, CHANNEL_ELSEWHERE };
 
@@ -60,6 +57,7 @@ uint64_t channel_used_ms(const struct channel *ch);
 void channel_disconnect(struct channel *ch);
 
 const struct channel_answer *channel_answer(const struct channel *ch);
+void channel_forget_answer(struct channel *ch);
 void channel_swap_answers(struct channel *a, struct channel *b);
 
 /* Whether the last response has that media type; parameters are ignored. */

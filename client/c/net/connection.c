@@ -45,7 +45,7 @@ void connection_init(struct connection *c, const struct channel_config *config)
 void connection_fini(struct connection *c)
 {
     connection_close(c);
-    host_free_all(&c->hosts);
+    host_release(c->target);
     free(c->last_certificate);
     (void)pthread_mutex_destroy(&c->lock);
 }
@@ -477,14 +477,19 @@ static CURLcode connect_once(struct connection *c, const char *endpoint, uint64_
     return code;
 }
 
-struct resolver *connection_resolver(struct connection *c, const char *endpoint)
+/* Takes the reference to `host`, which may be NULL. */
+static void set_target(struct connection *c, struct host *host)
 {
-    struct resolver *shared = host_get(c->config->hosts, endpoint);
+    host_release(c->target);
+    c->target = host;
+    c->host = host != NULL ? host->resolver : NULL;
+}
 
-    if (shared != NULL) {
-        return shared;
+void connection_share_host(struct connection *c, struct host *host)
+{
+    if (host != c->target) {
+        set_target(c, host_retain(host));
     }
-    return host_find(&c->hosts, endpoint);
 }
 
 /* Waits for the running lookup, but only for a moment if there are addresses from earlier. Returns
@@ -633,7 +638,9 @@ bool connection_open(struct connection *c, const char *endpoint, uint64_t timeou
     c->certificate_end = 0;
     c->block_ms = 0;
     c->is_tls = strncmp(endpoint, "https:", 6) == 0;
-    c->host = connection_resolver(c, endpoint);
+    if (c->target == NULL || strcmp(c->target->url, endpoint) != 0) {
+        set_target(c, host_new(endpoint));
+    }
     code = connect_endpoint(c, endpoint, timeout_ms);
     c->untrusted = is_trouble_with_tls(code);
     c->guarded = c->guarded && !c->tried;
@@ -660,20 +667,13 @@ void connection_avoid(struct connection *c)
     }
 }
 
-unsigned connection_addresses(struct connection *c, const char *endpoint, uint64_t timeout_ms)
+unsigned connection_addresses(struct connection *c, const struct host *host, uint64_t timeout_ms)
 {
-    struct resolver *host = connection_resolver(c, endpoint);
-    unsigned count;
-
-    if (host == NULL) {
-        return 1;
+    if (host->resolver != NULL && resolver_count(host->resolver) == 0) {
+        resolver_ask(host->resolver);
+        (void)await_lookup(c, host->resolver, timeout_ms);
     }
-    count = resolver_count(host);
-    if (count == 0) {
-        resolver_ask(host);
-        count = await_lookup(c, host, timeout_ms);
-    }
-    return MAX(count, 1);
+    return host_addresses(host);
 }
 
 /* --- Bytes ------------------------------------------------------------------------------ */

@@ -44,7 +44,7 @@ struct connection {
     /* The alarm of the current attempt, or NULL. It is cleared when the first byte arrives. */
     struct channel_alarm *alarm;
     char *endpoint;               /* URL of the connected endpoint */
-    struct host *hosts;           /* resolvers of endpoints that `config` does not have */
+    struct host *target;          /* the last endpoint; this reference keeps `host` alive */
     struct resolver *host;        /* resolver of the last endpoint; NULL for an IP address */
     struct sockaddr_storage to;   /* the last address that was tried, if `host` is set */
     struct sockaddr_storage hint; /* address to try first next time; unset if its family is 0 */
@@ -73,17 +73,17 @@ struct connection {
 void connection_init(struct connection *c, const struct channel_config *config);
 void connection_fini(struct connection *c);
 
+/* Lets the next connection to its endpoint use the addresses of `host`, which it retains. */
+void connection_share_host(struct connection *c, struct host *host);
 /* Opens a new connection in place of the current one. Returns false if connecting fails. */
 bool connection_open(struct connection *c, const char *endpoint, uint64_t timeout_ms);
 void connection_close(struct connection *c);
 /* The last address was connected, but is of no use now. If its host has others, closes the
  * connection, and the next one goes to another address. */
 void connection_avoid(struct connection *c);
-/* The resolver of an endpoint, as from host_find(). */
-struct resolver *connection_resolver(struct connection *c, const char *endpoint);
 /* The number of addresses of an endpoint, at least 1. Looks up a name that is not known yet, for at
  * most timeout_ms. */
-unsigned connection_addresses(struct connection *c, const char *endpoint, uint64_t timeout_ms);
+unsigned connection_addresses(struct connection *c, const struct host *host, uint64_t timeout_ms);
 
 /* Whether there is an open connection to `endpoint` that can take a request: it has received
  * nothing since the last response. */

@@ -7,7 +7,9 @@
 
 #include "base/clock.h"
 #include "base/thread.h"
+#include "client/c/net/host.h"
 #include "client/c/net/jitter.h"
+#include "client/c/net/scouts.h"
 
 /* A replica is probed after this long without a byte, and has as long to answer. */
 enum { PROBE_MS = 1500 };
@@ -45,11 +47,10 @@ void hedge_fini(struct hedge *h)
     (void)pthread_mutex_destroy(&h->lock);
 }
 
-void hedge_begin_round(struct hedge *h, size_t first)
+void hedge_begin_round(struct hedge *h)
 {
     (void)pthread_mutex_lock(&h->lock);
-    h->first = first;
-    h->tried = 0;
+    h->lacks_successor = false;
     h->helped = 0;
     h->repeats = 0;
     h->repeat_ms = 0;
@@ -57,10 +58,9 @@ void hedge_begin_round(struct hedge *h, size_t first)
     (void)pthread_mutex_unlock(&h->lock);
 }
 
-size_t hedge_next(const struct hedge *h, size_t *ret_left)
+static struct endpoint *endpoint_of(const struct hedge_flight *f)
 {
-    *ret_left = h->count - h->tried;
-    return (h->first + h->tried * h->step) % h->count;
+    return &f->hedge->tour->set->at[f->result.index];
 }
 
 /* `winner` may be NULL. */
@@ -93,36 +93,56 @@ void hedge_interrupt(void *data)
 
 static void *run_helper(void *data);
 
+/* With the lock held. Chooses the next endpoint. Returns false if there is none now. */
+static bool choose_endpoint(struct hedge *h, const struct hedge_flight *before,
+                            struct hedge_flight *f)
+{
+    (void)before;
+    f->result.index = tour_next(h->tour);
+    h->lacks_successor = f->result.index == ENDPOINTS_NONE;
+    return !h->lacks_successor;
+}
+
 /* With the lock held. Chooses the next endpoint or, if none is left, the next address of the host
  * name of `before`. Returns false if there is neither. */
 static bool choose_target(struct hedge *h, const struct hedge_flight *before,
                           struct hedge_flight *f)
 {
-    const char *url = h->urls[before->result.index];
-    size_t left;
-
-    f->result.index = hedge_next(h, &left);
-    if (left > 0) {
+    if (choose_endpoint(h, before, f)) {
         return true;
     }
     f->result.index = before->result.index;
     f->address = before->address + 1;
     channel_steer(f->channel, before->channel, CHANNEL_ELSEWHERE);
-    return f->address < channel_known_addresses(before->channel, url);
+    return f->address < host_addresses(endpoint_of(before)->host);
 }
 
-/* With the lock held. Chooses the endpoint with the fewest attempts in progress. If several
+/* With the lock held. Chooses the visited endpoint with the fewest attempts in progress. If several
  * endpoints are all silent, they are probably slow, and get only one more attempt in total. */
 static bool choose_repeat(struct hedge *h, const struct hedge_flight *before,
                           struct hedge_flight *f)
 {
-    size_t best = (h->first + h->repeats * h->step) % h->count;
-    size_t running = 0;
+    struct tour *tour = h->tour;
+    size_t visited[ENDPOINTS_MAX] = {0};
+    size_t count = 0, running = 0;
+    size_t best;
 
-    for (size_t i = 0; i < h->count; i++) {
-        running += h->running[i];
-        if (h->running[i] < h->running[best]) {
-            best = i;
+    tour_renew(tour);
+    if (tour_next(tour) != ENDPOINTS_NONE) {
+        return false;
+    }
+    for (size_t i = 0; i < tour->set->count; i++) {
+        const size_t index = (tour->first + i) % tour->set->count;
+
+        if (tour_has_visited(tour, index)) {
+            visited[count++] = index;
+        }
+    }
+    best = visited[h->repeats % MAX(count, 1)];
+    for (size_t i = 0; i < count; i++) {
+        running += h->running[visited[i]];
+        if (h->running[visited[i]] < h->running[best]) {
+            best = visited[i];
         }
     }
     f->result.index = best;
@@ -131,7 +151,7 @@ static bool choose_repeat(struct hedge *h, const struct hedge_flight *before,
     if (best == before->result.index) {
         channel_steer(f->channel, before->channel, CHANNEL_ELSEWHERE);
     }
-    return h->tried == h->count && (h->count == 1 || running <= h->count);
+    return count == 1 || running <= count;
 }
 
 /* Starts a helper, in the thread of the attempt `before`. Without memory or a thread, the caller
@@ -153,12 +173,11 @@ static void start_helper(struct hedge_flight *before,
     may_start = next->flight.channel != NULL && !h->over && h->helped < HEDGE_HELPERS_MAX &&
                 clock_now_ms() < h->deadline_ms;
     if (may_start && choose(h, before, &next->flight)) {
+        scouts_pass_connection(endpoint_of(&next->flight), next->flight.channel);
         started = thread_create(&next->thread, NULL, run_helper, next) == 0;
     }
     if (started) {
-        if (next->flight.address == 0) {
-            h->tried++;
-        }
+        tour_visit(h->tour, next->flight.result.index);
         h->helped++;
         h->running[next->flight.result.index]++;
         list_push_back(&h->helpers, &next->flight.link);
@@ -197,6 +216,30 @@ static uint64_t plan_repeat(const struct hedge *h, uint64_t since_ms)
     return since_ms + interval_ms - jitter_below(interval_ms / 4 + 1);
 }
 
+/* Starts the missing successor if a scout has reached an endpoint, and looks again soon. */
+static void follow_scouts(struct hedge_flight *f)
+{
+    struct hedge *h = f->hedge;
+    bool has_endpoint = false;
+    uint64_t wait_ms;
+
+    (void)pthread_mutex_lock(&h->lock);
+    if (h->lacks_successor) {
+        has_endpoint = tour_next(h->tour) != ENDPOINTS_NONE;
+        h->lacks_successor = !has_endpoint;
+    }
+    wait_ms = tour_wait_ms(h->tour);
+    (void)pthread_mutex_unlock(&h->lock);
+    if (has_endpoint) {
+        start_helper(f, choose_endpoint);
+    }
+    if (wait_ms != 0) {
+        const uint64_t again_ms = clock_now_ms() + wait_ms;
+
+        f->alarm.at_ms = MIN(f->alarm.at_ms, again_ms);
+    }
+}
+
 /* All silent attempts wait for the next repeat, and the first that wakes up starts it. */
 static bool on_late(void *data)
 {
@@ -220,6 +263,7 @@ static bool on_late(void *data)
     if (is_due && now_ms < h->pace.until_ms) {
         start_helper(f, choose_repeat);
     }
+    follow_scouts(f);
     return true;
 }
 
@@ -229,7 +273,7 @@ static bool on_late(void *data)
  * itself if it loses contact with the others. */
 static bool on_silence(void *data)
 {
-    static const struct channel_request livez = {.method = "GET", .target = "/livez"};
+    struct channel_request livez = {.method = "GET", .target = "/livez"};
     struct hedge_flight *f = data;
     struct hedge *h = f->hedge;
     const uint64_t now_ms = clock_now_ms();
@@ -245,8 +289,9 @@ static bool on_silence(void *data)
     if (!probes) {
         return true;
     }
+    endpoints_address(endpoint_of(f), &livez);
     channel_steer(h->probe, f->channel, CHANNEL_SAME_ADDRESS);
-    (void)channel_try(h->probe, h->urls[f->result.index], &livez, PROBE_MS, why);
+    (void)channel_try(h->probe, endpoint_of(f)->url, &livez, PROBE_MS, why);
     f->alarm.at_ms = clock_now_ms() + PROBE_MS;
     return channel_answer(h->probe)->status != 0;
 }
@@ -258,6 +303,7 @@ static void run_attempt(struct hedge_flight *f, uint64_t timeout_ms, char *ret_w
     const struct hedge *h = f->hedge;
     struct channel_request request = *h->request;
 
+    endpoints_address(endpoint_of(f), &request);
     f->result.begun_ms = clock_now_ms();
     f->alarm = (struct channel_alarm){.data = f};
     request.alarm = &f->alarm;
@@ -274,8 +320,7 @@ static void run_attempt(struct hedge_flight *f, uint64_t timeout_ms, char *ret_w
         f->alarm.ring = on_silence;
         break;
     }
-    f->result.attempt =
-        channel_try(f->channel, h->urls[f->result.index], &request, timeout_ms, ret_why);
+    f->result.attempt = channel_try(f->channel, endpoint_of(f)->url, &request, timeout_ms, ret_why);
     f->result.took_ms = clock_now_ms() - f->result.begun_ms;
 }
 
@@ -305,7 +350,9 @@ static void set_trying(struct hedge *h, size_t index, bool trying)
     (void)pthread_mutex_lock(&h->lock);
     h->trying = trying;
     if (trying) {
-        h->tried++;
+        tour_visit(h->tour, index);
+        scouts_pass_connection(&h->tour->set->at[index], h->channel);
+        h->lacks_successor = false;
         h->running[index]++;
     } else {
         h->running[index]--;
@@ -316,12 +363,12 @@ static void set_trying(struct hedge *h, size_t index, bool trying)
     (void)pthread_mutex_unlock(&h->lock);
 }
 
-void hedge_try(struct hedge *h, uint64_t timeout_ms, char *ret_why, struct hedge_result *ret)
+void hedge_try(struct hedge *h, size_t index, uint64_t timeout_ms, char *ret_why,
+               struct hedge_result *ret)
 {
     struct hedge_flight f = {.hedge = h, .channel = h->channel};
-    size_t left;
 
-    f.result.index = hedge_next(h, &left);
+    f.result.index = index;
     h->attempt_ms = timeout_ms;
     set_trying(h, f.result.index, true);
     run_attempt(&f, timeout_ms, ret_why);

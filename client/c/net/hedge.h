@@ -28,8 +28,9 @@
 
 #include "base/list.h"
 #include "client/c/net/channel.h"
+#include "client/c/net/tour.h"
 
-enum { HEDGE_HELPERS_MAX = 16, HEDGE_URLS_MAX = 16 };
+enum { HEDGE_HELPERS_MAX = 16 };
 
 enum hedge_kind { HEDGE_NONE, HEDGE_OTHERS, HEDGE_PROBE };
 
@@ -46,42 +47,39 @@ struct hedge {
     enum hedge_kind kind;
     struct channel *channel;
     const struct channel_request *request; /* must not change while helpers run */
-    char *const *urls;
-    size_t count;
-    size_t step; /* from one endpoint to the next; coprime to `count` */
+    struct tour *tour;                     /* the caller uses it only while no helper runs */
     struct hedge_pace pace;
     uint64_t patience_ms; /* HEDGE_OTHERS: the next attempt begins after this much silence */
     uint64_t deadline_ms;
 
     uint64_t attempt_ms;  /* time limit of each helper */
     pthread_mutex_t lock; /* protects the members below */
-    size_t first, tried;  /* the endpoint with which the round began, and how many have begun */
+    bool lacks_successor; /* an attempt was silent or failed, and the tour had no endpoint */
     unsigned helped;      /* helpers in this round */
     unsigned repeats;     /* repeats in this round */
     uint64_t repeat_ms;   /* when the next one is due; 0: not planned yet */
-    uint8_t running[HEDGE_URLS_MAX]; /* attempts in progress at each endpoint */
-    bool trying;                     /* the caller makes an attempt */
-    bool over;                       /* no more helpers begin in this round */
-    struct list helpers;             /* helpers whose results are not collected yet */
+    uint8_t running[ENDPOINTS_MAX]; /* attempts in progress at each endpoint */
+    bool trying;                    /* the caller makes an attempt */
+    bool over;                      /* no more helpers begin in this round */
+    struct list helpers;            /* helpers whose results are not collected yet */
     struct channel *probe;
 };
 
 struct hedge_result {
     enum channel_attempt attempt;
-    size_t index; /* index of the endpoint in `urls` */
+    size_t index; /* index of the endpoint in the set of the tour */
     uint64_t begun_ms, took_ms;
 };
 
 void hedge_init(struct hedge *h);
 void hedge_fini(struct hedge *h);
 
-/* Begins a round over all endpoints. No helper may run. */
-void hedge_begin_round(struct hedge *h, size_t first);
-/* The endpoint of the next hedge_try(), and how many are left in the round. No helper may run. */
-size_t hedge_next(const struct hedge *h, size_t *ret_left);
+/* Begins a round, for which the caller has begun the tour. No helper may run. */
+void hedge_begin_round(struct hedge *h);
 
-/* Makes an attempt at the next endpoint. For ret_why see channel_try(). */
-void hedge_try(struct hedge *h, uint64_t timeout_ms, char *ret_why, struct hedge_result *ret);
+/* Makes an attempt at endpoint `index`, from tour_next(). For ret_why see channel_try(). */
+void hedge_try(struct hedge *h, size_t index, uint64_t timeout_ms, char *ret_why,
+               struct hedge_result *ret);
 /* Waits for the oldest helper, and moves its response to the channel. Returns false if there is
  * none. */
 bool hedge_collect(struct hedge *h, char *ret_why, struct hedge_result *ret);

@@ -17,15 +17,44 @@ static bool visits_all(size_t step, size_t count)
     return true;
 }
 
-void home_init(struct home *h, size_t count)
+static bool is_candidate(const struct home *h, size_t index)
 {
-    *h = (struct home){.count = count};
-    h->index = (size_t)jitter_below(count);
-    if (count > 1) {
-        h->step = 1 + (size_t)jitter_below(count - 1);
+    return (h->candidates >> index & 1) != 0;
+}
+
+static void draw_home(struct home *h)
+{
+    uint32_t rest = h->candidates;
+
+    for (uint64_t n = jitter_below((uint64_t)__builtin_popcount(rest)); n > 0; n--) {
+        rest &= rest - 1; /* clears the lowest bit */
     }
-    while (!visits_all(h->step, count)) {
+    h->index = (size_t)__builtin_ctz(rest);
+}
+
+void home_init(struct home *h, uint32_t candidates, size_t given_count)
+{
+    *h = (struct home){.candidates = candidates};
+    draw_home(h);
+    if (given_count > 1) {
+        h->step = 1 + (size_t)jitter_below(given_count - 1);
+    }
+    while (!visits_all(h->step, given_count)) {
         h->step++;
+    }
+}
+
+void home_inherit(struct home *h, size_t to, const struct home *before, size_t from)
+{
+    h->responses[to] = before->responses[from];
+    h->fastest_ms[to] = before->fastest_ms[from];
+    if (before->index == from && is_candidate(h, to)) {
+        h->index = to;
+    }
+    if (before->is_used && before->at == from) {
+        h->is_used = true;
+        h->at = to;
+        h->return_ms = before->return_ms;
     }
 }
 
@@ -48,8 +77,10 @@ static bool is_far(const struct home *h, size_t index)
     if (h->responses[index] < RESPONSES_MIN) {
         return false;
     }
-    for (size_t i = 0; i < h->count; i++) {
-        if (h->responses[i] > 0 && h->fastest_ms[index] > 2 * h->fastest_ms[i] + FAR_MS) {
+    for (size_t i = 0; i < HOME_ENDPOINTS_MAX; i++) {
+        const bool is_comparable = is_candidate(h, i) && h->responses[i] > 0;
+
+        if (is_comparable && h->fastest_ms[index] > 2 * h->fastest_ms[i] + FAR_MS) {
             return true;
         }
     }
@@ -62,8 +93,8 @@ void home_measure(struct home *h, size_t index, uint64_t took_ms)
         h->fastest_ms[index] = took_ms;
     }
     h->responses[index]++;
-    /* The loop ends, because the fastest endpoint is not far. */
+    /* The loop ends, because the fastest candidate is not far. */
     while (is_far(h, h->index)) {
-        h->index = (size_t)jitter_below(h->count);
+        draw_home(h);
     }
 }

@@ -14,20 +14,24 @@
 #include <stddef.h>
 #include <stdint.h>
 
-enum { HOME_ENDPOINTS_MAX = 16 };
+enum { HOME_ENDPOINTS_MAX = 32 };
 
 struct home {
-    size_t count;
-    size_t index;       /* the home */
-    size_t step;        /* from an endpoint that fails to the next; constant */
-    bool is_used;       /* a heartbeat was answered, and `at` is valid */
-    size_t at;          /* the endpoint that is used now */
-    uint64_t return_ms; /* when the home is tried again */
+    uint32_t candidates; /* a bit for each endpoint that may be the home */
+    size_t index;        /* the home */
+    size_t step;         /* from a given endpoint that fails to the next; constant */
+    bool is_used;        /* a heartbeat was answered, and `at` is valid */
+    size_t at;           /* the endpoint that is used now */
+    uint64_t return_ms;  /* when the home is tried again */
     uint64_t responses[HOME_ENDPOINTS_MAX];
     uint64_t fastest_ms[HOME_ENDPOINTS_MAX];
 };
 
-void home_init(struct home *h, size_t count);
+/* Draws the home. There must be a candidate. */
+void home_init(struct home *h, uint32_t candidates, size_t given_count);
+
+/* Takes over what `before` knows about its endpoint `from`, which has the index `to` now. */
+void home_inherit(struct home *h, size_t to, const struct home *before, size_t from);
 
 /* Returns the endpoint for the next heartbeat. */
 size_t home_choose(const struct home *h, uint64_t now_ms);

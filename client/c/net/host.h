@@ -1,29 +1,40 @@
 /*
- * host.h - resolvers of the endpoints that a client or a connection uses.
+ * host.h - the URL of an endpoint and the addresses of its host, which all connections to it share.
  *
- * Threads: any while no endpoint is added. Memory: 3 KiB for each endpoint with a host name.
+ * Threads: any. Memory: 3 KiB for a host name, until the last reference is released.
  */
 #ifndef CALLSIGN_CLIENT_NET_HOST_H
 #define CALLSIGN_CLIENT_NET_HOST_H
 
+#include <stdatomic.h>
+
+#include "base/address.h"
 #include "base/resolver.h"
 
 struct host {
-    struct host *next;
-    struct resolver *resolver;
-    char endpoint[]; /* a result of attempt_normalize_url() */
+    atomic_uint references;
+    struct address address;
+    struct resolver *resolver; /* NULL for an IP address */
+    char url[];                /* a result of attempt_normalize_url() */
 };
 
-/* The resolver of an endpoint; it is added to *hosts if it is new. Returns NULL if the host is an
- * IP address, or there is no memory. */
-struct resolver *host_find(struct host **hosts, const char *endpoint);
+/* Returns a host with one reference, or NULL if out of memory. */
+struct host *host_new(const char *url);
+/* Adds a reference, and returns `h`. */
+struct host *host_retain(struct host *h);
+/* NULL-safe. */
+void host_release(struct host *h);
 
-/* The same, but returns NULL for a new endpoint. */
-struct resolver *host_get(const struct host *hosts, const char *endpoint);
+/* Starts a lookup if the name has no address yet. */
+void host_ask_unknown(const struct host *h);
 
-/* Starts a lookup of each name that has no address yet. */
-void host_ask_unknown(const struct host *hosts);
+/* The number of known addresses, but at least 1. */
+unsigned host_addresses(const struct host *h);
 
-void host_free_all(struct host **hosts);
+/* Whether `address` is the host and port of the URL, or one of its known addresses. */
+bool host_has_address(const struct host *h, const struct address *address);
+
+/* Whether the host is known to have an address outside loopback. */
+bool host_is_remote(const struct host *h);
 
 #endif

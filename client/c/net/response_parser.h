@@ -19,7 +19,8 @@
 
 enum {
     RESPONSE_PARSER_FRAMING_MAX = 64 << 10, /* a replica sends about 300 bytes of headers */
-    RESPONSE_PARSER_LINE_MAX = 512,         /* the rest of a longer line is checked, but not kept */
+    /* Enough for a list of members. The rest of a longer line is checked, but not kept. */
+    RESPONSE_PARSER_LINE_MAX = 4608,
 };
 
 /* Receives a header other than Connection, Content-Length and Transfer-Encoding. The name is in

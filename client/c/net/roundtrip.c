@@ -20,6 +20,8 @@ enum {
     DELAY_MAX_S = 24 * 3600, /* limit for Retry-After; longer than any call */
 };
 
+static const char not_of_cluster[] = "not a replica of this cluster";
+
 /* The state of a round trip. */
 struct talk {
     struct roundtrip *x;
@@ -28,6 +30,7 @@ struct talk {
     uint64_t source_ms; /* when the body is sent, if no 100 arrives before */
     bool send_failed;   /* the server does not read any more */
     bool moved;         /* bytes were sent or received since the last check of the time */
+    bool is_foreign;    /* the response has not confirmed the cluster of the request */
     struct response_parser parser;
 };
 
@@ -44,6 +47,7 @@ static void forget(struct channel_answer *a)
     a->retry_after_ms = 0;
     a->type[0] = '\0';
     a->date[0] = '\0';
+    text_clear(&a->members);
 }
 
 /* Returns how long a server wants the client to wait: seconds or a date (RFC 9110, 10.2.3). */
@@ -70,7 +74,8 @@ static uint64_t read_delay_ms(const char *value, size_t len)
 /* Stores the headers that the client uses. */
 static void on_header(void *data, const char *name, const char *value)
 {
-    const struct talk *t = data;
+    struct talk *t = data;
+    const struct channel_request *request = t->x->request;
     const size_t len = strnlen(value, VALUE_BYTES);
     struct channel_answer *a = t->x->answer;
 
@@ -90,6 +95,10 @@ static void on_header(void *data, const char *name, const char *value)
         (void)text_copy(a->date, sizeof(a->date), value, len);
     } else if (strcmp(name, "content-type") == 0) {
         (void)text_copy(a->type, sizeof(a->type), value, len);
+    } else if (strcmp(name, "callsign-members") == 0) {
+        text_put_string(&a->members, value);
+    } else if (strcmp(name, "callsign-cluster") == 0 && request->cluster != NULL) {
+        t->is_foreign = strcmp(value, request->cluster) != 0;
     }
 }
 
@@ -99,6 +108,9 @@ static const char *on_body(void *data, const char *bytes, size_t n)
     const struct channel_request *request = t->x->request;
     struct channel_answer *a = t->x->answer;
 
+    if (t->is_foreign) {
+        return not_of_cluster;
+    }
     if (request->sink != NULL && t->parser.status == 200) {
         a->unwanted = !request->sink(request->data, bytes, n);
         if (a->unwanted) {
@@ -252,7 +264,7 @@ static bool run(struct talk *t)
 bool roundtrip_run(struct roundtrip *x)
 {
     struct talk t = {.x = x, .source_left = x->request->source_bytes};
-    bool sent_all;
+    bool is_complete, sent_all;
 
     if (t.source_left > 0) {
         t.source_ms = clock_now_ms() + CONTINUE_MS;
@@ -261,7 +273,14 @@ bool roundtrip_run(struct roundtrip *x)
     t.parser.on_header = on_header;
     t.parser.on_body = on_body;
     t.parser.data = &t;
-    if (!run(&t)) {
+    t.is_foreign = x->request->cluster != NULL;
+    is_complete = run(&t);
+    if (t.is_foreign && (is_complete || x->why == not_of_cluster)) {
+        x->why = not_of_cluster;
+        x->declined = t.parser.status >= 400 && t.parser.status < 500;
+        is_complete = false;
+    }
+    if (!is_complete) {
         forget(x->answer);
         return false;
     }

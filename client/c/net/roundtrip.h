@@ -4,8 +4,9 @@
  * Invariants
  *   1. It ends at `until_ms`, even if the server reads or writes slowly.
  *   2. A response is accepted even if the request was not sent completely.
+ *   3. A response that does not confirm the cluster of the request is none, and reaches no sink.
  *
- * Threads: one at a time. Memory: 16 KiB of stack. The headers of a response have at most
+ * Threads: one at a time. Memory: 21 KiB of stack. The headers of a response have at most
  * 64 KiB and are not stored.
  */
 #ifndef CALLSIGN_CLIENT_NET_ROUNDTRIP_H
@@ -28,6 +29,7 @@ struct roundtrip {
     bool heard;      /* a part of a response was received */
     bool ended;      /* the connection was closed, or failed */
     bool reusable;   /* the next request may use the connection */
+    bool declined;   /* a server outside the cluster has refused the request */
     const char *why; /* why there is no response */
 };
 

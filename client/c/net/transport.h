@@ -3,7 +3,8 @@
  * reports whether it may have taken effect.
  *
  * The first endpoint is that of the leader, if it is known, otherwise the one that answered
- * last. Sessions have their own (home.h).
+ * last. Sessions have their own (home.h). Responses name the other members (learning.h), which
+ * are tried after the given endpoints (tour.h).
  *
  * The result of an attempt decides whether the next endpoint is tried:
  *
@@ -49,10 +50,13 @@
 #include "client/c/net/channel.h"
 
 struct cancel;
+struct endpoints;
+struct tour;
 
 enum {
     TRANSPORT_ENDPOINTS_MAX = 16,
     TRANSPORT_IDLE_MAX = 64,
+    TRANSPORT_URL_MAX = 256,
     /* The cluster remembers a key for ten minutes, and the client retries for five. The difference
      * allows for different clocks and for requests that are still on their way. */
     TRANSPORT_REPEAT_MS = 300000,
@@ -96,10 +100,10 @@ struct transport_request {
 
 struct transport_result {
     enum transport_outcome outcome;
-    const char *endpoint;      /* the last endpoint tried; owned by the transport */
-    bool strange;              /* the last response was not from callsign */
-    bool guarded;              /* the token may not be sent to any endpoint (channel.h) */
-    char why[CHANNEL_WHY_MAX]; /* why the attempts failed; "" with ANSWERED */
+    char endpoint[TRANSPORT_URL_MAX]; /* the last endpoint tried, or "" */
+    bool strange;                     /* the last response was not from callsign */
+    bool guarded;                     /* the token may not be sent to any endpoint (channel.h) */
+    char why[CHANNEL_WHY_MAX];        /* why the attempts failed; "" with ANSWERED */
 };
 
 struct transport;
@@ -131,16 +135,26 @@ struct channel *transport_new_channel(struct transport *t);
 void transport_do(struct transport *t, struct channel *ch, const struct transport_request *request,
                   struct transport_result *ret_result);
 
-/* For streams, which make their own attempts: the endpoint to begin with, and the URL of one. */
-size_t transport_first(struct transport *t);
-const char *transport_url(const struct transport *t, size_t index);
+/* For streams, which make their own attempts: begins a tour at the endpoint of the sessions. The
+ * caller releases its set. */
+void transport_begin_tour(struct transport *t, struct tour *ret_tour);
 /* After this long without a byte, another endpoint is probably faster: 200 ms, or three times as
  * long as answers usually take. */
 uint64_t transport_patience_ms(const struct transport *t);
-size_t transport_endpoints(const struct transport *t);
-/* The number of addresses of endpoint `index`, as far as they are known; at least 1. An attempt
- * that is CHANNEL_UNREACHABLE has tried all of them, and every other attempt has tried one. */
-size_t transport_addresses(const struct transport *t, struct channel *ch, size_t index);
+
+/* Returns the current endpoints, which the caller releases. */
+struct endpoints *transport_endpoints(struct transport *t);
+
+/* Takes a list of members, which may be "", from endpoint `index` of any set. */
+void transport_learn(struct transport *t, size_t index, const char *json);
+
+/* Takes a result of learning_save(), before the first request. Returns false if it is not valid for
+ * these endpoints. Unless it `is_current`, former members get the first request if they respond. */
+bool transport_restore(struct transport *t, const char *saved, bool is_current);
+
+/* Sets the function that is called when the endpoints may have changed, or none with NULL. It runs
+ * in the thread of a request, and must neither block nor use the transport. */
+void transport_observe(struct transport *t, void (*on_change)(void *data), void *data);
 
 /* Makes later requests begin with replica `id`, the leader. Does nothing if `id` is 0. */
 void transport_note_leader(struct transport *t, uint64_t id);

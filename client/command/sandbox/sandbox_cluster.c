@@ -124,7 +124,8 @@ static bool new_client(struct sandbox *s, unsigned first, unsigned last, struct 
                                      .endpoints = endpoints,
                                      .endpoints_count = last - first + 1,
                                      .timeout_ms = first == last ? ASK_MS : 0,
-                                     .on_trouble = ignore_trouble};
+                                     .on_trouble = ignore_trouble,
+                                     .fixed_endpoints = true};
 
     if (s->o->secure) {
         config.ca_file = s->ca_file;
