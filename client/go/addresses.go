@@ -59,6 +59,14 @@ func (b *addressBook) refresh(ctx context.Context) *resolution {
 	return b.running
 }
 
+// prepare starts a lookup if there is no address yet. When one is needed, a name server may have failed
+// together with a replica.
+func (b *addressBook) prepare(ctx context.Context) {
+	if len(b.known()) == 0 {
+		b.refresh(ctx)
+	}
+}
+
 // resolve replaces the addresses, unless the lookup fails. Those that remain keep their order, and
 // follow the new ones, which have not failed yet.
 func (b *addressBook) resolve(ctx context.Context, r *resolution) {
@@ -118,10 +126,10 @@ func (b *addressBook) expect(ctx context.Context, address string, d time.Duratio
 	}
 }
 
-func isOneOf(addresses ...string) func(string) bool {
-	return func(address string) bool {
-		for _, other := range addresses {
-			if other == address {
+func isOneOf[T comparable](items ...T) func(T) bool {
+	return func(item T) bool {
+		for _, other := range items {
+			if other == item {
 				return true
 			}
 		}

@@ -43,7 +43,7 @@ const (
 
 // attempt is the result of sending a request to one endpoint.
 type attempt struct {
-	endpoint int
+	endpoint *endpoint
 	verdict  verdict
 	resent   bool // it was sent more than once, and an earlier copy may have had an effect
 	cut      bool // the request ended before this attempt had a response
@@ -58,7 +58,7 @@ type attempt struct {
 }
 
 // try sends r to one endpoint, which may hold it for the given time.
-func (t *transport) try(ctx context.Context, endpoint int, r *request, hold time.Duration) attempt {
+func (t *transport) try(ctx context.Context, e *endpoint, r *request, hold time.Duration) attempt {
 	limited := ctx
 	deadline, _ := ctx.Deadline()
 	if time.Until(deadline) > hold+t.timeout {
@@ -75,12 +75,12 @@ func (t *transport) try(ctx context.Context, endpoint int, r *request, hold time
 		limited, cancel = context.WithCancel(limited)
 		defer cancel()
 		probe := spawn(limited, func(ctx context.Context) {
-			t.probe(ctx, endpoint)
+			t.probe(ctx, e)
 			cancel()
 		})
 		defer probe.stop()
 	}
-	a := t.authorized(limited, func(with access) attempt { return t.exchange(limited, endpoint, r, with) })
+	a := t.authorized(limited, func(with access) attempt { return t.exchange(limited, e, r, with) })
 	if a.status == 0 && a.verdict != denied && limited.Err() != nil {
 		a.cut = ctx.Err() != nil
 		a.err = errNoResponse
@@ -88,14 +88,14 @@ func (t *transport) try(ctx context.Context, endpoint int, r *request, hold time
 	return a
 }
 
-func (t *transport) exchange(ctx context.Context, endpoint int, r *request, with access) attempt {
-	resp, copies, err := t.send(ctx, endpoint, r, with)
-	a := attempt{endpoint: endpoint, verdict: lost, err: err}
+func (t *transport) exchange(ctx context.Context, e *endpoint, r *request, with access) attempt {
+	resp, copies, err := t.send(ctx, e, r, with)
+	a := attempt{endpoint: e, verdict: lost, err: err}
 	if err == nil {
-		a = t.receive(endpoint, resp)
+		a = t.receive(e, resp)
 		a.sent = resp.Body.(*responseBody).sent
 	} else if copies == 0 {
-		a = unsent(endpoint, err)
+		a = unsent(e, err)
 	}
 	a.resent = copies > 1
 	return a
@@ -103,11 +103,11 @@ func (t *transport) exchange(ctx context.Context, endpoint int, r *request, with
 
 // probe returns when ctx ends or the endpoint stops responding. It is needed because a healthy
 // replica is also silent while it holds a request.
-func (t *transport) probe(ctx context.Context, endpoint int) {
+func (t *transport) probe(ctx context.Context, e *endpoint) {
 	for sleep(ctx, probeInterval) {
 		ctx, cancel := context.WithTimeout(ctx, silenceMax)
 		r := &request{method: http.MethodHead, path: "/livez", lane: laneProbe}
-		resp, _, err := t.send(ctx, endpoint, r, t.credentials.get(ctx))
+		resp, _, err := t.send(ctx, e, r, t.credentials.get(ctx))
 		if err == nil {
 			resp.Body.Close()
 		}
@@ -119,11 +119,11 @@ func (t *transport) probe(ctx context.Context, endpoint int) {
 }
 
 // unsent describes an attempt that got no connection.
-func unsent(endpoint int, err error) attempt {
-	if errors.Is(err, errInsecureToken) {
-		return attempt{endpoint: endpoint, verdict: denied, err: errInsecureToken}
+func unsent(e *endpoint, err error) attempt {
+	if errors.Is(err, errInsecureToken) && !e.isLearned() {
+		return attempt{endpoint: e, verdict: denied, err: errInsecureToken}
 	}
-	return attempt{endpoint: endpoint, verdict: unreachable, err: err}
+	return attempt{endpoint: e, verdict: unreachable, err: err}
 }
 
 func readBody(resp *http.Response) ([]byte, error) {
@@ -138,8 +138,11 @@ func readBody(resp *http.Response) ([]byte, error) {
 // receive judges a response. If the replica has no cluster, the next attempt gets a new connection,
 // which may lead to another replica. A crowd that has other endpoints keeps its connections, or each
 // election would cost thousands of handshakes.
-func (t *transport) receive(endpoint int, resp *http.Response) attempt {
-	a := judge(endpoint, resp)
+func (t *transport) receive(e *endpoint, resp *http.Response) attempt {
+	a := judge(e, resp)
+	if a.verdict == denied && e.hasLeft() {
+		a.verdict = unreachable // it does not know the current tokens
+	}
 	body := resp.Body.(*responseBody)
 	if a.status >= http.StatusInternalServerError && a.verdict != decided {
 		body.demoteSender()
@@ -153,9 +156,9 @@ func (t *transport) receive(endpoint int, resp *http.Response) attempt {
 }
 
 // judge reads and closes a response. It may come from a gateway or from an unrelated server.
-func judge(endpoint int, resp *http.Response) attempt {
+func judge(e *endpoint, resp *http.Response) attempt {
 	defer resp.Body.Close()
-	a := attempt{endpoint: endpoint, verdict: lost, status: resp.StatusCode, header: resp.Header}
+	a := attempt{endpoint: e, verdict: lost, status: resp.StatusCode, header: resp.Header}
 	a.body, a.err = readBody(resp)
 	if a.err != nil {
 		return a

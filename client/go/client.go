@@ -64,7 +64,7 @@ func (c *Client) InEnvironment(id uint64) *Client {
 // and finished elections. It does not end sessions, elections or watches.
 func (c *Client) Close() {
 	c.t.background.stop()
-	c.t.credentials.closeIdle()
+	c.t.credentials.pools().closeIdle()
 }
 
 // query returns the environment and the given pairs of name and value as query parameters.

@@ -1,7 +1,9 @@
 package callsign
 
 import (
+	"fmt"
 	"log"
+	"os"
 	"time"
 )
 
@@ -11,7 +13,8 @@ import (
 // immediately if the old one fails. While a file is missing, incomplete or on a file system that
 // hangs, its last valid content stays in use.
 type Config struct {
-	// Endpoints are "http://host:port", "https://host:port" or "host:port", one for each replica.
+	// Endpoints are "http://host:port", "https://host:port" or "host:port". One replica is enough,
+	// because the client learns the other members from it, unless a proxy is in between.
 	// The last form uses https if CAFile, CertFile or KeyFile is set.
 	Endpoints []string
 	// Token is the bearer token. TokenFile has precedence.
@@ -28,4 +31,19 @@ type Config struct {
 	// Logger gets one warning with the cause when a session, watch or candidate stops working, and
 	// one line when it recovers. The default is the standard logger.
 	Logger *log.Logger
+	// FixedEndpoints keeps the client to Endpoints: it learns no members. The environment variable
+	// CALLSIGN_FIXED_ENDPOINTS=1 has the same effect on every client of the program.
+	FixedEndpoints bool
+}
+
+// applyFixedEndpoints reads the variable that counts whatever the source of the other settings is.
+func (cfg *Config) applyFixedEndpoints() error {
+	switch value := os.Getenv("CALLSIGN_FIXED_ENDPOINTS"); value {
+	case "", "0":
+	case "1":
+		cfg.FixedEndpoints = true
+	default:
+		return fmt.Errorf("callsign: CALLSIGN_FIXED_ENDPOINTS must be 0 or 1, not %q", value)
+	}
+	return nil
 }

@@ -203,14 +203,20 @@ func (b *responseBody) leaveSender() {
 }
 
 // message returns the bytes of a request.
-func (r *request) message(host, token string) ([]byte, error) {
+func (r *request) message(to *endpoint, token string) ([]byte, error) {
 	query := r.query.Encode()
-	m := make([]byte, 0, 256+len(r.path)+len(query)+len(token)+len(r.body))
+	if to.isLearned() {
+		query = strings.TrimPrefix(query+"&cluster="+to.cluster, "&")
+	}
+	m := make([]byte, 0, 288+len(r.path)+len(query)+len(token)+len(r.body))
 	m = appendAll(m, r.method, " ", r.path)
 	if query != "" {
 		m = appendAll(m, "?", query)
 	}
-	m = appendAll(m, " HTTP/1.1\r\nHost: ", host, "\r\nUser-Agent: callsign-go\r\n")
+	m = appendAll(m, " HTTP/1.1\r\nHost: ", to.host, "\r\nUser-Agent: callsign-go\r\n")
+	if version := *to.version.Load(); version != "" {
+		m = appendAll(m, "Callsign-Members: ", version, "\r\n")
+	}
 	for name, value := range r.header {
 		if hasControl(value) {
 			return nil, errBadHeader

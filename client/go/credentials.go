@@ -35,8 +35,7 @@ type credentials struct {
 // credentialFiles has the last valid content of the files.
 type credentialFiles struct {
 	cfg     Config
-	targets []target
-	books   []*addressBook // for each target; they outlast the pools
+	books   []*addressBook // of the given endpoints
 	current access
 	loaded  [3]os.FileInfo // the files that current.pools was made from
 }
@@ -48,16 +47,16 @@ type access struct {
 	pools *pools
 }
 
-func newCredentials(cfg Config, targets []target) (*credentials, error) {
+func newCredentials(cfg Config, given []*endpoint) (*credentials, error) {
 	if cfg.KeyFile == "" {
 		cfg.KeyFile = cfg.CertFile
 	}
 	for _, path := range []*string{&cfg.TokenFile, &cfg.CAFile, &cfg.CertFile, &cfg.KeyFile} {
 		*path = absolute(*path)
 	}
-	files := credentialFiles{cfg: cfg, targets: targets, current: access{token: cfg.Token}}
-	for _, to := range targets {
-		files.books = append(files.books, newAddressBook(to))
+	files := credentialFiles{cfg: cfg, current: access{token: cfg.Token}}
+	for _, e := range given {
+		files.books = append(files.books, e.book)
 	}
 	if err := files.loadToken(); err != nil {
 		return nil, err
@@ -151,11 +150,11 @@ func (c *credentials) explain() string {
 	return fmt.Sprintf(" (earlier credentials are in use: %v)", c.fault)
 }
 
-func (c *credentials) closeIdle() {
+// pools returns the current pools without a reload.
+func (c *credentials) pools() *pools {
 	c.mu.Lock()
-	p := c.current.pools
-	c.mu.Unlock()
-	p.closeIdle()
+	defer c.mu.Unlock()
+	return c.current.pools
 }
 
 func (c *credentialFiles) loadToken() error {
@@ -208,7 +207,7 @@ func (c *credentialFiles) loadTLS() error {
 		go old.closeIdle() // closing a TLS connection writes to it
 	}
 	guarded := c.current.token != "" && !c.cfg.InsecureToken
-	c.current.pools = newPools(c.targets, c.books, tlsConfig, c.cfg.Timeout, guarded)
+	c.current.pools = newPools(c.books, tlsConfig, c.cfg.Timeout, guarded)
 	c.loaded = files
 	return nil
 }

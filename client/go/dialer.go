@@ -11,16 +11,18 @@ import (
 
 // dialer connects to one endpoint.
 type dialer struct {
-	tcp  net.Dialer
-	book *addressBook
-	tls  *tls.Config // nil for http
+	*endpoint
+	tcp net.Dialer
+	tls *tls.Config // nil for http
 }
 
 func (d *dialer) dial(ctx context.Context) (*connection, error) {
+	d.hasAccepted.Store(false)
 	c, err := d.connectAny(ctx)
 	if err != nil {
 		return nil, err
 	}
+	d.hasAccepted.Store(true)
 	if d.tls != nil {
 		settle := d.book.expect(ctx, c.address, patience)
 		c.stream, err = d.handshake(ctx, c.tcp)

@@ -1,6 +1,7 @@
 package callsign
 
 import (
+	"sort"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -14,16 +15,16 @@ const (
 )
 
 // home chooses the endpoint for the sessions and watches of a client, so that many clients spread
-// over the replicas that are near.
+// over the replicas that are near. Only the endpoints of the best rank can be the home.
 type home struct {
 	heartbeats atomic.Int32 // in flight
 	crowd
 
 	mu        sync.Mutex
-	shuffled  []int         // all endpoints; the first is the home. Replaced, never modified.
-	current   int           // the home, or the endpoint that stands in for it
+	shuffled  []*endpoint   // all, by rank; the first is the home. Replaced, never modified.
+	current   *endpoint     // the home, or the endpoint that stands in for it
 	returnAt  time.Duration // on leaseClock: when the home is tried again; 0 if not yet drawn
-	distances []distance    // for each endpoint
+	distances map[*endpoint]*distance
 }
 
 type distance struct {
@@ -31,24 +32,41 @@ type distance struct {
 	samples, surveys int
 }
 
-func newHome(endpoints int) *home {
-	shuffled := make([]int, endpoints)
-	for i := range shuffled {
-		j := random() % uint64(i+1)
-		shuffled[i] = shuffled[j]
-		shuffled[j] = i
-	}
-	return &home{shuffled: shuffled, current: shuffled[0], distances: make([]distance, endpoints)}
+func newHome(endpoints []*endpoint) *home {
+	h := &home{}
+	h.replace(endpoints)
+	return h
 }
 
-func (h *home) endpoint() int {
+// replace changes the endpoints, and leaves one that is no member any longer.
+func (h *home) replace(endpoints []*endpoint) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.shuffled = reshuffled(h.shuffled, endpoints)
+	sort.SliceStable(h.shuffled, func(i, j int) bool { return h.shuffled[i].rank() < h.shuffled[j].rank() })
+	if h.current == nil || h.current.hasLeft() {
+		h.current = h.shuffled[0]
+	}
+	distances := make(map[*endpoint]*distance, len(endpoints))
+	for _, e := range endpoints {
+		distances[e] = h.distances[e]
+		if distances[e] == nil {
+			distances[e] = &distance{}
+		}
+	}
+	h.distances = distances
+}
+
+func (h *home) isEligible(e *endpoint) bool { return e.rank() == h.shuffled[0].rank() }
+
+func (h *home) endpoint() *endpoint {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.shuffled[0]
 }
 
 // order returns all endpoints, beginning with the one in use.
-func (h *home) order() []int {
+func (h *home) order() []*endpoint {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return withFirst(h.shuffled, h.current)
@@ -56,7 +74,7 @@ func (h *home) order() []int {
 
 // heartbeatOrder is order, but at times begins with the home in order to return to it, or with
 // another endpoint in order to measure it.
-func (h *home) heartbeatOrder(ttl time.Duration) (order []int, isSurvey bool) {
+func (h *home) heartbeatOrder(ttl time.Duration) (order []*endpoint, isSurvey bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	order = withFirst(h.shuffled, h.current)
@@ -78,7 +96,7 @@ func (h *home) heartbeatOrder(ttl time.Duration) (order []int, isSurvey bool) {
 		return order, false
 	}
 	for _, other := range order[1:] {
-		if h.distances[other].surveys < surveysMax {
+		if h.isEligible(other) && h.distances[other].surveys < surveysMax {
 			h.distances[other].surveys++
 			return withFirst(order, other), true
 		}
@@ -86,30 +104,34 @@ func (h *home) heartbeatOrder(ttl time.Duration) (order []int, isSurvey bool) {
 	return order, false
 }
 
-// use makes an endpoint the current one, and returns the former one.
-func (h *home) use(endpoint int) (former int) {
+// use makes an endpoint the current one, unless it has left, and returns the one before.
+func (h *home) use(e *endpoint) (former *endpoint) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	former, h.current = h.current, endpoint
+	former = h.current
+	if !e.hasLeft() && h.distances[e] != nil {
+		h.current = e
+	}
 	return former
 }
 
 // pass replaces an endpoint that has not responded by the next one.
-func (h *home) pass(failed int) {
+func (h *home) pass(failed *endpoint) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for i, endpoint := range h.shuffled {
-		if endpoint == failed && endpoint == h.current {
-			h.current = h.shuffled[(i+1)%len(h.shuffled)]
-		}
+	if failed == h.current {
+		h.current = successor(h.shuffled, failed)
 	}
 }
 
 // measure records a response time, and replaces a home that is distant.
-func (h *home) measure(endpoint int, took time.Duration) {
+func (h *home) measure(e *endpoint, took time.Duration) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	d := &h.distances[endpoint]
+	d := h.distances[e]
+	if d == nil { // it was dropped meanwhile
+		return
+	}
 	if d.samples == 0 || took < d.fastest {
 		d.fastest = took
 	}
@@ -118,7 +140,7 @@ func (h *home) measure(endpoint int, took time.Duration) {
 		return
 	}
 	for _, other := range h.shuffled {
-		if h.distances[other].samples > 0 && !h.isDistant(other) {
+		if h.isEligible(other) && h.distances[other].samples > 0 && !h.isDistant(other) {
 			h.shuffled, h.returnAt = withFirst(h.shuffled, other), leaseClock()
 			return
 		}
@@ -134,22 +156,11 @@ func (h *home) noteDelay(delay time.Duration) {
 	}
 }
 
-func (h *home) isDistant(endpoint int) bool {
-	for _, other := range h.distances {
-		if other.samples > 0 && h.distances[endpoint].fastest > 2*other.fastest+nearMargin {
+func (h *home) isDistant(e *endpoint) bool {
+	for other, d := range h.distances {
+		if h.isEligible(other) && d.samples > 0 && h.distances[e].fastest > 2*d.fastest+nearMargin {
 			return true
 		}
 	}
 	return false
-}
-
-// withFirst returns a copy of order that begins with the given endpoint.
-func withFirst(order []int, first int) []int {
-	result := append(make([]int, 0, len(order)), first)
-	for _, endpoint := range order {
-		if endpoint != first {
-			result = append(result, endpoint)
-		}
-	}
-	return result
 }

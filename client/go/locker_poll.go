@@ -22,7 +22,7 @@ type poller struct {
 	isWanted  bool
 	result    chan error // of the running poll; nil without one
 	cancel    context.CancelFunc
-	endpoint  int
+	endpoint  *endpoint
 	overdueAt time.Duration // on leaseClock
 	retryAt   time.Duration
 	failures  int
@@ -103,6 +103,10 @@ func (k *locker) awaitPoll() (isDue bool) {
 			return p.failures == 1 || permanent(err) // the heartbeat finds a replica that works
 		}
 		p.failures = 0
+		if p.endpoint.hasLeft() && p.endpoint != k.c.t.home.order()[0] {
+			k.awaitTurn() // all sessions of a removed member learn that at the same time
+			return true
+		}
 	}
 	return false
 }
@@ -143,15 +147,17 @@ func (k *locker) startPoll(hold time.Duration) {
 	p.result, p.cancel = result, cancel
 	p.overdueAt = k.pollOverdueAt(hold)
 	order := k.c.t.home.order()
-	endpoint := order[p.failures/pollFailuresMax%len(order)]
-	p.endpoint = endpoint
+	_, others := partition(order[1:], (*endpoint).isDoubtful)
+	order = append(order[:1], others...)
+	e := order[p.failures/pollFailuresMax%len(order)]
+	p.endpoint = e
 	go func() {
 		defer cancel()
-		result <- k.poll(ctx, endpoint, hold)
+		result <- k.poll(ctx, e, hold)
 	}()
 }
 
-func (k *locker) poll(ctx context.Context, endpoint int, hold time.Duration) error {
+func (k *locker) poll(ctx context.Context, e *endpoint, hold time.Duration) error {
 	k.mu.Lock()
 	after := k.cursor
 	k.mu.Unlock()
@@ -159,7 +165,7 @@ func (k *locker) poll(ctx context.Context, endpoint int, hold time.Duration) err
 	r := k.newList(after, &page)
 	r.hold = hold
 	dueAt := leaseClock() + hold
-	err := k.c.t.doOnce(ctx, endpoint, r)
+	err := k.c.t.doOnce(ctx, e, r)
 	k.c.t.home.noteDelay(leaseClock() - dueAt)
 	if leaseEnded(err) {
 		k.noteFailure(err)

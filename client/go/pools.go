@@ -43,49 +43,81 @@ var laneWidth = [laneCount]int{laneRequest: 64, laneLease: 32, laneClaim: 256, l
 
 // pools has the connections of each endpoint.
 type pools struct {
-	byEndpoint []pool
+	books   []*addressBook // of the given endpoints
+	tls     *tls.Config
+	timeout time.Duration
+	guarded bool
 	// The connections that were last used for a lease and for anything else stay open for spareTimeMax.
 	ofLease, spare atomic.Pointer[connection]
+
+	mu         sync.Mutex
+	byEndpoint map[*endpoint]*pool
 }
 
 // newPools returns empty pools. If guarded is set, http connects only to loopback.
-func newPools(targets []target, books []*addressBook, tlsConfig *tls.Config, timeout time.Duration, guarded bool) *pools {
-	ps := &pools{byEndpoint: make([]pool, len(targets))}
-	for i, to := range targets {
-		d := &dialer{tcp: net.Dialer{Timeout: longer(timeout, dialTimeMin)}, book: books[i]}
-		if to.isSecure {
-			d.tls = tlsConfig.Clone()
-			d.tls.ServerName = to.serverName
-		} else if guarded {
-			d.tcp.Control = permitLoopback // checks the addresses of host names
-		}
-		p := &ps.byEndpoint[i]
-		p.owner, p.dialer = ps, d
-		for l, width := range laneWidth {
-			if width > 0 {
-				p.busy[l] = make(chan struct{}, width)
-			}
+func newPools(books []*addressBook, tlsConfig *tls.Config, timeout time.Duration, guarded bool) *pools {
+	return &pools{books: books, tls: tlsConfig, timeout: timeout, guarded: guarded, byEndpoint: map[*endpoint]*pool{}}
+}
+
+// of returns the pool of an endpoint.
+func (ps *pools) of(e *endpoint) *pool {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	if p := ps.byEndpoint[e]; p != nil {
+		return p
+	}
+	p := ps.newPool(e)
+	if e.rank() != rankDropped {
+		ps.byEndpoint[e] = p
+	}
+	return p
+}
+
+func (ps *pools) newPool(e *endpoint) *pool {
+	d := &dialer{endpoint: e, tcp: net.Dialer{Timeout: longer(ps.timeout, dialTimeMin)}}
+	if e.isSecure {
+		d.tls = ps.tls.Clone()
+		d.tls.ServerName = e.serverName
+	} else if ps.guarded || e.isLoopbackOnly {
+		d.tcp.Control = permitLoopback // checks the addresses of host names
+	}
+	p := &pool{owner: ps, dialer: d}
+	for l, width := range laneWidth {
+		if width > 0 {
+			p.busy[l] = make(chan struct{}, width)
 		}
 	}
-	return ps
+	return p
+}
+
+func (ps *pools) all() []*pool {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	all := make([]*pool, 0, len(ps.byEndpoint))
+	for _, p := range ps.byEndpoint {
+		all = append(all, p)
+	}
+	return all
+}
+
+// removeDropped removes the pools of dropped endpoints. Their running requests continue.
+func (ps *pools) removeDropped() {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	for e, p := range ps.byEndpoint {
+		if e.rank() == rankDropped {
+			delete(ps.byEndpoint, e)
+			p.cancelUnwantedDials()
+			go p.closeIdle(0) // closing a TLS connection writes to it
+		}
+	}
 }
 
 // closeIdle closes the connections that no request uses or waits for.
 func (ps *pools) closeIdle() {
-	for i := range ps.byEndpoint {
-		ps.byEndpoint[i].cancelUnwantedDials()
-		ps.byEndpoint[i].closeIdle(0)
-	}
-}
-
-// resolveUnknown looks up the endpoints that have no address yet. When they are needed, a name server
-// may have failed together with the replica.
-func (ps *pools) resolveUnknown(ctx context.Context) {
-	for i := range ps.byEndpoint {
-		book := ps.byEndpoint[i].dialer.book
-		if len(book.known()) == 0 {
-			book.refresh(ctx)
-		}
+	for _, p := range ps.all() {
+		p.cancelUnwantedDials()
+		p.closeIdle(0)
 	}
 }
 
@@ -211,7 +243,9 @@ func (p *pool) findDial(ctx context.Context, l lane) *dial {
 
 func (p *pool) runDial(ctx context.Context, d *dial) {
 	defer d.cancel()
-	p.owner.resolveUnknown(ctx)
+	for _, book := range p.owner.books {
+		book.prepare(ctx)
+	}
 	c, err := p.dialer.dial(ctx)
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -268,7 +302,7 @@ func (p *pool) keep(c *connection) {
 			return
 		}
 	}
-	if len(p.idle) == idleConnectionsMax {
+	if len(p.idle) == idleConnectionsMax || p.dialer.rank() == rankDropped {
 		c.abort()
 		return
 	}

@@ -23,6 +23,8 @@ const (
 	writeAgainMin = 100 * time.Millisecond
 	// pendingMax is the number of running attempts at which no endpoint gets a second one.
 	pendingMax = 12
+	// ownPendingMax is the same for an endpoint with a schedule of its own.
+	ownPendingMax = 4
 )
 
 // request is safe to send any number of times: it has no effect, or it has a key.
@@ -92,20 +94,34 @@ func into[T any](v *T, valid func() bool) func(*attempt) bool {
 // notTried stands for the last attempt at an endpoint that has had none. It is never modified.
 var notTried attempt
 
+// schedule times the further attempts at silent endpoints. The given members of a call share one. Each
+// other endpoint has its own, so that an unreachable one takes no turn from the others.
+type schedule struct {
+	pending  int           // attempts that run
+	silences int           // intervals that have passed without a decision
+	repeatAt time.Duration // on leaseClock: when a silent endpoint gets another attempt
+}
+
+// station is an endpoint within one call.
+type station struct {
+	*endpoint
+	schedule *schedule
+	running  int // attempts
+	last     *attempt
+}
+
 // call has the attempts of one request.
 type call struct {
 	t       *transport
 	r       *request
 	began   time.Duration
 	results chan *attempt
-	order   []int      // of the endpoints
-	running []int      // attempts at each endpoint
-	pending int        // attempts that run
-	last    []*attempt // for each endpoint
+	pending int // attempts that run
 
-	isSurvey bool          // the first endpoint is only being measured
-	silences int           // intervals that have passed without a decision
-	repeatAt time.Duration // on leaseClock: when a silent endpoint gets another attempt
+	roster   *roster   // from which the stations were made
+	stations []station // in the order of their attempts
+	shared   schedule  // of the given members
+	isSurvey bool      // the first endpoint is only being measured
 
 	lost     bool // an attempt may have had an effect
 	admitted bool // a replica has accepted the token
@@ -119,17 +135,13 @@ func (t *transport) do(ctx context.Context, r *request) (attempt, error) {
 	r.hold = (r.hold + time.Second - 1).Truncate(time.Second) // replicas take whole seconds
 	ctx, cancel := t.limit(ctx, r.hold)
 	defer cancel()
-	n := len(t.endpoints)
-	c := &call{t: t, r: r, began: leaseClock(), results: make(chan *attempt, n+pendingMax),
-		running: make([]int, n), last: make([]*attempt, n)}
-	for i := range c.last {
-		c.last[i] = &notTried
-	}
+	c := &call{t: t, r: r, began: leaseClock(), results: make(chan *attempt, pendingMax)}
 	if err := t.enter(ctx, r.lane); err != nil {
 		return attempt{}, err
 	}
 	defer t.leave(r.lane)
 	c.chooseOrder()
+	first := c.stations[0].endpoint
 	cause := c.begin(ctx, cancel)
 	for c.pending > 0 {
 		c.record(<-c.results)
@@ -144,18 +156,18 @@ func (t *transport) do(ctx context.Context, r *request) (attempt, error) {
 		return *c.decision, c.decision.err
 	}
 	// Otherwise, requests with a short time limit might never get past the silent endpoints.
-	t.first.CompareAndSwap(int32(c.order[0]), int32((c.order[0]+1)%n))
+	t.first.CompareAndSwap(first, successor(t.roster().all, first))
 	if r.lane.keepsLease() && cause != context.Canceled {
-		t.home.pass(c.order[0])
+		t.home.pass(first)
 	}
 	return attempt{uncertain: c.lost}, c.failure(cause)
 }
 
 // doOnce makes a single attempt of a request without an effect.
-func (t *transport) doOnce(ctx context.Context, endpoint int, r *request) error {
+func (t *transport) doOnce(ctx context.Context, e *endpoint, r *request) error {
 	ctx, cancel := t.limit(ctx, r.hold)
 	defer cancel()
-	a := t.try(ctx, endpoint, r, r.hold)
+	a := t.try(ctx, e, r, r.hold)
 	if a.err == nil && !r.accept(&a) {
 		return invalidResponse(a.status)
 	}
@@ -167,31 +179,70 @@ func invalidResponse(status int) error {
 }
 
 func (c *call) chooseOrder() {
+	c.roster = c.t.roster()
+	var order []*endpoint
 	switch {
 	case c.r.isHeartbeat:
-		c.order, c.isSurvey = c.t.home.heartbeatOrder(c.r.lease.ttl)
+		order, c.isSurvey = c.t.home.heartbeatOrder(c.r.lease.ttl)
 	case c.r.lane.keepsLease():
-		c.order = c.t.home.order()
+		order = c.t.home.order()
 	default:
-		c.order = c.t.rotation[c.t.first.Load():][:len(c.last)]
+		order = c.roster.from(c.t.first.Load())
+	}
+	c.stations = make([]station, len(order))
+	for i, e := range order {
+		c.stations[i] = c.newStation(e)
+	}
+}
+
+func (c *call) newStation(e *endpoint) station {
+	if e.rank() == rankGiven {
+		return station{endpoint: e, schedule: &c.shared, last: &notTried}
+	}
+	return station{endpoint: e, schedule: &schedule{}, last: &notTried}
+}
+
+func (c *call) stationOf(e *endpoint) *station {
+	for i := range c.stations {
+		if c.stations[i].endpoint == e {
+			return &c.stations[i]
+		}
+	}
+	return nil
+}
+
+// followRoster adopts the endpoints that the client has now. A dropped one stays while it has attempts.
+func (c *call) followRoster() {
+	if c.roster == c.t.roster() {
+		return
+	}
+	c.roster = c.t.roster()
+	_, c.stations = partition(c.stations, func(s station) bool { return s.rank() == rankDropped && s.running == 0 })
+	for _, e := range c.roster.all {
+		if c.stationOf(e) == nil {
+			c.stations = append(c.stations, c.newStation(e))
+		}
 	}
 }
 
 // preferDecider lets later requests begin at the endpoint that has decided. Ordinary requests follow
 // the leases, and so share their connections, unless they have an endpoint of their own.
 func (c *call) preferDecider() {
-	t, endpoint := c.t, c.decision.endpoint
+	t, e := c.t, c.decision.endpoint
 	hadDecided := t.hasDecided.Swap(true)
+	if e.hasLeft() {
+		return
+	}
 	if !hadDecided || !c.r.lane.keepsLease() {
-		t.first.Store(int32(endpoint))
+		t.first.Store(e)
 	}
 	if !c.r.lane.keepsLease() {
 		return
 	}
-	t.home.measure(endpoint, leaseClock()-c.decision.sent)
+	t.home.measure(e, leaseClock()-c.decision.sent)
 	if !c.isSurvey {
-		former := t.home.use(endpoint)
-		t.first.CompareAndSwap(int32(former), int32(endpoint))
+		former := t.home.use(e)
+		t.first.CompareAndSwap(former, e)
 	}
 }
 
@@ -202,33 +253,39 @@ func (c *call) begin(ctx context.Context, cancel context.CancelFunc) (cause erro
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	first := c.order[0]
-	c.running[first], c.pending = 1, 1
-	c.repeatAt = leaseClock() + c.interval()
+	first := &c.stations[0]
+	c.count(first, 1)
+	first.schedule.repeatAt = leaseClock() + c.interval(first.schedule)
+	wait := c.patience(ctx, first)
+	var rest time.Duration
+	if first.isDoubtful() {
+		rest = longer(wait-c.t.headStart(), 0)
+	}
 	var finished sync.WaitGroup
 	finished.Add(1)
 	finish := func() {
+		c.awaitRest(ctx, first, rest)
 		c.run(ctx)
 		cause = ctx.Err()
 		cancel()
 		finished.Done()
 	}
-	timer := time.AfterFunc(c.patience(ctx), finish)
-	a := c.t.try(ctx, first, c.r, c.r.hold)
+	timer := time.AfterFunc(wait-rest, finish)
+	a := c.t.try(ctx, first.endpoint, c.r, c.r.hold)
 	if timer.Stop() {
 		c.record(&a)
 		finish()
 	} else {
-		c.results <- &a
+		go func() { c.results <- &a }() // the channel may be full, and run may have ended
 	}
 	finished.Wait()
 	return cause
 }
 
 // patience returns how long an attempt runs before one at the next endpoint begins.
-func (c *call) patience(ctx context.Context) time.Duration {
+func (c *call) patience(ctx context.Context, s *station) time.Duration {
 	if c.isPaced() {
-		return c.interval()
+		return c.interval(s.schedule)
 	}
 	deadline, _ := ctx.Deadline()
 	if c.r.hold == 0 && c.t.home.isCongested() {
@@ -242,8 +299,27 @@ func (c *call) patience(ctx context.Context) time.Duration {
 
 func (c *call) isPaced() bool { return c.r.lease.ttl != 0 }
 
-// mayBeBalanced reports whether there are too few endpoints for each to be one replica.
-func (t *transport) mayBeBalanced() bool { return len(t.endpoints) < 3 }
+// headStart returns how long an attempt runs alone at an endpoint that may be unreachable.
+func (t *transport) headStart() time.Duration {
+	return t.roster().share(longer(headStartsTotal, t.home.spread()/4))
+}
+
+// isWorthWaitingFor reports whether an endpoint gets as much time as a given one after its head start.
+// A crowd cannot afford a handshake with each member, and a held request is silent on purpose.
+func (t *transport) isWorthWaitingFor(e *endpoint, r *request) bool {
+	isReachable := e.rank() == rankLearned && e.hasAccepted.Load()
+	return isReachable && (t.home.spread() > 0 || r.hold > 0)
+}
+
+// mayBeBalanced reports whether there are too few endpoints for each to be one replica. Learned ones
+// count only in a crowd, because they would slow the attempts at the given ones.
+func (t *transport) mayBeBalanced() bool {
+	r := t.roster()
+	if t.home.spread() > 0 {
+		return r.given+r.learned < 3
+	}
+	return r.given < 3
+}
 
 // extraPatience returns how much longer a lease waits for a response, because it is one of many.
 // Behind a balancer, it needs that time for further attempts.
@@ -256,11 +332,11 @@ func (t *transport) extraPatience() time.Duration {
 
 // interval returns the silence after which the request takes another connection. It grows, because
 // the replicas may only be slow. For a lease, it shrinks again as the time runs out.
-func (c *call) interval() time.Duration {
+func (c *call) interval(s *schedule) time.Duration {
 	const doublingsMax = 4
 	growth := time.Duration(1 << doublingsMax)
-	if c.silences < doublingsMax {
-		growth = 1 << c.silences
+	if s.silences < doublingsMax {
+		growth = 1 << s.silences
 	}
 	if !c.isPaced() {
 		// A program with a long time limit expects slow responses.
@@ -293,12 +369,12 @@ func (c *call) run(ctx context.Context) {
 	deadline, _ := ctx.Deadline()
 	c.awaitElection(ctx)
 	for round := 0; ; round++ {
-		for i, endpoint := range c.order {
+		for i := range c.stations {
 			if ctx.Err() != nil || c.decision != nil || c.mustNotRepeat() {
 				return
 			}
 			if round > 0 || i > 0 {
-				c.visit(ctx, endpoint)
+				c.visit(ctx, &c.stations[i])
 			}
 		}
 		if c.decision != nil || c.tooOld {
@@ -313,71 +389,108 @@ func (c *call) run(ctx context.Context) {
 		if c.isExhausted() {
 			return
 		}
+		c.followRoster()
 	}
 }
 
 // awaitElection keeps a lease at a replica without a leader for one interval. The others probably
 // have none either, and each would cost a handshake.
 func (c *call) awaitElection(ctx context.Context) {
-	first := c.order[0]
-	for c.isPaced() && c.pending == 0 && c.last[first].code == "no_leader" {
+	first := &c.stations[0]
+	for c.isPaced() && c.pending == 0 && first.last.code == "no_leader" && !first.hasLeft() {
 		pause := backoff(2) + between(0, c.t.home.spread()/3)
-		if leaseClock()+pause >= c.repeatAt || !sleep(ctx, pause) {
+		if leaseClock()+pause >= first.schedule.repeatAt || !sleep(ctx, pause) {
 			return
 		}
 		c.start(ctx, first)
-		c.collect(ctx, c.repeatAt-leaseClock(), func() bool { return c.pending == 0 })
+		c.collect(ctx, first.schedule.repeatAt-leaseClock(), func() bool { return c.pending == 0 })
 	}
 }
 
 // visit makes an attempt at an endpoint, unless one runs there and it is too early for another.
-func (c *call) visit(ctx context.Context, endpoint int) {
-	isDue := leaseClock() >= c.repeatAt
-	isRepeat := c.running[endpoint] > 0
-	if isRepeat && !(isDue && c.mayRepeat() && c.hasFewestAttempts(endpoint)) {
+func (c *call) visit(ctx context.Context, s *station) {
+	if s.rank() == rankDropped {
+		return
+	}
+	isDue := leaseClock() >= s.schedule.repeatAt
+	isRepeat := s.running > 0
+	if isRepeat && !(isDue && c.mayRepeat(s) && c.hasFewestAttempts(s)) {
 		return
 	}
 	// Behind a balancer, the open connections may lead to a replica that is cut off.
-	isStuck := isDue && c.isPaced() && c.t.mayBeBalanced() && c.last[endpoint].status >= 500
+	isStuck := isDue && c.isPaced() && c.t.mayBeBalanced() && s.last.status >= 500
 	if isStuck {
-		c.t.distrust(ctx, endpoint, 0)
+		c.t.distrust(ctx, s.endpoint, 0)
 	} else if isRepeat {
-		c.t.distrust(ctx, endpoint, leaseClock()-c.began)
+		c.t.distrust(ctx, s.endpoint, leaseClock()-c.began)
 	}
-	isNew := c.isPaced() && c.last[endpoint] == &notTried
-	if isRepeat || isStuck || (isNew && c.pending > 0) {
-		c.silences++
+	isNew := c.isPaced() && s.last == &notTried
+	followsSilence := s.schedule.pending > 0 || (s.schedule != &c.shared && c.pending > 0)
+	if isRepeat || isStuck || (isNew && followsSilence) {
+		s.schedule.silences++
 	}
-	if isRepeat || isStuck || isNew || (isDue && c.pending == 0) {
-		c.repeatAt = leaseClock() + c.interval()
+	if isRepeat || isStuck || isNew || (isDue && s.schedule.pending == 0) {
+		s.schedule.repeatAt = leaseClock() + c.interval(s.schedule)
 	}
-	c.start(ctx, endpoint)
+	c.start(ctx, s)
 	if !isRepeat {
-		c.collect(ctx, c.patience(ctx), func() bool { return c.running[endpoint] == 0 })
+		c.await(ctx, s)
+	}
+}
+
+// await lets a new attempt run alone.
+func (c *call) await(ctx context.Context, s *station) {
+	wait := c.patience(ctx, s)
+	var rest time.Duration
+	if s.rank() != rankGiven {
+		rest = longer(wait-c.t.headStart(), 0)
+	}
+	c.collect(ctx, wait-rest, func() bool { return s.running == 0 })
+	c.awaitRest(ctx, s, rest)
+}
+
+// awaitRest continues to wait after a head start, if the endpoint is worth it.
+func (c *call) awaitRest(ctx context.Context, s *station, rest time.Duration) {
+	if rest > 0 && c.t.isWorthWaitingFor(s.endpoint, c.r) {
+		c.collect(ctx, rest, func() bool { return s.running == 0 })
 	}
 }
 
 // mayRepeat reports whether a silent endpoint may get another attempt. In a crowded lane, that would
 // only take the connection of another request.
-func (c *call) mayRepeat() bool {
-	isCrowded := 2*len(c.t.running[c.r.lane]) > laneWidth[c.r.lane]
+func (c *call) mayRepeat(s *station) bool {
+	if s.running == 0 || s.rank() == rankDropped {
+		return false
+	}
 	if c.t.extraPatience() > 0 && c.t.home.isCongested() {
 		return false
 	}
-	return c.r.hold == 0 && c.pending > 0 && c.pending < pendingMax && !isCrowded
+	limit := ownPendingMax
+	if s.schedule == &c.shared {
+		limit = pendingMax
+	}
+	isCrowded := 2*len(c.t.running[c.r.lane]) > laneWidth[c.r.lane]
+	return c.r.hold == 0 && s.schedule.pending < limit && !isCrowded
 }
 
-// hasFewestAttempts lets the silent endpoints take turns.
-func (c *call) hasFewestAttempts(endpoint int) bool {
-	for _, count := range c.running {
-		if count > 0 && count < c.running[endpoint] {
+// hasFewestAttempts lets the silent endpoints of a schedule take turns.
+func (c *call) hasFewestAttempts(s *station) bool {
+	for _, other := range c.stations {
+		if other.schedule == s.schedule && other.running > 0 && other.running < s.running {
 			return false
 		}
 	}
 	return true
 }
 
-func (c *call) start(ctx context.Context, endpoint int) {
+// count records that an attempt begins (1) or ends (-1).
+func (c *call) count(s *station, change int) {
+	s.running += change
+	s.schedule.pending += change
+	c.pending += change
+}
+
+func (c *call) start(ctx context.Context, s *station) {
 	// Only the rest of the wait is requested. A claim without a wait would be another request with
 	// the same key, so the minimum is a second.
 	var hold time.Duration
@@ -388,13 +501,12 @@ func (c *call) start(ctx context.Context, endpoint int) {
 		}
 	}
 	r := *c.r
-	if c.isPaced() && c.running[endpoint] > 0 {
+	if c.isPaced() && s.running > 0 {
 		r.lane = laneSession // silent attempts may fill laneLease
 	}
-	c.running[endpoint]++
-	c.pending++
+	c.count(s, 1)
 	go func() {
-		a := c.t.try(ctx, endpoint, &r, hold)
+		a := c.t.try(ctx, s.endpoint, &r, hold)
 		c.results <- &a
 	}()
 }
@@ -416,8 +528,8 @@ func (c *call) collect(ctx context.Context, d time.Duration, enough func() bool)
 }
 
 func (c *call) record(a *attempt) {
-	c.running[a.endpoint]--
-	c.pending--
+	s := c.stationOf(a.endpoint)
+	c.count(s, -1)
 	if c.decision != nil {
 		c.lost = c.lost || a.verdict >= lost
 		return
@@ -437,16 +549,16 @@ func (c *call) record(a *attempt) {
 	c.lost = c.lost || a.verdict == lost || a.resent
 	c.admitted = c.admitted || (a.verdict != denied && a.fromReplica())
 	if a.verdict != decided && !a.cut {
-		failure := c.t.endpoints[a.endpoint] + ": " + a.err.Error()
+		failure := s.name + ": " + a.err.Error()
 		c.t.lastFailure.Store(&failure)
 	}
 	// An attempt that was interrupted says less than the failure or the response before it.
-	before := c.last[a.endpoint]
+	before := s.last
 	if a.cut && before.err != nil {
 		return
 	}
 	if a.status != 0 || before.status == 0 || a.verdict != lost {
-		c.last[a.endpoint] = a
+		s.last = a
 	}
 }
 
@@ -457,12 +569,17 @@ func (c *call) mustNotRepeat() bool {
 
 // isExhausted reports whether all endpoints were tried, and none gives a reason for another round.
 func (c *call) isExhausted() bool {
-	for _, a := range c.last {
-		if a.verdict > denied {
+	if c.roster != c.t.roster() {
+		return false
+	}
+	for _, s := range c.stations {
+		// The attempts at several members behind a firewall might never end together.
+		staysUnreachable := s.rank() != rankGiven && s.last.err != nil && !s.hasAccepted.Load()
+		if s.last.verdict > denied || (s.running > 0 && !staysUnreachable) {
 			return false
 		}
 	}
-	return c.pending == 0 && !(c.lost && c.r.key != "")
+	return !c.lost || c.r.key == ""
 }
 
 // pause returns the time before the next round. Retry-After counts if every endpoint that can be
@@ -470,13 +587,14 @@ func (c *call) isExhausted() bool {
 func (c *call) pause(round int) time.Duration {
 	pause, demanded := backoff(round), time.Duration(-1)
 	if c.isPaced() {
-		pause = shorter(pause, c.interval())
+		pause = shorter(pause, c.interval(&c.shared))
 	}
-	if c.mayRepeat() {
-		pause = shorter(pause, c.repeatAt-leaseClock())
-	}
-	for _, a := range c.last {
-		if d := a.retryAfter(); a.verdict > denied && (demanded < 0 || d < demanded) {
+	for i := range c.stations {
+		s := &c.stations[i]
+		if c.mayRepeat(s) {
+			pause = shorter(pause, s.schedule.repeatAt-leaseClock())
+		}
+		if d := s.last.retryAfter(); s.last.verdict > denied && (demanded < 0 || d < demanded) {
 			demanded = d
 		}
 	}
@@ -499,12 +617,13 @@ func (c *call) failure(cause error) error {
 	}
 	var reasons []string
 	failed := c.r.hold == 0 && leaseClock()-c.began >= responseMax
-	for i, a := range c.last {
+	for _, s := range c.stations {
+		a := s.last
 		if a.verdict == denied && kind != ErrUnknown && !c.admitted && cause != context.Canceled {
 			return a.err
 		}
 		if a.err != nil {
-			reasons = append(reasons, c.t.endpoints[i]+": "+a.err.Error())
+			reasons = append(reasons, s.name+": "+a.err.Error())
 			failed = failed || !a.cut
 		}
 	}

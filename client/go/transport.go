@@ -17,11 +17,9 @@ import (
 
 // transport has the endpoints of a cluster, the credentials and the connections.
 type transport struct {
-	endpoints   []string
-	targets     []target     // for each endpoint
-	first       atomic.Int32 // the endpoint to begin with
-	hasDecided  atomic.Bool  // any request
-	rotation    []int        // all endpoints, twice
+	members     *members
+	first       atomic.Pointer[endpoint] // the one to begin with
+	hasDecided  atomic.Bool              // any request
 	home        *home
 	timeout     time.Duration
 	logger      *log.Logger
@@ -46,34 +44,50 @@ func newTransport(cfg Config) (*transport, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = log.Default()
 	}
+	if err := cfg.applyFixedEndpoints(); err != nil {
+		return nil, err
+	}
 	t := &transport{timeout: cfg.Timeout, logger: cfg.Logger}
 	for _, l := range []lane{laneRequest, laneClaim} {
 		t.running[l] = make(chan struct{}, laneWidth[l])
 	}
-	for i, endpoint := range cfg.Endpoints {
-		u, ok := parseEndpoint(endpoint, cfg.CAFile+cfg.CertFile+cfg.KeyFile != "")
+	var given []*endpoint
+	for i, text := range cfg.Endpoints {
+		u, ok := parseEndpoint(text, cfg.CAFile+cfg.CertFile+cfg.KeyFile != "")
 		if !ok { // The endpoint is not shown, because it may contain a password.
 			return nil, fmt.Errorf("callsign: endpoint %d is not of the form http://host:port", i+1)
 		}
-		t.endpoints = append(t.endpoints, u.Scheme+"://"+u.Host)
-		t.targets = append(t.targets, newTarget(u))
+		given = append(given, newEndpoint(u))
 	}
-	t.home = newHome(len(t.endpoints))
-	for i := 0; i < 2*len(t.endpoints); i++ {
-		t.rotation = append(t.rotation, i%len(t.endpoints))
-	}
+	t.members = newMembers(given, cfg, t.onRoster)
+	t.home = newHome(given)
+	t.first.Store(given[0])
 	var err error
-	t.credentials, err = newCredentials(cfg, t.targets)
+	t.credentials, err = newCredentials(cfg, given)
 	if err != nil {
 		return nil, fmt.Errorf("callsign: %w", err)
 	}
 	guarded := t.credentials.current.token != "" && !cfg.InsecureToken
-	for _, to := range t.targets {
+	for _, to := range given {
 		if ip := net.ParseIP(to.serverName); guarded && !to.isSecure && ip != nil && !isLocal(ip) {
 			return nil, errInsecureToken
 		}
 	}
 	return t, nil
+}
+
+func (t *transport) roster() *roster { return t.members.roster.Load() }
+
+// onRoster moves the client to other endpoints.
+func (t *transport) onRoster(r *roster) {
+	t.home.replace(r.all)
+	if t.first.Load().hasLeft() {
+		t.first.Store(t.home.order()[0])
+	}
+	t.credentials.pools().removeDropped()
+	for _, e := range r.all {
+		e.book.prepare(context.Background())
+	}
 }
 
 // target is an endpoint in the forms that connections need.
@@ -178,18 +192,35 @@ func (t *transport) authorized(ctx context.Context, send func(access) attempt) a
 }
 
 // send sends one HTTP request. It uses no proxy and follows no redirect, so the token reaches only
-// the configured endpoints.
-func (t *transport) send(ctx context.Context, endpoint int, r *request, with access) (_ *http.Response, copies int, _ error) {
-	message, err := r.message(t.targets[endpoint].host, with.token)
+// the given and the learned endpoints. It counts the copies that may have had an effect.
+func (t *transport) send(ctx context.Context, e *endpoint, r *request, with access) (_ *http.Response, copies int, _ error) {
+	message, err := r.message(e, with.token)
 	if err != nil {
 		return nil, 0, err
 	}
-	return with.pools.byEndpoint[endpoint].roundTrip(ctx, r, message)
+	resp, copies, err := with.pools.of(e).roundTrip(ctx, r, message)
+	if err == nil && e.isLearned() && resp.Header.Get("Callsign-Cluster") != e.cluster {
+		resp.Body.(*responseBody).demoteSender()
+		resp.Body.Close()
+		err = fmt.Errorf("status %d, not from a member of this cluster", resp.StatusCode)
+		if resp.StatusCode/100 == 4 {
+			copies--
+		}
+	}
+	e.hasResponded.Store(err == nil)
+	if err != nil {
+		if !e.book.isLiteral {
+			t.members.review()
+		}
+		return nil, copies, err
+	}
+	t.members.learn(e, resp.Header.Get("Callsign-Members"))
+	return resp, copies, nil
 }
 
 // distrust closes the connections to an endpoint that have been idle throughout a silence.
-func (t *transport) distrust(ctx context.Context, endpoint int, silence time.Duration) {
-	t.credentials.get(ctx).pools.byEndpoint[endpoint].closeIdle(silence)
+func (t *transport) distrust(ctx context.Context, e *endpoint, silence time.Duration) {
+	t.credentials.get(ctx).pools.of(e).closeIdle(silence)
 }
 
 // limit applies the default time limit, plus extra, if ctx has no deadline.

@@ -125,9 +125,10 @@ type watcher struct {
 	failures     int           // successive streams that made no progress
 	served       bool          // a stream has begun
 	offline      bool          // EventDisconnected was reported
-	reasons      []string      // for each endpoint, its failure since a stream last began
 
-	promptAttempts int // that may still follow a planned stop without yielding to the sessions
+	search         *search
+	reasons        map[*endpoint]error // the failures since a stream last began
+	promptAttempts int                 // that may still follow a planned stop without yielding to the sessions
 }
 
 // streamEvent is an event as a replica sends it.
@@ -216,7 +217,7 @@ func (w *watcher) onEvent(ctx context.Context, kind, data string, hasID bool) er
 	}
 	switch {
 	case kind == "reset":
-		if w.resumable && w.failures < len(w.t.endpoints)-1 {
+		if w.resumable && w.failures < w.endpointCount()-1 {
 			return errNoHistory // a replica that has not restarted may have them
 		}
 		w.resumable, w.partial = false, nil

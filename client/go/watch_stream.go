@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"sort"
 	"strings"
 	"time"
 )
@@ -30,21 +31,23 @@ var (
 
 // run reads the stream of one endpoint after the other.
 func (w *watcher) run(ctx context.Context) error {
-	n := len(w.t.endpoints)
 	var denial error // since a replica last accepted the token
 	denials := 0     // attempts since the first denial
-	w.reasons = make([]string, n)
-	for order := w.t.home.order(); ; {
-		endpoint := order[0]
-		a := w.t.authorized(ctx, func(with access) attempt { return w.follow(ctx, endpoint, with) })
+	w.reasons = map[*endpoint]error{}
+	w.search = newSearch(w.t)
+	defer w.search.stop()
+	for {
+		a := w.follow(ctx)
 		switch {
 		case ctx.Err() != nil:
-			if a.err == errNoResponse && w.reasons[endpoint] == "" {
-				w.reasons[endpoint] = w.t.endpoints[endpoint] + ": " + a.err.Error()
+			if a.err == errNoResponse && w.reasons[a.endpoint] == nil {
+				w.reasons[a.endpoint] = a.err
 			}
 			return withCause(ctx, w.outage())
 		case a.err == errHomeIsBack:
-			order = withFirst(order, w.t.home.endpoint())
+			w.search.reorder()
+			w.search.prefer(a.endpoint) // in case the home fails
+			w.search.prefer(w.t.home.endpoint())
 			denial, denials, w.failures = nil, 0, 0
 			continue
 		case a.verdict == decided:
@@ -57,25 +60,53 @@ func (w *watcher) run(ctx context.Context) error {
 		}
 		if denial != nil {
 			denials++
-			if denials >= n {
+			if denials >= w.endpointCount() && !w.awaitsFirstResult() {
 				w.setProblem(denial)
 				return denial
 			}
 		}
-		w.noteFailure(ctx, endpoint, a.err)
-		pause := backoff(w.failures/n) / time.Duration(n)
-		if n == 1 && a.retryAfter() > pause {
-			pause = a.retryAfter()
-		}
-		sleep(ctx, pause)
-		w.noteMove(a)
-		if w.served && a.err != errNoHistory {
-			w.yieldToSessions(ctx)
-		}
+		w.noteFailure(ctx, a.endpoint, a.err)
+		w.pauseAfter(ctx, a)
 		if w.served && w.failures == 1 {
-			order = withFirst(w.t.home.order(), endpoint)
+			w.search.reorder()
+			w.search.postpone(a.endpoint)
 		}
-		order = append(order[1:], endpoint)
+	}
+}
+
+func (w *watcher) endpointCount() int { return len(w.t.roster().all) }
+
+// awaitsFirstResult reports whether an attempt runs at an endpoint that has not failed yet.
+func (w *watcher) awaitsFirstResult() bool {
+	for e := range w.search.running {
+		if w.reasons[e] == nil {
+			return true
+		}
+	}
+	return false
+}
+
+// pauseAfter waits between a failure and the next attempt.
+func (w *watcher) pauseAfter(ctx context.Context, a attempt) {
+	if w.search.awaited != nil { // the next attempt has already begun
+		return
+	}
+	n := w.endpointCount()
+	pause := backoff(w.failures / n)
+	if free := n - len(w.search.running); free > 1 {
+		pause /= time.Duration(free)
+	}
+	if n == 1 && a.retryAfter() > pause {
+		pause = a.retryAfter()
+	}
+	sleep(ctx, pause)
+	isUnreachable := a.endpoint.rank() != rankGiven && a.status == 0 && !a.endpoint.hasAccepted.Load()
+	if isUnreachable { // that says nothing about the load of the cluster
+		return
+	}
+	w.noteMove(a)
+	if w.served && a.err != errNoHistory {
+		w.yieldToSessions(ctx)
 	}
 }
 
@@ -85,7 +116,7 @@ func (w *watcher) noteMove(a attempt) {
 	hasBroken := a.status == http.StatusOK && a.err != errNoHistory
 	switch {
 	case a.err == errDismissed:
-		w.promptAttempts = len(w.t.endpoints) + 1
+		w.promptAttempts = w.endpointCount() + 1
 	case hasBroken, a.err == errNoResponse:
 		w.promptAttempts = 0
 	case w.promptAttempts > 0:
@@ -122,12 +153,12 @@ func (w *watcher) yieldToSessions(ctx context.Context) {
 
 // awaitHome returns true when the home is ready and differs from the given endpoint, or false when
 // ctx ends. The next stream uses the connection of the check.
-func (w *watcher) awaitHome(ctx context.Context, endpoint int) bool {
+func (w *watcher) awaitHome(ctx context.Context, e *endpoint) bool {
 	r := &request{method: http.MethodGet, path: "/readyz", lane: laneProbe}
 	r.accept = func(a *attempt) bool { return a.status == http.StatusOK }
 	for sleep(ctx, between(returnMin, 3*returnMin)) {
 		home := w.t.home.endpoint()
-		if home != endpoint && !w.t.home.isCongested() && w.t.doOnce(ctx, home, r) == nil {
+		if home != e && !w.t.home.isCongested() && w.t.doOnce(ctx, home, r) == nil {
 			return true
 		}
 	}
@@ -135,10 +166,15 @@ func (w *watcher) awaitHome(ctx context.Context, endpoint int) bool {
 }
 
 // noteFailure reports an outage once every endpoint has failed.
-func (w *watcher) noteFailure(ctx context.Context, endpoint int, err error) {
-	w.reasons[endpoint] = w.t.endpoints[endpoint] + ": " + err.Error()
+func (w *watcher) noteFailure(ctx context.Context, e *endpoint, err error) {
+	for other := range w.reasons {
+		if other.rank() == rankDropped {
+			delete(w.reasons, other)
+		}
+	}
+	w.reasons[e] = err
 	w.failures++
-	if w.failures > len(w.t.endpoints) {
+	if w.failures > w.endpointCount() && !w.awaitsFirstResult() {
 		w.reportOutage(ctx)
 	}
 }
@@ -154,7 +190,7 @@ func (w *watcher) reportOutage(ctx context.Context) {
 
 // noteStream ends an outage.
 func (w *watcher) noteStream(ctx context.Context) {
-	w.served, w.reasons = true, make([]string, len(w.reasons))
+	w.served, w.reasons = true, map[*endpoint]error{}
 	if w.offline {
 		w.offline = false
 		w.setProblem(nil)
@@ -165,11 +201,10 @@ func (w *watcher) noteStream(ctx context.Context) {
 // outage describes the failures since a stream last began. It is nil if there are none.
 func (w *watcher) outage() error {
 	var reasons []string
-	for _, reason := range w.reasons {
-		if reason != "" {
-			reasons = append(reasons, reason)
-		}
+	for e, err := range w.reasons {
+		reasons = append(reasons, e.name+": "+err.Error())
 	}
+	sort.Strings(reasons)
 	if len(reasons) == 0 {
 		return nil
 	}
@@ -185,7 +220,7 @@ func (w *watcher) setProblem(err error) {
 // beginLimit returns how long an endpoint may take to begin its stream. It doubles after each pass
 // over all endpoints, which may only be slow. That is likely after the failure of a replica.
 func (w *watcher) beginLimit() time.Duration {
-	n := len(w.t.endpoints)
+	n := w.endpointCount()
 	doublings := w.failures / n
 	if w.served {
 		doublings += 2
@@ -196,8 +231,8 @@ func (w *watcher) beginLimit() time.Duration {
 	return beginMax
 }
 
-// follow reads one stream until it ends. The result always has an error.
-func (w *watcher) follow(ctx context.Context, endpoint int, with access) attempt {
+// follow reads the next stream until it ends, unless an attempt fails first. The result always has an error.
+func (w *watcher) follow(ctx context.Context) attempt {
 	r := &request{
 		method: http.MethodGet, path: "/api/watch", query: w.query, lane: laneStream,
 		header: map[string]string{"Callsign-Ping": "1", "Callsign-Names-Only": "1"},
@@ -208,38 +243,33 @@ func (w *watcher) follow(ctx context.Context, endpoint int, with access) attempt
 	} else {
 		w.beginListing()
 	}
-	streamCtx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	silence := time.AfterFunc(w.beginLimit()+w.t.home.spread(), cancel)
-	defer silence.Stop()
-
-	resp, _, err := w.t.send(streamCtx, endpoint, r, with)
-	if err != nil && streamCtx.Err() != nil {
-		err = errNoResponse
+	o := w.search.next(ctx, r, w.beginLimit()+w.t.home.spread())
+	defer o.close()
+	if o.stream == nil {
+		return w.judgeRefusal(o.attempt)
 	}
-	if err != nil {
-		return unsent(endpoint, err)
-	}
-	if resp.StatusCode >= 400 {
-		return w.judgeRefusal(w.t.receive(endpoint, resp))
-	}
-	defer resp.Body.Close()
-	if resp.StatusCode != http.StatusOK || !strings.HasPrefix(resp.Header.Get("Content-Type"), "text/event-stream") {
-		return unsent(endpoint, fmt.Errorf("status %d, not an event stream", resp.StatusCode))
-	}
-	silence.Stop()
 	w.noteStream(ctx)
+	o.err = w.readStream(ctx, o)
+	w.search.needsHistory = o.err == errNoHistory
+	return o.attempt
+}
+
+// readStream returns why a stream has ended.
+func (w *watcher) readStream(ctx context.Context, o *opening) error {
+	e, resp := o.endpoint, o.stream
+	silence := time.AfterFunc(idleMax, o.cancel)
+	defer silence.Stop()
 	body := &timedReader{r: resp.Body, timer: silence, limit: idleMax}
 	if resp.Header.Get("Callsign-Ping") != "" {
 		body.limit = silenceMax
 	}
 	var isHomeBack bool
-	homing := spawn(streamCtx, func(ctx context.Context) {
-		isHomeBack = w.awaitHome(ctx, endpoint)
-		cancel()
+	homing := spawn(o.ctx, func(ctx context.Context) {
+		isHomeBack = w.awaitHome(ctx, e)
+		o.cancel()
 	})
-	err = w.readEvents(ctx, body)
-	wasSilent := streamCtx.Err() != nil && ctx.Err() == nil
+	err := w.readEvents(ctx, e, body)
+	wasSilent := o.ctx.Err() != nil && ctx.Err() == nil
 	homing.stop()
 	if !isHomeBack && ctx.Err() == nil {
 		resp.Body.(*responseBody).demoteSender()
@@ -247,9 +277,9 @@ func (w *watcher) follow(ctx context.Context, endpoint int, with access) attempt
 	if isHomeBack {
 		err = errHomeIsBack
 	} else if wasSilent {
-		w.t.distrust(ctx, endpoint, body.limit)
+		w.t.distrust(ctx, e, body.limit)
 	}
-	return attempt{verdict: lost, status: resp.StatusCode, header: resp.Header, err: err}
+	return err
 }
 
 // judgeRefusal lets other replicas decide if this one is too old for the query. A watch that has been
@@ -272,7 +302,7 @@ func (w *watcher) judgeRefusal(a attempt) attempt {
 }
 
 // readEvents parses a text/event-stream. An event counts only when its empty line has arrived.
-func (w *watcher) readEvents(ctx context.Context, body io.Reader) error {
+func (w *watcher) readEvents(ctx context.Context, from *endpoint, body io.Reader) error {
 	var kind, data string
 	var hasID bool
 	lines := bufio.NewScanner(body)
@@ -287,7 +317,9 @@ func (w *watcher) readEvents(ctx context.Context, body io.Reader) error {
 		case field == "id":
 			hasID = true
 		case lines.Text() == "":
-			if err := w.onEvent(ctx, kind, data, hasID); err != nil {
+			if kind == "members" {
+				w.t.members.learn(from, data)
+			} else if err := w.onEvent(ctx, kind, data, hasID); err != nil {
 				return err
 			}
 			kind, data, hasID = "", "", false

@@ -118,10 +118,11 @@ func Start(t testing.TB, opts ...Option) *Sandbox {
 	return s
 }
 
-// Config returns the configuration for the given replicas, in this order, or for all of them.
+// Config returns the configuration for the given replicas, in this order, or for all of them. A client
+// for given replicas learns no others.
 func (s *Sandbox) Config(replicas ...Replica) callsign.Config {
 	s.t.Helper()
-	cfg := callsign.Config{CAFile: s.CAFile, TokenFile: s.TokenFile}
+	cfg := callsign.Config{CAFile: s.CAFile, TokenFile: s.TokenFile, FixedEndpoints: len(replicas) > 0}
 	if len(replicas) == 0 {
 		cfg.Endpoints = append(cfg.Endpoints, s.Endpoints...)
 	}
