@@ -193,11 +193,31 @@ static const char other_topics[] =
     ".TP\n.BR CALLSIGN_CA \", \" CALLSIGN_CERT \", \" CALLSIGN_KEY\n"
     "Defaults of \\fB\\-\\-ca\\fR, \\fB\\-\\-cert\\fR and \\fB\\-\\-key\\fR.\n"
     ".TP\n.B CALLSIGN_INSECURE_TOKEN\nyes: same as \\fB\\-\\-insecure\\-token\\fR.\n"
+    ".TP\n.B CALLSIGN_FIXED_ENDPOINTS\n1: same as \\fB\\-\\-fixed\\-endpoints\\fR, also with a "
+    "profile.\n"
     ".TP\n.BR CALLSIGN_LOCK_* \", \" CALLSIGN_OUTER_*\n"
     "Set by \\fBrun\\fR: its settings, as in \\fBCALLSIGN_LOCK_ENDPOINTS\\fR, and copies of the\n"
     "variables above, which show whether the job has changed them.\n"
     ".TP\n.B CALLSIGN_SANDBOX\nThe directory of the sandbox in which a fault is caused.\n"
     ".TP\n.B NO_COLOR\nIf it is set, the output has no colours.\n";
+
+static const char members[] =
+    ".SH MEMBERS\n"
+    "A command that is given a member's own address learns the other members, and uses them if\n"
+    "its endpoints fail. Behind a balancer or proxy, it keeps to its endpoints. So do\n"
+    ".BR health \", \" doctor \" and \" kubernetes ,\n"
+    "and single requests with \\fB\\-\\-endpoint\\fR or \\fBCALLSIGN_ENDPOINTS\\fR.\n"
+    ".BR run \", \" watch \", \" \"group watch\" \", \" \"node keep\" \" and \" gateway\n"
+    "learn with those too. Commands in a job use the members that their \\fBrun\\fR knows.\n"
+    ".B \\-\\-fixed\\-endpoints\nswitches the learning off, for \\fBrun\\fR also in its job.\n"
+    ".PP\n"
+    "The members are remembered for each list of endpoints, in\n.I callsign/members\n"
+    "below the first of\n.IR $CACHE_DIRECTORY \", \" $XDG_CACHE_HOME \" and \" ~/.cache .\n"
+    "So a new command works while its endpoints are down. The cache may be deleted at any time.\n"
+    "It is ignored if it is damaged, or if another user can change it.\n"
+    ".PP\n"
+    ".BR run \" and \" gateway\n"
+    "warn once if none of their endpoints is a member any longer. Then change their settings.\n";
 
 static void put_statuses(FILE *out)
 {
@@ -260,6 +280,7 @@ void manual_page(FILE *out)
     (void)fputs(batches, out);
     (void)fputs(jobs, out);
     (void)fputs(other_topics, out);
+    (void)fputs(members, out);
     put_statuses(out);
     (void)fputs(examples, out);
 }

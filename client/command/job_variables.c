@@ -19,6 +19,8 @@
 
 enum { NAME_BYTES_MAX = 64, ENDPOINTS_BYTES_MAX = 64 << 10, COPY_BYTES = 4096 };
 
+static int members_fd = -1; /* what CALLSIGN_LOCK_MEMBERS leads to, in `callsign run` */
+
 static const char *get_prefixed(const char *prefix, const char *name)
 {
     char variable[NAME_BYTES_MAX];
@@ -89,18 +91,29 @@ static bool copy_content(const char *path, int to)
     return done;
 }
 
-/* Copies a file into memory, so that a secret reaches neither a disk nor the environment. Processes
- * of this user can open `ret_path` until this one exits. */
-static bool copy_to_memory(const char *path, char ret_path[PATH_MAX])
+/* Creates a file in memory, and returns its descriptor or -1. Processes of this user can open
+ * `ret_path` until this one exits. */
+static int create_in_memory(const char *name, char ret_path[PATH_MAX])
 {
     char self[NAME_BYTES_MAX] = "";
     int fd;
 
     /* Unlike getpid(), this is also right if /proc belongs to an outer PID namespace. */
     if (readlink("/proc/self", self, sizeof(self) - 1) < 0) {
-        return false;
+        return -1;
     }
-    fd = memfd_create("credentials", MFD_CLOEXEC);
+    fd = memfd_create(name, MFD_CLOEXEC);
+    if (fd >= 0) {
+        (void)snprintf(ret_path, PATH_MAX, "/proc/%s/fd/%d", self, fd);
+    }
+    return fd;
+}
+
+/* Copies a file into memory, so that a secret reaches neither a disk nor the environment. */
+static bool copy_to_memory(const char *path, char ret_path[PATH_MAX])
+{
+    const int fd = create_in_memory("credentials", ret_path);
+
     if (fd < 0) {
         return false;
     }
@@ -108,7 +121,6 @@ static bool copy_to_memory(const char *path, char ret_path[PATH_MAX])
         (void)close(fd);
         return false;
     }
-    (void)snprintf(ret_path, PATH_MAX, "/proc/%s/fd/%d", self, fd);
     return true;
 }
 
@@ -188,10 +200,39 @@ bool job_variables_export(struct options *o)
             return false;
         }
     }
+    if (o->fixed_endpoints && !set_prefixed(OWN, "FIXED_ENDPOINTS", "1")) {
+        return false;
+    }
     if (!export_endpoints(o)) {
         return false;
     }
     return export_files(o);
+}
+
+void job_variables_export_members(const char *text)
+{
+    char path[PATH_MAX] = "";
+
+    members_fd = create_in_memory("members", path);
+    job_variables_share_members(text);
+    (void)set_prefixed(LOCK, "MEMBERS", path);
+}
+
+void job_variables_share_members(const char *text)
+{
+    int fd;
+
+    if (members_fd < 0) {
+        return;
+    }
+    fd = memfd_create("members", MFD_CLOEXEC);
+    if (fd < 0) {
+        return;
+    }
+    if (file_write_all(fd, text, strlen(text))) {
+        (void)dup3(fd, members_fd, O_CLOEXEC);
+    }
+    (void)close(fd);
 }
 
 /* --- In the job ------------------------------------------------------------------------ */
@@ -204,6 +245,27 @@ static bool is_changed(const char *name)
 const char *job_variables_of_lock(const char *name)
 {
     return get_prefixed(LOCK, name);
+}
+
+/* In another PID namespace, or after `run` has exited, the path may lead to any file. */
+void job_variables_read_members(char *ret_text, size_t size)
+{
+    const int flags = O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY;
+    const int fd = open(job_variables_of_lock("MEMBERS"), flags);
+    struct stat status;
+    ssize_t len = 0;
+
+    ret_text[0] = '\0';
+    if (fd < 0) {
+        return;
+    }
+    if (fstat(fd, &status) == 0 && S_ISREG(status.st_mode) && status.st_uid == geteuid()) {
+        len = read(fd, ret_text, size - 1);
+    }
+    if (len > 0) {
+        ret_text[len] = '\0';
+    }
+    (void)close(fd);
 }
 
 bool job_variables_apply(void)

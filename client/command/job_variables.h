@@ -9,6 +9,9 @@
  * CALLSIGN_X itself stays as it is. So a job that names another cluster never sends the credentials
  * of the lock there, even with a client that does not know these variables.
  *
+ * CALLSIGN_LOCK_MEMBERS is the path of a file in the memory of `run`, with the members that it knows
+ * now. With --fixed-endpoints, the job gets CALLSIGN_FIXED_ENDPOINTS=1 instead.
+ *
  * All names in this interface are the X. An empty variable counts as unset.
  *
  * Threads: one. Memory: static, and a copy of each file that can be read only once.
@@ -17,12 +20,20 @@
 #define CALLSIGN_CLIENT_JOB_VARIABLES_H
 
 #include <stdbool.h>
+#include <stddef.h>
 
 struct options;
 
 /* Sets the variables for the job. Call it before the files in `o` are read: it replaces a pipe by a
  * copy that the job can read too. On failure, returns false and sets errno. */
 bool job_variables_export(struct options *o);
+
+/* Creates the file of members, before the job starts. If that fails, the job has only the cache. */
+void job_variables_export_members(const char *text);
+/* Replaces its content atomically, if this process has created it. Any thread may call it. */
+void job_variables_share_members(const char *text);
+/* In the job: copies its content, or "". */
+void job_variables_read_members(char *ret_text, size_t size);
 
 /* Whether this process is a job, and has not chosen a cluster with a variable of its own. */
 bool job_variables_apply(void);

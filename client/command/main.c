@@ -24,6 +24,7 @@
 #include "client/command/ca_file.h"
 #include "client/command/command.h"
 #include "client/command/job_variables.h"
+#include "client/command/member_memory.h"
 #include "client/command/options.h"
 #include "client/command/print.h"
 #include "client/command/sandbox/sandbox.h"
@@ -112,6 +113,7 @@ static int run(const struct options *o)
                                      .fixed_endpoints = o->fixed_endpoints};
     static char why[CALLSIGN_MESSAGE_MAX];
     static char token[TOKEN_FILE_MAX];
+    static struct member_memory members;
     struct callsign *c = NULL;
     enum callsign_result result;
 
@@ -142,6 +144,7 @@ static int run(const struct options *o)
         transport_set_ca_updater(c->transport, ca_file_follow_replica);
     }
     warn_of_http(&config);
+    member_memory_init(&members, c->transport, o);
     print_use_colors(form != PRINT_JSON && wants_colors(o));
     print_use_headers(o->headers);
     if (o->command == OPTIONS_GATEWAY) {
@@ -149,6 +152,7 @@ static int run(const struct options *o)
     } else {
         result = command_run(c, &config, o, form);
     }
+    member_memory_fini(&members);
     callsign_free(c);
     return (int)result;
 }

@@ -29,6 +29,7 @@ spec:
               valueFrom: {secretKeyRef: {name: callsign-client, key: endpoints}}
             - {name: CALLSIGN_CA, value: /etc/callsign/ca.crt}
             - {name: CALLSIGN_TOKEN_FILE, value: /etc/callsign/token}
+            - {name: XDG_CACHE_HOME, value: /var/lib/callsign-gateway/cache}
           startupProbe:
             exec: {command: [bash, -c, ": </dev/tcp/127.0.0.1/8500"]}
             periodSeconds: 1

@@ -350,6 +350,11 @@ atomic_uint_fast64_t *transport_seen(struct transport *t)
     return &t->seen;
 }
 
+bool transport_learns(const struct transport *t)
+{
+    return !t->config.fixed_endpoints;
+}
+
 struct endpoints *transport_endpoints(struct transport *t)
 {
     struct endpoints *set;

@@ -142,6 +142,9 @@ void transport_begin_tour(struct transport *t, struct tour *ret_tour);
  * long as answers usually take. */
 uint64_t transport_patience_ms(const struct transport *t);
 
+/* Whether the endpoints are not fixed. */
+bool transport_learns(const struct transport *t);
+
 /* Returns the current endpoints, which the caller releases. */
 struct endpoints *transport_endpoints(struct transport *t);
 
