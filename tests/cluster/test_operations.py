@@ -183,6 +183,7 @@ REHEARSAL = [
     CHECK,
     tell_members(0),
     "mkdir -p build/deb && touch build/deb/callsignd_2_amd64.deb\n",
+    "programs outage\n",  # they know only one replica, until that has the new version
     "Upgrades",
     CHECK,
     tell_members(3),
@@ -253,7 +254,7 @@ def prepare_rehearsal(folder: pathlib.Path) -> str:
 
 
 def test_programs_keep_working(folder: pathlib.Path) -> None:
-    """No lock is lost, no checkpoint fails or goes back, and no watch misses a change."""
+    """No lock is lost, no checkpoint goes back, and no watch misses a change."""
     if not all(driver.exists() for driver in rehearsal.DRIVERS.values()):
         pytest.skip("the drivers are missing: run tests/conformance/build")
     try:

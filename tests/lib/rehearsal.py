@@ -6,6 +6,7 @@ FOLDER gets the logs of the programs. Each line of input is a request:
 
     start GROUP FILE    starts programs of each kind, with the variables in FILE, and checks
     check               waits until each program has made progress, and each watch has seen it
+    outage              lets requests fail and be retried, until the end of the next check
     outlast             checks for one ttl, after which a holder without heartbeats has lost
 
 The response is `ok`. After a fault of any program, this prints the faults and exits instead.
@@ -78,7 +79,7 @@ class Group:
 
     def start_watchers(self) -> None:
         name = f"{self.name}/watched"
-        process = self.spawn("writer", DRIVERS["go"], "session", programs.DEFAULT_TTL_MS,
+        process = self.spawn("writer", DRIVERS["c"], "session", programs.DEFAULT_TTL_MS,
                              "here:1", "a")
         writer = self.start("writer", programs.Writer(process, name))
         for client, driver in DRIVERS.items():
@@ -116,6 +117,7 @@ def check(groups: list[Group]) -> None:
     goals = {group: group.next_goals() for group in groups}
     for group in groups:
         group.wait_for(goals[group])
+    programs.outage.clear()
     faults = [fault for group in groups for fault in group.faults]
     if faults:
         sys.exit("\n".join(f"FAULT {fault}" for fault in faults))
@@ -138,13 +140,15 @@ def main(folder: pathlib.Path) -> None:
         match line.split():
             case ["start", name, path]:
                 groups.append(Group(folder, name, read_settings(path)))
+                check(groups)
+            case ["outage"]:
+                programs.outage.set()
             case ["outlast"]:
                 outlast(groups)
             case ["check"]:
-                pass
+                check(groups)
             case _:
                 sys.exit(__doc__)
-        check(groups)
         print("ok", flush=True)
 
 

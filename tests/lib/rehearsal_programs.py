@@ -11,7 +11,9 @@ import json
 import pathlib
 import socket
 import subprocess
+import threading
 import time
+from collections.abc import Callable
 from typing import Any
 
 import cluster as clusters
@@ -19,6 +21,22 @@ import cluster as clusters
 PACE_S = 0.4  # between the writes of a program
 DEFAULT_TTL_MS = 10_000
 CONSUL_DEFAULT_TTL = "15s"
+
+outage = threading.Event()  # while it is set, a failed request is no fault
+
+
+class RequestFailed(Exception):
+    pass
+
+
+def retry_in_outage(request: Callable[..., Any], *arguments: object) -> Any:
+    while True:
+        try:
+            return request(*arguments)
+        except RequestFailed:
+            if not outage.is_set():
+                raise
+        time.sleep(PACE_S)
 
 
 class Process:
@@ -43,6 +61,8 @@ class Process:
         """Returns the other words of the next line, which must begin with `kind`."""
         line = self.read()
         first, *others = line.split()
+        if first in ("unsaved", "unavailable", "unknown"):
+            raise RequestFailed(line)
         assert first == kind, f"printed {line!r} instead of {kind!r}"
         return others
 
@@ -73,7 +93,7 @@ class Holder(Program):
     def run(self) -> None:
         self.acquire()
         for number in itertools.count(1):
-            self.save(number)
+            retry_in_outage(self.save, number)
             self.progress = number
             time.sleep(PACE_S)
 
@@ -83,8 +103,8 @@ class Job(Holder):
 
     SCRIPT = """echo held
                 while read -r _ name number; do
-                    callsign value set "$name" "$number" --if-held >/dev/null || exit
-                    echo saved
+                    callsign value set "$name" "$number" --if-held >/dev/null &&
+                        echo saved || echo unsaved
                 done"""
 
     def acquire(self) -> None:
@@ -92,12 +112,14 @@ class Job(Holder):
 
 
 def ask_gateway(port: int, method: str, path: str, body: str = "") -> tuple[Any, str]:
-    """Returns the JSON and the index. Some clients for Consul give up after a single failure."""
+    """Returns the JSON and the index."""
     connection = http.client.HTTPConnection("127.0.0.1", port)
     connection.request(method, f"/v1/{path}", body)
     response = connection.getresponse()
     text = response.read()
     connection.close()
+    if response.status == 500:
+        raise RequestFailed(f"{method} {path}: {text!r}")
     assert response.status == 200, f"{method} {path}: {response.status} {text!r}"
     return json.loads(text), response.getheader("X-Consul-Index", "")
 
@@ -138,7 +160,8 @@ class KeyMonitor(Program):
         clusters.eventually("the key is held", lambda: holder.progress, clusters.LONG_WAIT_S)
         index = "0"
         while True:
-            [key], index = ask_gateway(holder.port, "GET", f"kv/{holder.name}?index={index}")
+            path = f"kv/{holder.name}?index={index}"
+            [key], index = retry_in_outage(ask_gateway, holder.port, "GET", path)
             assert key.get("Session") == holder.session, f"the key was lost: {key}"
             assert key["LockIndex"] == 1, f"the key was acquired again: {key}"
             number = int(base64.b64decode(key["Value"]))
@@ -153,13 +176,22 @@ class Writer(Program):
         self.process = process
         self.name = name
 
+    def put(self, number: int) -> None:
+        self.process.tell("put", self.name, number)
+        self.process.expect("ok")
+
     def run(self) -> None:
         self.process.expect("node")
         for number in itertools.count(1):
-            self.process.tell("put", self.name, number)
-            self.process.expect("ok")
+            retry_in_outage(self.put, number)
             self.progress = number
             time.sleep(PACE_S / 4)
+
+
+def check_order(name: str, last: int, number: int) -> None:
+    """A write with an unknown outcome is repeated, which happens only in an outage."""
+    is_repeated = number == last and outage.is_set()
+    assert is_repeated or number == last + 1, f"{name}: {number} follows {last}"
 
 
 class Watcher(Program):
@@ -172,9 +204,9 @@ class Watcher(Program):
         while (line := self.process.read()) != "synced\n":
             self.progress = int(line.split()[3])
         while True:
-            _name, _node, number, _revision = self.process.expect("put")
-            assert int(number) == self.progress + 1, f"change {number} follows {self.progress}"
-            self.progress += 1
+            name, _node, number, _revision = self.process.expect("put")
+            check_order(name, self.progress, int(number))
+            self.progress = int(number)
 
 
 class Auditor(Program):
@@ -195,7 +227,7 @@ class Auditor(Program):
 
     def note_checkpoint(self, key: str, number: int) -> None:
         last = self.checkpoints.get(key, number - 1)
-        assert number == last + 1, f"checkpoint {number} of {key} follows {last}"
+        check_order(key, last, number)
         self.checkpoints[key] = number
         self.progress = sum(self.checkpoints.values())
 
