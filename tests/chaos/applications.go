@@ -150,11 +150,13 @@ func (a *applications) services() []service {
 	}
 	for i := range a.Seen {
 		i, endpoints := i, a.endpoints(i)
+		words := []string{a.built("callsign"), "watch", "tick", "--env", a.env(), "--json"}
 		if a.run.plant.has(loyalWatchers) {
 			endpoints = endpoints[:1]
+			words = append(words, "--fixed-endpoints")
 		}
-		watch := fixed(a.built("callsign"), "watch", "tick", "--env", a.env(), "--json", "--endpoint",
-			strings.Join(endpoints, ","))
+		words = append(words, "--endpoint", strings.Join(endpoints, ","))
+		watch := fixed(words...)
 		take := func(_ *process, line string) { a.takeEvent(i, line) }
 		all = append(all, service{words: watch, take: take})
 	}
