@@ -25,6 +25,7 @@ find_general_stages() { # PATH
     docs/* | *.md) concerned="cluster clients" ;; # tests run the commands of the manual
     deploy/*) concerned="cluster alone" ;;
     tests/chaos/*) concerned=chaos ;;
+    tests/cluster/test_operations.py) concerned="cluster clients" ;;
     tests/cluster/*) concerned="cluster alone" ;;
     tests/compatibility/*) concerned=compatibility ;;
     tests/erlang/*) concerned=erlang ;;
