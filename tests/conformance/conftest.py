@@ -50,7 +50,7 @@ The Erlang client registers processes, and has get, put, session, elect, locks a
 ignores the ids, never replaces a holder, and prints ok without them. A session prints no node and
 has no callbacks. Its lines are put NAME, remove NAME and get NAME, with percent-encoded names; get
 prints ok PROCESS, or foreign NODE for the name of another client. settings prints the endpoints as
-SCHEME://HOST:PORT, and the four files.
+SCHEME://HOST:PORT, and the four files. watch has no options, and may print no synced.
 """
 
 import os

@@ -141,9 +141,10 @@ class Programs:
         self.scene, self.ttl_s = scene, ttl_s
         env = scene.environment(**variables)
         self.watcher = None
-        if client in drivers.COMPLETE:
+        if client in drivers.WITH_LEASES:
             self.watcher = drivers.Running(client, env, scene.new_path("watcher"), "watch", "seen-")
-            scene.stack.enter_context(self.watcher).wait_for("synced")
+            scene.stack.enter_context(self.watcher)
+            self.wait_seen(scene.register())
         path = scene.new_path("holder")
         self.name = path.name
         self.holder = scene.stack.enter_context(drivers.Locker(client, env, path, ttl_s))

@@ -24,6 +24,8 @@ import cluster as clusters
 PROMPT_S = 5  # a program follows a change within this time
 JITTER_S = 2.5  # between the retries of two equal programs, on a busy machine
 SHORT_TTL_S = 4
+# Erlang regularly proves that its copy of the names of other nodes is current.
+MIRROR_PROOF = r"^GET /api/registry\?limit=1&"
 
 each_client = pytest.mark.parametrize("client", drivers.WITH_LOCKS)
 
@@ -138,8 +140,9 @@ def test_an_idle_client_sends_no_request_to_learn(scene, client):
         since = time.monotonic() - DEFAULT_TTL_S / 2
         duties = given.seen(f"{HEARTBEAT}|{POLL}", since)
         versions = {one.version for one in duties}
-        only_duties = seen([given, *learned], since=since) == duties
-        return only_duties and len(duties) <= 8 and versions == {version}
+        usual = duties + given.seen(MIRROR_PROOF, since)
+        only_usual = all(one in usual for one in seen([given, *learned], since=since))
+        return only_usual and len(duties) <= 8 and versions == {version}
 
     clusters.eventually("only the usual heartbeats and polls arrive, with the version", is_idle,
                         clusters.LONG_WAIT_S)
