@@ -24,7 +24,8 @@ http_test_() ->
         fun any_certificate_of_the_chain_can_be_trusted/0,
         fun trust_does_not_replace_the_other_checks/0,
         fun tls_has_the_priority_of_its_user/0,
-        fun a_busy_node_changes_its_replica_without_a_handshake/0
+        fun a_busy_node_changes_its_replica_without_a_handshake/0,
+        fun a_spare_leaves_a_learned_endpoint_of_another_cluster/0
     ]).
 
 unusual_responses_are_read() ->
@@ -147,6 +148,23 @@ a_busy_node_changes_its_replica_without_a_handshake() ->
     ok = file:delete(callsign_config:get(ca)),
     Moved = callsign_request:abandon(Client2),
     ?assertMatch({{ok, _}, _}, callsign_request:send(Moved, Request, deadline())).
+
+a_spare_leaves_a_learned_endpoint_of_another_cluster() ->
+    {Chain, Key} = chain([named(1)]),
+    trust(Chain),
+    Present = secure(Chain, Key),
+    Learned = [(secure(Chain, Key))#{cluster => Cluster} || Cluster <- [<<"a">>, <<"b">>]],
+    Count = 200 * erlang:system_info(schedulers_online),
+    Busy = [spawn_opt(fun spin/0, [link, {priority, low}]) || _ <- lists:seq(1, Count)],
+    Spare = callsign_spare:tend(none, Present, Learned),
+    [exit(Pid, kill) || Pid <- Busy],
+    receive
+        {request, <<"GET /livez?cluster=a ", _/binary>>} -> ok
+    after ?WAIT_MS -> error(no_spare_connection)
+    end,
+    callsign_fixture:eventually(fun() ->
+        [callsign_spare:endpoint(callsign_spare:tend(Spare, Present, Learned))] =:= tl(Learned)
+    end).
 
 spin() ->
     erlang:yield(),

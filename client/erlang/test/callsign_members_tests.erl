@@ -10,6 +10,7 @@
 members_test_() ->
     callsign_fixture:tests(#{}, [
         fun members_outlive_the_processes/0,
+        fun the_stream_learns_and_leaves_a_dropped_endpoint/0,
         fun the_setting_prevents_learning/0,
         fun short_requests_get_past_silent_endpoints/0,
         fun only_a_refusal_by_another_cluster_has_no_effect/0
@@ -25,6 +26,15 @@ members_outlive_the_processes() ->
      || {Id, _, _, _} <- supervisor:which_children(callsign_sup)
     ],
     ?assertEqual(#{<<"a">> => 1}, callsign_fixture:ask(?GET)).
+
+%% Each stream names only the next server, and stays open.
+the_stream_learns_and_leaves_a_dropped_endpoint() ->
+    Last = serve(silent),
+    start(#{}, serve("503 No"), [serve({stream, serve({stream, Last})})]),
+    Expected = (callsign_config:member(Last))#{cluster => <<?CLUSTER>>},
+    callsign_fixture:eventually(fun() ->
+        callsign_roster:learned(callsign_members:roster()) =:= [Expected]
+    end).
 
 the_setting_prevents_learning() ->
     start(#{fixed_endpoints => true}, serve("503 No"), [serve(?CONFIRMED)]),
@@ -58,14 +68,11 @@ change_at(Head) ->
 start(Settings, Given, Others) ->
     callsign_fixture:restart(Settings#{endpoints => <<"http://", Given/binary>>}),
     [application:unset_env(callsign, Key) || Key <- [endpoints | maps:keys(Settings)]],
-    Json = callsign_codec:to_json(#{
-        version => <<"7be1c4a09d3f5e62">>,
-        cluster => <<?CLUSTER>>,
-        addresses => [Given | Others],
-        self => Given,
-        local => Given
-    }),
-    callsign_members:learn(callsign_config:member(Given), iolist_to_binary(Json)).
+    callsign_members:learn(callsign_config:member(Given), list(Given, [Given | Others])).
+
+list(Self, Addresses) ->
+    Fields = #{version => <<"7be1c4a09d3f5e62">>, cluster => <<?CLUSTER>>, addresses => Addresses},
+    iolist_to_binary(callsign_codec:to_json(Fields#{self => Self, local => Self})).
 
 serve(Head) ->
     {ok, Listener} = gen_tcp:listen(0, [binary, {ip, loopback}, {active, false}]),
@@ -78,10 +85,24 @@ accept(Listener, Head) ->
         {ok, Socket} ->
             spawn(fun() -> accept(Listener, Head) end),
             gen_tcp:recv(Socket, 0),
-            gen_tcp:send(Socket, ["HTTP/1.0 ", Head, "\r\n\r\n", body(Head)]),
+            respond(Socket, Head),
             gen_tcp:close(Socket);
         {error, _} ->
             ok
+    end.
+
+respond(Socket, {stream, Next}) ->
+    Head = "HTTP/1.0 " ?CONFIRMED "\r\nContent-Type: text/event-stream\r\n\r\n",
+    gen_tcp:send(Socket, [Head, "event: members\ndata: ", list(<<>>, [Next]), "\n\n"]),
+    ping(Socket);
+respond(Socket, Head) ->
+    gen_tcp:send(Socket, ["HTTP/1.0 ", Head, "\r\n\r\n", body(Head)]).
+
+ping(Socket) ->
+    gen_tcp:send(Socket, ":\n\n"),
+    case gen_tcp:recv(Socket, 0, 500) of
+        {error, timeout} -> ping(Socket);
+        _ -> ok
     end.
 
 body("503" ++ _) -> "{\"type\":\"urn:callsign:problem:no_leader\"}";
