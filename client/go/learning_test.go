@@ -9,6 +9,7 @@ import (
 	"net/http/httptest"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"callsign.example/callsign"
 	"callsign.example/callsign/callsigntest"
@@ -109,4 +110,24 @@ func lockRepeatedly(ctx context.Context, s *callsign.Session, name string, round
 		}
 	}
 	return nil
+}
+
+func TestCrowdWaitsForSlowLearnedMember(t *testing.T) {
+	t.Parallel()
+	var requests atomic.Int32
+	slow := asMember(func(w http.ResponseWriter, r *http.Request) {
+		requests.Add(1)
+		time.Sleep(time.Second) // twice the head start
+		w.Header().Del("Callsign-Members")
+		w.Header().Set("Content-Type", "text/event-stream")
+		io.WriteString(w, "event: synced\nid: 1\ndata: {\"revision\":1}\n\n")
+		w.(http.Flusher).Flush()
+		staySilent(w, r)
+	})
+	c := fake(t, asMember(problem(503, "shutting_down"), addressOf(t, slow), addressOf(t, slow)))
+	callsign.JoinCrowd(c)
+	startWatch(t, c, "a").expect("synced")
+	if n := requests.Load(); n != 1 {
+		t.Fatal(n, "members got the request")
+	}
 }
