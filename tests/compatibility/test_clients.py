@@ -116,8 +116,8 @@ def test_erlang(tree: Tree) -> None:
     for path in modules:
         for function in left_out.ERLANG_FUNCTIONS:
             delete_matches(path, rf"fun {function}/0,|,\s*fun {function}/0(?!,)")
-    tree.run("erlc", "-W0", "-o", tests, *modules, tests / "callsign_fixture.erl",
-             tests / "callsign_test_epmd.erl")
+    helpers = [tests / f"callsign_{name}.erl" for name in ("burst", "fixture", "test_epmd")]
+    tree.run("erlc", "-W0", "-o", tests, *modules, *helpers)
     names = ", ".join(path.stem for path in modules)
     tree.run("callsign", "sandbox", "run", "--replicas", "1", "--",
              "erl", "-noshell", "-pa", BUILD / "erlang/ebin", tests, "-eval",
