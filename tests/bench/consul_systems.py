@@ -23,6 +23,7 @@ class Callsign(jobs_systems.Callsign):
         token_file.write_text(self.members[0].token)
         agent.spawn([systems.BUILD / "callsign", "gateway", "--listen", agent.endpoint],
                     {"CALLSIGN_ENDPOINTS": ",".join(jobs_run.endpoints(self, job)),
+                     "CACHE_DIRECTORY": self.folder / "cache",
                      "CALLSIGN_CA": self.members[0].ca, "CALLSIGN_TOKEN_FILE": token_file})
 
     def agent_is_ready(self, agent: Member) -> bool:

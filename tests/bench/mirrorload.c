@@ -47,8 +47,11 @@ __attribute__((noreturn)) static void fail(const char *what)
 
 static struct callsign *open_handle(void)
 {
-    const struct callsign_config config = {
-        .size = sizeof(config), .endpoints = &url, .endpoints_count = 1, .timeout_ms = 30000};
+    const struct callsign_config config = {.size = sizeof(config),
+                                           .endpoints = &url,
+                                           .endpoints_count = 1,
+                                           .timeout_ms = 30000,
+                                           .fixed_endpoints = true};
     struct callsign *c;
 
     if (callsign_new(&config, NULL, &c) != CALLSIGN_DONE) {

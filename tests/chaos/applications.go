@@ -155,8 +155,7 @@ func (a *applications) services() []service {
 			endpoints = endpoints[:1]
 			words = append(words, "--fixed-endpoints")
 		}
-		words = append(words, "--endpoint", strings.Join(endpoints, ","))
-		watch := fixed(words...)
+		watch := fixed(append(words, "--endpoint", strings.Join(endpoints, ","))...)
 		take := func(_ *process, line string) { a.takeEvent(i, line) }
 		all = append(all, service{words: watch, take: take})
 	}
@@ -199,6 +198,12 @@ func runProgram(ctx context.Context, log *os.File, p service, words []string) er
 	const unavailable, unknownOutcome = 4, 5
 	cmd := exec.CommandContext(ctx, words[0], words[1:]...)
 	cmd.Stderr, cmd.SysProcAttr = log, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	// The command's cache of members stays with the other files of this run.
+	cache, err := filepath.Abs(filepath.Join(filepath.Dir(log.Name()), "cache"))
+	if err != nil {
+		return err
+	}
+	cmd.Env = append(os.Environ(), "CACHE_DIRECTORY="+cache)
 	out, err := cmd.StdoutPipe()
 	if err == nil {
 		err = startOnOwnThread(cmd)
