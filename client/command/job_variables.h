@@ -9,8 +9,8 @@
  * CALLSIGN_X itself stays as it is. So a job that names another cluster never sends the credentials
  * of the lock there, even with a client that does not know these variables.
  *
- * CALLSIGN_LOCK_MEMBERS is the path of a file in the memory of `run`, with the members that it knows
- * now. With --fixed-endpoints, the job gets CALLSIGN_FIXED_ENDPOINTS=1 instead.
+ * CALLSIGN_LOCK_MEMBERS is the path of a file in the memory of `run`, with the current members.
+ * With --fixed-endpoints, the job gets CALLSIGN_FIXED_ENDPOINTS=1 instead.
  *
  * All names in this interface are the X. An empty variable counts as unset.
  *

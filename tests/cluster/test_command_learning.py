@@ -145,8 +145,10 @@ def test_the_profile_of_init_is_enough(managed: Managed, cache: pathlib.Path) ->
     managed.wait_healthy().lead(managed[2])
     wait_listed(managed[1], 3)
     fill(cache)
-    managed[1].kill()
+    managed[1].pause()
     assert look_up() == NOT_FOUND
+    done = callsign("member", "remove", 1, "--timeout", 3)  # as long as one handshake may take
+    assert done.returncode == DONE, done.stderr
 
 
 def test_some_commands_ask_only_their_endpoint(three: Grown, cache: pathlib.Path) -> None:

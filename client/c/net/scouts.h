@@ -3,7 +3,8 @@
  *
  * A firewall may hide a learned endpoint, and the machine of a former member may be gone. So no
  * request waits for a connection to them. A scout connects, asks for /livez, records the result in
- * the endpoint, and offers its connection to the next attempt.
+ * the endpoint, and offers its connection to the next attempt. A server that does not confirm the
+ * cluster counts as not reached, so it gets no write whose outcome would be unknown.
  *
  * Invariant: at most one scout waits for an endpoint, however many requests need it.
  *

@@ -18,6 +18,9 @@ enum {
     HEARTBEAT_HURRY_PARTS = 32,  /* the shortest interval of its repeats */
     MEASURED_N = 8,              /* ordinary responses that measure the distance of an endpoint */
     OVERDUE_MS = 1000,           /* the poll of a waiter may be this late */
+    /* Two attempts to connect leave time for an endpoint that a scout has reached meanwhile. */
+    HURRIED_CONNECT_PARTS = 5,
+    HURRIED_CONNECT_MAX_MS = SCOUTS_VALID_MS / 2,
     TARGET_BYTES_MAX = 16 << 10, /* a name takes 3 KiB */
 };
 
@@ -41,7 +44,8 @@ struct attempts {
     struct channel *denial;            /* has the last 401 or 403; NULL: there was none */
     char denied_by[TRANSPORT_URL_MAX]; /* the endpoint that sent `denial` */
     unsigned denials[ENDPOINTS_MAX];
-    bool admitted; /* a replica has accepted the token */
+    bool was_hurried; /* an attempt of this round has run out of a shortened time to connect */
+    bool admitted;    /* a replica has accepted the token */
 };
 
 static uint64_t time_left_ms(const struct attempts *j)
@@ -97,6 +101,33 @@ static uint64_t plan_attempt(struct attempts *j, size_t index)
     share = MAX(share, 1);
     j->request.connect_ms = share;
     return j->wanted->kind == TRANSPORT_ONCE && left_ms > share ? left_ms : share;
+}
+
+/* If attempts do not overlap, a given endpoint that is cut off could take all the time from the
+ * learned ones. Returns whether the next attempt has less time to connect for that reason. */
+static bool hurry_connecting(struct attempts *j)
+{
+    uint64_t most_ms;
+
+    if (j->hedge.kind == HEDGE_OTHERS || !endpoints_have_hope(j->tour.set, j->begun_ms)) {
+        return false;
+    }
+    most_ms = MIN(time_left_ms(j) / HURRIED_CONNECT_PARTS, HURRIED_CONNECT_MAX_MS);
+    most_ms = MAX(most_ms, j->tour.patience_ms);
+    j->request.connect_ms = MIN(j->request.connect_ms, most_ms);
+    return true;
+}
+
+static void make_attempt(struct attempts *j, size_t index, char *why, struct hedge_result *ret)
+{
+    const uint64_t timeout_ms = plan_attempt(j, index);
+    const bool is_hurried = hurry_connecting(j);
+
+    hedge_try(&j->hedge, index, timeout_ms, why, ret);
+    if (is_hurried && ret->attempt == CHANNEL_UNREACHABLE &&
+        ret->took_ms > j->request.connect_ms / 2) {
+        j->was_hurried = true;
+    }
 }
 
 /* The result of one round over all endpoints. */
@@ -320,7 +351,7 @@ static bool next_attempt(struct attempts *j, enum round round, char *why, struct
         channel_explain(why, j->tour.set->at[index].url, "out of memory", 0);
         return false;
     }
-    hedge_try(&j->hedge, index, plan_attempt(j, index), why, ret);
+    make_attempt(j, index, why, ret);
     return true;
 }
 
@@ -362,6 +393,7 @@ static enum round try_round(struct attempts *j)
     uint64_t lost_ms;
 
     j->guarded = 0;
+    j->was_hurried = false;
     j->limited_ms = UINT64_MAX;
     why[0] = '\0'; /* clearing the whole buffer would slow down each call */
     j->resume_ms = 0;
@@ -396,7 +428,7 @@ static bool has_hope(const struct attempts *j)
             return false;
         }
     }
-    return endpoints_have_hope(set, j->begun_ms);
+    return j->was_hurried || endpoints_have_hope(set, j->begun_ms);
 }
 
 static void try_rounds(struct attempts *j)
