@@ -251,8 +251,10 @@ def check_stranger_is_not_used(scene, client, stranger):
     began = time.monotonic()
     programs.holder.tell("lock", "a")
     assert lookups.look_up(missed) == "failed"
-    clusters.eventually("the other cluster refuses a request of the holder", lambda: any(
-        one.status for one in taken.seen(f"{ACQUIRE}|{HEARTBEAT}|{POLL}", began)))
+    # C probes a learned endpoint before it sends a request there.
+    attempt = f"{ACQUIRE}|{HEARTBEAT}|{POLL}|^GET /livez"
+    clusters.eventually("the other cluster responds to an attempt",
+                        lambda: any(one.status for one in taken.seen(attempt, began)))
     assert programs.holder.news("a") == []
 
     spare.set(gateways.PASS)
