@@ -31,7 +31,7 @@ _gateway_ports = itertools.count(8500)
 
 
 class Group:
-    """Programs with the same settings. They share no file except the token and the CA."""
+    """Programs with the same settings. They have no cache, so none learns from another."""
 
     def __init__(self, folder: pathlib.Path, name: str, settings: dict[str, str]) -> None:
         self.folder = folder
@@ -46,11 +46,9 @@ class Group:
         self.start_gateway()
 
     def spawn(self, label: str, *words: object) -> programs.Process:
-        home = self.folder / f"{self.name}-{label}"
-        home.mkdir()
-        env = {"PATH": os.environ["PATH"], "HOME": str(home),
+        env = {"PATH": os.environ["PATH"], "HOME": str(self.folder), "XDG_CACHE_HOME": os.devnull,
                "DRIVER_TIMEOUT_MS": str(DEFAULT_TIMEOUT_MS), **self.settings}
-        return programs.Process(home.with_suffix(".log"), env, *words)
+        return programs.Process(self.folder / f"{self.name}-{label}.log", env, *words)
 
     def start(self, label: str, program: programs.Program) -> programs.Program:
         def run() -> None:
