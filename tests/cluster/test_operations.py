@@ -206,6 +206,7 @@ REHEARSAL = [
     "callsign member lead 1\n",
     unplug(2),
     "ssh root@10.0.0.2 systemctl kill callsignd\n",
+    "curl -s --max-time 1 https://10.0.0.2:8101 || [ $? = 28 ]\n",  # it times out
     voters(2),
     ("Replace a dead replica", {3: 2, 5: 9}),
     voters(3),
