@@ -18,7 +18,7 @@ from typing import Any
 
 import cluster as clusters
 
-PACE_S = 0.4  # between the writes of a program
+PACE_S = 0.7  # between the checkpoints of a holder
 DEFAULT_TTL_MS = 10_000
 CONSUL_DEFAULT_TTL = "15s"
 
@@ -185,7 +185,7 @@ class Writer(Program):
         for number in itertools.count(1):
             retry_in_outage(self.put, number)
             self.progress = number
-            time.sleep(PACE_S / 4)
+            time.sleep(PACE_S / 3)
 
 
 def check_order(name: str, last: int, number: int) -> None:
