@@ -13,6 +13,7 @@ import api
 import cluster as clusters
 
 SHORT_LEASE = {"CALLSIGN_LEASE_MS": "3000"}
+FIXED = {"CALLSIGN_FIXED_ENDPOINTS": "1"}  # the node depends on the replica in its URL
 LOG_OF_LUNATIC = {"RUST_LOG": "warn,lunatic::mode=info"}
 LUNATIC_STOPS = "Shutting down node"  # logged by its own handler of SIGINT
 PREFIX = "puppet::Sum/lunatic::serializer::Bincode/ProcessRef/"

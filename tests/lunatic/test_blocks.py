@@ -5,6 +5,7 @@ import subprocess
 import api
 import cluster as clusters
 import lunatic_node
+from test_applications import FIXED
 
 ASKED = r"((?:wait|locate|members) \d+)"  # lines of the guest with the role probe
 
@@ -15,7 +16,7 @@ def leads(node, count=1):
 
 
 def test_a_leader_that_is_cut_off_ends_before_the_next_one(cluster, proxy, new_node):
-    cut_off = new_node("lead", f"http://{api.HOST}:{cluster[1].http_port}/")
+    cut_off = new_node("lead", f"http://{api.HOST}:{cluster[1].http_port}/", FIXED)
     first_token, _ = leads(cut_off)
     other = new_node("lead", proxy)
     assert other.id
@@ -32,7 +33,7 @@ def test_a_leader_that_is_cut_off_ends_before_the_next_one(cluster, proxy, new_n
 
 
 def test_names_return_when_a_node_was_cut_off(cluster, proxy, new_node):
-    holder = new_node("hold", f"http://{api.HOST}:{cluster[1].http_port}/")
+    holder = new_node("hold", f"http://{api.HOST}:{cluster[1].http_port}/", FIXED)
     place = holder.wait_for(r"holds (\d+/\d+)", timeout=clusters.LONG_WAIT_S)
     seeker = new_node("seek", proxy)
     seeker.wait_for(f"found {place}", timeout=clusters.LONG_WAIT_S)
@@ -45,7 +46,7 @@ def test_names_return_when_a_node_was_cut_off(cluster, proxy, new_node):
 def test_one_of_two_spawned_processes_is_killed(cluster, proxy, new_node):
     """A node that is cut off has one, and another node spawns the second one."""
     url = f"http://{api.HOST}:{cluster[1].http_port}/"
-    cut_off = new_node("single", url, {"RUST_LOG": "warn"})
+    cut_off = new_node("single", url, {"RUST_LOG": "warn", **FIXED})
     first = cut_off.wait_for(r"single (\d+/\d+)", timeout=clusters.LONG_WAIT_S)
     other = new_node("single", proxy)
     other.wait_for(f"got {first}", timeout=clusters.LONG_WAIT_S)

@@ -7,7 +7,7 @@ import pytest
 
 import api
 import cluster as clusters
-from test_applications import PREFIX, SHORT_LEASE, outage, place, process, wait_until_free
+from test_applications import FIXED, PREFIX, SHORT_LEASE, outage, place, process, wait_until_free
 
 # What each waiting command returns when it is told that its process has failed. Unless the
 # node of that process is lost, "call" first waits for the length of its own node's lease.
@@ -132,7 +132,7 @@ def test_an_old_failure_breaks_no_new_link(new_puppet):
 def test_a_node_that_has_lost_only_callsign_has_left(cluster, new_puppet, new_node):
     near = new_puppet()
     replica = cluster.followers()[0]
-    far = new_node("puppet", f"http://{api.HOST}:{replica.http_port}/", SHORT_LEASE)
+    far = new_node("puppet", f"http://{api.HOST}:{replica.http_port}/", SHORT_LEASE | FIXED)
     assert far.id
     linked, other = place(far("start sum")), place(far("start other"))
     waits = begin_waits(near, "sum")

@@ -1,5 +1,5 @@
-//! The attempts of one request. The URL usually belongs to a proxy, or has a host name with several
-//! addresses, so each may reach another replica.
+//! The attempts of one request. They go to the members that the node has learned, and to the given
+//! URL. That may belong to a proxy or have several addresses, so each may reach another replica.
 //!
 //! An attempt that is silent for too long continues, and the next one begins beside it. The first
 //! decision ends the others. All requests of this crate can be repeated.
@@ -20,14 +20,16 @@ use tokio::{
 };
 
 use crate::{
-    callsign::{Answer, PATIENCE},
-    hosts::{Host, Resolver},
+    callsign::{Answer, Request, PATIENCE},
+    hosts::Resolver,
+    members::{is_loopback, Endpoint, Members},
+    route::Route,
+    schedule::{Attempt, Schedule, PAUSE_MIN},
 };
 
 /// For one answer.
 pub(crate) const ATTEMPT: Duration = Duration::from_secs(3);
-/// After a failed attempt, doubled each time up to the `Retry-After` of replicas.
-const PAUSE_MIN: Duration = Duration::from_millis(50);
+/// The longest pause after a failed attempt: the `Retry-After` of replicas.
 pub(crate) const PAUSE_MAX: Duration = Duration::from_secs(1);
 /// A gateway that asks for a longer pause gets this one.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(3600);
@@ -39,7 +41,6 @@ const LATE_ROUND_TRIPS: u32 = 3;
 const SMOOTHING: u32 = 8;
 /// A replica may answer this long after the end of a wait.
 const WAIT_SLACK: Duration = Duration::from_secs(1);
-const AT_A_TIME_MAX: usize = 3;
 /// A refused token is the answer after this many refusals: one replica may not know it yet.
 const DENIALS_MAX: u32 = 3;
 /// Between two replacements of the kept connections, each of which loads the certificates.
@@ -57,9 +58,9 @@ pub(crate) enum Outcome<T> {
 impl<T> Outcome<T> {
     /// 503, and 408, 425 and 429 of a gateway: nothing was started. 502 and 504: the outcome is
     /// unknown. All can be repeated. `read` gets the other responses.
-    pub async fn of<F>(response: Response, read: fn(Response) -> F) -> reqwest::Result<Self>
+    pub async fn of<F>(response: Response, read: impl FnOnce(Response) -> F) -> Result<Self>
     where
-        F: Future<Output = reqwest::Result<T>>,
+        F: Future<Output = Result<T>>,
     {
         let pause = match response.status().as_u16() {
             401 => return read(response).await.map(Self::Denied),
@@ -88,10 +89,10 @@ pub(crate) fn with_jitter(time: Duration) -> Duration {
 
 /// Lets an attempt continue for up to `ATTEMPT` if it is dropped, so that its connection is kept.
 /// reqwest cannot finish only the handshake, so this does not suit a request that has an effect.
-pub(crate) async fn detached<T, F>(attempt: F) -> reqwest::Result<Outcome<T>>
+pub(crate) async fn detached<T, F>(attempt: F) -> Result<Outcome<T>>
 where
     T: Send + 'static,
-    F: Future<Output = reqwest::Result<Outcome<T>>> + Send + 'static,
+    F: Future<Output = Result<Outcome<T>>> + Send + 'static,
 {
     match tokio::spawn(timeout(ATTEMPT, attempt)).await {
         Ok(Ok(outcome)) => outcome,
@@ -100,14 +101,15 @@ where
 }
 
 pub(crate) struct Attempts {
-    host: Arc<Host>,
+    pub members: Arc<Members>,
     state: Mutex<State>,
     pub late_min: Duration,
 }
 
 struct State {
     kept: Client,
-    /// Where the connections of `kept` probably lead. reqwest does not tell before a response.
+    /// Where the connections of `kept` to the given endpoint probably lead. reqwest does not tell
+    /// before a response.
     kept_address: Option<SocketAddr>,
     /// How long `kept` keeps a connection without use.
     idle: Duration,
@@ -120,10 +122,16 @@ struct State {
     has_warned: bool,
 }
 
-fn new_client(idle: Option<Duration>) -> Client {
+fn new_client(members: &Members, idle: Option<Duration>) -> Client {
     let idle_max = if idle.is_some() { usize::MAX } else { 0 };
+    let mut builder = Client::builder();
+    let given = &members.given.api;
+    if given.scheme() == "http" && is_loopback(given) {
+        // `no_proxy` may lack a learned address, and `http_proxy` would then get the token.
+        builder = builder.no_proxy();
+    }
     // A redirected POST would arrive as GET and without its token.
-    Client::builder()
+    builder
         .redirect(Policy::none())
         .dns_resolver(Arc::new(Resolver))
         .pool_max_idle_per_host(idle_max)
@@ -138,18 +146,18 @@ fn read_trusted() -> Option<Vec<u8>> {
 }
 
 impl Attempts {
-    pub fn new(host: &str) -> Self {
+    pub fn new(members: Arc<Members>) -> Self {
         let state = State {
             trusted: read_trusted(),
-            kept: new_client(Some(IDLE)),
+            kept: new_client(&members, Some(IDLE)),
             kept_address: None,
             idle: IDLE,
-            fresh: new_client(None),
+            fresh: new_client(&members, None),
             replaced: Instant::now(),
             round_trip: Duration::ZERO,
             has_warned: false,
         };
-        Self { host: Host::named(host), state: Mutex::new(state), late_min: LATE_MIN }
+        Self { members, state: Mutex::new(state), late_min: LATE_MIN }
     }
 
     /// Keeps unused connections for at least this time.
@@ -157,75 +165,83 @@ impl Attempts {
         let mut state = self.state.lock().unwrap();
         if state.idle < idle {
             state.idle = idle;
-            state.kept = new_client(Some(idle));
+            state.kept = new_client(&self.members, Some(idle));
             state.kept_address = None;
         }
     }
 
-    /// The first decision within `patience`. A replica may hold each attempt for `wait`.
+    /// The first decision within `patience`.
     pub async fn decide<T, F>(
         &self,
-        wait: Duration,
+        request: &Request<'_>,
         patience: Duration,
-        attempt: impl Fn(&Client) -> F,
+        send: impl Fn(Route) -> F,
     ) -> Result<T>
     where
         T: Send + 'static,
-        F: Future<Output = reqwest::Result<Outcome<T>>> + Send + 'static,
+        F: Future<Output = Result<Outcome<T>>> + Send + 'static,
     {
-        let (deadline, overdue) = (Instant::now() + patience, Instant::now() + wait + PATIENCE);
-        let held = if wait.is_zero() { wait } else { wait + WAIT_SLACK };
-        let (kept, mut address, mut late) = self.begin();
-        let mut kept = Some(kept);
+        let deadline = Instant::now() + patience;
+        let overdue = Instant::now() + request.wait + PATIENCE;
+        let first = self.members.first(request.return_after);
+        let mut schedule = self.schedule(first.clone(), request.wait);
         let mut running = JoinSet::new();
-        let (mut next, mut pause, mut denials) = (Instant::now(), PAUSE_MIN, 0);
+        let mut denials = 0;
         let mut error = anyhow!("no time is left");
-        let (mut is_first, mut not_before) = (true, next);
         loop {
-            let began = Instant::now();
-            if began >= next && began < deadline && running.len() < AT_A_TIME_MAX {
-                if !is_first {
-                    address = self.next_address(address);
-                }
-                let client = kept.take().unwrap_or_else(|| self.fresh());
-                let answer = timeout((deadline - began).min(wait + ATTEMPT), attempt(&client));
-                running.spawn(async move { (is_first, address, began, answer.await) });
-                next = began + held + with_jitter(late);
-                late = late.max(ATTEMPT.min(late * 2));
-                is_first = false;
+            let new_members = self.members.changes.notified();
+            while Instant::now() < deadline {
+                let Some(attempt) = schedule.begin(&self.members) else { break };
+                let limit = (deadline - attempt.began).min(request.wait + ATTEMPT);
+                let answer = timeout(limit, send(self.route(&attempt)));
+                running.spawn(async move { (attempt, answer.await) });
             }
-            let may_begin = next.max(began) < deadline && running.len() < AT_A_TIME_MAX;
-            let (was_first, its_address, began, answer) = tokio::select! {
+            let next = schedule.next().unwrap_or(deadline);
+            let may_begin = next.max(Instant::now()) < deadline;
+            if !may_begin && running.is_empty() {
+                return Err(error);
+            }
+            let (attempt, answer) = tokio::select! {
                 Some(ended) = running.join_next() => ended?,
                 () = sleep_until(next), if may_begin => continue,
-                else => return Err(error),
+                () = new_members, if schedule.is_wide() => continue,
             };
             match answer {
                 Ok(Ok(Outcome::Decided(answer))) => {
-                    self.note(was_first, its_address, wait.is_zero().then(|| began.elapsed()));
+                    self.note(&attempt, request.wait);
+                    self.note_endpoint(request, &first, &attempt.endpoint);
                     return Ok(answer);
                 }
-                Ok(Ok(Outcome::Denied(answer))) if denials + 1 == DENIALS_MAX => return Ok(answer),
-                Ok(Ok(Outcome::Denied(_))) => denials += 1,
-                Ok(Ok(Outcome::Undecided(why, wanted))) => {
-                    (error, not_before) = (why, not_before.max(Instant::now() + wanted));
+                // Another cluster may have that address now, and does not know the token.
+                Ok(Ok(Outcome::Denied(_))) if self.members.is_former(&attempt.endpoint) => {
+                    error = anyhow!("a former member refuses the token");
                 }
-                Ok(Err(why)) => error = why.into(),
+                Ok(Ok(Outcome::Denied(answer))) if denials + 1 == DENIALS_MAX => return Ok(answer),
+                Ok(Ok(Outcome::Denied(_))) => {
+                    denials += 1;
+                    schedule.hold_back(PAUSE_MIN * denials);
+                }
+                Ok(Ok(Outcome::Undecided(why, pause))) => {
+                    error = why;
+                    schedule.hold_back(pause);
+                }
+                Ok(Err(why)) => error = why,
                 Err(_) => error = anyhow!("no answer in time"),
             }
-            next = not_before.max(Instant::now() + with_jitter(pause * 4 / 5));
-            pause = (pause * 2).min(PAUSE_MAX);
-            if (overdue..deadline).contains(&next) {
+            schedule.on_failure(&attempt);
+            if schedule.next().is_some_and(|next| (overdue..deadline).contains(&next)) {
                 self.warn(&error);
             }
         }
     }
 
-    /// Leaves the address of an attempt that is late or has failed. `None`: it waited for a lookup.
-    fn next_address(&self, last: Option<SocketAddr>) -> Option<SocketAddr> {
-        let last = last.or_else(|| self.host.first())?;
-        self.host.try_last(last);
-        self.host.first()
+    fn route(&self, attempt: &Attempt) -> Route {
+        let client = if attempt.is_first { self.kept() } else { self.fresh() };
+        Route { client, endpoint: attempt.endpoint.clone(), members: self.members.clone() }
+    }
+
+    fn kept(&self) -> Client {
+        self.state.lock().unwrap().kept.clone()
     }
 
     /// The client of a later attempt, which trusts the CAs that are in the file now.
@@ -233,7 +249,7 @@ impl Attempts {
         let trusted = read_trusted();
         let mut state = self.state.lock().unwrap();
         if trusted.is_some() && trusted != state.trusted {
-            (state.fresh, state.trusted) = (new_client(None), trusted);
+            (state.fresh, state.trusted) = (new_client(&self.members, None), trusted);
         }
         state.fresh.clone()
     }
@@ -247,36 +263,45 @@ impl Attempts {
         }
     }
 
-    /// The client and the address of a first attempt, and when that is late.
-    fn begin(&self) -> (Client, Option<SocketAddr>, Duration) {
+    /// For a request that a replica may hold for `wait`.
+    fn schedule(&self, first: Arc<Endpoint>, wait: Duration) -> Schedule {
         let mut state = self.state.lock().unwrap();
-        state.kept_address = state.kept_address.or_else(|| self.host.first());
-        (
-            state.kept.clone(),
-            state.kept_address,
-            self.late_min.max(state.round_trip * LATE_ROUND_TRIPS),
-        )
+        state.kept_address = state.kept_address.or_else(|| self.members.given.host.first());
+        let held = if wait.is_zero() { wait } else { wait + WAIT_SLACK };
+        let late = self.late_min.max(state.round_trip * LATE_ROUND_TRIPS);
+        Schedule::new(first, state.kept_address, held, late)
+    }
+
+    /// Later requests begin at the endpoint that has decided this one.
+    fn note_endpoint(&self, request: &Request<'_>, first: &Arc<Endpoint>, decider: &Arc<Endpoint>) {
+        if decider != first {
+            self.members.leave(first, decider);
+        } else if decider.is_given() && request.return_after.is_some() {
+            self.members.return_to_given();
+        }
     }
 
     /// If only a later attempt was decided, the kept connections may lead to a bad replica.
-    fn note(&self, was_first: bool, address: Option<SocketAddr>, round_trip: Option<Duration>) {
+    fn note(&self, attempt: &Attempt, wait: Duration) {
         let mut state = self.state.lock().unwrap();
         if state.has_warned {
             state.has_warned = false;
             log::warn!("callsign answers again");
         }
-        if let Some(last) = round_trip {
+        if wait.is_zero() {
+            let last = attempt.began.elapsed();
             state.round_trip = (state.round_trip * (SMOOTHING - 1) + last) / SMOOTHING;
         }
-        if was_first {
+        if attempt.is_first {
             return;
         }
-        if let Some(address) = address {
-            self.host.try_first(address);
+        if let Some(address) = attempt.address {
+            attempt.endpoint.host.try_first(address);
         }
         if state.replaced.elapsed() >= REPLACE_MIN {
-            state.kept_address = address;
-            (state.kept, state.replaced) = (new_client(Some(state.idle)), Instant::now());
+            state.kept_address = attempt.address.filter(|_| attempt.endpoint.is_given());
+            (state.kept, state.replaced) =
+                (new_client(&self.members, Some(state.idle)), Instant::now());
         }
     }
 }

@@ -8,17 +8,21 @@
 use std::{
     fmt,
     future::Future,
+    sync::Arc,
     time::{Duration, Instant},
 };
 
 use anyhow::{anyhow, bail, Context, Result};
-use reqwest::{header::CONTENT_TYPE, Client, Method, RequestBuilder, Response, StatusCode, Url};
+use reqwest::{header::CONTENT_TYPE, Method, RequestBuilder, Response, StatusCode, Url};
 use serde_json::{json, Value};
 use tokio::{sync::Semaphore, time::sleep};
 
 use crate::{
     attempts::{detached, Attempts, Outcome},
+    members::Members,
     mirror::{Mirrors, Position},
+    route::Route,
+    schedule::connections_max,
 };
 
 /// For all attempts together: several elections.
@@ -28,6 +32,8 @@ const FOREVER: Duration = Duration::from_secs(u32::MAX as u64);
 /// Requests of guests at a time. The others wait in memory, so that an outage does not use up the
 /// file descriptors of the node.
 const CALLS_MAX: usize = 128;
+/// That is for clusters of up to three members. In larger ones, fewer calls share the connections.
+const CALL_CONNECTIONS: usize = connections_max(2);
 
 /// How long one request waits for a name. A replica that hangs is noticed only after this time.
 pub(crate) const NAME_WAIT: Duration = Duration::from_secs(3);
@@ -75,14 +81,13 @@ pub enum Claimed {
 
 pub struct Callsign {
     pub(crate) attempts: Attempts,
-    api: Url,
     token: String,
     node_name: String,
     /// For what guests ask.
     pub(crate) patience: Duration,
     /// The lease that the node has asked for.
     pub(crate) ttl_max: Duration,
-    calls: Semaphore,
+    guest_connections: Semaphore,
     pub(crate) mirrors: Mirrors,
 }
 
@@ -100,6 +105,8 @@ pub(crate) struct Request<'a> {
     pub body: Option<Value>,
     /// How long the replica may hold the request.
     pub wait: Duration,
+    /// The request begins at the given endpoint if the node has left that for this long.
+    pub return_after: Option<Duration>,
 }
 
 impl Callsign {
@@ -111,17 +118,31 @@ impl Callsign {
 
     /// `None`: as for `api`.
     pub fn new(api_base: &str, token: &str, node_name: &str) -> Option<Self> {
-        let api = Self::api(api_base)?;
-        Some(Self {
-            attempts: Attempts::new(api.host_str()?),
-            api,
+        let api = Self::api(api_base).filter(Url::has_host)?;
+        Some(Self::with_members(Arc::new(Members::new(api)), token, node_name))
+    }
+
+    /// A client with its own connections and the default settings. Both share what they learn.
+    pub fn sibling(&self) -> Self {
+        Self::with_members(self.attempts.members.clone(), &self.token, &self.node_name)
+    }
+
+    fn with_members(members: Arc<Members>, token: &str, node_name: &str) -> Self {
+        Self {
+            attempts: Attempts::new(members),
             token: token.into(),
             node_name: node_name.into(),
             patience: PATIENCE,
             ttl_max: FOREVER,
-            calls: Semaphore::new(CALLS_MAX),
+            guest_connections: Semaphore::new(CALLS_MAX * CALL_CONNECTIONS),
             mirrors: Mirrors::default(),
-        })
+        }
+    }
+
+    /// Learns no members, as with `CALLSIGN_FIXED_ENDPOINTS=1`.
+    pub fn fixed_endpoints(self) -> Self {
+        self.attempts.members.fix();
+        self
     }
 
     /// Waits for the end of an outage, instead of failing after 10 s.
@@ -320,7 +341,8 @@ impl Callsign {
     }
 
     pub(crate) async fn ask_for_guest(&self, request: &Request<'_>) -> Result<Answer> {
-        let _call = self.calls.acquire().await?;
+        let needed = connections_max(self.attempts.members.learned_count()).max(CALL_CONNECTIONS);
+        let _permits = self.guest_connections.acquire_many(needed as u32).await?;
         self.ask(request, request.wait + self.patience).await
     }
 
@@ -338,10 +360,10 @@ impl Callsign {
         request: &Request<'_>,
         patience: Duration,
     ) -> Result<Answer> {
-        let attempt = |client: &Client| {
-            let builder = self.request(client, request);
-            async {
-                let response = builder.send().await?;
+        let attempt = |route: Route| {
+            let builder = self.request(&route, request);
+            async move {
+                let response = route.send(builder).await?;
                 if !matches!(response.status().as_u16(), 500 | 503) {
                     return Outcome::of(response, Answer::read).await;
                 }
@@ -352,7 +374,7 @@ impl Callsign {
                 Ok(Outcome::Undecided(answer.error(), Duration::ZERO))
             }
         };
-        let answer = self.decide(request.wait, patience, attempt).await?;
+        let answer = self.decide(request, patience, attempt).await?;
         self.note_revision(answer.position.revision);
         Ok(answer)
     }
@@ -365,12 +387,13 @@ impl Callsign {
     ) -> Result<Answer> {
         let key = uuid::Uuid::new_v4().to_string();
         let is_plain_read = request.method == Method::GET && request.wait.is_zero();
-        let attempt = |client: &Client| {
-            let mut builder = self.request(client, request);
+        let attempt = |route: Route| {
+            let mut builder = self.request(&route, request);
             if request.method != Method::GET {
                 builder = builder.header("Idempotency-Key", &key);
             }
-            let outcome = async { Outcome::of(builder.send().await?, Answer::read).await };
+            let outcome =
+                async move { Outcome::of(route.send(builder).await?, Answer::read).await };
             async move {
                 if is_plain_read {
                     return detached(outcome).await;
@@ -378,29 +401,28 @@ impl Callsign {
                 outcome.await
             }
         };
-        self.decide(request.wait, patience, attempt).await
+        self.decide(request, patience, attempt).await
     }
 
     pub(crate) async fn decide<T, F>(
         &self,
-        wait: Duration,
+        request: &Request<'_>,
         patience: Duration,
-        attempt: impl Fn(&Client) -> F,
+        attempt: impl Fn(Route) -> F,
     ) -> Result<T>
     where
         T: Send + 'static,
-        F: Future<Output = reqwest::Result<Outcome<T>>> + Send + 'static,
+        F: Future<Output = Result<Outcome<T>>> + Send + 'static,
     {
-        self.attempts.decide(wait, patience, attempt).await.with_context(|| {
-            format!("callsign does not answer at {}, so the state of the name is unknown", self.api)
+        self.attempts.decide(request, patience, attempt).await.with_context(|| {
+            let api = &self.attempts.members.given.api;
+            format!("callsign does not answer at {api}, so the state of the name is unknown")
         })
     }
 
-    pub(crate) fn request(&self, client: &Client, request: &Request<'_>) -> RequestBuilder {
-        let mut url = self.api.clone();
-        url.set_path(&format!("{}{}", self.api.path(), request.path));
-        let builder = client
-            .request(request.method.clone(), url)
+    pub(crate) fn request(&self, route: &Route, request: &Request<'_>) -> RequestBuilder {
+        let builder = route
+            .request(request.method.clone(), request.path)
             .query(&request.query)
             .bearer_auth(&self.token)
             .header("x-lunatic-node-name", &self.node_name);
@@ -413,7 +435,7 @@ impl Callsign {
 
 impl<'a> Request<'a> {
     pub fn new(method: Method, path: &'a str, query: Vec<(&'a str, String)>) -> Self {
-        Self { method, path, query, body: None, wait: Duration::ZERO }
+        Self { method, path, query, body: None, wait: Duration::ZERO, return_after: None }
     }
 
     pub fn put(env: u64, name: &str, holder: Holder) -> Self {
@@ -437,7 +459,7 @@ pub(crate) fn about(env: u64, name: &str) -> Vec<(&'static str, String)> {
 }
 
 impl Answer {
-    pub async fn read(response: Response) -> reqwest::Result<Self> {
+    pub async fn read(response: Response) -> Result<Self> {
         let status = response.status();
         let position = Position::of(response.headers());
         // A proxy may answer with a web page. It has no code, which is treated as unknown.

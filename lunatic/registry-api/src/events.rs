@@ -1,14 +1,16 @@
 //! Event streams: of the lease of a node, and of the names of an environment.
 
-use std::{future::ready, time::Duration};
+use std::{future::ready, sync::Arc, time::Duration};
 
 use anyhow::{bail, ensure, Context, Result};
-use reqwest::{Client, Method, Response};
+use reqwest::{Method, Response};
 use tokio::time::timeout;
 
 use crate::{
     attempts::Outcome,
     callsign::{Callsign, Request, PATIENCE},
+    members::{Endpoint, Members},
+    route::Route,
 };
 
 /// It has no names, so all events are about nodes.
@@ -21,6 +23,8 @@ const PING: &str = "Callsign-Ping";
 
 pub struct Events {
     response: Response,
+    endpoint: Arc<Endpoint>,
+    members: Arc<Members>,
     silence: Duration,
     /// Received text. What is before `read` was returned.
     text: Vec<u8>,
@@ -69,15 +73,19 @@ impl Callsign {
         query.extend(only);
         query.extend(after.map(|after| ("after", after)));
         let request = Request::new(Method::GET, "watch", query);
-        let attempt = |client: &Client| {
-            let builder = self.request(client, &request).header(PING, "1");
-            async { Outcome::of(builder.send().await?, |response| ready(Ok(response))).await }
+        let attempt = |route: Route| {
+            let builder = self.request(&route, &request).header(PING, "1");
+            async move {
+                let response = route.send(builder).await?;
+                Outcome::of(response, |response| ready(Ok((response, route.endpoint)))).await
+            }
         };
-        let response = self.decide(Duration::ZERO, PATIENCE, attempt).await?;
+        let (response, endpoint) = self.decide(&request, PATIENCE, attempt).await?;
         ensure!(response.status().is_success(), "the stream is refused: {}", response.status());
         let has_pings = response.headers().contains_key(PING);
         let silence = if has_pings { SILENCE } else { SILENCE_WITHOUT_PINGS };
-        Ok(Events { response, silence, text: Vec::new(), read: 0 })
+        let members = self.attempts.members.clone();
+        Ok(Events { response, endpoint, members, silence, text: Vec::new(), read: 0 })
     }
 }
 
@@ -95,6 +103,9 @@ impl Events {
                 event.id = Some(id.parse()?);
             } else if line.is_empty() && event.kind == "unavailable" {
                 bail!("the replica has ended the stream: {}", event.data);
+            } else if line.is_empty() && event.kind == "members" {
+                self.members.learn(&self.endpoint, event.data.as_bytes());
+                event = Event::default();
             } else if line.is_empty() && event != Event::default() {
                 return Ok(event);
             }

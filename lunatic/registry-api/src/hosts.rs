@@ -1,5 +1,5 @@
-//! The addresses of host names, in the order in which to try them. They are kept for the whole
-//! process and refreshed in the background, so only a first connection waits for a name server.
+//! The addresses of host names, in the order in which to try them. They are kept while they are in
+//! use, and refreshed in the background, so only a first connection waits for a name server.
 
 use std::{
     collections::BTreeMap,
@@ -43,12 +43,18 @@ impl Resolve for Resolver {
 impl Host {
     pub fn named(name: &str) -> Arc<Self> {
         let new = || Arc::new(Self { name: name.into(), state: watch::Sender::default() });
-        HOSTS.lock().unwrap().entry(name.into()).or_insert_with(new).clone()
+        let mut hosts = HOSTS.lock().unwrap();
+        hosts.retain(|_, host| Arc::strong_count(host) > 1);
+        hosts.entry(name.into()).or_insert_with(new).clone()
     }
 
     /// The address that a new connection tries first, if any is known.
     pub fn first(&self) -> Option<SocketAddr> {
         self.state.borrow().addresses.first().copied()
+    }
+
+    pub fn known(&self) -> Vec<SocketAddr> {
+        self.state.borrow().addresses.clone()
     }
 
     pub fn try_first(&self, address: SocketAddr) {

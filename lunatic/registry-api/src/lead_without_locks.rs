@@ -85,7 +85,8 @@ impl Callsign {
                 }
             }
             taken = None;
-            let Some(beat) = known(candidate, self.beat(candidate.process.node, ATTEMPT).await)
+            let Some(beat) =
+                known(candidate, self.beat(candidate.process.node, ATTEMPT, None).await)
             else {
                 continue;
             };
@@ -192,7 +193,7 @@ impl Callsign {
     /// With a `Loss`, the process definitely does not have the name any more.
     async fn prolong(&self, candidate: &Candidate, token: u64) -> Result<Result<Lease, Loss>> {
         let sent = now();
-        let beat = self.beat(candidate.process.node, ATTEMPT).await?;
+        let beat = self.beat(candidate.process.node, ATTEMPT, None).await?;
         if is_lease_over(&beat) || is_node_gone(&beat) {
             return Ok(Err(Loss::LeaseEnded));
         }

@@ -24,6 +24,9 @@ const RETRY: Duration = Duration::from_millis(100);
 /// One more than the rules require, because each timer is a little late.
 const HEARTBEATS_PER_TTL: u32 = 5;
 
+/// After this many leases at a learned endpoint, a heartbeat tries the given one again.
+const TTLS_AWAY: u32 = 2;
+
 /// How late a poll may be and still share its connection with the next heartbeat.
 const POLL_SLACK: Duration = Duration::from_millis(100);
 /// The route takes whole seconds.
@@ -276,7 +279,9 @@ impl Callsign {
     /// `None`: the lease has ended.
     async fn renew(&self, node: u64, tenure: &Tenure, patience: Duration) -> Result<Option<Beat>> {
         let sent = now();
-        let beat = self.beat(node, patience).await?;
+        // Only a heartbeat shows that the given endpoint works: others need no cluster, or wait.
+        let return_after = tenure.lease().map(|lease| lease.ttl * TTLS_AWAY);
+        let beat = self.beat(node, patience, return_after).await?;
         tenure.is_revoked.send_replace(is_node_gone(&beat));
         if is_lease_over(&beat) {
             return Ok(None);
@@ -286,9 +291,15 @@ impl Callsign {
         Ok(Some(Beat::new(lease, &beat, *tenure.last_beat.borrow())))
     }
 
-    pub(crate) async fn beat(&self, node: u64, patience: Duration) -> Result<Answer> {
+    pub(crate) async fn beat(
+        &self,
+        node: u64,
+        patience: Duration,
+        return_after: Option<Duration>,
+    ) -> Result<Answer> {
         let path = format!("nodes/{node}/heartbeat");
-        self.ask(&Request::new(Method::POST, &path, vec![]), patience).await
+        let request = Request { return_after, ..Request::new(Method::POST, &path, vec![]) };
+        self.ask(&request, patience).await
     }
 }
 

@@ -14,7 +14,12 @@ mod hosts;
 pub mod lead;
 pub mod lead_without_locks;
 pub mod lease;
+mod member_list;
+mod members;
 mod mirror;
+mod relay;
+mod route;
+mod schedule;
 pub mod scope;
 mod tickets;
 

@@ -9,7 +9,7 @@ use lunatic_registry_api::{
     lead::{Entrant, Locks, Loss, Turn},
     lease::Tenure,
 };
-use reqwest::Client;
+use reqwest::{Method, Url};
 use rustix::time::{clock_gettime, ClockId};
 use serde_json::json;
 use tokio::{task::spawn_blocking, time::sleep};
@@ -20,21 +20,20 @@ use crate::ENV;
 const IDS_OF_A_NODE: u64 = 10_000_000_000;
 /// Above the node ids that tests choose.
 const NODE_MIN: u64 = 1_000_000;
-const ATTEMPT: Duration = Duration::from_secs(3);
 const RETRY: Duration = Duration::from_millis(100);
 
 pub async fn run(callsign: Callsign, api: &str, ttl_ms: u64) -> Result<()> {
     let callsign = callsign.with_lease(Duration::from_millis(ttl_ms));
     let node = NODE_MIN + u64::from(process::id());
-    let url = format!("{api}nodes/{node}");
+    let url = Url::parse(&format!("{api}nodes/{node}"))?;
     let (tenure, locks) = (Tenure::default(), Locks::new(node));
-    take_lease(&url, ttl_ms).await;
+    take_lease(&callsign, &url, ttl_ms).await;
     println!("ready");
     // For a node that has joined, the cluster does this when `keep_lease` lists the nodes.
     let retake = async {
         loop {
             tenure.next_end().await;
-            take_lease(&url, ttl_ms).await;
+            take_lease(&callsign, &url, ttl_ms).await;
         }
     };
     tokio::select! {
@@ -44,16 +43,16 @@ pub async fn run(callsign: Callsign, api: &str, ttl_ms: u64) -> Result<()> {
         result = read_calls(&locks, node) => result?,
     }
     if locks.prepare_to_leave(&callsign).await {
-        Client::new().delete(url).send().await?;
+        // As for a node, a failure only lets the lease expire.
+        let _ = callsign.relay(Method::DELETE, url, None).await;
     }
     Ok(())
 }
 
-async fn take_lease(url: &str, ttl_ms: u64) {
+async fn take_lease(callsign: &Callsign, url: &Url, ttl_ms: u64) {
     loop {
         let body = json!({ "ttl_ms": ttl_ms }).to_string();
-        let response = Client::new().put(url).body(body).timeout(ATTEMPT).send().await;
-        if response.is_ok_and(|response| response.status().is_success()) {
+        if callsign.relay(Method::PUT, url.clone(), Some(body.into())).await.is_ok() {
             return;
         }
         sleep(RETRY).await;

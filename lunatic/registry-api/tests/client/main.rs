@@ -5,6 +5,7 @@ mod blocks;
 mod callsign;
 mod lead;
 mod lead_without_locks;
+mod members;
 mod mirror;
 mod replica;
 mod scope;

@@ -119,8 +119,16 @@ pub fn read_request(stream: &mut TcpStream) -> String {
 
 /// A server that gives one answer to each connection, then closes it.
 pub fn answering(answers: Vec<String>) -> (u16, thread::JoinHandle<Vec<String>>) {
+    answering_for_port(|_| answers)
+}
+
+/// The same, for answers that contain the port of the server.
+pub fn answering_for_port(
+    answers: impl FnOnce(u16) -> Vec<String>,
+) -> (u16, thread::JoinHandle<Vec<String>>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = listener.local_addr().unwrap().port();
+    let answers = answers(port);
     let server = thread::spawn(move || {
         let answer = |answer: String| {
             let mut stream = listener.accept().unwrap().0;
