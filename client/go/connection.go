@@ -203,10 +203,10 @@ func (b *responseBody) leaveSender() {
 }
 
 // message returns the bytes of a request.
-func (r *request) message(to *endpoint, token string) ([]byte, error) {
+func (r *request) message(to *endpoint, cluster, token string) ([]byte, error) {
 	query := r.query.Encode()
-	if to.isLearned() {
-		query = strings.TrimPrefix(query+"&cluster="+to.cluster, "&")
+	if cluster != "" {
+		query = strings.TrimPrefix(query+"&cluster="+cluster, "&")
 	}
 	m := make([]byte, 0, 288+len(r.path)+len(query)+len(token)+len(r.body))
 	m = appendAll(m, r.method, " ", r.path)

@@ -52,6 +52,20 @@ func newMembers(given []*endpoint, cfg Config, onChange func(*roster)) *members 
 	return m
 }
 
+// requiredCluster returns the identity that the endpoint must confirm, if any. Another cluster may have
+// got the IP address of a former member.
+func (m *members) requiredCluster(e *endpoint) string {
+	if e.rank() != rankFormer || !e.book.isLiteral {
+		return e.cluster
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.list == nil {
+		return ""
+	}
+	return m.list.Cluster
+}
+
 // learn processes the list that an endpoint has sent, if any.
 func (m *members) learn(from *endpoint, text string) {
 	if text == "" || m.isFixed {

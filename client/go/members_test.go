@@ -61,7 +61,7 @@ func (l learner) expect(r rank, addresses ...string) {
 }
 
 func messageTo(e *endpoint) string {
-	message, _ := (&request{method: "GET", path: "/"}).message(e, "")
+	message, _ := (&request{method: "GET", path: "/"}).message(e, e.cluster, "")
 	return string(message)
 }
 

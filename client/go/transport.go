@@ -194,12 +194,13 @@ func (t *transport) authorized(ctx context.Context, send func(access) attempt) a
 // send sends one HTTP request. It uses no proxy and follows no redirect, so the token reaches only
 // the given and the learned endpoints. It counts the copies that may have had an effect.
 func (t *transport) send(ctx context.Context, e *endpoint, r *request, with access) (_ *http.Response, copies int, _ error) {
-	message, err := r.message(e, with.token)
+	cluster := t.members.requiredCluster(e)
+	message, err := r.message(e, cluster, with.token)
 	if err != nil {
 		return nil, 0, err
 	}
 	resp, copies, err := with.pools.of(e).roundTrip(ctx, r, message)
-	if err == nil && e.isLearned() && resp.Header.Get("Callsign-Cluster") != e.cluster {
+	if err == nil && cluster != "" && resp.Header.Get("Callsign-Cluster") != cluster {
 		resp.Body.(*responseBody).demoteSender()
 		resp.Body.Close()
 		err = fmt.Errorf("status %d, not from a member of this cluster", resp.StatusCode)

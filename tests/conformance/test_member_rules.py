@@ -281,6 +281,25 @@ def test_an_older_cluster_at_a_learned_address_is_not_used(scene, client, releas
 
 
 @each_client
+def test_another_cluster_at_a_former_member_is_not_used(scene, client):
+    given, *learned = scene.start_behind_gateways()
+    lookups = scene.start_lookups(client)
+    scene.remove(1)
+    scene.wait_listed()
+    lookups.wait_result("found", scene.register())
+
+    given.target = endpoint_of(scene.start_stranger()).removeprefix("http://")
+    for front in learned:
+        front.set(gateways.LOSE_REQUEST)
+    name = scene.register()
+    assert lookups.look_up(name) == "failed"
+    assert given.seen("[?&]cluster=")
+    for front in learned:
+        front.set(gateways.PASS)
+    lookups.wait_result("found", name)
+
+
+@each_client
 def test_a_response_without_the_identity_does_not_count(scene, client):
     _, *learned = scene.start_behind_gateways()
     for front in learned:

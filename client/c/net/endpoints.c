@@ -58,6 +58,7 @@ static void append_endpoint(struct endpoints *set, const struct channel_config *
 {
     struct endpoint *e = &set->at[set->count];
 
+    e->set = set;
     e->kind = kind;
     e->host = host;
     e->url = host->url;
@@ -223,11 +224,21 @@ bool endpoints_have_hope(const struct endpoints *set, uint64_t since_ms)
     return false;
 }
 
+/* Whether another cluster may have got the IP address of a given endpoint by accident. */
+static bool may_be_reused(const struct endpoint *e)
+{
+    return e->kind == ENDPOINT_FORMER && address_is_numeric(&e->host->address) &&
+           !atomic_load(&e->set->is_doubted);
+}
+
 void endpoints_address(const struct endpoint *e, struct channel_request *request)
 {
     request->host = e->host;
     request->members_version = e->version;
     request->cluster = e->cluster;
+    if (may_be_reused(e)) {
+        request->cluster = e->set->learning.list.cluster;
+    }
 }
 
 void endpoints_note(struct endpoint *e, bool has_succeeded)

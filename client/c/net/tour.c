@@ -107,7 +107,7 @@ size_t tour_next(struct tour *t)
     if (index != ENDPOINTS_NONE) {
         return index;
     }
-    if (atomic_load(&t->set->is_doubted)) {
+    if (atomic_load(&t->set->is_doubted) && t->set->counts[ENDPOINT_GIVEN] == 0) {
         better = ENDPOINT_FORMER;
         worse = ENDPOINT_LEARNED;
     }

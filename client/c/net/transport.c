@@ -424,7 +424,7 @@ bool transport_restore(struct transport *t, const char *saved, bool is_current)
     }
     (void)pthread_mutex_lock(&t->lock);
     replace_endpoints(t, &learning);
-    atomic_store(&t->set->is_doubted, !is_current && t->set->counts[ENDPOINT_GIVEN] == 0);
+    atomic_store(&t->set->is_doubted, !is_current);
     (void)pthread_mutex_unlock(&t->lock);
     return true;
 }

@@ -6,6 +6,7 @@
 -module(callsign_http).
 
 -export([connect/2, allow_wait/2, demote/1, exchange/5, exchange/6, read_part/2, read_body/2]).
+-export([require_cluster/2]).
 -export_type([connection/0]).
 
 -define(BODY_BYTES_MAX, (8 bsl 20)).
@@ -19,6 +20,8 @@
 -record(connection, {
     endpoint :: callsign_config:endpoint(),
     address :: inet:ip_address(),
+    %% What a given endpoint must confirm. A learned one always has its own.
+    cluster = none :: binary() | none,
     transport :: gen_tcp | ssl,
     socket :: term(),
     %% The headers of all requests. In a fun, so that a crash report does not show the token.
@@ -52,6 +55,11 @@ connect(#{transport := Transport, authority := Authority} = Endpoint, Soon) ->
 -spec allow_wait(connection(), non_neg_integer()) -> connection().
 allow_wait(C, Ms) ->
     C#connection{wait_ms = Ms}.
+
+%% Treats a given endpoint like a learned one of this cluster.
+-spec require_cluster(connection(), binary() | none) -> connection().
+require_cluster(C, Cluster) ->
+    C#connection{cluster = Cluster}.
 
 %% New connections try the address of this one last.
 -spec demote(connection()) -> ok.
@@ -108,30 +116,31 @@ exchange(Used, Method, Target, Body, Deadline) ->
 exchange(Used, Method, Target, Lines, Body, Deadline) ->
     C0 = reuse(Used, Deadline),
     #connection{endpoint = Endpoint, transport = Transport, socket = Socket, headers = Common} = C0,
-    Uri = name_cluster(Endpoint, Target),
+    Cluster = maps:get(cluster, Endpoint, Used#connection.cluster),
+    Uri = name_cluster(Cluster, Target),
     Length = ["Content-Length: ", integer_to_binary(iolist_size(Body)), "\r\n"],
     Request = [Method, " ", Uri, " HTTP/1.1\r\n", Common(), Lines, Length, "\r\n", Body],
     ok = value(Transport:send(Socket, Request)),
     C1 = await_response(C0, Used#connection.wait_ms, Deadline),
     Head = read_head(C1, ?INTERIM_RESPONSES_MAX, Deadline),
-    check_cluster(Endpoint, Head),
+    check_cluster(Cluster, Head),
     Head.
 
-name_cluster(#{cluster := Cluster}, Target) ->
+name_cluster(none, Target) ->
+    Target;
+name_cluster(Cluster, Target) ->
     case binary:match(iolist_to_binary(Target), <<"?">>) of
         nomatch -> [Target, "?cluster=", Cluster];
         _ -> [Target, "&cluster=", Cluster]
-    end;
-name_cluster(#{}, Target) ->
-    Target.
+    end.
 
-check_cluster(#{cluster := Cluster}, {_Status, #{<<"callsign-cluster">> := Cluster}, _C}) ->
+check_cluster(none, _Head) ->
     ok;
-check_cluster(#{cluster := _}, {Status, _Headers, C}) ->
+check_cluster(Cluster, {_Status, #{<<"callsign-cluster">> := Cluster}, _C}) ->
+    ok;
+check_cluster(_Cluster, {Status, _Headers, C}) ->
     demote(C),
-    throw({foreign, Status});
-check_cluster(#{}, _Head) ->
-    ok.
+    throw({foreign, Status}).
 
 %% A silent address is demoted while the request waits. If it was only slow, it is first again.
 await_response(#connection{endpoint = Endpoint, address = Address} = C0, WaitMs, Deadline) ->

@@ -509,7 +509,15 @@ partition(Endpoint, Connections) ->
 
 job(Endpoint, Request, TimeoutMs, Client) ->
     Lines = [members_header(Endpoint, Client), headers(Request)],
-    fun(Http) -> exchange(Http, Endpoint, Request, Lines, TimeoutMs) end.
+    Cluster = required_cluster(Endpoint, Client),
+    fun(Http) ->
+        exchange(callsign_http:require_cluster(Http, Cluster), Endpoint, Request, Lines, TimeoutMs)
+    end.
+
+required_cluster(_Endpoint, #client{members = fixed}) ->
+    none;
+required_cluster(Endpoint, #client{members = {_, Roster}}) ->
+    callsign_roster:required_cluster(Endpoint, Roster).
 
 members_header(_Endpoint, #client{members = fixed}) ->
     [];

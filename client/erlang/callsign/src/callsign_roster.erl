@@ -4,6 +4,7 @@
 -module(callsign_roster).
 
 -export([new/2, learn/4, version/2, homes/1, learned/1, former/1, endpoints/1]).
+-export([required_cluster/2]).
 -export_type([roster/0]).
 
 -define(ADDRESSES_MAX, 15).
@@ -60,6 +61,15 @@ version(Endpoint, #roster{sources = Sources, version = Current}) ->
     case Sources of
         #{Endpoint := #source{kind = Kind, version = Own}} when Kind =/= member -> Own;
         #{} -> Current
+    end.
+
+%% The identity that the endpoint must confirm. Another cluster may have got the IP address of a
+%% former member.
+-spec required_cluster(endpoint(), roster()) -> binary() | none.
+required_cluster(#{host := Host} = Endpoint, #roster{sources = Sources, cluster = Cluster}) ->
+    case Sources of
+        #{Endpoint := #source{kind = former}} when is_tuple(Host) -> Cluster;
+        #{} -> maps:get(cluster, Endpoint, none)
     end.
 
 %% The endpoints that a client uses by choice.

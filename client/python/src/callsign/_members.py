@@ -160,6 +160,12 @@ class Roster:
         others = endpoints[place + 1:] + endpoints[:place]
         return [endpoints[place], *sorted(others, key=self.rank)]
 
+    def required_cluster(self, endpoint: Endpoint) -> str | None:
+        """Returns the identity that the endpoint must confirm, if any."""
+        if endpoint in self.former and not endpoint.host:
+            return self.cluster  # another cluster may have got its IP address
+        return endpoint.cluster
+
     def version_for(self, endpoint: Endpoint) -> str:
         """Returns the value of Callsign-Members for a request."""
         if endpoint.cluster or endpoint in self.direct:

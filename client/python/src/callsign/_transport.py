@@ -321,8 +321,9 @@ class Transport:
         self, endpoint: Endpoint, request: Request[Any], on_send: Callable[[], None] | None = None
     ) -> aiohttp.ClientResponse:
         """Makes one attempt, and returns when the headers of the response have arrived."""
-        response = await self._request(endpoint, request, on_send)
-        if endpoint.cluster and response.headers.get("Callsign-Cluster") != endpoint.cluster:
+        cluster = self._roster.required_cluster(endpoint)
+        response = await self._request(endpoint, cluster, request, on_send)
+        if cluster and response.headers.get("Callsign-Cluster") != cluster:
             response.close()
             raise _WrongCluster(response.status)
         members = response.headers.get("Callsign-Members")
@@ -331,13 +332,14 @@ class Transport:
         return response
 
     async def _request(
-        self, endpoint: Endpoint, request: Request[Any], on_send: Callable[[], None] | None
+        self, endpoint: Endpoint, cluster: str | None, request: Request[Any],
+        on_send: Callable[[], None] | None,
     ) -> aiohttp.ClientResponse:
         if self.closed:
             raise aiohttp.ClientConnectionError("the client is closed")
         parameters = without_none(request.query)
-        if endpoint.cluster:
-            parameters["cluster"] = endpoint.cluster
+        if cluster:
+            parameters["cluster"] = cluster
         query = urlencode(parameters, quote_via=quote)
         headers = dict(request.headers)
         if not self.target.members.fixed:
