@@ -252,15 +252,6 @@ void conn_end_request(struct conn_table *t, struct conn *c)
     }
 }
 
-void conn_end_stream(struct conn_table *t, struct conn *c)
-{
-    if (c->must_leave) {
-        cut(t, c); /* behind a balancer, the client would resume its watch on this connection */
-    } else {
-        conn_enter(t, c, CONN_IDLE);
-    }
-}
-
 /* Returns false for connections that are not TCP. */
 static bool get_tcp_info(int fd, struct tcp_info *ret_info)
 {

@@ -140,9 +140,6 @@ void conn_note_renewal(struct conn_table *t, struct conn *c);
 /* Enters IDLE or SESSION. Call it when libmicrohttpd has sent the response or given up. */
 void conn_end_request(struct conn_table *t, struct conn *c);
 
-/* Enters IDLE, or closes a connection that must leave. Call it when a stream has ended. */
-void conn_end_stream(struct conn_table *t, struct conn *c);
-
 /* Begins to look for connections that have timed out. */
 void conn_sweep_begin(struct conn_table *t);
 

@@ -79,6 +79,10 @@ static bool take_turn(struct exchange *x)
 
 bool dismissal_take_request(struct exchange *x)
 {
+    if (x->route == ROUTE_WATCH && x->conn->must_leave) {
+        x->closes = true;
+        return true;
+    }
     if (x->route != ROUTE_NODE_BEAT) {
         return false;
     }

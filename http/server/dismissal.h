@@ -6,7 +6,7 @@
  *
  *   a session     its next heartbeat is refused, because only that makes a client try another
  *                 endpoint. Sessions go before watches
- *   a watch       ends in the orderly way
+ *   a watch       ends in the orderly way, and is refused if it resumes on that connection
  *   any other     closes after its next response, so that a balancer chooses again
  *
  * Only the connections that were open at the beginning are dismissed. A client that connects later

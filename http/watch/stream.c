@@ -563,7 +563,7 @@ void stream_free(void *cls)
 
     if (s->conn != NULL) {
         epoll_ctl(h->gone_fd, EPOLL_CTL_DEL, s->conn->fd, NULL);
-        conn_end_stream(&h->host->conns, s->conn);
+        conn_enter(&h->host->conns, s->conn, CONN_IDLE);
     }
     watcher_fini(&s->watcher);
     stream_queue_drop(&s->queue);

@@ -1,7 +1,6 @@
 """With many clients, the replicas give them time to move."""
 
 import contextlib
-import select
 import signal
 
 import pytest
@@ -55,12 +54,6 @@ def begin_drain(replica):
     clusters.eventually("the replica drains", lambda: faults.events(replica.log, "draining"))
 
 
-def is_closed(stream):
-    poll = select.poll()
-    poll.register(stream.response.fileno(), select.POLLRDHUP)
-    return bool(poll.poll(0))
-
-
 def test_a_draining_leader_steps_down_and_serves_the_remaining_watches(cluster, stack):
     leader = cluster.wait_healthy().leader()
     streams = open_watches(stack, leader, 900)
@@ -69,12 +62,12 @@ def test_a_draining_leader_steps_down_and_serves_the_remaining_watches(cluster, 
     assert (response.status, response.json()["code"]) == (503, "stopping")
     clusters.eventually("another replica leads",
                         lambda: leader.state()["leader"] not in (None, leader.id))
-    clusters.eventually("the first watch ends", lambda: is_closed(streams[0]))
+    assert list(streams[0]) == []
     with leader.api() as connection:
         assert connection.put("meanwhile", 1, 1).status == 201
     assert leader.wait_exit() == 0
-    kinds = [[event.kind for event in stream] for stream in streams]
-    assert (kinds[0], kinds[-1]) == ([], ["put"])
+    kinds = [[event.kind for event in stream] for stream in streams[1:]]
+    assert kinds[-1] == ["put"]
     assert all(one in ([], ["put"]) for one in kinds)
 
 

@@ -97,6 +97,27 @@ def test_programs_outlive_all_replicas(scene, client):
 
 
 @each_client
+def test_programs_leave_a_replica_while_it_drains(scene, stack, client):
+    scene.start()
+    stopped, *others = scene.cluster
+    programs = Programs(scene, client, DEFAULT_TTL_S)
+    assert stopped.ask("PUT", "/api/nodes/77", {"ttl_ms": 600000}).status == 200
+    for _ in range(900):  # silent sessions, for which the replica waits 6 s
+        connection = stack.enter_context(stopped.api())
+        assert connection.request("POST", "/api/nodes/77/heartbeat").status == 200
+    watches = stopped.metric("callsign_watches")
+    stopped.signal(signal.SIGTERM)
+
+    def have_moved():
+        assert stopped.state(), "the drain has ended before the programs have moved"
+        return sum(one.metric("callsign_http_streams") for one in others) > watches
+
+    clusters.eventually("the watches and the poll of the session have moved", have_moved)
+    assert stopped.wait_exit() == 0
+    programs.check_working()
+
+
+@each_client
 def test_a_change_is_followed_without_a_heartbeat(scene, client):
     """In the end, clients can reach only the new member."""
     for replica_id in 2, 3:
