@@ -10,7 +10,7 @@
 -module(callsign_request).
 
 -export([new/0, new/1, shuffled/0, refresh/1, send/3, start/2, finish/3, cancel/1, read_stream/2]).
--export([endpoint/1, prefer/2, abandon/1, disconnect/1, unanswered/1, back_off/2]).
+-export([endpoint/1, prefer/2, abandon/1, leave/2, disconnect/1, unanswered/1, back_off/2]).
 -export_type([client/0, request/0, response/0, result/0, pending/0]).
 
 %% Limits of the silence after which the next attempt begins.
@@ -31,6 +31,8 @@
     members = fixed :: {callsign_members:generation(), callsign_roster:roster()} | fixed,
     %% When a turn has last failed, unless a request was decided since.
     failed_at = none :: callsign_clock:time() | none,
+    %% Until then, the next request tries only the reserves: see leave/2.
+    turn_at = none :: callsign_clock:time() | none,
     %% The first one was used last. There are more only after start/2, prefer/2 or a failure.
     idle = [] :: [connection()],
     spare = none :: callsign_spare:spare() | none,
@@ -137,6 +139,11 @@ load_members(#client{idle = Idle} = Client) ->
     Client#client{route = Route, members = {Generation, Roster}, idle = Kept}.
 
 -spec send(client(), request(), callsign_clock:time()) -> {result(), client()}.
+send(#client{turn_at = Time, route = Route} = Client, Request, Deadline) when Time =/= none ->
+    Reserves = callsign_route:reserves(Route),
+    Plan = callsign_reserves:enlist(Reserves, callsign_clock:now(), callsign_reserves:new()),
+    Call = #call{request = Request, deadline = Deadline, next_at = Time, reserves = Plan},
+    proceed(Client#client{turn_at = none}, Call);
 send(Client, Request, Deadline) ->
     proceed(Client, #call{request = Request, deadline = Deadline, next_at = callsign_clock:now()}).
 
@@ -463,6 +470,19 @@ abandon(#client{route = Route, idle = Idle} = Client) ->
     {Here, Elsewhere} = partition(endpoint(Client), Idle),
     lists:foreach(fun callsign_connection:close/1, Here),
     Client#client{route = callsign_route:abandon(Route), idle = Elsewhere}.
+
+%% As abandon/1, with a pause before the next turn. If that turn is at the same endpoint, the
+%% reserves are tried during the pause: a draining replica would accept the client again.
+-spec leave(client(), non_neg_integer()) -> client().
+leave(Client0, PauseMs) ->
+    #client{route = Route} = Client = refresh(abandon(Client0)),
+    case endpoint(Client) =:= endpoint(Client0) andalso callsign_route:reserves(Route) =/= [] of
+        true ->
+            Client#client{turn_at = callsign_clock:now() + PauseMs};
+        false ->
+            timer:sleep(PauseMs),
+            Client
+    end.
 
 -spec disconnect(client()) -> client().
 disconnect(#client{idle = Idle} = Client) ->

@@ -54,8 +54,7 @@ return_home(Client) ->
 read(Client, Unparsed, ReturnAt) ->
     case callsign_request:read_stream(Client, callsign_clock:now() + ?SILENCE_MS) of
         ended ->
-            timer:sleep(callsign_clock:jitter(?PAUSE_MS_MIN)),
-            callsign_request:abandon(Client);
+            callsign_request:leave(Client, callsign_clock:jitter(?PAUSE_MS_MIN));
         Part ->
             Blocks = binary:split(<<Unparsed/binary, Part/binary>>, <<"\n\n">>, [global]),
             Events = [parse(Block) || Block <- lists:droplast(Blocks)],
