@@ -237,7 +237,8 @@ impl Attempts {
 
     fn route(&self, attempt: &Attempt) -> Route {
         let client = if attempt.is_first { self.kept() } else { self.fresh() };
-        Route { client, endpoint: attempt.endpoint.clone(), members: self.members.clone() }
+        let cluster = self.members.required_cluster(&attempt.endpoint);
+        Route { client, endpoint: attempt.endpoint.clone(), cluster, members: self.members.clone() }
     }
 
     fn kept(&self) -> Client {

@@ -141,6 +141,15 @@ impl Members {
         }
     }
 
+    /// The identity that this endpoint must confirm. Another cluster may have got the IP address
+    /// of a former member.
+    pub fn required_cluster(&self, endpoint: &Endpoint) -> Option<String> {
+        if self.is_former(endpoint) && endpoint.api.domain().is_none() {
+            return self.state.lock().unwrap().cluster().cloned();
+        }
+        endpoint.cluster.clone()
+    }
+
     /// Where a request begins. That is the given endpoint again if it was left for `return_after`.
     pub fn first(&self, return_after: Option<Duration>) -> Arc<Endpoint> {
         let mut state = self.state.lock().unwrap();

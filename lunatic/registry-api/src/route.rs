@@ -13,6 +13,8 @@ const CLUSTER: &str = "callsign-cluster";
 pub(crate) struct Route {
     pub client: Client,
     pub endpoint: Arc<Endpoint>,
+    /// The identity that the endpoint must confirm.
+    pub cluster: Option<String>,
     pub members: Arc<Members>,
 }
 
@@ -22,7 +24,7 @@ impl Route {
         let mut url = self.endpoint.api.clone();
         url.set_path(&format!("{}{path}", self.endpoint.api.path()));
         let mut builder = self.client.request(method, url);
-        if let Some(cluster) = &self.endpoint.cluster {
+        if let Some(cluster) = &self.cluster {
             builder = builder.query(&[("cluster", cluster)]);
         }
         if let Some(version) = self.members.version_for(&self.endpoint) {
@@ -34,7 +36,7 @@ impl Route {
     /// A response from outside of the cluster is an error, like a broken connection.
     pub async fn send(&self, request: RequestBuilder) -> Result<Response> {
         let response = request.send().await?;
-        if let Some(cluster) = &self.endpoint.cluster {
+        if let Some(cluster) = &self.cluster {
             let is_member = response.headers().get(CLUSTER).is_some_and(|its| its == cluster);
             ensure!(is_member, "{} does not respond as a member of the cluster", self.endpoint.api);
         }
