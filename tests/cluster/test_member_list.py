@@ -79,7 +79,8 @@ def test_only_a_watch_that_asks_gets_a_change(cluster):
         plain.until("synced")
         added = add_member(leader)
         event = next(asking)
-        assert (event.kind, event.id, event.data["addresses"]) == ("members", None, [*before, added])
+        assert (event.kind, event.id) == ("members", None)
+        assert event.data["addresses"] == [*before, added]
         leader.ask("PUT", "/api/registry/a", OWNER)
         assert [next(asking).kind, next(plain).kind] == ["put", "put"]
 
