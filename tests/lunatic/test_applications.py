@@ -104,7 +104,8 @@ def test_the_first_collision_is_explained(new_puppet):
 
 
 @pytest.mark.parametrize(("name", "value"), [
-    ("CALLSIGN_APP", "a/b"), ("CALLSIGN_LEASE_MS", "5s"), ("CALLSIGN_ON_MAIN_FAILURE", "yes")])
+    ("CALLSIGN_APP", "a/b"), ("CALLSIGN_LEASE_MS", "5s"), ("CALLSIGN_ON_MAIN_FAILURE", "yes"),
+    ("CALLSIGN_FIXED_ENDPOINTS", "yes")])
 def test_a_node_with_a_bad_setting_does_not_start(proxy, new_node, name, value):
     node = new_node("hold", proxy, {name: value})
     assert node.process.wait(clusters.WAIT_S) == 1

@@ -12,6 +12,7 @@ use std::{
 use anyhow::{bail, Context, Result};
 use lunatic_distributed::control::Client;
 use lunatic_process::env::Environment;
+use reqwest::{Method, Response, Url};
 
 use super::{
     functions::State,
@@ -27,6 +28,7 @@ use crate::{
     callsign::{Callsign, Holder},
     lead::Locks,
     lease::{now, Tenure},
+    members::is_fixed_by_variable,
     scope::{as_written, Scope},
 };
 
@@ -35,6 +37,8 @@ const LEASE_MS: RangeInclusive<u64> = 2000..=600_000;
 const LEASE_DEFAULT: Duration = Duration::from_secs(20);
 /// A new leader of the cluster gives each lease its full time again.
 const LEASE_SLACK: Duration = Duration::from_secs(10);
+/// Longer than the 5 s between lunatic's requests for the list of nodes.
+const LIST_IDLE: Duration = Duration::from_secs(7);
 /// Names whose collision is logged.
 const COLLISIONS_MAX: usize = 16;
 
@@ -42,11 +46,13 @@ const COLLISIONS_MAX: usize = 16;
 /// node. That is remembered, because lunatic's way to say it captures a backtrace.
 static CONTROL: OnceLock<Option<Client>> = OnceLock::new();
 /// `None`: the control server is not callsign.
+static CALLSIGN: OnceLock<Option<Arc<Callsign>>> = OnceLock::new();
+/// `None`: as above.
 static NODE: OnceLock<Option<Node>> = OnceLock::new();
 
 pub(crate) struct Node {
     pub id: u64,
-    pub callsign: Callsign,
+    pub callsign: Arc<Callsign>,
     pub scope: Scope,
     pub keeper: Keeper,
     pub standbys: Standbys,
@@ -64,17 +70,29 @@ pub(crate) struct Node {
     serves_locks: Once,
 }
 
-/// Call it after the registration, with its URLs. Checks the settings, and asks for the lease.
-pub fn prepare(api_base: &str, started_url: &mut String) -> Result<()> {
+/// Call it after the registration, with its values. Checks the settings, and asks for the lease.
+/// True: the control server is callsign, so `relay` works.
+pub fn prepare(api_base: &str, token: &str, name: &str, started_url: &mut String) -> Result<bool> {
     exits_with_main()?;
-    if Callsign::api(api_base).is_some() {
-        scope()?;
-        singleton_guard()?;
-        if let Some(lease) = lease()? {
-            started_url.push_str(&format!("?ttl_ms={}", lease.as_millis()));
-        }
+    if connect(api_base, token, name).is_none() {
+        return Ok(false);
     }
-    Ok(())
+    scope()?;
+    singleton_guard()?;
+    is_fixed_by_variable()?;
+    if let Some(lease) = lease()? {
+        started_url.push_str(&format!("?ttl_ms={}", lease.as_millis()));
+    }
+    Ok(true)
+}
+
+/// Sends a request of lunatic's control client.
+pub async fn relay(url: Url, body: Option<Vec<u8>>) -> Result<Response> {
+    let callsign = CALLSIGN.get().and_then(Option::as_ref);
+    let callsign = callsign.context("the control server is not callsign")?;
+    let method = if body.is_some() { Method::POST } else { Method::GET };
+    callsign.attempts.keep_connections(LIST_IDLE);
+    callsign.relay(method, url, body).await
 }
 
 /// Call it when the node has its id. True: the crate ends the node on SIGINT and SIGTERM.
@@ -93,7 +111,7 @@ pub fn start(control: &Client) -> Result<bool> {
     if lease()?.is_some() {
         node.keep_names();
     }
-    stop::on_signals(connect(control).context("the control server is not callsign")?, &node.locks)?;
+    stop::on_signals(node.callsign.sibling(), &node.locks)?;
     Ok(true)
 }
 
@@ -148,7 +166,11 @@ impl Node {
     pub fn get() -> Option<&'static Self> {
         let new = || {
             let control = control()?;
-            match Self::new(control.node_id(), connect(control)?.patient()) {
+            let registration = control.reg();
+            let name = registration.node_name.to_string();
+            let token = &registration.authentication_token;
+            let callsign = connect(&registration.urls.api_base, token, &name)?;
+            match Self::new(control.node_id(), callsign) {
                 Ok(node) => Some(node),
                 // Only without the patches: `prepare` has checked the settings.
                 Err(error) => {
@@ -160,10 +182,7 @@ impl Node {
         NODE.get_or_init(new).as_ref()
     }
 
-    fn new(id: u64, mut callsign: Callsign) -> Result<Self> {
-        if let Some(ttl) = lease()? {
-            callsign = callsign.with_lease(ttl);
-        }
+    fn new(id: u64, callsign: Arc<Callsign>) -> Result<Self> {
         Ok(Self {
             id,
             callsign,
@@ -264,10 +283,16 @@ impl Node {
     }
 }
 
-fn connect(control: &Client) -> Option<Callsign> {
-    let registration = control.reg();
-    let name = registration.node_name.to_string();
-    Callsign::new(&registration.urls.api_base, &registration.authentication_token, &name)
+/// The client of this node, which the first call makes.
+fn connect(api_base: &str, token: &str, name: &str) -> Option<Arc<Callsign>> {
+    let new = || {
+        let mut callsign = Callsign::new(api_base, token, name)?.patient();
+        if let Ok(Some(ttl)) = lease() {
+            callsign = callsign.with_lease(ttl);
+        }
+        Some(Arc::new(callsign))
+    };
+    CALLSIGN.get_or_init(new).clone()
 }
 
 /// Empty if it is not set.
