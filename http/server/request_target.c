@@ -108,7 +108,7 @@ static bool text_equals(const char *text, size_t len, const char *wanted)
 }
 
 /* Takes the parameter `cluster` out of the query. Returns false if it names another cluster. */
-static bool take_cluster(struct exchange *x, const struct uri *uri)
+static bool take_cluster(struct exchange *x, struct uri *uri)
 {
     struct uri rest = *uri;
     struct uri_pair pair;
@@ -124,7 +124,8 @@ static bool take_cluster(struct exchange *x, const struct uri *uri)
             return false;
         }
         x->names_cluster = true;
-        memset(pair.key, '&', pair.key_len + 1 + pair.value_len); /* empty pairs are skipped */
+        memmove(pair.key, rest.query, rest.query_len);
+        uri->query_len -= (size_t)(rest.query - pair.key);
         break;
     }
     return true;

@@ -15,7 +15,8 @@ struct core;
  * ERR_DISK_LOW and offers its leadership to the others. */
 void core_space_set(struct core *c, bool is_short);
 
-/* Transfers leadership if the disk is full, stalled or slow, and after core_leave(). Call it once per loop iteration. */
+/* Transfers leadership if the disk is full, stalled or slow, and after core_leave(). Call it
+ * once per loop iteration. */
 void core_space_turn(struct core *c);
 
 #endif

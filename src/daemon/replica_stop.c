@@ -4,9 +4,11 @@
  * A replica with many clients is first "leaving": it passes on its leadership, is not ready, and
  * serves until the front has sent its clients to the others.
  *
- * With --stop-wait-s, a voter also waits, before and after that, while another voter is missing, unless there is no quorum anyway or all voters are being stopped. It sends STOP to the others on each beat, and needs a
- * response from each. So of two voters that get the signal together, either both know of the
- * other's signal and the higher id goes first, or one is already draining when it responds.
+ * With --stop-wait-s, a voter also waits, before and after that, while another voter is missing,
+ * unless there is no quorum anyway or all voters are being stopped. It sends STOP to the others on
+ * each beat, and needs a response from each. So of two voters that get the signal together, either
+ * both know of the other's signal and the higher id goes first, or one is already leaving when it
+ * responds.
  */
 #include <inttypes.h>
 

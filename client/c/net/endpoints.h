@@ -58,7 +58,8 @@ struct endpoint {
 struct endpoints {
     atomic_uint references;
     atomic_bool is_replaced; /* there is a newer set */
-    /* The list may be outdated, and no endpoint has answered yet. So a former member may lead to another cluster, and goes first if all given endpoints are such. */
+    /* The list may be outdated, and no endpoint has answered yet. So a former member may lead to
+     * another cluster, and goes first if all given endpoints are such. */
     atomic_bool is_doubted;
     struct learning learning;
     size_t count;
