@@ -12,7 +12,8 @@ import rehearsal
 import release
 from operations import BOOTSTRAP, READY
 
-PAGES = [page for page in operations.PAGES if page != operations.LUNATIC_PAGE]
+PAGES = [page for page in operations.PAGES
+         if page not in (operations.LUNATIC_PAGE, operations.SERVICES_PAGE)]
 
 KEPT = "[ \"$(callsign get kept | cut -f 1,2)\" = $'3\\t42' ]\n"
 

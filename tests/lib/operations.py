@@ -11,6 +11,7 @@ import cluster as clusters
 KUBERNETES_PAGE = clusters.TOP / "docs/operations/kubernetes.md"  # see tests/kubernetes
 PAGES = sorted(set((clusters.TOP / "docs/operations").glob("*.md")) - {KUBERNETES_PAGE})
 LUNATIC_PAGE = clusters.TOP / "docs/operations/lunatic.md"  # run by tests/lunatic
+SERVICES_PAGE = clusters.TOP / "docs/operations/services.md"  # run by tests/systemd
 
 READY = """
 for n in 1 2 3; do
