@@ -147,9 +147,14 @@ static const char jobs[] =
     "this program and the clients for Go and Python use the cluster and the credentials of the\n"
     "lock. The job's own options, and variables that it changes, have precedence. If they name\n"
     "endpoints or a profile, none of the lock's settings is used.\n"
+    "The same holds if the job's \\fBHOME\\fR or \\fBXDG_CONFIG_HOME\\fR leads to another file,\n"
+    "which has the profile that the job would use outside of \\fBrun\\fR.\n"
     ".PP\nOn an endpoint of the lock, the default environment of\n.B value\n"
     "(also in a batch) and of\n.B \\-\\-values\nis that of the lock. For names it is 1.\n"
-    ".PP\nAn option after the program is refused, unless \\-\\- comes before it.\n";
+    "A value that is missing, but exists in the other of the two environments, causes a warning.\n"
+    ".PP\nAn option after the program is refused, unless \\-\\- comes before it.\n"
+    "Write \\-\\- between the name and the program. Elsewhere, it causes a warning or is refused\n"
+    "if the line can be read in two ways.\n";
 
 static const char other_topics[] =
     ".SH VALUES IN BULK\n"

@@ -226,6 +226,9 @@ enum callsign_result command_value_export(struct command_state *r)
     } else {
         command_print_value_count(r, "exported", e.count);
     }
+    if (r->answer.result == CALLSIGN_DONE && e.count == 0) {
+        command_warn_of_hidden_prefix(r, r->o->name);
+    }
     text_fini(&e.text);
     forget_changes(&e);
     free(e.changes);

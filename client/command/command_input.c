@@ -181,6 +181,15 @@ static bool shows_result(const struct command_state *r, const struct callsign_op
     return !r->o->chunk || r->form != PRINT_TABLE || is_read;
 }
 
+/* Whether an applied operation has looked for a value, and found none. */
+static bool has_missed_value(const struct callsign_op *op, const struct callsign_op_result *result)
+{
+    if (op->kind == CALLSIGN_OP_SET) {
+        return op->if_absent;
+    }
+    return (op->kind == CALLSIGN_OP_CHECK || op->kind == CALLSIGN_OP_UNSET) && !result->has_entry;
+}
+
 /* Reports a group of operations that failed. If earlier groups were applied, the exit status must
  * not say that nothing was changed. */
 static enum callsign_result fail_group(struct command_state *r, const struct command_input *f,
@@ -224,9 +233,15 @@ static enum callsign_result run_group(struct command_state *r, const struct comm
         return command_fail(r);
     }
     for (size_t i = from; i < to; i++) {
-        if (shows_result(r, &f->ops[i])) {
+        const struct callsign_op *op = &f->ops[i];
+        const struct callsign_op_result *result = &results[guards + i - from];
+
+        if (op->env_id == r->o->values_env_id && has_missed_value(op, result)) {
+            command_warn_of_hidden_value(r, op->name);
+        }
+        if (shows_result(r, op)) {
             progress_end(&r->progress);
-            print_result(stdout, r->form, &r->rows, &f->ops[i], &results[guards + i - from]);
+            print_result(stdout, r->form, &r->rows, op, result);
         }
     }
     progress_add(&r->progress, to - from);

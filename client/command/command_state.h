@@ -88,6 +88,11 @@ bool command_export_lock(const struct options *o);
 /* Finds that lock for --if-held. Returns false and sets r->answer if there is none. */
 bool command_find_guard(struct command_state *r, struct callsign_op *ret_guard);
 
+/* Call these if a job lacks a value, or all values with a prefix (NULL for any). They warn if
+ * r->o->other_env_id has one, and leave r->answer unchanged. */
+void command_warn_of_hidden_value(const struct command_state *r, const char *key);
+void command_warn_of_hidden_prefix(const struct command_state *r, const char *prefix);
+
 enum callsign_result command_value_get(struct command_state *r);
 enum callsign_result command_value_set(struct command_state *r);
 enum callsign_result command_value_remove(struct command_state *r);

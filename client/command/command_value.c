@@ -51,6 +51,59 @@ bool command_find_guard(struct command_state *r, struct callsign_op *ret_guard)
     return true;
 }
 
+/* --- Values that an earlier release has stored elsewhere ---------------------------------- */
+
+static void print_hidden(const struct options *o, const char *key)
+{
+    (void)fputs("callsign: warning: the value ", stderr);
+    print_visible(stderr, key);
+    (void)fprintf(stderr,
+                  " exists in environment %" PRIu64 ", but this job uses environment %" PRIu64
+                  ": choose one with --env, or move the value with 'callsign value export' and "
+                  "'callsign value import'\n",
+                  o->other_env_id, o->values_env_id);
+}
+
+/* The reads are stale, so that a warning never waits for a quorum. */
+void command_warn_of_hidden_value(const struct command_state *r, const char *key)
+{
+    static struct callsign_value value;
+    const struct callsign_value_get get = {
+        .env_id = r->o->other_env_id, .key = key, .consistency = CALLSIGN_STALE};
+    struct callsign_answer answer;
+
+    if (r->o->other_env_id == r->o->values_env_id) {
+        return;
+    }
+    if (callsign_value_get(r->c, &get, &value, &answer) == CALLSIGN_DONE) {
+        print_hidden(r->o, key);
+    }
+}
+
+static bool keep_first_key(void *data, const struct callsign_value_item *item)
+{
+    (void)snprintf(data, CALLSIGN_NAME_MAX + 1, "%s", item->key);
+    return false;
+}
+
+void command_warn_of_hidden_prefix(const struct command_state *r, const char *prefix)
+{
+    const struct callsign_value_list list = {.env_id = r->o->other_env_id,
+                                             .prefix = prefix,
+                                             .consistency = CALLSIGN_STALE,
+                                             .keys_only = true};
+    char key[CALLSIGN_NAME_MAX + 1] = "";
+    struct callsign_answer answer;
+
+    if (r->o->other_env_id == r->o->values_env_id) {
+        return;
+    }
+    (void)callsign_value_list(r->c, &list, keep_first_key, key, &answer);
+    if (key[0] != '\0') {
+        print_hidden(r->o, key);
+    }
+}
+
 /* --- One value ----------------------------------------------------------------------- */
 
 enum callsign_result command_value_get(struct command_state *r)
@@ -62,7 +115,10 @@ enum callsign_result command_value_get(struct command_state *r)
                                            .consistency = o->consistency,
                                            .at_least = o->at_least};
 
-    if (callsign_value_get(r->c, &get, &value, &r->answer) != CALLSIGN_DONE) {
+    if (callsign_value_get(r->c, &get, &value, &r->answer) == CALLSIGN_NOT_FOUND) {
+        command_warn_of_hidden_value(r, o->name);
+    }
+    if (r->answer.result != CALLSIGN_DONE) {
         return command_fail(r);
     }
     if (r->form == PRINT_JSON) {
@@ -118,6 +174,9 @@ enum callsign_result command_value_set(struct command_state *r)
     if (callsign_value_set(r->c, &change, &r->answer) != CALLSIGN_DONE) {
         return command_fail(r);
     }
+    if (r->o->if_absent) {
+        command_warn_of_hidden_value(r, r->o->name);
+    }
     shown.revision = r->answer.revision;
     shown.size = change.size;
     print_value_row(stdout, r->form, &r->rows, &shown);
@@ -154,6 +213,9 @@ enum callsign_result command_value_list(struct command_state *r)
     struct value_listing listing = {.r = r, .is_empty = true};
 
     (void)callsign_value_list(r->c, &list, print_listed, &listing, &r->answer);
+    if (r->answer.result == CALLSIGN_DONE && listing.is_empty) {
+        command_warn_of_hidden_prefix(r, o->name);
+    }
     if (r->answer.result == CALLSIGN_DONE && r->form == PRINT_TABLE && listing.is_empty) {
         (void)printf("no such values in environment %" PRIu64 "\n", o->env_id);
     }
@@ -227,6 +289,9 @@ static enum callsign_result remove_prefix(struct command_state *r)
     (void)command_fetch_list(r, text_string(&path), "values", remove_page);
     text_fini(&path);
     if (r->answer.result == CALLSIGN_DONE) {
+        if (r->values_removed == 0) {
+            command_warn_of_hidden_prefix(r, r->o->prefix);
+        }
         command_print_value_count(r, "removed", r->values_removed);
         return CALLSIGN_DONE;
     }
@@ -253,6 +318,9 @@ enum callsign_result command_value_remove(struct command_state *r)
     }
     if (make_change(r, &change)) {
         (void)callsign_value_remove(r->c, &change, &r->answer);
+    }
+    if (r->answer.result == CALLSIGN_NOT_FOUND) {
+        command_warn_of_hidden_value(r, r->o->name);
     }
     return command_finish(r, "removed");
 }

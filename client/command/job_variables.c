@@ -124,20 +124,28 @@ static bool copy_to_memory(const char *path, char ret_path[PATH_MAX])
     return true;
 }
 
-/* Exports an absolute path. Links are not resolved, because a rotation may replace them. */
-static bool export_path(const char *name, const char *path)
+/* Sets an absolute path. Links are not resolved, because a rotation may replace them. */
+static bool set_path(const char *prefix, const char *name, const char *path)
 {
     char directory[PATH_MAX];
     char absolute[2 * PATH_MAX];
 
     if (path == NULL || path[0] == '/') {
-        return export_setting(name, path);
+        return set_prefixed(prefix, name, path);
     }
     if (getcwd(directory, sizeof(directory)) == NULL) {
         return false;
     }
     (void)snprintf(absolute, sizeof(absolute), "%s/%s", directory, path);
-    return export_setting(name, absolute);
+    return set_prefixed(prefix, name, absolute);
+}
+
+static bool export_path(const char *name, const char *path)
+{
+    if (!set_prefixed(OUTER, name, get_prefixed(OWN, name))) {
+        return false;
+    }
+    return set_path(LOCK, name, path);
 }
 
 static bool export_files(struct options *o)
@@ -188,7 +196,7 @@ static bool export_endpoints(const struct options *o)
     return done;
 }
 
-bool job_variables_export(struct options *o)
+bool job_variables_export(struct options *o, const char *config_path)
 {
     const char *const settings[][2] = {{"PROFILE", NULL},
                                        {"INSECURE_TOKEN", o->insecure_token ? "yes" : NULL},
@@ -201,6 +209,9 @@ bool job_variables_export(struct options *o)
         }
     }
     if (o->fixed_endpoints && !set_prefixed(OWN, "FIXED_ENDPOINTS", "1")) {
+        return false;
+    }
+    if (!set_path(OUTER, "CONFIG", config_path)) {
         return false;
     }
     if (!export_endpoints(o)) {
@@ -273,6 +284,20 @@ bool job_variables_apply(void)
     const bool is_job = job_variables_of_lock("ENDPOINTS")[0] != '\0';
 
     return is_job && !is_changed("ENDPOINTS") && !is_changed("PROFILE");
+}
+
+bool job_variables_is_other_config(const char *path)
+{
+    const char *of_run = get_prefixed(OUTER, "CONFIG");
+    struct stat own, outer;
+
+    if (of_run[0] == '\0' || strcmp(of_run, path) == 0 || lstat(path, &own) != 0) {
+        return false;
+    }
+    if (stat(path, &own) != 0 || stat(of_run, &outer) != 0) {
+        return true;
+    }
+    return own.st_dev != outer.st_dev || own.st_ino != outer.st_ino;
 }
 
 const char *job_variables_get(const char *name)

@@ -9,6 +9,9 @@
  * CALLSIGN_X itself stays as it is. So a job that names another cluster never sends the credentials
  * of the lock there, even with a client that does not know these variables.
  *
+ * CALLSIGN_OUTER_CONFIG is the path of the configuration file of `run`, which need not exist. It
+ * shows whether the job has another one.
+ *
  * CALLSIGN_LOCK_MEMBERS is the path of a file in the memory of `run`, with the current members.
  * With --fixed-endpoints, the job gets CALLSIGN_FIXED_ENDPOINTS=1 instead.
  *
@@ -26,7 +29,7 @@ struct options;
 
 /* Sets the variables for the job. Call it before the files in `o` are read: it replaces a pipe by a
  * copy that the job can read too. On failure, returns false and sets errno. */
-bool job_variables_export(struct options *o);
+bool job_variables_export(struct options *o, const char *config_path);
 
 /* Creates the file of members, before the job starts. If that fails, the job has only the cache. */
 void job_variables_export_members(const char *text);
@@ -37,6 +40,10 @@ void job_variables_read_members(char *ret_text, size_t size);
 
 /* Whether this process is a job, and has not chosen a cluster with a variable of its own. */
 bool job_variables_apply(void);
+
+/* Whether `path` exists, and is not the configuration file of `run`. False under release 0.6.0 of
+ * `run`, which does not name its file. */
+bool job_variables_is_other_config(const char *path);
 
 /* Returns the setting of the lock, or "". */
 const char *job_variables_of_lock(const char *name);

@@ -144,6 +144,9 @@ static int run(const struct options *o)
         transport_set_ca_updater(c->transport, ca_file_follow_replica);
     }
     warn_of_http(&config);
+    if (o->key_file != NULL && o->cert_file == NULL) {
+        (void)fputs("callsign: warning: the key is not used without --cert\n", stderr);
+    }
     member_memory_init(&members, c->transport, o);
     print_use_colors(form != PRINT_JSON && wants_colors(o));
     print_use_headers(o->headers);
@@ -229,9 +232,12 @@ int main(int argc, char **argv)
     if (action == OPTIONS_RUN && !settings_complete(&options, why)) {
         action = OPTIONS_USAGE;
     }
+    if (action != OPTIONS_USAGE && options.warning[0] != '\0') {
+        (void)fprintf(stderr, "callsign: warning: %s\n", options.warning);
+    }
     switch (action) {
     case OPTIONS_RUN:
-        if (options.command == OPTIONS_LEAD && !job_variables_export(&options)) {
+        if (options.command == OPTIONS_LEAD && !job_variables_export(&options, settings_path())) {
             perror("callsign: the settings cannot be passed to the command");
             return CALLSIGN_FAILED;
         }

@@ -9,6 +9,7 @@
 #include "base/decimal.h"
 #include "base/redact.h"
 #include "client/c/text.h"
+#include "client/command/options_run.h"
 #include "client/command/options_suggest.h"
 
 enum {
@@ -16,7 +17,13 @@ enum {
     SAVE_TIMEOUT_DEFAULT_MS = 600000, /* enough for millions of names over a slow network */
     TTL_DEFAULT_MS = 10000,
     OPTION_FIRST = 256, /* the first value for long options in getopt_long(), above all letters */
+    NO_OPTION = 1,      /* what getopt_long() returns for another word */
 };
+
+/* With "-", getopt_long() returns all words in their order, whatever POSIXLY_CORRECT says. */
+#define LETTERS   "-:hV"
+#define DASH_HINT "write -- before a name that begins with -"
+#define RUN_HINT  "write 'callsign run [OPTION]... NAME -- PROGRAM [ARGUMENT]...'"
 
 /* Bits of the commands that take an option. */
 #define ON(command) OPTIONS_BIT(OPTIONS_##command)
@@ -32,6 +39,7 @@ static const struct {
                  {"v", "version"},
                  {"w", "wait"},
                  {"at", "at-least"},
+                 {"f", "fresh"},
                  {"k", "key"},
                  {"ke", "key"},
                  {"r", "replace"},
@@ -120,6 +128,22 @@ __attribute__((format(printf, 2, 3))) static enum options_action wrong(char *ret
     }
     redact_tokens(ret_why);
     return OPTIONS_USAGE;
+}
+
+/* Adds to the warning. It is for lines that earlier releases accept, and may be intended. */
+__attribute__((format(printf, 2, 3))) static void add_warning(struct options *o, const char *format,
+                                                              ...)
+{
+    size_t len = strlen(o->warning);
+    va_list args;
+
+    if (len > 0) {
+        (void)snprintf(o->warning + len, sizeof(o->warning) - len, "; ");
+        len = strlen(o->warning);
+    }
+    va_start(args, format);
+    (void)vsnprintf(o->warning + len, sizeof(o->warning) - len, format, args);
+    va_end(args);
 }
 
 /* Reports a missing or unknown command, and what could be meant. */
@@ -333,7 +357,6 @@ static bool set_option(struct options *o, const struct options_spec *spec, char 
 /* Reports what getopt_long() returned '?' for. */
 static enum options_action no_option(char **argv, char *ret_why)
 {
-    static const char hint[] = "write -- before a name that begins with -";
     const char *word = argv[optind - 1];
     const char *similar;
 
@@ -341,51 +364,142 @@ static enum options_action no_option(char **argv, char *ret_why)
         return wrong(ret_why, "--%s takes no value", options_specs[optopt - OPTION_FIRST].name);
     }
     if (optopt != 0) {
-        return wrong(ret_why, "'-%c' is not an option: %s", optopt, hint);
+        return wrong(ret_why, "'-%c' is not an option: " DASH_HINT, optopt);
     }
     similar = suggest_option(word);
     return wrong(ret_why, "'%.*s' is not an option: %s", (int)strcspn(word, "="), word,
-                 similar != NULL ? similar : hint);
+                 similar != NULL ? similar : DASH_HINT);
 }
 
-/* Reads all options, and sets the bits of those that were given. */
+/* Whether the word is the full name of an option, perhaps with a value. */
+static bool is_option(const char *word)
+{
+    size_t len;
+
+    if (strncmp(word, "--", 2) != 0) {
+        return false;
+    }
+    word += 2;
+    len = strcspn(word, "=");
+    for (unsigned i = 0; i < options_specs_count; i++) {
+        if (strlen(options_specs[i].name) == len &&
+            strncmp(options_specs[i].name, word, len) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Whether a user may expect that a repeated option selects more. */
+static bool is_selection(const struct options_spec *spec)
+{
+    return strcmp(spec->name, "prefix") == 0 || strcmp(spec->name, "node") == 0 ||
+           strcmp(spec->name, "listen") == 0 || strcmp(spec->name, "allow-checks-to") == 0;
+}
+
+/* Applies the long option that getopt_long() has returned, and sets its bit in o->given. */
+static enum options_action take_option(char **argv, int index, struct options *o, char *ret_why)
+{
+    const struct options_spec *spec = &options_specs[index];
+    const bool is_repeated = (o->given & OPTIONS_BIT(index)) != 0;
+    const bool took_next_word = spec->argument != NULL && optarg == argv[optind - 1];
+    char shown[REDACT_URL_MAX];
+
+    if (spec->set == NULL && spec->offset == 0) {
+        return strcmp(spec->name, "help") == 0 ? OPTIONS_HELP : OPTIONS_VERSION;
+    }
+    /* Other options may be repeated: the last value is used. */
+    if (is_repeated && strncmp(spec->name, "if-", 3) == 0) {
+        return wrong(ret_why, "--%s is given twice", spec->name);
+    }
+    if (is_repeated && is_selection(spec)) {
+        add_warning(o, "only the last --%s is used", spec->name);
+    }
+    /* An empty variable in a script leaves an option without its value. */
+    if (took_next_word && is_option(optarg)) {
+        return wrong(
+            ret_why,
+            "--%s needs a value, but an option follows: if that is the value, write --%s=VALUE",
+            spec->name, spec->name);
+    }
+    if (took_next_word && strcmp(optarg, "--") == 0) {
+        add_warning(o, "-- is taken as the value of --%s", spec->name);
+    }
+    o->given |= OPTIONS_BIT(index);
+    if (!set_option(o, spec, optarg)) {
+        return wrong(ret_why, "--%s takes %s, not '%.200s': %s", spec->name, spec->argument,
+                     redact_url(optarg, shown, sizeof(shown)), spec->help);
+    }
+    return OPTIONS_RUN;
+}
+
+/* Reads a word that begins with -h or -V. A text such as "-high" is no request for help. */
+static enum options_action take_letter(const char *word, char *ret_why)
+{
+    if (strcmp(word, "-h") == 0 || strcmp(word, "-help") == 0) {
+        return OPTIONS_HELP;
+    }
+    if (strcmp(word, "-V") == 0) {
+        return OPTIONS_VERSION;
+    }
+    return wrong(ret_why, "'%.200s' is not an option: " DASH_HINT, word);
+}
+
+/* The words of a command line that are no options. */
+struct options_words {
+    char **at;
+    int count;
+    bool has_separator;
+    int before_separator; /* the number of words before "--" */
+};
+
+/* Whether the words are "run NAME PROGRAM", or more. Earlier releases took an option after these
+ * for their own, so passing it on could silently move the lock. */
+static bool has_program(const struct options_words *words)
+{
+    return words->count >= 3 && strcmp(words->at[0], "run") == 0;
+}
+
+/* Reads all options, and collects the other words in argv. With OPTIONS_RUN, these end where argv
+ * does. Otherwise they are those before the option that has ended the parsing. */
 static enum options_action parse_options(int argc, char **argv, struct options *o,
-                                         uint64_t *ret_used, char *ret_why)
+                                         struct options_words *words, char *ret_why)
 {
     struct option longs[OPTIONS_SPECS_MAX + SHORTENED_N + 1];
-    char shown[REDACT_URL_MAX];
+    int next = 1; /* the word that getopt_long() reads */
     int at;
 
+    *words = (struct options_words){.at = argv + 1};
     fill_long_options(longs);
     opterr = 0;
     optind = 0; /* makes glibc reset its state, so that it can parse another command line */
-    while ((at = getopt_long(argc, argv, ":hV", longs, NULL)) != -1) {
-        const struct options_spec *spec;
+    while ((at = getopt_long(argc, argv, LETTERS, longs, NULL)) != -1) {
+        enum options_action action = OPTIONS_RUN;
 
-        if (at == '?') {
-            return no_option(argv, ret_why);
+        if (at == NO_OPTION) {
+            words->at[words->count++] = optarg;
+        } else if (has_program(words)) {
+            action = wrong(ret_why, "an option after the program is ambiguous: " RUN_HINT);
+        } else if (at == '?') {
+            action = no_option(argv, ret_why);
+        } else if (at == ':') {
+            action = wrong(ret_why, "'%.200s' needs a value", argv[next]);
+        } else if (at < OPTION_FIRST) {
+            action = take_letter(argv[next], ret_why);
+        } else {
+            action = take_option(argv, at - OPTION_FIRST, o, ret_why);
         }
-        if (at == ':') {
-            return wrong(ret_why, "'%.200s' needs a value", argv[optind - 1]);
+        if (action != OPTIONS_RUN) {
+            return action;
         }
-        if (at < OPTION_FIRST) {
-            return at == 'h' ? OPTIONS_HELP : OPTIONS_VERSION;
-        }
-        spec = &options_specs[at - OPTION_FIRST];
-        /* Other options may be repeated: the last value is used. */
-        if ((*ret_used & OPTIONS_BIT(at - OPTION_FIRST)) != 0 &&
-            strncmp(spec->name, "if-", 3) == 0) {
-            return wrong(ret_why, "--%s is given twice", spec->name);
-        }
-        *ret_used |= OPTIONS_BIT(at - OPTION_FIRST);
-        if (spec->set == NULL && spec->offset == 0) {
-            return strcmp(spec->name, "help") == 0 ? OPTIONS_HELP : OPTIONS_VERSION;
-        }
-        if (!set_option(o, spec, optarg)) {
-            return wrong(ret_why, "--%s takes %s, not '%.200s': %s", spec->name, spec->argument,
-                         redact_url(optarg, shown, sizeof(shown)), spec->help);
-        }
+        next = optind;
     }
+    /* Join the words with those after "--". */
+    words->has_separator = next < argc;
+    words->before_separator = words->count;
+    words->at = argv + optind - words->count;
+    memmove(words->at, argv + 1, (size_t)words->count * sizeof(argv[0]));
+    words->count += argc - optind;
     return OPTIONS_RUN;
 }
 
@@ -410,12 +524,12 @@ enum options_action options_parse_op(int argc, char **argv, uint64_t env_id,
 {
     struct options *o = ret_options;
     enum options_action action;
-    uint64_t used = 0;
+    struct options_words words;
 
     *o = (struct options){.env_id = env_id, .color = "auto"};
-    action = parse_options(argc, argv, o, &used, ret_why);
+    action = parse_options(argc, argv, o, &words, ret_why);
     if (action == OPTIONS_RUN) {
-        action = parse_words(argc - optind, argv + optind, o, ret_why);
+        action = parse_words(words.count, words.at, o, ret_why);
     }
     if (action == OPTIONS_USAGE) {
         return action;
@@ -433,7 +547,7 @@ enum options_action options_parse_op(int argc, char **argv, uint64_t env_id,
         return wrong(ret_why, "--incarnation is for the whole batch");
     }
     for (unsigned i = 0; i < options_specs_count; i++) {
-        if ((used & OPTIONS_BIT(i)) != 0 && !is_of_op(&options_specs[i], o->command)) {
+        if ((o->given & OPTIONS_BIT(i)) != 0 && !is_of_op(&options_specs[i], o->command)) {
             return wrong(ret_why, "%s in a batch does not take --%s",
                          options_commands[o->command].name, options_specs[i].name);
         }
@@ -493,30 +607,33 @@ static uint32_t default_timeout(enum options_command command)
     return TIMEOUT_DEFAULT_MS;
 }
 
-/* Whether the line is "run NAME PROGRAM", followed by an option without "--" before it. Earlier
- * releases took such an option for their own, so passing it on could silently move the lock. */
-static bool has_option_after_program(int argc, char **argv)
+static enum options_action check_separator(const struct options_words *words, struct options *o,
+                                           char *ret_why)
 {
-    enum { NO_OPTION = 1, WORDS_WITH_PROGRAM = 3 };
-    struct option longs[OPTIONS_SPECS_MAX + SHORTENED_N + 1];
-    int words = 0;
-    int at;
+    struct options_run_doubt doubt;
 
-    fill_long_options(longs);
-    opterr = 0;
-    optind = 0;
-    /* With "-", getopt_long() returns all words in their order, and does not permute them. */
-    while ((at = getopt_long(argc, argv, "-:hV", longs, NULL)) != -1) {
-        if (at == NO_OPTION && words == 0 && strcmp(optarg, "run") != 0) {
-            return false;
-        }
-        if (at == NO_OPTION) {
-            words++;
-        } else if (words >= WORDS_WITH_PROGRAM) {
-            return true;
-        }
+    if (o->command != OPTIONS_LEAD || !words->has_separator) {
+        return OPTIONS_RUN;
     }
-    return false;
+    doubt = options_run_check_separator(o->names, words->before_separator - 1);
+    if (doubt.is_refused) {
+        return wrong(ret_why, "%s: " RUN_HINT, doubt.why);
+    }
+    if (doubt.why != NULL) {
+        add_warning(o, "%s: " RUN_HINT, doubt.why);
+    }
+    return OPTIONS_RUN;
+}
+
+/* "value set KEY -V" exits with status 0, and stores nothing. */
+static void warn_of_skipped_command(const struct options_words *words, struct options *o)
+{
+    enum options_command command;
+    const int used = find_command(words->count, words->at, &command);
+
+    if (used > 0 && words->count > used) {
+        add_warning(o, "an option asks for the help or the version, so the command was not run");
+    }
 }
 
 bool options_is_of_values(const struct options *o)
@@ -528,22 +645,28 @@ enum options_action options_parse(int argc, char **argv, struct options *ret_opt
 {
     struct options *o = ret_options;
     enum options_action action;
+    struct options_words words;
 
     *o =
         (struct options){.env_id = CALLSIGN_ENV_DEFAULT, .ttl_ms = TTL_DEFAULT_MS, .color = "auto"};
-    if (has_option_after_program(argc, argv)) {
-        return wrong(ret_why, "an option after the program is ambiguous: write "
-                              "'callsign run [OPTION]... NAME -- PROGRAM [ARGUMENT]...'");
+    action = parse_options(argc, argv, o, &words, ret_why);
+    if (action == OPTIONS_HELP || action == OPTIONS_VERSION) {
+        warn_of_skipped_command(&words, o);
     }
-    action = parse_options(argc, argv, o, &o->given, ret_why);
     if (action == OPTIONS_RUN) {
-        action = parse_words(argc - optind, argv + optind, o, ret_why);
+        action = parse_words(words.count, words.at, o, ret_why);
     }
     if (action == OPTIONS_RUN) {
         action = check(o, o->given, ret_why);
     }
+    if (action == OPTIONS_RUN) {
+        action = check_separator(&words, o, ret_why);
+    }
     if (action == OPTIONS_HELP || (action == OPTIONS_RUN && o->command == OPTIONS_HELP_COMMAND)) {
         return parse_help(argc, argv, o, ret_why);
+    }
+    if (o->command == OPTIONS_GATEWAY && o->timeout_ms != 0) {
+        add_warning(o, "--timeout has no effect on the gateway");
     }
     if (o->timeout_ms == 0) {
         o->timeout_ms = default_timeout(o->command);

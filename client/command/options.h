@@ -154,6 +154,7 @@ struct options {
 
     uint64_t env_id;
     uint64_t values_env_id; /* differs from env_id only in a job of `callsign run` */
+    uint64_t other_env_id;  /* where an earlier release may have put them, or values_env_id */
     bool has_env;           /* --env was given */
     bool has_consistency;
     bool has_at_least;
@@ -216,6 +217,8 @@ struct options {
     /* These settings as the profile has them, for the job of `callsign run`, or NULL. */
     const char *profile_timeout;
     const char *profile_color;
+    /* Why the command line may not mean what the user intends, or "". */
+    char warning[OPTIONS_WHY_MAX];
 };
 
 /* Parses the command line. If the result is OPTIONS_USAGE, `ret_why` (OPTIONS_WHY_MAX bytes) has

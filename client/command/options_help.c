@@ -166,8 +166,8 @@ static void print_notes(FILE *out, uint64_t commands)
     if ((commands & OPTIONS_BIT(OPTIONS_LEAD)) != 0) {
         (void)fputs(
             "\nInside the command, callsign uses the cluster and the credentials of the lock,\n"
-            "unless it is given others. Values are in the environment of the lock, and\n"
-            "names in environment 1.\n",
+            "unless it is given others, or has another HOME with a profile. Values are in\n"
+            "the environment of the lock, and names in environment 1.\n",
             out);
     }
     if ((commands & OPTIONS_BIT(OPTIONS_NODE_DOWN)) != 0) {

@@ -424,7 +424,7 @@ const struct options_spec options_specs[] = {
      "claim: for\nthe claim of another client to end (up to 30);\nrun: for the name (default: "
      "without a limit);\n0 tries once"},
     {"ttl", "SECONDS", ON(CLAIM) | ON(LEAD) | ON(NODE_UP) | ON(NODE_KEEP), set_ttl, 0,
-     "how long a claim or a lease lasts (10); 1 to 600.\nOther units: 500ms, 2m"},
+     "how long a claim or a lease lasts (10); 1 to 600.\nOther units: 1500ms, 2m"},
     {"restart", NULL, ON(LEAD), NULL, TO(restart),
      "for services: after the name was lost, wait for it\nand start the command again"},
     {"hold", "DURATION", ON(LEAD), set_hold, 0,

@@ -126,10 +126,17 @@ static bool use_lock(struct options *o, char *ret_why)
 static void choose_environment(struct options *o)
 {
     const char *of_lock = job_variables_of_lock("ENV");
+    uint64_t lock_env_id = o->env_id;
 
-    o->values_env_id = o->env_id;
-    if (!o->has_env && job_variables_share_endpoint(o)) {
-        (void)decimal_parse(of_lock, strlen(of_lock), &o->values_env_id);
+    if (!o->has_env) {
+        (void)decimal_parse(of_lock, strlen(of_lock), &lock_env_id);
+    }
+    if (job_variables_share_endpoint(o)) {
+        o->values_env_id = lock_env_id;
+        o->other_env_id = o->env_id;
+    } else {
+        o->values_env_id = o->env_id;
+        o->other_env_id = lock_env_id;
     }
     if (options_is_of_values(o)) {
         o->env_id = o->values_env_id;
@@ -139,7 +146,7 @@ static void choose_environment(struct options *o)
 /* --- The file -------------------------------------------------------------------------------- */
 
 struct settings_file {
-    char path[PATH_MAX];
+    const char *path;
     char text[FILE_BYTES_MAX + 1];
     const char *wanted;  /* the name of the section to use */
     const char *current; /* the name of the section that is being read */
@@ -147,20 +154,27 @@ struct settings_file {
     bool has_other_case; /* a section differs from the wanted one only in its case */
 };
 
+const char *settings_path(void)
+{
+    static char path[PATH_MAX];
+    const char *base = get_variable("XDG_CONFIG_HOME");
+    const char *home = getenv("HOME");
+
+    if (base != NULL) {
+        (void)snprintf(path, sizeof(path), "%s/callsign/config", base);
+    } else {
+        (void)snprintf(path, sizeof(path), "%s/.config/callsign/config", home != NULL ? home : "");
+    }
+    return path;
+}
+
 /* Reads the configuration file. Returns 0, or an errno value on failure. */
 static int load(struct settings_file *f, size_t *ret_len)
 {
-    const char *base = get_variable("XDG_CONFIG_HOME");
-    const char *home = getenv("HOME");
     FILE *file;
     int failure = 0;
 
-    if (base != NULL) {
-        (void)snprintf(f->path, sizeof(f->path), "%s/callsign/config", base);
-    } else {
-        (void)snprintf(f->path, sizeof(f->path), "%s/.config/callsign/config",
-                       home != NULL ? home : "");
-    }
+    f->path = settings_path();
     file = fopen(f->path, "re");
     if (file == NULL) {
         return errno;
@@ -283,8 +297,9 @@ static bool use_section(struct settings_file *f, struct options *o, char *ret_wh
     return true;
 }
 
-/* Applies a profile. `name` is NULL for the default profile, which need not exist. */
-static bool use_profile(struct options *o, const char *name, char *ret_why)
+/* Applies the settings of a section. `name` is NULL for the default profile, whose file need not
+ * exist. Sets *ret_found if the file has the section. */
+static bool read_profile(struct options *o, const char *name, bool *ret_found, char *ret_why)
 {
     static struct settings_file f;
     size_t len = 0;
@@ -310,13 +325,47 @@ static bool use_profile(struct options *o, const char *name, char *ret_why)
     if (f.has_other_case && o->endpoints_count == 0) {
         return fail(ret_why, "%s: the section must be spelt [%s]", f.path, f.wanted);
     }
-    if (name != NULL && !f.found) {
-        return fail(ret_why, "%s has no section [%s]", f.path, name);
+    *ret_found = f.found;
+    return true;
+}
+
+/* Applies a profile. One with a name must exist, and have an endpoint. */
+static bool use_profile(struct options *o, const char *name, char *ret_why)
+{
+    bool found = false;
+
+    if (!read_profile(o, name, &found, ret_why)) {
+        return false;
+    }
+    if (name != NULL && !found) {
+        return fail(ret_why, "%s has no section [%s]", settings_path(), name);
     }
     if (name != NULL && o->endpoints_count == 0) {
-        return fail(ret_why, "%s: [%s] has no endpoint", f.path, name);
+        return fail(ret_why, "%s: [%s] has no endpoint", settings_path(), name);
     }
     return true;
+}
+
+/* Whether a job has another file than `callsign run`, and would take a cluster or credentials from
+ * it outside of `run`. A file with an error counts, so that the error is reported. */
+static bool has_own_profile(void)
+{
+    const char *name = get_variable("CALLSIGN_PROFILE");
+    struct options own = {.endpoints_count = 0};
+    char why[OPTIONS_WHY_MAX];
+    bool found;
+
+    if (get_variable("CALLSIGN_ENDPOINTS") != NULL || (name == NULL && has_variables())) {
+        return false;
+    }
+    if (!job_variables_is_other_config(settings_path())) {
+        return false;
+    }
+    if (!read_profile(&own, name, &found, why)) {
+        return true;
+    }
+    return own.endpoints_count > 0 || own.token_file != NULL || own.ca_file != NULL ||
+           own.cert_file != NULL;
 }
 
 /* --- The CA file ----------------------------------------------------------------------------- */
@@ -405,7 +454,7 @@ static bool choose_cluster(struct options *o, bool *is_explicit, char *ret_why)
     const char *name = o->profile;
     bool has_endpoint = o->endpoints_count > 0;
 
-    if (name == NULL && !has_endpoint && job_variables_apply()) {
+    if (name == NULL && !has_endpoint && job_variables_apply() && !has_own_profile()) {
         return use_lock(o, ret_why);
     }
     if (name == NULL) {

@@ -19,7 +19,8 @@
  *   3. [default] applies only if there is neither --endpoint nor one of the variables, so commands
  *      that worked without the file still do the same.
  *   4. A file that exists and cannot be understood is an error, never the default endpoint.
- *   5. A job of `callsign run` that names no cluster uses that of its lock (job_variables.h).
+ *   5. A job of `callsign run` that names no cluster uses that of its lock (job_variables.h),
+ *      unless it has another file with the profile that it would use outside of `run`.
  *   6. A single request with --endpoint or CALLSIGN_ENDPOINTS asks only those endpoints.
  *
  * Threads: one. Memory: static, which the options refer to.
@@ -34,5 +35,8 @@
 /* Completes the options of a command, and checks its CA file. On failure, returns false, and
  * `ret_why` (OPTIONS_WHY_MAX bytes) has the reason. */
 bool settings_complete(struct options *o, char *ret_why);
+
+/* Returns the path of the file, in static memory. The file need not exist. */
+const char *settings_path(void);
 
 #endif

@@ -39,7 +39,8 @@ var variables = map[string]string{
 // The default endpoint is 127.0.0.1:8101.
 //
 // A job of "callsign run" gets the cluster and the credentials of its lock instead, unless it has
-// changed CALLSIGN_PROFILE or CALLSIGN_ENDPOINTS.
+// changed CALLSIGN_PROFILE or CALLSIGN_ENDPOINTS, or its HOME or XDG_CONFIG_HOME leads to another
+// file with the profile that these rules choose.
 func ConfigFromEnv() (Config, error) {
 	if followsLock() {
 		return configOfLock()
@@ -63,6 +64,10 @@ func ConfigFromEnv() (Config, error) {
 		}
 	}
 	if len(cfg.Endpoints) == 0 {
+		if profile != "" {
+			return Config{}, fmt.Errorf("callsign: %s has no section [%s] with an endpoint",
+				configPath(), profile)
+		}
 		cfg.Endpoints = []string{"127.0.0.1:8101"}
 	}
 	return cfg, nil
@@ -80,7 +85,38 @@ func isChangedByJob(variable string) bool {
 
 func followsLock() bool {
 	hasChosen := isChangedByJob("CALLSIGN_ENDPOINTS") || isChangedByJob("CALLSIGN_PROFILE")
-	return os.Getenv("CALLSIGN_LOCK_ENDPOINTS") != "" && !hasChosen
+	return os.Getenv("CALLSIGN_LOCK_ENDPOINTS") != "" && !hasChosen && !hasOwnProfile()
+}
+
+// hasOwnProfile reports whether a job has another file than "callsign run", and would take a cluster
+// or credentials from it outside of that. A file with an error counts, so that the error is reported.
+func hasOwnProfile() bool {
+	profile := os.Getenv("CALLSIGN_PROFILE")
+	for variable, setting := range variables {
+		if os.Getenv(variable) != "" && (profile == "" || setting == "endpoint") {
+			return false
+		}
+	}
+	if !isOtherConfig(configPath()) {
+		return false
+	}
+	var own Config
+	if err := own.readProfile(profile); err != nil {
+		return true
+	}
+	return len(own.Endpoints) > 0 || own.TokenFile != "" || own.CAFile != "" || own.CertFile != ""
+}
+
+// isOtherConfig reports whether path exists, and is not the file of "callsign run". Release 0.6.0
+// does not name its file.
+func isOtherConfig(path string) bool {
+	outerPath := os.Getenv("CALLSIGN_OUTER_CONFIG")
+	if _, err := os.Lstat(path); err != nil || outerPath == "" || outerPath == path {
+		return false
+	}
+	own, ownErr := os.Stat(path)
+	outer, outerErr := os.Stat(outerPath)
+	return ownErr != nil || outerErr != nil || !os.SameFile(own, outer)
 }
 
 func configOfLock() (Config, error) {
@@ -199,15 +235,22 @@ func parseTimeout(value string) (time.Duration, error) {
 	return time.Duration(nanoseconds), nil
 }
 
-// readProfile applies a section of the configuration file. An empty profile is the default one,
-// which need not exist.
-func (cfg *Config) readProfile(profile string) error {
+func configDir() string {
 	base := os.Getenv("XDG_CONFIG_HOME")
 	if base == "" {
 		base = os.Getenv("HOME") + "/.config"
 	}
-	dir := base + "/callsign"
-	path := dir + "/config"
+	return base + "/callsign"
+}
+
+func configPath() string {
+	return configDir() + "/config"
+}
+
+// readProfile applies a section of the configuration file. An empty profile is the default one,
+// whose file need not exist.
+func (cfg *Config) readProfile(profile string) error {
+	dir, path := configDir(), configPath()
 	if _, err := os.Lstat(path); err != nil && profile == "" {
 		return nil
 	}
@@ -238,9 +281,6 @@ func (cfg *Config) readProfile(profile string) error {
 	}
 	if hasOtherCase {
 		return fmt.Errorf("%s: the section must be spelt [%s]", path, wanted)
-	}
-	if profile != "" {
-		return fmt.Errorf("%s has no section [%s] with an endpoint", path, profile)
 	}
 	return nil
 }

@@ -196,6 +196,28 @@ PRECEDENCE = {
     "switch in a variable": Vector(None, Refusal("yes"), {"INSECURE_TOKEN": "maybe"}),
 }
 
+JOB = {"LOCK_ENDPOINTS": "lock:1", "OUTER_CONFIG": "<dir>/outer"}
+JOB_OF_TEST = {**JOB, "PROFILE": "test", "OUTER_PROFILE": "test"}
+LOCK = Settings("lock:1")
+JOBS = {
+    "own profile": Vector(ONE, A, {**JOB, "LOCK_CA": "absent"}, {"outer": ONE}),
+    "run has no file": Vector(ONE, A, JOB),
+    "own token": Vector("token-file = token\n", Settings(DEFAULT.endpoints, "token"), JOB),
+    "own named profile": Vector(WITH_CA, A, JOB_OF_TEST),
+    "own file with a mistake": Vector("[broken\n", line(1), JOB),
+    "own broken link": Vector(BROKEN_LINK, Refusal("callsign/config"), JOB),
+    "no file": Vector(None, LOCK, JOB),
+    "no file for the named profile": Vector(None, LOCK, JOB_OF_TEST),
+    "no default profile": Vector("[test]\n" + ONE, LOCK, JOB),
+    "no named profile": Vector(ONE, LOCK, JOB_OF_TEST),
+    "only preferences": Vector("color = never\n", LOCK, JOB),
+    "the file of run": Vector(ONE, LOCK, {**JOB, "OUTER_CONFIG": "<dir>/config"}),
+    "another path to it": Vector(ONE, LOCK, {**JOB, "OUTER_CONFIG": "<dir>/../callsign/config"}),
+    "inherited endpoints": Vector(ONE, LOCK, {**JOB, "ENDPOINTS": "b:2", "OUTER_ENDPOINTS": "b:2"}),
+    "own variable": Vector(ONE, Settings("lock:1", ca="ca.crt"), {**JOB, "CA": "<dir>/ca.crt"}),
+    "run of 0.6.0": Vector(ONE, LOCK, {"LOCK_ENDPOINTS": "lock:1"}),
+}
+
 SEVENTEEN = ",".join(f"a:{port}" for port in range(1, 18))
 GUARDED = {"TOKEN_FILE": "<dir>/token"}
 ENDPOINTS = {
@@ -289,6 +311,6 @@ CA_FILES = {
 
 VECTORS = {f"{group}: {name}": vector
            for group, vectors in {"saved": SAVED, "syntax": SYNTAX, "value": VALUES, "path": PATHS,
-                                  "precedence": PRECEDENCE, "endpoint": ENDPOINTS,
+                                  "precedence": PRECEDENCE, "job": JOBS, "endpoint": ENDPOINTS,
                                   "scheme": SCHEMES, "token": TOKEN_FILES, "CA": CA_FILES}.items()
            for name, vector in vectors.items()}

@@ -110,6 +110,9 @@ static bool set_option(struct sandbox_options *o, int letter, const char *value)
         o->dir = value;
         break;
     case 'f':
+        if (o->faults != NULL) {
+            (void)fputs("callsign: warning: only the last --faults is used\n", stderr);
+        }
         o->faults = value;
         break;
     case 'r':
@@ -198,6 +201,9 @@ static int dispatch(struct sandbox_options *o, const char *given, int count, cha
     if (o->detach && o->until_eof) {
         return refuse_usage("--detach and --until-eof exclude each other");
     }
+    if (o->has_seed && o->faults == NULL) {
+        (void)fputs("callsign: warning: --seed has no effect without --faults\n", stderr);
+    }
     if (!o->has_seed) {
         o->seed = clock_now_ms() % SEEDS;
     }
@@ -208,14 +214,20 @@ int sandbox_main(int argc, char **argv)
 {
     struct sandbox_options o = {.replicas = REPLICAS_DEFAULT, .timeout_s = TIMEOUT_DEFAULT_S};
     char given[sizeof(longs) / sizeof(longs[0])] = "";
-    int own = 0, letter, index = 0;
+    char **words = argv + 1;
+    int own = 0, count = 0, letter, index = 0;
 
     while (own < argc && strcmp(argv[own], "--") != 0) {
         own++;
     }
     o.rest = argv + MIN(own + 1, argc);
     opterr = 0;
-    while ((letter = getopt_long(own, argv, ":h", longs, &index)) != -1) {
+    /* With "-", getopt_long() returns 1 for other words, whatever POSIXLY_CORRECT says. */
+    while ((letter = getopt_long(own, argv, "-:h", longs, &index)) != -1) {
+        if (letter == 1) {
+            words[count++] = optarg;
+            continue;
+        }
         if (letter == 'h') {
             sandbox_help(stdout);
             return SANDBOX_DONE;
@@ -233,8 +245,8 @@ int sandbox_main(int argc, char **argv)
             given[strlen(given)] = (char)letter;
         }
     }
-    if (optind >= own) {
+    if (count == 0) {
         return refuse_usage("sandbox needs a command: start, run, or a fault");
     }
-    return dispatch(&o, given, own - optind, argv + optind);
+    return dispatch(&o, given, count, words);
 }

@@ -96,10 +96,41 @@ def _is_changed(variable: str) -> bool:
     return os.environ.get(variable, "") != _of_run("OUTER", variable)
 
 
+def _config_path() -> Path:
+    home = os.environ.get("XDG_CONFIG_HOME") or os.path.expanduser("~/.config")
+    return Path(home, "callsign", "config")
+
+
+def _has_other_config() -> bool:
+    """Whether a job has another file than `callsign run`. Release 0.6.0 does not name its file."""
+    outer = os.environ.get("CALLSIGN_OUTER_CONFIG")
+    # Without these variables, Python finds a home directory that the job has not chosen.
+    has_home = os.environ.get("XDG_CONFIG_HOME") or os.environ.get("HOME")
+    own = _config_path()
+    if not outer or not has_home or own == Path(outer):
+        return False
+    try:
+        return not own.samefile(outer)
+    except OSError:
+        return os.path.lexists(own)
+
+
+def _has_own_profile() -> bool:
+    """Whether a job would take a cluster or credentials from such a file outside of `run`."""
+    name = os.environ.get("CALLSIGN_PROFILE") or None
+    has_variables = any(os.environ.get(variable) for variable in _VARIABLES.values())
+    if os.environ.get("CALLSIGN_ENDPOINTS") or (name is None and has_variables):
+        return False
+    if not _has_other_config():
+        return False
+    own = _read_profile(name)
+    return any(own.get(key) for key in ("endpoint", "token-file", "ca", "cert"))
+
+
 def _follows_lock() -> bool:
-    """Whether this is a job of `callsign run` that has not chosen a cluster with a variable."""
+    """Whether this is a job of `callsign run` that has not chosen a cluster of its own."""
     has_chosen = _is_changed("CALLSIGN_ENDPOINTS") or _is_changed("CALLSIGN_PROFILE")
-    return bool(_of_run("LOCK", "CALLSIGN_ENDPOINTS")) and not has_chosen
+    return bool(_of_run("LOCK", "CALLSIGN_ENDPOINTS")) and not has_chosen and not _has_own_profile()
 
 
 def _read_lock() -> dict[str, str]:
@@ -188,8 +219,7 @@ def _apply_line(values: dict[str, str], line: str, directory: Path) -> None:
 
 def _read_profile(name: str | None) -> dict[str, str]:
     """Reads a section of the configuration file. Only a named one must exist."""
-    home = os.environ.get("XDG_CONFIG_HOME") or os.path.expanduser("~/.config")
-    path = Path(home, "callsign", "config")
+    path = _config_path()
     if name is None and not os.path.lexists(path):
         return {}
     values: dict[str, str] = {}
