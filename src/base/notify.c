@@ -1,4 +1,4 @@
-#include "daemon/notify.h"
+#include "base/notify.h"
 
 #include <errno.h>
 #include <stdbool.h>

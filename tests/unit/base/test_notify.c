@@ -1,5 +1,5 @@
 /* Messages to a service manager, whose socket the test holds. */
-#include "daemon/notify.h"
+#include "base/notify.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
