@@ -10,6 +10,8 @@
 #ifndef CALLSIGN_CLIENT_DESCENDANTS_H
 #define CALLSIGN_CLIENT_DESCENDANTS_H
 
+#define DESCENDANTS_REAPER_NAME "run-reaper" /* the process name of a reaper (reaper.h) */
+
 enum descendants_result {
     DESCENDANTS_SIGNALLED,
     /* A descendant belongs to another user, and this process is not privileged. */
@@ -18,7 +20,7 @@ enum descendants_result {
 };
 
 /* A process that begins during the call may be missed. To kill all, repeat it until wait() finds
- * no child. */
+ * no child. SIGTERM leaves out the job of a nested `callsign run`, which forwards it. */
 enum descendants_result descendants_signal(int number);
 
 #endif

@@ -236,7 +236,7 @@ static bool keep_serving(struct reaping *r)
 static _Noreturn void serve_owner(struct reaping *r, const sigset_t *all)
 {
     (void)setpgid(0, 0);
-    (void)prctl(PR_SET_NAME, "run-reaper");
+    (void)prctl(PR_SET_NAME, DESCENDANTS_REAPER_NAME);
     (void)signal(SIGCHLD, SIG_DFL); /* if SIGCHLD is ignored, waitpid() gets no status */
     r->signals = signalfd(-1, all, SFD_NONBLOCK | SFD_CLOEXEC);
     if (r->signals < 0 || prctl(PR_SET_CHILD_SUBREAPER, 1) != 0) {

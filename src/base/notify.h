@@ -15,7 +15,8 @@
 
 #include <stdint.h>
 
-enum { NOTIFY_STATE_MAX = 16, NOTIFY_STATUS_MAX = 128 }; /* bytes of a line with newline and NUL */
+/* Bytes of a line with newline and NUL. */
+enum { NOTIFY_STATE_MAX = 16, NOTIFY_STATUS_MAX = 2048 };
 
 struct notify {
     int fd;               /* the socket to the service manager, or -1 if there is none */

@@ -174,6 +174,7 @@ enum callsign_result lead_run(struct callsign *c, const struct callsign_lead *le
         lockless_lead(&k, ret_answer);
     }
     task->past = k.past;
+    task->unanswered_node_id = k.unanswered_node_id;
     if (ret_answer->result != CALLSIGN_DONE && ret_answer->result != CALLSIGN_UNKNOWN &&
         cancel_is_set(c->cancel)) {
         ret_answer->has_entry = false;

@@ -147,6 +147,7 @@ bool candidate_take_node(struct candidate *k, const struct keeper_owner *owner,
     own.heartbeats = LOCKER_HEARTBEATS_N;
     own.cancel = &l->ending;
     if (keeper_start(&k->c, &node, &own, &l->keeper, a) == CALLSIGN_UNKNOWN) {
+        k->unanswered_node_id = node.node_id;
         a->result = CALLSIGN_UNAVAILABLE; /* the name is definitely not registered */
         (void)snprintf(a->code, sizeof(a->code), "unreachable");
     }

@@ -40,6 +40,7 @@ struct candidate {
     callsign_work_cb work;
     void *data;
     uint64_t until_ms;
+    uint64_t unanswered_node_id; /* see struct lead_task */
     struct tickets_past past;
     struct trouble trouble;           /* reports failures while the candidate waits */
     char cause[CALLSIGN_MESSAGE_MAX]; /* the error of the last request, or "" */

@@ -13,6 +13,8 @@ struct lead_task {
     callsign_work_cb work;
     void *data;
     struct tickets_past past; /* zero before the first call */
+    /* After a call: the last node whose creation got no response, or 0. It has no ticket. */
+    uint64_t unanswered_node_id;
 };
 
 /* As callsign_lead(), but also notices a restore during or after the last call with this task. */
