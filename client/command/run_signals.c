@@ -49,6 +49,10 @@ static bool has_terminal(void)
 
 static bool is_stop(int number)
 {
+    /* The sender does not tell a hangup from a reload, because shells pass one on by kill(). */
+    if (number == SIGHUP) {
+        return signals.had_terminal && !has_terminal();
+    }
     for (size_t i = 0; i < sizeof(stops) / sizeof(stops[0]); i++) {
         if (stops[i] == number) {
             return true;
@@ -87,7 +91,7 @@ static void on_signal(int number)
     errno = error;
 }
 
-/* Tells a hangup from a reload. The sender does not, because shells pass a hangup on by kill(). */
+/* Notices a terminal that closes shortly after its SIGHUP. */
 static void check_hangup(void)
 {
     for (int i = 0; i < HANGUP_CHECKS_N && !run_signals_is_withdrawing(); i++) {

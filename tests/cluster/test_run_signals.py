@@ -1,0 +1,273 @@
+"""callsign run does what the table of signals in docs/blocks.md says, in each cell."""
+
+import contextlib
+import os
+import pathlib
+import pty
+import re
+import signal
+import subprocess
+import sys
+import threading
+from collections.abc import Callable, Iterator, Sequence
+
+import pytest
+
+import cluster as clusters
+import signal_job
+from cluster import Cluster, Replica, eventually
+from command import DONE, UNAVAILABLE, callsign, url
+from signal_job import PING, PONG, ROLES
+from test_run_descendants import AS_PROCESS_1, children
+from test_run_leadership import Proxy, await_waiters, proxy, tickets
+from test_run_restart import remove
+
+PAGE = pathlib.Path(__file__).parents[2] / "docs/blocks.md"
+JOB = ("--", sys.executable, "-S", signal_job.__file__)
+RECEIVERS = {"to all": ROLES, "to the group": ROLES[:2], "to the command": ROLES[:1]}
+HANGUP = "hangup"
+
+
+def read_cells() -> Iterator[tuple[str, str, str]]:
+    table = PAGE.read_text().split("### Signals\n")[1].split("\n\n")[1]
+    head, _, *rows = (line.strip("| ").split(" | ") for line in table.splitlines())
+    assert head[0] == "signal" and rows
+    for title, *effects in rows:
+        events = [HANGUP] if "terminal" in title else re.findall(r"SIG\w+", title)
+        assert events
+        for event in events:
+            for state, effect in zip(head[1:], effects, strict=True):
+                yield event, state, effect
+
+
+def proc_status(pid: int, key: str) -> str:
+    return pathlib.Path(f"/proc/{pid}/status").read_text().split(f"\n{key}:")[1].split()[0]
+
+
+def await_paused(pids: Sequence[int], paused: bool) -> None:
+    eventually(f"paused is {paused}",
+               lambda: all((proc_status(pid, "State") == "T") == paused for pid in pids))
+
+
+class Run(subprocess.Popen):
+    """Unless `options` say otherwise, the lease outlasts the test."""
+
+    def __init__(self, endpoint: str, name: str, *options: str, wrapper: Sequence[str] = (),
+                 on_terminal: bool = False) -> None:
+        master, slave = pty.openpty()
+        self.terminal = os.fdopen(master, "wb", buffering=0)
+        self.job: dict[str, int] = {}
+        self.reaper = 0
+        session = ["setsid", "--ctty"] if on_terminal else []
+        lease = [] if "--ttl" in options else ["--ttl", "600"]
+        super().__init__(
+            ["prlimit", "--core=0", "env", "--default-signal", *session, *wrapper, clusters.COMMAND,
+             "run", name, "--endpoint", endpoint, "--restart", *lease, *options, *JOB],
+            text=True, stdin=slave, stdout=subprocess.PIPE,
+            process_group=None if on_terminal else 0)
+        os.close(slave)
+
+    def __exit__(self, *failure: object) -> None:
+        self.kill()
+        self.terminal.close()
+        super().__exit__(*failure)
+
+    def read_reports(self, count: int) -> list[tuple[str, int, int]]:
+        lines = [self.stdout.readline().split() for _ in range(count)]
+        return [(role, int(first), int(second)) for role, first, second in lines]
+
+    def await_job(self) -> None:
+        for role, pid, parent in self.read_reports(len(ROLES)):
+            self.job[role] = pid
+            if role == "command":
+                self.reaper = parent
+
+    def deliver(self, number: int) -> None:
+        self.send_signal(number)
+        eventually("it has handled the signal", lambda: all(
+            int(proc_status(self.pid, key), 16) == 0 for key in ("ShdPnd", "SigBlk")))
+
+    def expect(self, number: int, roles: Sequence[str]) -> set[int]:
+        """Returns the senders."""
+        reports = self.read_reports(len(roles))
+        assert sorted(report[:2] for report in reports) == sorted((r, number) for r in roles)
+        return {report[2] for report in reports}
+
+    def expect_no_more(self) -> None:
+        """The ping passes through run and its reaper, after anything that they had to send."""
+        self.send_signal(PING)
+        self.expect(PONG, ["command"])
+        for pid in self.job.values():
+            os.kill(pid, signal.SIGRTMAX)
+        self.expect(signal.SIGRTMAX, ROLES)
+
+
+def occupy(replica: Replica, name: str) -> None:
+    assert callsign("put", name, 987654, 1, endpoints=[replica]).returncode == DONE
+
+
+def own_tickets(replica: Replica, name: str) -> list[dict]:
+    return [ticket for ticket in tickets(replica, name) if ticket["state"] != "registered"]
+
+
+def enter_state(run: Run, state: str, replica: Replica, name: str) -> Callable[[], None]:
+    """Begins with an occupied name. Returns a function that lets a run without a job proceed."""
+    await_waiters(replica, name, 1)
+    if state == "starting":
+        (reaper,) = children(run.pid)
+        os.kill(reaper, signal.SIGSTOP)
+        await_paused([reaper], True)
+        remove(replica, name)
+        await_waiters(replica, name, 0)
+        return lambda: continue_process(reaper)
+    if state != "waiting":
+        remove(replica, name)
+        run.await_job()
+    if state == "stopping":
+        run.terminate()
+        run.expect(signal.SIGTERM, ROLES)
+        run.expect_no_more()  # the SIGCONT that follows would undo a pause
+    elif state == "waiting again":
+        occupy(replica, name)
+        await_waiters(replica, name, 1)
+        run.job.clear()
+    else:
+        assert state in ("waiting", "holding")
+    return lambda: remove(replica, name)
+
+
+def continue_process(pid: int) -> None:
+    with contextlib.suppress(ProcessLookupError):
+        os.kill(pid, signal.SIGCONT)
+
+
+def check_survival(run: Run, number: int, effect: str, proceed: Callable[[], None]) -> None:
+    if effect == "nothing":
+        run.deliver(number)
+    elif effect == "pauses":
+        pids = [run.pid, *(pid for role, pid in run.job.items() if role != "daemon")]
+        await_paused(pids, True)
+        run.send_signal(signal.SIGCONT)
+        await_paused(pids, False)
+    else:
+        run.expect(number, RECEIVERS[effect])
+    if not run.job:
+        proceed()
+        run.await_job()
+    run.expect_no_more()
+
+
+@pytest.mark.parametrize("event, state, effect", list(read_cells()))
+def test_cell(shared: Cluster, name: str, event: str, state: str, effect: str) -> None:
+    replica = shared[1]
+    number = signal.SIGHUP if event == HANGUP else signal.Signals[event]
+    occupy(replica, name)
+    with Run(url(replica), name, on_terminal=number == signal.SIGHUP) as run:
+        proceed = enter_state(run, state, replica, name)
+        before = [ticket["node_id"] for ticket in own_tickets(replica, name)]
+        if event == HANGUP:
+            run.terminal.close()
+        else:
+            run.send_signal(number)
+        if effect in ("withdraws", "dies"):
+            if state == "starting":
+                proceed()
+            assert run.wait(clusters.WAIT_S) == -number
+            assert run.stdout.read() == ""  # it ends when no process of the job is left
+        else:
+            check_survival(run, number, effect, proceed)
+        after = [ticket["node_id"] for ticket in own_tickets(replica, name)]
+        assert after == ([] if effect == "withdraws" else before)
+
+
+def test_a_hangup_that_a_shell_passes_on(shared: Cluster, name: str) -> None:
+    occupy(shared[1], name)
+    shell = ["sh", "-c", '"$@" & trap "kill -HUP $!" HUP; wait; wait $!; echo $?', "sh"]
+    with Run(url(shared[1]), name, wrapper=shell, on_terminal=True) as run:
+        await_waiters(shared[1], name, 1)
+        run.terminal.close()
+        assert int(run.stdout.read()) == 128 + signal.SIGHUP
+    assert own_tickets(shared[1], name) == []
+
+
+@pytest.mark.parametrize("request_line", ["PUT /api/nodes/", "POST /api/locks"])
+def test_a_stop_while_a_response_is_on_its_way(new_cluster: Callable, request_line: str) -> None:
+    replica = new_cluster(1).start().wait_ready()[1]
+    carried_out = threading.Event()
+
+    def withhold(request: Proxy) -> bool:
+        if not request.requestline.startswith(request_line):
+            return False
+        carried_out.set()
+        request.rfile.read(1)  # until the client leaves
+        return True
+
+    with proxy(replica) as way:
+        way.drops = withhold
+        with Run(way.url, "a", "--fixed-endpoints") as run:
+            assert carried_out.wait(clusters.WAIT_S)
+            run.terminate()
+            assert (run.wait(clusters.WAIT_S), run.stdout.read()) == (-signal.SIGTERM, "")
+    assert tickets(replica, "a") == []
+    assert all(node["state"] != "up" for node in replica.ask("GET", "/api/nodes").json()["nodes"])
+
+
+def test_a_stop_does_not_wait_for_a_silent_cluster(new_cluster: Callable) -> None:
+    replica = new_cluster(1).start().wait_ready()[1]
+    occupy(replica, "a")
+    with Run(url(replica), "a", "--timeout", "60") as run:
+        await_waiters(replica, "a", 1)
+        replica.pause()
+        run.terminate()
+        assert run.wait(20) == -signal.SIGTERM
+        replica.resume()
+
+
+@pytest.mark.parametrize("depth", [1, 2])
+def test_nested_runs_send_one_sigterm(shared: Cluster, name: str, depth: int) -> None:
+    outer = []
+    for level in range(depth):
+        outer += [clusters.COMMAND, "run", f"{name}/{level}", "--endpoint", url(shared[1]), "--"]
+    with Run(url(shared[1]), name, wrapper=outer) as run:
+        run.await_job()
+        run.terminate()
+        assert run.expect(signal.SIGTERM, ROLES) == {run.reaper}
+        run.expect_no_more()
+
+
+def test_sigterm_passes_a_nested_run_that_ignores_it(shared: Cluster, name: str) -> None:
+    outer = [clusters.COMMAND, "run", f"{name}/outer", "--endpoint", url(shared[1]), "--",
+             "env", "--ignore-signal=TERM"]
+    with Run(url(shared[1]), name, wrapper=outer) as run:
+        run.await_job()
+        run.terminate()
+        run.expect(signal.SIGTERM, ROLES)
+        run.expect_no_more()
+
+
+@pytest.mark.parametrize("first", ["stop", "lease"])
+def test_a_stop_and_the_lease_share_one_sigterm(new_cluster: Callable, first: str) -> None:
+    replica = new_cluster(1).start().wait_ready()[1]
+    with Run(url(replica), "a", "--ttl", "6", "--timeout", "2") as run:
+        run.await_job()
+        replica.kill()
+        if first == "stop":
+            run.terminate()
+        run.expect(signal.SIGTERM, ROLES)
+        if first == "lease":
+            run.terminate()
+        assert (run.wait(clusters.WAIT_S), run.stdout.read()) == (UNAVAILABLE, "")
+
+
+def test_process_1_survives_a_reload_and_withdraws(shared: Cluster, name: str) -> None:
+    if clusters.run(*AS_PROCESS_1, "true").returncode != 0:
+        pytest.skip("PID namespaces are not allowed here")
+    occupy(shared[1], name)
+    with Run(url(shared[1]), name, wrapper=AS_PROCESS_1) as container:
+        await_waiters(shared[1], name, 1)
+        (pid,) = children(container.pid)
+        os.kill(pid, signal.SIGHUP)
+        eventually("it has the signal", lambda: int(proc_status(pid, "ShdPnd"), 16) == 0)
+        os.kill(pid, signal.SIGTERM)
+        assert container.wait(clusters.WAIT_S) == 128 + signal.SIGTERM
+    assert own_tickets(shared[1], name) == []
