@@ -1,4 +1,4 @@
-/* callsign run: waits for a lock, and runs a job (run_job.h) with each grant. */
+/* callsign run: waits for a lock, and runs a job (command_job.h) with each grant. */
 #include <inttypes.h>
 #include <string.h>
 
@@ -8,10 +8,10 @@
 #include "client/c/lock/lead.h"
 #include "client/c/lock/leftovers.h"
 #include "client/command/command.h"
+#include "client/command/command_job.h"
+#include "client/command/command_notify.h"
 #include "client/command/command_state.h"
-#include "client/command/run_job.h"
 #include "client/command/run_signals.h"
-#include "client/command/run_status.h"
 #include "client/command/shell.h"
 
 /* Ends the wait. It is static because a signal may arrive until the process exits. */
@@ -19,7 +19,7 @@ static struct cancel withdrawal;
 
 static void on_withdraw(void)
 {
-    run_status_set(RUN_STATUS_STOPS);
+    command_notify_set(COMMAND_NOTIFY_STOPS);
     cancel_set(&withdrawal);
 }
 
@@ -70,14 +70,14 @@ static _Noreturn void withdraw(struct command_state *r, const struct lead_task *
 enum callsign_result command_lead(struct command_state *r)
 {
     const struct options *o = r->o;
-    struct run_job j = {.o = o, .ttl_ms = o->ttl_ms};
+    struct command_job j = {.o = o, .ttl_ms = o->ttl_ms};
     struct callsign_lead lead = {.env_id = o->env_id,
                                  .name = o->name,
                                  .ttl_ms = o->ttl_ms,
                                  .wait_ms = o->has_wait && o->wait_ms == 0 ? 1 : o->wait_ms,
                                  .address = o->address,
                                  .on_lost = on_lost};
-    struct lead_task task = {.work = run_job_work, .data = &j};
+    struct lead_task task = {.work = command_job_work, .data = &j};
     struct callsign candidate = call_detach(r->c, &withdrawal);
     enum callsign_result result;
 
@@ -87,12 +87,12 @@ enum callsign_result command_lead(struct command_state *r)
         perror("callsign: the command cannot be started");
         return CALLSIGN_FAILED;
     }
-    run_status_start(r, &candidate);
+    command_notify_start(r, &candidate);
     do {
         result = lead_run(&candidate, &lead, &task, &r->answer);
-    } while (result == CALLSIGN_DONE && run_job_prepare_restart(&j));
-    run_status_set(RUN_STATUS_STOPS);
-    run_status_stop();
+    } while (result == CALLSIGN_DONE && command_job_prepare_restart(&j));
+    command_notify_set(COMMAND_NOTIFY_STOPS);
+    command_notify_stop();
     if (j.pid == 0) {
         (void)reaper_finish(&j.reaper);
     }

@@ -1,4 +1,4 @@
-#include "client/command/run_job.h"
+#include "client/command/command_job.h"
 
 #include <fcntl.h>
 #include <poll.h>
@@ -9,9 +9,9 @@
 
 #include "base/clock.h"
 #include "client/c/lock/candidate.h"
+#include "client/command/command_notify.h"
 #include "client/command/command_state.h"
 #include "client/command/run_signals.h"
-#include "client/command/run_status.h"
 
 enum {
     ASK_AT = 3,              /* SIGTERM when a third of the lease is left */
@@ -24,17 +24,17 @@ enum {
 /* --- Signals --------------------------------------------------------------------------------- */
 
 /* Also sends SIGCONT, because a stopped process would not handle SIGTERM. */
-static void terminate_all(struct run_job *j)
+static void terminate_all(struct command_job *j)
 {
     j->has_terminated = true;
     reaper_send(&j->reaper, REAPER_SIGNAL, SIGTERM);
     reaper_send(&j->reaper, REAPER_SIGNAL, SIGCONT);
-    run_status_set(RUN_STATUS_STOPS);
+    command_notify_set(COMMAND_NOTIFY_STOPS);
 }
 
 /* Many services give up their clean stop at a second SIGTERM. So a stop, the end of the lease and
  * the exit of the command share one. */
-static void terminate_once(struct run_job *j)
+static void terminate_once(struct command_job *j)
 {
     if (!j->has_terminated) {
         terminate_all(j);
@@ -43,7 +43,7 @@ static void terminate_once(struct run_job *j)
 
 /* SIGTERM goes to all descendants, as with systemd. The signals of a terminal go to the process
  * group. Other signals go only to the command, because they would kill its children. */
-static void forward_signal(struct run_job *j, int number)
+static void forward_signal(struct command_job *j, int number)
 {
     const bool of_terminal =
         number == SIGHUP || number == SIGINT || number == SIGQUIT || number == SIGTSTP;
@@ -65,7 +65,7 @@ static void forward_signal(struct run_job *j, int number)
 }
 
 /* Waits up to `most_ms` or POLL_INTERVAL_MS for signals and reports, and forwards signals. */
-static void await_events(struct run_job *j, uint64_t most_ms)
+static void await_events(struct command_job *j, uint64_t most_ms)
 {
     struct pollfd in[] = {{.fd = run_signals_fd(), .events = POLLIN},
                           {.fd = j->reaper.fd, .events = POLLIN}};
@@ -83,7 +83,7 @@ static void await_events(struct run_job *j, uint64_t most_ms)
 /* --- The terminal ---------------------------------------------------------------------------- */
 
 /* If this program has the terminal, gives it to the command. */
-static void lend_terminal(struct run_job *j)
+static void lend_terminal(struct command_job *j)
 {
     if (j->wants_terminal && tcgetpgrp(j->terminal) == getpgrp()) {
         j->has_terminal = true;
@@ -101,7 +101,7 @@ static bool is_alone(void)
            (sigaction(SIGTTIN, NULL, &action) == 0 && action.sa_handler == SIG_IGN);
 }
 
-static void take_terminal(struct run_job *j)
+static void take_terminal(struct command_job *j)
 {
     if (j->has_terminal) {
         j->has_terminal = false;
@@ -114,7 +114,7 @@ static void take_terminal(struct run_job *j)
  *
  * This program does not stop if it was continued meanwhile. It cannot stop if there is no shell to
  * continue it, as with "ssh -t HOST callsign run" or in a container: there Ctrl-Z has no effect. */
-static void on_stop(struct run_job *j, int number)
+static void on_stop(struct command_job *j, int number)
 {
     if ((number == SIGTTIN || number == SIGTTOU) && !j->has_terminal) {
         j->wants_terminal = true;
@@ -137,7 +137,7 @@ static void on_stop(struct run_job *j, int number)
 }
 
 /* The shell has continued this program. The command continues if it has time left. */
-static void resume(struct run_job *j)
+static void resume(struct command_job *j)
 {
     j->continues = false;
     run_signals_catch(SIGTSTP);
@@ -166,7 +166,7 @@ static const char *describe_loss(enum callsign_loss loss)
     return "the lock was not confirmed in time, so others may get the name";
 }
 
-static void kill_all(struct run_job *j, const char *why)
+static void kill_all(struct command_job *j, const char *why)
 {
     if (!j->has_killed) {
         j->has_killed = true;
@@ -180,7 +180,7 @@ static void kill_all(struct run_job *j, const char *why)
 }
 
 /* Ends the command in time. Returns after how many milliseconds to call this again. */
-static uint64_t enforce(struct run_job *j, const struct callsign_leadership *l)
+static uint64_t enforce(struct command_job *j, const struct callsign_leadership *l)
 {
     const uint64_t now_ms = clock_now_ms(); /* read first, so that the deadline is not late */
     const uint64_t left_ms = callsign_lead_left_ms(l);
@@ -216,7 +216,7 @@ static uint64_t enforce(struct run_job *j, const struct callsign_leadership *l)
     return MIN(j->grace_end_ms - now_ms, rest_ms);
 }
 
-static void on_status(struct run_job *j, int status)
+static void on_status(struct command_job *j, int status)
 {
     if (WIFSTOPPED(status)) {
         on_stop(j, WSTOPSIG(status));
@@ -231,7 +231,7 @@ static void on_status(struct run_job *j, int status)
 
 /* Reaps the orphans that this program inherits as process 1 of a container, and continues the
  * reaper if it was stopped. The reaper itself is reaped by reaper_finish(). */
-static void tend_children(const struct run_job *j)
+static void tend_children(const struct command_job *j)
 {
     siginfo_t child = {.si_pid = 0};
 
@@ -247,7 +247,7 @@ static void tend_children(const struct run_job *j)
 }
 
 /* Handles the reports of the reaper. Returns false if it has no descendants, or has exited. */
-static bool take_reports(struct run_job *j)
+static bool take_reports(struct command_job *j)
 {
     struct reaper_message m;
 
@@ -268,7 +268,7 @@ static bool take_reports(struct run_job *j)
 }
 
 /* Tells the reaper to fork the command, which then waits until the next resume(). */
-static bool start(struct run_job *j, const struct callsign_leadership *l)
+static bool start(struct command_job *j, const struct callsign_leadership *l)
 {
     struct reaper_message m;
 
@@ -281,7 +281,7 @@ static bool start(struct run_job *j, const struct callsign_leadership *l)
     if (!run_signals_begin_job()) {
         return false;
     }
-    run_status_set(RUN_STATUS_HOLDS);
+    command_notify_set(COMMAND_NOTIFY_HOLDS);
     j->pid = (pid_t)m.value;
     (void)signal(SIGTTOU, SIG_IGN);
     j->terminal = open("/dev/tty", O_RDWR | O_CLOEXEC);
@@ -304,7 +304,7 @@ static void leave_pipeline(void)
 }
 
 /* Keeps the name until `until_ms` (--hold), after the command and its descendants have exited. */
-static void hold_name(struct run_job *j, const struct callsign_leadership *l, uint64_t until_ms)
+static void hold_name(struct command_job *j, const struct callsign_leadership *l, uint64_t until_ms)
 {
     uint64_t now_ms = clock_now_ms();
 
@@ -316,7 +316,7 @@ static void hold_name(struct run_job *j, const struct callsign_leadership *l, ui
     j->has_ended = true;
     leave_pipeline();
     if (!j->is_interrupted) {
-        run_status_set(RUN_STATUS_HOLDS);
+        command_notify_set(COMMAND_NOTIFY_HOLDS);
     }
     for (; now_ms < until_ms && !j->is_interrupted; now_ms = clock_now_ms()) {
         if (callsign_lead_left_ms(l) == 0) {
@@ -327,14 +327,14 @@ static void hold_name(struct run_job *j, const struct callsign_leadership *l, ui
     }
 }
 
-static bool wants_restart(const struct run_job *j)
+static bool wants_restart(const struct command_job *j)
 {
     return j->o->restart && j->is_lost && !j->is_last && j->reaper.fd >= 0;
 }
 
-void run_job_work(void *data, const struct callsign_leadership *l)
+void command_job_work(void *data, const struct callsign_leadership *l)
 {
-    struct run_job *j = data;
+    struct command_job *j = data;
     const uint64_t hold_end_ms = clock_now_ms() + j->o->hold_ms;
 
     if (!start(j, l)) {
@@ -350,7 +350,7 @@ void run_job_work(void *data, const struct callsign_leadership *l)
         await_events(j, rest_ms);
     }
     if (wants_restart(j)) {
-        run_status_set(RUN_STATUS_WAITS); /* the release is slow during an outage */
+        command_notify_set(COMMAND_NOTIFY_WAITS); /* the release is slow during an outage */
         return;
     }
     if (!reaper_finish(&j->reaper) && !j->has_ended) {
@@ -361,7 +361,7 @@ void run_job_work(void *data, const struct callsign_leadership *l)
     hold_name(j, l, hold_end_ms);
 }
 
-bool run_job_prepare_restart(struct run_job *j)
+bool command_job_prepare_restart(struct command_job *j)
 {
     if (j->pid == 0 || !wants_restart(j)) {
         return false;
@@ -376,7 +376,7 @@ bool run_job_prepare_restart(struct run_job *j)
         (void)close(j->terminal);
     }
     reaper_send(&j->reaper, REAPER_RESET, 0);
-    *j = (struct run_job){.o = j->o, .reaper = j->reaper, .ttl_ms = j->o->ttl_ms};
+    *j = (struct command_job){.o = j->o, .reaper = j->reaper, .ttl_ms = j->o->ttl_ms};
     command_warn("the name was lost", "waiting for it to start the command again");
     return true;
 }

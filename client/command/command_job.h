@@ -1,5 +1,5 @@
 /*
- * run_job.h - supervises the command of `callsign run` while the lock is held.
+ * command_job.h - supervises the command of `callsign run` while the lock is held.
  *
  * The command and all its descendants get SIGTERM when a third of the lease is left, and SIGKILL
  * when a tenth is: the rest is for the kernel to end them. Descendants that outlive the command get
@@ -20,8 +20,8 @@
  *
  * Threads: the main thread. Memory: that of the caller.
  */
-#ifndef CALLSIGN_CLIENT_RUN_JOB_H
-#define CALLSIGN_CLIENT_RUN_JOB_H
+#ifndef CALLSIGN_CLIENT_COMMAND_JOB_H
+#define CALLSIGN_CLIENT_COMMAND_JOB_H
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -33,7 +33,7 @@ struct callsign_leadership;
 struct options;
 
 /* The caller sets the first three members, and clears the others. */
-struct run_job {
+struct command_job {
     const struct options *o;
     struct reaper reaper;
     uint32_t ttl_ms;       /* the shortest TTL that the lease has had */
@@ -56,10 +56,10 @@ struct run_job {
 
 /* The callsign_work_cb for the job in `data`. Returns when no descendant is left and --hold is
  * over. If the command is not started, `pid` stays 0, and the caller must finish the reaper. */
-void run_job_work(void *data, const struct callsign_leadership *l);
+void command_job_work(void *data, const struct callsign_leadership *l);
 
 /* Makes `j` the next job, and returns whether there is one. Signals then act as they did during the
  * first wait. */
-bool run_job_prepare_restart(struct run_job *j);
+bool command_job_prepare_restart(struct command_job *j);
 
 #endif

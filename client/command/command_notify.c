@@ -1,4 +1,4 @@
-#include "client/command/run_status.h"
+#include "client/command/command_notify.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -30,7 +30,7 @@ static struct {
     bool has_thread;
     pthread_mutex_t mutex; /* protects the following members */
     struct notify notify;
-    enum run_status_phase phase;
+    enum command_notify_phase phase;
     char holder[HOLDER_BYTES]; /* the end of a waiter's line, or "" */
     char cause[CAUSE_BYTES];   /* why the cluster cannot be used, or "" */
     char sent[LINE_BYTES];
@@ -40,11 +40,11 @@ static void format_status(char *ret_line)
 {
     const char *name = shown.command->o->name;
 
-    if (shown.phase == RUN_STATUS_STOPS) {
+    if (shown.phase == COMMAND_NOTIFY_STOPS) {
         (void)snprintf(ret_line, LINE_BYTES, "Stopping");
     } else if (shown.cause[0] != '\0') {
         (void)snprintf(ret_line, LINE_BYTES, "Cannot reach the cluster: %s", shown.cause);
-    } else if (shown.phase == RUN_STATUS_HOLDS) {
+    } else if (shown.phase == COMMAND_NOTIFY_HOLDS) {
         (void)snprintf(ret_line, LINE_BYTES, "Holds the lock %.255s", name);
     } else {
         (void)snprintf(ret_line, LINE_BYTES, "Waits for the lock %.255s%s", name, shown.holder);
@@ -172,7 +172,7 @@ static void *follow_holder(void *data)
     return NULL;
 }
 
-void run_status_start(const struct command_state *r, struct callsign *candidate)
+void command_notify_start(const struct command_state *r, struct callsign *candidate)
 {
     struct notify notify;
 
@@ -195,18 +195,18 @@ void run_status_start(const struct command_state *r, struct callsign *candidate)
     shown.has_thread = thread_create(&shown.thread, NULL, follow_holder, NULL) == 0;
 }
 
-void run_status_set(enum run_status_phase phase)
+void command_notify_set(enum command_notify_phase phase)
 {
     (void)pthread_mutex_lock(&shown.mutex);
     shown.phase = phase;
-    if (phase == RUN_STATUS_HOLDS) {
+    if (phase == COMMAND_NOTIFY_HOLDS) {
         shown.cause[0] = '\0'; /* the grant has come from the cluster */
     }
     publish_status();
     (void)pthread_mutex_unlock(&shown.mutex);
 }
 
-void run_status_stop(void)
+void command_notify_stop(void)
 {
     if (shown.command == NULL) {
         return;
