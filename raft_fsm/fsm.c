@@ -110,6 +110,9 @@ static void apply_command(struct fsm *f, const struct command *c, uint64_t now_m
         }
     } else if (!command_restores(c->op)) {
         registry_apply(f->registry, c, now_ms, v);
+        if (command_is_ordered(c) && f->ordered != NULL) {
+            f->ordered(f->ordered_data, c, v);
+        }
     } else if (restore_apply(&f->restore, &f->registry, c, now_ms, v)) {
         restart_history(f);
         registry_locks_settle(f->registry);

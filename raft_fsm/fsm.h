@@ -43,6 +43,9 @@ typedef bool (*fsm_may_snapshot_cb)(void *data);
 struct fsm_snapshot;
 struct history;
 
+/* Reports the result of a command with a sequence number. It must not change the registry. */
+typedef void (*fsm_ordered_cb)(void *data, const struct command *c, const struct verdict *v);
+
 struct fsm {
     struct raft_fsm raft_fsm;  /* pass &fsm->raft_fsm to raft_init() */
     struct registry *registry; /* owned; replaced by restore */
@@ -56,6 +59,8 @@ struct fsm {
     fsm_fatal_cb fatal;
     fsm_may_snapshot_cb may_snapshot;
     void *data;
+    fsm_ordered_cb ordered; /* set by the owner, or NULL */
+    void *ordered_data;
     /* Statistics. */
     uint64_t commands_applied;
     uint64_t snapshots_taken;

@@ -4,6 +4,8 @@
  * The ticket of a held lock keeps the highest sequence number of the commands that it has guarded.
  * A command with a lower number may have been given up, so it must not be applied.
  */
+#include "registry_sequence.h"
+
 #include <sys/param.h>
 
 #include "command.h"
@@ -21,6 +23,20 @@ struct lock *registry_sequence_find_lock(const struct registry *r, const struct 
         return NULL;
     }
     return holder;
+}
+
+uint64_t registry_sequence_least(const struct registry *r, const struct command *op)
+{
+    const struct lock *l;
+
+    if (op->op != COMMAND_GUARD) {
+        return 0;
+    }
+    l = registry_sequence_find_lock(r, op);
+    if (l == NULL) {
+        return 0;
+    }
+    return l->sequence;
 }
 
 uint64_t registry_sequence_advance(struct registry *r, const struct command *c)

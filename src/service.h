@@ -496,7 +496,7 @@ struct service_request {
     struct lease_ask ask;          /* HEARTBEAT; its ttl_ms and left_ms are the response */
     enum core_lane lane;           /* the lane in which the request waits, linked by waiter.link */
     uint64_t deadline_ms;          /* when timeout_ms is over, on the core's clock */
-    uint64_t wait_end_ms;          /* when wait_ms is over, on the core's clock */
+    uint64_t wait_end_ms;          /* when wait_ms or yielding is over, on the core's clock */
     enum core_claim_state claim_state;
     struct core_claim_wait claim_wait;
     enum core_lock_state lock_state;

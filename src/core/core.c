@@ -214,7 +214,7 @@ static void submit_write(struct core *c, struct service_request *r)
     struct verdict v;
 
     if (!is_crowded && !must_catch_up(c, r) && !exceeds_quota(c, r, &v)) {
-        core_propose(c, r);
+        core_yield_propose(c, r);
         return;
     }
     r->proposal.place = PROPOSAL_PARKED;
@@ -235,7 +235,7 @@ static void submit_write_confirmed(struct core *c, struct service_request *r)
     } else if (exceeds_quota(c, r, &v)) {
         on_verdict(c, r, &v);
     } else {
-        core_propose(c, r);
+        core_yield_propose(c, r);
     }
 }
 
@@ -486,6 +486,7 @@ void core_turn(struct core *c)
     core_confirm_turn(c);
     core_space_turn(c);
     reroute(c);
+    core_yield_turn(c);
     core_lanes_run(c, CORE_LANE_BEAT, begin);
     core_lanes_run(c, CORE_LANE_NEW, begin);
     leases_turn(&c->leases, c->seen_leader);
@@ -552,6 +553,7 @@ enum err core_init(struct core *c, const struct core_config *config, const struc
         return e;
     }
     c->consensus.life = config->life;
+    core_yield_init(c);
     readgate_init(&c->readgate, &c->consensus, env->net, id, heartbeat_ms);
     c->readgate.now_ms = env->now_ms;
     c->readgate.round = c->readgate.ended = config->life >> 1;

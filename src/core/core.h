@@ -38,6 +38,7 @@
 #include "core/core_locks.h"
 #include "core/core_runtimes.h"
 #include "core/core_view.h"
+#include "core/core_yield.h"
 #include "core/disklag.h"
 #include "core/forward.h"
 #include "core/leases.h"
@@ -145,7 +146,8 @@ struct core {
     struct core_requests requests; /* all others */
     unsigned live_count;           /* both together */
     struct list parked;            /* proposals that wait for a leader */
-    struct list catching;          /* reads with at_least that wait for a revision */
+    struct core_yield yield;
+    struct list catching; /* reads with at_least that wait for a revision */
     uint64_t seen_revision;
     struct core_commits commits;
     struct core_confirm confirm;
