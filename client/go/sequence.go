@@ -3,11 +3,15 @@ package callsign
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"sync"
 )
 
 // sequenceShared is above all clocks, so that clients on several machines can agree on a number.
 const sequenceShared = 1 << 52
+
+const overtakenAdvice = "other changes under this lock have overtaken this one; " +
+	"let their writers pause, or give this writer its own lock"
 
 // sequence numbers the guarded changes of a client (docs/internals/clients.md, rule 24).
 type sequence struct {
@@ -64,6 +68,9 @@ func (t *transport) change(ctx context.Context, r *request, isGuarded bool) erro
 		r.sequence = t.sequence.begin(least)
 		a, err := t.do(ctx, r)
 		t.sequence.end(!a.uncertain)
+		if least != 0 && undecided(err) {
+			return fmt.Errorf("%w; %s", err, overtakenAdvice)
+		}
 		if refusal(err).Code != "sequence_too_low" {
 			return err
 		}

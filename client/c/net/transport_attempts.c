@@ -581,6 +581,14 @@ static uint64_t find_demanded(const struct channel *ch, const struct transport_r
     return number;
 }
 
+static void explain_overtaking(struct transport_result *result)
+{
+    channel_explain(result->why, "sequence_too_low",
+                    "other changes under this lock have overtaken this one; let their writers "
+                    "pause, or give this writer its own lock",
+                    0);
+}
+
 /* Sends the request again while a later one overtakes it. */
 static void send_ordered(struct transport *t, struct channel *ch,
                          const struct transport_request *request,
@@ -604,14 +612,17 @@ static void send_ordered(struct transport *t, struct channel *ch,
         sequence_end(&t->sequence, is_settled);
         (void)pthread_mutex_unlock(&t->lock);
 
+        if (least != 0 && ret_result->outcome != TRANSPORT_ANSWERED) {
+            explain_overtaking(ret_result);
+            return;
+        }
         least = find_demanded(ch, ret_result);
         if (least <= numbered.http.sequence) {
             return;
         }
     } while (clock_now_ms() < request->deadline_ms);
     ret_result->outcome = TRANSPORT_NOTHING_DONE;
-    channel_explain(ret_result->why, ret_result->endpoint,
-                    "other changes under this lock have overtaken each attempt", 0);
+    explain_overtaking(ret_result);
 }
 
 void transport_do(struct transport *t, struct channel *ch, const struct transport_request *request,

@@ -19,6 +19,10 @@
 -define(REPEAT_MS_MAX, 300000).
 %% Above all clocks, so that clients on several machines can agree on a number.
 -define(SEQUENCE_SHARED, (1 bsl 52)).
+-define(OVERTAKEN,
+    "; other changes under this lock have overtaken this one; "
+    "let their writers pause, or give this writer its own lock"
+).
 
 -record(job, {
     key :: callsign_codec:key(),
@@ -193,12 +197,19 @@ send_ordered(Client0, #{headers := Lines} = Request, Least, Deadline) ->
     IsSettled = callsign_request:unanswered(Client) =:= callsign_request:unanswered(Client0),
     case Result of
         {ok, #{body := #{<<"sequence">> := Demanded}}} ->
-            send_ordered(Client, Request, catch_up(Demanded), Deadline);
+            {Last, Client1, Next} = send_ordered(Client, Request, catch_up(Demanded), Deadline),
+            {explain_overtaking(Last), Client1, Next};
         {ok, _} when IsSettled ->
             {Result, Client, Number};
         _ ->
             {Result, Client, Number + 1}
     end.
+
+explain_overtaking({error, {Kind, Cause}}) when Kind =:= unavailable; Kind =:= unknown ->
+    [Original | _] = binary:split(Cause, <<?OVERTAKEN>>),
+    {error, {Kind, <<Original/binary, ?OVERTAKEN>>}};
+explain_overtaking(Result) ->
+    Result.
 
 catch_up(Demanded) ->
     case Demanded > callsign_clock:machine_us() of

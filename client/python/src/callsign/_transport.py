@@ -56,6 +56,8 @@ Probe = asyncio.Task[str | None]  # its result is the reason of a failure
 
 NETWORK_ERRORS = (aiohttp.ClientError, aiohttp.http.HttpProcessingError, OSError)
 _TRANSIENT = (TimeoutError, aiohttp.ServerDisconnectedError)
+_OVERTAKEN = ("other changes under this lock have overtaken this one; let their writers pause, "
+              "or give this writer its own lock")
 _PATIENCE = 0.2  # of silence, until the next endpoint is asked as well
 _SILENCE = 1.0  # until the same endpoint is asked again
 REPEAT_MAX = 300.0  # half of the time for which the cluster remembers a key
@@ -397,16 +399,17 @@ class Transport:
                 result = await call.run()
                 settled = request.copies == 1
                 return result
-            except Error:
+            except Error as error:
                 settled = request.copies == 0
+                if least and isinstance(error, Unavailable | OutcomeUnknown):
+                    raise type(error)(error.code, f"{error.message}; {_OVERTAKEN}") from error
                 least = request.response.demanded_sequence if request.response else 0
                 if least <= number:
                     raise
             finally:
                 self._sequence.end(settled)
             if call.time_left <= 0:
-                raise Unavailable("sequence_too_low",
-                                  "other changes under this lock have overtaken each attempt")
+                raise Unavailable("sequence_too_low", _OVERTAKEN)
             request.copies, request.response = 0, None
             call = _Call(self, request, call.time_left)
 
