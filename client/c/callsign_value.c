@@ -29,8 +29,8 @@ static bool take_value(struct call *call, const void *data)
     const struct channel_answer *from = call->from;
 
     (void)data;
-    return from->etag != 0 && from->body.len <= CALLSIGN_VALUE_MAX &&
-           strcmp(from->type, "application/octet-stream") == 0;
+    return from->etag != 0 && from->body.len <= CALLSIGN_VALUE_MAX && !from->is_encoded &&
+           channel_is_type(call->channel, "application/octet-stream");
 }
 
 enum callsign_result callsign_value_get(struct callsign *c, const struct callsign_value_get *get,

@@ -34,11 +34,28 @@ func (c *Client) GetValue(ctx context.Context, key string, opts ...ReadOption) (
 	return reading[Value]{ofValues: true, alone: alone, result: (*sharedLookup).value}.do(ctx, c, key, opts)
 }
 
+// valueRevision returns the revision of a value, or 0 if the body is not its plain bytes.
+func valueRevision(header http.Header) uint64 {
+	if mediaType, _, _ := strings.Cut(header.Get("Content-Type"), ";"); mediaType != valueType {
+		return 0
+	}
+	if coding := header.Get("Content-Encoding"); coding != "" && coding != "identity" {
+		return 0
+	}
+	// A proxy may turn "7" into W/"7" or "7-gzip".
+	digits, _, _ := strings.Cut(strings.Trim(header.Get("Etag"), `W/"`), "-")
+	revision, err := strconv.ParseUint(digits, 10, 64)
+	if err != nil {
+		return 0
+	}
+	return revision
+}
+
 func (c *Client) getValue(ctx context.Context, key string, opts []ReadOption) (Value, error) {
 	var revision uint64
 	accept := func(a *attempt) bool {
-		revision, _ = strconv.ParseUint(strings.Trim(a.header.Get("Etag"), `W/"`), 10, 64)
-		return a.status == http.StatusOK && revision != 0 && a.header.Get("Content-Type") == valueType
+		revision = valueRevision(a.header)
+		return a.status == http.StatusOK && revision != 0
 	}
 	a, err := c.t.do(ctx, &request{
 		method: http.MethodGet, path: "/api/values", query: withOptions(c.query("key", key), opts),

@@ -315,6 +315,19 @@ static struct lock_job *find_lock_job(struct lock_job *jobs, const char *name)
     abort();
 }
 
+static void load_value(const struct lock_job *holder)
+{
+    const struct callsign_value_get get = {.env_id = CALLSIGN_ENV_DEFAULT, .key = holder->name};
+    static struct callsign_value value;
+    struct callsign_answer a;
+
+    if (callsign_value_get(holder->branch, &get, &value, &a) == CALLSIGN_DONE) {
+        (void)printf("loaded %s %" PRIu64 " %s\n", get.key, value.revision, value.bytes);
+    } else {
+        (void)printf("unloaded %s %s\n", get.key, a.message);
+    }
+}
+
 struct save_job {
     struct lock_job *holder;
     char text[LINE_BYTES_MAX];
@@ -397,6 +410,8 @@ static void run_locks(struct callsign *c, char **words)
 
         if (strcmp(verb, "save") == 0) {
             start_save_job(find_lock_job(jobs, name), strsep(&rest, "\n"));
+        } else if (strcmp(verb, "load") == 0) {
+            load_value(find_lock_job(jobs, name));
         } else if (strcmp(verb, "cancel") == 0) {
             callsign_cancel(find_lock_job(jobs, name)->branch);
         } else if (strcmp(verb, "release") == 0) {

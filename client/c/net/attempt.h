@@ -106,6 +106,7 @@ struct channel_answer {
     char type[CHANNEL_TYPE_MAX]; /* Content-Type, "" if there is none */
     uint64_t revision;           /* Callsign-Revision */
     uint64_t etag;               /* the number in ETag, or 0 */
+    bool is_encoded;             /* a proxy has compressed the body */
     uint64_t mark;               /* Callsign-Mark; 0: the header is missing */
     uint64_t served_by;          /* Callsign-Served-By; 0: the header is missing */
     uint64_t leader;             /* the leader that an error response names, or 0 */

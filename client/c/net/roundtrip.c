@@ -42,6 +42,7 @@ static void forget(struct channel_answer *a)
     a->has_revision = false;
     a->mark = 0;
     a->etag = 0;
+    a->is_encoded = false;
     a->served_by = 0;
     a->pings = false;
     a->retry_after_ms = 0;
@@ -71,6 +72,20 @@ static uint64_t read_delay_ms(const char *value, size_t len)
     return MIN(seconds, DELAY_MAX_S) * 1000;
 }
 
+/* Returns the revision in an ETag, or 0. A proxy may turn "7" into W/"7" or "7-gzip". */
+static uint64_t read_etag(const char *tag)
+{
+    uint64_t revision = 0;
+
+    if (strncmp(tag, "W/", 2) == 0) {
+        tag += 2;
+    }
+    if (tag[0] == '"') {
+        (void)decimal_parse(tag + 1, strcspn(tag + 1, "\"-"), &revision);
+    }
+    return revision;
+}
+
 /* Stores the headers that the client uses. */
 static void on_header(void *data, const char *name, const char *value)
 {
@@ -85,8 +100,10 @@ static void on_header(void *data, const char *name, const char *value)
         (void)mark_parse(value, len, &a->mark);
     } else if (strcmp(name, "callsign-served-by") == 0) {
         (void)decimal_parse(value, len, &a->served_by);
-    } else if (strcmp(name, "etag") == 0 && len > 2) {
-        (void)decimal_parse(value + 1, len - 2, &a->etag);
+    } else if (strcmp(name, "etag") == 0) {
+        a->etag = read_etag(value);
+    } else if (strcmp(name, "content-encoding") == 0) {
+        a->is_encoded = strcmp(value, "identity") != 0;
     } else if (strcmp(name, "callsign-ping") == 0) {
         a->pings = true;
     } else if (strcmp(name, "retry-after") == 0 && t->parser.status == CHANNEL_STATUS_LIMITED) {

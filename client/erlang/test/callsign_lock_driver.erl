@@ -12,6 +12,11 @@ call([<<"try">>, Name]) ->
     put({attempt, Name}, spawn_link(fun() -> try_lock(Name) end));
 call([<<"save">>, Name, Text]) ->
     get({attempt, Name}) ! {save, Text};
+call([<<"load">>, Name]) ->
+    case catch callsign:get_value(Name) of
+        {ok, Text, Revision} -> print("loaded ~ts ~b ~ts", [Name, Revision, Text]);
+        Failure -> print("unloaded ~ts ~0p", [Name, Failure])
+    end;
 call([<<"cancel">>, Name]) ->
     get({attempt, Name}) ! cancel;
 call([<<"release">>, Name]) ->

@@ -148,6 +148,14 @@ async def save(lock: callsign.AsyncLock, text: str) -> None:
         say(f"unsaved {lock.name} {error}")
 
 
+async def load(client: callsign.AsyncClient, key: str) -> None:
+    try:
+        value = await client.get_value(key)
+        say(f"loaded {key} {value.revision} {value.data.decode()}")
+    except callsign.Error as error:
+        say(f"unloaded {key} {error}")
+
+
 async def attempt(
     session: callsign.AsyncSession, verb: str, name: str, locks: dict[str, callsign.AsyncLock]
 ) -> None:
@@ -186,6 +194,8 @@ async def run_locks(ttl: float, timeout: float) -> None:
             verb, name, *rest = line.split()
             if verb == "save":
                 group.create_task(save(locks[name], rest[0]))
+            elif verb == "load":
+                await load(client, name)
             elif verb in ("lock", "try"):
                 attempts[name] = group.create_task(attempt(session, verb, name, locks))
             else:

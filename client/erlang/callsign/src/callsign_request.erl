@@ -578,11 +578,18 @@ body(#{}) -> <<>>.
 
 read_object(C, #{?TYPE := <<"text/event-stream", _/binary>>}, #{expect := stream}, _Deadline) ->
     {#{stream => true}, C};
-read_object(C0, #{?TYPE := <<"application/octet-stream">>} = Head, #{expect := bytes}, Deadline) ->
+read_object(
+    C0, #{?TYPE := <<"application/octet-stream", _/binary>>} = Head, #{expect := bytes}, Deadline
+) ->
     {Bytes, C1} = callsign_http:read_body(C0, Deadline),
-    case re:run(maps:get(<<"etag">>, Head, <<>>), "^\"([0-9]+)\"$", [{capture, [1], binary}]) of
-        {match, [Digits]} -> {#{bytes => Bytes, etag => binary_to_integer(Digits)}, C1};
-        nomatch -> {#{}, C1}
+    IsPlain = maps:get(<<"content-encoding">>, Head, <<"identity">>) =:= <<"identity">>,
+    %% A proxy may turn "7" into W/"7" or "7-gzip".
+    Tag = maps:get(<<"etag">>, Head, <<>>),
+    case re:run(Tag, "^(?:[Ww]/)?\"([0-9]+)[\"-]", [{capture, [1], binary}]) of
+        {match, [Digits]} when IsPlain ->
+            {#{bytes => Bytes, etag => binary_to_integer(Digits)}, C1};
+        _ ->
+            {#{}, C1}
     end;
 read_object(C0, _Headers, _Request, Deadline) ->
     {Text, C1} = callsign_http:read_body(C0, Deadline),

@@ -40,6 +40,8 @@ func runLocks(ctx context.Context, c *callsign.Client, ttlMS string) error {
 		case "save":
 			name, text, _ := strings.Cut(name, " ")
 			go attempts[name].save(ctx, text)
+		case "load":
+			loadValue(ctx, c, name)
 		case "cancel":
 			attempts[name].cancelWait()
 		case "release":
@@ -90,6 +92,15 @@ func (a *attempt) save(ctx context.Context, text string) {
 		return
 	}
 	fmt.Println("saved", a.name)
+}
+
+func loadValue(ctx context.Context, c *callsign.Client, key string) {
+	value, err := c.GetValue(ctx, key)
+	if err != nil {
+		fmt.Println("unloaded", key, err)
+		return
+	}
+	fmt.Println("loaded", key, value.Revision, string(value.Data))
 }
 
 func printLoss(name string, cause error) {

@@ -201,6 +201,8 @@ def _make_http(pool: _Pool) -> aiohttp.ClientSession:
     trace.on_request_headers_sent.append(_on_send)
     return aiohttp.ClientSession(
         connector=pool,
+        # A proxy that compresses changes or removes the ETag, and may hold back events.
+        headers={"Accept-Encoding": "identity"},
         timeout=aiohttp.ClientTimeout(),
         cookie_jar=aiohttp.DummyCookieJar(),
         trace_configs=[trace],

@@ -1,5 +1,7 @@
 """The requests for values, and the writes that a lock or a leadership guards."""
 
+import re
+
 from ._activity import Scope
 from ._errors import Error, LockLost
 from ._model import Guard, RemoveValue, SetValue, Value, ValuePage, member, parse_value
@@ -8,14 +10,18 @@ from ._system import new_key
 from ._transport import Request, Response
 
 _PATH = "/api/values"
+_DECODED = ("identity", "gzip", "deflate", "br")  # aiohttp decodes these, or fails
+_ETAG = re.compile(r'(?:W/)?"([0-9]+)["-]')  # a proxy may turn "7" into W/"7" or "7-gzip"
 
 
 def get(env_id: int, key: str, stale: bool) -> Request[Value]:
     def parse(response: Response) -> Value:
-        if response.headers.get("Content-Type") != "application/octet-stream":
+        media_type = response.headers.get("Content-Type", "").partition(";")[0]
+        tag = _ETAG.match(response.headers.get("ETag", ""))
+        is_encoded = response.headers.get("Content-Encoding", "identity") not in _DECODED
+        if media_type != "application/octet-stream" or tag is None or is_encoded:
             raise ValueError("not a value")
-        revision = int(response.headers.get("ETag", "").strip('W/"'))
-        return Value(key, response.data, revision)
+        return Value(key, response.data, int(tag[1]))
 
     query = {"env_id": env_id, "key": check_name(key), **read_options(stale, False)}
     return Request("GET", _PATH, parse, query, needs_upgrade=True)
