@@ -700,7 +700,8 @@ struct callsign_keeper;
  * be reached. LOST comes once a replica answers again, which may be much later. A
  * process that must not run twice has to be stopped between SILENT and EXPIRED. The
  * events come on time by a clock that continues while the machine is suspended; after
- * a suspension, they come as soon as the machine runs again.
+ * a suspension, they come as soon as the machine runs again. In a paused virtual machine,
+ * that clock may stand still, and then they come late.
  *
  * A node has one keeper: another one would not notice that the lease was lost and taken again.
  * If an earlier run of the node holds or waits for locks, the keeper ends that run as
@@ -839,7 +840,8 @@ enum callsign_result callsign_keeper_request_lock(struct callsign_keeper *k,
 
 /* Minimum time left as holder, by this machine's clock. Grows each time that the cluster confirms
  * the lock. 0: it is not granted yet, or it is lost; then it stays 0. A lock is lost when only a
- * tenth of the lease is left, so that its work has time to stop. */
+ * tenth of the lease is left, so that its work has time to stop. It is also lost if the wall clock
+ * jumps past that time, as after a pause of a virtual machine, and no proof comes in 3 s. */
 uint64_t callsign_lock_left_ms(const struct callsign_lock *lock);
 
 /* Why the lock was lost. The first cause stays. */

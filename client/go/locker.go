@@ -256,6 +256,7 @@ func (k *locker) beat(onRenewal func(renewal)) (isProven bool, _ error) {
 func (k *locker) watchClock() {
 	for pause := time.Duration(0); sleepOrWake(k.ctx, shorter(pause, clockPollInterval), k.stopSooner); {
 		k.mu.Lock()
+		k.noticeJump()
 		pause = k.stopUnproven(leaseClock())
 		k.mu.Unlock()
 	}

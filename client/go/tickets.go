@@ -63,6 +63,7 @@ type tickets struct {
 	working         int       // tickets with useWorking
 	waiting         int       // tickets with useAwaited and hasQueued
 	history         *historyTracker
+	jumps           jumpDetector
 	nextStop        time.Duration // no work has to stop before this time
 	beatNow         chan struct{} // asks for a heartbeat
 	stopSooner      chan struct{} // reports that nextStop has fallen
@@ -75,7 +76,7 @@ func newTickets(history *historyTracker) tickets {
 	id := 1<<52 + random()%(1<<51) // far above pids and counters, and below 2^53 for JavaScript
 	return tickets{
 		byID: map[ticketID]*ticket{}, firstID: id, nextID: id, history: history, beatNow: make(chan struct{}, 1),
-		stopSooner: make(chan struct{}, 1), paceChanged: make(chan struct{}, 1),
+		stopSooner: make(chan struct{}, 1), paceChanged: make(chan struct{}, 1), jumps: newJumpDetector(),
 	}
 }
 
@@ -180,21 +181,51 @@ func (ts *tickets) prove(t *ticket, proof renewal) {
 	if proof.sent > t.proof.sent {
 		t.proof = proof
 	}
+	if t.isGrantDelayed() {
+		ts.noticeJump()
+	}
 	now := leaseClock()
-	begins := t.isGrantDelayed() && ts.history.permits(t.token, now) && t.proof.end()-now >= t.proof.ttl/2
+	precedesJump := t.proof.sent < ts.jumps.jumpedAt
+	hasHalfLeft := !precedesJump && t.proof.end()-now >= t.proof.ttl/2
+	begins := t.isGrantDelayed() && ts.history.permits(t.token, now) && hasHalfLeft
 	continues := t.use == useWorking && !t.work.isLost(now)
 	if begins || continues {
-		t.work.stopAt.Store(int64(t.proof.stopAt()))
-		if t.proof.stopAt() < ts.nextStop {
-			ts.nextStop = t.proof.stopAt()
-			notify(ts.stopSooner)
+		stopAt := t.proof.stopAt()
+		if precedesJump {
+			stopAt = shorter(stopAt, t.stopAt())
 		}
+		ts.setStop(t, stopAt)
 	}
 	if begins {
 		t.use, t.work.token = useWorking, t.token
 		ts.working++
 		ts.endWait(t)
 	}
+}
+
+func (t *ticket) stopAt() time.Duration { return time.Duration(t.work.stopAt.Load()) }
+
+func (ts *tickets) setStop(t *ticket, stopAt time.Duration) {
+	t.work.stopAt.Store(int64(stopAt))
+	if stopAt < ts.nextStop {
+		ts.nextStop = stopAt
+		notify(ts.stopSooner)
+	}
+}
+
+// noticeJump counts a jump of the wall clock as time that has passed, and asks for a new proof.
+func (ts *tickets) noticeJump() {
+	jump := ts.jumps.measure()
+	if jump == 0 {
+		return
+	}
+	earliest := ts.jumps.jumpedAt + jumpGrace
+	for _, t := range ts.withUse(useWorking) {
+		if t.stopAt() > earliest {
+			ts.setStop(t, longer(t.stopAt()-jump, earliest))
+		}
+	}
+	notify(ts.beatNow)
 }
 
 // expect notes what the next heartbeat has to prove, and returns the summary that it should have.
@@ -252,7 +283,7 @@ func (ts *tickets) stopUnproven(now time.Duration) time.Duration {
 		ts.nextStop = now + time.Hour
 		for _, t := range ts.byID {
 			if t.use == useWorking && !t.work.isLost(now) {
-				ts.nextStop = shorter(ts.nextStop, t.proof.stopAt())
+				ts.nextStop = shorter(ts.nextStop, t.stopAt())
 			}
 		}
 	}

@@ -40,7 +40,8 @@ driver for each, which reads the usual variables and DRIVER_TIMEOUT_MS:
         CA, certificate and key, insecure-token, and (not Python) the timeout in ms. It does not
         connect. The C library reads no profiles; settings.c does the same for the command
 
-Standard error has what the client logs by default.
+Standard error has what the client logs by default. The Go driver reads FAKETIME_TIMESTAMP_FILE
+itself, because libfaketime does not affect it.
 
 The Rust client is that of lunatic nodes: it has one endpoint and only put, get, remove, lookups and
 locks, and prints failed for all errors. Its locks have no try. It takes a plain lease, and again

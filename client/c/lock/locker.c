@@ -10,7 +10,7 @@
 #include "client/c/mirror/mirror.h"
 
 /* Condition variables do not count the time in which the machine is suspended, but deadlines do. So
- * the lease clock is read at this interval. */
+ * the lease clock and the wall clock are read at this interval. */
 enum { CLOCK_POLL_INTERVAL_MS = 500 };
 
 struct callsign_lock {
@@ -61,6 +61,30 @@ static void drop_locker(struct locker *l)
     free(l);
 }
 
+/* Returns what the wall clock has gained on the lease clock since the last call. The lease clock is
+ * read twice, so that an interruption of this thread is no gain. */
+static int64_t measure_jump_ms(struct locker *l)
+{
+    const int64_t before_ms = (int64_t)clock_now_ms();
+    const int64_t wall_ms = (int64_t)clock_wall_ms();
+    const int64_t after_ms = (int64_t)clock_now_ms();
+    const int64_t jump_ms = wall_ms - after_ms - l->wall_lead_ms;
+
+    l->wall_lead_ms = wall_ms - before_ms;
+    return jump_ms;
+}
+
+/* The lease clock of a paused virtual machine may stand still. Only its wall clock is set later. */
+static void notice_jump(struct locker *l)
+{
+    const int64_t jump_ms = measure_jump_ms(l);
+
+    if (jump_ms >= TICKETS_JUMP_MIN_MS) {
+        tickets_note_jump(&l->tickets, (uint64_t)jump_ms, clock_now_ms());
+        locker_wake(l);
+    }
+}
+
 static void copy_refusal(const struct ticket *t, struct callsign_answer *a)
 {
     if (t->refusal != NULL) {
@@ -88,6 +112,7 @@ static void describe_grant(const struct callsign_lock *lock, struct callsign_ans
 /* Whether the lock is granted or refused; then `a` says which. */
 static bool decide_lock(struct callsign_lock *lock, struct callsign_answer *a)
 {
+    notice_jump(lock->locker);
     if (tickets_begin(&lock->locker->tickets, &lock->ticket, clock_now_ms())) {
         atomic_store(&lock->token, lock->ticket.token);
         describe_grant(lock, a);
@@ -158,6 +183,7 @@ static void *run_notifier(void *data)
                 l->notifier_ms = MIN(due_ms, now_ms + CLOCK_POLL_INTERVAL_MS);
             }
             (void)transport_wait(&l->wakes[LOCKER_NOTIFIER], &l->mutex, l->notifier_ms);
+            notice_jump(l);
         }
     }
     leave_locker(l);
@@ -195,6 +221,7 @@ struct locker *locker_new(const struct callsign *c, const struct callsign_node *
     l->owner = *owner;
     l->node_id = node->node_id;
     l->users = 1;
+    (void)measure_jump_ms(l);
     (void)pthread_mutex_init(&l->mutex, NULL);
     for (unsigned i = 0; i < LOCKER_THREADS_N; i++) {
         thread_cond_init(&l->wakes[i]);
@@ -515,6 +542,7 @@ uint64_t locker_left_ms(const struct callsign_lock *lock)
     /* The clock is read with the mutex, so that no proof extends a deadline that was seen to have
      * passed. */
     enter_locker(l);
+    notice_jump(l); /* the notifier may be in a callback */
     now_ms = clock_now_ms();
     if (t->state == TICKET_HELD && now_ms < t->stop_ms) {
         left_ms = t->deadline_ms - now_ms;

@@ -60,6 +60,7 @@ struct locker {
     struct callsign_answer end;     /* why new locks are refused; DONE: they are accepted */
     struct cancel *long_poll;  /* ends the running poll, if it is too long for a waiter; or NULL */
     uint64_t long_poll_end_ms; /* when the sender ends that poll; UINT64_MAX: never */
+    int64_t wall_lead_ms;      /* how far the wall clock was ahead of the lease clock, at most */
     uint64_t renewals;         /* calls of locker_renew() */
     bool is_used;              /* the cluster has accepted a ticket */
     bool needs_poll;           /* an acquire or a late copy of it may create a ticket */

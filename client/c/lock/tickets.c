@@ -251,9 +251,15 @@ static void lose_ticket(struct tickets *s, struct ticket *t, enum callsign_loss 
     }
 }
 
+/* Whether the heartbeat behind a deadline was sent before the last jump of the wall clock. */
+static bool precedes_jump(const struct tickets *s, uint64_t deadline_ms)
+{
+    return s->jumped_ms != 0 && deadline_ms < s->jumped_ms + s->ttl_ms;
+}
+
 static bool has_half_left(const struct tickets *s, const struct ticket *t, uint64_t now_ms)
 {
-    return t->deadline_ms >= now_ms + s->ttl_ms / 2;
+    return t->deadline_ms >= now_ms + s->ttl_ms / 2 && !precedes_jump(s, t->deadline_ms);
 }
 
 static void begin_quiet(struct tickets *s, uint64_t now_ms)
@@ -295,11 +301,20 @@ static void set_deadline(struct tickets *s, struct ticket *t, uint64_t deadline_
     }
 }
 
+/* A shorter lease does not return the time that a jump of the wall clock has taken. */
+static void shorten_deadline(struct tickets *s, struct ticket *t)
+{
+    const uint64_t stop_ms = t->stop_ms;
+
+    set_deadline(s, t, s->lease_end_ms);
+    t->stop_ms = MIN(t->stop_ms, stop_ms);
+}
+
 static void extend_deadline(struct tickets *s, struct ticket *t, uint64_t deadline_ms,
                             uint64_t now_ms)
 {
     expire_ticket(s, t, now_ms); /* the proof may be too late */
-    if (deadline_ms > t->deadline_ms) {
+    if (deadline_ms >= t->deadline_ms && !precedes_jump(s, deadline_ms)) {
         set_deadline(s, t, deadline_ms);
     }
     if (t->state == TICKET_GRANTED) {
@@ -394,6 +409,23 @@ void tickets_tick(struct tickets *s, uint64_t now_ms)
         if (t->state == TICKET_GRANTED) {
             s->on_news(s->data, t);
         } else if (t->state == TICKET_HELD) {
+            tick_at(s, t->stop_ms);
+        }
+    }
+}
+
+/* The deadlines stay: a program that stops early by them would not wait for the proof. */
+void tickets_note_jump(struct tickets *s, uint64_t jump_ms, uint64_t now_ms)
+{
+    const uint64_t earliest_ms = now_ms + TICKETS_JUMP_GRACE_MS;
+
+    s->jumped_ms = now_ms;
+    s->needs_heartbeat = true;
+    for (struct list *at = s->all.next; at != &s->all; at = at->next) {
+        struct ticket *t = ticket_at(at);
+
+        if (t->state == TICKET_HELD && t->stop_ms > earliest_ms) {
+            t->stop_ms -= MIN(jump_ms, t->stop_ms - earliest_ms);
             tick_at(s, t->stop_ms);
         }
     }
@@ -581,7 +613,7 @@ void tickets_renew(struct tickets *s, const struct lease_beat *beat, uint64_t no
         struct ticket *t = ticket_at(at);
 
         if (t->deadline_ms > s->lease_end_ms) {
-            set_deadline(s, t, s->lease_end_ms);
+            shorten_deadline(s, t);
         }
         if (!s->needs_list && is_confirmed(t->state)) {
             extend_deadline(s, t, s->lease_end_ms, now_ms);

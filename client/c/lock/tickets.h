@@ -13,7 +13,8 @@
  * A ticket that the cluster loses before it is HELD becomes UNSENT, with another process id.
  *
  * Invariants
- *   1. Only a proof extends a deadline. A HELD ticket is LOST a tenth of the TTL before it.
+ *   1. Only a proof extends a deadline. A HELD ticket is LOST a tenth of the TTL before it, or
+ *      sooner after tickets_note_jump().
  *   2. A ticket that may exist in the cluster is released when it is no longer needed. A HELD or
  *      LOST ticket is needed until tickets_remove(), because the next grant waits for its work.
  *   3. A process id is used once. So a late response finds no ticket.
@@ -37,6 +38,12 @@
 #include "client/c/keeper/lease.h"
 #include "client/c/lock/lock_call.h"
 #include "client/callsign.h"
+
+enum {
+    TICKETS_JUMP_MIN_MS = 1000, /* smaller jumps of the wall clock are ignored */
+    /* What a jump leaves for a proof. It may be a correction of the clock during an election. */
+    TICKETS_JUMP_GRACE_MS = 3000,
+};
 
 enum ticket_state {
     TICKET_UNSENT,
@@ -131,9 +138,10 @@ struct tickets {
     uint64_t incarnation; /* the incarnation of the lease, or 0 */
     uint64_t leases;      /* number of leases that have ended */
     struct tickets_past past;
+    uint64_t jumped_ms;   /* when the last jump of the wall clock was noticed, or 0 */
     uint64_t due_ms;      /* when tickets_tick() must be called next */
     bool needs_list;      /* the last heartbeat did not prove the tickets */
-    bool needs_heartbeat; /* a grant has too little time left; the caller resets it */
+    bool needs_heartbeat; /* a proof is needed now; the caller resets it */
 };
 
 void tickets_init(struct tickets *s, uint32_t ttl_ms, tickets_news_cb on_news, void *data);
@@ -155,6 +163,9 @@ bool tickets_begin(struct tickets *s, struct ticket *t, uint64_t now_ms);
 /* Marks HELD tickets whose work has to stop as LOST, queues the acquires in `paused` if they are
  * due, and reports GRANTED tickets again. Call it at `due_ms`. */
 void tickets_tick(struct tickets *s, uint64_t now_ms);
+/* Records that the wall clock has jumped ahead, so the machine may have been paused for that long.
+ * Until a new heartbeat proves them, HELD tickets have that much less time, and no work begins. */
+void tickets_note_jump(struct tickets *s, uint64_t jump_ms, uint64_t now_ms);
 
 /* Returns the next ticket to acquire, and marks it as SENT. Returns NULL if there is none, or if
  * the node has no lease. */

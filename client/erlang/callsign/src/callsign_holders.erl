@@ -20,6 +20,11 @@
 -define(NO_CAUSE, {unavailable, <<"no replica has granted the name in time">>}).
 %% As many as a node can have holders.
 -define(KILLS_KEPT, 65536).
+-define(CLOCK_POLL_MS, 1000).
+%% Smaller jumps of the wall clock are ignored.
+-define(JUMP_MS_MIN, 1000).
+%% What a jump leaves for a proof. It may be a correction of the clock during an election.
+-define(JUMP_GRACE_MS, 3000).
 
 -type time() :: callsign_clock:time().
 -type ref() :: callsign_tickets:ref().
@@ -50,6 +55,9 @@
     begin_until :: time(),
     %% When the cluster last granted a name, or reported one as taken.
     decided_at :: time(),
+    %% How far the wall clock was ahead at most, and when its last jump was noticed.
+    wall_lead :: integer(),
+    jumped_at :: time(),
     kills = callsign_recent:new(?KILLS_KEPT) :: callsign_recent:recent(pid(), callsign:loss()),
     cause = ?NO_CAUSE :: callsign:reason()
 }).
@@ -154,7 +162,16 @@ init([]) ->
     process_flag(priority, high),
     callsign_table:kill_holders(),
     Now = callsign_clock:now(),
-    {ok, #state{stop_at = Now, begin_from = Now, begin_until = Now, decided_at = Now}}.
+    {_, Lead} = callsign_clock:wall_lead(),
+    send_at(Now + ?CLOCK_POLL_MS, poll_clock),
+    {ok, #state{
+        stop_at = Now,
+        begin_from = Now,
+        begin_until = Now,
+        decided_at = Now,
+        wall_lead = Lead,
+        jumped_at = Now
+    }}.
 
 -spec handle_call(tuple(), gen_server:from(), #state{}) ->
     {reply, term(), #state{}} | {noreply, #state{}}.
@@ -197,11 +214,13 @@ handle_call({why_killed, Pid}, _From, #state{kills = Kills} = State) ->
     {reply, {ok, callsign_recent:get(Pid, Kills, undefined)}, State};
 handle_call({update, Events}, _From, State0) ->
     Lost = [{Ref, Why} || {Ref, {lost, Why}} <- Events, is_map_key(Ref, State0#state.names)],
-    State = lose(Lost, State0),
+    State = lose(Lost, notice_jump(State0)),
     Current = [Event || {Ref, _} = Event <- Events, is_map_key(Ref, State#state.names)],
     {reply, ok, lists:foldl(fun on_event/2, note_progress(Current, State), Current)}.
 
 -spec handle_cast(term(), #state{}) -> {noreply, #state{}}.
+handle_cast({proven, Deadline, Ttl}, State) when Deadline - Ttl < State#state.jumped_at ->
+    {noreply, stop_by(Deadline - Ttl div 10, State)};
 handle_cast({proven, Deadline, Ttl}, State0) ->
     StopAt = Deadline - Ttl div 10,
     send_at(StopAt, expire),
@@ -218,6 +237,9 @@ handle_cast(hold_off, State) ->
 -spec handle_info(term(), #state{}) -> {noreply, #state{}}.
 handle_info(expire, State) ->
     {noreply, expire(State)};
+handle_info(poll_clock, State) ->
+    send_at(callsign_clock:now() + ?CLOCK_POLL_MS, poll_clock),
+    {noreply, notice_jump(State)};
 handle_info(hand_out, State) ->
     {noreply, hand_out_granted(State)};
 handle_info({{down, Ref}, _, process, _, _}, #state{names = Names} = State) ->
@@ -279,7 +301,7 @@ extended_deadline(asked, #state{decided_at = Time}) -> Time + callsign_config:ge
 extended_deadline(granted, #state{begin_from = Time}) -> Time + callsign_config:get(timeout_ms).
 
 hand_out_granted(State) ->
-    lists:foldl(fun hand_out/2, State, refs_in([granted], State)).
+    lists:foldl(fun hand_out/2, notice_jump(State), refs_in([granted], State)).
 
 name_of_tree(Starter, #name{term = Term} = Name) ->
     case callsign_tree:starter(Term) of
@@ -335,6 +357,22 @@ has_tree(Ref, #state{names = Names}) ->
 %% The row of a reservation hides the former holder, which the mirror may still have.
 found_as(#name{goal = held, pid = Pid}) -> Pid;
 found_as(#name{goal = reserved}) -> undefined.
+
+%% Only the wall clock reveals a pause of the machine in which Erlang's clock stood still.
+notice_jump(#state{wall_lead = Former} = State) ->
+    {AtLeast, AtMost} = callsign_clock:wall_lead(),
+    on_jump(AtLeast - Former, State#state{wall_lead = AtMost}).
+
+on_jump(Ms, State) when Ms < ?JUMP_MS_MIN ->
+    State;
+on_jump(Ms, #state{stop_at = StopAt} = State) ->
+    Now = callsign_clock:now(),
+    callsign_lease:hurry(),
+    stop_by(max(StopAt - Ms, Now + ?JUMP_GRACE_MS), State#state{jumped_at = Now, begin_until = Now}).
+
+stop_by(Time, #state{stop_at = StopAt} = State) ->
+    send_at(Time, expire),
+    State#state{stop_at = min(StopAt, Time)}.
 
 expire(#state{stop_at = StopAt} = State) ->
     case callsign_clock:left(StopAt) of

@@ -13,7 +13,7 @@
 -module(callsign_lease).
 -behaviour(gen_server).
 
--export([start_link/0, acquire/3, release/1, await_releases/0, revoke/0]).
+-export([start_link/0, acquire/3, release/1, hurry/0, await_releases/0, revoke/0]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
 -define(HEARTBEATS_PER_TTL, 6).
@@ -71,6 +71,11 @@ acquire(Ref, Ticket, Mode) ->
 release(Ref) ->
     gen_server:cast(?MODULE, {release, Ref}).
 
+%% Asks for a heartbeat now.
+-spec hurry() -> ok.
+hurry() ->
+    gen_server:cast(?MODULE, hurry).
+
 -spec await_releases() -> ok.
 await_releases() ->
     gen_server:call(?MODULE, await_releases, infinity).
@@ -118,6 +123,8 @@ handle_cast({acquire, _, _, _} = Acquire, #state{lease = unused} = State) ->
     handle_cast(Acquire, State#state{lease = new});
 handle_cast({acquire, Ref, Ticket, Mode}, #state{tickets = Tickets} = State) ->
     {noreply, wake(State#state{tickets = callsign_tickets:acquire(Ref, Ticket, Mode, Tickets)})};
+handle_cast(hurry, State) ->
+    {noreply, wake(heartbeat_now(State))};
 handle_cast({release, Ref}, #state{tickets = Tickets} = State) ->
     {noreply, wake(State#state{tickets = callsign_tickets:release(Ref, Tickets)})}.
 

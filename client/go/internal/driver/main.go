@@ -1,6 +1,7 @@
 //go:build linux
 
-// Driver exposes the client to the conformance suite. It uses only the public API.
+// Driver exposes the client to the conformance suite. Except for the wall clock, it uses only the
+// public API.
 //
 //	driver put NAME NODE PROCESS [if-absent] | get NAME | remove NAME | list PREFIX
 //	driver watch PREFIX [OPTION...] | node ID | session TTL_MS ADDRESS ZONE
@@ -28,6 +29,7 @@ import (
 
 func main() {
 	log.SetFlags(0)
+	followFakeTime()
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, os.Interrupt)
 	defer stop()
 	if len(os.Args) == 2 && os.Args[1] == "settings" {

@@ -4,8 +4,10 @@ import asyncio
 import contextlib
 import dataclasses
 import logging
+import math
 import os
 import socket
+import time
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from typing import Any
 
@@ -23,6 +25,8 @@ CAUSES: dict[Cause, str] = {
     "closed": "the session or client is closed, or belongs to the parent process",
     "released": "it was released",
 }
+_JUMP_MIN = 1.0  # smaller jumps of the wall clock are ignored
+_JUMP_GRACE = 3.0  # what a jump leaves for a proof: it may be a correction during an election
 _ATTRIBUTES_MAX = 16
 _ATTRIBUTES_BYTES_MAX = 1024
 _ATTRIBUTE_OVERHEAD = 3  # bytes that each one counts in addition to its key and value
@@ -65,6 +69,11 @@ class Tenure:
         """Keeps the deadline within a lease that another client may have shortened."""
         self.margin = min(self.margin, ttl / 3)
         self.deadline = min(self.deadline, renewed + ttl)
+
+    def deduct(self, jump: float) -> None:
+        """Counts a jump of the wall clock as time that has passed."""
+        spare = max(self.time_left() - _JUMP_GRACE, 0.0)
+        self.deadline -= min(jump, spare)
 
     def stop(self, cause: Cause) -> None:
         """Ends the time, but wakes no waiter. The first cause stays. Any thread may call this."""
@@ -129,6 +138,30 @@ class History:
         if self._revision and token - self._revision >= _requests.RESTORE_REVISIONS_MIN:
             self._revision = token
             self.others_end = now() + self._ttl
+
+
+class Jumps:
+    """Notices that the wall clock jumps ahead.
+
+    That is the only sign of a pause in which the lease clock stood still, as in a virtual machine.
+    """
+
+    def __init__(self) -> None:
+        self.last = -math.inf  # when the last one was noticed
+        self._lead = math.inf  # how far the wall clock was ahead of the lease clock, at most
+        self.measure()
+
+    def measure(self) -> float:
+        """Returns the jump since the last call, or 0."""
+        before = now()
+        wall = time.time()
+        after = now()  # so that an interruption of this thread is no jump
+        jump = wall - after - self._lead
+        self._lead = wall - before
+        if jump < _JUMP_MIN:
+            return 0.0
+        self.last = after
+        return jump
 
 
 def check_margin(margin: float | None, ttl: float) -> float:

@@ -3,7 +3,7 @@
     _send_changes   sends the queued releases and acquires together, one request at a time
     _follow_news    the long poll for grants and losses
     _check_lists    lists the changes, or else all tickets, if a heartbeat does not prove them
-    _expire         ends the locks whose time has run out
+    _expire         ends the locks whose time has run out, and watches the wall clock
 
 The owner keeps the lease, and reports it with `renew`, `prove` and `end_lease`. The end of the last
 poll that fits into the interval of heartbeats asks for the next one, so both use one connection.
@@ -21,12 +21,12 @@ from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple
 
 from . import _lock_requests, _requests
-from ._activity import Scope, race, sleep_until, wait_at_most
+from ._activity import CLOCK_POLL_INTERVAL, Scope, race, sleep_until, wait_at_most
 from ._errors import Cause, Error, Refused, Unavailable
 from ._health import Health
 from ._lock_requests import ITEMS_MAX, NO_LEASE, NO_LOCKS, Key, Page, State, Summary, summarize
 from ._system import backoff, now, random_id
-from ._tenure import HEARTBEATS, History, Tenure
+from ._tenure import HEARTBEATS, History, Jumps, Tenure
 from ._transport import Request, Urgency
 
 _CLAIMED_PAUSE = 0.25
@@ -74,6 +74,7 @@ class Tickets:
         self._history, self._health, self._on_doubt = history, health, on_doubt
         self._incarnation: int | None = None
         self._renewed = 0.0  # when the last successful heartbeat or lease request was sent
+        self._jumps = Jumps()
         self._leased = asyncio.Event()
         self._leases_ended = 0  # tells responses about an earlier lease from current ones
         self._tickets: dict[Key, Ticket] = {}  # those that should exist in the present lease
@@ -321,15 +322,30 @@ class Tickets:
                 self._on_doubt()
 
     def _extend(self, ticket: Ticket, renewed: float, ttl: float) -> None:
+        if renewed < self._jumps.last:
+            return
         ticket.extend(renewed, ttl)
         if ticket.state == "held" and not ticket.begun:
             self._begin_if_safe(ticket)
 
     def _begin_if_safe(self, ticket: Ticket) -> None:
+        self._notice_jump()
+        proven = ticket.deadline - self.ttl
+        if proven < self._jumps.last:
+            return
         if self._history.others_end <= now() <= ticket.deadline - self.ttl / 2:
             ticket.begun = True
             self.working.add(ticket)
             ticket.decided.set()
+
+    def _notice_jump(self) -> None:
+        jump = self._jumps.measure()
+        if not jump:
+            return
+        for ticket in self.working:
+            ticket.deduct(jump)
+        self._shortened.set()
+        self._on_doubt()
 
     def _on_no_lease(self, leases_ended: int) -> None:
         if leases_ended == self._leases_ended:
@@ -564,4 +580,9 @@ class Tickets:
                     pause = min(pause, left)
                 else:
                     ticket.lose("no_proof")
-            await race(sleep_until(begun + pause), self._shortened.wait())
+            await race(self._watch_clocks(begun + pause), self._shortened.wait())
+
+    async def _watch_clocks(self, until: float) -> None:
+        while now() < until:
+            await asyncio.sleep(min(until - now(), CLOCK_POLL_INTERVAL))
+            self._notice_jump()
