@@ -29,6 +29,7 @@ driver for each, which reads the usual variables and DRIVER_TIMEOUT_MS:
             release NAME  ends the work, releases the lock, and prints released NAME in any case
             save NAME TEXT  (not Rust) sets the value NAME under that lock, and prints saved NAME
                           or unsaved NAME MESSAGE. Such calls overlap
+            load NAME     (not Rust) prints loaded NAME REVISION TEXT, or unloaded NAME MESSAGE
         A lock or try that fails prints failed NAME MESSAGE. A holder that is told to stop prints
         lost NAME NS CAUSE, where CAUSE is removed, lease_ended or no_proof. Its work counts as
         running until the line release; only Erlang's is killed. NS is CLOCK_MONOTONIC
