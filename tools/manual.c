@@ -127,6 +127,8 @@ static const char batches[] =
     "which is higher for each later holder: a fencing token. When the command and its descendants\n"
     "have exited, the name is free. Descendants that outlive the command are killed.\n"
     "Signals are passed on to the command, and SIGTERM to all descendants.\n"
+    "During the wait, SIGHUP, SIGUSR1 and SIGUSR2 have no effect. SIGTERM, SIGINT, SIGQUIT and a\n"
+    "hangup of the terminal end the wait, and give up the place in the queue.\n"
     ".PP\nIn the command,\n.B callsign value set \\-\\-if\\-held\n"
     "stores state for the next holder, and is refused once the lock is lost. It finds the lock in\n"
     ".B CALLSIGN_LOCK\nand\n.BR CALLSIGN_LOCK_ENV .\n"

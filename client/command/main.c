@@ -27,6 +27,7 @@
 #include "client/command/member_memory.h"
 #include "client/command/options.h"
 #include "client/command/print.h"
+#include "client/command/run_signals.h"
 #include "client/command/sandbox/sandbox.h"
 #include "client/command/settings.h"
 #include "client/command/shell.h"
@@ -224,6 +225,9 @@ int main(int argc, char **argv)
         return sandbox_main(argc - 1, argv + 1);
     }
     action = options_parse(argc, argv, &options, why);
+    if (action == OPTIONS_RUN && options.command == OPTIONS_LEAD) {
+        run_signals_init(); /* a reload may arrive while the settings are read */
+    }
     if (action == OPTIONS_RUN && options.command == OPTIONS_SANDBOX) {
         (void)snprintf(why, sizeof(why),
                        "the options of sandbox must come after the word 'sandbox'");

@@ -190,6 +190,19 @@ def test_a_hangup_that_a_shell_passes_on(shared: Cluster, name: str) -> None:
     assert own_tickets(shared[1], name) == []
 
 
+def test_a_reload_while_the_token_is_read(shared: Cluster, name: str,
+                                          tmp_path: pathlib.Path) -> None:
+    pipe = tmp_path / "token"
+    os.mkfifo(pipe)
+    with Run(url(shared[1]), name, "--token-file", str(pipe)) as run:
+        with pipe.open("w") as token:
+            for number in signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2:
+                run.send_signal(number)
+            token.write("a" * 32 + "\n")
+        run.await_job()
+        run.expect_no_more()
+
+
 @pytest.mark.parametrize("request_line", ["PUT /api/nodes/", "POST /api/locks"])
 def test_a_stop_while_a_response_is_on_its_way(new_cluster: Callable, request_line: str) -> None:
     replica = new_cluster(1).start().wait_ready()[1]
