@@ -70,6 +70,7 @@ enum {
     CALLSIGN_TIMEOUT_MAX_MS = 3600000,
     CALLSIGN_REFRESH_DEFAULT_MS = 200, /* refresh interval of a mirror */
     CALLSIGN_BATCH_MAX = 128,          /* operations; also the names or keys of a lookup */
+    CALLSIGN_PREFIX_MAX = 10000,       /* values that an operation on a prefix covers */
     CALLSIGN_CLAIM_ID_MAX = 64,        /* bytes with NUL */
     CALLSIGN_TTL_MIN_MS = 1000,        /* TTL of a lease or a claim */
     CALLSIGN_TTL_MAX_MS = 600000,
@@ -196,7 +197,8 @@ struct callsign_answer {
     uint64_t mark;                       /* reads: history mark for `revision`; 0: none */
     /* Callsign_node_register() sets the current incarnation here, if the request named one. */
     uint64_t incarnation;
-    uint64_t reserved[6];
+    uint64_t removed; /* batch: values that its CALLSIGN_OP_UNSET_PREFIX have removed */
+    uint64_t reserved[5];
 };
 
 struct callsign_put {
@@ -278,6 +280,23 @@ enum callsign_op_kind {
     CALLSIGN_OP_UNSET = 5,
     CALLSIGN_OP_CHECK = 6,
     CALLSIGN_OP_GUARD = 7, /* the lock `name` must be held with the token in if_revision */
+    /* For the values whose keys begin with `name`, which may be empty. With more than
+     * CALLSIGN_PREFIX_MAX of them, the batch is refused with the reason "prefix_too_large". Until
+     * all replicas have release 0.7.0, the result is UNAVAILABLE "upgrade_in_progress". */
+    CALLSIGN_OP_CHECK_PREFIX = 8,
+    CALLSIGN_OP_UNSET_PREFIX = 9,
+};
+
+/* The details of an operation on a prefix. A value is linked by a string if its key contains that
+ * string, or if another key begins with its key and that string. */
+struct callsign_range {
+    const char *from; /* only keys that are not below this one; NULL: all */
+    /* check: there must be exactly this many values, and none with a higher revision. */
+    uint64_t count;
+    uint64_t max_revision;
+    const char *keep_linked; /* unset: values that are linked by it stay; NULL: none */
+    uint64_t limit; /* unset: examines only this many values, up to CALLSIGN_PREFIX_MAX; 0: all */
+    uint64_t reserved[3];
 };
 
 /* One operation of a batch, with its conditions. */
@@ -293,7 +312,8 @@ struct callsign_op {
     uint64_t if_revision;
     const void *value; /* set: the bytes, up to 64 KiB in a batch */
     uint64_t value_size;
-    uint64_t reserved[2];
+    const struct callsign_range *range; /* prefixes; NULL is like a struct of zeros */
+    uint64_t reserved[1];
 };
 
 struct callsign_batch {
@@ -575,7 +595,11 @@ struct callsign_value_list {
     uint32_t timeout_ms; /* for each page */
     uint64_t at_least;
     bool keys_only; /* do not read the bytes */
-    uint64_t reserved[4];
+    /* Keys that are equal up to the first separator after the prefix form a folder. Only the first
+     * value of each folder is visited. 1 to 64 bytes; NULL: none */
+    const char *separator;
+    const char *linked; /* only values that are linked by it (struct callsign_range); NULL: all */
+    uint64_t reserved[2];
 };
 
 /*
@@ -985,6 +1009,11 @@ typedef bool (*callsign_event_cb)(void *data, const struct callsign_event *event
 enum callsign_result callsign_watch(struct callsign *c, const struct callsign_watch *watch,
                                     callsign_event_cb on_event, void *data,
                                     struct callsign_answer *ret_answer);
+
+/* The same, but the contents of values are not transferred: `value` of an event is NULL. */
+enum callsign_result callsign_watch_keys(struct callsign *c, const struct callsign_watch *watch,
+                                         callsign_event_cb on_event, void *data,
+                                         struct callsign_answer *ret_answer);
 
 struct callsign_watcher;
 

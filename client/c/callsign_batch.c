@@ -6,7 +6,7 @@
 #include "client/c/local/local.h"
 #include "client/callsign.h"
 
-enum { OP_RESERVED_N = 2, BATCH_RESERVED_N = 3 };
+enum { OP_RESERVED_N = 1, BATCH_RESERVED_N = 3 };
 
 static bool is_of_value(const struct callsign_op *op)
 {
@@ -37,6 +37,9 @@ static bool is_well_formed(const struct callsign_op *op, uint64_t incarnation)
     case CALLSIGN_OP_REMOVE:
     case CALLSIGN_OP_GET:
         return !op->if_absent;
+    case CALLSIGN_OP_CHECK_PREFIX:
+    case CALLSIGN_OP_UNSET_PREFIX:
+        break;
     }
     return false;
 }

@@ -8,6 +8,7 @@
 enum {
     CURSOR_MAX = 2 * CALLSIGN_NAME_MAX + 8, /* a key and some numbers, in base64 */
     RESERVED_N = 4,
+    LIST_RESERVED_N = 2,
 };
 
 static void put_key(struct text_buf *target, const char *key, uint64_t env_id)
@@ -206,7 +207,7 @@ enum callsign_result callsign_value_list(struct callsign *c, const struct callsi
     struct call call;
     bool more;
 
-    if (!call_check(c, ret_answer, list->reserved, RESERVED_N)) {
+    if (!call_check(c, ret_answer, list->reserved, LIST_RESERVED_N)) {
         return ret_answer->result;
     }
     if (list->prefix != NULL) {
