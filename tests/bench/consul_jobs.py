@@ -1,6 +1,6 @@
 """The gateway next to Consul's agent, both through Consul's Go client: ./bench consul.
 
-jobs/consul.go does the jobs. docs/performance.md describes them.
+jobs/consul.go and consul_loads.py do the jobs. docs/performance.md describes them.
 """
 
 import argparse
@@ -10,9 +10,10 @@ import os
 import pathlib
 import subprocess
 import sys
-import time
 from collections.abc import Iterator
 
+import consul_loads
+import consul_network
 import consul_systems
 import jobs
 import jobs_run
@@ -22,14 +23,25 @@ from consul_systems import System
 from jobs_run import Figures, Job
 
 Options = argparse.Namespace
-SYSTEMS = ("callsign", "consul")
+SYSTEMS = {kind.name: kind.title for kind in (consul_systems.Callsign, consul_systems.Consul)}
 RATES = {
     "write": "writes per second, 64 goroutines",
     "read": "consistent reads per second, 64 goroutines",
     "lock": "lock and unlock per second, in one session",
     "session-lock": "the same, with a new session each time",
 }
-ROWS = (*RATES, "watchers", "blocked")
+VAULT_RATES = {
+    "vault": "Vault's new tokens per second, 128 clients",
+    "vault-far": "Vault's new tokens per second, with 10 ms to the servers",
+}
+LOADS = {
+    "vault": consul_loads.tokens,
+    "vault-far": consul_loads.distant_tokens,
+    "list": consul_loads.tree,
+    "delete": consul_loads.tree,
+    "traffic": consul_loads.large_writes,
+}
+ROWS = (*RATES, "watchers", "blocked", *LOADS)
 
 
 def chosen(options: Options) -> tuple[list[str], list[str]]:
@@ -42,12 +54,12 @@ def is_partial(options: Options) -> bool:
     return chosen(options) != (list(SYSTEMS), list(ROWS))
 
 
-def is_idle(agent: systems.Member) -> bool:
-    """Whether it uses less than a tenth of a CPU. No route says that a read has begun to block."""
-    interval_s = 0.5
-    before_s = agent.cpu_s()
-    time.sleep(interval_s)
-    return agent.cpu_s() - before_s < interval_s / 10
+def needs_vault(options: Options) -> bool:
+    return any(row in VAULT_RATES for row in options.rows)
+
+
+def needs_root(options: Options) -> bool:
+    return any(row in LOADS for row in options.rows)
 
 
 def run_job(system: System, agent: systems.Member, job: Job) -> Figures:
@@ -57,15 +69,14 @@ def run_job(system: System, agent: systems.Member, job: Job) -> Figures:
             if line != "holding\n":
                 figures |= json.loads(line)
                 continue
-            systems.eventually(f"the agent of {system.name} is idle", lambda: is_idle(agent))
+            consul_systems.wait_idle([agent])
             figures["mb"] = agent.rss_mb()
             figures["connections"] = consul_systems.connections(system, agent)
             with contextlib.suppress(BrokenPipeError):
                 os.write(program.stdin.fileno(), b"\n")
         return figures
 
-    command = [str(systems.TOOLS / "consul-jobs"), "--endpoint", agent.url, "--prefix",
-               f"{job.name}{job.number}", "--seconds", str(job.seconds), "agent", job.name]
+    command = consul_systems.command(agent.url, job, "--prefix", f"{job.name}{job.number}")
     return jobs_run.run_program(command, system, job, follow)
 
 
@@ -86,8 +97,12 @@ def measure_round(clusters: list[System], job: Job, measured: dict[str, jobs.ByS
                     series.failure = f"{system.title} failed at {row}: {error}"
 
 
-def measure(options: Options, clusters: list[System]) -> dict[str, jobs.BySystem]:
+def measure_jobs(options: Options, folder: pathlib.Path) -> dict[str, jobs.BySystem]:
+    """The rows that share their clusters."""
     names, rows = chosen(options)
+    rows = [row for row in rows if row not in LOADS]
+    if not rows:
+        return {}
     measured = {row: {name: jobs.Series() for name in names} for row in rows}
     rounds = []
     if timed := {row: measured[row] for row in rows if row != "blocked"}:
@@ -95,9 +110,55 @@ def measure(options: Options, clusters: list[System]) -> dict[str, jobs.BySystem
     if "blocked" in rows:
         # Its agents have no memory or connections from the other rows.
         rounds.append({"blocked": measured["blocked"]})
-    for number, of_round in enumerate(rounds):
-        measure_round(clusters, Job("go", "", options.seconds, 0, number=number), of_round)
+    with contextlib.ExitStack() as stack:
+        clusters = [stack.enter_context(consul_systems.new_cluster(name, folder, options.consul))
+                    for name in names]
+        for number, of_round in enumerate(rounds):
+            measure_round(clusters, Job("go", "", options.seconds, 0, number=number), of_round)
     return measured
+
+
+def measure_load(options: Options, folder: pathlib.Path, row: str) -> jobs.BySystem:
+    """Each run has a new cluster. The systems take turns."""
+    names, _ = chosen(options)
+    by_system = {name: jobs.Series() for name in names}
+    runs = 1 if row == "traffic" else options.runs  # that row is already a mean of many writes
+    for number in range(runs):
+        job = Job("go", row, options.seconds, 0, number=number)
+        order = names[::-1] if number % 2 else names
+        for name in order:
+            series = by_system[name]
+            if series.failure:
+                continue
+            try:
+                with (consul_network.isolated(),
+                      consul_systems.new_cluster(name, folder, options.consul) as system):
+                    series.runs.append(LOADS[row](system, job))
+            except (jobs_run.Failed, AssertionError) as error:  # the latter ends a wait
+                series.failure = f"{SYSTEMS[name]} failed at {row}: {error}"
+    return by_system
+
+
+def measure_loads(options: Options, folder: pathlib.Path) -> dict[str, jobs.BySystem]:
+    """Rows with the same load share its runs."""
+    rows = [row for row in LOADS if row in options.rows]
+    by_load = {}
+    for row in rows:
+        if LOADS[row] not in by_load:
+            by_load[LOADS[row]] = measure_load(options, folder, row)
+    return {row: by_load[LOADS[row]] for row in rows}
+
+
+def failed_tokens(series: jobs.Series) -> float | None:
+    return None if series.failure else sum(run.get("failed", 0) for run in series.runs)
+
+
+def vault_rows(label: str, by_system: jobs.BySystem) -> Iterator[list[str]]:
+    yield [label, *jobs.compared(by_system, lambda run: run["rate"], more_is_better=True)]
+    failures = [jobs.cell(failed_tokens(series)) for series in by_system.values()]
+    if len(failures) > 1:
+        failures.append("")  # no ratio
+    yield ["its failed requests, in all runs", *failures]
 
 
 def table_rows(measured: dict[str, jobs.BySystem]) -> Iterator[list[str]]:
@@ -108,6 +169,19 @@ def table_rows(measured: dict[str, jobs.BySystem]) -> Iterator[list[str]]:
         elif row == "watchers":
             yield ["from a write to the last of 100 blocked reads, ms",
                    *jobs.compared(by_system, lambda run: 1000 * run["seconds"])]
+        elif row in VAULT_RATES:
+            yield from vault_rows(VAULT_RATES[row], by_system)
+        elif row == "list":
+            yield ["list the top folder of 100,000 keys, ms",
+                   *jobs.compared(by_system, lambda run: 1000 / run["rate"])]
+            yield ["its traffic from the servers, KB",
+                   *jobs.compared(by_system, lambda run: run["list_bytes"] / 1000)]
+        elif row == "delete":
+            yield ["delete 100,000 keys: CPU of the servers and the gateway or agent, ms",
+                   *jobs.compared(by_system, lambda run: run["delete_cpu_ms"])]
+        elif row == "traffic":
+            yield ["all traffic of a write of 400 KB, with 30 watching gateways or agents, MB",
+                   *jobs.compared(by_system, lambda run: run["bytes"] / 1e6)]
         else:
             yield ["2,000 blocked reads: RSS of the gateway or agent, MB",
                    *jobs.compared(by_system, lambda run: run["mb"])]
@@ -116,27 +190,24 @@ def table_rows(measured: dict[str, jobs.BySystem]) -> Iterator[list[str]]:
 
 
 def run(options: Options, folder: pathlib.Path) -> None:
-    clusters: list[System] = []
-    with contextlib.ExitStack() as stack:
-        if "callsign" in options.systems:
-            clusters.append(stack.enter_context(consul_systems.Callsign(folder)))
-        if "consul" in options.systems:
-            clusters.append(stack.enter_context(consul_systems.Consul(folder, options.consul)))
-        for system in clusters:
-            for member in system.members:
-                system.wait_ready(member)
-        measured = measure(options, clusters)
+    names, _ = chosen(options)
+    measured = measure_jobs(options, folder)
+    measured |= measure_loads(options, folder)
 
-    head = ["Consul's Go client", *(system.title for system in clusters)]
-    if len(clusters) > 1:
+    head = ["job", *(SYSTEMS[name] for name in names)]
+    if len(names) > 1:
         head.append("ratio")
     page = report.Report(options.results, "consul", "Consul")
     page.say(report.table(head, table_rows(measured)))
     synced_ms = jobs.sync_ms(folder)
-    page.say(jobs.conditions(options, synced_ms))
+    conditions = jobs.conditions(options, synced_ms)
+    if needs_vault(options):
+        conditions += f" Vault's runs take {consul_loads.VAULT_LENGTH * options.seconds} s."
+    page.say(conditions)
     every = list(measured.values())
-    for problem in jobs.problems(every, SYSTEMS):
+    for problem in dict.fromkeys(jobs.problems(every, SYSTEMS)):
         page.say(f"{problem}.")
     page.end({"fdatasync_ms": synced_ms, **measured})
-    if jobs.problems(every, ["callsign"]):
+    ours = [by_system["callsign"] for by_system in every if "callsign" in by_system]
+    if any(series.failure or failed_tokens(series) for series in ours):
         sys.exit("consul: FAILED")

@@ -4,6 +4,7 @@ import contextlib
 import json
 import os
 import pathlib
+import time
 from collections.abc import Iterator
 
 import jobs_run
@@ -101,10 +102,21 @@ System = Callsign | Consul
 
 
 @contextlib.contextmanager
-def new_agent(system: System, job: jobs_run.Job) -> Iterator[Member]:
+def new_cluster(name: str, folder: pathlib.Path, consul: pathlib.Path) -> Iterator[System]:
+    """A cluster whose members are ready. `consul` is the path of that program."""
+    system = Callsign(folder) if name == Callsign.name else Consul(folder, consul)
+    with system:
+        for member in system.members:
+            system.wait_ready(member)
+        yield system
+
+
+@contextlib.contextmanager
+def new_agent(system: System, job: jobs_run.Job, group: int | None = None) -> Iterator[Member]:
     """An agent that is ready. Each one of a cluster needs another `job.number`."""
     index = len(system.members) + job.number
     agent = Member(index, system.folder / str(index))
+    agent.group = group
 
     def is_ready() -> bool:
         if not agent.running:
@@ -118,6 +130,23 @@ def new_agent(system: System, job: jobs_run.Job) -> Iterator[Member]:
         yield agent
     finally:
         agent.kill()
+
+
+def command(endpoint: str, job: jobs_run.Job, *flags: str) -> list[str]:
+    return [str(systems.TOOLS / "consul-jobs"), "--endpoint", endpoint,
+            "--seconds", str(job.seconds), *flags, "agent", job.name]
+
+
+def wait_idle(members: list[Member]) -> None:
+    """Until each uses less than a tenth of a CPU. No route says that a read has begun to block,
+    or that the work after a request is done."""
+    def are_idle() -> bool:
+        interval_s = 0.5
+        before_s = {member: member.cpu_s() for member in members}
+        time.sleep(interval_s)
+        return all(member.cpu_s() - before_s[member] < interval_s / 10 for member in members)
+
+    systems.eventually("the programs are idle", are_idle)
 
 
 def connections(system: System, agent: Member) -> int:

@@ -7,7 +7,7 @@ Modes, up to gap by default:
     jobs          what applications do, through the Go and Python clients: about 15 minutes
     gap           how long no write gets through when the leader ends, is silent or slow (as root)
     fleet         3,000 programs with locks while one member fails, next to etcd
-    consul        the gateway next to Consul, through Consul's Go client; has --rows and --systems
+    consul        the gateway next to Consul, also under Vault (as root); has --rows and --systems
     lunatic       nodes that join and ask for the list, a guest's lookups, a large module
     mirror        lookups from memory, next to Erlang's ETS and a table with a lock
     erlang        lookups and registrations of the Erlang client, next to global, on 3 and 10 nodes
@@ -86,6 +86,8 @@ def arguments():
             parser.error("consul has no such rows or systems")
         if "consul" in options.systems and not options.consul.is_file():
             parser.error("--consul must be the path of Consul's program")
+        if consul_jobs.needs_root(options) and os.geteuid() != 0:
+            parser.error(f"the rows {','.join(consul_jobs.LOADS)} need root; --rows selects others")
         if options.publish and consul_jobs.is_partial(options):
             parser.error("--publish needs all rows and systems of consul")
     if options.publish and jobs.is_partial(options):
@@ -116,6 +118,8 @@ def awake(wanted):
 
 def machine(chosen, options):
     peers = {peer for mode in chosen for peer in PEERS.get(mode, ()) if peer in options.systems}
+    if "consul" in chosen and consul_jobs.needs_vault(options):
+        peers.add("vault")
     return (f"{systems.versions(peers, options.consul)}; {os.cpu_count()} CPUs, "
             f"Linux {platform.release().partition('-')[0]}")
 

@@ -3,6 +3,7 @@ they use."""
 
 import base64
 import contextlib
+import ctypes
 import http.client
 import json
 import os
@@ -13,6 +14,7 @@ import socket
 import ssl
 import subprocess
 import sys
+import time
 import urllib.request
 
 TOP = pathlib.Path(__file__).resolve().parents[2]
@@ -27,7 +29,6 @@ import cluster as clusters  # noqa: E402
 import network as networks  # noqa: E402
 
 HOST = "127.0.0.1"
-TICKS = os.sysconf("SC_CLK_TCK")
 eventually = clusters.eventually
 
 # For questions about the state of the members, which this process has started itself.
@@ -85,6 +86,9 @@ def versions(peers, consul):
         found.append(f"etcd {version_of(TOOLS / 'etcd')}")
     if "consul" in peers:
         found.append(f"Consul {version_of(consul.resolve())}")
+    if "vault" in peers:
+        words = subprocess.check_output([TOOLS / "vault", "--version"], text=True).split()
+        found.append(f"Vault {words[1].strip('v,')}")
     if "zookeeper" in peers:
         package = last_word("dpkg-query", "--show", "zookeeper")
         found.append(f"ZooKeeper {package.partition('-')[0]}")
@@ -93,8 +97,10 @@ def versions(peers, consul):
 
 def cpu_s(pid: int) -> float:
     """User and system time so far."""
-    fields = pathlib.Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2]
-    return sum(map(int, fields.split()[11:13])) / TICKS
+    clock = ctypes.c_int()  # /proc has only hundredths of a second
+    if error := networks.libc.clock_getcpuclockid(pid, ctypes.byref(clock)):
+        raise OSError(error, os.strerror(error))
+    return time.clock_gettime(clock.value)
 
 
 class Member:
@@ -108,6 +114,7 @@ class Member:
         self.ca = None  # with TLS: the file of the CA
         self.folder = folder
         self.process = None
+        self.group = None  # of the process, if not the inherited one
         self.token = None  # with which requests to it are made
         self.port = clusters.free_port()
         self.peer_port = clusters.free_port()
@@ -135,7 +142,8 @@ class Member:
               self.network.on(self.machine) if self.network else contextlib.nullcontext()):
             self.process = subprocess.Popen(
                 [str(part) for part in command], stdin=subprocess.DEVNULL, stdout=log, stderr=log,
-                cwd=self.folder, env={**os.environ, **(env or {})}, start_new_session=True)
+                cwd=self.folder, env={**os.environ, **(env or {})}, start_new_session=True,
+                group=self.group)
 
     @property
     def running(self):

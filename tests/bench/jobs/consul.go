@@ -24,6 +24,10 @@ func init() {
 		"session-lock": func() figures { return connectAgent().lockCycles("") },
 		"watchers":     agentWatchers,
 		"blocked":      agentBlockedReads,
+		"fill":         fillTree,
+		"list":         listTree,
+		"tokens":       vaultTokens,
+		"relay":        relay,
 	}
 }
 

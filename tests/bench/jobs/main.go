@@ -25,7 +25,7 @@ import (
 var (
 	endpoint = flag.String("endpoint", "", "https://HOST:PORT, or several with commas")
 	caFile   = flag.String("ca", "", "the certificate of the CA")
-	token    = flag.String("token", "", "for callsign")
+	token    = flag.String("token", "", "for callsign or Vault")
 	certFile = flag.String("cert", "", "for etcd: the client's certificate")
 	keyFile  = flag.String("key", "", "for etcd: the client's key")
 	prefix   = flag.String("prefix", "job", "of all names; a new one for each run")
