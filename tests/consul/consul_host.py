@@ -41,12 +41,12 @@ class Response(NamedTuple):
     body: Any  # decoded if it is JSON, else bytes
 
 
-def request(port, method, target, body=None):
+def request(port, method, target, body=None, headers=None):
     if isinstance(body, dict | list):
         body = json.dumps(body)
     connection = http.client.HTTPConnection("127.0.0.1", port, timeout=WAIT_S)
     try:
-        connection.request(method, target, body)
+        connection.request(method, target, body, headers or {})
         response = connection.getresponse()
         data = response.read()
     except (OSError, http.client.HTTPException) as error:
