@@ -526,7 +526,8 @@ bool auth_permits_write(const struct exchange *x, const struct token *t)
             return false;
         }
         has_guard |= op.op == COMMAND_GUARD;
-        writes_values |= op.op == COMMAND_SET || op.op == COMMAND_UNSET;
+        writes_values |=
+            op.op == COMMAND_SET || op.op == COMMAND_UNSET || op.op == COMMAND_UNSET_PREFIX;
     }
     return !t->node_bound || !writes_values || has_guard;
 }

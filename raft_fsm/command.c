@@ -12,6 +12,7 @@
  *     u64 if_revision              only with IF_REVISION
  *     name_len bytes of name
  *     u16 size, the bytes          only for a set
+ *   of operations on a prefix: the same, then the range (command_range.c)
  *   of commands about claims: command_claim.c
  *   of a batch:
  *     u64 env_id, u8 count
@@ -98,6 +99,8 @@ static unsigned flags_of_op(enum command_op op)
     case COMMAND_CLAIM_CONFIRM:
     case COMMAND_CLAIM_ABORT:
         return COMMAND_BOUND | COMMAND_KEYED;
+    case COMMAND_CHECK_PREFIX:
+    case COMMAND_UNSET_PREFIX:
     case COMMAND_CLAIM_WITHDRAW:
     case COMMAND_CLAIM_TAKE:
     case COMMAND_CLAIM_OPEN:
@@ -182,6 +185,8 @@ static bool op_known(unsigned op)
     case COMMAND_UNSET:
     case COMMAND_CHECK:
     case COMMAND_GUARD:
+    case COMMAND_CHECK_PREFIX:
+    case COMMAND_UNSET_PREFIX:
         break;
     }
     return false;
@@ -219,6 +224,14 @@ static enum err check_named(const struct command *c)
     if (c->op == COMMAND_SET && c->value.size > VALUE_SIZE_MAX) {
         return ERR_MALFORMED;
     }
+    if (command_is_of_prefix(c->op)) {
+        if (!command_range_valid(&c->range, c->op == COMMAND_CHECK_PREFIX)) {
+            return ERR_MALFORMED;
+        }
+        if (c->name_len == 0) {
+            return ERR_OK;
+        }
+    }
     return command_name_valid(c->name, c->name_len) ? ERR_OK : ERR_BAD_NAME;
 }
 
@@ -243,6 +256,8 @@ static void code_named(struct codec x, struct command *c)
     if (c->op == COMMAND_SET) {
         c->value.size = codec_u16(x, c->value.size);
         c->value.bytes = codec_bytes(x, c->value.bytes, c->value.size);
+    } else if (command_is_of_prefix(c->op)) {
+        command_range_code(x, &c->range, c->op == COMMAND_CHECK_PREFIX);
     }
 }
 
@@ -342,6 +357,20 @@ void command_ops_next(const struct command_ops *ops, size_t *at, struct command 
     err = decode_op(cursor_bytes(&in, n), n, ret_op);
     CHECK(err == ERR_OK);
     *at += 2 + n;
+}
+
+bool command_has_prefixes(const struct command *c)
+{
+    struct command op;
+    size_t at = 0;
+
+    while (c->op == COMMAND_VALUES && at < c->ops.len) {
+        command_ops_next(&c->ops, &at, &op);
+        if (command_is_of_prefix(op.op)) {
+            return true;
+        }
+    }
+    return false;
 }
 
 /* Checks that each operation is an acquire or a release. */
@@ -471,6 +500,8 @@ static enum err check_members(const struct command *c)
     case COMMAND_UNSET:
     case COMMAND_CHECK:
     case COMMAND_GUARD:
+    case COMMAND_CHECK_PREFIX:
+    case COMMAND_UNSET_PREFIX:
         break;
     }
     return valid ? ERR_OK : ERR_MALFORMED;
@@ -516,6 +547,8 @@ static void code_members(struct codec x, struct command *c)
     case COMMAND_UNSET:
     case COMMAND_CHECK:
     case COMMAND_GUARD:
+    case COMMAND_CHECK_PREFIX:
+    case COMMAND_UNSET_PREFIX:
         code_named(x, c);
         break;
     case COMMAND_BATCH:

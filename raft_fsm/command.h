@@ -29,6 +29,7 @@
 #include "command_name.h"
 #include "command_node.h"
 #include "command_origin.h"
+#include "command_range.h"
 #include "command_restore.h"
 #include "vault.h"
 
@@ -39,7 +40,7 @@ enum {
     COMMAND_AUTHOR_MAX = 64, /* bytes of the name of a token */
     COMMAND_OPS_MAX = 128,   /* operations of one COMMAND_BATCH */
     /* Limit on the encoded operations of a command. One takes up to 39 bytes, including its length,
-     * plus its name. Only the bytes of values can exceed this. */
+     * plus its name. Only values and ranges can exceed this. */
     COMMAND_OPS_BYTES_MAX = COMMAND_OPS_MAX * (39 + COMMAND_NAME_MAX),
     COMMAND_ENCODED_MAX = 136 * 1024,     /* bytes of one command: those operations and its head */
     COMMAND_BATCH_COUNT_MAX = 4096,       /* commands in one log entry */
@@ -93,6 +94,9 @@ enum command_op {
     COMMAND_UNSET = 66,  /* as remove, for a value */
     COMMAND_CHECK = 67,  /* as get, for a value */
     COMMAND_GUARD = 68,  /* the name must have the token if_revision; with IF_OWNER also node_id */
+    /* With FEATURE_PREFIXES, also operations of a COMMAND_VALUES: command_range.h. */
+    COMMAND_CHECK_PREFIX = 69, /* compares the number and the revisions of values */
+    COMMAND_UNSET_PREFIX = 70, /* removes values */
 };
 
 enum {
@@ -184,6 +188,7 @@ struct command {
             uint64_t sequence;            /* VALUES with COMMAND_ORDERED */
         };
         struct command_value value; /* SET */
+        struct command_range range; /* CHECK_PREFIX, UNSET_PREFIX */
         uint64_t session;           /* LOCKS_END: the number of the session */
         struct command_node node;   /* NODE_UP */
         struct command_claim claim; /* commands about claims */
@@ -224,10 +229,15 @@ static inline bool command_is_batch(unsigned op)
     return op == COMMAND_BATCH || op == COMMAND_VALUES;
 }
 
-/* Whether an operation of a batch is about a value, and not about a name. */
+static inline bool command_is_of_prefix(unsigned op)
+{
+    return op == COMMAND_CHECK_PREFIX || op == COMMAND_UNSET_PREFIX;
+}
+
+/* Whether an operation of a batch is about values, and not about a name. */
 static inline bool command_is_of_value(unsigned op)
 {
-    return op >= COMMAND_SET && op <= COMMAND_CHECK;
+    return (op >= COMMAND_SET && op <= COMMAND_CHECK) || command_is_of_prefix(op);
 }
 
 static inline bool command_is_ordered(const struct command *c)
@@ -238,7 +248,7 @@ static inline bool command_is_ordered(const struct command *c)
 /* Whether an operation is allowed only in a COMMAND_VALUES. */
 static inline bool command_needs_values(unsigned op)
 {
-    return op >= COMMAND_SET && op <= COMMAND_GUARD;
+    return op >= COMMAND_SET && op <= COMMAND_UNSET_PREFIX;
 }
 
 /* Whether the operation can take a name from another node. Claims and locks get only free names. */
@@ -278,6 +288,9 @@ void command_ops_add(struct buf *out, const struct command *op);
 /* Reads the operation at offset `*at` of a valid command, and moves `*at` to the next operation.
  * Start with offset 0. */
 void command_ops_next(const struct command_ops *ops, size_t *at, struct command *ret_op);
+
+/* Whether a valid command has an operation on a prefix. */
+bool command_has_prefixes(const struct command *c);
 
 /* A digest of the request without key and author. Two requests with the same digest count as equal.
  * It is the same on every machine. */

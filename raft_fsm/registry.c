@@ -245,6 +245,9 @@ bool registry_permits(const struct registry *r, const struct command *c)
 
         return registry_has(r, is_due ? FEATURE_RESTORE_DUE : FEATURE_VAULT);
     }
+    if (!registry_has(r, FEATURE_PREFIXES) && command_has_prefixes(c)) {
+        return false;
+    }
     if (c->op == COMMAND_VALUES) {
         return registry_has(r, FEATURE_VALUES);
     }

@@ -179,6 +179,10 @@ void registry_view_walk_keys(const struct registry_view *v, keys_visit_cb visit,
  * to be upgraded first. */
 bool registry_permits(const struct registry *r, const struct command *c);
 
+/* Returns about the most values that the operations of `c` on prefixes visit, also if it is refused. `pending_bytes` is the size of the commands up to and including `c` that are not applied yet. */
+unsigned registry_estimate_prefixes(const struct registry *r, const struct command *c,
+                                    size_t pending_bytes);
+
 /* Removes the flags of a command that members cannot understand at the level of the cluster. To be
  * called before a client's command is proposed. Returns `c`, or `copy` after filling it in. */
 const struct command *registry_writable(const struct registry *r, const struct command *c,

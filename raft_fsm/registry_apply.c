@@ -166,6 +166,8 @@ enum err registry_judge_with_limit(const struct registry *r, const struct comman
         return judge_value(c, held);
     case COMMAND_GUARD:
         return judge_guard(r, c, held);
+    case COMMAND_CHECK_PREFIX:
+    case COMMAND_UNSET_PREFIX:
     case COMMAND_VALUES:
     case COMMAND_CLAIM:
     case COMMAND_CLAIM_CONFIRM:
@@ -453,6 +455,8 @@ static void apply_op(struct registry *r, const struct command *c, struct verdict
     case COMMAND_UNSET:
     case COMMAND_CHECK:
     case COMMAND_GUARD:
+    case COMMAND_CHECK_PREFIX:
+    case COMMAND_UNSET_PREFIX:
         CHECK(!"restore_apply(), registry_raise() or a batch must apply this operation");
         break;
     }

@@ -9,7 +9,9 @@
  * Without a condition on the entry, a remove or get of a free name has the result "not found". Any
  * other refusal of an operation refuses the whole batch (docs/decisions/0060-batch.md).
  *
- * A value is planned like a name whose owner has only a revision.
+ * A value is planned like a name whose owner has only a revision. An operation on a prefix that
+ * follows changes of values searches a draft of the table, which has those changes. So its work
+ * depends only on the values that it covers.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -21,6 +23,12 @@
 #include "history.h"
 #include "registry_internal.h"
 #include "registry_nodes.h"
+#include "values_range.h"
+
+enum {
+    SET_BYTES_MIN = 18, /* an encoded COMMAND_SET with its length */
+    DRAFT_VISITS = 256, /* making a draft takes about as long as visiting this many values */
+};
 
 struct step {
     struct command op;
@@ -30,7 +38,8 @@ struct step {
     bool held;
     bool ours; /* the batch has changed the name */
     struct owner owner;
-    uint64_t cost; /* of a value: values_cost() */
+    uint64_t cost;             /* of a value: values_cost() */
+    struct values_range range; /* of an operation on a prefix */
 };
 
 struct plan {
@@ -43,6 +52,10 @@ struct plan {
     struct step *steps;
     unsigned count;
     bool changes;
+    bool skips_values;    /* only the operations on names are judged */
+    unsigned covered;     /* values that the operations on prefixes have covered so far */
+    struct values *draft; /* owned; NULL until it is needed */
+    unsigned drafted;     /* the number of steps whose changes the draft has */
 };
 
 /* Returns the owner that the step has recorded for its name, or NULL if the name is free. */
@@ -88,12 +101,19 @@ static void look_up(const struct registry *r, struct step *s)
 static void begin_step(const struct plan *p, unsigned at)
 {
     struct step *s = &p->steps[at];
+    const struct record_key key = {s->op.env_id, s->op.name, s->op.name_len};
 
     look_up(p->registry, s);
     for (unsigned i = at; i > 0; i--) {
         const struct step *before = &p->steps[i - 1];
 
-        if (same_name(before, s)) {
+        if (command_is_of_value(s->op.op) && values_range_removes(&before->range, &key)) {
+            s->held = false;
+            s->ours = true;
+            s->cost = 0;
+            return;
+        }
+        if (!command_is_of_prefix(before->op.op) && same_name(before, s)) {
             s->held = before->held;
             s->ours = before->ours;
             s->owner = before->owner;
@@ -179,12 +199,108 @@ static void refuse_batch(const struct step *s, unsigned at, enum err why, struct
     }
 }
 
+static struct value value_of_op(const struct command *op, uint64_t revision)
+{
+    struct value value = {
+        .env_id = op->env_id, .key = op->name, .key_len = op->name_len, .revision = revision};
+
+    if (op->op == COMMAND_SET) {
+        value.bytes = op->value.bytes;
+        value.size = op->value.size;
+    }
+    return value;
+}
+
+/* Carries out a step on values, in the table or in its draft. */
+static void change_values(struct values *t, const struct step *s, uint64_t revision)
+{
+    const struct record_key key = {s->op.env_id, s->op.name, s->op.name_len};
+    const struct value value = value_of_op(&s->op, revision);
+
+    if (s->op.op == COMMAND_SET) {
+        values_set(t, &value);
+    } else if (s->op.op == COMMAND_UNSET) {
+        values_unset(t, &key, revision);
+    } else {
+        values_range_unset(&s->range, t, revision);
+    }
+}
+
+/* Returns the values as they are before step `at`. */
+static const struct values *draft_values(struct plan *p, unsigned at)
+{
+    const struct registry *r = p->registry;
+
+    for (; p->drafted < at; p->drafted++) {
+        const struct step *s = &p->steps[p->drafted];
+
+        if (!s->changes || !command_is_of_value(s->op.op)) {
+            continue;
+        }
+        if (p->draft == NULL) {
+            p->draft = values_draft_new(&r->values, r->revision);
+        }
+        change_values(p->draft, s, r->revision + 1);
+    }
+    if (p->draft == NULL) {
+        return &r->values;
+    }
+    return p->draft;
+}
+
+static enum err judge_prefix(const struct plan *p, const struct step *s)
+{
+    const struct command_range *wanted = &s->op.range;
+
+    if (s->range.covered > COMMAND_RANGE_MAX || p->covered > COMMAND_RANGES_MAX) {
+        return ERR_PREFIX_TOO_LARGE;
+    }
+    if (s->op.op == COMMAND_UNSET_PREFIX) {
+        return ERR_OK;
+    }
+    if (s->range.covered != wanted->count || s->range.max_revision > wanted->max_revision) {
+        return ERR_PRECONDITION_FAILED;
+    }
+    return ERR_OK;
+}
+
+/* Like plan_step(), for an operation on a prefix. */
+static bool plan_prefix(struct plan *p, unsigned at, struct verdict_result *result,
+                        struct verdict *v)
+{
+    struct step *s = &p->steps[at];
+    enum err err;
+
+    if (p->changes && p->registry->revision == UINT64_MAX) {
+        v->err = ERR_REVISION_EXHAUSTED; /* a draft needs the next revision */
+        return false;
+    }
+    values_range_init(&s->range, draft_values(p, at), &s->op);
+    p->covered += s->range.covered;
+    err = judge_prefix(p, s);
+    if (err != ERR_OK) {
+        refuse_batch(s, at, err, v);
+        return false;
+    }
+    s->changes = s->range.removals_count > 0;
+    p->changes |= s->changes;
+    p->values_bytes -= s->range.removals_cost;
+    result->removed = s->range.removals_count;
+    return true;
+}
+
 /* Judges step `at` and writes its result; false when it refuses the batch. */
 static bool plan_step(struct plan *p, unsigned at, struct verdict_result *result, struct verdict *v)
 {
     struct step *s = &p->steps[at];
     enum err err;
 
+    if (p->skips_values && command_is_of_value(s->op.op)) {
+        return true;
+    }
+    if (command_is_of_prefix(s->op.op)) {
+        return plan_prefix(p, at, result, v);
+    }
     begin_step(p, at);
     err = judge_step(p, s);
     if (err != ERR_OK && !is_result(&s->op, err)) {
@@ -238,25 +354,19 @@ static bool plan(struct plan *p, const struct command *c, struct verdict *v)
     return true;
 }
 
-static void change_value(struct registry *r, const struct command *op)
+static void add_values_to_history(struct history *h, const struct step *s, uint64_t revision)
 {
-    const struct record_key key = {op->env_id, op->name, op->name_len};
-    struct value value = {.env_id = op->env_id,
-                          .key = op->name,
-                          .key_len = op->name_len,
-                          .revision = r->revision + 1};
-    enum history_kind kind = HISTORY_UNSET;
+    struct value value = value_of_op(&s->op, revision);
 
-    if (op->op == COMMAND_SET) {
-        kind = HISTORY_SET;
-        value.bytes = op->value.bytes;
-        value.size = op->value.size;
-        values_set(&r->values, &value);
-    } else {
-        values_unset(&r->values, &key, value.revision);
+    if (s->op.op == COMMAND_SET) {
+        history_change_value(h, HISTORY_SET, &value);
+    } else if (s->op.op == COMMAND_UNSET) {
+        history_change_value(h, HISTORY_UNSET, &value);
     }
-    if (r->history != NULL) {
-        history_change_value(r->history, kind, &value);
+    for (unsigned i = 0; i < s->range.removals_count; i++) {
+        value.key = s->range.removals[i]->name;
+        value.key_len = s->range.removals[i]->name_len;
+        history_change_value(h, HISTORY_UNSET, &value);
     }
 }
 
@@ -271,13 +381,16 @@ static void carry_out(struct plan *p)
             continue;
         }
         if (command_is_of_value(s->op.op)) {
-            change_value(r, &s->op);
+            if (r->history != NULL) {
+                add_values_to_history(r->history, s, r->revision + 1);
+            }
+            change_values(&r->values, s, r->revision + 1);
         } else {
             /* An earlier operation may have made or moved the record. */
             registry_change_init(r, &s->op, &s->change);
             registry_carry_out(r, &s->change, r->revision + 1);
         }
-        registry_heap_sweep(&r->heap, REGISTRY_SWEEP_OBJECTS);
+        registry_heap_sweep(&r->heap, REGISTRY_SWEEP_OBJECTS + s->range.removals_count);
     }
     if (p->changes) {
         r->revision++;
@@ -299,6 +412,7 @@ static void run(struct registry *r, const struct command *c, uint64_t bytes_max,
     if ((c->flags & COMMAND_INCARNATION) != 0) {
         p.incarnation = c->incarnation;
     }
+    p.skips_values = !carries_out && command_has_prefixes(c);
     CHECK(p.count >= 1 && p.count <= COMMAND_OPS_MAX);
     p.steps = mem_zalloc(p.count, sizeof p.steps[0]);
     v->results = verdict_results_new(p.count);
@@ -308,6 +422,10 @@ static void run(struct registry *r, const struct command *c, uint64_t bytes_max,
         carry_out(&p);
         v->changed = p.changes;
     }
+    for (unsigned i = 0; i < p.count; i++) {
+        values_range_fini(&p.steps[i].range);
+    }
+    values_draft_free(p.draft);
     free(p.steps);
 }
 
@@ -320,4 +438,15 @@ void registry_judge_batch(struct registry *r, const struct command *c, uint64_t 
                           struct verdict *v)
 {
     run(r, c, bytes_max, false, v);
+}
+
+unsigned registry_estimate_prefixes(const struct registry *r, const struct command *c,
+                                    size_t pending_bytes)
+{
+    const size_t added = MIN(pending_bytes / SET_BYTES_MIN, COMMAND_RANGE_MAX);
+
+    if (!command_has_prefixes(c)) {
+        return 0;
+    }
+    return DRAFT_VISITS + values_range_estimate(&r->values, c, (unsigned)added);
 }

@@ -21,6 +21,13 @@ struct stored_value {
     struct record record; /* last, because the key and then the bytes follow */
 };
 
+/* The pin makes the tree copy each node of the original before it changes it. The heap is never swept, so it frees none of those nodes. */
+struct values_draft {
+    struct values table; /* must be first */
+    struct registry_heap heap;
+    struct registry_pin *pin;
+};
+
 _Static_assert(sizeof(struct stored_value) + COMMAND_NAME_MAX + VALUE_SIZE_MAX <= SLAB_LARGE_MAX,
                "the largest value fits the slab");
 
@@ -49,6 +56,32 @@ void values_init(struct values *t, struct registry_heap *heap, const uint8_t has
 void values_fini(struct values *t)
 {
     shares_fini(&t->environments);
+}
+
+struct values *values_draft_new(const struct values *t, uint64_t revision)
+{
+    struct values_draft *d = mem_zalloc(1, sizeof *d);
+
+    CHECK(revision < UINT64_MAX);
+    d->pin = mem_zalloc(1, sizeof *d->pin);
+    registry_heap_init(&d->heap);
+    registry_heap_pin(&d->heap, d->pin, revision);
+    d->table.tree = (struct registry_tree){.heap = &d->heap, .root = t->tree.root};
+    d->table.is_draft = true;
+    return &d->table;
+}
+
+void values_draft_free(struct values *draft)
+{
+    struct values_draft *d = (struct values_draft *)draft;
+
+    if (d == NULL) {
+        return;
+    }
+    CHECK(draft->is_draft);
+    registry_heap_fini(&d->heap);
+    registry_heap_unpin(d->pin);
+    free(d);
 }
 
 static const struct record *find_record(const struct values *t, const struct record_key *key)
@@ -116,6 +149,9 @@ static void retire(struct values *t, const struct record *r)
 {
     struct stored_value *s = stored_of(r);
 
+    if (t->is_draft) {
+        return;
+    }
     t->digest -= s->hash;
     t->bytes -= values_cost(r->name_len, s->size);
     registry_heap_retire(t->tree.heap, s);
@@ -123,8 +159,12 @@ static void retire(struct values *t, const struct record *r)
 
 static void count_values(struct values *t, uint64_t env_id, int change)
 {
-    struct share share = shares_of(&t->environments, env_id);
+    struct share share;
 
+    if (t->is_draft) {
+        return;
+    }
+    share = shares_of(&t->environments, env_id);
     share.count += (uint64_t)change;
     shares_set(&t->environments, &share);
     t->count += (uint64_t)change;
@@ -147,10 +187,8 @@ void values_set(struct values *t, const struct value *v)
 
 void values_unset(struct values *t, const struct record_key *key, uint64_t revision)
 {
-    const struct record *old = find_record(t, key);
+    const struct record *old = registry_tree_remove(&t->tree, key, revision);
 
-    CHECK(old != NULL);
-    registry_tree_remove(&t->tree, key, revision);
     count_values(t, key->env_id, -1);
     retire(t, old);
 }

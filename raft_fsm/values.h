@@ -33,6 +33,7 @@ struct values {
     uint64_t count;
     uint64_t bytes;
     uint64_t digest;
+    bool is_draft;
 };
 
 /* What a value takes of the quota. */
@@ -44,6 +45,11 @@ static inline uint64_t values_cost(size_t key_len, size_t size)
 /* The values are freed with `heap`, which is borrowed. */
 void values_init(struct values *t, struct registry_heap *heap, const uint8_t hash_key[16]);
 void values_fini(struct values *t);
+
+/* Makes a draft: a copy of `t`, in constant time, in which changes can be tried. Only its tree is valid. `revision` is that of the registry, and changes need a higher one. Once `t` changes, the draft may only be freed. Until it is freed, it keeps each record that was set in it. */
+struct values *values_draft_new(const struct values *t, uint64_t revision);
+/* NULL-safe. */
+void values_draft_free(struct values *draft);
 
 /* Returns false if there is no such value. *ret_value is valid until the next change. */
 bool values_find(const struct values *t, const struct record_key *key, struct value *ret_value);

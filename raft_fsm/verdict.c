@@ -13,7 +13,8 @@
  *                  with FLAG_NAME
  *   u8 at, u8 outcome
  *                  with FLAG_REFUSED: which operation of a batch, and why
- *   u8 count, then each: u8 outcome, u8 flags, the owner with RESULT_OWNER
+ *   u8 count, then each: u8 outcome, u8 flags, the owner with RESULT_OWNER,
+ *                  or u32 removed (not 0) with RESULT_REMOVED
  *                  with FLAG_RESULTS
  */
 #include "verdict.h"
@@ -39,7 +40,7 @@ enum {
     FLAG_SEQUENCE = 1 << 9,
 };
 
-enum { RESULT_CREATED = 1 << 0, RESULT_OWNER = 1 << 1, RESULT_FLAGS_KNOWN = (1 << 2) - 1 };
+enum { RESULT_CREATED = 1 << 0, RESULT_OWNER = 1 << 1, RESULT_REMOVED = 1 << 2 };
 
 static const struct {
     uint8_t wire;
@@ -77,6 +78,7 @@ static const struct {
     {66, ERR_VALUES_FULL},
     {67, ERR_LOCK_NOT_HELD},
     {68, ERR_SEQUENCE_TOO_LOW},
+    {69, ERR_PREFIX_TOO_LARGE},
 };
 
 enum { OUTCOMES = sizeof outcomes / sizeof outcomes[0] };
@@ -167,24 +169,34 @@ static void code_numbers(struct codec x, unsigned flags, struct verdict *v)
     }
 }
 
+static uint8_t flags_of_result(const struct verdict_result *r)
+{
+    uint8_t flags = 0;
+
+    if (r->created) {
+        flags |= RESULT_CREATED;
+    }
+    if (r->has_owner) {
+        flags |= RESULT_OWNER;
+    } else if (r->removed != 0) {
+        flags |= RESULT_REMOVED;
+    }
+    return flags;
+}
+
 static void put_results(struct buf *out, struct verdict_results *results)
 {
     CHECK(results->count >= 1 && results->count <= COMMAND_OPS_MAX);
     buf_put_u8(out, (uint8_t)results->count);
     for (unsigned i = 0; i < results->count; i++) {
         struct verdict_result *r = &results->at[i];
-        uint8_t flags = 0;
 
-        if (r->created) {
-            flags |= RESULT_CREATED;
-        }
-        if (r->has_owner) {
-            flags |= RESULT_OWNER;
-        }
         put_outcome(out, r->err);
-        buf_put_u8(out, flags);
+        buf_put_u8(out, flags_of_result(r));
         if (r->has_owner) {
             code_owner(codec_writer(out), &r->owner);
+        } else if (r->removed != 0) {
+            buf_put_u32(out, r->removed);
         }
     }
 }
@@ -293,8 +305,10 @@ static struct verdict_results *take_results(struct cursor *in)
         r->has_owner = (flags & RESULT_OWNER) != 0;
         if (r->has_owner) {
             code_owner(codec_reader(in), &r->owner);
+        } else if ((flags & RESULT_REMOVED) != 0) {
+            r->removed = cursor_u32(in);
         }
-        if ((flags & ~(unsigned)RESULT_FLAGS_KNOWN) != 0) {
+        if (flags != flags_of_result(r)) {
             in->bad = true;
         }
     }

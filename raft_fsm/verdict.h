@@ -33,6 +33,7 @@ struct verdict_result {
     bool created;       /* put: the name was free before */
     bool has_owner;     /* `owner` is set */
     struct owner owner; /* the entry registered, removed or found; of a value only the revision */
+    uint32_t removed;   /* UNSET_PREFIX: the number of values; never with an owner */
 };
 
 /* A ticket (claims.h): number and nonce. */

@@ -1,16 +1,66 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/utf8.h"
 #include "client/c/base64.h"
 #include "client/c/call.h"
 #include "client/c/local/local.h"
 #include "client/callsign.h"
 
-enum { OP_RESERVED_N = 1, BATCH_RESERVED_N = 3 };
+enum { OP_RESERVED_N = 1, BATCH_RESERVED_N = 3, RANGE_RESERVED_N = 3, LINK_BYTES_MAX = 64 };
 
 static bool is_of_value(const struct callsign_op *op)
 {
     return op->kind >= CALLSIGN_OP_SET && op->kind <= CALLSIGN_OP_CHECK;
+}
+
+static bool is_of_prefix(const struct callsign_op *op)
+{
+    return op->kind == CALLSIGN_OP_CHECK_PREFIX || op->kind == CALLSIGN_OP_UNSET_PREFIX;
+}
+
+static const struct callsign_range *range_of(const struct callsign_op *op)
+{
+    static const struct callsign_range zeros;
+
+    return op->range != NULL ? op->range : &zeros;
+}
+
+/* Whether an optional string is UTF-8 of that length. */
+static bool is_key_part(const char *text, size_t len_min, size_t len_max)
+{
+    size_t len;
+
+    if (text == NULL) {
+        return true;
+    }
+    len = strlen(text);
+    return len >= len_min && len <= len_max && utf8_valid(text, len);
+}
+
+static bool is_range_well_formed(const struct callsign_op *op)
+{
+    const struct callsign_range *range = range_of(op);
+
+    for (unsigned i = 0; i < RANGE_RESERVED_N; i++) {
+        if (range->reserved[i] != 0) {
+            return false;
+        }
+    }
+    if (op->if_absent || op->has_if_revision || op->has_if_owner) {
+        return false;
+    }
+    if (!is_key_part(range->from, 0, CALLSIGN_NAME_MAX)) {
+        return false;
+    }
+    if (op->kind == CALLSIGN_OP_CHECK_PREFIX) {
+        return range->keep_linked == NULL && range->limit == 0;
+    }
+    if (range->count != 0 || range->max_revision != 0) {
+        return false;
+    }
+    return range->limit <= CALLSIGN_PREFIX_MAX &&
+           is_key_part(range->keep_linked, 1, LINK_BYTES_MAX);
 }
 
 static bool is_well_formed(const struct callsign_op *op, uint64_t incarnation)
@@ -26,6 +76,9 @@ static bool is_well_formed(const struct callsign_op *op, uint64_t incarnation)
     if (op->kind != CALLSIGN_OP_SET && (op->value != NULL || op->value_size != 0)) {
         return false;
     }
+    if (op->range != NULL && !is_of_prefix(op)) {
+        return false;
+    }
     switch (op->kind) {
     case CALLSIGN_OP_UNSET:
     case CALLSIGN_OP_GUARD:
@@ -39,9 +92,17 @@ static bool is_well_formed(const struct callsign_op *op, uint64_t incarnation)
         return !op->if_absent;
     case CALLSIGN_OP_CHECK_PREFIX:
     case CALLSIGN_OP_UNSET_PREFIX:
-        break;
+        return is_range_well_formed(op);
     }
     return false;
+}
+
+static bool check_op_name(struct callsign_answer *a, const struct callsign_op *op)
+{
+    if (is_of_prefix(op) && op->name != NULL && op->name[0] == '\0') {
+        return true;
+    }
+    return call_check_name(a, op->name);
 }
 
 static bool check(const struct callsign *c, const struct callsign_batch *batch,
@@ -58,7 +119,7 @@ static bool check(const struct callsign *c, const struct callsign_batch *batch,
     for (size_t i = 0; i < batch->ops_count; i++) {
         char message[CALLSIGN_MESSAGE_MAX];
 
-        if (!call_check_name(a, batch->ops[i].name)) {
+        if (!check_op_name(a, &batch->ops[i])) {
             return false;
         }
         if (!is_well_formed(&batch->ops[i], batch->incarnation)) {
@@ -81,18 +142,48 @@ static bool check(const struct callsign *c, const struct callsign_batch *batch,
     return true;
 }
 
+static void put_range(struct text_buf *body, const struct callsign_op *op)
+{
+    const struct callsign_range *range = range_of(op);
+
+    if (range->from != NULL) {
+        text_put_string(body, ",\"from\":");
+        text_put_json(body, range->from);
+    }
+    if (op->kind == CALLSIGN_OP_CHECK_PREFIX) {
+        call_put_number(body, ",\"count\":", range->count);
+        call_put_number(body, ",\"max_revision\":", range->max_revision);
+    }
+    if (range->keep_linked != NULL) {
+        text_put_string(body, ",\"keep_linked\":");
+        text_put_json(body, range->keep_linked);
+    }
+    if (range->limit != 0) {
+        call_put_number(body, ",\"limit\":", range->limit);
+    }
+}
+
 static void put_op(struct text_buf *body, const struct callsign_op *op)
 {
-    static const char *const kinds[] = {
-        [CALLSIGN_OP_PUT] = "put",     [CALLSIGN_OP_REMOVE] = "remove",
-        [CALLSIGN_OP_GET] = "get",     [CALLSIGN_OP_SET] = "set",
-        [CALLSIGN_OP_UNSET] = "unset", [CALLSIGN_OP_CHECK] = "check",
-        [CALLSIGN_OP_GUARD] = "guard"};
+    static const char *const kinds[] = {[CALLSIGN_OP_PUT] = "put",
+                                        [CALLSIGN_OP_REMOVE] = "remove",
+                                        [CALLSIGN_OP_GET] = "get",
+                                        [CALLSIGN_OP_SET] = "set",
+                                        [CALLSIGN_OP_UNSET] = "unset",
+                                        [CALLSIGN_OP_CHECK] = "check",
+                                        [CALLSIGN_OP_GUARD] = "guard",
+                                        [CALLSIGN_OP_CHECK_PREFIX] = "check_prefix",
+                                        [CALLSIGN_OP_UNSET_PREFIX] = "unset_prefix"};
 
     text_put_string(body, "{\"op\":\"");
     text_put_string(body, kinds[op->kind]);
-    text_put_string(body, is_of_value(op) ? "\",\"key\":" : "\",\"name\":");
+    if (is_of_prefix(op)) {
+        text_put_string(body, "\",\"prefix\":");
+    } else {
+        text_put_string(body, is_of_value(op) ? "\",\"key\":" : "\",\"name\":");
+    }
     text_put_json(body, op->name);
+    put_range(body, op);
     call_put_number(body, ",\"env_id\":", op->env_id);
     if (op->kind == CALLSIGN_OP_PUT || op->has_if_owner) {
         call_put_number(body, ",\"node_id\":", op->node_id);
@@ -128,10 +219,10 @@ static bool parse_result(const struct json_doc *doc, unsigned node, const struct
     r->has_entry = status != 404;
     if (status == 404) {
         r->result = CALLSIGN_NOT_FOUND;
-        return op->kind != CALLSIGN_OP_PUT;
+        return op->kind != CALLSIGN_OP_PUT && !is_of_prefix(op);
     }
     r->result = CALLSIGN_DONE;
-    if (op->kind == CALLSIGN_OP_CHECK && op->if_absent) {
+    if (is_of_prefix(op) || (op->kind == CALLSIGN_OP_CHECK && op->if_absent)) {
         r->has_entry = false;
         return status == 200;
     }
@@ -147,15 +238,17 @@ static bool parse_result(const struct json_doc *doc, unsigned node, const struct
 
 /* Whether there is a valid result for each operation. ret_results may be NULL. */
 static bool parse_results(const struct json_doc *doc, const struct callsign_batch *batch,
-                          struct callsign_op_result *ret_results)
+                          struct callsign_op_result *ret_results, uint64_t *ret_removed)
 {
     unsigned results = json_doc_member(doc, 0, "results");
     struct callsign_op_result seen;
+    uint64_t total = 0;
     size_t n = 0;
 
     for (unsigned i = json_doc_first(doc, results); i != JSON_DOC_NONE;
          i = json_doc_after(doc, results, i)) {
         struct callsign_op_result *result = &seen;
+        uint64_t removed = 0;
 
         if (n == batch->ops_count) {
             return false;
@@ -166,14 +259,23 @@ static bool parse_results(const struct json_doc *doc, const struct callsign_batc
         if (!parse_result(doc, i, &batch->ops[n], result)) {
             return false;
         }
+        if (batch->ops[n].kind == CALLSIGN_OP_UNSET_PREFIX &&
+            !json_doc_u64(doc, i, "removed", &removed)) {
+            return false;
+        }
+        total += removed;
         n++;
     }
-    return n == batch->ops_count;
+    if (n != batch->ops_count) {
+        return false;
+    }
+    *ret_removed = total;
+    return true;
 }
 
 static bool take(struct call *call, const void *data)
 {
-    return parse_results(&call->from->doc, data, NULL);
+    return parse_results(&call->from->doc, data, NULL, &call->answer->removed);
 }
 
 /* Reads the index of the refused operation. A refusal without one is not from callsign. */
@@ -195,6 +297,12 @@ static void take_refusal(const struct call *call, size_t count, size_t *ret_inde
         (void)call_finish(a, CALLSIGN_FAILED, "bad_answer",
                           "the batch was refused, but the response names no operation");
     }
+}
+
+/* The operations were checked here, so a replica that cannot read them is an older one. */
+static bool lacks_prefixes(const struct call *call)
+{
+    return call->request.http.is_optional && strcmp(call->answer->code, "bad_json") == 0;
 }
 
 enum callsign_result callsign_batch(struct callsign *c, const struct callsign_batch *batch,
@@ -221,12 +329,17 @@ enum callsign_result callsign_batch(struct callsign *c, const struct callsign_ba
         }
         put_op(call.body, &batch->ops[i]);
         call.request.is_ordered |= batch->ops[i].kind == CALLSIGN_OP_GUARD;
+        call.request.http.is_optional |= is_of_prefix(&batch->ops[i]);
     }
     text_put_string(call.body, "]}");
     if (call_send(&call, "POST", TRANSPORT_KEYED, take, batch) == CALLSIGN_DONE) {
-        (void)parse_results(&call.from->doc, batch, ret_results);
+        (void)parse_results(&call.from->doc, batch, ret_results, &ret_answer->removed);
     } else if (ret_answer->result == CALLSIGN_REFUSED) {
         take_refusal(&call, batch->ops_count, ret_refused_index);
+    } else if (lacks_prefixes(&call)) {
+        (void)call_finish(
+            ret_answer, CALLSIGN_UNAVAILABLE, "upgrade_in_progress",
+            "operations on prefixes need release 0.7.0 on all replicas: upgrade them");
     }
     return call_end(&call);
 }

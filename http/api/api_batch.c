@@ -30,6 +30,13 @@ struct op_body {
     struct json_value key;
     struct json_value value;
     struct json_value token;
+    /* Only operations on prefixes read these. */
+    struct json_value prefix;
+    struct json_value from;
+    struct json_value count;
+    struct json_value max_revision;
+    struct json_value keep_linked;
+    struct json_value limit;
 };
 
 enum {
@@ -44,6 +51,13 @@ enum {
     OP_KEY = 1 << 8,
     OP_VALUE = 1 << 9,
     OP_TOKEN = 1 << 10,
+    OP_PREFIX = 1 << 11,
+    OP_FROM = 1 << 12,
+    OP_COUNT = 1 << 13,
+    OP_MAX_REVISION = 1 << 14,
+    OP_KEEP_LINKED = 1 << 15,
+    OP_LIMIT = 1 << 16,
+    OP_RANGE = OP_PREFIX | OP_FROM | OP_COUNT | OP_MAX_REVISION | OP_KEEP_LINKED | OP_LIMIT,
     OP_OWNER = OP_NODE_ID | OP_PROCESS_ID,
     OP_ENTRY = OP_OWNER | OP_NAME | OP_ENV_ID,
 };
@@ -60,6 +74,12 @@ static const struct json_member op_members[] = {
     {"key", JSON_VALUE, offsetof(struct op_body, key)},
     {"value", JSON_VALUE, offsetof(struct op_body, value)},
     {"token", JSON_VALUE, offsetof(struct op_body, token)},
+    {"prefix", JSON_VALUE, offsetof(struct op_body, prefix)},
+    {"from", JSON_VALUE, offsetof(struct op_body, from)},
+    {"count", JSON_VALUE, offsetof(struct op_body, count)},
+    {"max_revision", JSON_VALUE, offsetof(struct op_body, max_revision)},
+    {"keep_linked", JSON_VALUE, offsetof(struct op_body, keep_linked)},
+    {"limit", JSON_VALUE, offsetof(struct op_body, limit)},
     /* Misplaced guards. They are listed so that operations on values can refuse them. */
     {"lock", JSON_ANY, 0},
     {"guard", JSON_ANY, 0},
@@ -102,13 +122,16 @@ struct reading {
     size_t values_size; /* those of all operations */
     bool needs_values;  /* the command is a COMMAND_VALUES */
     bool lacks_owner;   /* an operation has no node_id and process_id */
+    /* The strings of the current operation's range. */
+    char from[COMMAND_NAME_MAX];
+    char link[COMMAND_LINK_MAX];
 };
 
 /* --- Reading the operations ----------------------------------------------- */
 
 static bool text_is(const struct json_text *text, const char *wanted)
 {
-    char word[8];
+    char word[16];
     size_t len;
 
     return json_text_copy(text, word, sizeof(word), &len) && len == strlen(wanted) &&
@@ -121,9 +144,15 @@ static bool read_kind(const struct op_body *body, enum command_op *ret_op)
     static const struct {
         const char *word;
         enum command_op op;
-    } kinds[] = {{"put", COMMAND_PUT},    {"remove", COMMAND_REMOVE}, {"get", COMMAND_GET},
-                 {"set", COMMAND_SET},    {"unset", COMMAND_UNSET},   {"check", COMMAND_CHECK},
-                 {"guard", COMMAND_GUARD}};
+    } kinds[] = {{"put", COMMAND_PUT},
+                 {"remove", COMMAND_REMOVE},
+                 {"get", COMMAND_GET},
+                 {"set", COMMAND_SET},
+                 {"unset", COMMAND_UNSET},
+                 {"check", COMMAND_CHECK},
+                 {"guard", COMMAND_GUARD},
+                 {"check_prefix", COMMAND_CHECK_PREFIX},
+                 {"unset_prefix", COMMAND_UNSET_PREFIX}};
 
     for (unsigned i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++) {
         if (text_is(&body->op, kinds[i].word)) {
@@ -201,11 +230,80 @@ static const char *check_value_members(const struct command *op, const struct op
     return NULL;
 }
 
+/* Copies a part of a key, which may be empty. Returns false if it is not valid or does not fit. */
+static bool copy_key_part(const struct json_value *value, char *to, size_t size, size_t *ret_len)
+{
+    if (value->type != JSON_TYPE_STRING || !json_text_copy(&value->text, to, size, ret_len)) {
+        return false;
+    }
+    return *ret_len == 0 || command_name_valid(to, *ret_len);
+}
+
+static const char *read_prefix_check(const struct op_body *body, uint32_t seen,
+                                     struct command_range *range)
+{
+    if (seen != (OP_COUNT | OP_MAX_REVISION)) {
+        return "a check_prefix takes prefix, count and max_revision, and may have from and env_id";
+    }
+    if (!json_parse_id(&body->count, &range->count) ||
+        !json_parse_id(&body->max_revision, &range->max_revision)) {
+        return "count and max_revision must be integers from 0 to 18446744073709551615";
+    }
+    return NULL;
+}
+
+static const char *read_prefix_unset(struct reading *r, uint32_t seen, struct command_range *range)
+{
+    if ((seen & ~(OP_KEEP_LINKED | OP_LIMIT)) != 0) {
+        return "an unset_prefix takes only prefix, from, keep_linked, limit and env_id";
+    }
+    if ((seen & OP_KEEP_LINKED) != 0) {
+        const bool is_valid =
+            copy_key_part(&r->body.keep_linked, r->link, sizeof(r->link), &range->link_len);
+
+        if (!is_valid || range->link_len == 0) {
+            return "keep_linked must be 1 to 64 bytes of UTF-8 without NUL";
+        }
+    }
+    if ((seen & OP_LIMIT) != 0) {
+        const bool is_number = json_parse_id(&r->body.limit, &range->limit);
+
+        if (!is_number || range->limit < 1 || range->limit > COMMAND_RANGE_MAX) {
+            return "limit must be 1 to 10000";
+        }
+    }
+    return NULL;
+}
+
+/* Like read_members(), for an operation on a prefix. */
+static const char *read_range(struct reading *r, uint32_t seen, struct command *op)
+{
+    const uint32_t specific = seen & ~(OP_OP | OP_ENV_ID | OP_PREFIX | OP_FROM);
+    struct command_range *range = &op->range;
+
+    *range = (struct command_range){.from = r->from, .link = r->link};
+    if ((seen & OP_PREFIX) == 0 || r->body.prefix.type != JSON_TYPE_STRING) {
+        return "it takes a prefix, which may be empty";
+    }
+    if ((seen & OP_FROM) != 0 &&
+        !copy_key_part(&r->body.from, r->from, sizeof(r->from), &range->from_len)) {
+        return "from must be up to 1024 bytes of UTF-8 without NUL";
+    }
+    if (op->op == COMMAND_CHECK_PREFIX) {
+        return read_prefix_check(&r->body, specific, range);
+    }
+    return read_prefix_unset(r, specific, range);
+}
+
 /* Sets the conditions of any operation. Returns what is wrong with its members, or NULL. */
-static const char *read_members(const struct reading *r, uint32_t seen, struct command *op)
+static const char *read_members(struct reading *r, uint32_t seen, struct command *op)
 {
     uint64_t token;
 
+    if (command_is_of_prefix(op->op)) {
+        return read_range(r, seen, op);
+    }
+    seen &= ~(uint32_t)OP_RANGE;
     if (op->op == COMMAND_GUARD) {
         if ((seen & ~OP_ENV_ID) != (OP_OP | OP_NAME | OP_TOKEN) ||
             !json_parse_id(&r->body.token, &token)) {
@@ -234,17 +332,35 @@ static enum err read_contents(struct reading *r, struct command *op, const char 
     return ERR_OK;
 }
 
+/* Copies the name, key or prefix. Returns false if it is not valid. */
+static bool read_op_name(struct reading *r, struct command *op)
+{
+    const struct json_text *text = &r->body.name;
+    const size_t size = sizeof(r->x->name_buffer);
+    char *name = r->x->name_buffer;
+
+    if (command_is_of_prefix(op->op)) {
+        return copy_key_part(&r->body.prefix, name, size, &op->name_len);
+    }
+    if (command_is_of_value(op->op)) {
+        text = &r->body.key.text;
+    }
+    if (!json_text_copy(text, name, size, &op->name_len)) {
+        return false;
+    }
+    return command_name_valid(name, op->name_len);
+}
+
 static enum err read_op(struct reading *r, uint32_t seen, struct command *ret_op,
                         const char **ret_why)
 {
     const struct op_body *body = &r->body;
     const struct query *query = &r->x->query;
-    const struct json_text *text = &body->name;
-    char *name = r->x->name_buffer;
-    struct command op = {.env_id = body->env_id, .name = name};
+    struct command op = {.env_id = body->env_id, .name = r->x->name_buffer};
 
     if ((seen & OP_OP) == 0 || !read_kind(body, &op.op)) {
-        *ret_why = "op is not put, remove, get, set, unset, check or guard";
+        *ret_why =
+            "op is not put, remove, get, set, unset, check, guard, check_prefix or unset_prefix";
         return ERR_BAD_JSON;
     }
     *ret_why = read_members(r, seen, &op);
@@ -266,11 +382,7 @@ static enum err read_op(struct reading *r, uint32_t seen, struct command *ret_op
         *ret_why = "env_id is not the one in the query";
         return ERR_BAD_REQUEST;
     }
-    if (command_is_of_value(op.op)) {
-        text = &body->key.text;
-    }
-    if (!json_text_copy(text, name, sizeof(r->x->name_buffer), &op.name_len) ||
-        !command_name_valid(op.name, op.name_len)) {
+    if (!read_op_name(r, &op)) {
         *ret_why = err_text(ERR_BAD_NAME);
         return ERR_BAD_NAME;
     }
@@ -389,7 +501,9 @@ static void put_result(struct buf *out, const struct command *op, const struct v
 {
     buf_put_string(out, "{\"status\":");
     buf_put_decimal(out, (uint64_t)status_of(r));
-    if (r->has_owner && command_is_of_value(op->op)) {
+    if (op->op == COMMAND_UNSET_PREFIX) {
+        json_put_number(out, ",\"removed\":", r->removed);
+    } else if (r->has_owner && command_is_of_value(op->op)) {
         json_put_number(out, ",\"revision\":", r->owner.revision);
     } else if (r->has_owner) {
         struct entry e = make_entry(op, &r->owner);

@@ -513,13 +513,18 @@ void registry_tree_replace(struct registry_tree *t, struct record *r)
     }
 }
 
-void registry_tree_remove(struct registry_tree *t, const struct record_key *k, uint64_t revision)
+struct record *registry_tree_remove(struct registry_tree *t, const struct record_key *k,
+                                    uint64_t revision)
 {
     struct tree_path p;
     const bool found = descend(t, k, revision, &p);
+    const struct tree_step *leaf = &p.steps[p.depth - 1];
+    struct record *removed;
 
     CHECK(found);
+    removed = leaf->node->records[leaf->at];
     remove_at(t, &p, revision);
+    return removed;
 }
 
 static bool on_first(void *data, const struct record *r)

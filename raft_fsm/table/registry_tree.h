@@ -47,8 +47,9 @@ void registry_tree_append(struct registry_tree *t, struct record *r);
 /* Replaces the record with the same key. */
 void registry_tree_replace(struct registry_tree *t, struct record *r);
 
-/* Removes the record with that key, which must be in the tree. `revision` is that of the change. */
-void registry_tree_remove(struct registry_tree *t, const struct record_key *k, uint64_t revision);
+/* Removes and returns the record with that key, which must be in the tree. `revision` is that of the change. */
+struct record *registry_tree_remove(struct registry_tree *t, const struct record_key *k,
+                                    uint64_t revision);
 
 /* Returns the first record that is not before `from`, or NULL. `from` may be NULL. */
 const struct record *registry_tree_first(const struct registry_tree *t,

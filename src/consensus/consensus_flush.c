@@ -105,6 +105,22 @@ static bool has_next(const struct consensus *c)
     return LIST_ENTRY(c->queue.next, struct proposal, link)->first || !consensus_must_raise(c);
 }
 
+/* Estimates the work of the last command of an entry that has `entry_bytes` so far. */
+static unsigned estimate_tickets(const struct consensus *c, const struct command *command,
+                                 size_t entry_bytes)
+{
+    const struct registry *r = c->fsm.registry;
+    size_t pending_bytes = c->window.bytes + entry_bytes;
+    unsigned values;
+
+    /* A restore, or the entries of an earlier leader, may add any number of values. */
+    if (restore_is_open(&c->fsm.restore) || !consensus_leads_for_sure(c)) {
+        pending_bytes = SIZE_MAX;
+    }
+    values = registry_estimate_prefixes(r, command, pending_bytes);
+    return registry_locks_estimate(r, command) + values / WINDOW_VALUES_PER_TICKET;
+}
+
 /* Encodes as many waiting proposals as one entry takes and binds them to `f`. Returns the
  * estimate of the tickets that they change. */
 static unsigned fill(struct consensus *c, struct consensus_flight *f, struct raft_buffer *ret_entry)
@@ -137,7 +153,7 @@ static unsigned fill(struct consensus *c, struct consensus_flight *f, struct raf
         if (!add_command(c, f, &batch, command)) {
             break;
         }
-        tickets += registry_locks_estimate(c->fsm.registry, command);
+        tickets += estimate_tickets(c, command, out.len);
         list_remove(&p->link);
         c->queued--;
         p->slot = &f->slots[f->count - 1];

@@ -12,7 +12,8 @@
  *   3. Nothing is added while the oldest entry is overdue. A leader that has lost its majority
  *      keeps later writes in its queue, where they certainly had no effect.
  *   4. No command is added once those in flight change WINDOW_TICKETS_MAX tickets of locks. A
- *      replica may have to apply them all in one iteration.
+ *      replica may have to apply them all in one iteration. The values that operations on
+ *      prefixes visit count as tickets too.
  *
  * Threads: the core thread. Memory: none of its own.
  */
@@ -26,13 +27,14 @@
 enum {
     WINDOW_ENTRIES_MAX = 32,
     WINDOW_TICKETS_MAX = 8192, /* each takes a few microseconds */
+    WINDOW_VALUES_PER_TICKET = 2,
 };
 
 struct window_entry {
     uint64_t submitted_ms;
     unsigned commands;
     size_t bytes;
-    unsigned tickets; /* registry_locks_estimate() of its commands */
+    unsigned tickets; /* the estimated work of its commands */
 };
 
 /* A new window is all zeros. */
