@@ -156,6 +156,8 @@ static void add_own(struct head *h, const char *name, const char *value)
         h->wants_pings = true;
     } else if (strcasecmp(name, "Callsign-Names-Only") == 0) {
         h->names_only = true;
+    } else if (strcasecmp(name, "Callsign-Keys-Only") == 0) {
+        h->keys_only = true;
     }
 }
 

@@ -38,6 +38,7 @@ struct head {
     bool accepts_events; /* Accept has text/event-stream, as browsers send it for an EventSource */
     bool wants_pings;    /* the client asked for pings with Callsign-Ping */
     bool names_only;     /* the request has Callsign-Names-Only */
+    bool keys_only;      /* the request has Callsign-Keys-Only */
     bool asks_members;   /* the request has Callsign-Members */
     uint64_t content_length;
     const char *host;   /* NULL if absent */

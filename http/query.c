@@ -10,12 +10,13 @@
 #include "http/position.h"
 #include "http/uri.h"
 #include "restore_floor.h"
+#include "values_link.h"
 
 enum { ENV_ID_DEFAULT = 1, LIMIT_DEFAULT = 100 };
 
 struct param {
     const char *key;
-    unsigned bit;
+    uint64_t bit;
     enum err err;  /* the error for a malformed value */
     size_t offset; /* where a number or a boolean is stored in struct query */
     const char *why;
@@ -68,6 +69,10 @@ static const struct param params[] = {
      "values= is neither true nor false"},
     {"keys_only", QUERY_KEYS_ONLY, ERR_BAD_QUERY, FIELD(keys_only),
      "keys_only= is neither true nor false"},
+    {"separator", QUERY_SEPARATOR, ERR_BAD_QUERY, 0,
+     "separator= is not 1 to 64 bytes of percent-encoded UTF-8 without NUL"},
+    {"linked", QUERY_LINKED, ERR_BAD_QUERY, 0,
+     "linked= is not 1 to 64 bytes of percent-encoded UTF-8 without NUL"},
     {"attributes", QUERY_NODE_ATTRIBUTES, ERR_BAD_QUERY, FIELD(with_attributes),
      "attributes= is neither true nor false"},
     {"cursor", QUERY_CURSOR, ERR_BAD_QUERY, 0,
@@ -150,6 +155,34 @@ static bool read_boolean(const char *value, size_t len, bool *ret_is_true)
     return *ret_is_true || equals(value, len, "false");
 }
 
+static bool read_string(const struct param *p, const char *value, size_t len, struct query *q)
+{
+    const bool is_name = command_name_valid(value, len);
+
+    switch (p->bit) {
+    case QUERY_LOCK:
+        q->lock = value;
+        q->lock_len = len;
+        return is_name;
+    case QUERY_PREFIX:
+        q->prefix = value;
+        q->prefix_len = len;
+        return is_name || len == 0;
+    case QUERY_SEPARATOR:
+        q->separator = value;
+        q->separator_len = len;
+        return is_name && len <= VALUES_LINK_MAX;
+    case QUERY_LINKED:
+        q->linked = value;
+        q->linked_len = len;
+        return is_name && len <= VALUES_LINK_MAX;
+    default:
+        q->name = value;
+        q->name_len = len;
+        return is_name;
+    }
+}
+
 static bool read_value(const struct param *p, char *value, size_t len, struct query *q)
 {
     uint64_t number;
@@ -160,17 +193,11 @@ static bool read_value(const struct param *p, char *value, size_t len, struct qu
     switch (p->bit) {
     case QUERY_NAME:
     case QUERY_KEY:
-        q->name = value;
-        q->name_len = len;
-        return command_name_valid(value, len);
     case QUERY_LOCK:
-        q->lock = value;
-        q->lock_len = len;
-        return command_name_valid(value, len);
     case QUERY_PREFIX:
-        q->prefix = value;
-        q->prefix_len = len;
-        return len == 0 || command_name_valid(value, len);
+    case QUERY_SEPARATOR:
+    case QUERY_LINKED:
+        return read_string(p, value, len, q);
     case QUERY_CURSOR:
         q->after = value;
         return cursor_text_read(value, len, &q->after_len);
@@ -220,7 +247,7 @@ static bool read_value(const struct param *p, char *value, size_t len, struct qu
     }
 }
 
-static enum err read_pair(struct uri_pair *pair, unsigned taken, struct query *q,
+static enum err read_pair(struct uri_pair *pair, uint64_t taken, struct query *q,
                           const char **ret_why)
 {
     const struct param *p;
@@ -253,7 +280,7 @@ static enum err read_pair(struct uri_pair *pair, unsigned taken, struct query *q
 
 /* consistency=, at_least= and after= exclude each other, except that a stream of stale data can
  * resume. */
-static enum err check_consistency(struct query *q, unsigned taken, const char **ret_why)
+static enum err check_consistency(struct query *q, uint64_t taken, const char **ret_why)
 {
     const bool is_stale_stream = (taken & QUERY_EVENT_IDS) != 0 && q->consistency == SERVICE_STALE;
 
@@ -273,7 +300,7 @@ static enum err check_consistency(struct query *q, unsigned taken, const char **
     return ERR_OK;
 }
 
-enum err query_read(struct uri *uri, unsigned taken, struct query *ret_query, const char **ret_why)
+enum err query_read(struct uri *uri, uint64_t taken, struct query *ret_query, const char **ret_why)
 {
     struct query q = {.consistency = SERVICE_LINEARIZABLE};
     struct uri_pair pair;

@@ -57,10 +57,14 @@ enum {
     QUERY_KEY = 1U << 31, /* stored in `name` */
 };
 
+/* These do not fit into an enum. */
+#define QUERY_SEPARATOR (UINT64_C(1) << 32)
+#define QUERY_LINKED    (UINT64_C(1) << 33)
+
 enum { QUERY_WAIT_MAX = 30 };
 
 struct query {
-    unsigned seen; /* the QUERY_* flags of the parameters that are present */
+    uint64_t seen; /* the QUERY_* flags of the parameters that are present */
     const char *name;
     size_t name_len;
     uint64_t env_id;
@@ -72,6 +76,10 @@ struct query {
     size_t prefix_len;
     const char *after; /* the name in cursor= */
     size_t after_len;
+    const char *separator;
+    size_t separator_len;
+    const char *linked;
+    size_t linked_len;
     const char *lock; /* the name of the lock that guards a write */
     size_t lock_len;
     uint64_t token;          /* its fencing token */
@@ -101,7 +109,7 @@ struct query {
 /* Reads all parameters of `uri`, whose query is consumed and decoded in place. `taken` has the
  * QUERY_* flags of the parameters that the route accepts. On failure, returns ERR_BAD_QUERY,
  * ERR_BAD_NAME or ERR_BAD_ID, and sets *ret_why to a static message. */
-enum err query_read(struct uri *uri, unsigned taken, struct query *ret_query, const char **ret_why);
+enum err query_read(struct uri *uri, uint64_t taken, struct query *ret_query, const char **ret_why);
 
 /* Returns the environment of the query; 1 if it has none. */
 uint64_t query_env_id(const struct query *q);

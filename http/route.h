@@ -13,6 +13,7 @@
 
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdint.h>
 
 #include "base/err.h"
 #include "http/token.h"
@@ -53,7 +54,7 @@ struct route {
     const char *pattern; /* the label in metrics and logs */
     const char *method;
     enum route_kind kind;
-    unsigned params;               /* the QUERY_* it accepts */
+    uint64_t params;               /* the QUERY_* it accepts */
     const struct route_body *body; /* NULL: a body is refused or, for GET, ignored */
     /* Answers, or fills in x->request and calls exchange_ask(). */
     void (*handle)(struct exchange *x);

@@ -35,7 +35,16 @@ void value_put_bytes(struct buf *out, const void *bytes, size_t size)
 
 void value_put(struct buf *out, const struct value *v)
 {
+    value_put_in_folder(out, v, 0);
+}
+
+void value_put_in_folder(struct buf *out, const struct value *v, size_t folder_len)
+{
     value_put_fields(out, v);
+    if (folder_len > 0) {
+        buf_put_string(out, ",\"folder\":");
+        json_put_text(out, v->key, folder_len);
+    }
     json_put_number(out, ",\"size\":", v->size);
     if (v->bytes != NULL) {
         value_put_bytes(out, v->bytes, v->size);

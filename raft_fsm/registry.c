@@ -18,6 +18,7 @@
 #include "registry_internal.h"
 #include "table/siphash.h"
 #include "table/slab.h"
+#include "values_link.h"
 
 /* This hash key is public and part of the format, because every replica has to get the same
  * digest. */
@@ -198,6 +199,14 @@ bool registry_find_value(const struct registry *r, uint64_t env_id, const char *
                          struct value *ret_value)
 {
     return values_find(&r->values, &(struct record_key){env_id, key, key_len}, ret_value);
+}
+
+bool registry_value_is_linked(const struct registry *r, const struct value *v, const char *link,
+                              size_t link_len)
+{
+    const struct record_key key = {v->env_id, v->key, v->key_len};
+
+    return values_link_exists(&r->values, &key, link, link_len);
 }
 
 uint64_t registry_values_count(const struct registry *r)

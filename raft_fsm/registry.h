@@ -101,6 +101,10 @@ uint64_t registry_entries_bytes(const struct registry *r);
 bool registry_find_value(const struct registry *r, uint64_t env_id, const char *key, size_t key_len,
                          struct value *ret_value);
 
+/* Whether the value is linked by that string (values_link.h). */
+bool registry_value_is_linked(const struct registry *r, const struct value *v, const char *link,
+                              size_t link_len);
+
 /* The number of values, and how much of their quota they take (values.h). */
 uint64_t registry_values_count(const struct registry *r);
 uint64_t registry_values_bytes(const struct registry *r);

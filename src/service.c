@@ -464,6 +464,24 @@ size_t service_page_texts_bytes(const struct service_list *list)
     return MIN(list->limit * each, SERVICE_PAGE_NAMES_MAX);
 }
 
+size_t service_folder_len(const struct service_list *list, const char *key, size_t key_len)
+{
+    const size_t start = list->prefix_len;
+    const char *found;
+
+    if (list->separator_len == 0 || key_len <= start) {
+        return 0;
+    }
+    if (start > 0 && memcmp(key, list->prefix, start) != 0) {
+        return 0;
+    }
+    found = memmem(key + start, key_len - start, list->separator, list->separator_len);
+    if (found == NULL) {
+        return 0;
+    }
+    return (size_t)(found - key) + list->separator_len;
+}
+
 size_t service_page_bytes(const struct service_list *list)
 {
     size_t each = sizeof(struct entry);

@@ -183,6 +183,10 @@ struct service_list {
     size_t prefix_len;
     const char *after; /* only names after this one */
     size_t after_len;
+    const char *separator; /* VALUES: only the first value of each folder */
+    size_t separator_len;
+    const char *linked; /* VALUES, without a separator: only linked values (values_link.h) */
+    size_t linked_len;
     bool by_node; /* only the names that `node_id` holds */
     uint64_t node_id;
     bool unleased;        /* only names of nodes that never had a lease */
@@ -238,12 +242,19 @@ size_t service_page_bytes(const struct service_list *list);
 enum {
     SERVICE_VALUE_BYTES_MAX = COMMAND_NAME_MAX + VALUE_SIZE_MAX, /* one value with its key */
     SERVICE_VALUES_BYTES_MAX = 1 << 20,                          /* those of a page */
+    SERVICE_VALUES_EXAMINED_MAX = 10000,                         /* values examined for a page */
 };
 
-/* A page of values, in one allocation. It is empty only if it is the last one. */
+/* Returns the length of the key's folder, which ends with the first separator after the prefix.
+ * Returns 0 if the key is in no folder of that list. */
+size_t service_folder_len(const struct service_list *list, const char *key, size_t key_len);
+
+/* A page of values, in one allocation. Without `linked`, only the last page can be empty. */
 struct service_values {
     unsigned count;
     bool more;
+    const char *last; /* the last key that was listed or left out; the next page begins after it */
+    size_t last_len;
     struct value at[];
 };
 

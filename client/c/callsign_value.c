@@ -1,15 +1,11 @@
-/* Reads, sets and removes one value, and lists values. */
+/* Reads, sets and removes one value. */
 #include <string.h>
 
 #include "client/c/call.h"
 #include "client/c/value_doc.h"
 #include "client/callsign.h"
 
-enum {
-    CURSOR_MAX = 2 * CALLSIGN_NAME_MAX + 8, /* a key and some numbers, in base64 */
-    RESERVED_N = 4,
-    LIST_RESERVED_N = 2,
-};
+enum { RESERVED_N = 4 };
 
 static void put_key(struct text_buf *target, const char *key, uint64_t env_id)
 {
@@ -135,98 +131,4 @@ enum callsign_result callsign_value_remove(struct callsign *c,
                                            struct callsign_answer *ret_answer)
 {
     return change_value(c, change, false, ret_answer);
-}
-
-/* --- Lists --------------------------------------------------------------------------- */
-
-/* The position in a list of values. */
-struct value_place {
-    char cursor[CURSOR_MAX];          /* of the next page; "" before the first and after the last */
-    char last[CALLSIGN_NAME_MAX + 1]; /* the last key so far; "": none */
-};
-
-struct value_page {
-    uint64_t env_id;
-    const char *prefix;
-    struct value_place start;
-    struct value_place *end; /* set by take_value_page() */
-};
-
-/* Checks a page before its values are visited. The keys must rise, and only the last page may be
- * empty, so that a faulty server cannot cause an endless list. */
-static bool take_value_page(struct call *call, const void *data)
-{
-    const struct value_page *page = data;
-    const struct json_doc *doc = &call->from->doc;
-    const unsigned values = json_doc_member(doc, 0, "values");
-    const unsigned first = json_doc_first(doc, values);
-    struct value_place *end = page->end;
-    char key[CALLSIGN_NAME_MAX + 1];
-
-    if (values == JSON_DOC_NONE || doc->nodes[values].type != JSON_TYPE_ARRAY ||
-        !call->from->has_revision) {
-        return false;
-    }
-    *end = page->start;
-    for (unsigned i = first; i != JSON_DOC_NONE; i = json_doc_after(doc, values, i)) {
-        if (!value_doc_read_key(doc, i, page->env_id, key)) {
-            return false;
-        }
-        if (strcmp(key, end->last) <= 0 || strncmp(key, page->prefix, strlen(page->prefix)) != 0) {
-            return false;
-        }
-        memcpy(end->last, key, strlen(key) + 1);
-    }
-    end->cursor[0] = '\0';
-    if (json_doc_member(doc, 0, "next") == JSON_DOC_NONE) {
-        return true;
-    }
-    return first != JSON_DOC_NONE && json_doc_string(doc, 0, "next", end->cursor, CURSOR_MAX);
-}
-
-static void put_value_page(struct text_buf *target, const struct callsign_value_list *list,
-                           const struct value_page *page)
-{
-    call_put_number(target, "/api/values?limit=1000&env_id=", list->env_id);
-    call_put_text(target, "&prefix=", page->prefix);
-    if (list->keys_only) {
-        text_put_string(target, "&keys_only=true");
-    }
-    if (page->start.cursor[0] != '\0') {
-        call_put_text(target, "&cursor=", page->start.cursor);
-    }
-    call_put_consistency(target, list->consistency, list->at_least);
-}
-
-enum callsign_result callsign_value_list(struct callsign *c, const struct callsign_value_list *list,
-                                         callsign_value_cb visit, void *data,
-                                         struct callsign_answer *ret_answer)
-{
-    struct value_place end = {.cursor = ""};
-    struct value_page page = {.env_id = list->env_id, .prefix = "", .end = &end};
-    struct call call;
-    bool more;
-
-    if (!call_check(c, ret_answer, list->reserved, LIST_RESERVED_N)) {
-        return ret_answer->result;
-    }
-    if (list->prefix != NULL) {
-        page.prefix = list->prefix;
-    }
-    if (page.prefix[0] != '\0' && !call_check_name(ret_answer, page.prefix)) {
-        return ret_answer->result;
-    }
-    do {
-        if (!call_begin(&call, c, list->timeout_ms, ret_answer)) {
-            break;
-        }
-        page.start = end;
-        put_value_page(call.target, list, &page);
-        more = false;
-        if (call_send(&call, "GET", TRANSPORT_READ, take_value_page, &page) == CALLSIGN_DONE) {
-            more = value_doc_visit(&call, list->keys_only, visit, data);
-        }
-        (void)end_value_call(&call);
-    } while (more && end.cursor[0] != '\0');
-    return ret_answer->result;
 }

@@ -7,27 +7,46 @@
 #include "client/c/watch.h"
 #include "client/callsign.h"
 
+static void run_in_caller(struct watch *w, callsign_event_cb on_event, void *data)
+{
+    struct cancel_waiter waiter;
+
+    if (!watch_check(w->c, w->wanted, w->answer)) {
+        return;
+    }
+    w->on_event = on_event;
+    w->data = data;
+    cancel_enter(w->c->cancel, &waiter, watch_stop, w);
+    if (!cancel_is_set(w->c->cancel)) {
+        (void)watch_run(w);
+    }
+    cancel_leave(&waiter);
+    if (w->answer->result == CALLSIGN_DONE && cancel_is_set(w->c->cancel)) {
+        (void)call_finish_cancelled(w->answer);
+    }
+}
+
 enum callsign_result callsign_watch(struct callsign *c, const struct callsign_watch *watch,
                                     callsign_event_cb on_event, void *data,
                                     struct callsign_answer *ret_answer)
 {
-    struct cancel_waiter waiter;
     struct watch w;
 
-    if (!watch_check(c, watch, ret_answer)) {
-        return ret_answer->result;
-    }
     watch_init(&w, c, watch, ret_answer);
-    w.on_event = on_event;
-    w.data = data;
-    cancel_enter(c->cancel, &waiter, watch_stop, &w);
-    if (!cancel_is_set(c->cancel)) {
-        (void)watch_run(&w);
-    }
-    cancel_leave(&waiter);
-    if (ret_answer->result == CALLSIGN_DONE && cancel_is_set(c->cancel)) {
-        (void)call_finish_cancelled(ret_answer);
-    }
+    run_in_caller(&w, on_event, data);
+    watch_fini(&w);
+    return ret_answer->result;
+}
+
+enum callsign_result callsign_watch_keys(struct callsign *c, const struct callsign_watch *watch,
+                                         callsign_event_cb on_event, void *data,
+                                         struct callsign_answer *ret_answer)
+{
+    struct watch w;
+
+    watch_init(&w, c, watch, ret_answer);
+    w.keys_only = true;
+    run_in_caller(&w, on_event, data);
     watch_fini(&w);
     return ret_answer->result;
 }

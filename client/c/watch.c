@@ -181,7 +181,7 @@ static uint64_t parse_mark(const struct json_doc *doc)
     return mark;
 }
 
-static bool parse_value_event(struct event_stream *s)
+static bool parse_contents(struct event_stream *s)
 {
     struct callsign_event *e = &s->event;
 
@@ -192,6 +192,17 @@ static bool parse_value_event(struct event_stream *s)
     }
     e->value = text_string(&s->value);
     e->value_size = s->value.len;
+    return true;
+}
+
+static bool parse_value_event(struct event_stream *s)
+{
+    struct callsign_event *e = &s->event;
+
+    /* Replicas before release 0.7.0 send the contents in any case. */
+    if (!s->watch->keys_only && !parse_contents(s)) {
+        return false;
+    }
     e->entry = (struct callsign_entry){.revision = e->revision};
     return json_doc_u64(&s->doc, 0, "env_id", &e->entry.env_id) &&
            json_doc_string(&s->doc, 0, "key", e->entry.name, sizeof(e->entry.name));
@@ -492,6 +503,7 @@ static enum channel_attempt follow_one(struct event_stream *s, struct channel *c
     struct channel_request request = {.method = "GET",
                                       .target = text_string(channel_target(ch)),
                                       .condition = s->has_place && s->mark != 0 ? header : NULL,
+                                      .keys_only = s->watch->keys_only,
                                       .sink = on_bytes,
                                       .data = s,
                                       .idle_ms = s->watch->idle_ms};

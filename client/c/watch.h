@@ -26,6 +26,7 @@ struct watch {
     struct trouble *trouble; /* `own_trouble`, or that of a mirror */
     struct trouble own_trouble;
     uint64_t idle_ms; /* after this time without an event the connection is closed */
+    bool keys_only;   /* events have no contents */
     atomic_bool stopping;
     pthread_mutex_t lock;    /* protects `channel` */
     struct channel *channel; /* for watch_stop(); NULL: none */

@@ -298,7 +298,7 @@ void api_registry_put_answer(struct exchange *x)
 void api_registry_delete(struct exchange *x)
 {
     struct command *c = &x->request.command;
-    unsigned guard = x->query.seen & (QUERY_NODE_ID | QUERY_PROCESS_ID);
+    uint64_t guard = x->query.seen & (QUERY_NODE_ID | QUERY_PROCESS_ID);
 
     c->op = COMMAND_REMOVE;
     if (x->name == NULL) {

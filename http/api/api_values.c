@@ -42,11 +42,14 @@ static void set_read_headers(struct exchange *x)
 
 void api_values_get(struct exchange *x)
 {
+    const uint64_t list_params =
+        QUERY_PREFIX | QUERY_LIMIT | QUERY_CURSOR | QUERY_SEPARATOR | QUERY_LINKED;
     bool match;
 
-    if ((x->query.seen & (QUERY_PREFIX | QUERY_LIMIT | QUERY_CURSOR)) != 0 || x->query.keys_only) {
+    if ((x->query.seen & list_params) != 0 || x->query.keys_only) {
         exchange_refuse(x, ERR_BAD_QUERY,
-                        "key= asks for one value; prefix=, keys_only=, limit=, cursor= for a list");
+                        "key= asks for one value; prefix=, separator=, linked=, keys_only=, "
+                        "limit=, cursor= for a list");
         return;
     }
     if (x->head.if_none_match != NULL && !head_none_match(&x->head, 0, &match)) {
@@ -86,11 +89,17 @@ void api_values_get_answer(struct exchange *x)
 void api_values_list(struct exchange *x)
 {
     const struct query *q = &x->query;
-    const size_t each = q->keys_only ? COMMAND_NAME_MAX : SERVICE_VALUE_BYTES_MAX;
+    /* Escaped keys and folders must not end a short page early, so they get the larger budget. */
+    const bool is_small = q->keys_only && q->separator == NULL;
+    const size_t each = is_small ? COMMAND_NAME_MAX : SERVICE_VALUE_BYTES_MAX;
     size_t bytes_max = MIN(query_limit(q) * each, (size_t)SERVICE_VALUES_BYTES_MAX);
 
     if (x->name != NULL) {
         api_values_get(x);
+        return;
+    }
+    if (q->separator != NULL && q->linked != NULL) {
+        exchange_refuse(x, ERR_BAD_QUERY, "separator= and linked= exclude each other");
         return;
     }
     bytes_max = MIN(bytes_max, x->host->config->held_bytes_max / BUDGET_DIVISOR);
@@ -98,6 +107,10 @@ void api_values_list(struct exchange *x)
                                             .prefix_len = q->prefix_len,
                                             .after = q->after,
                                             .after_len = q->after_len,
+                                            .separator = q->separator,
+                                            .separator_len = q->separator_len,
+                                            .linked = q->linked,
+                                            .linked_len = q->linked_len,
                                             .keys_only = q->keys_only,
                                             .limit = query_limit(q),
                                             .bytes_max = MAX(bytes_max, each)};
@@ -116,16 +129,21 @@ void api_values_list_answer(struct exchange *x)
     set_read_headers(x);
     buf_put_string(&x->out, "{\"values\":[");
     while (count < page->count && (count == 0 || exchange_budget_for_value(x, &page->at[count]))) {
+        const struct value *v = &page->at[count];
+
         if (count > 0) {
             buf_put_char(&x->out, ',');
         }
-        value_put(&x->out, &page->at[count]);
+        value_put_in_folder(&x->out, v, service_folder_len(&x->request.list, v->key, v->key_len));
         count++;
     }
     json_put_number(&x->out, "],\"revision\":", x->request.revision);
-    if (count < page->count || page->more) {
+    if (count < page->count) {
         CHECK(count > 0);
         cursor_put_next(&x->out, page->at[count - 1].key, page->at[count - 1].key_len);
+    } else if (page->more) {
+        CHECK(page->last_len > 0);
+        cursor_put_next(&x->out, page->last, page->last_len);
     }
     buf_put_string(&x->out, "}\n");
     exchange_reply(x, MHD_HTTP_OK, "application/json");
@@ -160,7 +178,7 @@ static void add_guard(struct exchange *x, struct buf *ops)
 
 static void ask_write(struct exchange *x, struct command *op)
 {
-    const unsigned guard = x->query.seen & (QUERY_LOCK | QUERY_TOKEN);
+    const uint64_t guard = x->query.seen & (QUERY_LOCK | QUERY_TOKEN);
     struct command *c = &x->request.command;
     struct buf ops;
 

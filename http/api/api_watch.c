@@ -110,6 +110,7 @@ void api_watch_get_answer(struct exchange *x)
         .accepts_stale = x->query.consistency == SERVICE_STALE,
         .pings = x->head.wants_pings,
         .names_only = x->head.names_only,
+        .keys_only = x->head.keys_only,
         .learns_members = x->learns_members,
         .members_version = x->head.members_version,
     };

@@ -90,13 +90,20 @@ bool exchange_budget_for_node(const struct exchange *x)
 
 static size_t values_budget(const struct service_list *list)
 {
-    return list->limit * (size_t)VALUE_JSON_BYTES + value_base64_len(list->bytes_max) +
-           escaped(COMMAND_NAME_MAX);
+    size_t bytes = list->limit * (size_t)VALUE_JSON_BYTES + value_base64_len(list->bytes_max) +
+                   escaped(COMMAND_NAME_MAX);
+
+    /* A folder repeats a part of its key. */
+    if (list->separator_len > 0) {
+        bytes += list->bytes_max;
+    }
+    return bytes;
 }
 
 bool exchange_budget_for_value(const struct exchange *x, const struct value *v)
 {
-    size_t bytes = VALUE_JSON_BYTES + escaped(v->key_len);
+    const size_t folder_len = service_folder_len(&x->request.list, v->key, v->key_len);
+    size_t bytes = VALUE_JSON_BYTES + escaped(v->key_len + folder_len);
 
     if (v->bytes != NULL) {
         bytes += value_base64_len(v->size);
@@ -104,10 +111,11 @@ bool exchange_budget_for_value(const struct exchange *x, const struct value *v)
     return x->out.len + bytes <= values_budget(&x->request.list);
 }
 
+/* Memory for a page of values with its last key, and for its JSON with the cursor. */
 static size_t values_bytes(const struct service_list *list)
 {
     return list->limit * sizeof(struct value) + list->bytes_max + values_budget(list) +
-           2 * COMMAND_NAME_MAX + FRAME_BYTES;
+           3 * COMMAND_NAME_MAX + FRAME_BYTES;
 }
 
 /* Memory for a list: the page that the core copies, and its JSON with the cursor. */

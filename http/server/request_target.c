@@ -134,7 +134,7 @@ static bool take_cluster(struct exchange *x, struct uri *uri)
 /* On these routes, a client may use `cluster` as a parameter of its own. */
 static bool takes_any_parameter(enum route_id id)
 {
-    const unsigned params = route_get(id)->params;
+    const uint64_t params = route_get(id)->params;
 
     return params == QUERY_IGNORED || params == QUERY_ATTRIBUTES;
 }

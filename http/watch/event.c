@@ -85,20 +85,20 @@ static bool put_contents(struct buf *out, struct history *h, const struct histor
 }
 
 struct event *event_of_change(struct buf *scratch, struct history *h,
-                              const struct history_change *c, bool with_node)
+                              const struct history_change *c, enum event_form form)
 {
     const uint64_t mark = history_mark(h);
 
-    CHECK(!with_node || c->node != NULL);
+    CHECK(form != EVENT_WITH_NODE || c->node != NULL);
     buf_reset(scratch);
     buf_put_string(scratch, "event: ");
     buf_put_string(scratch, change_type(c));
     buf_put_string(scratch, "\ndata: ");
     change_put(scratch, c);
-    if (with_node) {
+    if (form == EVENT_WITH_NODE) {
         put_node_of_change(scratch, c);
     }
-    if (c->kind == HISTORY_SET && !put_contents(scratch, h, c)) {
+    if (form == EVENT_WITH_CONTENTS && !put_contents(scratch, h, c)) {
         return NULL;
     }
     put_mark(scratch, mark);
@@ -210,7 +210,8 @@ void event_release(struct event *e)
 
 void event_forms_clear(struct event_forms *forms)
 {
-    event_release(forms->plain);
-    event_release(forms->with_node);
+    for (unsigned i = 0; i < EVENT_FORMS_COUNT; i++) {
+        event_release(forms->at[i]);
+    }
     *forms = (struct event_forms){0};
 }

@@ -38,23 +38,28 @@ struct event {
     char text[];
 };
 
+enum event_form {
+    EVENT_PLAIN,
+    EVENT_WITH_NODE,     /* adds the address and the attributes of the change's node */
+    EVENT_WITH_CONTENTS, /* adds the bytes of a HISTORY_SET */
+    EVENT_FORMS_COUNT,
+};
+
 /* The events of one change. Each is NULL until a stream needs it, and then held. */
 struct event_forms {
-    struct event *plain;
-    struct event *with_node;
+    struct event *at[EVENT_FORMS_COUNT];
 };
 
 /* These return an event that the caller has to release, and overwrite `scratch`. */
 
-/* Formats a change. If `with_node` is set, adds the address and the attributes of c->node, which
- * then must not be NULL. Returns NULL if `h` no longer has the bytes of a value. */
+/* Formats a change. Returns NULL if the form needs contents that `h` no longer has. */
 struct event *event_of_change(struct buf *scratch, struct history *h,
-                              const struct history_change *c, bool with_node);
+                              const struct history_change *c, enum event_form form);
 /* Formats an entry that exists when the stream begins. Unless `view` is NULL, the event has the
  * address and the attributes of the entry's node in that view. */
 struct event *event_of_entry(struct buf *scratch, const struct entry *e,
                              const struct registry_view *view);
-/* The same for a value. */
+/* The same for a value. It has no contents if v->bytes is NULL. */
 struct event *event_of_value(struct buf *scratch, const struct value *v);
 /* An event that reports the position of the stream; `type` is bookmark, reset or synced. */
 struct event *event_of_place(struct buf *scratch, const char *type, const struct position *at);

@@ -180,18 +180,26 @@ static bool is_wanted(const struct stream *s, const struct history_change *c)
     return !c->is_quiet || shows_node(s, c);
 }
 
+static enum event_form choose_form(const struct stream *s, const struct history_change *c)
+{
+    if (c->kind == HISTORY_SET && !s->keys_only) {
+        return EVENT_WITH_CONTENTS;
+    }
+    return shows_node(s, c) ? EVENT_WITH_NODE : EVENT_PLAIN;
+}
+
 static void on_change(struct watcher *w, const struct history_change *c, struct event_forms *forms)
 {
     struct stream *s = stream_of(w);
     struct hub *h = w->hub;
-    const bool with_node = shows_node(s, c);
-    struct event **event = with_node ? &forms->with_node : &forms->plain;
+    const enum event_form form = choose_form(s, c);
+    struct event **event = &forms->at[form];
 
     if (s->cut || s->lacks_value || comes_as_entry(s, c) || !is_wanted(s, c)) {
         return;
     }
     if (*event == NULL) {
-        *event = event_of_change(&h->scratch, h->history, c, with_node);
+        *event = event_of_change(&h->scratch, h->history, c, form);
     }
     if (*event == NULL) {
         s->lacks_value = true;
@@ -317,9 +325,13 @@ static bool on_value(void *data, const struct value *v)
     struct entry_walk *w = data;
     struct stream *s = w->stream;
     const struct entry key = {.env_id = v->env_id, .name = v->key, .name_len = v->key_len};
+    struct value shown = *v;
 
+    if (s->keys_only) {
+        shown.bytes = NULL;
+    }
     if (watchset_has(s->watcher.member.filter, &key)) {
-        push(s, event_of_value(&hub_of(s)->scratch, v), false);
+        push(s, event_of_value(&hub_of(s)->scratch, &shown), false);
     }
     return walks_on(w, v->key, v->key_len);
 }
@@ -588,6 +600,7 @@ struct stream *stream_new(struct hub *h, const struct stream_start *start)
     s->accepts_stale = start->accepts_stale;
     s->with_nodes = start->with_nodes;
     s->with_values = start->with_values;
+    s->keys_only = start->keys_only;
     s->pings = start->pings;
     s->names_only = start->names_only;
     s->learns_members = start->learns_members;

@@ -22,6 +22,7 @@
  *      revision. No change of a node after the first view is left out, so none of them stays stale.
  *   6. With `with_values`, the values are sent like entries that sort after all names. Such a
  *      stream reads the history instead of queueing much, and begins again if contents are gone.
+ *      With `keys_only`, it needs no contents.
  *
  * Threads: the HTTP thread. Memory: 300 bytes for an idle stream; a queue of 16 bytes for each
  * event that waits, which is shared with other streams; the view while it sends entries.
@@ -62,7 +63,8 @@ struct stream {
     bool lacks_value; /* the history has lost the bytes of a change, so the stream begins again */
     bool cut;         /* its connection is closing */
     bool ids_are_strings;
-    bool with_nodes, with_values, accepts_stale, pings, names_only; /* see stream_start */
+    bool with_nodes, with_values, keys_only, accepts_stale, pings,
+        names_only; /* see stream_start */
     bool learns_members;
     uint64_t members_version; /* of the list that the client has */
 
@@ -93,6 +95,7 @@ struct stream_start {
     bool ids_are_strings;   /* ids in event data are strings instead of numbers */
     bool with_nodes;        /* events have addresses and attributes */
     bool with_values;
+    bool keys_only;            /* events of values have no contents */
     const struct token *token; /* the client's entry among the host's tokens, or NULL */
     uint64_t caller_id;        /* the lunatic node that owns the token, or 0 */
     bool accepts_stale;        /* the stream continues while the replica is not up to date */

@@ -157,8 +157,11 @@ def has_contradicting_items(query, body):
 
 
 def misuses_values(query):
-    is_list = query.get("keys_only") == "true" or {"prefix", "limit"} & query.keys()
+    selectors = [query[name] for name in ("separator", "linked") if name in query]
+    is_list = query.get("keys_only") == "true" or {"prefix", "limit"} & query.keys() or selectors
     return (("lock" in query) != ("token" in query)
+            or len(selectors) > 1
+            or any("\0" in text or len(text.encode()) > 64 for text in selectors)
             or ("key" in query and is_list)
             or (query.get("values") == "true" and "node_id" in query))
 

@@ -69,6 +69,7 @@ struct channel_request {
     const void *value;  /* sent instead of JSON; NULL: none */
     size_t value_size;
     const char *condition; /* a complete header line, or NULL */
+    bool keys_only;        /* asks for a stream without the contents of values */
     const char *key;       /* Idempotency-Key, or NULL */
     uint64_t sequence;     /* Callsign-Sequence, or 0 */
     /* If set, the request is sent once, on a new connection. Otherwise it is sent again if a kept

@@ -262,6 +262,9 @@ static bool set_out(struct channel *ch, const struct channel_request *request)
         text_put_u64(t, request->sequence);
         text_put(t, "\r\n", 2);
     }
+    if (request->keys_only) {
+        put_header(t, "Callsign-Keys-Only: ", "1");
+    }
     if (request->idle_ms != 0) {
         put_header(t, "Callsign-Ping: ", "1");
     }

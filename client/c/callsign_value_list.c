@@ -1,0 +1,290 @@
+/*
+ * Lists values. Replicas before release 0.7.0 refuse separator= and linked=. The list then continues
+ * without them from the same cursor, and its pages are filtered here.
+ */
+#include <stdio.h>
+#include <string.h>
+
+#include "base/utf8.h"
+#include "client/c/call.h"
+#include "client/c/value_doc.h"
+#include "client/callsign.h"
+
+enum {
+    CURSOR_MAX = 2 * CALLSIGN_NAME_MAX + 8, /* a version and a key, in hex */
+    SEPARATOR_MAX = 64,                     /* bytes of `separator` and of `linked` */
+    PAGE_VALUES = 1000,
+    RESERVED_N = 2,
+};
+
+/* --- Pages --------------------------------------------------------------------------- */
+
+/* The position in a list of values. */
+struct value_place {
+    char cursor[CURSOR_MAX];          /* of the next page; "" before the first and after the last */
+    char last[CALLSIGN_NAME_MAX + 1]; /* the last key so far; "": none */
+};
+
+struct value_page {
+    const struct callsign_value_list *list;
+    const char *prefix;
+    unsigned limit;
+    bool is_selected; /* the replica applies `separator` or `linked` */
+    struct value_place start;
+    struct value_place *end; /* set by take_value_page() */
+};
+
+/* Checks a page before its values are visited. The keys must rise, or the cursor after a page
+ * without linked values, so that a faulty server cannot cause an endless list. */
+static bool take_value_page(struct call *call, const void *data)
+{
+    const struct value_page *page = data;
+    const struct json_doc *doc = &call->from->doc;
+    const unsigned values = json_doc_member(doc, 0, "values");
+    const unsigned first = json_doc_first(doc, values);
+    struct value_place *end = page->end;
+    char key[CALLSIGN_NAME_MAX + 1];
+
+    if (values == JSON_DOC_NONE || doc->nodes[values].type != JSON_TYPE_ARRAY ||
+        !call->from->has_revision) {
+        return false;
+    }
+    *end = page->start;
+    for (unsigned i = first; i != JSON_DOC_NONE; i = json_doc_after(doc, values, i)) {
+        if (!value_doc_read_key(doc, i, page->list->env_id, key)) {
+            return false;
+        }
+        if (strcmp(key, end->last) <= 0 || strncmp(key, page->prefix, strlen(page->prefix)) != 0) {
+            return false;
+        }
+        memcpy(end->last, key, strlen(key) + 1);
+    }
+    end->cursor[0] = '\0';
+    if (json_doc_member(doc, 0, "next") == JSON_DOC_NONE) {
+        return true;
+    }
+    if (!json_doc_string(doc, 0, "next", end->cursor, CURSOR_MAX)) {
+        return false;
+    }
+    if (first != JSON_DOC_NONE) {
+        return true;
+    }
+    return page->is_selected && strcmp(end->cursor, page->start.cursor) > 0;
+}
+
+static enum callsign_result read_value_page(struct call *call, const struct value_page *page)
+{
+    const struct callsign_value_list *list = page->list;
+    struct text_buf *target = call->target;
+
+    call_put_number(target, "/api/values?limit=", page->limit);
+    call_put_number(target, "&env_id=", list->env_id);
+    call_put_text(target, "&prefix=", page->prefix);
+    if (list->keys_only) {
+        text_put_string(target, "&keys_only=true");
+    }
+    if (page->is_selected && list->separator != NULL) {
+        call_put_text(target, "&separator=", list->separator);
+    }
+    if (page->is_selected && list->linked != NULL) {
+        call_put_text(target, "&linked=", list->linked);
+    }
+    if (page->start.cursor[0] != '\0') {
+        call_put_text(target, "&cursor=", page->start.cursor);
+    }
+    call_put_consistency(target, list->consistency, list->at_least);
+    (void)call_send(call, "GET", TRANSPORT_READ, take_value_page, page);
+    call_explain_missing_route(call, VALUE_DOC_UNSUPPORTED);
+    return call->answer->result;
+}
+
+/* --- The filter for older replicas --------------------------------------------------- */
+
+struct value_filter {
+    struct call *call;
+    const struct value_page *page;
+    unsigned values;                      /* the array in the response */
+    unsigned next;                        /* its element after the current value */
+    char previous[CALLSIGN_NAME_MAX + 1]; /* the key before the current value */
+    callsign_value_cb visit;
+    void *data;
+};
+
+static bool continues_folder(const struct value_filter *f, const char *key)
+{
+    const char *separator = f->page->list->separator;
+    const char *found = strstr(key + strlen(f->page->prefix), separator);
+
+    if (found == NULL) {
+        return false;
+    }
+    return strncmp(key, f->previous, (size_t)(found - key) + strlen(separator)) == 0;
+}
+
+/* Asks a replica whether a key has that prefix. A failure becomes the result of the list. */
+static bool probe_prefix(const struct value_filter *f, const char *prefix)
+{
+    struct value_place end = {.cursor = ""};
+    const struct value_page page = {
+        .list = f->page->list, .prefix = prefix, .limit = 1, .end = &end};
+    struct callsign_answer answer = {0};
+    struct call call;
+
+    if (call_begin(&call, f->call->c, page.list->timeout_ms, &answer)) {
+        (void)read_value_page(&call, &page);
+        (void)call_end(&call);
+    }
+    if (answer.result != CALLSIGN_DONE) {
+        *f->call->answer = answer;
+        return false;
+    }
+    return end.last[0] != '\0';
+}
+
+/* Whether a key after the current one has that prefix. */
+static bool find_prefix(const struct value_filter *f, const char *prefix)
+{
+    const struct json_doc *doc = &f->call->from->doc;
+    char key[CALLSIGN_NAME_MAX + 1];
+
+    for (unsigned i = f->next; i != JSON_DOC_NONE; i = json_doc_after(doc, f->values, i)) {
+        int order;
+
+        (void)json_doc_string(doc, i, "key", key, sizeof(key));
+        order = strncmp(key, prefix, strlen(prefix));
+        if (order >= 0) {
+            return order == 0;
+        }
+    }
+    if (f->page->end->cursor[0] == '\0') {
+        return false;
+    }
+    return probe_prefix(f, prefix);
+}
+
+static bool check_linked(const struct value_filter *f, const char *key)
+{
+    const char *link = f->page->list->linked;
+    char prefix[CALLSIGN_NAME_MAX + 1];
+
+    if (strstr(key, link) != NULL) {
+        return true;
+    }
+    if (snprintf(prefix, sizeof(prefix), "%s%s", key, link) > CALLSIGN_NAME_MAX) {
+        return false;
+    }
+    return find_prefix(f, prefix);
+}
+
+static bool on_unfiltered(void *data, const struct callsign_value_item *item)
+{
+    struct value_filter *f = data;
+    bool is_listed;
+
+    f->next = json_doc_after(&f->call->from->doc, f->values, f->next);
+    if (f->page->list->separator != NULL) {
+        is_listed = !continues_folder(f, item->key);
+    } else {
+        is_listed = check_linked(f, item->key);
+    }
+    memcpy(f->previous, item->key, strlen(item->key) + 1);
+    if (!is_listed) {
+        return f->call->answer->result == CALLSIGN_DONE;
+    }
+    return f->visit(f->data, item);
+}
+
+static bool visit_filtered(struct call *call, const struct value_page *page,
+                           callsign_value_cb visit, void *data)
+{
+    struct value_filter f = {.call = call, .page = page, .visit = visit, .data = data};
+
+    f.values = json_doc_member(&call->from->doc, 0, "values");
+    f.next = json_doc_first(&call->from->doc, f.values);
+    memcpy(f.previous, page->start.last, sizeof(f.previous));
+    return value_doc_visit(call, page->list->keys_only, on_unfiltered, &f);
+}
+
+/* --- The list ------------------------------------------------------------------------ */
+
+/* Returns `separator` or `linked`, or NULL if the list has neither. */
+static const char *selector_of(const struct callsign_value_list *list)
+{
+    return list->separator != NULL ? list->separator : list->linked;
+}
+
+static bool check_selector(const struct callsign_value_list *list, struct callsign_answer *a)
+{
+    const char *selector = selector_of(list);
+    size_t len;
+
+    if (selector == NULL) {
+        return true;
+    }
+    if (list->separator != NULL && list->linked != NULL) {
+        (void)call_finish(a, CALLSIGN_INVALID, "bad_request",
+                          "separator and linked exclude each other");
+        return false;
+    }
+    len = strlen(selector);
+    if (len == 0 || len > SEPARATOR_MAX || !utf8_valid(selector, len)) {
+        (void)call_finish(a, CALLSIGN_INVALID, "bad_request",
+                          "separator and linked must be 1 to 64 bytes of UTF-8");
+        return false;
+    }
+    return true;
+}
+
+/* Reads and visits a page. Returns true if `page` then describes another one to read. */
+static bool list_page(struct call *call, struct value_page *page, callsign_value_cb visit,
+                      void *data)
+{
+    const enum callsign_result result = read_value_page(call, page);
+    bool more;
+
+    if (page->is_selected && strcmp(call->answer->code, "bad_query") == 0) {
+        page->is_selected = false;
+        *call->answer = (struct callsign_answer){0};
+        return true;
+    }
+    if (result != CALLSIGN_DONE) {
+        return false;
+    }
+    if (selector_of(page->list) != NULL && !page->is_selected) {
+        more = visit_filtered(call, page, visit, data);
+    } else {
+        more = value_doc_visit(call, page->list->keys_only, visit, data);
+    }
+    page->start = *page->end;
+    return more && page->start.cursor[0] != '\0';
+}
+
+enum callsign_result callsign_value_list(struct callsign *c, const struct callsign_value_list *list,
+                                         callsign_value_cb visit, void *data,
+                                         struct callsign_answer *ret_answer)
+{
+    struct value_place end = {.cursor = ""};
+    struct value_page page = {.list = list, .prefix = "", .limit = PAGE_VALUES, .end = &end};
+    struct call call;
+    bool more;
+
+    if (!call_check(c, ret_answer, list->reserved, RESERVED_N) ||
+        !check_selector(list, ret_answer)) {
+        return ret_answer->result;
+    }
+    if (list->prefix != NULL) {
+        page.prefix = list->prefix;
+    }
+    if (page.prefix[0] != '\0' && !call_check_name(ret_answer, page.prefix)) {
+        return ret_answer->result;
+    }
+    page.is_selected = selector_of(list) != NULL;
+    do {
+        if (!call_begin(&call, c, list->timeout_ms, ret_answer)) {
+            break;
+        }
+        more = list_page(&call, &page, visit, data);
+        (void)call_end(&call);
+    } while (more);
+    return ret_answer->result;
+}

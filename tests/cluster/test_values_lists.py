@@ -1,0 +1,168 @@
+"""Lists by folder, lists of linked values, and streams of keys: in HTTP, and in libcallsign, which
+gives the same results with replicas that lack them."""
+
+import itertools
+import subprocess
+import urllib.parse
+
+import pytest
+
+import cluster as clusters
+import watch
+from command import url
+from test_values import FULL, batch, set_op, start, write
+
+pytestmark = pytest.mark.essential
+
+PROGRAM = clusters.BUILD / "tests/client/values"
+KEYS_ONLY = {"Callsign-Keys-Only": "1"}
+# 1,366 keys. Some sort between a key and its links, and some have the greatest length.
+KEYS = sorted({"".join(letters) for n in range(1, 6)
+               for letters in itertools.product("!/aü", repeat=n)} | {"x" * 1023 + "/", "y" * 1024})
+SELECTIONS = [("", "/"), ("a", "/"), ("a/", "/"), ("/", "//"), ("", "aü"), ("none", "/")]
+
+
+def fill(replica, keys: list[str]) -> None:
+    """Each value has the end of its key."""
+    step = 16 if max(map(len, keys)) > 100 else 128
+    for at in range(0, len(keys), step):
+        ops = [set_op(key, key[-5:].encode()) for key in keys[at:at + step]]
+        assert batch(replica, *ops).status == 200
+
+
+def read_pages(replica, **query) -> list[list[dict]]:
+    pages = []
+    while True:
+        page = replica.ask("GET", f"/api/values?{urllib.parse.urlencode(query)}").json()
+        pages.append(page["values"])
+        if "next" not in page:
+            return pages
+        query["cursor"] = page["next"]
+
+
+def folder_of(key: str, prefix: str, separator: str) -> str | None:
+    head, found, _ = key[len(prefix):].partition(separator)
+    return prefix + head + separator if found else None
+
+
+def select(mode: str, prefix: str, text: str) -> list[str]:
+    keys = [key for key in KEYS if key.startswith(prefix)]
+    if mode == "linked":
+        return [key for key in keys if text in key or any(k.startswith(key + text) for k in keys)]
+    groups = itertools.groupby(keys, lambda key: folder_of(key, prefix, text) or key)
+    return [next(group) for _, group in groups]
+
+
+def run_library(replica, *words: str) -> subprocess.CompletedProcess:
+    return subprocess.run([PROGRAM, url(replica), *words], capture_output=True, encoding="utf-8",
+                          check=False)
+
+
+@pytest.mark.parametrize("mode", ["separator", "linked"])
+def test_pages_of_any_size_give_the_same_list(new_cluster, mode):
+    replica = start(new_cluster)[1]
+    fill(replica, KEYS)
+    assert write(replica, "%C3%BC" * 5 + "/?env_id=2", b"").status == 201
+    for (prefix, text), limit in itertools.product(SELECTIONS, [3, 1000]):
+        values = list(itertools.chain(*read_pages(replica, prefix=prefix, limit=limit,
+                                                  **{mode: text})))
+        assert [v["key"] for v in values] == select(mode, prefix, text)
+        for v in values:
+            folder = folder_of(v["key"], prefix, text) if mode == "separator" else None
+            assert v.get("folder") == folder
+
+
+def test_large_folders_take_one_page_and_searches_for_links_several(new_cluster):
+    replica = start(new_cluster)[1]
+    fill(replica, [f"{i % 2}/{i}" for i in range(20100)] + ["1/z", "1/z#"])
+    [page] = read_pages(replica, separator="/", limit=2)
+    assert [v["folder"] for v in page] == ["0/", "1/"]
+    assert [len(page) for page in read_pages(replica, linked="#")] == [0, 0, 2]
+    assert run_library(replica, "linked", "", "#").stdout == "1/z=1/z\n1/z#=1/z#\n"
+
+
+@pytest.mark.parametrize(("count", "letter"), [(1000, "x"), (80, "\x1f")])
+def test_long_folders_fit_one_page(new_cluster, count, letter):
+    replica = start(new_cluster)[1]
+    fill(replica, [f"{i:03}{letter * 1020}/" for i in range(count)])
+    for keys_only in ("true", "false"):
+        pages = read_pages(replica, separator="/", limit=count, keys_only=keys_only)
+        assert [len(page) for page in pages] == [count]
+
+
+def test_folders_with_many_escapes_end_a_page_early(new_cluster):
+    replica = start(new_cluster)[1]
+    keys = [f"{i:03}" + "\x01" * 1020 + "/" for i in range(500)]
+    fill(replica, keys)
+    assert len(read_pages(replica, separator="/", limit=1000)) > 1
+    assert run_library(replica, "separator", "", "/").stdout.split() == [
+        f"{key}={key[-5:]}" for key in keys]
+
+
+def test_bad_selections_are_refused(new_cluster):
+    replica = start(new_cluster)[1]
+    assert replica.ask("GET", "/api/values?separator=a&linked=b").code == "bad_query"
+    for mode in ("separator", "linked"):
+        assert read_pages(replica, **{mode: "x" * 64}) == [[]]
+        for text in ("", "x" * 65, "%00", "%ff", "a&key=a"):
+            assert replica.ask("GET", f"/api/values?{mode}={text}").code == "bad_query"
+        for text in ("", "x" * 65, "\udcff"):
+            assert run_library(replica, mode, "", text).stderr == "bad_request"
+
+
+def test_streams_with_and_without_contents_share_changes(new_cluster):
+    replica = start(new_cluster)[1]
+    write(replica, "old", b"abc")
+    with (watch.Stream(replica.http_port, "values=true", headers=KEYS_ONLY) as keys,
+          watch.Stream(replica.http_port, "values=true") as whole):
+        pairs = [(keys.until("synced")[0], whole.until("synced")[0])]
+        write(replica, "new", b"abc")
+        pairs.append((next(keys), next(whole)))
+    for short, full in pairs:
+        assert full.data.pop("value") == "YWJj"
+        assert short.data == full.data
+
+
+def test_a_stream_of_keys_resumes_after_the_contents_are_gone(new_cluster):
+    replica = start(new_cluster)[1]
+    first, *later = [write(replica, "large", FULL).revision for _ in range(1100)]
+    with watch.Stream(replica.http_port, "values=true", after=first) as whole:
+        assert next(whole).kind == "reset"
+    with watch.Stream(replica.http_port, "values=true", after=first, headers=KEYS_ONLY) as keys:
+        for revision in later:
+            event = next(keys)
+            assert (event.kind, event.id, event.data["size"]) == ("set", revision, len(FULL))
+
+
+def check_library(replica) -> None:
+    fill(replica, KEYS)
+    for mode, (prefix, text) in itertools.product(["separator", "linked"], SELECTIONS):
+        done = run_library(replica, mode, prefix, text)
+        assert (done.returncode, done.stderr) == (0, "")
+        assert done.stdout.split() == [f"{key}={key[-5:]}" for key in select(mode, prefix, text)]
+
+    # Whether "k" and "k!" are linked shows only on the second page of a plain list.
+    fill(replica, ["k", "k!", "k#"] + [f"k!!{i}" for i in range(1100)])
+    assert run_library(replica, "linked", "k", "#").stdout == "k=k\nk#=k#\n"
+
+    write(replica, "w/1", FULL)
+    line = [PROGRAM, url(replica), "watch", "w/", "w/2"]
+    with subprocess.Popen(line, stdout=subprocess.PIPE, text=True) as process:
+        try:
+            assert process.stdout.readline() == "set w/1\n"
+            batch(replica, {"op": "unset", "key": "w/1"}, set_op("w/2", FULL))
+            assert process.stdout.read() == "unset w/1\nset w/2\n"
+        finally:
+            process.kill()
+
+
+def test_library(new_cluster):
+    check_library(start(new_cluster)[1])
+
+
+@pytest.mark.since_release("0.5.0")
+@pytest.mark.until_release("0.6.0")
+def test_library_with_older_replicas(released_cluster):
+    replica = released_cluster(1).start().wait_ready()[1]
+    assert replica.ask("GET", "/api/values?separator=/").code == "bad_query"
+    check_library(replica)
