@@ -5,6 +5,9 @@
  *     {"key":"shard/7","value":"MzAw"}      one line for each value, with its bytes in base64
  *     {"count":1,"revision":5}              the end, without which the file is truncated
  *
+ * A key that has a note of the gateway is one line, which also has "flags", and may be large. Files
+ * of release 0.6.0 have a line for each note and part instead.
+ *
  * An export reads the beginning of a watch, because the pages of a list may differ in revision.
  */
 #include <errno.h>
@@ -19,8 +22,16 @@
 #include "client/c/call.h"
 #include "client/command/command_input.h"
 #include "client/command/command_state.h"
+#include "consul/whole.h"
 
 enum { FORMAT_VERSION = 1, PATH_BYTES_MAX = 8192 };
+enum { SOME_REVISION = 1 }; /* files have no revisions, and 0 means that a value is absent */
+
+/* Services and uploads belong to running gateways. */
+static bool is_transferred(const struct pair *p)
+{
+    return p->exists && !whole_is_internal(p->key);
+}
 
 /* --- Export -------------------------------------------------------------------------- */
 
@@ -34,6 +45,7 @@ struct exported_change {
 /* Before `synced`, a watch may also report changes of values that it has sent. So the events are
  * collected, and the last one of each key counts. */
 struct value_export {
+    struct whole whole;
     struct exported_change *changes;
     size_t changes_count;
     size_t changes_cap;
@@ -111,28 +123,61 @@ static int compare_changes(const void *left, const void *right)
     return (a->order < b->order) - (a->order > b->order);
 }
 
-static void format_export(struct value_export *e)
+static struct records_list list_last_states(struct value_export *e)
 {
+    struct records_list list = {.count = 0};
     const char *last_key = "";
 
     if (e->changes_count > 0) {
         qsort(e->changes, e->changes_count, sizeof(e->changes[0]), compare_changes);
     }
+    for (size_t i = 0; i < e->changes_count; i++) {
+        const struct exported_change *c = &e->changes[i];
+        const struct records_item item = {.key = c->key,
+                                          .bytes = c->key + strlen(c->key) + 1,
+                                          .size = c->size,
+                                          .revision = SOME_REVISION};
+
+        if (c->is_set && strcmp(c->key, last_key) != 0) {
+            whole_append(&e->whole, &list, item);
+        }
+        last_key = c->key;
+    }
+    return list;
+}
+
+static void put_value_line(struct text_buf *text, const struct pair *p)
+{
+    text_put_string(text, "{\"key\":");
+    text_put_json(text, p->key);
+    if (p->note_revision != 0) {
+        call_put_number(text, ",\"flags\":", p->flags);
+    }
+    text_put_string(text, ",\"value\":\"");
+    base64_put(text, p->bytes, p->size);
+    text_put_string(text, "\"}\n");
+}
+
+/* Sets the answer if a key is damaged. */
+static void format_export(struct value_export *e)
+{
+    const struct records_list list = list_last_states(e);
+    const struct task_block *mark = e->whole.task.blocks;
+
     call_put_number(&e->text, "{\"callsign_values\":", FORMAT_VERSION);
     call_put_number(&e->text, ",\"env_id\":", e->env_id);
     text_put_string(&e->text, "}\n");
-    for (size_t i = 0; i < e->changes_count; i++) {
-        const struct exported_change *c = &e->changes[i];
+    for (size_t i = 0; i < list.count; i++) {
+        const struct pair p = whole_assemble(&e->whole, &list, &list.items[i]);
 
-        if (c->is_set && strcmp(c->key, last_key) != 0) {
+        if (is_transferred(&p)) {
+            if (!whole_check_bytes(&e->whole, &p)) {
+                return;
+            }
+            put_value_line(&e->text, &p);
             e->count++;
-            text_put_string(&e->text, "{\"key\":");
-            text_put_json(&e->text, c->key);
-            text_put_string(&e->text, ",\"value\":\"");
-            base64_put(&e->text, c->key + strlen(c->key) + 1, c->size);
-            text_put_string(&e->text, "\"}\n");
         }
-        last_key = c->key;
+        task_rewind(&e->whole.task, mark);
     }
     call_put_number(&e->text, "{\"count\":", e->count);
     call_put_number(&e->text, ",\"revision\":", e->revision);
@@ -216,6 +261,7 @@ enum callsign_result command_value_export(struct command_state *r)
     const char *path = r->o->names[1];
     struct value_export e = {.env_id = r->o->env_id};
 
+    command_init_whole(r, r->o->name, &e.whole);
     text_init(&e.text, COMMAND_INPUT_BYTES_MAX);
     if (!fetch_export(r, &e)) {
         (void)command_fail(r);
@@ -230,6 +276,7 @@ enum callsign_result command_value_export(struct command_state *r)
         command_warn_of_hidden_prefix(r, r->o->name);
     }
     text_fini(&e.text);
+    whole_fini(&e.whole);
     forget_changes(&e);
     free(e.changes);
     return r->answer.result;
@@ -240,6 +287,8 @@ enum callsign_result command_value_export(struct command_state *r)
 struct value_import {
     struct command_state *r;
     struct command_input file;
+    struct whole whole;
+    struct records_list noted; /* the keys that may have a note in the cluster */
     unsigned line;
     struct json_doc doc;   /* the current line */
     struct text_buf bytes; /* its value */
@@ -270,6 +319,47 @@ static bool read_first_line(struct value_import *in)
     return true;
 }
 
+static const uint64_t *keep_flags(struct value_import *in, uint64_t flags)
+{
+    uint64_t *kept = task_alloc(&in->whole.task, sizeof(flags));
+
+    *kept = flags;
+    return kept;
+}
+
+/* Sets the flags of the operation that is added next. */
+static bool read_flags(struct value_import *in, const char *key)
+{
+    struct command_input *f = &in->file;
+    uint64_t flags;
+
+    f->flags = task_grow(&in->whole.task, f->flags, f->count, sizeof(*f->flags));
+    f->flags[f->count] = NULL;
+    if (json_doc_member(&in->doc, 0, "flags") == JSON_DOC_NONE) {
+        return true;
+    }
+    if (!json_doc_u64(&in->doc, 0, "flags", &flags) || !whole_may_have_note(key)) {
+        return refuse_line(in,
+                           "\"flags\" must be a number, and needs a key that the gateway takes");
+    }
+    f->flags[f->count] = keep_flags(in, flags);
+    return true;
+}
+
+static bool read_bytes(struct value_import *in)
+{
+    const bool is_valid = base64_read(&in->doc, json_doc_member(&in->doc, 0, "value"), &in->bytes);
+    const bool is_plain = in->file.flags[in->file.count] == NULL;
+
+    if (is_plain && (!is_valid || in->bytes.len > CALLSIGN_VALUE_MAX)) {
+        return refuse_line(in, "\"value\" must be up to 32768 bytes in base64, without escapes");
+    }
+    if (!is_valid) {
+        return refuse_line(in, "\"value\" must be up to 512 KiB in base64, without escapes");
+    }
+    return true;
+}
+
 /* The key and the bytes replace the text of their line, which is longer than both. */
 static bool read_value_line(struct value_import *in, char *text)
 {
@@ -280,8 +370,8 @@ static bool read_value_line(struct value_import *in, char *text)
     if (!json_doc_string(&in->doc, 0, "key", key, sizeof(key))) {
         return refuse_line(in, "\"key\" must be a string of 1 to 1024 bytes without NUL");
     }
-    if (!base64_read(&in->doc, json_doc_member(&in->doc, 0, "value"), &in->bytes)) {
-        return refuse_line(in, "\"value\" must be up to 32768 bytes in base64, without escapes");
+    if (!read_flags(in, key) || !read_bytes(in)) {
+        return false;
     }
     key_size = strlen(key) + 1;
     memcpy(text, key, key_size);
@@ -322,6 +412,7 @@ static bool read_import(struct value_import *in)
     if (!command_input_read(in->r, &in->file, "Enter the lines of an export")) {
         return false;
     }
+    in->file.whole = &in->whole;
     rest = in->file.text.data;
     while (rest != NULL) {
         char *text = plaintext_trim(strsep(&rest, "\n"));
@@ -337,13 +428,129 @@ static bool read_import(struct value_import *in)
     return true;
 }
 
+static int compare_record_keys(const void *left, const void *right)
+{
+    const struct records_item *a = left, *b = right;
+
+    return strcmp(a->key, b->key);
+}
+
+static struct records_item record_of(const struct callsign_op *op)
+{
+    return (struct records_item){
+        .key = op->name, .bytes = op->value, .size = op->value_size, .revision = SOME_REVISION};
+}
+
+/* Replaces the lines of notes and parts by their keys, without the holders. */
+static bool join_lines(struct value_import *in)
+{
+    struct command_input *f = &in->file;
+    struct records_list list = {.count = 0};
+
+    for (size_t i = 0; i < f->count; i++) {
+        whole_append(&in->whole, &list, record_of(&f->ops[i]));
+    }
+    if (list.count > 0) {
+        qsort(list.items, list.count, sizeof(*list.items), compare_record_keys);
+    }
+    f->count = 0;
+    for (size_t i = 0; i < list.count; i++) {
+        const struct records_item item = record_of(&f->ops[i]);
+        const struct pair p = whole_assemble(&in->whole, &list, &item);
+        struct callsign_op *op = &f->ops[f->count];
+
+        if (!is_transferred(&p)) {
+            continue;
+        }
+        if (p.bytes == NULL) {
+            in->line = f->numbers[i];
+            return refuse_line(in, "a part of this key of the gateway is missing or was changed");
+        }
+        if (p.note_revision != 0) {
+            f->flags[i] = keep_flags(in, p.flags);
+        }
+        op->name = p.key;
+        op->value = p.bytes;
+        op->value_size = p.size;
+        f->flags[f->count] = f->flags[i];
+        f->numbers[f->count++] = f->numbers[i];
+    }
+    return true;
+}
+
+static const char *find_common_prefix(struct value_import *in)
+{
+    const char *first = in->file.ops[0].name;
+    size_t len = strlen(first);
+
+    for (size_t i = 1; i < in->file.count; i++) {
+        while (strncmp(first, in->file.ops[i].name, len) != 0) {
+            len--;
+        }
+    }
+    /* A prefix must not end inside of a character. */
+    while (len > 0 && ((unsigned char)first[len] & 0xc0) == 0x80) {
+        len--;
+    }
+    return task_copy(&in->whole.task, first, len);
+}
+
+static bool keep_noted_key(void *data, const struct callsign_value_item *item)
+{
+    struct value_import *in = data;
+    const size_t len = strlen(item->key) - 1;
+
+    if (item->key[len] == PAIR_NOTE[0]) {
+        const struct records_item noted = {.key = task_copy(&in->whole.task, item->key, len)};
+
+        if (whole_may_have_note(noted.key)) {
+            whole_append(&in->whole, &in->noted, noted);
+        }
+    }
+    return true;
+}
+
+/* A plain line also replaces the flags and parts that its key has in the cluster. */
+static bool mark_noted_keys(struct value_import *in)
+{
+    struct callsign_value_list list = {
+        .env_id = in->r->o->env_id, .keys_only = true, .linked = PAIR_NOTE};
+    struct command_input *f = &in->file;
+
+    if (f->count == 0) {
+        return true;
+    }
+    list.prefix = find_common_prefix(in);
+    if (callsign_value_list(in->r->c, &list, keep_noted_key, in, &in->r->answer) != CALLSIGN_DONE) {
+        return false;
+    }
+    for (size_t i = 0; i < f->count; i++) {
+        if (f->flags[i] == NULL && records_find(&in->noted, f->ops[i].name) != NULL) {
+            f->flags[i] = keep_flags(in, 0);
+        }
+    }
+    return true;
+}
+
+static bool prepare_import(struct value_import *in)
+{
+    if (!read_import(in)) {
+        return false;
+    }
+    if (!join_lines(in)) {
+        return false;
+    }
+    return mark_noted_keys(in);
+}
+
 enum callsign_result command_value_import(struct command_state *r)
 {
     struct value_import in = {.r = r};
     enum callsign_result result;
 
-    text_init(&in.bytes, CALLSIGN_VALUE_MAX);
-    if (read_import(&in)) {
+    command_init_whole(r, NULL, &in.whole);
+    text_init(&in.bytes, PAIR_SIZE_MAX);
+    if (prepare_import(&in)) {
         result = command_input_apply(r, &in.file);
     } else {
         result = command_fail(r);
@@ -354,5 +561,6 @@ enum callsign_result command_value_import(struct command_state *r)
     command_input_fini(&in.file);
     json_doc_fini(&in.doc);
     text_fini(&in.bytes);
+    whole_fini(&in.whole);
     return result;
 }

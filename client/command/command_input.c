@@ -7,6 +7,7 @@
 
 #include "base/plaintext.h"
 #include "client/c/call.h"
+#include "consul/whole.h"
 
 enum {
     GROUP_VALUES_BYTES_MAX = 64 << 10, /* the values of one request */
@@ -132,7 +133,7 @@ bool command_input_add(struct command_state *r, struct command_input *f,
     if (!call_check_name(&r->answer, op->name)) {
         return command_input_refuse(r, CALLSIGN_INVALID, line, r->answer.message);
     }
-    if (op->value_size > CALLSIGN_VALUE_MAX) {
+    if (op->value_size > CALLSIGN_VALUE_MAX && f->whole == NULL) {
         (void)snprintf(r->answer.code, sizeof(r->answer.code), "body_too_large");
         return command_input_refuse(r, CALLSIGN_INVALID, line, "a value has up to 32768 bytes");
     }
@@ -145,6 +146,11 @@ bool command_input_add(struct command_state *r, struct command_input *f,
         return command_input_refuse(r, CALLSIGN_FAILED, line, "out of memory");
     }
     return true;
+}
+
+static bool sets_whole_key(const struct command_input *f, size_t i)
+{
+    return f->flags != NULL && f->flags[i] != NULL;
 }
 
 /* Returns the index after the last operation of the group that begins at `from`. */
@@ -161,6 +167,9 @@ static size_t find_group_end(const struct options *o, const struct command_input
         names_bytes = strnlen(f->guard.name, CALLSIGN_NAME_MAX);
     }
     for (to = from; to < f->count && to - from < group_max(o); to++) {
+        if (sets_whole_key(f, to)) {
+            break;
+        }
         values_bytes += f->ops[to].value_size;
         names_bytes += strlen(f->ops[to].name);
         if (values_bytes > GROUP_VALUES_BYTES_MAX || values_bytes + names_bytes > GROUP_BYTES_MAX) {
@@ -248,6 +257,24 @@ static enum callsign_result run_group(struct command_state *r, const struct comm
     return CALLSIGN_DONE;
 }
 
+static enum callsign_result set_whole_key(struct command_state *r, const struct command_input *f,
+                                          size_t i)
+{
+    const struct callsign_value_change change = {.env_id = f->ops[i].env_id,
+                                                 .key = f->ops[i].name,
+                                                 .bytes = f->ops[i].value,
+                                                 .size = f->ops[i].value_size,
+                                                 .lock = f->guard.name,
+                                                 .token = f->guard.if_revision};
+
+    if (!whole_set(f->whole, &change, f->flags[i])) {
+        progress_end(&r->progress);
+        return fail_group(r, f, i, i + 1);
+    }
+    progress_add(&r->progress, 1);
+    return CALLSIGN_DONE;
+}
+
 enum callsign_result command_input_apply(struct command_state *r, const struct command_input *f)
 {
     enum callsign_result result = CALLSIGN_DONE;
@@ -257,9 +284,14 @@ enum callsign_result command_input_apply(struct command_state *r, const struct c
     (void)snprintf(unit, sizeof(unit), "of %zu operations", f->count);
     progress_begin(&r->progress, unit, r->o->chunk);
     while (result == CALLSIGN_DONE && from < f->count) {
-        const size_t to = find_group_end(r->o, f, from);
+        size_t to = from + 1;
 
-        result = run_group(r, f, from, to);
+        if (sets_whole_key(f, from)) {
+            result = set_whole_key(r, f, from);
+        } else {
+            to = find_group_end(r->o, f, from);
+            result = run_group(r, f, from, to);
+        }
         from = to;
     }
     progress_end(&r->progress);

@@ -23,6 +23,9 @@ struct command_input {
     size_t count;
     size_t cap;
     struct callsign_op guard; /* with --if-held: the first operation of each request */
+    /* Only for an import: an operation whose flags are not NULL sets a key of the gateway. */
+    const uint64_t **flags;
+    struct whole *whole;
 };
 
 /* Finds the guard, and reads the file r->o->name or standard input. A terminal gets `prompt` first.

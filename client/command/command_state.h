@@ -14,6 +14,8 @@
 #include "client/command/print.h"
 #include "client/command/progress.h"
 
+struct whole;
+
 struct command_state {
     struct callsign *c;
     const struct callsign_config *config; /* the configuration that `c` was created from */
@@ -92,6 +94,9 @@ bool command_find_guard(struct command_state *r, struct callsign_op *ret_guard);
  * r->o->other_env_id has one, and leave r->answer unchanged. */
 void command_warn_of_hidden_value(const struct command_state *r, const char *key);
 void command_warn_of_hidden_prefix(const struct command_state *r, const char *prefix);
+
+/* Prepares access to whole keys with a prefix (NULL for any). Call whole_fini() afterwards. */
+void command_init_whole(struct command_state *r, const char *prefix, struct whole *ret_whole);
 
 enum callsign_result command_value_get(struct command_state *r);
 enum callsign_result command_value_set(struct command_state *r);

@@ -8,8 +8,7 @@
 #include "base/decimal.h"
 #include "client/c/call.h"
 #include "client/command/command_state.h"
-
-enum { PATH_BYTES_MAX = 8192 };
+#include "consul/whole.h"
 
 /* --- The lock of callsign run ---------------------------------------------------------- */
 
@@ -106,6 +105,49 @@ void command_warn_of_hidden_prefix(const struct command_state *r, const char *pr
 
 /* --- One value ----------------------------------------------------------------------- */
 
+void command_init_whole(struct command_state *r, const char *prefix, struct whole *ret_whole)
+{
+    const struct callsign_value_list query = {.env_id = r->o->env_id,
+                                              .prefix = prefix,
+                                              .separator = r->o->separator,
+                                              .consistency = r->o->consistency,
+                                              .at_least = r->o->at_least};
+
+    whole_init(ret_whole, r->c, &query, &r->answer);
+}
+
+static void print_contents(struct command_state *r, uint64_t revision, const char *bytes,
+                           size_t size)
+{
+    if (r->form == PRINT_JSON) {
+        const struct print_value shown = {r->o->name, r->o->env_id, revision, size, bytes};
+
+        print_value_row(stdout, r->form, &r->rows, &shown);
+    } else if (isatty(STDOUT_FILENO) != 0) {
+        print_visible_lines(stdout, bytes, size);
+    } else {
+        (void)fwrite(bytes, 1, size, stdout);
+    }
+}
+
+/* A key without a value may be a large one of the gateway. */
+static void get_whole_key(struct command_state *r)
+{
+    const struct callsign_answer not_found = r->answer;
+    struct pair p = pair_absent(r->o->name);
+    struct whole w;
+
+    command_init_whole(r, NULL, &w);
+    if (whole_read(&w, &p)) {
+        if (!p.exists) {
+            r->answer = not_found;
+        } else if (whole_check_bytes(&w, &p)) {
+            print_contents(r, p.modified, p.bytes, p.size);
+        }
+    }
+    whole_fini(&w);
+}
+
 enum callsign_result command_value_get(struct command_state *r)
 {
     static struct callsign_value value;
@@ -115,23 +157,15 @@ enum callsign_result command_value_get(struct command_state *r)
                                            .consistency = o->consistency,
                                            .at_least = o->at_least};
 
-    if (callsign_value_get(r->c, &get, &value, &r->answer) == CALLSIGN_NOT_FOUND) {
+    if (callsign_value_get(r->c, &get, &value, &r->answer) == CALLSIGN_DONE) {
+        print_contents(r, value.revision, value.bytes, value.size);
+    } else if (r->answer.result == CALLSIGN_NOT_FOUND && whole_may_have_note(o->name)) {
+        get_whole_key(r);
+    }
+    if (r->answer.result == CALLSIGN_NOT_FOUND) {
         command_warn_of_hidden_value(r, o->name);
     }
-    if (r->answer.result != CALLSIGN_DONE) {
-        return command_fail(r);
-    }
-    if (r->form == PRINT_JSON) {
-        const struct print_value shown = {o->name, o->env_id, value.revision, value.size,
-                                          value.bytes};
-
-        print_value_row(stdout, r->form, &r->rows, &shown);
-    } else if (isatty(STDOUT_FILENO) != 0) {
-        print_visible_lines(stdout, value.bytes, value.size);
-    } else {
-        (void)fwrite(value.bytes, 1, value.size, stdout);
-    }
-    return CALLSIGN_DONE;
+    return command_finish_quietly(r);
 }
 
 /* Returns false if --if-held finds no lock. */
@@ -158,6 +192,7 @@ enum callsign_result command_value_set(struct command_state *r)
     static char input[CALLSIGN_VALUE_MAX + 1]; /* with one more byte, the library refuses it */
     struct print_value shown = {.key = r->o->name, .env_id = r->o->env_id};
     struct callsign_value_change change;
+    struct whole w;
 
     if (!make_change(r, &change)) {
         return command_fail(r);
@@ -171,7 +206,10 @@ enum callsign_result command_value_set(struct command_state *r)
     if (ferror(stdin) != 0) {
         return command_fail_here(r, "standard input", strerror(errno));
     }
-    if (callsign_value_set(r->c, &change, &r->answer) != CALLSIGN_DONE) {
+    command_init_whole(r, NULL, &w);
+    (void)whole_set(&w, &change, NULL);
+    whole_fini(&w);
+    if (r->answer.result != CALLSIGN_DONE) {
         return command_fail(r);
     }
     if (r->o->if_absent) {
@@ -187,32 +225,47 @@ enum callsign_result command_value_set(struct command_state *r)
 
 struct value_listing {
     struct command_state *r;
+    struct whole whole;
     bool is_empty;
 };
 
-static bool print_listed(void *data, const struct callsign_value_item *item)
+static bool print_listed(void *data, const struct pair *p)
 {
     struct value_listing *listing = data;
     struct command_state *r = listing->r;
-    const struct print_value shown = {item->key, r->o->env_id, item->revision, item->size,
-                                      item->bytes};
+    struct whole *w = &listing->whole;
+    const size_t folder_len = whole_folder_len(w, p->key);
+    struct print_value shown = {p->key, r->o->env_id, p->modified, p->size, NULL};
 
+    if (!p->exists || (whole_is_internal(p->key) && w->query.prefix[0] == '\0')) {
+        return true;
+    }
+    if (!w->query.keys_only) {
+        if (!whole_check_bytes(w, p)) {
+            return false;
+        }
+        shown.bytes = p->bytes;
+    }
     listing->is_empty = false;
-    print_value_row(stdout, r->form, &r->rows, &shown);
+    if (folder_len > 0) {
+        const char *folder = task_copy(&w->task, p->key, folder_len);
+
+        print_folder_row(stdout, r->form, &r->rows, folder, r->o->env_id);
+    } else {
+        print_value_row(stdout, r->form, &r->rows, &shown);
+    }
     return ferror(stdout) == 0;
 }
 
 enum callsign_result command_value_list(struct command_state *r)
 {
     const struct options *o = r->o;
-    const struct callsign_value_list list = {.env_id = o->env_id,
-                                             .prefix = o->name,
-                                             .consistency = o->consistency,
-                                             .at_least = o->at_least,
-                                             .keys_only = r->form != PRINT_JSON || o->keys_only};
     struct value_listing listing = {.r = r, .is_empty = true};
 
-    (void)callsign_value_list(r->c, &list, print_listed, &listing, &r->answer);
+    command_init_whole(r, o->name, &listing.whole);
+    listing.whole.query.keys_only = r->form != PRINT_JSON || o->keys_only;
+    (void)whole_list(&listing.whole, print_listed, &listing);
+    whole_fini(&listing.whole);
     if (r->answer.result == CALLSIGN_DONE && listing.is_empty) {
         command_warn_of_hidden_prefix(r, o->name);
     }
@@ -235,59 +288,119 @@ void command_print_value_count(const struct command_state *r, const char *what, 
 
 /* --- Removing ------------------------------------------------------------------------ */
 
-/* Removes the values of one page in one batch. */
-static void remove_page(struct command_state *r, const struct command_body *page, bool first)
+struct value_removal {
+    struct command_state *r;
+    struct whole whole;
+    struct callsign_op ops[CALLSIGN_BATCH_MAX]; /* the next batch, which begins with the guard */
+    char keys[CALLSIGN_BATCH_MAX][CALLSIGN_NAME_MAX + 1];
+    size_t guards;
+    size_t count;
+};
+
+static bool send_removals(struct value_removal *m)
 {
-    static char keys[CALLSIGN_BATCH_MAX][CALLSIGN_NAME_MAX + 1];
-    static struct callsign_op ops[CALLSIGN_BATCH_MAX];
     static struct callsign_op_result results[CALLSIGN_BATCH_MAX];
-    const struct json_doc *doc = &page->doc;
-    const unsigned list = json_doc_member(doc, 0, "values");
-    const size_t guards = r->o->if_held ? 1 : 0;
-    struct callsign_batch batch = {.ops = ops, .ops_count = guards};
+    const struct callsign_batch batch = {.ops = m->ops, .ops_count = m->count};
+    struct command_state *r = m->r;
     size_t refused;
 
-    (void)first;
-    if (r->o->if_held && !command_find_guard(r, &ops[0])) {
-        return;
-    }
-    for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE;
-         i = json_doc_after(doc, list, i)) {
-        const size_t at = batch.ops_count;
-
-        if (at == CALLSIGN_BATCH_MAX ||
-            !json_doc_string(doc, i, "key", keys[at], sizeof(keys[0]))) {
-            command_refuse_body(r);
-            return;
-        }
-        ops[at] = (struct callsign_op){
-            .kind = CALLSIGN_OP_UNSET, .env_id = r->o->env_id, .name = keys[at]};
-        batch.ops_count++;
-    }
-    if (batch.ops_count == 0) {
-        return;
-    }
+    m->count = m->guards;
     if (callsign_batch(r->c, &batch, results, &refused, &r->answer) != CALLSIGN_DONE) {
-        return;
+        return false;
     }
-    for (size_t i = guards; i < batch.ops_count; i++) {
-        if (results[i].has_entry) {
+    for (size_t i = m->guards; i < batch.ops_count; i++) {
+        if (m->ops[i].kind == CALLSIGN_OP_UNSET_PREFIX) {
+            r->values_removed += r->answer.removed;
+        } else if (results[i].has_entry) {
             r->values_removed++;
         }
+    }
+    return true;
+}
+
+/* Lets the replicas remove plain values, if they can. Returns false if the command must stop. */
+static bool remove_unlinked(struct value_removal *m)
+{
+    static const struct callsign_range range = {.keep_linked = PAIR_NOTE,
+                                                .limit = CALLSIGN_PREFIX_MAX};
+    const struct callsign_answer *a = &m->r->answer;
+
+    /* Each step examines the linked values again, so this ends when they are the majority. */
+    do {
+        m->ops[m->count++] = (struct callsign_op){.kind = CALLSIGN_OP_UNSET_PREFIX,
+                                                  .env_id = m->r->o->env_id,
+                                                  .name = m->r->o->prefix,
+                                                  .range = &range};
+        if (!send_removals(m)) {
+            return strcmp(a->code, "upgrade_in_progress") == 0 || strcmp(a->code, "forbidden") == 0;
+        }
+    } while (a->removed >= CALLSIGN_PREFIX_MAX / 2);
+    return true;
+}
+
+static bool remove_noted(struct value_removal *m, const char *key)
+{
+    struct command_state *r = m->r;
+    struct callsign_value_change change;
+
+    if (!make_change(r, &change)) {
+        return false;
+    }
+    change.key = key;
+    if (whole_remove(&m->whole, &change)) {
+        r->values_removed++;
+    } else if (r->answer.result == CALLSIGN_NOT_FOUND) {
+        r->answer.result = CALLSIGN_DONE;
+    }
+    return r->answer.result == CALLSIGN_DONE;
+}
+
+static bool remove_listed(void *data, const struct pair *p)
+{
+    struct value_removal *m = data;
+    char *key = m->keys[m->count];
+
+    if (p->note_revision != 0) {
+        return remove_noted(m, p->key);
+    }
+    (void)snprintf(key, sizeof(m->keys[0]), "%s", p->key);
+    m->ops[m->count++] =
+        (struct callsign_op){.kind = CALLSIGN_OP_UNSET, .env_id = m->r->o->env_id, .name = key};
+    if (m->count == CALLSIGN_BATCH_MAX) {
+        return send_removals(m);
+    }
+    return true;
+}
+
+static void remove_in_steps(struct value_removal *m)
+{
+    if (m->r->o->if_held) {
+        if (!command_find_guard(m->r, &m->ops[0])) {
+            return;
+        }
+        m->guards = 1;
+        m->count = 1;
+    }
+    if (!remove_unlinked(m)) {
+        return;
+    }
+    if (!whole_list(&m->whole, remove_listed, m)) {
+        return;
+    }
+    /* A lost lock is reported even if there is nothing to remove. */
+    if (m->count > m->guards || (m->guards > 0 && m->r->values_removed == 0)) {
+        (void)send_removals(m);
     }
 }
 
 static enum callsign_result remove_prefix(struct command_state *r)
 {
-    struct text_buf path;
+    struct value_removal m = {.r = r};
 
-    /* A page and the guard must fit into a batch. */
-    text_init(&path, PATH_BYTES_MAX);
-    call_put_number(&path, "/api/values?keys_only=true&limit=", CALLSIGN_BATCH_MAX - 1);
-    call_put_number(&path, "&env_id=", r->o->env_id);
-    call_put_text(&path, "&prefix=", r->o->prefix);
-    (void)command_fetch_list(r, text_string(&path), "values", remove_page);
-    text_fini(&path);
+    command_init_whole(r, r->o->prefix, &m.whole);
+    m.whole.query.keys_only = true;
+    remove_in_steps(&m);
+    whole_fini(&m.whole);
     if (r->answer.result == CALLSIGN_DONE) {
         if (r->values_removed == 0) {
             command_warn_of_hidden_prefix(r, r->o->prefix);
@@ -317,7 +430,11 @@ enum callsign_result command_value_remove(struct command_state *r)
         return remove_prefix(r);
     }
     if (make_change(r, &change)) {
-        (void)callsign_value_remove(r->c, &change, &r->answer);
+        struct whole w;
+
+        command_init_whole(r, NULL, &w);
+        (void)whole_remove(&w, &change);
+        whole_fini(&w);
     }
     if (r->answer.result == CALLSIGN_NOT_FOUND) {
         command_warn_of_hidden_value(r, r->o->name);

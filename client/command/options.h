@@ -189,7 +189,8 @@ struct options {
     bool has_if_owner;
     uint64_t if_node_id;
     uint64_t if_process_id;
-    const char *prefix; /* NULL selects all names */
+    const char *separator; /* NULL: a list has no folders */
+    const char *prefix;    /* NULL selects all names */
     bool has_node;
     bool unleased;
     const char *address; /* the node's address from --address, or NULL */

@@ -382,6 +382,8 @@ const struct options_spec options_specs[] = {
      "the\nvalue with that key instead of the name"},
     {"keys-only", NULL, ON(VALUE_LIST), NULL, TO(keys_only),
      "leave out the contents, also with --json"},
+    {"separator", "TEXT", ON(VALUE_LIST), NULL, TO(separator),
+     "show keys that have TEXT after the prefix only up\nto it, as one row for each folder"},
     {"replace", NULL, ON(SNAPSHOT_RESTORE) | ON(MEMBER_INVITE), NULL, TO(replace),
      "restore: also if names or values exist; they are\nremoved. invite: the host takes the place "
      "of a\ndead replica"},

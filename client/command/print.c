@@ -312,7 +312,7 @@ static void print_value_json(FILE *out, const struct print_value *value)
 {
     struct text_buf t;
 
-    text_init(&t, TEXT_MAX);
+    text_init(&t, TEXT_MAX + 2 * value->size);
     text_put_string(&t, "{\"key\":");
     text_put_json(&t, value->key);
     call_put_number(&t, ",\"env_id\":", value->env_id);
@@ -322,11 +322,12 @@ static void print_value_json(FILE *out, const struct print_value *value)
     print_line(out, &t);
 }
 
+static const char *const value_headings[CELLS_N] = {"SIZE", "REVISION", "ENV"};
+
 void print_value_row(FILE *out, enum print_form form, struct print_rows *rows,
                      const struct print_value *value)
 {
-    static const char *const headings[CELLS_N] = {"SIZE", "REVISION", "ENV"};
-    struct print_row row = {.headings = headings, .name_heading = "KEY", .name = value->key};
+    struct print_row row = {.headings = value_headings, .name_heading = "KEY", .name = value->key};
 
     if (form == PRINT_JSON) {
         print_value_json(out, value);
@@ -336,6 +337,26 @@ void print_value_row(FILE *out, enum print_form form, struct print_rows *rows,
     format_cell(&row, 1, value->revision);
     format_cell(&row, 2, value->env_id);
     put_row(out, form, rows, &row);
+}
+
+void print_folder_row(FILE *out, enum print_form form, struct print_rows *rows, const char *folder,
+                      uint64_t env_id)
+{
+    struct print_row row = {
+        .headings = value_headings, .cells = {"-", "-"}, .name_heading = "KEY", .name = folder};
+    struct text_buf t;
+
+    if (form != PRINT_JSON) {
+        format_cell(&row, 2, env_id);
+        put_row(out, form, rows, &row);
+        return;
+    }
+    text_init(&t, TEXT_MAX);
+    text_put_string(&t, "{\"folder\":");
+    text_put_json(&t, folder);
+    call_put_number(&t, ",\"env_id\":", env_id);
+    text_put_string(&t, "}");
+    print_line(out, &t);
 }
 
 static bool is_of_value(const struct callsign_op *op)

@@ -70,6 +70,10 @@ struct print_value {
 void print_value_row(FILE *out, enum print_form form, struct print_rows *rows,
                      const struct print_value *value);
 
+/* Prints a folder among such rows. */
+void print_folder_row(FILE *out, enum print_form form, struct print_rows *rows, const char *folder,
+                      uint64_t env_id);
+
 /* Prints a table. Not for PRINT_JSON. */
 void print_rows_of(FILE *out, enum print_form form, const struct print_table *t);
 
