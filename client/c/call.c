@@ -396,6 +396,7 @@ enum callsign_result call_send(struct call *call, const char *method, enum trans
     transport_do(call->c->transport, call->channel, &call->request, &sent);
     (void)text_copy(a->endpoint, sizeof(a->endpoint), sent.endpoint,
                     strnlen(sent.endpoint, sizeof(a->endpoint) - 1));
+    call->has_lost_attempt = sent.has_lost_attempt;
     a->served_by = call->from->served_by;
     a->has_revision = call->from->has_revision;
     a->revision = call->from->revision;

@@ -69,11 +69,12 @@ struct call {
     const struct channel_answer *from;
     struct callsign_answer *answer;
     struct transport_request request;
-    call_take_cb take;  /* NULL: every JSON object is accepted */
-    const void *data;   /* for `take` */
-    bool is_raw;        /* a successful response need not be JSON */
-    bool may_wait;      /* 304 is a valid response */
-    char condition[64]; /* buffer for a header line */
+    call_take_cb take;     /* NULL: every JSON object is accepted */
+    const void *data;      /* for `take` */
+    bool is_raw;           /* a successful response need not be JSON */
+    bool may_wait;         /* 304 is a valid response */
+    bool has_lost_attempt; /* after call_send(): see transport_result */
+    char condition[64];    /* buffer for a header line */
 };
 
 /* Clears the response. Returns false, with the response filled in, if the handle is inherited or

@@ -183,8 +183,8 @@ static void put_op(struct text_buf *body, const struct callsign_op *op)
         text_put_string(body, is_of_value(op) ? "\",\"key\":" : "\",\"name\":");
     }
     text_put_json(body, op->name);
-    put_range(body, op);
     call_put_number(body, ",\"env_id\":", op->env_id);
+    put_range(body, op);
     if (op->kind == CALLSIGN_OP_PUT || op->has_if_owner) {
         call_put_number(body, ",\"node_id\":", op->node_id);
         call_put_number(body, ",\"process_id\":", op->process_id);
@@ -302,7 +302,26 @@ static void take_refusal(const struct call *call, size_t count, size_t *ret_inde
 /* The operations were checked here, so a replica that cannot read them is an older one. */
 static bool lacks_prefixes(const struct call *call)
 {
-    return call->request.http.is_optional && strcmp(call->answer->code, "bad_json") == 0;
+    const char *code = call->answer->code;
+
+    if (!call->request.http.is_optional) {
+        return false;
+    }
+    return strcmp(code, "bad_json") == 0 || strcmp(code, "upgrade_in_progress") == 0;
+}
+
+/* The idempotency key does not keep this refusal, so a lost attempt can follow the upgrade. */
+static void report_upgrade(const struct call *call)
+{
+    if (call->has_lost_attempt) {
+        (void)call_finish(
+            call->answer, CALLSIGN_UNKNOWN, "outcome_unknown",
+            "an attempt got no response, and the next one met an upgrade in progress");
+    } else {
+        (void)call_finish(
+            call->answer, CALLSIGN_UNAVAILABLE, "upgrade_in_progress",
+            "operations on prefixes need release 0.7.0 on all replicas: upgrade them");
+    }
 }
 
 enum callsign_result callsign_batch(struct callsign *c, const struct callsign_batch *batch,
@@ -337,9 +356,7 @@ enum callsign_result callsign_batch(struct callsign *c, const struct callsign_ba
     } else if (ret_answer->result == CALLSIGN_REFUSED) {
         take_refusal(&call, batch->ops_count, ret_refused_index);
     } else if (lacks_prefixes(&call)) {
-        (void)call_finish(
-            ret_answer, CALLSIGN_UNAVAILABLE, "upgrade_in_progress",
-            "operations on prefixes need release 0.7.0 on all replicas: upgrade them");
+        report_upgrade(&call);
     }
     return call_end(&call);
 }

@@ -103,6 +103,7 @@ struct transport_result {
     char endpoint[TRANSPORT_URL_MAX]; /* the last endpoint tried, or "" */
     bool strange;                     /* the last response was not from callsign */
     bool guarded;                     /* the token may not be sent to any endpoint (channel.h) */
+    bool has_lost_attempt;            /* an attempt without a response may still arrive */
     char why[CHANNEL_WHY_MAX];        /* why the attempts failed; "" with ANSWERED */
 };
 

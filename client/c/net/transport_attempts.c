@@ -517,8 +517,7 @@ static void plan_hedge(struct attempts *j)
     }
 }
 
-/* Returns whether the request is settled: no copy of it can arrive any more. */
-static bool make_attempts(struct transport *t, struct channel *ch,
+static void make_attempts(struct transport *t, struct channel *ch,
                           const struct transport_request *request,
                           struct transport_result *ret_result)
 {
@@ -566,7 +565,7 @@ static bool make_attempts(struct transport *t, struct channel *ch,
     endpoints_release(j.tour.set);
     channel_free(j.denial);
     text_fini(&j.target);
-    return j.lost_since_ms == 0;
+    ret_result->has_lost_attempt = j.lost_since_ms != 0;
 }
 
 /* Returns the sequence number that a refusal demands, or 0. */
@@ -597,7 +596,6 @@ static void send_ordered(struct transport *t, struct channel *ch,
     struct transport_request numbered = *request;
     char key[CHANNEL_KEY_MAX];
     uint64_t least = 0;
-    bool is_settled;
 
     transport_make_key(key);
     numbered.http.key = key;
@@ -606,10 +604,10 @@ static void send_ordered(struct transport *t, struct channel *ch,
         numbered.http.sequence = sequence_begin(&t->sequence, least);
         (void)pthread_mutex_unlock(&t->lock);
 
-        is_settled = make_attempts(t, ch, &numbered, ret_result);
+        make_attempts(t, ch, &numbered, ret_result);
 
         (void)pthread_mutex_lock(&t->lock);
-        sequence_end(&t->sequence, is_settled);
+        sequence_end(&t->sequence, !ret_result->has_lost_attempt);
         (void)pthread_mutex_unlock(&t->lock);
 
         if (least != 0 && ret_result->outcome != TRANSPORT_ANSWERED) {
@@ -636,6 +634,6 @@ void transport_do(struct transport *t, struct channel *ch, const struct transpor
     if (request->is_ordered) {
         send_ordered(t, ch, request, ret_result);
     } else {
-        (void)make_attempts(t, ch, request, ret_result);
+        make_attempts(t, ch, request, ret_result);
     }
 }

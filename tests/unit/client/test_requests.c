@@ -126,6 +126,72 @@ static void sends_a_batch(void **state)
     pair_close(&p);
 }
 
+static enum callsign_result send_prefixes(struct callsign *client, uint64_t limit)
+{
+    const struct callsign_range range = {.from = "a/b", .keep_linked = "#", .limit = limit};
+    const struct callsign_op three[] = {
+        {.kind = CALLSIGN_OP_UNSET_PREFIX, .name = "a/", .range = &range},
+        {.kind = CALLSIGN_OP_UNSET_PREFIX, .name = "b/"},
+        {.kind = CALLSIGN_OP_CHECK_PREFIX, .name = ""},
+    };
+    const struct callsign_batch all = {.ops = three, .ops_count = 3};
+
+    return callsign_batch(client, &all, results, &refused_index, &answer);
+}
+
+static void sends_operations_on_prefixes(void **state)
+{
+    struct pair p;
+
+    (void)state;
+    pair_open(&p, "200 OK",
+              "{\"revision\":9,\"results\":[{\"status\":200,\"removed\":3},"
+              "{\"status\":200,\"removed\":4},{\"status\":200}]}");
+    assert_int_equal(send_prefixes(p.client, CALLSIGN_PREFIX_MAX + 1), CALLSIGN_INVALID);
+    assert_int_equal(send_prefixes(p.client, 5), CALLSIGN_DONE);
+    assert_int_equal(answer.removed, 7);
+    assert_false(results[0].has_entry);
+    was_sent(&p, "\"a/\",\"env_id\":0,\"from\":\"a/b\",\"keep_linked\":\"#\",\"limit\":5}");
+    was_sent(&p, "\"check_prefix\",\"prefix\":\"\",\"env_id\":0,\"count\":0,\"max_revision\":0}");
+    pair_close(&p);
+}
+
+static void prefixes_report_an_upgrade_without_retries(void **state)
+{
+    static const char *const responses[][2] = {
+        {"400 Bad Request", "{\"code\":\"bad_json\"}"},
+        {"503 Service Unavailable", "{\"code\":\"upgrade_in_progress\"}"},
+    };
+    struct pair p;
+
+    (void)state;
+    for (unsigned i = 0; i < 2; i++) {
+        pair_open(&p, responses[i][0], responses[i][1]);
+        assert_int_equal(send_prefixes(p.client, 0), CALLSIGN_UNAVAILABLE);
+        assert_string_equal(answer.code, "upgrade_in_progress");
+        assert_int_equal(scripted_server_requests(p.server), 1);
+        pair_close(&p);
+    }
+}
+
+static void a_lost_attempt_before_an_upgrade_is_unknown(void **state)
+{
+    static const struct step steps[] = {
+        {STEP_CLOSE, NULL},
+        {STEP_ANSWER, "HTTP/1.1 400 Bad\r\nContent-Length: 19\r\n\r\n{\"code\":\"bad_json\"}"},
+    };
+    struct pair p = {.server = scripted_server_start(steps, 2)};
+    const char *url = scripted_server_url(p.server);
+    const struct callsign_config config = {
+        .size = sizeof(config), .endpoints = &url, .endpoints_count = 1, .timeout_ms = TIMEOUT_MS};
+
+    (void)state;
+    assert_int_equal(callsign_new(&config, NULL, &p.client), CALLSIGN_DONE);
+    assert_int_equal(send_prefixes(p.client, 0), CALLSIGN_UNKNOWN);
+    assert_int_equal(scripted_server_requests(p.server), 2);
+    pair_close(&p);
+}
+
 static void refuses_batches_itself(void **state)
 {
     struct callsign_op op = {.kind = CALLSIGN_OP_GET, .env_id = 1, .name = "a"};
@@ -769,6 +835,9 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(sends_a_batch),
+        cmocka_unit_test(sends_operations_on_prefixes),
+        cmocka_unit_test(prefixes_report_an_upgrade_without_retries),
+        cmocka_unit_test(a_lost_attempt_before_an_upgrade_is_unknown),
         cmocka_unit_test(refuses_batches_itself),
         cmocka_unit_test(claims),
         cmocka_unit_test(leases),
