@@ -34,7 +34,7 @@ enum {
     STOP_S = 2,
     FAILURE_LOG_INTERVAL_MS = 60000,
     WRITE_BYTES = 256 << 10,   /* no further revision is added to a buffer of this size */
-    LINES_BYTES_MAX = 2 << 20, /* enough for the largest batch */
+    LINES_BYTES_MAX = 2 << 20, /* a revision with more is written in parts */
     TAIL_BYTES = 32 << 10,     /* bytes read from the end of the file: more than two lines */
     POSITION_DIGITS = 20,      /* fixed width, so that one write replaces the number */
 };
@@ -54,7 +54,8 @@ struct auditlog {
     int position_fd;   /* -1 until the position file is opened */
     uint64_t position; /* the revision that is stored in the position file */
     struct history_cursor cursor;
-    uint64_t revision; /* the revision of the last change in `lines` or in the log file */
+    uint64_t revision; /* the last complete revision in `lines` or in the log file */
+    uint64_t rest;     /* the place (history.h) of the next part of a revision, or 0 */
     bool is_compared;  /* `revision` was compared with the cluster's revision */
     struct buf lines;
     size_t written; /* bytes of `lines` that are in the file */
@@ -229,11 +230,30 @@ static bool is_deleted(int fd)
     return fstat(fd, &st) == 0 && S_ISREG(st.st_mode) && st.st_nlink == 0;
 }
 
+/* Drops all lines but the last one, which is written except for its line break (invariant 3). */
+static void keep_last_line(struct auditlog *a)
+{
+    const uint8_t *end = memrchr(a->lines.data, '\n', a->written);
+
+    if (end != NULL) {
+        const size_t dropped = (size_t)(end + 1 - a->lines.data);
+
+        a->lines.len -= dropped;
+        a->written -= dropped;
+        memmove(a->lines.data, end + 1, a->lines.len);
+    }
+}
+
 /* Writes the buffered lines. Returns false if some remain unwritten. */
 static bool write_lines(struct auditlog *a)
 {
+    size_t end = a->lines.len;
+
     if (a->lines.len == 0) {
         return true;
+    }
+    if (a->rest != 0) {
+        end--;
     }
     if (is_deleted(a->fd)) {
         reopen(a);
@@ -241,8 +261,8 @@ static bool write_lines(struct auditlog *a)
     if (lseek(a->fd, 0, SEEK_END) == 0) {
         a->is_unsynced = true; /* the file is new, or was truncated */
     }
-    while (a->written < a->lines.len) {
-        const ssize_t n = write(a->fd, a->lines.data + a->written, a->lines.len - a->written);
+    while (a->written < end) {
+        const ssize_t n = write(a->fd, a->lines.data + a->written, end - a->written);
 
         if (n < 0 && errno == EAGAIN &&
             poll(&(struct pollfd){.fd = a->fd, .events = POLLOUT}, 1, PAUSE_MS) == 1) {
@@ -253,6 +273,10 @@ static bool write_lines(struct auditlog *a)
             return false;
         }
         a->written += (size_t)n;
+    }
+    if (a->rest != 0) {
+        keep_last_line(a);
+        return true;
     }
     buf_reset(&a->lines);
     a->written = 0;
@@ -309,7 +333,7 @@ static void compare_revisions(struct auditlog *a, struct history *h)
     }
 }
 
-/* Appends new changes to a->lines, always all the changes of a revision. */
+/* Appends new changes to a->lines, in whole revisions if they fit. */
 static void read_history(struct auditlog *a, struct history *h)
 {
     struct history_change c = {.last = true};
@@ -321,9 +345,15 @@ static void read_history(struct auditlog *a, struct history *h)
     if (a->cursor.chunk == NULL) {
         seek(a, h, false);
     }
+    history_skip_to(&a->cursor, a->rest);
+    a->rest = 0;
     while (next != HISTORY_END && (!c.last || a->lines.len < WRITE_BYTES)) {
         next = history_next(&a->cursor, &c);
         if (next == HISTORY_CHANGE) {
+            if (a->lines.len > LINES_BYTES_MAX - TAIL_BYTES) {
+                a->rest = c.place;
+                return;
+            }
             put_change(&a->lines, &c);
             if (c.last) {
                 a->revision = c.revision;
@@ -354,12 +384,15 @@ static void unlock_service(struct auditlog *a)
 /* Formats new changes into a->lines. Returns whether there are lines to write. */
 static bool take_lines(struct auditlog *a)
 {
+    bool has_lines = false;
+
     lock_service(a);
     if (a->service != NULL) {
         read_history(a, service_history(a->service));
+        has_lines = a->lines.len > 0;
     }
     unlock_service(a);
-    return a->lines.len > 0;
+    return has_lines;
 }
 
 static void *run(void *data)

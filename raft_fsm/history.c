@@ -29,6 +29,9 @@ struct history_copy {
 
 enum { COPIES_MIN = 16 }; /* the first capacity of a chunk's list of copies */
 
+/* A place is the number of a chunk, followed by this many bits for the offset in it. */
+enum { PLACE_OFFSET_BITS = 24 };
+
 /* A change in a chunk, at a multiple of 8 bytes. */
 struct item {
     uint64_t revision;
@@ -180,7 +183,7 @@ struct history *history_new(uint64_t changes_min, size_t chunk_bytes)
     struct history *h = mem_zalloc(1, sizeof *h);
     int rv;
 
-    CHECK(chunk_bytes >= HISTORY_ITEM_MAX);
+    CHECK(chunk_bytes >= HISTORY_ITEM_MAX && chunk_bytes < 1 << PLACE_OFFSET_BITS);
     h->changes_min = changes_min;
     h->chunk_bytes = chunk_bytes;
     rv = pthread_mutex_init(&h->mutex, NULL);
@@ -619,19 +622,36 @@ static bool advance(struct history_cursor *c)
     }
 }
 
+void history_skip_to(struct history_cursor *c, uint64_t place)
+{
+    const uint64_t number = place >> PLACE_OFFSET_BITS;
+    const size_t offset = place % (1 << PLACE_OFFSET_BITS);
+
+    while (advance(c) && c->chunk->number < number) {
+        c->at = atomic_load_explicit(&c->chunk->published, memory_order_acquire) &
+                ~(size_t)CHUNK_SEALED;
+    }
+    if (c->chunk->number == number) {
+        c->at = MAX(c->at, offset);
+    }
+}
+
 enum history_next history_next(struct history_cursor *c, struct history_change *ret_change)
 {
     for (;;) {
         bool ended = atomic_load_explicit(&c->chunk->ended, memory_order_acquire);
         const struct item *item;
+        uint64_t place;
 
         if (!advance(c)) {
             return ended ? HISTORY_GONE : HISTORY_END;
         }
         item = (const struct item *)(const void *)(c->chunk->bytes + c->at);
+        place = c->chunk->number << PLACE_OFFSET_BITS | c->at;
         c->at += item_bytes((size_t)item->name_len + item->author_len);
         if (item->revision > c->after && (c->with_quiet || !item->is_quiet)) {
             read_change(item, ret_change);
+            ret_change->place = place;
             return HISTORY_CHANGE;
         }
     }

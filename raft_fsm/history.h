@@ -77,7 +77,8 @@ struct history_change {
     enum history_kind kind;
     struct history_stamp stamp; /* its author lives as long as the name */
     uint64_t revision;
-    bool last; /* this is the last change of its revision */
+    uint64_t place; /* for history_skip_to(); never 0 */
+    bool last;      /* this is the last change of its revision */
     bool has_previous;
     bool is_quiet;       /* see history_make_quiet() */
     bool node_has_names; /* `node` holds names after this change, in any environment */
@@ -210,6 +211,9 @@ struct history_cursor {
 /* Opens a cursor before the first change after that revision, which may be in the future. Returns
  * false if some of these changes are no longer kept; the cursor is unchanged. */
 bool history_seek(struct history *h, uint64_t after, struct history_cursor *ret_cursor);
+
+/* Moves the cursor forward to the change with that `place`, so that a reader can continue within a revision without keeping a cursor. Does nothing if the cursor is past it, or `place` is 0. */
+void history_skip_to(struct history_cursor *c, uint64_t place);
 
 enum history_next {
     HISTORY_CHANGE, /* *ret_change is the next change; the cursor moved past it */

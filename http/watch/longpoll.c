@@ -143,18 +143,19 @@ static bool concerns(const struct longpoll *p, const struct history_change *c)
     return !p->hit && c->revision <= p->found_at;
 }
 
-static void on_change(struct watcher *w, const struct history_change *c, struct event_forms *forms)
+static bool on_change(struct watcher *w, const struct history_change *c, struct event_forms *forms)
 {
     struct longpoll *p = poll_of(w);
 
     (void)forms;
     if (!concerns(p, c)) {
-        return;
+        return true;
     }
     p->hit = !p->awaits || c->kind == HISTORY_PUT;
     p->change = *c;
     p->held = c->kind == HISTORY_PUT;
     p->held_by = c->entry.owner.node_id;
+    return true;
 }
 
 /* A live poll responds immediately. One that is catching up responds in read_more(), with the last

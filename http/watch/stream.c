@@ -188,16 +188,13 @@ static enum event_form choose_form(const struct stream *s, const struct history_
     return shows_node(s, c) ? EVENT_WITH_NODE : EVENT_PLAIN;
 }
 
-static void on_change(struct watcher *w, const struct history_change *c, struct event_forms *forms)
+static void push_change(struct stream *s, const struct history_change *c, struct event_forms *forms)
 {
-    struct stream *s = stream_of(w);
+    const struct watcher *w = &s->watcher;
     struct hub *h = w->hub;
     const enum event_form form = choose_form(s, c);
     struct event **event = &forms->at[form];
 
-    if (s->cut || s->lacks_value || comes_as_entry(s, c) || !is_wanted(s, c)) {
-        return;
-    }
     if (*event == NULL) {
         *event = event_of_change(&h->scratch, h->history, c, form);
     }
@@ -212,6 +209,22 @@ static void on_change(struct watcher *w, const struct history_change *c, struct 
     event_hold(*event);
     push(s, *event, false);
     metrics_add(&h->host->metrics.watch_events, 1);
+}
+
+static bool on_change(struct watcher *w, const struct history_change *c, struct event_forms *forms)
+{
+    struct stream *s = stream_of(w);
+
+    if (s->cut || s->overflowed || s->lacks_value || comes_as_entry(s, c) || !is_wanted(s, c)) {
+        return true;
+    }
+    /* Only unsets can be too many for the queue. The stream pauses before an event, never after one, because the last event of the revision must still be queued to get its id. */
+    if (c->kind == HISTORY_UNSET && s->queue.unsent >= SLICE_BYTES) {
+        wake(s);
+        return false;
+    }
+    push_change(s, c, forms);
+    return true;
 }
 
 static void on_revision(struct watcher *w)
@@ -486,6 +499,7 @@ static void begin_entries(struct stream *s, struct registry_view *view, uint64_t
     s->paused = false;
     if (s->after == NULL) {
         s->watcher.position = registry_view_revision(view);
+        s->watcher.postponed = 0;
     }
     s->unsynced = true;
     s->synced_at = revision;

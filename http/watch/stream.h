@@ -23,6 +23,7 @@
  *   6. With `with_values`, the values are sent like entries that sort after all names. Such a
  *      stream reads the history instead of queueing much, and begins again if contents are gone.
  *      With `keys_only`, it needs no contents.
+ *   7. A stream can pause within a revision, which may have COMMAND_RANGES_MAX unsets.
  *
  * Threads: the HTTP thread. Memory: 300 bytes for an idle stream; a queue of 16 bytes for each
  * event that waits, which is shared with other streams; the view while it sends entries.

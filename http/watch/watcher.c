@@ -55,13 +55,19 @@ void watcher_schedule(struct watcher *w)
     }
 }
 
-static void catch_one(struct watcher *w, const struct history_change *change, bool *got)
+/* Returns false if the watcher has postponed the change. */
+static bool catch_one(struct watcher *w, const struct history_change *change, bool *got)
 {
     struct event_forms forms = {0};
 
     if (watchset_accepts(w->member.filter, change)) {
-        w->type->on_change(w, change, &forms);
+        const bool is_taken = w->type->on_change(w, change, &forms);
+
         event_forms_clear(&forms);
+        if (!is_taken) {
+            w->postponed = change->place;
+            return false;
+        }
         *got = true;
     }
     if (change->last) {
@@ -71,6 +77,7 @@ static void catch_one(struct watcher *w, const struct history_change *change, bo
         }
         *got = false;
     }
+    return true;
 }
 
 static enum catch_up catch_from(struct watcher *w, struct history_cursor *c, uint64_t until,
@@ -87,7 +94,9 @@ static enum catch_up catch_from(struct watcher *w, struct history_cursor *c, uin
                 w->position = until;
                 return CATCH_UP_DONE;
             }
-            catch_one(w, &change, &got);
+            if (!catch_one(w, &change, &got)) {
+                return CATCH_UP_MORE;
+            }
             if (left > 0) {
                 left--;
             }
@@ -116,6 +125,7 @@ enum catch_up watcher_catch_up(struct watcher *w, uint64_t until,
     if (!history_seek(w->hub->history, w->position, &c)) {
         return CATCH_UP_GONE;
     }
+    history_skip_to(&c, w->postponed);
     c.with_quiet = true;
     result = catch_from(w, &c, until, is_full);
     history_close(&c);

@@ -40,8 +40,8 @@ enum watcher_state {
 
 struct watcher_type {
     /* Called for each change that concerns the watcher. The first watcher that needs one of its
-     * `forms` formats it; the caller clears them. */
-    void (*on_change)(struct watcher *w, const struct history_change *c, struct event_forms *forms);
+     * `forms` formats it; the caller clears them. Returns false to postpone the change: the watcher gets it again from its next watcher_catch_up(), and is no longer LIVE. */
+    bool (*on_change)(struct watcher *w, const struct history_change *c, struct event_forms *forms);
     /* Called at the end of each revision that concerned the watcher. A poll may free itself
      * here. */
     void (*on_revision)(struct watcher *w);
@@ -57,6 +57,7 @@ struct watcher {
     struct list touched; /* in hub->touched */
     enum watcher_state state;
     uint64_t position;
+    uint64_t postponed; /* the place (history.h) of the last postponed change, or 0 */
 };
 
 /* Sets the state CATCHING, from `position` on. */
@@ -80,7 +81,7 @@ enum catch_up {
 
 /* Delivers the changes up to the revision `until`, which is at most hub->seen. Stops early, between
  * two revisions, after a limited number of changes or when `is_full` returns true. `is_full` may be
- * NULL. */
+ * NULL. Also stops at a change that the watcher postpones. */
 enum catch_up watcher_catch_up(struct watcher *w, uint64_t until,
                                bool (*is_full)(const struct watcher *w));
 

@@ -34,6 +34,7 @@ struct delivery {
     struct history_change change;
     struct event_forms forms; /* the events of the change, shared by all streams */
     unsigned handed;          /* how often a change was handed to a watcher */
+    struct list postponing;   /* watchers that have postponed the change, by their `touched` */
 };
 
 static void on_match(void *data, struct watch_member *m)
@@ -48,7 +49,26 @@ static void on_match(void *data, struct watch_member *m)
         list_push_back(&d->hub->touched, &w->touched);
     }
     d->handed++;
-    w->type->on_change(w, &d->change, &d->forms);
+    if (!w->type->on_change(w, &d->change, &d->forms)) {
+        list_remove(&w->touched);
+        list_push_back(&d->postponing, &w->touched);
+    }
+}
+
+/* The set must not change during a match, so watchers leave it afterwards. */
+static void deliver_change(struct delivery *d)
+{
+    list_init(&d->postponing);
+    watchset_match(&d->hub->set, &d->change, on_match, d);
+    event_forms_clear(&d->forms);
+    while (!list_empty(&d->postponing)) {
+        struct list *link = list_pop_front(&d->postponing);
+        struct watcher *w = LIST_ENTRY(link, struct watcher, touched);
+
+        w->position = MAX(w->position, d->hub->seen);
+        w->postponed = d->change.place;
+        watcher_fall_back(w);
+    }
 }
 
 static void end_revision(struct hub *h, uint64_t revision)
@@ -97,8 +117,7 @@ static bool deliver_changes(struct hub *h)
         revision = history_revision(h->history);
         switch (history_next(&h->cursor, &d.change)) {
         case HISTORY_CHANGE:
-            watchset_match(&h->set, &d.change, on_match, &d);
-            event_forms_clear(&d.forms);
+            deliver_change(&d);
             changes++;
             if (d.change.last) {
                 end_revision(h, d.change.revision);
