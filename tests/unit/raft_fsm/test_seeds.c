@@ -436,6 +436,35 @@ static void seeds_of_values(void **state)
     buf_fini(&ops);
 }
 
+static void seeds_of_prefixes(void **state)
+{
+    const struct command items[] = {
+        {.op = COMMAND_SET, .name = "a", .name_len = 1},
+        {.op = COMMAND_SET, .name = "a#", .name_len = 2},
+        {.op = COMMAND_SET, .name = "ab", .name_len = 2},
+        {.op = COMMAND_CHECK_PREFIX, .range = {.count = 3, .max_revision = 9}},
+        {.op = COMMAND_UNSET_PREFIX, .range = {.link = "#", .link_len = 1, .limit = 3}},
+        {.op = COMMAND_UNSET_PREFIX, .range = {.from = "a#", .from_len = 2}},
+    };
+    const unsigned count = sizeof items / sizeof items[0];
+    struct command all[] = {
+        {.op = COMMAND_LEVEL, .origin.level = 14},
+        {.op = COMMAND_VALUES, .flags = COMMAND_KEYED, .key = "k", .key_len = 1},
+        {.op = COMMAND_VALUES},
+    };
+    struct buf ops;
+
+    (void)state;
+    buf_init(&ops, COMMAND_ENCODED_MAX);
+    for (unsigned i = 0; i < count; i++) {
+        command_ops_add(&ops, &items[i]);
+    }
+    all[1].ops = (struct command_ops){ops.data, ops.len, count};
+    all[2].ops = all[1].ops;
+    settle_commands("range", all, sizeof all / sizeof all[0]);
+    buf_fini(&ops);
+}
+
 /* All commands as one batch, and one with a key. */
 static void seeds_of_batches(void **state)
 {
@@ -565,7 +594,7 @@ int main(void)
         cmocka_unit_test(seeds_of_snapshots),    cmocka_unit_test(seeds_of_control),
         cmocka_unit_test(seeds_of_incarnations), cmocka_unit_test(seeds_of_the_vault),
         cmocka_unit_test(seeds_of_locks),        cmocka_unit_test(seeds_of_values),
-        cmocka_unit_test(long_and_spare_leases),
+        cmocka_unit_test(seeds_of_prefixes),     cmocka_unit_test(long_and_spare_leases),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
