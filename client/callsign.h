@@ -596,7 +596,7 @@ struct callsign_value_list {
     uint64_t at_least;
     bool keys_only; /* do not read the bytes */
     /* Keys that are equal up to the first separator after the prefix form a folder. Only the first
-     * value of each folder is visited. 1 to 64 bytes; NULL: none */
+     * value of each folder is visited. 1 to 64 bytes, and not together with `linked`; NULL: none */
     const char *separator;
     const char *linked; /* only values that are linked by it (struct callsign_range); NULL: all */
     uint64_t reserved[2];

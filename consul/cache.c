@@ -11,7 +11,7 @@
 
 enum {
     PAIR_SLOTS = 65536,
-    LIFETIME_MS = 30000, /* a cluster that is rebuilt uses its revisions again */
+    WAYS = 4, /* the slots in which a key may be */
 };
 
 struct cache_slot {
@@ -39,13 +39,25 @@ void cache_digest(const void *bytes, size_t size, uint8_t ret_digest[PAIR_DIGEST
     CHECK(rv == 0);
 }
 
-static size_t find_slot(const struct cache *c, const char *key, uint8_t *ret_digest)
+/* Returns the slot of the key, or else the one that it would replace. Needs the lock. */
+static size_t find_slot(const struct cache *c, const uint8_t digest[PAIR_DIGEST_SIZE])
 {
-    size_t hash;
+    size_t first, oldest;
 
-    cache_digest(key, strlen(key), ret_digest);
-    memcpy(&hash, ret_digest, sizeof(hash));
-    return hash % c->count;
+    memcpy(&first, digest, sizeof(first));
+    first %= c->count;
+    oldest = first;
+    for (size_t way = 0; way < WAYS; way++) {
+        const size_t i = (first + way) % c->count;
+
+        if (memcmp(c->slots[i].key_digest, digest, PAIR_DIGEST_SIZE) == 0) {
+            return i;
+        }
+        if (c->slots[i].expires_ms < c->slots[oldest].expires_ms) {
+            oldest = i;
+        }
+    }
+    return oldest;
 }
 
 struct cache *cache_new(size_t slots, size_t object_size)
@@ -67,10 +79,17 @@ void cache_free(struct cache *c)
 
 void cache_put(struct cache *c, const char *key, const void *object)
 {
-    struct cache_slot slot = {.expires_ms = clock_now_ms() + LIFETIME_MS};
-    const size_t i = find_slot(c, key, slot.key_digest);
+    cache_put_for(c, key, object, CACHE_LIFETIME_MS);
+}
 
+void cache_put_for(struct cache *c, const char *key, const void *object, uint64_t lifetime_ms)
+{
+    struct cache_slot slot = {.expires_ms = clock_now_ms() + lifetime_ms};
+    size_t i;
+
+    cache_digest(key, strlen(key), slot.key_digest);
     (void)pthread_mutex_lock(&c->lock);
+    i = find_slot(c, slot.key_digest);
     c->slots[i] = slot;
     memcpy(c->objects + i * c->object_size, object, c->object_size);
     (void)pthread_mutex_unlock(&c->lock);
@@ -79,12 +98,15 @@ void cache_put(struct cache *c, const char *key, const void *object)
 bool cache_get(struct cache *c, const char *key, void *ret_object)
 {
     uint8_t digest[PAIR_DIGEST_SIZE];
-    const size_t i = find_slot(c, key, digest);
-    const struct cache_slot *slot = &c->slots[i];
     const uint64_t now_ms = clock_now_ms();
+    const struct cache_slot *slot;
     bool found;
+    size_t i;
 
+    cache_digest(key, strlen(key), digest);
     (void)pthread_mutex_lock(&c->lock);
+    i = find_slot(c, digest);
+    slot = &c->slots[i];
     found = now_ms < slot->expires_ms && memcmp(slot->key_digest, digest, sizeof(digest)) == 0;
     if (found) {
         memcpy(ret_object, c->objects + i * c->object_size, c->object_size);

@@ -11,6 +11,7 @@
 #include "base/clock.h"
 #include "base/list.h"
 #include "base/thread.h"
+#include "consul/indexes.h"
 #include "consul/plan.h"
 #include "consul/records.h"
 #include "consul/session.h"
@@ -19,7 +20,9 @@
 
 enum {
     LOG_SIZE = 8192,
-    LINGER_MS = 5000, /* the watch outlasts the last blocked read, whose client may return */
+    LINGER_MS = 5000,      /* the watch outlasts the last blocked read, whose client may return */
+    PACE_UNSURE_MS = 1000, /* the shortest delay of indexes_pace() */
+    PACE_CHANGED_MS = 500, /* the longest if the result has changed since the index */
 };
 
 enum changes_outcome {
@@ -41,12 +44,24 @@ struct changes_waiter {
     uint64_t after;
     int wake_fd;
     enum changes_outcome outcome;
+    uint64_t reached; /* that of the watch, at the end of the wait */
+};
+
+/* What a blocking read knows between its waits. */
+struct changes_reader {
+    uint64_t end_ms;
+    bool has_waited;
+    enum changes_outcome outcome; /* of the last wait */
+    uint64_t fingerprint;         /* of the result before that wait */
+    bool is_current;              /* that result was the same at the client's index */
+    bool is_paced;                /* it may not have been, so the response is only delayed */
 };
 
 struct changes {
     struct store *store;
     pthread_t thread;
     unsigned waiters_max;
+    struct indexes *indexes;
 
     pthread_mutex_t lock; /* for all that follows */
     pthread_cond_t wanted;
@@ -56,7 +71,8 @@ struct changes {
     unsigned waiters_count;
     uint64_t used_ms;
     uint64_t floor;
-    uint64_t logged; /* entries since the watch began */
+    uint64_t reached; /* the watch has reported all changes up to this revision */
+    uint64_t logged;  /* entries since the watch began */
     struct changes_entry log[LOG_SIZE];
 };
 
@@ -186,6 +202,7 @@ static void request_watch(struct changes *c, const struct changes_waiter *w)
         c->floor = w->view.revision;
     }
     c->logged = 0;
+    c->reached = c->floor;
     c->watching = true;
     (void)pthread_cond_signal(&c->wanted);
 }
@@ -203,6 +220,9 @@ static bool on_change(void *data, const struct callsign_event *event)
     }
     (void)pthread_mutex_lock(&c->lock);
     log_event(c, event);
+    if (event->is_last || event->kind == CALLSIGN_EVENT_BOOKMARK) {
+        c->reached = event->revision;
+    }
     is_needed = c->waiters_count > 0 || clock_now_ms() < c->used_ms + LINGER_MS;
     (void)pthread_mutex_unlock(&c->lock);
     return is_needed;
@@ -218,7 +238,7 @@ static void watch_once(struct changes *c)
 
     (void)pthread_mutex_unlock(&c->lock);
     task_init(&t, c->store);
-    if (callsign_watch(c->store->client, &watch, on_change, c, &answer) != CALLSIGN_DONE) {
+    if (callsign_watch_keys(c->store->client, &watch, on_change, c, &answer) != CALLSIGN_DONE) {
         (void)store_fail(&t, &answer);
     }
     (void)pthread_mutex_lock(&c->lock);
@@ -250,6 +270,7 @@ struct changes *changes_start(struct store *store, unsigned waiters_max)
     CHECK(c != NULL);
     c->store = store;
     c->waiters_max = waiters_max;
+    c->indexes = indexes_new();
     (void)pthread_mutex_init(&c->lock, NULL);
     thread_cond_init(&c->wanted);
     list_init(&c->waiters);
@@ -267,6 +288,7 @@ void changes_stop(struct changes *c)
     for (size_t i = 0; i < LOG_SIZE; i++) {
         free(c->log[i].key);
     }
+    indexes_free(c->indexes);
     free(c);
 }
 
@@ -318,6 +340,7 @@ static void remove_waiter(struct changes *c, struct changes_waiter *w)
     (void)pthread_mutex_lock(&c->lock);
     list_remove(&w->link);
     c->waiters_count--;
+    w->reached = c->reached;
     c->used_ms = clock_now_ms();
     (void)pthread_mutex_unlock(&c->lock);
 }
@@ -350,10 +373,11 @@ static bool has_own_index(const struct changes_view *view)
 }
 
 /* Frees the memory of the read, back to `mark`, and waits. */
-static enum changes_outcome await_change(struct task *t, const struct changes_view *view,
-                                         const struct task_block *mark, uint64_t wait_ms)
+static void await_change(struct task *t, struct changes_reader *r, const struct changes_view *view,
+                         const struct task_block *mark)
 {
     struct changes_waiter w = {.task = t, .view = *view, .after = view->revision};
+    const uint64_t now_ms = clock_now_ms();
     uint64_t *nodes = calloc(view->nodes_count + 1, sizeof(*nodes));
 
     CHECK(nodes != NULL);
@@ -361,25 +385,107 @@ static enum changes_outcome await_change(struct task *t, const struct changes_vi
         nodes[i] = view->nodes[i];
     }
     w.view.nodes = nodes;
-    if (!has_own_index(view)) {
+    if (!r->is_current && !r->is_paced) {
         w.after = MIN(t->after, view->revision);
     }
     task_rewind(t, mark);
-    block_waiter(&w, wait_ms);
+    block_waiter(&w, MAX(r->end_ms, now_ms) - now_ms);
     free(nodes);
     task_extend(t);
-    return w.outcome;
+
+    r->has_waited = true;
+    r->outcome = w.outcome;
+    r->fingerprint = view->fingerprint;
+    if (w.outcome == CHANGES_NONE && w.reached >= view->revision && !r->is_paced) {
+        r->is_current = true;
+    }
+}
+
+static struct indexes_result result_of_view(struct task *t, const struct changes_view *view)
+{
+    const char *separator = view->separator != NULL ? view->separator : "";
+
+    return (struct indexes_result){
+        .task = t,
+        .query = task_format(t, "%d %s\n%s", view->is_prefix, separator, view->key),
+        .fingerprint = view->fingerprint,
+        .revision = view->revision,
+        .modified = view->modified,
+    };
+}
+
+/* Returns the index of a result that the client may not have. */
+static uint64_t index_of_view(struct task *t, const struct changes_view *view)
+{
+    struct indexes_result result;
+
+    if (!view->is_prefix) {
+        return has_own_index(view) ? view->modified : view->revision;
+    }
+    result = result_of_view(t, view);
+    return indexes_assign(t->store->changes->indexes, &result, t->after);
+}
+
+/* Finds out what it can about the client's index, after a read that has shown no change. */
+static void judge_index(struct task *t, struct changes_reader *r, const struct changes_view *view)
+{
+    const struct indexes_result result = result_of_view(t, view);
+    struct indexes *indexes = t->store->changes->indexes;
+    const uint64_t now_ms = clock_now_ms();
+    uint64_t delay_ms = 0;
+
+    /* As in Consul, a change inside a folder counts. Only the log reveals it. */
+    if (view->separator != NULL && r->outcome == CHANGES_SEEN) {
+        r->is_current = false;
+    } else if (!r->is_current && (view->separator == NULL || r->outcome == CHANGES_UNSURE)) {
+        r->is_current = has_own_index(view) || indexes_is_current(indexes, &result, t->after);
+    }
+    if (r->is_current || r->outcome == CHANGES_NONE) {
+        return;
+    }
+    if (t->after == view->modified && view->separator == NULL) {
+        delay_ms = indexes_pace(indexes, &result, PACE_UNSURE_MS, now_ms);
+    }
+    if (r->outcome == CHANGES_SEEN) {
+        delay_ms = MIN(delay_ms, PACE_CHANGED_MS);
+    }
+    r->is_paced = true;
+    r->end_ms = MIN(r->end_ms, now_ms + delay_ms);
+}
+
+/* Returns the index for the response, or 0 if the read must wait. */
+static uint64_t decide_read(struct task *t, struct changes_reader *r,
+                            const struct changes_view *view)
+{
+    const bool has_changed = r->has_waited && view->fingerprint != r->fingerprint;
+
+    if (t->after == 0 || view->modified > t->after || has_changed) {
+        return index_of_view(t, view);
+    }
+    if (!r->is_paced) {
+        judge_index(t, r, view);
+    }
+    if (clock_now_ms() < r->end_ms) {
+        return 0;
+    }
+    if (r->is_paced || has_own_index(view) || t->after > view->revision) {
+        return index_of_view(t, view);
+    }
+    if (r->is_current) {
+        const struct indexes_result result = result_of_view(t, view);
+
+        indexes_confirm(t->store->changes->indexes, &result, t->after);
+    }
+    return t->after;
 }
 
 bool changes_read(struct task *t, void *data, changes_read_cb read)
 {
-    const uint64_t end_ms = clock_now_ms() + t->wait_ms;
+    struct changes_reader reader = {.end_ms = clock_now_ms() + t->wait_ms};
     const struct task_block *mark = t->blocks;
-    enum changes_outcome outcome = CHANGES_NONE;
 
     while (!t->failed) {
         struct changes_view view = {.key = ""};
-        uint64_t now_ms;
 
         if (!read(t, data, &view)) {
             return false;
@@ -388,20 +494,11 @@ bool changes_read(struct task *t, void *data, changes_read_cb read)
             (void)plan_first_revision(t);
             continue;
         }
-        t->index = has_own_index(&view) ? view.modified : view.revision;
-        if (t->after == 0 || view.modified > t->after || outcome == CHANGES_SEEN) {
+        t->index = decide_read(t, &reader, &view);
+        if (t->index != 0) {
             return true;
         }
-        if (outcome == CHANGES_UNSURE && !has_own_index(&view)) {
-            return true;
-        }
-        now_ms = clock_now_ms();
-        if (now_ms >= end_ms) {
-            /* With a new index, clients would reload after unrelated changes. */
-            t->index = MIN(t->index, t->after);
-            return true;
-        }
-        outcome = await_change(t, &view, mark, end_ms - now_ms);
+        await_change(t, &reader, &view, mark);
     }
     return false;
 }

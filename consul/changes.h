@@ -1,9 +1,9 @@
 /*
  * changes.h - the one watch that all blocked reads share.
  *
- * The watch covers the environment, and runs only while reads block. Its latest changes are kept in
- * a log, which reveals the deletions since a client's index, and all changes between a read and its
- * wait.
+ * The watch covers the keys of the environment, without their contents, and runs only while reads
+ * block. Its latest changes are kept in a log, which reveals the deletions since an unknown index,
+ * and all changes between a read and its wait.
  *
  * Invariant: each change after the revision `floor` is in the log, or the watch will still report
  * it. A wait that begins before `floor` ends immediately.
@@ -25,9 +25,11 @@ struct task;
 struct changes_view {
     const char *key; /* a key, or the name of a session; it must outlive the read's memory */
     bool is_prefix;
-    uint64_t revision; /* of the read */
-    uint64_t modified; /* the highest index of what was found; 0: nothing was found */
-    uint64_t *nodes;   /* those of the sessions on which the result depends */
+    const char *separator; /* the read has only one key of each folder; NULL: it has all */
+    uint64_t fingerprint;  /* of what was found (indexes.h) */
+    uint64_t revision;     /* of the read */
+    uint64_t modified;     /* the highest index of what was found; 0: nothing was found */
+    uint64_t *nodes;       /* those of the sessions on which the result depends */
     size_t nodes_count;
     bool any_node; /* it depends on all sessions */
 };

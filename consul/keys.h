@@ -15,13 +15,18 @@
 
 enum keys_scope {
     KEYS_ONE,
-    KEYS_TREE,    /* all keys with this prefix */
-    KEYS_OUTLINE, /* the same without their bytes */
+    KEYS_TREE,     /* all keys with this prefix */
+    KEYS_OUTLINE,  /* the same without their bytes */
+    KEYS_SNAPSHOT, /* a tree at one revision, whatever its size */
 };
 
 /* Reads for a client, and sets t->index. While nothing has changed after t->after, blocks for up to
  * t->wait_ms. */
 bool keys_get(struct task *t, const char *key, enum keys_scope scope, struct pair_list *ret_list);
+
+/* The same for an outline, which may have only one key of each folder. `separator` may be NULL. */
+bool keys_get_folder(struct task *t, const char *prefix, const char *separator,
+                     struct pair_list *ret_list);
 
 /* Reads without blocking. */
 bool keys_read(struct task *t, const char *key, enum keys_scope scope, struct pair_list *ret_list);

@@ -2,13 +2,24 @@
 
 #include <inttypes.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/hex.h"
 #include "client/c/base64.h"
 #include "consul/fields.h"
 #include "consul/task.h"
 
-enum { JSON_OVERHEAD = 200 /* bytes of a pair without key and value */ };
+enum {
+    JSON_OVERHEAD = 200,  /* bytes of a pair without key and value */
+    QUOTA_OVERHEAD = 128, /* the replicas count this for each value */
+    PADDING_MAX = 4096,
+};
+
+void pair_select(struct task *t, struct pair_selection *s, struct pair *p)
+{
+    s->pairs = task_grow(t, s->pairs, s->count, sizeof(struct pair *));
+    s->pairs[s->count++] = p;
+}
 
 struct pair pair_absent(const char *key)
 {
@@ -76,6 +87,42 @@ const char *pair_format_note(struct task *t, const struct pair *p)
     return task_format(t,
                        "{\"flags\":%" PRIu64 ",\"locks\":%" PRIu64 ",\"created\":%" PRIu64 "%s%s}",
                        p->flags, p->lock_index, p->created, holder, upload);
+}
+
+size_t pair_value_cost(const char *key, size_t size)
+{
+    return QUOTA_OVERHEAD + strlen(key) + size;
+}
+
+const char *pair_pad_note(struct task *t, const struct pair *before, const struct pair *after,
+                          size_t spare)
+{
+    const bool is_lock = pair_is_held(before) || pair_is_held(after);
+    const size_t had = before->value_cost + before->note_size;
+    const char *note = pair_format_note(t, after);
+    size_t needed, padding = spare;
+
+    if (!is_lock || after->key[0] == PAIR_HIDDEN[0]) {
+        return note;
+    }
+    if (note == NULL) {
+        note = "{}";
+    }
+    needed = after->value_cost + strlen(note);
+    if (had > needed + spare) {
+        padding = MIN(had - needed, PADDING_MAX);
+    }
+    return task_format(t, "%s%*s", note, (int)padding, "");
+}
+
+bool pair_is_own_note(const char *note)
+{
+    static const char padded[] = "{}  ", flags[] = "{\"flags\":";
+
+    if (strncmp(note, flags, strlen(flags)) == 0) {
+        return strstr(note, ",\"locks\":") != NULL;
+    }
+    return strncmp(note, padded, strlen(padded)) == 0;
 }
 
 static bool read_members(struct fields note, struct pair *p)

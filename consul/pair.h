@@ -2,10 +2,13 @@
  * pair.h - one of Consul's keys, and how it is stored. N is the byte PAIR_NOTE.
  *
  *     value KEY            the bytes, if they fit in one value
- *     value KEY N          the note: all that a value lacks, as JSON; only if it is needed
+ *     value KEY N          the note: flags, holder and upload, as JSON; absent if there are none
  *     value KEY N UPLOAD/I part I of larger bytes. The note names the upload. If the value KEY
  *                          exists too, another client has set it, and it wins
  *     name  KEY            while a session holds the key, and during the lock delay
+ *
+ * The note of a lock ends in spaces, which keep a part of the quota for the next holder. If the end
+ * of a session deletes a key, an empty note with such spaces stays for a while (sweeper.h).
  *
  * Threads: pure functions. Memory: that of the task.
  */
@@ -18,6 +21,7 @@
 
 #define PAIR_NOTE   "\x1f"
 #define PAIR_HIDDEN "\x1e" /* the gateway's own keys and names begin with it */
+#define PAIR_LOWEST " "    /* no key of a client is below it */
 
 enum {
     PAIR_KEY_MAX = 1000,
@@ -47,14 +51,28 @@ struct pair {
     uint64_t note_revision;
     uint64_t upload;
     size_t parts; /* 0: the note names no upload */
+    size_t note_size;
+    bool has_own_note; /* see pair_is_own_note() */
+    size_t value_cost; /* what the value KEY takes of the quota */
+    bool is_linked; /* in trees: a note or any part is stored, even one of an unfinished upload */
 };
 
 /* Pairs that exist, in the order of their keys. */
 struct pair_list {
     struct pair *items;
     size_t count;
-    uint64_t revision; /* they include all changes up to this one */
+    uint64_t revision;   /* they include all changes up to this one */
+    size_t stored_count; /* in trees: values, notes and parts, from PAIR_LOWEST on */
+    bool has_upload;     /* in trees: a part belongs to no note yet */
 };
+
+/* Pairs that need a further step. */
+struct pair_selection {
+    struct pair **pairs;
+    size_t count;
+};
+
+void pair_select(struct task *t, struct pair_selection *s, struct pair *p);
 
 struct pair pair_absent(const char *key);
 
@@ -71,6 +89,17 @@ const char *pair_part_key(struct task *t, const struct pair *p, size_t part);
 
 /* Returns the note, or NULL if the pair needs none. */
 const char *pair_format_note(struct task *t, const struct pair *p);
+
+/* What a value with this key and size takes of the quota. */
+size_t pair_value_cost(const char *key, size_t size);
+
+/* Returns the note of `after`, or NULL. If one of the pairs is held, spaces follow it, so that
+ * `after` takes as much of the quota as `before`; and at least `spare` of them. */
+const char *pair_pad_note(struct task *t, const struct pair *before, const struct pair *after,
+                          size_t spare);
+
+/* Whether a gateway has written this note. Other programs may use such keys for their own data. */
+bool pair_is_own_note(const char *note);
 
 /* Sets the members that a note has. Returns false, and changes nothing, if it is malformed. */
 bool pair_read_note(struct task *t, struct pair *p, const char *note, size_t size);

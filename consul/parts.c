@@ -5,6 +5,7 @@
 #include <sys/param.h>
 
 #include "base/hex.h"
+#include "consul/cache.h"
 #include "consul/pair.h"
 #include "consul/records.h"
 #include "consul/store.h"
@@ -65,6 +66,9 @@ bool parts_write(struct task *t, struct pair *p, struct parts_upload *upload)
         if (!send_step(&plan)) {
             return false;
         }
+        if (first == 0) {
+            upload->first_revision = plan.revision;
+        }
     }
     return true;
 }
@@ -112,12 +116,39 @@ void parts_sweep(struct task *t, uint64_t *revision)
     *revision = markers.first_revision;
 }
 
+bool parts_parse_key(const char *key, uint64_t *ret_upload)
+{
+    const char *id = strchr(key, PAIR_NOTE[0]);
+
+    if (id == NULL) {
+        return false;
+    }
+    id++;
+    if (strcspn(id, "/") != HEX_U64_DIGITS || id[HEX_U64_DIGITS] != '/') {
+        return false;
+    }
+    return hex_parse_u64(id, HEX_U64_DIGITS, ret_upload);
+}
+
+void parts_remove_unused(struct task *t, const struct pair *p, uint64_t upload)
+{
+    const struct pair all = {.key = p->key, .upload = upload, .parts = PAIR_PARTS_MAX};
+    const struct parts_upload ended = {.id = upload};
+    struct plan_batch plan = {.task = t};
+
+    (void)check_marker(&plan, &ended);
+    (void)plan_check(&plan, pair_note_key(t, p->key), p->note_revision);
+    plan_remove_parts(&plan, &all);
+    (void)plan_send(&plan);
+}
+
 void parts_join(struct task *t, struct pair *p, const struct records_list *list)
 {
     const struct records_item *parts[PAIR_PARTS_MAX];
     const size_t count = p->parts;
+    uint8_t digest[PAIR_DIGEST_SIZE];
     size_t size = 0;
-    char *at;
+    char *bytes, *at;
 
     for (size_t i = 0; i < count; i++) {
         parts[i] = records_find(list, pair_part_key(t, p, i));
@@ -129,11 +160,15 @@ void parts_join(struct task *t, struct pair *p, const struct records_list *list)
     if (!task_has_memory(t, size)) {
         return;
     }
-    at = task_alloc(t, size + 1);
-    p->bytes = at;
-    p->size = size;
+    bytes = task_alloc(t, size + 1);
+    at = bytes;
     for (size_t i = 0; i < count; i++) {
         at = mempcpy(at, parts[i]->bytes, parts[i]->size);
+    }
+    cache_digest(bytes, size, digest);
+    if (memcmp(digest, p->digest, sizeof(digest)) == 0) {
+        p->bytes = bytes;
+        p->size = size;
     }
 }
 

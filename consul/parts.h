@@ -19,7 +19,8 @@ struct records_list;
 
 struct parts_upload {
     uint64_t id;
-    uint64_t revision; /* of the marker; 0: there is none */
+    uint64_t revision;       /* of the marker; 0: there is none */
+    uint64_t first_revision; /* of the first part */
 };
 
 /* 0: the bytes fit in one value. */
@@ -37,7 +38,15 @@ void parts_discard(const struct task *t, const char *key, const struct parts_upl
 /* Discards the uploads that had begun at `*revision`, and sets that to the current revision. */
 void parts_sweep(struct task *t, uint64_t *revision);
 
-/* Set the bytes of `p`, from a list or from the replicas. They stay NULL if a part is missing. */
+/* Returns false if the key is not that of a part. */
+bool parts_parse_key(const char *key, uint64_t *ret_upload);
+
+/* Removes an upload that the note of `p` does not name, unless it has a marker. Only other clients
+ * of callsign leave such parts. */
+void parts_remove_unused(struct task *t, const struct pair *p, uint64_t upload);
+
+/* Set the bytes of `p`, from a list or from the replicas. They stay NULL if a part is missing, or
+ * was overwritten. */
 void parts_join(struct task *t, struct pair *p, const struct records_list *list);
 bool parts_read(struct task *t, struct pair *p);
 

@@ -53,6 +53,19 @@ void plan_name(struct plan_batch *p, enum callsign_op_kind kind, const char *nam
     op->has_if_owner = kind != CALLSIGN_OP_PUT;
 }
 
+struct callsign_range *plan_prefix(struct plan_batch *p, enum callsign_op_kind kind,
+                                   const char *prefix)
+{
+    struct callsign_range *range = task_alloc(p->task, sizeof(*range));
+
+    if (prefix[0] == '\0') {
+        range->from = PAIR_LOWEST;
+    }
+    plan_add(p, kind, prefix)->range = range;
+    p->has_prefix = true;
+    return range;
+}
+
 void plan_remove_parts(struct plan_batch *p, const struct pair *pair)
 {
     for (size_t i = 0; i < pair->parts; i++) {
@@ -60,24 +73,43 @@ void plan_remove_parts(struct plan_batch *p, const struct pair *pair)
     }
 }
 
-bool plan_fits(const struct plan_batch *p)
+static uint64_t sum_values(const struct plan_batch *p)
 {
     uint64_t bytes = 0;
 
     for (size_t i = 0; i < p->count; i++) {
         bytes += p->ops[i].value_size;
     }
-    return p->count <= CALLSIGN_BATCH_MAX && bytes <= VALUES_BYTES_MAX;
+    return bytes;
+}
+
+bool plan_fits(const struct plan_batch *p)
+{
+    return p->count <= CALLSIGN_BATCH_MAX && sum_values(p) <= VALUES_BYTES_MAX;
+}
+
+bool plan_is_small(const struct plan_batch *p)
+{
+    return p->count <= PLAN_OPS_SAFE && sum_values(p) <= VALUES_BYTES_MAX / 4;
 }
 
 /* Tells a conflict from other refusals, such as a full quota. The message has the reason. */
-static enum plan_result judge_refusal(struct task *t, const struct callsign_answer *answer)
+static enum plan_result judge_refusal(struct plan_batch *p, const struct callsign_answer *answer)
 {
     static const char conflicts[] = "precondition_failed value_exists value_not_found name_taken "
                                     "name_claimed process_not_found not_owner";
+    struct task *t = p->task;
     const char *reason = task_copy(t, answer->message, strcspn(answer->message, ";"));
 
     if (fields_is_listed(conflicts, reason)) {
+        return PLAN_CONFLICT;
+    }
+    if (p->can_shrink && strcmp(reason, "values_full") == 0) {
+        p->obstacle = PLAN_FULL;
+        return PLAN_CONFLICT;
+    }
+    if (p->has_prefix && strcmp(reason, "prefix_too_large") == 0) {
+        p->obstacle = PLAN_TOO_LARGE;
         return PLAN_CONFLICT;
     }
     if (strcmp(reason, "node_down") == 0) {
@@ -108,13 +140,19 @@ enum plan_result plan_send(struct plan_batch *p)
     (void)store_leave(t, NULL);
     if (answer.result == CALLSIGN_REFUSED) {
         p->refused = &p->ops[refused];
-        return judge_refusal(t, &answer);
+        return judge_refusal(p, &answer);
+    }
+    if (p->has_prefix && strcmp(answer.code, "upgrade_in_progress") == 0) {
+        p->refused = p->ops;
+        p->obstacle = PLAN_UNSUPPORTED;
+        return PLAN_CONFLICT;
     }
     if (answer.result != CALLSIGN_DONE) {
         (void)store_fail(t, &answer);
         return PLAN_FAILED;
     }
     p->revision = answer.revision;
+    p->removed = answer.removed;
     return PLAN_APPLIED;
 }
 

@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "base/list.h"
 #include "base/thread.h"
+#include "consul/records_snapshot.h"
 #include "consul/store.h"
 #include "consul/task.h"
 
@@ -21,6 +22,8 @@ enum {
 struct records_flight {
     struct list link;
     enum records_kind kind;
+    const char *separator;
+    size_t limit;
     const char *keys[CALLSIGN_BATCH_MAX];
     size_t count;
     size_t key_bytes;
@@ -80,11 +83,8 @@ const struct records_item *records_find(const struct records_list *list, const c
     return bsearch(&wanted, list->items, list->count, sizeof(wanted), compare_items);
 }
 
-static bool append_item(struct task *t, struct records_list *list, struct records_item item)
+bool records_append(struct task *t, struct records_list *list, struct records_item item)
 {
-    if (item.bytes == NULL) {
-        item.size = 0;
-    }
     if (t->failed || !task_has_memory(t, item.size)) {
         return false;
     }
@@ -101,7 +101,7 @@ static bool append_item(struct task *t, struct records_list *list, struct record
 
 static bool is_tree(enum records_kind kind)
 {
-    return kind == RECORDS_TREE || kind == RECORDS_OUTLINE;
+    return kind == RECORDS_TREE || kind == RECORDS_OUTLINE || kind == RECORDS_SNAPSHOT;
 }
 
 static bool on_value(void *data, const struct callsign_value_item *value)
@@ -114,7 +114,7 @@ static bool on_value(void *data, const struct callsign_value_item *value)
     struct records_flight *f = data;
 
     f->list.first_revision = MIN(f->list.first_revision, value->as_of);
-    return append_item(&f->task, &f->list, item);
+    return records_append(&f->task, &f->list, item) && f->list.count != f->limit;
 }
 
 static bool on_name(void *data, const struct callsign_entry *entry)
@@ -122,7 +122,7 @@ static bool on_name(void *data, const struct callsign_entry *entry)
     const struct records_item item = {.key = entry->name, .node_id = entry->node_id};
     struct records_flight *f = data;
 
-    return append_item(&f->task, &f->list, item);
+    return records_append(&f->task, &f->list, item);
 }
 
 static void call_replicas(struct records_flight *f)
@@ -134,6 +134,7 @@ static void call_replicas(struct records_flight *f)
     const struct callsign_value_list tree = {.env_id = s->env_id,
                                              .prefix = f->keys[0],
                                              .keys_only = f->kind == RECORDS_OUTLINE,
+                                             .separator = f->separator,
                                              .timeout_ms = timeout_ms};
     struct callsign_answer answer;
 
@@ -170,6 +171,17 @@ static bool has_space(const struct records_flight *f, const struct records_query
     return f->count + q->count <= CALLSIGN_BATCH_MAX && key_bytes <= RECORDS_KEY_BYTES_MAX;
 }
 
+static bool has_same_tree(const struct records_flight *f, const struct records_query *q)
+{
+    if (strcmp(f->keys[0], q->keys[0]) != 0 || f->limit != q->limit) {
+        return false;
+    }
+    if (f->separator == NULL || q->separator == NULL) {
+        return f->separator == q->separator;
+    }
+    return strcmp(f->separator, q->separator) == 0;
+}
+
 /* Finds a flight for queries like this one: one in progress, or else one that it can join. */
 static struct records_flight *find_flight(struct records *r, const struct records_query *q,
                                           bool sent)
@@ -183,7 +195,7 @@ static struct records_flight *find_flight(struct records *r, const struct record
         if (f->kind != q->kind || f->sent != sent) {
             continue;
         }
-        if (is_tree(q->kind) && strcmp(f->keys[0], q->keys[0]) != 0) {
+        if (is_tree(q->kind) && !has_same_tree(f, q)) {
             continue;
         }
         if (sent || has_space(f, q)) {
@@ -218,6 +230,8 @@ static struct records_flight *lead_flight(struct records *r, const struct task *
 
     CHECK(f != NULL);
     f->kind = q->kind;
+    f->separator = q->separator; /* it lasts as long as the flight can be found */
+    f->limit = q->limit;
     thread_cond_init(&f->finished);
     task_init(&f->task, t->store);
     f->task.deadline_ms = t->deadline_ms;
@@ -229,7 +243,11 @@ static struct records_flight *lead_flight(struct records *r, const struct task *
     }
     f->sent = true;
     (void)pthread_mutex_unlock(&r->lock);
-    call_replicas(f);
+    if (f->kind == RECORDS_SNAPSHOT) {
+        records_snapshot(&f->task, f->keys[0], &f->list);
+    } else {
+        call_replicas(f);
+    }
     (void)pthread_mutex_lock(&r->lock);
     f->done = true;
     list_remove(&f->link);
@@ -263,6 +281,10 @@ static struct records_flight *await_flight(const struct task *t, const struct re
         return f;
     }
     join_flight(f, q);
+    /* A large tree may take longer than the deadline. Its sender notices an outage. */
+    while (!f->done && is_tree(q->kind)) {
+        (void)pthread_cond_wait(&f->finished, &r->lock);
+    }
     while (!f->done && store_wait(&f->finished, &r->lock, t->deadline_ms)) {
     }
     if (!f->done) {
@@ -281,7 +303,7 @@ static struct records_list copy_share(struct task *t, const struct records_query
 
     if (is_tree(q->kind)) {
         for (size_t i = 0; i < all->count; i++) {
-            (void)append_item(t, &list, all->items[i]);
+            (void)records_append(t, &list, all->items[i]);
         }
         return list;
     }
@@ -289,7 +311,7 @@ static struct records_list copy_share(struct task *t, const struct records_query
         const struct records_item *item = records_find(all, q->keys[i]);
 
         if (item != NULL) {
-            (void)append_item(t, &list, *item);
+            (void)records_append(t, &list, *item);
         }
     }
     sort_items(&list);
@@ -318,10 +340,47 @@ bool records_read(struct task *t, const struct records_query *query, struct reco
     return false;
 }
 
+bool records_read_all(struct task *t, const struct records_query *query,
+                      struct records_list *ret_list)
+{
+    struct records_list all = {.first_revision = UINT64_MAX};
+    size_t done = 0;
+
+    while (done < query->count) {
+        struct records_query next = {.kind = query->kind, .keys = query->keys + done};
+        struct records_list list;
+        size_t key_bytes = 0;
+
+        for (; done < query->count && next.count < CALLSIGN_BATCH_MAX; done++) {
+            key_bytes += strlen(query->keys[done]);
+            if (key_bytes > RECORDS_KEY_BYTES_MAX) {
+                break;
+            }
+            next.count++;
+        }
+        if (!records_read(t, &next, &list)) {
+            return false;
+        }
+        if (next.count < query->count) {
+            task_extend(t);
+        }
+        for (size_t i = 0; i < list.count; i++) {
+            all.items = task_grow(t, all.items, all.count, sizeof(*all.items));
+            all.items[all.count++] = list.items[i];
+        }
+        all.first_revision = MIN(all.first_revision, list.first_revision);
+        all.last_revision = list.last_revision;
+    }
+    sort_items(&all);
+    *ret_list = all;
+    return true;
+}
+
 bool records_probe(struct task *t)
 {
     const char *name = "probe";
-    const struct records_query query = {RECORDS_NAMES, &name, 1, t->vital};
+    const struct records_query query = {
+        .kind = RECORDS_NAMES, .keys = &name, .count = 1, .alone = t->vital};
     struct records_list list;
 
     return records_read(t, &query, &list);

@@ -25,15 +25,18 @@ struct task;
 enum records_kind {
     RECORDS_VALUES,
     RECORDS_NAMES,
-    RECORDS_TREE,    /* the values whose keys begin with keys[0] */
-    RECORDS_OUTLINE, /* the same without their bytes */
+    RECORDS_TREE,     /* the values whose keys begin with keys[0] */
+    RECORDS_OUTLINE,  /* the same without their bytes */
+    RECORDS_SNAPSHOT, /* a tree at one revision, whatever its size */
 };
 
 struct records_query {
     enum records_kind kind;
     const char *const *keys;
-    size_t count; /* 1 to CALLSIGN_BATCH_MAX */
-    bool alone;   /* do not share the request */
+    size_t count;          /* 1 to CALLSIGN_BATCH_MAX */
+    bool alone;            /* do not share the request */
+    const char *separator; /* outlines: only the first value of each folder; NULL: all */
+    size_t limit;          /* outlines: only this many values; 0: all */
 };
 
 struct records_item {
@@ -56,7 +59,15 @@ struct records_list {
 struct records *records_new(void);
 void records_free(struct records *r);
 
+/* The time that the task has left applies to each page of a tree. */
 bool records_read(struct task *t, const struct records_query *query, struct records_list *ret_list);
+
+/* The same for any number of values or names. Each further request extends the deadline. */
+bool records_read_all(struct task *t, const struct records_query *query,
+                      struct records_list *ret_list);
+
+/* Appends a copy of the item. Fails if the task has no memory for it. */
+bool records_append(struct task *t, struct records_list *list, struct records_item item);
 
 /* NULL: the list does not have it. */
 const struct records_item *records_find(const struct records_list *list, const char *key);

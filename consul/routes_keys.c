@@ -1,7 +1,6 @@
 #include <string.h>
 
 #include "consul/keys.h"
-#include "consul/plan.h"
 #include "consul/routes.h"
 #include "consul/txn.h"
 
@@ -64,7 +63,15 @@ static void get_keys(struct task *t, void *data)
     } else if (has_switch(t, "recurse")) {
         scope = KEYS_TREE;
     }
-    if (!pair_check_key(t, key, scope != KEYS_ONE) || !keys_get(t, key, scope, &list)) {
+    if (!pair_check_key(t, key, scope != KEYS_ONE)) {
+        return;
+    }
+    if (scope == KEYS_OUTLINE) {
+        (void)keys_get_folder(t, key, task_parameter(t, "separator"), &list);
+    } else {
+        (void)keys_get(t, key, scope, &list);
+    }
+    if (t->failed) {
         return;
     }
     if (scope == KEYS_OUTLINE && (list.count > 0 || key[0] == '\0')) {
@@ -126,45 +133,6 @@ static void put_key(struct task *t, void *data)
     }
 }
 
-/* Deletes as many of the pairs as fit in one batch, and returns their number. */
-static size_t delete_some(struct task *t, const struct pair *pairs, size_t count)
-{
-    const struct task_block *mark = t->blocks;
-    struct txn txn = {.ops = task_alloc(t, TXN_OPS_MAX * sizeof(*txn.ops))};
-    size_t batch_ops = 0;
-
-    while (txn.count < count) {
-        const struct pair *p = &pairs[txn.count];
-
-        batch_ops += 2 + p->parts; /* with the value and the note */
-        if (pair_is_held(p)) {
-            batch_ops += 3; /* its name, and those of the session */
-        }
-        if (batch_ops > PLAN_OPS_SAFE) {
-            break;
-        }
-        txn.ops[txn.count++] = (struct txn_op){.verb = TXN_DELETE, .key = p->key};
-    }
-    (void)txn_run(t, &txn);
-    task_rewind(t, mark);
-    return txn.count;
-}
-
-static void delete_tree(struct task *t, const char *prefix)
-{
-    struct pair_list list;
-    size_t done = 0;
-
-    if (!pair_check_key(t, prefix, true) || !keys_read(t, prefix, KEYS_OUTLINE, &list)) {
-        return;
-    }
-    while (done < list.count && !t->failed) {
-        task_extend(t);
-        done += delete_some(t, list.items + done, list.count - done);
-    }
-    text_put_string(&t->out, "true");
-}
-
 static void delete_keys(struct task *t, void *data)
 {
     struct txn_op op = {.verb = TXN_DELETE, .key = key_of_path(t)};
@@ -178,8 +146,8 @@ static void delete_keys(struct task *t, void *data)
         run_operation(t, &op);
     } else if (op.verb == TXN_DELETE_CAS) {
         (void)task_fail(t, 400, "Conflicting flags: use only one of cas and recurse");
-    } else {
-        delete_tree(t, op.key);
+    } else if (pair_check_key(t, op.key, true) && txn_delete_tree(t, op.key)) {
+        text_put_string(&t->out, "true");
     }
 }
 

@@ -2,6 +2,7 @@
 #include <sys/param.h>
 
 #include "consul/changes.h"
+#include "consul/indexes.h"
 #include "consul/routes.h"
 #include "consul/session.h"
 #include "consul/upkeep.h"
@@ -112,6 +113,7 @@ static bool view_sessions(struct task *t, void *data, struct changes_view *view)
     view->nodes[view->nodes_count++] = session_nodes(q->id).own;
     for (size_t i = 0; i < q->list.count; i++) {
         view->modified = MAX(view->modified, q->list.items[i].index);
+        indexes_mix(&view->fingerprint, q->list.items[i].id, q->list.items[i].index);
     }
     return true;
 }

@@ -18,13 +18,16 @@
 
 /* Replicas refuse leases with this attribute before callsign's own programs run out of nodes. */
 #define SPARE "callsign.spare"
+/* The second lease has this attribute until it is shortened to the lock delay. */
+#define DELAY "consul.delay_ms"
 
 static const char *const spare_only[] = {SPARE, "1", NULL};
 
 enum {
     KEPT_LEASE_MS = 20000, /* without a TTL, a session outlives its gateway by this time */
     DELAY_NONE_MS = 100,   /* clients that cannot send 0 ask for a tiny delay */
-    PROMPT_MS = 400,       /* a failure within this time is a refusal, not an outage */
+    DELAY_MAX_MS = 60000,
+    PROMPT_MS = 400, /* a failure within this time is a refusal, not an outage */
 };
 
 /* The request for the lease that carries the lock delay. */
@@ -32,6 +35,12 @@ struct session_holder {
     struct task task;
     uint64_t node_id;
     uint64_t lease_ms;
+    uint64_t delay_ms;
+};
+
+struct session_search {
+    uint64_t holder;
+    char id[SESSION_ID_SIZE];
 };
 
 struct session_listing {
@@ -194,8 +203,10 @@ static void abandon_nodes(const struct task *t, struct session_nodes nodes)
 static void *take_holder_lease(void *data)
 {
     struct session_holder *holder = data;
+    const char *delay = task_format(&holder->task, "%" PRIu64, holder->delay_ms);
+    const char *const attributes[] = {SPARE, "1", DELAY, delay, NULL};
 
-    (void)take_lease(&holder->task, holder->node_id, holder->lease_ms, spare_only);
+    (void)take_lease(&holder->task, holder->node_id, holder->lease_ms, attributes);
     return NULL;
 }
 
@@ -203,7 +214,8 @@ static void *take_holder_lease(void *data)
 static bool take_leases(struct task *t, const struct session *s, struct session_nodes nodes)
 {
     struct session_holder holder = {.node_id = nodes.holder,
-                                    .lease_ms = lease_ms_of(s) + delay_ms_of(s)};
+                                    .lease_ms = lease_ms_of(s) + delay_ms_of(s),
+                                    .delay_ms = delay_ms_of(s)};
     pthread_t thread;
 
     if (nodes.holder == nodes.own) {
@@ -317,7 +329,75 @@ bool session_destroy(struct task *t, const char *id)
     return revoke_lease(t, nodes.own);
 }
 
+/* Whether the session has ended, while its second lease still runs. */
+static bool is_in_delay(struct task *t, const char *id)
+{
+    const char *names[] = {task_format(t, SESSION_HOLDER_PREFIX "%s", id), session_name(t, id)};
+    const struct records_query query = {.kind = RECORDS_NAMES, .keys = names, .count = 2};
+    const struct session_nodes nodes = session_nodes(id);
+    struct records_list found;
+
+    if (nodes.holder == nodes.own || !records_read(t, &query, &found)) {
+        return false;
+    }
+    return found.count == 1 && found.items[0].node_id == nodes.holder;
+}
+
+void session_limit_delay(struct task *t, const char *id)
+{
+    const uint64_t holder = session_nodes(id).holder;
+    uint64_t delay_ms = DELAY_MAX_MS; /* release 0.6.0 does not set the attribute */
+    struct callsign_node_info node;
+    struct callsign_answer answer;
+    const char *delay;
+
+    if (!is_in_delay(t, id) || store_enter(t) == 0) {
+        return;
+    }
+    (void)callsign_node_get(t->store->client, holder, &node, &answer);
+    if (!store_leave(t, &answer) || answer.result != CALLSIGN_DONE) {
+        return;
+    }
+    delay = attribute_of(&node, DELAY);
+    (void)decimal_parse(delay, strlen(delay), &delay_ms);
+    if (node.state != CALLSIGN_STATE_UP || node.ttl_ms <= delay_ms) {
+        return;
+    }
+    if (node.has_lease_left) {
+        delay_ms = MIN(delay_ms, node.lease_left_ms);
+    }
+    (void)take_lease(t, holder, delay_ms, spare_only);
+}
+
 /* --- Lists -------------------------------------------------------------------- */
+
+static bool on_name_of_holder(void *data, const struct callsign_entry *entry)
+{
+    struct session_search *search = data;
+    const char *slash = strchr(entry->name, '/');
+
+    if (slash == NULL || session_nodes(slash + 1).holder != search->holder) {
+        return true;
+    }
+    (void)text_copy(search->id, sizeof(search->id), slash + 1, strlen(slash + 1));
+    return false;
+}
+
+const char *session_of_holder(struct task *t, uint64_t node_id)
+{
+    struct callsign_list names = {
+        .env_id = t->store->env_id, .prefix = PAIR_HIDDEN, .has_node = true, .node_id = node_id};
+    struct session_search search = {.holder = node_id};
+    struct callsign_answer answer;
+
+    names.timeout_ms = store_enter(t);
+    if (names.timeout_ms == 0) {
+        return "";
+    }
+    (void)callsign_list(t->store->client, &names, on_name_of_holder, &search, &answer);
+    (void)store_leave(t, &answer);
+    return task_copy(t, search.id, strlen(search.id));
+}
 
 static bool on_session_name(void *data, const struct callsign_entry *entry,
                             const struct callsign_node_info *node)
@@ -337,7 +417,7 @@ bool session_list(struct task *t, const char *prefix, struct session_list *ret_l
 {
     struct callsign_list names = {.env_id = t->store->env_id, .prefix = session_name(t, prefix)};
     struct session_listing listing = {.task = t};
-    const struct records_query query = {RECORDS_NAMES, &names.prefix, 1, false};
+    const struct records_query query = {.kind = RECORDS_NAMES, .keys = &names.prefix, .count = 1};
     struct records_list before;
     struct callsign_answer answer;
 

@@ -90,6 +90,13 @@ enum session_state session_renew(struct task *t, const char *id, struct session 
 /* Also succeeds if the session has ended. */
 bool session_destroy(struct task *t, const char *id);
 
+/* If the session has ended, shortens its second lease to what is left of the lock delay. Otherwise
+ * a new leader would restart the whole lease. */
+void session_limit_delay(struct task *t, const char *id);
+
+/* Returns the ID of the session for which this node holds keys, or "". */
+const char *session_of_holder(struct task *t, uint64_t node_id);
+
 /* The sessions of clients whose ID begins with `prefix`. */
 bool session_list(struct task *t, const char *prefix, struct session_list *ret_list);
 

@@ -58,17 +58,31 @@ static struct store_gate *gate_of_calls(const struct task *t)
     return t->vital ? &t->store->vital_calls : &t->store->calls;
 }
 
-static struct store_gate *gate_of_key(const struct task *t, const char *key)
+static struct store_bucket *bucket_of_key(const struct task *t, const char *key)
 {
-    return &t->store->keys[crc32c(0, key, strlen(key)) % STORE_KEY_GATES];
+    return &t->store->keys[crc32c(0, key, strlen(key)) % STORE_KEY_BUCKETS];
+}
+
+/* Returns the writer that has the turn, or NULL. */
+static struct store_turn *find_turn(const struct store_bucket *b, const char *key)
+{
+    for (struct list *at = b->turns.next; at != &b->turns; at = at->next) {
+        struct store_turn *turn = LIST_ENTRY(at, struct store_turn, link);
+
+        if (strcmp(turn->key, key) == 0) {
+            return turn;
+        }
+    }
+    return NULL;
 }
 
 void store_init(struct store *s)
 {
     init_gate(&s->calls, CALLS_MAX);
     init_gate(&s->vital_calls, VITAL_CALLS_MAX);
-    for (size_t i = 0; i < STORE_KEY_GATES; i++) {
-        init_gate(&s->keys[i], 1);
+    for (size_t i = 0; i < STORE_KEY_BUCKETS; i++) {
+        (void)pthread_mutex_init(&s->keys[i].lock, NULL);
+        list_init(&s->keys[i].turns);
     }
 }
 
@@ -97,14 +111,39 @@ bool store_leave(struct task *t, const struct callsign_answer *answer)
     return !t->failed;
 }
 
-bool store_lock_key(struct task *t, const char *key)
+bool store_lock_key(struct task *t, const char *key, struct store_turn *ret_turn)
 {
-    return enter_gate(gate_of_key(t, key), t);
+    struct store_bucket *b = bucket_of_key(t, key);
+    bool is_in_time = true;
+
+    *ret_turn = (struct store_turn){.key = key};
+    thread_cond_init(&ret_turn->granted);
+    (void)pthread_mutex_lock(&b->lock);
+    list_push_back(&b->turns, &ret_turn->link);
+    while (is_in_time && find_turn(b, key) != ret_turn) {
+        is_in_time = store_wait(&ret_turn->granted, &b->lock, t->deadline_ms);
+    }
+    (void)pthread_mutex_unlock(&b->lock);
+    if (!is_in_time) {
+        store_unlock_key(t, ret_turn);
+        return store_time_out(t);
+    }
+    return true;
 }
 
-void store_unlock_key(struct task *t, const char *key)
+void store_unlock_key(struct task *t, struct store_turn *turn)
 {
-    leave_gate(gate_of_key(t, key));
+    struct store_bucket *b = bucket_of_key(t, turn->key);
+    struct store_turn *next;
+
+    (void)pthread_mutex_lock(&b->lock);
+    list_remove(&turn->link);
+    next = find_turn(b, turn->key);
+    if (next != NULL) {
+        (void)pthread_cond_signal(&next->granted);
+    }
+    (void)pthread_mutex_unlock(&b->lock);
+    (void)pthread_cond_destroy(&turn->granted);
 }
 
 bool store_fail(struct task *t, const struct callsign_answer *answer)
@@ -112,7 +151,7 @@ bool store_fail(struct task *t, const struct callsign_answer *answer)
     const char *code = answer->code;
 
     if (answer->result == CALLSIGN_UNKNOWN) {
-        return task_fail(t, 500, "No cluster leader: the outcome is unknown: %s", answer->message);
+        return task_fail(t, 500, "the outcome is unknown: %s", answer->message);
     }
     if (strcmp(code, "unauthorized") == 0 || strcmp(code, "forbidden") == 0) {
         return task_fail(t, 403, "Permission denied: %s", answer->message);
@@ -120,7 +159,7 @@ bool store_fail(struct task *t, const struct callsign_answer *answer)
     if (strcmp(code, "body_too_large") == 0) {
         return task_fail(t, 413, "Transaction is too large: %s", answer->message);
     }
-    if (answer->result == CALLSIGN_UNAVAILABLE && strcmp(code, "upgrade_in_progress") != 0) {
+    if (strcmp(code, "no_leader") == 0) {
         return task_fail(t, 500, "No cluster leader: %s: %s", code, answer->message);
     }
     return task_fail(t, 500, "%s: %s", code, answer->message);
@@ -128,7 +167,9 @@ bool store_fail(struct task *t, const struct callsign_answer *answer)
 
 bool store_time_out(struct task *t)
 {
-    return task_fail(t, 500, "No cluster leader: the request was not completed in time");
+    return task_fail(t, 500,
+                     "the request was not completed in time: the gateway is busy, or the replicas "
+                     "are slow or unavailable");
 }
 
 uint64_t store_random_id(void)

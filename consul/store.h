@@ -12,9 +12,10 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
+#include "base/list.h"
 #include "client/callsign.h"
 
-enum { STORE_KEY_GATES = 1024 };
+enum { STORE_KEY_BUCKETS = 1024 };
 
 struct task;
 
@@ -23,6 +24,19 @@ struct store_gate {
     pthread_mutex_t lock;
     pthread_cond_t opened;
     unsigned vacant;
+};
+
+/* A writer that has the turn for a key, or waits for it. */
+struct store_turn {
+    struct list link;
+    const char *key;
+    pthread_cond_t granted;
+};
+
+/* The turns whose keys have one hash, in the order of their arrival. */
+struct store_bucket {
+    pthread_mutex_t lock;
+    struct list turns;
 };
 
 struct store {
@@ -37,7 +51,7 @@ struct store {
 
     struct store_gate calls;
     struct store_gate vital_calls;
-    struct store_gate keys[STORE_KEY_GATES];
+    struct store_bucket keys[STORE_KEY_BUCKETS];
 };
 
 /* Initializes the gates. */
@@ -52,10 +66,11 @@ uint32_t store_enter(struct task *t);
 bool store_leave(struct task *t, const struct callsign_answer *answer);
 
 /* Lets the writers of a key take turns, so that they cause no conflicts for each other. */
-bool store_lock_key(struct task *t, const char *key);
-void store_unlock_key(struct task *t, const char *key);
+bool store_lock_key(struct task *t, const char *key, struct store_turn *ret_turn);
+void store_unlock_key(struct task *t, struct store_turn *turn);
 
-/* Fail the task as Consul would. Both return false. */
+/* Fail the task. The message is "No cluster leader" only if a replica has said so. Both return
+ * false. */
 bool store_fail(struct task *t, const struct callsign_answer *answer);
 bool store_time_out(struct task *t);
 

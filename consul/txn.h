@@ -5,6 +5,9 @@
  * starts again after a conflict. The first attempt guesses the state of the keys instead of reading
  * it, and counts only if the replicas accept its batch.
  *
+ * A tree is checked and removed as a whole. The guess for a deleted tree is that it has no notes and
+ * no parts; then it is not read, and other writers cause no conflict.
+ *
  * Threads: any. Memory: that of the task.
  */
 #ifndef CALLSIGN_CONSUL_TXN_H
@@ -51,9 +54,12 @@ struct txn_op {
 struct txn {
     struct txn_op *ops;
     size_t count;
+    bool is_optional; /* the caller can do without it if it is too large, or meets conflicts */
 
     /* Set by txn_run(). */
-    bool refused; /* an operation has an error, and nothing was changed */
+    bool refused;        /* an operation has an error, and nothing was changed */
+    bool abandoned;      /* with is_optional: nothing was changed */
+    bool has_large_tree; /* that was the reason */
     struct pair *results;
     size_t results_count;
 };
@@ -66,5 +72,8 @@ bool txn_parse(struct task *t, struct txn *ret_txn);
 /* Returns true if the transaction was applied or refused. After a failure with 500, it may have
  * been applied. Fails with 413 if it needs more than one batch. */
 bool txn_run(struct task *t, struct txn *txn);
+
+/* Deletes all keys with the prefix: in one transaction if possible, and otherwise in steps. */
+bool txn_delete_tree(struct task *t, const char *prefix);
 
 #endif

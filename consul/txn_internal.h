@@ -11,8 +11,16 @@
 struct txn_key {
     struct pair before;
     struct pair after;
+    bool is_named;         /* an operation has this key, and not only its tree */
     struct txn_op *writer; /* the last operation that changed it; NULL: none */
     struct txn_op *locker; /* the last one that locked it; NULL: none */
+};
+
+/* What earlier attempts have learned. */
+struct txn_limits {
+    bool is_full;        /* the quota has no space to spare */
+    bool lacks_room;     /* the batch fits only without padded notes and checks of parts */
+    bool lacks_prefixes; /* a replica is too old, so a tree is checked key by key */
 };
 
 struct txn_attempt {
@@ -20,17 +28,23 @@ struct txn_attempt {
     struct txn *txn;
     bool is_guess;                /* `before` is from the cache */
     struct parts_upload *uploads; /* one for each operation; they outlast the attempt */
-    struct txn_key *keys;         /* sorted */
+    struct pair_list *trees;      /* one for each operation; only those of trees are set */
+    struct txn_limits *limits;
+    struct txn_key *keys; /* sorted */
     size_t count;
 };
 
 /* NULL: the attempt does not have this key. */
 struct txn_key *txn_find_key(const struct txn_attempt *a, const char *key);
 
+/* Returns the first operation whose tree the batch checks or, with `deletes`, removes together with
+ * this key. NULL: there is none. */
+const struct txn_op *txn_find_tree(const struct txn_attempt *a, const char *key, bool deletes);
+
 /* Sets `after`, the results and the errors. */
 void txn_apply(struct txn_attempt *a);
 
-/* A conflict sets txn->refused if another attempt would not help. */
+/* A conflict sets txn->refused or txn->abandoned if another attempt would not help. */
 enum plan_result txn_commit(struct txn_attempt *a);
 
 #endif

@@ -17,12 +17,31 @@ struct txn_key *txn_find_key(const struct txn_attempt *a, const char *key)
     return NULL;
 }
 
+const struct txn_op *txn_find_tree(const struct txn_attempt *a, const char *key, bool deletes)
+{
+    if (strcmp(key, PAIR_LOWEST) < 0 || a->limits->lacks_prefixes) {
+        return NULL;
+    }
+    for (size_t i = 0; i < a->txn->count; i++) {
+        const struct txn_op *op = &a->txn->ops[i];
+        const bool has_verb = deletes ? op->verb == TXN_DELETE_TREE : txn_is_of_tree(op);
+
+        if (has_verb && pair_is_below(key, op->key)) {
+            return op;
+        }
+    }
+    return NULL;
+}
+
 static void add_result(struct txn_attempt *a, struct pair p, bool with_bytes)
 {
     struct txn *txn = a->txn;
 
     if (!with_bytes) {
         p.size = 0;
+    }
+    if (!task_has_memory(a->task, sizeof(p))) {
+        return;
     }
     txn->results = task_grow(a->task, txn->results, txn->results_count, sizeof(p));
     txn->results[txn->results_count++] = p;
@@ -43,6 +62,16 @@ static void delete_key(struct txn_key *k, struct txn_op *op)
     k->writer = op;
 }
 
+/* Whether another client has removed or overwritten a part, so that equal bytes must be written. */
+static bool is_torn(struct task *t, struct pair p)
+{
+    if (p.parts == 0 || p.value_revision != 0 || p.bytes != NULL) {
+        return false;
+    }
+    (void)parts_read(t, &p);
+    return p.bytes == NULL;
+}
+
 /* Stores `next` with the bytes and flags of the operation, unless that changes nothing. */
 static void write_key(struct txn_attempt *a, struct txn_key *k, struct txn_op *op, struct pair next)
 {
@@ -54,12 +83,13 @@ static void write_key(struct txn_attempt *a, struct txn_key *k, struct txn_op *o
     next.size = op->size;
     next.flags = op->flags;
     next.parts = parts_count(op->size);
+    next.value_cost = next.parts == 0 ? pair_value_cost(op->key, op->size) : 0;
     next.modified = 0;
     cache_digest(next.bytes, next.size, next.digest);
 
     same_content = p->flags == next.flags && memcmp(p->digest, next.digest, PAIR_DIGEST_SIZE) == 0;
     same_lock = p->lock_index == next.lock_index && strcmp(p->session, next.session) == 0;
-    if (!p->exists || !same_content || !same_lock) {
+    if (!p->exists || !same_content || !same_lock || is_torn(a->task, *p)) {
         k->after = next;
         k->writer = op;
     }

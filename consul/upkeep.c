@@ -10,10 +10,11 @@
 #include "consul/parts.h"
 #include "consul/session.h"
 #include "consul/store.h"
+#include "consul/sweeper.h"
 #include "consul/task.h"
 
 enum {
-    JOBS_N = 3,
+    JOBS_N = 4,
     SWEEP_MS = 10000, /* an upload that takes longer may be discarded */
 };
 
@@ -29,6 +30,7 @@ struct upkeep {
     struct upkeep_job jobs[JOBS_N];
     bool adopted;            /* only for renew_sessions() */
     uint64_t swept_revision; /* only for sweep_uploads() */
+    struct sweeper sweeper;  /* only for sweep_keys() */
 
     pthread_mutex_t lock; /* for all that follows */
     pthread_cond_t stopped;
@@ -137,6 +139,15 @@ static void sweep_uploads(struct upkeep *u)
     task_fini(&t);
 }
 
+static void sweep_keys(struct upkeep *u)
+{
+    struct task t;
+
+    task_init(&t, u->store);
+    sweeper_tick(&u->sweeper, &t);
+    task_fini(&t);
+}
+
 static void probe_cluster(struct upkeep *u)
 {
     struct task t;
@@ -171,6 +182,7 @@ struct upkeep *upkeep_start(struct store *store)
     static const struct upkeep_job jobs[JOBS_N] = {
         {.run = renew_sessions, .pause_ms = SESSION_RENEW_MS},
         {.run = sweep_uploads, .pause_ms = SWEEP_MS},
+        {.run = sweep_keys, .pause_ms = SWEEPER_TICK_MS},
         {.run = probe_cluster, .pause_ms = CHANGES_PROBE_MS},
     };
     struct upkeep *u = calloc(1, sizeof(*u));
