@@ -48,8 +48,8 @@ enum {
     EXCHANGE_HEADERS_MAX = 8 * 1024,  /* bytes of the headers */
     EXCHANGE_BODY_MAX = 64 * 1024,    /* bytes of a body */
     EXCHANGE_BATCH_MAX = 1024 * 1024, /* bytes of the body of a batch */
-    /* Bytes of a response. The longest is a page of names in which each byte is escaped. */
-    EXCHANGE_ANSWER_MAX = 3 * 1024 * 1024, /* a page of values with folders has up to 2.5 MiB */
+    /* Bytes of a response. The longest is a page of values with folders, at 2.5 MiB. */
+    EXCHANGE_ANSWER_MAX = 3 * 1024 * 1024,
 };
 
 /* How often something has happened in one second (exchange_rate_allows). */

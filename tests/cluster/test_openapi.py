@@ -176,6 +176,7 @@ def contradicts_itself(request):
     for op in [op for op in body.get("ops", ()) if isinstance(op, dict)]:
         if (("env_id" in query and "env_id" in op)
                 or ("node_id" in op) != ("process_id" in op)
+                or len(str(op.get("keep_linked", "")).encode()) > 64
                 or (op.get("if_absent") and "if_revision" in op)):
             return True
     if method == "POST" and path == "/api/locks" and has_contradicting_items(query, body):
