@@ -179,7 +179,7 @@ static void fill_read(struct world *w, struct client_call *c)
     } else {
         r->consistency = SERVICE_STALE;
     }
-    if (rng_chance(&w->rng, 200)) {
+    if (rng_chance(&w->rng, 350)) {
         clients_values_fill_read(c);
     }
 }

@@ -1,6 +1,7 @@
 #include "clients_nodes.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 
 #include "clients.h"
 #include "command.h"
@@ -37,6 +38,43 @@ void clients_nodes_fill_lease(struct world *w, struct command *k)
     if (k->node_id == MODEL_NODES_LEASED) {
         k->node.attributes = lead;
         k->node.attributes_len = sizeof lead - 1;
+    }
+}
+
+void clients_nodes_make_spare(struct world *w, struct command *k)
+{
+    static const char spare[] = "\16\1\0callsign.spare1";
+
+    if (rng_chance(&w->rng, 500)) {
+        k->node.ttl_ms =
+            (uint32_t)rng_between(&w->rng, COMMAND_TTL_MAX_MS + 1, COMMAND_LONG_TTL_MAX_MS);
+    } else {
+        k->node.attributes = spare;
+        k->node.attributes_len = sizeof spare - 1;
+    }
+}
+
+/* No lock uses the name of this node, because its waiters might wait for two days. */
+static void fill_spare(struct client_call *c)
+{
+    struct world *w = c->node->world;
+    struct command *k = &c->request.command;
+    const uint64_t chance = rng_below(&w->rng, 100);
+
+    *k = (struct command){.node_id = MODEL_NODES_SPARE};
+    if (chance < 35) {
+        clients_nodes_fill_lease(w, k);
+        clients_nodes_make_spare(w, k);
+    } else if (chance < 50) {
+        k->op = COMMAND_PUT;
+        k->env_id = 1;
+        k->name = c->name;
+        k->name_len = (size_t)snprintf(c->name, sizeof c->name, "spare");
+        k->process_id = ++w->clients.last_process;
+    } else if (chance < 57) {
+        k->op = COMMAND_NODE_DOWN;
+    } else {
+        c->request.op = SERVICE_HEARTBEAT;
     }
 }
 
@@ -88,6 +126,10 @@ void clients_nodes_fill(struct client_call *c)
     struct command *k = &r->command;
     uint64_t chance = rng_below(&w->rng, 100);
 
+    if (rng_chance(&w->rng, 150)) {
+        fill_spare(c);
+        return;
+    }
     if (chance % 3 == 0 && fill_runtime(c)) {
         return;
     }
@@ -130,6 +172,9 @@ void clients_nodes_judge(struct client_call *c)
     struct world *w = c->node->world;
     const struct service_request *r = &c->request;
 
+    if (model_spare_covers(&r->command)) {
+        return;
+    }
     if (r->op == SERVICE_NODES) {
         judge_list(w, c);
     } else if (r->op == SERVICE_HEARTBEAT) {

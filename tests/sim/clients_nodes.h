@@ -22,6 +22,9 @@ void clients_nodes_fill(struct client_call *c);
  * attribute of a leader of release 0.3.0. */
 void clients_nodes_fill_lease(struct world *w, struct command *k);
 
+/* Makes the lease that `k` requests spare: by a long ttl, or by the attribute. */
+void clients_nodes_make_spare(struct world *w, struct command *k);
+
 /* Makes some requests name the incarnation of their node, or one that has ended. */
 void clients_nodes_sign(struct world *w, struct command *k);
 

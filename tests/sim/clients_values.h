@@ -10,7 +10,7 @@ struct client_call;
  * duplicated. */
 void clients_values_fill_write(struct client_call *c);
 
-/* Turns the read of a name into that of a value. */
+/* Turns the read of a name into that of a value, or into a list of values. */
 void clients_values_fill_read(struct client_call *c);
 
 /* Compares the answer to a successful read with the model. */

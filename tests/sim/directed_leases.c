@@ -278,6 +278,93 @@ static void a_long_lease_lasts_its_whole_time(void **state)
     end();
 }
 
+/* --- The limits on the number of leases (model_spare.h) ----------------------------- */
+
+enum {
+    CHURNING = 64, /* nodes that come and go, with the lowest ids */
+    FILL_BURST = 1024,
+    CHURN_BURST = 30,
+    CHURN_ROUNDS = 24,
+    ROUNDS_PER_CRASH = 8,
+    ENTRIES_PER_SNAPSHOT = 16,
+};
+
+static bool is_idle(struct world *of, void *data)
+{
+    (void)data;
+    for (unsigned i = 0; i < of->options.replicas; i++) {
+        if (!core_ready(of->nodes[i].core)) {
+            return false;
+        }
+    }
+    return list_empty(&of->clients.open) && world_leader(of) != NULL;
+}
+
+static struct command ordinary_lease(uint64_t index)
+{
+    return (struct command){.op = COMMAND_NODE_UP,
+                            .node_id = MODEL_SPARE_FIRST_ID + index,
+                            .node.ttl_ms = COMMAND_TTL_MAX_MS};
+}
+
+static void fill_leases(unsigned from, unsigned to)
+{
+    for (unsigned i = from; i < to; i++) {
+        const struct command k = ordinary_lease(i);
+
+        clients_nodes_write(world_leader(w), &k, NULL, NULL);
+        if (i % FILL_BURST == 0 || i == to - 1) {
+            assert_true(world_run(w, SECONDS(10), is_idle, NULL));
+        }
+    }
+}
+
+/* The verdict of a revocation shows whether an ended lease is still known. */
+static void submit_churn(void)
+{
+    struct command k = ordinary_lease(rng_below(&w->rng, CHURNING));
+
+    if (rng_chance(&w->rng, 400)) {
+        k = (struct command){.op = COMMAND_NODE_DOWN, .node_id = k.node_id};
+    } else if (rng_chance(&w->rng, 500)) {
+        clients_nodes_make_spare(w, &k);
+    }
+    clients_nodes_write(follower(), &k, NULL, NULL);
+}
+
+static void churn_leases(void)
+{
+    for (unsigned round = 1; round <= CHURN_ROUNDS; round++) {
+        struct node *leader = world_leader(w);
+
+        for (unsigned i = 0; i < CHURN_BURST; i++) {
+            submit_churn();
+        }
+        if (round % ROUNDS_PER_CRASH == 1) {
+            node_crash(leader);
+            node_start(leader);
+        }
+        assert_true(world_run(w, SECONDS(10), is_idle, NULL));
+    }
+}
+
+/* Replicas that start from a snapshot must refuse and forget the same leases as the others. */
+static void spare_leases_yield_at_the_limits(void **state)
+{
+    const unsigned half = MODEL_SPARE_RUNNING_MAX + CHURNING / 2;
+
+    (void)state;
+    directed_begin_real(w, 3);
+    w->tuning.snapshot_threshold = ENTRIES_PER_SNAPSHOT; /* from the next start of a replica */
+    fill_leases(CHURNING, half);
+    churn_leases();
+    assert_in_range(w->seen[SEEN_SPARE_REFUSED], 10, UINT32_MAX);
+    fill_leases(half, MODEL_SPARE_KNOWN_MAX + CHURNING / 4);
+    churn_leases();
+    assert_in_range(w->seen[SEEN_SPARE_FORGOTTEN], 10, UINT32_MAX);
+    end();
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -289,6 +376,7 @@ int main(void)
         cmocka_unit_test(no_name_is_registered_without_a_lease),
         cmocka_unit_test(frames_that_lie_are_refused),
         cmocka_unit_test(a_long_lease_lasts_its_whole_time),
+        cmocka_unit_test(spare_leases_yield_at_the_limits),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

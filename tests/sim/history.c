@@ -412,6 +412,7 @@ void history_fini(struct history *h)
     model_claims_fini(&h->claims);
     model_locks_fini(&h->locks);
     model_restore_fini(&h->restore);
+    free(h->spare.rows);
     free(h->names);
     free(h->commands);
     free(h->entries.rows);

@@ -28,6 +28,7 @@
 #include "model_locks.h"
 #include "model_nodes.h"
 #include "model_restore.h"
+#include "model_spare.h"
 #include "model_vault.h"
 #include "registry.h"
 
@@ -98,6 +99,7 @@ struct history {
     struct history_command *commands; /* open hash table */
     size_t commands_count, commands_capacity;
     struct model_nodes nodes;
+    struct model_spare spare;
     struct model_vault vault;
     uint64_t revision;      /* of the model */
     uint64_t last_index;    /* of the newest entry with commands */

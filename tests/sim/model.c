@@ -6,6 +6,7 @@
 #include "base/mem.h"
 #include "feature.h"
 #include "history.h"
+#include "model_tree.h"
 #include "model_values.h"
 #include "world.h"
 
@@ -175,11 +176,11 @@ static struct verdict apply_one(struct history *h, const struct command *c)
     return v;
 }
 
-/* Removes all changes of `names` after `revision`. */
-static void take_back(struct history *h, const size_t *names, unsigned count, uint64_t revision)
+/* Removes all changes after `revision`. */
+static void take_back(struct history *h, uint64_t revision)
 {
-    for (unsigned i = 0; i < count; i++) {
-        struct history_name *n = &h->names[names[i]];
+    for (size_t i = 0; i < h->names_count; i++) {
+        struct history_name *n = &h->names[i];
 
         while (n->count > 0 && n->changes[n->count - 1].revision > revision) {
             n->count--;
@@ -199,12 +200,25 @@ static struct verdict refuse_for_quota(struct history *h, unsigned at, size_t na
                             .owner.revision = now.owner.revision};
 }
 
+/* Sets *ret_name, unless the operation is on a prefix, which never exceeds the quota. */
+static struct verdict apply_operation(struct history *h, const struct command *op, size_t *ret_name)
+{
+    if (command_is_of_prefix(op->op)) {
+        return model_tree_apply(h, op);
+    }
+    *ret_name = model_name(h, op);
+    if (command_needs_values(op->op)) {
+        return model_values_apply(h, op);
+    }
+    return apply_one(h, op);
+}
+
 /* Applies the operations in order, all at the same revision. If one is refused, the changes of
  * those before it are undone. */
 static struct verdict apply_batch(struct history *h, const struct command *c)
 {
     struct verdict v = {.results = verdict_results_new(c->ops.count)};
-    size_t names[COMMAND_OPS_MAX], at = 0;
+    size_t names[COMMAND_OPS_MAX] = {0}, at = 0;
     uint64_t before = h->revision;
     unsigned done = 0;
     unsigned fitting = 0; /* the most operations after which the values are within their quota */
@@ -221,9 +235,8 @@ static struct verdict apply_batch(struct history *h, const struct command *c)
         if (command_is_of_value(op.op)) {
             op.env_id = model_values_shadow(op.env_id);
         }
-        names[done] = model_name(h, &op);
         h->revision = before;
-        one = command_needs_values(op.op) ? model_values_apply(h, &op) : apply_one(h, &op);
+        one = apply_operation(h, &op, &names[done]);
         if ((one.err == ERR_PROCESS_NOT_FOUND || one.err == ERR_VALUE_NOT_FOUND) &&
             (op.flags & (COMMAND_IF_REVISION | COMMAND_IF_OWNER)) == 0) {
             v.results->at[done].err = one.err;
@@ -235,6 +248,7 @@ static struct verdict apply_batch(struct history *h, const struct command *c)
         v.results->at[done].created = one.created;
         v.results->at[done].has_owner = one.has_owner;
         v.results->at[done].owner = one.owner;
+        v.results->at[done].removed = (uint32_t)one.removed;
         v.changed = v.changed || one.changed;
         if (c->op != COMMAND_VALUES || model_values_fit(h)) {
             fitting = done + 1;
@@ -251,10 +265,10 @@ static struct verdict apply_batch(struct history *h, const struct command *c)
     h->revision = before + v.changed;
     if (v.err != ERR_OK) {
         verdict_drop_results(&v);
-        take_back(h, names, done, before);
+        take_back(h, before);
     } else if (fitting < done) {
         verdict_drop_results(&v);
-        take_back(h, names, done, before);
+        take_back(h, before);
         h->revision = before;
         v = refuse_for_quota(h, fitting, names[fitting]);
     }
@@ -567,6 +581,8 @@ void model_originate(struct history *h, const struct command *c)
     h->nodes.control |= c->op == COMMAND_LEVEL && c->origin.level >= feature_level(FEATURE_CONTROL);
     h->nodes.incarnations |=
         c->op == COMMAND_LEVEL && c->origin.level >= feature_level(FEATURE_INCARNATIONS);
+    h->nodes.long_leases |=
+        c->op == COMMAND_LEVEL && c->origin.level >= feature_level(FEATURE_LONG_LEASES);
     h->vault.enabled |= c->op == COMMAND_LEVEL && c->origin.level >= feature_level(FEATURE_VAULT);
     h->claims.offers |=
         c->op == COMMAND_LEVEL && c->origin.level >= feature_level(FEATURE_CLAIM_OFFERS);
@@ -607,6 +623,9 @@ struct verdict model_apply(struct history *h, const struct command *c)
     const uint64_t overtaker = find_overtaker(h, c);
     struct verdict v;
 
+    if (model_spare_covers(c)) {
+        return model_spare_apply(h, c);
+    }
     h->claims.now_us = h->world->now_us;
     if (model_keys_decide(&h->keys, c, &v)) {
         v.revision = v.replayed ? v.revision : h->revision;

@@ -89,6 +89,7 @@ static void set(struct model_nodes *m, struct model_node *n, bool up, uint64_t r
 static void judge_end(struct model_nodes *m, struct model_node *n, uint64_t id)
 {
     m->world->seen[SEEN_LEASE_EXPIRED]++;
+    m->world->seen[SEEN_SPARE_EXPIRED] += id == MODEL_NODES_SPARE;
     n->expired_us = m->world->now_us;
     n->expired = n->revision;
     if (m->world->now_us < n->promised_us) {
@@ -147,6 +148,12 @@ static void take_lease(struct model_nodes *m, const struct command *c, uint64_t 
 {
     struct model_node *n = node(m, c->node_id);
 
+    if (c->node.ttl_ms > COMMAND_TTL_MAX_MS) {
+        m->world->seen[SEEN_LONG_LEASE]++;
+        if (!m->long_leases) {
+            world_fail(m->world, "a long lease is granted before its feature level");
+        }
+    }
     if (!n->up) {
         n->longest_ms = n->leased ? n->ttl_ms : 0;
     }
@@ -154,7 +161,8 @@ static void take_lease(struct model_nodes *m, const struct command *c, uint64_t 
         n->began_us = m->world->now_us;
     }
     raise_longest(n, c->node.ttl_ms);
-    n->leads = c->node.attributes_len > 0; /* clients have no other attribute */
+    /* The other nodes have no other attribute. */
+    n->leads = c->node.attributes_len > 0 && c->node_id != MODEL_NODES_SPARE;
     n->incarnation = n->leased ? n->incarnation : 0;
     if (model_nodes_begins(c) || (n->incarnation != 0 && !n->up)) {
         n->ended = n->incarnation;
@@ -393,6 +401,11 @@ void model_nodes_beat(struct model_nodes *m, const struct service_request *r, ui
         if (since && !n->up) {
             world_fail(m->world, "a heartbeat of node %" PRIu64 " is granted, but it is down", id);
         }
+        m->world->seen[SEEN_LONG_HEARTBEAT] += r->ask.ttl_ms > COMMAND_TTL_MAX_MS;
+        if (n->taken_us < since_us && r->ask.ttl_ms != n->ttl_ms) {
+            world_fail(m->world,
+                       "a heartbeat of node %" PRIu64 " grants another ttl than its lease", id);
+        }
         /* If the lease was replaced since, the answer may be about either of the two. */
         if (n->taken_us <= since_us) {
             promise(m, id, since_us, r->ask.ttl_ms);
@@ -442,7 +455,7 @@ void model_nodes_judge_roster(struct model_nodes *m, const struct roster *made)
 bool model_nodes_all_ended(const struct model_nodes *m)
 {
     for (unsigned i = 0; i < MODEL_NODES_MAX + m->runtimes; i++) {
-        if (m->rows[i].leased && m->rows[i].up) {
+        if (m->rows[i].leased && m->rows[i].up && m->rows[i].ttl_ms <= COMMAND_TTL_MAX_MS) {
             return false;
         }
     }

@@ -30,6 +30,7 @@ struct world;
 enum {
     MODEL_NODES_MAX = 16,   /* node ids are below this */
     MODEL_NODES_LEASED = 3, /* ids from 1 to this one take leases */
+    MODEL_NODES_SPARE = 12, /* the id of the node that takes long and other spare leases */
     MODEL_NODES_TTL_MAX_MS = 3000,
     MODEL_NODES_TURNS_MAX = 64, /* changes kept of each node */
     MODEL_RUNTIMES_MAX = 32,    /* lunatic nodes */
@@ -75,6 +76,7 @@ struct model_nodes {
     bool control;      /* the cluster has FEATURE_CONTROL */
     bool authority;    /* it was set */
     bool incarnations; /* the cluster has FEATURE_INCARNATIONS */
+    bool long_leases;  /* the cluster has FEATURE_LONG_LEASES */
 };
 
 /* NULL: the id is too high, and not that of a lunatic node. */
@@ -138,7 +140,7 @@ void model_nodes_taken(struct model_nodes *m, const struct command *c, uint64_t 
 /* Checks the answer to a heartbeat that was sent at since_us. */
 void model_nodes_beat(struct model_nodes *m, const struct service_request *r, uint64_t since_us);
 
-/* Whether all leases have ended. */
+/* Whether all leases have ended, except long ones. */
 bool model_nodes_all_ended(const struct model_nodes *m);
 
 #endif

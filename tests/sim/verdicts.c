@@ -18,7 +18,7 @@ static bool same_results(const struct verdict_results *a, const struct verdict_r
         const struct verdict_result *x = &a->at[i], *y = &b->at[i];
 
         if (x->err != y->err || x->created != y->created || x->has_owner != y->has_owner ||
-            (x->has_owner && !same_owner(&x->owner, &y->owner))) {
+            x->removed != y->removed || (x->has_owner && !same_owner(&x->owner, &y->owner))) {
             return false;
         }
     }
@@ -49,6 +49,7 @@ uint64_t verdicts_mix(uint64_t h, const struct verdict *v)
     for (unsigned i = 0; v->results != NULL && i < v->results->count; i++) {
         h = mix(h, (uint64_t)v->results->at[i].err * 2 + v->results->at[i].created);
         h = mix(h, v->results->at[i].owner.process_id);
+        h = mix(h, v->results->at[i].removed);
     }
     h = mix(h, v->refused_at);
     h = mix(h, v->removed);
