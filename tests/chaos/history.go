@@ -328,6 +328,7 @@ type ending struct {
 	Streams   []*stream `json:"streams,omitempty"`
 
 	Applications *applications `json:"applications,omitempty"`
+	KeyCalls     []*keyCall    `json:"key_calls,omitempty"`
 }
 
 func saveHistory(path string, ops []*op, end ending) error {

@@ -62,6 +62,10 @@ func (v *verdict) print() {
 // linearizable it writes diagrams to dir.
 func judge(ops []*op, end ending, dir string) *verdict {
 	v := &verdict{}
+	if len(end.KeyCalls) > 0 {
+		judgeKeys(v, end.KeyCalls, dir)
+		return v
+	}
 	judgeRevisions(v, ops, end)
 	judgeClaims(v, ops)
 	judgeApplications(v, ops, end.Applications)
@@ -107,14 +111,14 @@ func judgeRooms(v *verdict, ops []*op, disturbed []span, dir string) {
 		picture := "no diagram"
 		if dir != "" && drawn < drawingsMax {
 			drawn++
-			picture = draw(history, filepath.Join(dir, fmt.Sprintf("violation-%d.html", drawn)))
+			picture = draw(model, history, filepath.Join(dir, fmt.Sprintf("violation-%d.html", drawn)))
 		}
 		kind, text := blame(plain, all)
 		v.find(kind, "%s: %d operations: %s; %s", key, len(history), text, picture)
 	}
 }
 
-func draw(history []porcupine.Operation, path string) string {
+func draw(model porcupine.Model, history []porcupine.Operation, path string) string {
 	_, info := porcupine.CheckOperationsVerbose(model, history, judgeTimeoutPerRoom)
 	if err := porcupine.VisualizePath(model, info, path); err != nil {
 		return err.Error()
@@ -131,7 +135,7 @@ func judgeFile(path string) int {
 	}
 	v := judge(ops, end, filepath.Dir(path))
 	v.print()
-	fmt.Printf("chaos: %d operations, %d findings\n", len(ops), len(v.findings))
+	fmt.Printf("chaos: %d operations, %d findings\n", len(ops)+len(end.KeyCalls), len(v.findings))
 	if len(v.findings) > 0 {
 		return exitFail
 	}

@@ -32,6 +32,7 @@
 //	locks.go      a run with only these candidates, of all clients; candidate/ has
 //	              the programs in Go and Python; lunatic.go: a real node
 //	values.go     a run with holders that write checkpoints, also after a freeze
+//	gateways.go   a run with gateways for Consul's API; keys*.go: their clients
 //	history.go    the operations of all clients
 //	model.go      the registry as a state machine, for porcupine
 //	judge*.go     the checks
@@ -73,6 +74,8 @@ type options struct {
 	locks        bool
 	lunatic      bool
 	values       bool
+	gateways     bool
+	oldGateway   string
 	replicas     int
 	seconds      int
 	seed         int64
@@ -112,6 +115,9 @@ func parse() *options {
 	flag.BoolVar(&o.locks, "locks", false,
 		"only run candidates of all clients, and an operator who also restores backups")
 	flag.BoolVar(&o.values, "values", false, "only run holders that write guarded checkpoints")
+	flag.BoolVar(&o.gateways, "gateways", false, "only run three gateways, and clients of their keys")
+	flag.StringVar(&o.oldGateway, "old-gateway", "",
+		"the absolute path of the command of release 0.6.0, for --gateways and --self-test")
 	flag.IntVar(&o.replicas, "replicas", 3, "3 or 5")
 	flag.IntVar(&o.seconds, "seconds", 25, "how long faults happen")
 	flag.Int64Var(&o.seed, "seed", 0,
@@ -145,6 +151,8 @@ func parse() *options {
 		usage("--netns must be auto, yes or no")
 	case (o.locks || o.selfTest) && (o.applications == "" || o.candidates == ""):
 		usage("--locks and --self-test need --applications and --candidates")
+	case (o.gateways || o.selfTest) && (o.applications == "" || o.oldGateway == ""):
+		usage("--gateways and --self-test need --applications and --old-gateway")
 	case o.locks && o.released != "":
 		usage("--locks needs replicas of this version")
 	case !o.plant.known():
@@ -241,6 +249,7 @@ func runNamespaced(o *options, extra ...string) (int, error) {
 		"--candidates=" + o.candidates, "--locks=" + strconv.FormatBool(o.locks),
 		"--lockless=" + strconv.FormatBool(o.lockless), "--values=" + strconv.FormatBool(o.values),
 		"--lunatic=" + strconv.FormatBool(o.lunatic),
+		"--gateways=" + strconv.FormatBool(o.gateways), "--old-gateway=" + o.oldGateway,
 		"--replicas", strconv.Itoa(o.replicas), "--seconds", strconv.Itoa(o.seconds),
 		"--seed", strconv.FormatInt(o.seed, 10), "--faults", o.faults,
 		"--self-test=" + strconv.FormatBool(o.selfTest), "--links=" + strconv.FormatBool(o.links),

@@ -30,6 +30,8 @@ type run struct {
 	history           *history
 	watcher           *watcher
 	nemesis           *nemesis
+	gateways          []*gateway
+	gatewayNemesis    *nemesis
 	mirror            *mirror // nil: no names are looked up in memory
 	length            time.Duration
 	snapshotThreshold int
@@ -204,6 +206,9 @@ func (r *run) phases(ctx context.Context, kinds []*fault) error {
 	if r.o.values {
 		return r.valuePhases(ctx, kinds)
 	}
+	if r.o.gateways {
+		return r.gatewayPhases(ctx, kinds)
+	}
 	if r.o.mirror != "" {
 		if err := r.startMirror(); err != nil {
 			return err
@@ -310,21 +315,25 @@ func (r *run) strikeAndHeal(ctx context.Context, kinds []*fault) {
 	r.note("ready again after %d ms", r.healed.Milliseconds())
 }
 
+func (r *run) judgeFaultCount(n *nemesis, kinds []*fault) {
+	min := faultsPerMinuteMin * r.o.seconds / 60
+	if len(kinds) > 0 && n.count() < min {
+		r.find("harness", "only %d faults happened; expected at least %d", n.count(), min)
+	}
+}
+
 // conclude checks logs, coverage and history, and completes the verdict.
 func (r *run) conclude(kinds []*fault) {
 	for _, p := range r.replicas[1:] {
 		p.inspect()
 	}
-	min := faultsPerMinuteMin * r.o.seconds / 60
-	if len(kinds) > 0 && r.nemesis.count() < min {
-		r.find("harness", "only %d faults happened; expected at least %d", r.nemesis.count(), min)
-	}
+	r.judgeFaultCount(r.nemesis, kinds)
 	if r.linkCut != nil && r.linkCut.end > 0 {
 		r.o.scenario.judge(r, r.linkCut)
 	}
 	if r.o.values {
 		r.judgeShardCoverage()
-	} else if !r.o.locks {
+	} else if !r.o.locks && !r.o.gateways {
 		r.judgeCoverage()
 	}
 	v := judge(r.history.ops, r.end, r.o.dir)
@@ -455,6 +464,8 @@ func (r *run) summary() string {
 		text += r.end.Applications.summary()
 	} else if r.o.values {
 		text += r.summaryOfShards()
+	} else if r.o.gateways {
+		text += r.summaryOfGateways()
 	} else {
 		text += r.summaryOfRequests()
 	}
