@@ -1,8 +1,11 @@
-/* Keys without the replicas: pair.c, cache.c and txn_parse.c. */
+/* Keys without the replicas: pair.c, parts.c, cache.c, indexes.c and txn_parse.c. */
 #include <string.h>
 
 #include "consul/cache.h"
+#include "consul/indexes.h"
 #include "consul/pair.h"
+#include "consul/parts.h"
+#include "consul/records.h"
 #include "consul/txn.h"
 #include "tests/unit/consul/task_fixture.h"
 
@@ -42,7 +45,6 @@ static void the_stored_format_is_that_of_release_0_6_0(void **state)
                                "'upload':255,'parts':16,'sha256':'" DIGEST_OF_ABC "'}";
     struct pair p = pair_absent("k");
     uint8_t digest[PAIR_DIGEST_SIZE];
-    const char *written;
 
     assert_null(pair_format_note(t, &p));
     assert_true(read_note(t, &p, note));
@@ -55,8 +57,7 @@ static void the_stored_format_is_that_of_release_0_6_0(void **state)
     assert_string_equal(pair_note_key(t, "k"), "k\x1f");
     assert_string_equal(pair_part_key(t, &p, 15), "k" PAIR_NOTE "00000000000000ff/15");
 
-    written = pair_format_note(t, &p);
-    assert_string_equal(task_copy(t, written, strcspn(written, " ")), task_fixture_json(t, note));
+    assert_string_equal(pair_format_note(t, &p), task_fixture_json(t, note));
 }
 
 static void a_note_may_have_spaces_and_unknown_members(void **state)
@@ -88,6 +89,64 @@ static void a_malformed_note_changes_nothing(void **state)
         assert_int_equal(p.flags, 0);
     }
     assert_false(t->failed);
+}
+
+static void the_note_of_a_lock_keeps_its_quota(void **state)
+{
+    struct task *t = *state;
+    const struct pair held = {
+        .key = "k", .session = HOLDER, .lock_index = 1, .value_cost = 200, .note_size = 300};
+    const struct pair released = {.key = "k", .session = "", .lock_index = 1, .value_cost = 150};
+    struct pair absent = pair_absent("k");
+    const char *empty = pair_pad_note(t, &held, &absent, 0);
+
+    assert_int_equal(strlen(pair_pad_note(t, &absent, &held, 9)),
+                     strlen(pair_format_note(t, &held)) + 9);
+    assert_int_equal(strlen(pair_pad_note(t, &held, &held, 9)), 300);
+    assert_int_equal(strlen(pair_pad_note(t, &held, &released, 0)), 350);
+    assert_null(pair_pad_note(t, &released, &absent, 0));
+
+    assert_int_equal(strlen(empty), 500);
+    assert_true(read_note(t, &absent, empty));
+    assert_false(pair_is_held(&absent));
+    assert_true(pair_is_own_note(empty));
+    assert_true(pair_is_own_note(pair_format_note(t, &held)));
+    assert_false(pair_is_own_note(task_fixture_json(t, "{'flags':1}")));
+}
+
+static void only_the_key_of_a_part_names_an_upload(void **state)
+{
+    struct task *t = *state;
+    const struct pair p = {.key = "a/b", .upload = UINT64_MAX};
+    uint64_t upload = 0;
+
+    assert_false(parts_parse_key("00000000000000ff/0", &upload));
+    assert_false(parts_parse_key("k" PAIR_NOTE, &upload));
+    assert_false(parts_parse_key("k" PAIR_NOTE "00000000000000ff", &upload));
+    assert_false(parts_parse_key("k" PAIR_NOTE "00000000000000fg/0", &upload));
+    assert_true(parts_parse_key(pair_part_key(t, &p, 15), &upload));
+    assert_int_equal(upload, UINT64_MAX);
+}
+
+static void missing_or_overwritten_parts_are_not_joined(void **state)
+{
+    struct task *t = *state;
+    struct pair p = {.key = "k", .upload = 1, .parts = 2};
+    struct records_item parts[] = {
+        {.key = pair_part_key(t, &p, 0), .bytes = "ab", .size = 2},
+        {.key = pair_part_key(t, &p, 1), .bytes = "x", .size = 1},
+    };
+    struct records_list list = {.items = parts, .count = 1};
+
+    cache_digest("abc", 3, p.digest);
+    parts_join(t, &p, &list);
+    assert_null(p.bytes);
+    list.count = 2;
+    parts_join(t, &p, &list);
+    assert_null(p.bytes);
+    parts[1].bytes = "c";
+    parts_join(t, &p, &list);
+    assert_string_equal(p.bytes, "abc");
 }
 
 static void a_pair_has_the_json_of_consul(void **state)
@@ -148,6 +207,68 @@ static void a_cached_pair_borrows_no_memory(void **state)
     assert_null(p.bytes);
     assert_int_equal(p.digest[0], 9);
     assert_int_equal(p.value_revision, 5);
+}
+
+/* A list that was read at `revision`. Each letter is a key with the index 5. */
+static const struct indexes_result *listed(struct task *t, const char *keys, uint64_t revision)
+{
+    struct indexes_result *r = task_alloc(t, sizeof(*r));
+
+    *r = (struct indexes_result){.task = t, .query = "q", .revision = revision, .modified = 5};
+    for (; *keys != '\0'; keys++) {
+        indexes_mix(&r->fingerprint, task_copy(t, keys, 1), r->modified);
+    }
+    return r;
+}
+
+static void a_list_keeps_its_index_until_it_changes(void **state)
+{
+    struct task *t = *state;
+    struct indexes *x = indexes_new();
+
+    assert_int_equal(indexes_assign(x, listed(t, "ab", 10), 0), 10);
+    assert_int_equal(indexes_assign(x, listed(t, "ab", 20), 0), 10);
+    assert_true(indexes_is_current(x, listed(t, "ab", 20), 10));
+    assert_false(indexes_is_current(x, listed(t, "a", 30), 10));
+    assert_int_equal(indexes_assign(x, listed(t, "a", 30), 0), 30);
+
+    /* A slow read does not replace the latest result. */
+    assert_int_equal(indexes_assign(x, listed(t, "ab", 25), 0), 25);
+    assert_int_equal(indexes_assign(x, listed(t, "a", 40), 29), 30);
+    assert_int_equal(indexes_assign(x, listed(t, "a", 40), 30), 40);
+    indexes_free(x);
+}
+
+static void an_unknown_or_ambiguous_index_is_not_current(void **state)
+{
+    struct task *t = *state;
+    struct indexes *x = indexes_new();
+
+    assert_false(indexes_is_current(x, listed(t, "", 10), 7));
+    indexes_confirm(x, listed(t, "a", 10), 7);
+    assert_true(indexes_is_current(x, listed(t, "a", 10), 7));
+    assert_false(indexes_is_current(x, listed(t, "b", 10), 7));
+
+    (void)indexes_assign(x, listed(t, "ab", 20), 0);
+    (void)indexes_assign(x, listed(t, "a", 20), 0);
+    assert_false(indexes_is_current(x, listed(t, "ab", 30), 20));
+    assert_false(indexes_is_current(x, listed(t, "a", 30), 20));
+    indexes_free(x);
+}
+
+static void repeated_reads_slow_down_until_the_list_changes(void **state)
+{
+    struct task *t = *state;
+    const struct indexes_result *r = listed(t, "ab", 10);
+    struct indexes *x = indexes_new();
+
+    assert_int_equal(indexes_pace(x, r, 100, 1000), 0);
+    assert_int_equal(indexes_pace(x, r, 100, 1001), 0);
+    assert_int_equal(indexes_pace(x, r, 100, 1002), 100);
+    assert_int_equal(indexes_pace(x, r, 100, 1300), 300);
+    assert_int_equal(indexes_pace(x, r, 100, 99000), INDEXES_DELAY_MAX_MS);
+    assert_int_equal(indexes_pace(x, listed(t, "a", 11), 100, 99001), 0);
+    indexes_free(x);
 }
 
 static void a_transaction_is_read_in_order(void **state)
@@ -222,9 +343,15 @@ int main(void)
         TASK_TEST(the_stored_format_is_that_of_release_0_6_0),
         TASK_TEST(a_note_may_have_spaces_and_unknown_members),
         TASK_TEST(a_malformed_note_changes_nothing),
+        TASK_TEST(the_note_of_a_lock_keeps_its_quota),
+        TASK_TEST(only_the_key_of_a_part_names_an_upload),
+        TASK_TEST(missing_or_overwritten_parts_are_not_joined),
         TASK_TEST(a_pair_has_the_json_of_consul),
         TASK_TEST(a_cache_never_confuses_the_keys_of_a_slot),
         TASK_TEST(a_cached_pair_borrows_no_memory),
+        TASK_TEST(a_list_keeps_its_index_until_it_changes),
+        TASK_TEST(an_unknown_or_ambiguous_index_is_not_current),
+        TASK_TEST(repeated_reads_slow_down_until_the_list_changes),
         TASK_TEST(a_transaction_is_read_in_order),
         TASK_TEST(invalid_transactions_are_refused),
         TASK_TEST(the_limits_of_a_transaction_are_exact),
