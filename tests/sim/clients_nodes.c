@@ -41,13 +41,21 @@ void clients_nodes_fill_lease(struct world *w, struct command *k)
     }
 }
 
+/* A run is short. With a power of two, the lease ends within it if a replica drops high bits. */
+static uint32_t choose_long_ttl(struct world *w)
+{
+    static const uint32_t ttls_ms[] = {COMMAND_TTL_MAX_MS + 1, 1 << 20, 1 << 27,
+                                       COMMAND_LONG_TTL_MAX_MS};
+
+    return ttls_ms[rng_below(&w->rng, sizeof ttls_ms / sizeof ttls_ms[0])];
+}
+
 void clients_nodes_make_spare(struct world *w, struct command *k)
 {
     static const char spare[] = "\16\1\0callsign.spare1";
 
     if (rng_chance(&w->rng, 500)) {
-        k->node.ttl_ms =
-            (uint32_t)rng_between(&w->rng, COMMAND_TTL_MAX_MS + 1, COMMAND_LONG_TTL_MAX_MS);
+        k->node.ttl_ms = choose_long_ttl(w);
     } else {
         k->node.attributes = spare;
         k->node.attributes_len = sizeof spare - 1;
