@@ -10,7 +10,6 @@
 #include "http/position.h"
 #include "http/uri.h"
 #include "restore_floor.h"
-#include "values_link.h"
 
 enum { ENV_ID_DEFAULT = 1, LIMIT_DEFAULT = 100 };
 
@@ -171,11 +170,11 @@ static bool read_string(const struct param *p, const char *value, size_t len, st
     case QUERY_SEPARATOR:
         q->separator = value;
         q->separator_len = len;
-        return is_name && len <= VALUES_LINK_MAX;
+        return is_name && len <= COMMAND_LINK_MAX;
     case QUERY_LINKED:
         q->linked = value;
         q->linked_len = len;
-        return is_name && len <= VALUES_LINK_MAX;
+        return is_name && len <= COMMAND_LINK_MAX;
     default:
         q->name = value;
         q->name_len = len;

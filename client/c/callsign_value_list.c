@@ -1,6 +1,6 @@
 /*
- * Lists values. Replicas before release 0.7.0 refuse separator= and linked=. The list then continues
- * without them from the same cursor, and its pages are filtered here.
+ * Lists values. Replicas before release 0.7.0 refuse separator= and linked=. The list then
+ * continues without them from the same cursor, and its pages are filtered here.
  */
 #include <stdio.h>
 #include <string.h>
