@@ -10,8 +10,8 @@
  *      which the file audit-position in the data directory has as 20 digits.
  *   2. The position advances only when the file has a line on the disk. So a power failure cannot
  *      leave an empty file and a position after its lost lines.
- *   3. While the file has only a part of a revision, its last line lacks the line break. So the next
- *      start writes that revision again.
+ *   3. While the file has only a part of a revision, its last line lacks the line break. So the
+ *      next start writes that revision again.
  *
  * Threads: call these functions from one thread. Memory: 2 MiB.
  */

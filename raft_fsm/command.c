@@ -533,12 +533,17 @@ static void code_ops(struct codec x, struct command *c)
     c->ops.bytes = codec_bytes(x, c->ops.bytes, c->ops.len);
 }
 
-/* Writes or reads the members that the operation has. */
-static void code_members(struct codec x, struct command *c)
+static void code_incarnation(struct codec x, struct command *c)
 {
     if ((c->flags & COMMAND_INCARNATION) != 0) {
         c->incarnation = codec_u64(x, c->incarnation);
     }
+}
+
+/* Writes or reads the members that the operation has. */
+static void code_members(struct codec x, struct command *c)
+{
+    code_incarnation(x, c);
     switch (c->op) {
     case COMMAND_PUT:
     case COMMAND_REMOVE:

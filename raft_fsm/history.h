@@ -212,7 +212,8 @@ struct history_cursor {
  * false if some of these changes are no longer kept; the cursor is unchanged. */
 bool history_seek(struct history *h, uint64_t after, struct history_cursor *ret_cursor);
 
-/* Moves the cursor forward to the change with that `place`, so that a reader can continue within a revision without keeping a cursor. Does nothing if the cursor is past it, or `place` is 0. */
+/* Moves the cursor forward to the change with that `place`, so that a reader can continue within a
+ * revision without keeping a cursor. Does nothing if the cursor is past it, or `place` is 0. */
 void history_skip_to(struct history_cursor *c, uint64_t place);
 
 enum history_next {

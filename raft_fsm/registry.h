@@ -183,7 +183,9 @@ void registry_view_walk_keys(const struct registry_view *v, keys_visit_cb visit,
  * to be upgraded first. */
 bool registry_permits(const struct registry *r, const struct command *c);
 
-/* Returns about the most values that the operations of `c` on prefixes visit, also if it is refused. `pending_bytes` is the size of the commands up to and including `c` that are not applied yet. */
+/* Returns about the most values that the operations of `c` on prefixes visit, also if it is
+ * refused. `pending_bytes` is the size of the commands up to and including `c` that are not applied
+ * yet. */
 unsigned registry_estimate_prefixes(const struct registry *r, const struct command *c,
                                     size_t pending_bytes);
 

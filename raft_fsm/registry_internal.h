@@ -165,7 +165,8 @@ uint64_t registry_sequence_advance(struct registry *r, const struct command *c);
 /* Applies a batch; sets all of the verdict except its revision. */
 void registry_apply_batch(struct registry *r, const struct command *c, struct verdict *v);
 /* Computes the result of a batch, except `changed`, without applying it.
- * registry_judge_with_limit() describes `bytes_max`. If the batch has an operation on a prefix, its operations on values are taken to succeed: a leader judges its whole queue in one iteration. */
+ * registry_judge_with_limit() describes `bytes_max`. If the batch has an operation on a prefix, its
+ * operations on values are taken to succeed: a leader judges its whole queue in one iteration. */
 void registry_judge_batch(struct registry *r, const struct command *c, uint64_t bytes_max,
                           struct verdict *v);
 

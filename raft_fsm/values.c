@@ -21,7 +21,8 @@ struct stored_value {
     struct record record; /* last, because the key and then the bytes follow */
 };
 
-/* The pin makes the tree copy each node of the original before it changes it. The heap is never swept, so it frees none of those nodes. */
+/* The pin makes the tree copy each node of the original before it changes it. The heap is never
+ * swept, so it frees none of those nodes. */
 struct values_draft {
     struct values table; /* must be first */
     struct registry_heap heap;

@@ -46,7 +46,9 @@ static inline uint64_t values_cost(size_t key_len, size_t size)
 void values_init(struct values *t, struct registry_heap *heap, const uint8_t hash_key[16]);
 void values_fini(struct values *t);
 
-/* Makes a draft: a copy of `t`, in constant time, in which changes can be tried. Only its tree is valid. `revision` is that of the registry, and changes need a higher one. Once `t` changes, the draft may only be freed. Until it is freed, it keeps each record that was set in it. */
+/* Makes a draft: a copy of `t`, in constant time, in which changes can be tried. Only its tree is
+ * valid. `revision` is that of the registry, and changes need a higher one. Once `t` changes, the
+ * draft may only be freed. Until it is freed, it keeps each record that was set in it. */
 struct values *values_draft_new(const struct values *t, uint64_t revision);
 /* NULL-safe. */
 void values_draft_free(struct values *draft);

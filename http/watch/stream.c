@@ -218,7 +218,8 @@ static bool on_change(struct watcher *w, const struct history_change *c, struct 
     if (s->cut || s->overflowed || s->lacks_value || comes_as_entry(s, c) || !is_wanted(s, c)) {
         return true;
     }
-    /* Only unsets can be too many for the queue. The stream pauses before an event, never after one, because the last event of the revision must still be queued to get its id. */
+    /* Only unsets can be too many for the queue. The stream pauses before an event, never after
+     * one, because the last event of the revision must still be queued to get its id. */
     if (c->kind == HISTORY_UNSET && s->queue.unsent >= SLICE_BYTES) {
         wake(s);
         return false;

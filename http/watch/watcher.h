@@ -40,7 +40,8 @@ enum watcher_state {
 
 struct watcher_type {
     /* Called for each change that concerns the watcher. The first watcher that needs one of its
-     * `forms` formats it; the caller clears them. Returns false to postpone the change: the watcher gets it again from its next watcher_catch_up(), and is no longer LIVE. */
+     * `forms` formats it; the caller clears them. Returns false to postpone the change: the watcher
+     * gets it again from its next watcher_catch_up(), and is no longer LIVE. */
     bool (*on_change)(struct watcher *w, const struct history_change *c, struct event_forms *forms);
     /* Called at the end of each revision that concerned the watcher. A poll may free itself
      * here. */

@@ -47,7 +47,8 @@ void registry_tree_append(struct registry_tree *t, struct record *r);
 /* Replaces the record with the same key. */
 void registry_tree_replace(struct registry_tree *t, struct record *r);
 
-/* Removes and returns the record with that key, which must be in the tree. `revision` is that of the change. */
+/* Removes and returns the record with that key, which must be in the tree. `revision` is that of
+ * the change. */
 struct record *registry_tree_remove(struct registry_tree *t, const struct record_key *k,
                                     uint64_t revision);
 
