@@ -9,6 +9,7 @@ import subprocess
 import time
 from pathlib import Path
 from typing import Any, NamedTuple
+from urllib.parse import quote, urlsplit
 
 from cluster import BUILD, FATAL, LONG_WAIT_S, TOP, WAIT_S
 
@@ -73,6 +74,7 @@ class Host:
     def __init__(self, directory, endpoints):
         self.directory = directory
         self.processes = []
+        self.replica_port = urlsplit(endpoints[0]).port
         self.env = {
             "PATH": ":".join(map(str, [BUILD, *PARTS.values(), os.environ["PATH"]])),
             "HOME": str(directory),
@@ -111,8 +113,14 @@ class Host:
 
     def stored_keys(self):
         """The keys of all values on the replicas, including notes and parts."""
-        return [json.loads(line)["key"]
-                for line in self.run("callsign", "value", "list", "--json").splitlines()]
+        def fetch(query):
+            status, body = request(self.replica_port, "GET", f"/api/values?keys_only=true{query}")
+            return body if status == 200 else None
+
+        pages = [soon("the replica lists its values", lambda: fetch(""))]
+        while "next" in pages[-1]:
+            pages.append(soon("it continues", lambda: fetch(f"&cursor={quote(pages[-1]['next'])}")))
+        return [value["key"] for page in pages for value in page["values"]]
 
     def close(self):
         running = [process for process in self.processes if process.poll() is None]
