@@ -152,8 +152,17 @@ func (r *run) gatewayPhases(ctx context.Context, kinds []*fault) error {
 			c.work(working)
 		}()
 	}
+	busy.Add(1)
+	go func() {
+		defer busy.Done()
+		for round := 0; wait(working, racePause); round++ {
+			load.publish(round)
+		}
+	}()
 	r.strikeWithGateways(ctx, kinds)
-	load.awaitCoverage(ctx)
+	if r.plant == noPlant {
+		load.awaitCoverage(ctx)
+	}
 	rest()
 	busy.Wait()
 	load.readFolders(ctx)

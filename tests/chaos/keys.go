@@ -20,6 +20,9 @@ const (
 	keyTimeout  = 5 * time.Second // a gateway responds with 500 after 4 s
 	keyHurry    = 5 * time.Millisecond
 	keyPauseMax = 16 * time.Millisecond
+	racePause   = 200 * time.Millisecond
+
+	smallValueSize = 32
 
 	hurryRate = 100 // one request of this many is abandoned within keyHurry
 	largeRate = 8   // one value of this many is large
@@ -246,7 +249,7 @@ func (k *keyClient) newOp(folder, verb string) keyOp {
 	}
 	switch verb {
 	case "set", "cas", "lock", "unlock":
-		o.Value = keyValue{ID: nextProcess(), Size: 32}
+		o.Value = keyValue{ID: nextProcess(), Size: smallValueSize}
 		if k.rng.Intn(largeRate) == 0 {
 			o.Value.Size = largeValueMin + k.rng.Intn(36<<10)
 		}
@@ -316,6 +319,29 @@ func (k *keyClient) followUp(c *keyCall) {
 			k.send(&keyCall{Folder: c.Folder, Ops: []keyOp{release}}, keyTimeout)
 		}
 	}
+}
+
+// publish is a race between the clients of all gateways with trees. Each reads or deletes a new
+// folder, and adds a key. Random requests rarely show that a tree has missed a new key.
+func (l *keyLoad) publish(round int) {
+	folder := fmt.Sprintf("race/%d/", round)
+	var racing sync.WaitGroup
+	for i := 0; i < gatewayCount; i++ {
+		k := l.newClient(keyClients + i)
+		if !k.gateway.hasTrees {
+			continue
+		}
+		set := keyOp{Verb: "set", Key: folderKeys[i], Value: keyValue{nextProcess(), smallValueSize}}
+		racing.Add(1)
+		go func() {
+			defer racing.Done()
+			defer k.link.close()
+			for _, ops := range [][]keyOp{{{Verb: treeVerbs[round%2]}, set}, {{Verb: "get-tree"}}} {
+				k.send(&keyCall{Folder: folder, IsTxn: true, Ops: ops}, keyTimeout)
+			}
+		}()
+	}
+	racing.Wait()
 }
 
 func (k *keyClient) work(ctx context.Context) {

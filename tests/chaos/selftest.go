@@ -201,7 +201,7 @@ func selfTest(ctx context.Context, o *options) int {
 		{earlyGrant, "none", 6},
 		{missingGuard, "none", 4},
 		{missingOrder, "none", 4},
-		{oldTrees, "none", 6},
+		{oldTrees, "none", 4},
 	}
 	status := exitPass
 	for i, s := range runs {
