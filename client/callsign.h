@@ -282,7 +282,8 @@ enum callsign_op_kind {
     CALLSIGN_OP_GUARD = 7, /* the lock `name` must be held with the token in if_revision */
     /* For the values whose keys begin with `name`, which may be empty. With more than
      * CALLSIGN_PREFIX_MAX of them, the batch is refused with the reason "prefix_too_large". Until
-     * all replicas have release 0.7.0, the result is UNAVAILABLE "upgrade_in_progress". */
+     * all replicas have release 0.7.0, the result is UNAVAILABLE "upgrade_in_progress", or UNKNOWN
+     * if an earlier attempt got no response. */
     CALLSIGN_OP_CHECK_PREFIX = 8,
     CALLSIGN_OP_UNSET_PREFIX = 9,
 };
@@ -1107,7 +1108,8 @@ void callsign_mirror_stop(struct callsign_mirror *m);
 /* --- The cluster ------------------------------------------------------------- */
 
 /* DONE, UNAVAILABLE or FAILED; *ret_cluster is set only with DONE. In local mode it
- * has no members, and its state is "local". */
+ * has no members, and its state is "local". Later calls begin with the leader, if it is one of the
+ * given endpoints. */
 enum callsign_result callsign_status(struct callsign *c, struct callsign_cluster *ret_cluster,
                                      struct callsign_answer *ret_answer);
 

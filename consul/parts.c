@@ -33,6 +33,18 @@ static bool send_step(struct plan_batch *plan)
     return true;
 }
 
+/* A follower would send all bytes once more. */
+static void turn_to_leader(struct task *t)
+{
+    struct callsign_cluster *cluster = task_alloc(t, sizeof(*cluster));
+    struct callsign_answer answer;
+
+    if (store_enter(t) != 0) {
+        (void)callsign_status(t->store->client, cluster, &answer);
+        (void)store_leave(t, NULL);
+    }
+}
+
 size_t parts_count(size_t size)
 {
     return size > PART_SIZE ? howmany(size, PART_SIZE) : 0;
@@ -45,6 +57,9 @@ bool parts_write(struct task *t, struct pair *p, struct parts_upload *upload)
     if (upload->revision != 0) {
         p->upload = upload->id;
         return true;
+    }
+    if (p->parts > PARTS_PER_BATCH) {
+        turn_to_leader(t);
     }
     upload->id = store_random_id();
     p->upload = upload->id;

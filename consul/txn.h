@@ -5,8 +5,8 @@
  * starts again after a conflict. The first attempt guesses the state of the keys instead of reading
  * it, and counts only if the replicas accept its batch.
  *
- * A tree is checked and removed as a whole. The guess for a deleted tree is that it has no notes and
- * no parts; then it is not read, and other writers cause no conflict.
+ * A tree is checked and removed as a whole. The guess for a deleted tree is that it has no notes
+ * and no parts; then it is not read, and other writers cause no conflict.
  *
  * Threads: any. Memory: that of the task.
  */

@@ -6,7 +6,18 @@ enum callsign_result callsign_status(struct callsign *c, struct callsign_cluster
 {
     struct call_levels levels;
 
-    return call_status(c, ret_cluster, &levels, ret_answer);
+    if (call_status(c, ret_cluster, &levels, ret_answer) != CALLSIGN_DONE) {
+        return ret_answer->result;
+    }
+    for (unsigned i = 0; i < ret_cluster->members_count; i++) {
+        const struct callsign_member *m = &ret_cluster->members[i];
+
+        if (m->leader) {
+            transport_note_address(c->transport, m->id, m->http_address);
+            transport_note_leader(c->transport, m->id);
+        }
+    }
+    return CALLSIGN_DONE;
 }
 
 /* Time limit for finding a replica that accepts the backup. */

@@ -171,6 +171,15 @@ def test_a_blocked_read_receives_no_other_contents(gateway, tapped):
     assert sum(map(len, traffic)) < 100000
 
 
+def test_a_large_value_goes_directly_to_the_leader(cluster, new_gateway):
+    traffic = []
+    follower = cluster.followers()[0]
+    with contextlib.closing(TappedLink(follower, traffic.append)) as link:
+        front = types.SimpleNamespace(access=follower.access, http_port=link.port)
+        assert new_gateway([front, cluster.leader()]).put("state", bytes(400000)) is True
+    assert 0 < sum(map(len, traffic)) < 100000
+
+
 def test_a_folder_is_listed_only_if_it_has_a_key(alone, gateway):
     session = gateway.session(Behavior="delete")
     for key in "ended/a", "mixed/a":

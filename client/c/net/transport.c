@@ -331,6 +331,24 @@ void transport_give(struct transport *t, struct channel *ch)
     channel_free(ch);
 }
 
+void transport_note_address(struct transport *t, uint64_t id, const char *text)
+{
+    struct address address;
+
+    if (!address_parse(text, &address)) {
+        return;
+    }
+    (void)pthread_mutex_lock(&t->lock);
+    for (size_t i = 0; i < t->set->learning.given_count; i++) {
+        struct endpoint *e = &t->set->at[i];
+
+        if (atomic_load(&e->replica) == 0 && host_has_address(e->host, &address)) {
+            atomic_store(&e->replica, id);
+        }
+    }
+    (void)pthread_mutex_unlock(&t->lock);
+}
+
 void transport_note_leader(struct transport *t, uint64_t id)
 {
     (void)pthread_mutex_lock(&t->lock);

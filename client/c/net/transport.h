@@ -160,6 +160,9 @@ bool transport_restore(struct transport *t, const char *saved, bool is_current);
  * in the thread of a request, and must neither block nor use the transport. */
 void transport_observe(struct transport *t, void (*on_change)(void *data), void *data);
 
+/* Records that the given endpoint with this address, if there is one, leads to replica `id`. */
+void transport_note_address(struct transport *t, uint64_t id, const char *text);
+
 /* Makes later requests begin with replica `id`, the leader. Does nothing if `id` is 0. */
 void transport_note_leader(struct transport *t, uint64_t id);
 
