@@ -18,7 +18,9 @@ find_general_stages() { # PATH
     tests/archives/* | tests/generators/* | tests/kubernetes/* | tests/packages/* | tests/systems/*)
         concerned=
         ;;
-    .github/* | consul/examples/* | tests/consul/* | tools/get-consul) concerned= ;;
+    .github/* | consul/examples/* | tests/consul/* | tests/systemd/* | tools/get-consul)
+        concerned=
+        ;;
     client/go/* | client/python/*) concerned="cluster clients chaos compatibility" ;;
     client/erlang/*) concerned="clients erlang compatibility" ;;
     lunatic/* | tests/bench/* | tests/services/*) concerned="cluster clients" ;;
@@ -62,7 +64,9 @@ declare -A own_files=(
     [kubernetes]="deploy/helm/* deploy/kubernetes/* tests/kubernetes/* tools/get-kubernetes
         client/command/kubernetes/* src/setup/pod*"
     [packages]="deploy/build-deb deploy/container/* deploy/debian/* deploy/systemd/*
-        tests/packages/*"
+        tests/lib/packages.py tests/packages/*"
+    [systemd]="deploy/debian/* deploy/systemd/* docs/operations/services.md tests/systemd/*
+        */notify.*"
     [archives]="deploy/archive/* deploy/build-archive tests/archives/*"
     [conda-forge]="$setup_files tools/conda-forge.yml configure.ac m4/* http/server/conn_memory.*"
     [debian13]=$setup_files

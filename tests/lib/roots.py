@@ -10,6 +10,7 @@ import signal
 import subprocess
 import sys
 import time
+import zlib
 
 import release
 
@@ -22,14 +23,17 @@ def this_suite():
     return platform.freedesktop_os_release()["VERSION_CODENAME"]
 
 
-def bare(suite):
-    """Returns the path of an archive with a minimal Debian, which is created if necessary."""
-    archive = release.CACHE / "systems" / f"{suite}.tar"
+def bare(suite, packages=()):
+    """Returns the path of an archive with a minimal Debian and these packages, which is created if
+    necessary."""
+    include = [f"--include={package}" for package in packages]
+    variant = f"-{zlib.crc32(' '.join(packages).encode()):08x}" if packages else ""
+    archive = release.CACHE / "systems" / f"{suite}{variant}.tar"
     if not archive.exists() or time.time() - archive.stat().st_mtime > AGE_MAX_S:
         archive.parent.mkdir(parents=True, exist_ok=True)
         part = archive.with_suffix(f".{os.getpid()}")
-        subprocess.run(["mmdebstrap", "--quiet", "--variant=minbase", "--format=tar", suite, part],
-                       check=True, stdin=subprocess.DEVNULL)
+        subprocess.run(["mmdebstrap", "--quiet", "--variant=minbase", "--format=tar", *include,
+                        suite, part], check=True, stdin=subprocess.DEVNULL)
         part.rename(archive)
     return archive
 

@@ -4,8 +4,6 @@ Nothing is installed on this machine."""
 
 import os
 import pathlib
-import shutil
-import subprocess
 import sys
 
 import pytest
@@ -13,6 +11,7 @@ import pytest
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 
 import image as images  # noqa: E402
+import packages  # noqa: E402
 import release  # noqa: E402
 import roots  # noqa: E402
 
@@ -54,54 +53,10 @@ def stages():
 @pytest.fixture(scope="session")
 def debs():
     """The Debian packages of this tree: {name: path}, and the .changes file."""
-    folder = WORK / "debs"
-    shutil.rmtree(folder, ignore_errors=True)
-    built = subprocess.run([TOP / "deploy" / "build-deb", folder], capture_output=True, text=True,
-                           stdin=subprocess.DEVNULL, check=False)
-    assert built.returncode == 0, (built.stdout + built.stderr)[-3000:]
-    found = {p.name.split("_")[0]: p for p in folder.glob("*.deb")}
-    found["changes"] = next(folder.glob("*.changes"))
-    return found
-
-
-# Since 0.2.0, deploy/build-deb writes this file.
-CHANGELOG = """callsign ({}-1) unstable; urgency=medium
-
-  * See CHANGELOG.md.
-
- -- callsign maintainers <maintainers@callsign.invalid>  Thu, 17 Dec 2026 00:00:00 +0000
-"""
-# The programs of the releases are there already: other tests use them too.
-BUILT = """
-override_dh_autoreconf override_dh_auto_configure override_dh_auto_build override_dh_auto_test:
-\t@true
-override_dh_auto_install:
-\t$(MAKE) -C build/work prefix=/usr DESTDIR=$(CURDIR)/debian/tmp \\
-\t    install-binPROGRAMS install-sbinPROGRAMS install-data
-override_dh_missing:
-\t@true
-override_dh_builddeb:
-\tdh_builddeb --destdir=debian
-"""
+    return packages.of_tree(WORK / "debs")
 
 
 @pytest.fixture(scope="session", params=release.COMMITS)
 def released(request):
     """The version of a release, and its packages `callsignd` and `callsign`."""
-    try:
-        release.require(request.param)
-    except release.Missing as missing:
-        pytest.skip(str(missing))
-    sources = release.sources(request.param)
-    folder = sources / "debian"
-    shutil.rmtree(folder, ignore_errors=True)
-    shutil.copytree(sources / "deploy/debian", folder)
-    if not (folder / "changelog").exists():
-        (folder / "changelog").write_text(CHANGELOG.format(request.param))
-    with open(folder / "rules", "a", encoding="utf-8") as rules:
-        rules.write(BUILT)
-    built = subprocess.run([folder / "rules", "binary"], cwd=sources, capture_output=True,
-                           text=True, stdin=subprocess.DEVNULL, check=False,
-                           env={**os.environ, "DH_OPTIONS": "-pcallsignd -pcallsign"})
-    assert built.returncode == 0, (built.stdout + built.stderr)[-3000:]
-    return request.param, [path for path in folder.glob("*.deb") if "dbgsym" not in path.name]
+    return request.param, packages.of_release(request.param)

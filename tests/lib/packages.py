@@ -1,0 +1,62 @@
+"""Builds the Debian packages of this tree and of the releases."""
+
+import os
+import pathlib
+import shutil
+import subprocess
+
+import pytest
+
+import release
+
+# Since 0.2.0, deploy/build-deb writes this file.
+CHANGELOG = """callsign ({}-1) unstable; urgency=medium
+
+  * See CHANGELOG.md.
+
+ -- callsign maintainers <maintainers@callsign.invalid>  Thu, 17 Dec 2026 00:00:00 +0000
+"""
+# The programs of the releases are there already: other tests use them too.
+BUILT = """
+override_dh_autoreconf override_dh_auto_configure override_dh_auto_build override_dh_auto_test:
+\t@true
+override_dh_auto_install:
+\t$(MAKE) -C build/work prefix=/usr DESTDIR=$(CURDIR)/debian/tmp \\
+\t    install-binPROGRAMS install-sbinPROGRAMS install-data
+override_dh_missing:
+\t@true
+override_dh_builddeb:
+\tdh_builddeb --destdir=debian
+"""
+
+
+def of_tree(folder: pathlib.Path) -> dict[str, pathlib.Path]:
+    """Returns the packages by their names, and the .changes file."""
+    shutil.rmtree(folder, ignore_errors=True)
+    built = subprocess.run([release.TOP / "deploy/build-deb", folder], capture_output=True,
+                           text=True, stdin=subprocess.DEVNULL, check=False)
+    assert built.returncode == 0, (built.stdout + built.stderr)[-3000:]
+    found = {p.name.split("_")[0]: p for p in folder.glob("*.deb")}
+    found["changes"] = next(folder.glob("*.changes"))
+    return found
+
+
+def of_release(version: str) -> list[pathlib.Path]:
+    """Returns `callsignd` and `callsign`. Skips the test if git does not have the release."""
+    try:
+        release.require(version)
+    except release.Missing as missing:
+        pytest.skip(str(missing))
+    sources = release.sources(version)
+    folder = sources / "debian"
+    shutil.rmtree(folder, ignore_errors=True)
+    shutil.copytree(sources / "deploy/debian", folder)
+    if not (folder / "changelog").exists():
+        (folder / "changelog").write_text(CHANGELOG.format(version))
+    with open(folder / "rules", "a", encoding="utf-8") as rules:
+        rules.write(BUILT)
+    built = subprocess.run([folder / "rules", "binary"], cwd=sources, capture_output=True,
+                           text=True, stdin=subprocess.DEVNULL, check=False,
+                           env={**os.environ, "DH_OPTIONS": "-pcallsignd -pcallsign"})
+    assert built.returncode == 0, (built.stdout + built.stderr)[-3000:]
+    return [path for path in folder.glob("*.deb") if "dbgsym" not in path.name]
