@@ -48,8 +48,6 @@ def make_disk(folder: pathlib.Path, files: dict[str, pathlib.Path]) -> None:
         shutil.copy(source, root.path / path)
     # Debian's own timers would compete for the CPU and for the lock of apt.
     shutil.rmtree(root.path / "etc/systemd/system/timers.target.wants")
-    # The guest needs no generated units, and each reload of systemd would take seconds longer.
-    shutil.rmtree(root.path / "lib/systemd/system-generators")
     shutil.copy(next(root.path.glob("boot/vmlinuz-*")), folder / "kernel")
     (folder / "disk").unlink(missing_ok=True)
     subprocess.run(["mke2fs", "-q", "-t", "ext4", "-d", root.path, folder / "disk", "8G"],
