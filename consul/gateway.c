@@ -12,6 +12,7 @@
 #include "consul/cache.h"
 #include "consul/changes.h"
 #include "consul/config.h"
+#include "consul/convoy.h"
 #include "consul/front.h"
 #include "consul/records.h"
 #include "consul/routes.h"
@@ -121,6 +122,7 @@ static void run_parts(struct task *t, struct front_server *front, struct consul_
     store->pairs = cache_new_for_pairs();
     store->sessions = cache_new(SESSION_SLOTS, sizeof(struct session));
     store->records = records_new();
+    store->convoy = convoy_new();
     store->changes = changes_start(store, waiters_max);
     upkeep = upkeep_start(store);
 
@@ -130,6 +132,7 @@ static void run_parts(struct task *t, struct front_server *front, struct consul_
     callsign_cancel(store->client);
     upkeep_stop(upkeep);
     changes_stop(store->changes);
+    convoy_free(store->convoy);
     records_free(store->records);
     cache_free(store->sessions);
     cache_free(store->pairs);

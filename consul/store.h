@@ -47,6 +47,7 @@ struct store {
     struct cache *sessions;
     struct records *records;
     struct changes *changes;
+    struct convoy *convoy;
     atomic_bool has_revision; /* the cluster is known not to be new */
 
     struct store_gate calls;

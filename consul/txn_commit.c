@@ -2,6 +2,7 @@
 
 #include "base/check.h"
 #include "consul/cache.h"
+#include "consul/convoy.h"
 #include "consul/holders.h"
 #include "consul/session.h"
 #include "consul/store.h"
@@ -336,7 +337,7 @@ enum plan_result txn_commit(struct txn_attempt *a)
         a->txn->abandoned = a->txn->is_optional;
         return PLAN_CONFLICT;
     }
-    result = plan_send(&plan);
+    result = a->is_guess ? convoy_send(&plan) : plan_send(&plan);
     if (result == PLAN_CONFLICT) {
         on_obstacle(a, &plan);
     }

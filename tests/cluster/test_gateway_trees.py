@@ -98,6 +98,28 @@ def test_writes_that_check_one_lock_run_concurrently(tapped):
     assert gateway.call("GET", "kv/secret/?keys") == keys
 
 
+def test_writes_that_share_a_batch_have_their_own_results(tapped):
+    batch_sizes = []
+
+    def slow_down(data):
+        batch_sizes.append(data.count(b'"op":"set"'))
+        time.sleep(0.02)
+
+    def race(number):
+        won = gateway.put(f"race/{number // 2}?cas=0", str(number)) if number % 16 < 2 else None
+        result, = gateway.call("PUT", "txn", [op("set", f"own/{number}")])["Results"]
+        return won, result["KV"]
+
+    gateway = tapped(slow_down)
+    with concurrent.futures.ThreadPoolExecutor(64) as pool:
+        results = list(pool.map(race, range(640)))
+    assert max(batch_sizes) > 1
+    written = sorted((pair for _, pair in results), key=lambda pair: pair["Key"])
+    assert gateway.call("GET", "kv/own/?recurse") == written
+    winners = [number for number, (won, _) in enumerate(results) if won]
+    assert winners == [int(gateway.pair(f"race/{i}")["Value"]) for i in range(0, 320, 8)]
+
+
 @pytest.mark.parametrize("flags", [0, 7])
 @pytest.mark.parametrize("verb", ["get-tree", "delete-tree"])
 def test_a_transaction_notices_a_key_that_is_added_to_its_tree(gateway, tapped, verb, flags):
