@@ -149,9 +149,12 @@ void store_unlock_key(struct task *t, struct store_turn *turn)
 bool store_fail(struct task *t, const struct callsign_answer *answer)
 {
     const char *code = answer->code;
+    /* The code is that of the last endpoint; the message has those of all. */
+    const char *headline =
+        strstr(answer->message, "no_leader") != NULL ? "No cluster leader: " : "";
 
     if (answer->result == CALLSIGN_UNKNOWN) {
-        return task_fail(t, 500, "the outcome is unknown: %s", answer->message);
+        return task_fail(t, 500, "%sthe outcome is unknown: %s", headline, answer->message);
     }
     if (strcmp(code, "unauthorized") == 0 || strcmp(code, "forbidden") == 0) {
         return task_fail(t, 403, "Permission denied: %s", answer->message);
@@ -159,10 +162,7 @@ bool store_fail(struct task *t, const struct callsign_answer *answer)
     if (strcmp(code, "body_too_large") == 0) {
         return task_fail(t, 413, "Transaction is too large: %s", answer->message);
     }
-    if (strcmp(code, "no_leader") == 0) {
-        return task_fail(t, 500, "No cluster leader: %s: %s", code, answer->message);
-    }
-    return task_fail(t, 500, "%s: %s", code, answer->message);
+    return task_fail(t, 500, "%s%s: %s", headline, code, answer->message);
 }
 
 bool store_time_out(struct task *t)

@@ -79,6 +79,8 @@ def test_an_outage_is_500_and_ends_no_session(new_cluster, new_gateway):
     for future in pending:
         assert future.result().status == 500
         assert b"invalid session" not in future.result().body
+    eventually("the cause is named",
+               lambda: gateway.ask("GET", "kv/job").body.startswith(b"No cluster leader"))
     followers[0].start()
     holder.hand_over("job")
 
