@@ -17,13 +17,11 @@ Modes, up to gap by default:
 """
 
 import argparse
-import contextlib
 import os
 import pathlib
 import platform
 import shutil
 import signal
-import subprocess
 import sys
 import tempfile
 
@@ -102,20 +100,6 @@ def options_of(mode, options):
                                  "seconds": options.seconds or seconds})
 
 
-@contextlib.contextmanager
-def awake(wanted):
-    """Keeps the CPUs busy at the lowest priority. An idle CPU of a virtual machine may need
-    milliseconds to wake, which would be measured instead of the systems."""
-    command = ["chrt", "--idle", "0", "sh", "-c", "while kill -0 $PPID; do :; done"]
-    loops = [subprocess.Popen(command) for _ in range(os.cpu_count() if wanted else 0)]
-    try:
-        yield
-    finally:
-        for loop in loops:
-            loop.kill()
-            loop.wait()
-
-
 def machine(chosen, options):
     peers = {peer for mode in chosen for peer in PEERS.get(mode, ()) if peer in options.systems}
     if "consul" in chosen and consul_jobs.needs_vault(options):
@@ -135,7 +119,7 @@ def main():
     folder = pathlib.Path(tempfile.mkdtemp(prefix="callsign-bench-"))
     try:
         for mode in options.modes:
-            with awake(mode in (*BY_DEFAULT, "consul") and not options.let_idle):
+            with systems.awake(mode in BY_DEFAULT and not options.let_idle):
                 MODES[mode](options_of(mode, options), folder)
     finally:
         shutil.rmtree(folder, ignore_errors=True)
