@@ -348,7 +348,7 @@ bool records_read_all(struct task *t, const struct records_query *query,
 
     while (done < query->count) {
         struct records_query next = {.kind = query->kind, .keys = query->keys + done};
-        struct records_list list;
+        struct records_list list = {.count = 0};
         size_t key_bytes = 0;
 
         for (; done < query->count && next.count < CALLSIGN_BATCH_MAX; done++) {
