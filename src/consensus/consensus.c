@@ -108,6 +108,8 @@ static void on_closed(struct raft *raft)
 {
     struct consensus *c = raft->data;
 
+    /* libraft has freed the members, but keeps their number. Timers may still ask for them. */
+    raft_configuration_init(&c->raft.configuration);
     if (c->closed != NULL) {
         c->closed(c->data);
     }

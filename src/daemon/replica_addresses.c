@@ -95,6 +95,9 @@ void replica_sync_addresses(struct replica *r)
     struct service_addresses a = {0};
     bool is_complete;
 
+    if (r->state == CLOSING) {
+        return;
+    }
     core_format_identity(&r->core, a.identity);
     list_addresses(r, &a);
     is_complete = a.count == consensus_members(&r->core.consensus);
