@@ -31,7 +31,7 @@ VALUES = {"name": "theirs", "env_id": ENV, "node_id": NODE, "process_id": 1, "tt
 # Parameters that cannot select another environment.
 NEUTRAL = {"prefix", "limit", "cursor", "consistency", "at_least", "after", "wait", "ids",
            "replace", "authority", "credentials", "above", "unleased", "node", "incarnation",
-           "if_unlocked", "attributes", "values", "keys_only", "lock"}
+           "if_unlocked", "attributes", "values", "keys_only", "lock", "separator", "linked"}
 
 
 class Theirs:
