@@ -6,7 +6,8 @@ from pathlib import Path
 import pytest
 from consul_host import PARTS
 
-pytestmark = pytest.mark.calm
+# Each gives its agent only seconds to start, which is too little beside Patroni and Vault.
+pytestmark = [pytest.mark.calm, pytest.mark.alone]
 
 AGENT = Path(__file__).resolve().parent / "agent"
 SOURCE = PARTS["go"].parent / "source"
@@ -16,9 +17,7 @@ TESTS = [name for file in FILES
 
 # They write to the catalog, or tie a session to a check.
 REFUSED = ["ClientTxn", "ClientTxnWrite", "SessionNodeChecks", "SessionServiceChecks"]
-TIMED = ["LockOneShot", "SemaphoreOneShot"]
-SUPPORTED = [pytest.param(name, marks=[pytest.mark.alone] if name in TIMED else [])
-             for name in TESTS if name not in REFUSED]
+SUPPORTED = [name for name in TESTS if name not in REFUSED]
 
 
 def run(host, name):
