@@ -5,10 +5,11 @@
 #define CALLSIGN_CONSUL_CONFIG_H
 
 struct consul_config {
-    /* gateway_run() gives these three their defaults. */
+    /* gateway_run() gives these four their defaults. */
     const char *listen;
     const char *node_name;
     const char *advertise;
+    const char *datacenter;
 
     const char *secret_file;
     const char *services_file;

@@ -73,6 +73,9 @@ static bool complete_config(struct task *t, struct consul_config *config)
     if (config->advertise == NULL) {
         config->advertise = find_own_address(t);
     }
+    if (config->datacenter == NULL) {
+        config->datacenter = "dc1";
+    }
     check_word(t, "--node-name", config->node_name);
     check_word(t, "--advertise", config->advertise);
     return !t->failed;
@@ -119,6 +122,7 @@ static void run_parts(struct task *t, struct front_server *front, struct consul_
 
     store_init(store);
     store->node_name = config->node_name;
+    store->datacenter = config->datacenter;
     store->pairs = cache_new_for_pairs();
     store->sessions = cache_new(SESSION_SLOTS, sizeof(struct session));
     store->records = records_new();

@@ -43,6 +43,7 @@ struct store {
     struct callsign *client;
     uint64_t env_id;
     const char *node_name;
+    const char *datacenter;
     struct cache *pairs;
     struct cache *sessions;
     struct records *records;

@@ -49,14 +49,17 @@ struct task {
     size_t parameters_count;
     const char *body;
     size_t body_size;
-    uint64_t after;   /* the parameter `index`; 0: reads do not block */
-    uint64_t wait_ms; /* the parameter `wait`, or its default */
+    uint64_t after;    /* the parameter `index`; 0: reads do not block */
+    uint64_t wait_ms;  /* the parameter `wait`, or its default */
+    bool may_be_stale; /* it only reads, and accepts the state of one replica in an outage */
 
     /* The response. */
     bool failed;
     unsigned status;          /* 200 at first */
     const char *content_type; /* JSON at first */
     uint64_t index;           /* X-Consul-Index; 0: none */
+    bool is_stale;            /* no majority has confirmed the result */
+    uint64_t stale_ms;        /* then the time since this gateway last reached a majority */
     struct text_buf out;      /* the body, or the message of the failure */
 
     struct task_block *blocks;
