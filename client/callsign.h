@@ -71,6 +71,7 @@ enum {
     CALLSIGN_REFRESH_DEFAULT_MS = 200, /* refresh interval of a mirror */
     CALLSIGN_BATCH_MAX = 128,          /* operations; also the names or keys of a lookup */
     CALLSIGN_PREFIX_MAX = 10000,       /* values that an operation on a prefix covers */
+    CALLSIGN_SEPARATOR_MAX = 64,       /* bytes of `separator`, `linked` and `keep_linked` */
     CALLSIGN_CLAIM_ID_MAX = 64,        /* bytes with NUL */
     CALLSIGN_TTL_MIN_MS = 1000,        /* TTL of a lease or a claim */
     CALLSIGN_TTL_MAX_MS = 600000,
@@ -198,7 +199,9 @@ struct callsign_answer {
     /* Callsign_node_register() sets the current incarnation here, if the request named one. */
     uint64_t incarnation;
     uint64_t removed; /* batch: values that its CALLSIGN_OP_UNSET_PREFIX have removed */
-    uint64_t reserved[5];
+    /* CALLSIGN_STALE: the time since that replica was up to date; UINT64_MAX: it never was. */
+    uint64_t staleness_ms;
+    uint64_t reserved[4];
 };
 
 struct callsign_put {

@@ -3,14 +3,13 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "client/callsign.h"
 #include "consul/changes.h"
 #include "consul/holders.h"
 #include "consul/indexes.h"
 #include "consul/keys_internal.h"
 #include "consul/session.h"
 #include "consul/task.h"
-
-enum { SEPARATOR_MAX = 64 /* the replicas take no longer one */ };
 
 static bool refresh_list(struct task *t, struct pair_list *list, bool with_bytes)
 {
@@ -115,7 +114,7 @@ bool keys_get_folder(struct task *t, const char *prefix, const char *separator,
     struct keys_query query = {.key = prefix, .scope = KEYS_OUTLINE, .list = ret_list};
     const size_t len = separator != NULL ? strlen(separator) : 0;
 
-    if (len > 0 && len <= SEPARATOR_MAX && text_is_line(separator)) {
+    if (len > 0 && len <= CALLSIGN_SEPARATOR_MAX && text_is_line(separator)) {
         query.separator = separator;
     }
     return changes_read(t, &query, view_keys);

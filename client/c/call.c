@@ -398,6 +398,7 @@ enum callsign_result call_send(struct call *call, const char *method, enum trans
                     strnlen(sent.endpoint, sizeof(a->endpoint) - 1));
     call->has_lost_attempt = sent.has_lost_attempt;
     a->served_by = call->from->served_by;
+    a->staleness_ms = call->from->staleness_ms;
     a->has_revision = call->from->has_revision;
     a->revision = call->from->revision;
     a->mark = call->from->mark;

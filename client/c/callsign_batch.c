@@ -7,7 +7,7 @@
 #include "client/c/local/local.h"
 #include "client/callsign.h"
 
-enum { OP_RESERVED_N = 1, BATCH_RESERVED_N = 3, RANGE_RESERVED_N = 3, LINK_BYTES_MAX = 64 };
+enum { OP_RESERVED_N = 1, BATCH_RESERVED_N = 3, RANGE_RESERVED_N = 3 };
 
 static bool is_of_value(const struct callsign_op *op)
 {
@@ -60,7 +60,7 @@ static bool is_range_well_formed(const struct callsign_op *op)
         return false;
     }
     return range->limit <= CALLSIGN_PREFIX_MAX &&
-           is_key_part(range->keep_linked, 1, LINK_BYTES_MAX);
+           is_key_part(range->keep_linked, 1, CALLSIGN_SEPARATOR_MAX);
 }
 
 static bool is_well_formed(const struct callsign_op *op, uint64_t incarnation)

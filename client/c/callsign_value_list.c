@@ -12,7 +12,6 @@
 
 enum {
     CURSOR_MAX = 2 * CALLSIGN_NAME_MAX + 8, /* a version and a key, in hex */
-    SEPARATOR_MAX = 64,                     /* bytes of `separator` and of `linked` */
     PAGE_VALUES = 1000,
     RESERVED_N = 2,
 };
@@ -227,7 +226,7 @@ static bool check_selector(const struct callsign_value_list *list, struct callsi
         return false;
     }
     len = strlen(selector);
-    if (len == 0 || len > SEPARATOR_MAX || !utf8_valid(selector, len)) {
+    if (len == 0 || len > CALLSIGN_SEPARATOR_MAX || !utf8_valid(selector, len)) {
         (void)call_finish(a, CALLSIGN_INVALID, "bad_request",
                           "separator and linked must be 1 to 64 bytes of UTF-8");
         return false;

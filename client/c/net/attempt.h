@@ -110,6 +110,7 @@ struct channel_answer {
     bool is_encoded;             /* a proxy has compressed the body */
     uint64_t mark;               /* Callsign-Mark; 0: the header is missing */
     uint64_t served_by;          /* Callsign-Served-By; 0: the header is missing */
+    uint64_t staleness_ms;       /* Callsign-Staleness-Ms; 0: the header is missing */
     uint64_t leader;             /* the leader that an error response names, or 0 */
     uint64_t retry_after_ms;     /* with 429: Retry-After; 0: none */
     char date[CHANNEL_DATE_MAX]; /* Date, "" if there is none */

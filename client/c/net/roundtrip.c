@@ -44,6 +44,7 @@ static void forget(struct channel_answer *a)
     a->etag = 0;
     a->is_encoded = false;
     a->served_by = 0;
+    a->staleness_ms = 0;
     a->pings = false;
     a->retry_after_ms = 0;
     a->type[0] = '\0';
@@ -100,6 +101,8 @@ static void on_header(void *data, const char *name, const char *value)
         (void)mark_parse(value, len, &a->mark);
     } else if (strcmp(name, "callsign-served-by") == 0) {
         (void)decimal_parse(value, len, &a->served_by);
+    } else if (strcmp(name, "callsign-staleness-ms") == 0) {
+        (void)decimal_parse(value, len, &a->staleness_ms);
     } else if (strcmp(name, "etag") == 0) {
         a->etag = read_etag(value);
     } else if (strcmp(name, "content-encoding") == 0) {
