@@ -1,6 +1,7 @@
 """The gateway next to Consul's agent, both through Consul's Go client: ./bench consul.
 
-jobs/consul.go and consul_loads.py do the jobs. docs/performance.md describes them.
+jobs/consul.go, consul_loads.py and consul_catalog.py do the jobs. docs/performance.md describes
+them.
 """
 
 import argparse
@@ -12,6 +13,7 @@ import subprocess
 import sys
 from collections.abc import Iterator
 
+import consul_catalog
 import consul_loads
 import consul_network
 import consul_systems
@@ -40,6 +42,7 @@ LOADS = {
     "list": consul_loads.tree,
     "delete": consul_loads.tree,
     "traffic": consul_loads.large_writes,
+    "status": consul_catalog.status_changes,
 }
 ROWS = (*RATES, "watchers", "blocked", *LOADS)
 
@@ -122,7 +125,7 @@ def measure_load(options: Options, folder: pathlib.Path, row: str) -> jobs.BySys
     """Each run has a new cluster. The systems take turns."""
     names, _ = chosen(options)
     by_system = {name: jobs.Series() for name in names}
-    runs = 1 if row == "traffic" else options.runs  # that row is already a mean of many writes
+    runs = 1 if row in ("traffic", "status") else options.runs  # those use many agents in turn
     for number in range(runs):
         job = Job("go", row, options.seconds, 0, number=number)
         order = names[::-1] if number % 2 else names
@@ -161,6 +164,20 @@ def vault_rows(label: str, by_system: jobs.BySystem) -> Iterator[list[str]]:
     yield ["its failed requests, in all runs", *failures]
 
 
+def status_rows(by_system: jobs.BySystem) -> Iterator[list[str]]:
+    yield ["from a change of one status among 2,000 instances to the last of 30 watchers, ms",
+           *jobs.compared(by_system, lambda run: 1000 * run["seconds"])]
+    yield ["its CPU in the servers and 30 gateways or agents, ms",
+           *jobs.compared(by_system, lambda run: run["servers_cpu_ms"] + run["agents_cpu_ms"])]
+    yield ["its traffic from the servers, KB",
+           *jobs.compared(by_system, lambda run: run["bytes_from_servers"] / 1000)]
+    yield ["the same catalog without changes: CPU, ms per second",
+           *jobs.compared(by_system,
+                          lambda run: run["idle_servers_cpu_ms"] + run["idle_agents_cpu_ms"])]
+    yield ["all its traffic, KB per second",
+           *jobs.compared(by_system, lambda run: run["idle_all_bytes"] / 1000)]
+
+
 def table_rows(measured: dict[str, jobs.BySystem]) -> Iterator[list[str]]:
     for row, by_system in measured.items():
         if row in RATES:
@@ -182,6 +199,8 @@ def table_rows(measured: dict[str, jobs.BySystem]) -> Iterator[list[str]]:
         elif row == "traffic":
             yield ["all traffic of a write of 400 KB, with 30 watching gateways or agents, MB",
                    *jobs.compared(by_system, lambda run: run["bytes"] / 1e6)]
+        elif row == "status":
+            yield from status_rows(by_system)
         else:
             yield ["2,000 blocked reads: RSS of the gateway or agent, MB",
                    *jobs.compared(by_system, lambda run: run["mb"])]

@@ -25,7 +25,7 @@ from systems import Member
 VAULT = systems.TOOLS / "vault"
 VAULT_LENGTH = 4  # times the usual run, because each client gets only a few tokens in a second
 ROUND_TRIP_S = 0.01
-FILL_S = 120  # the time limit for creating the tree
+FILL_S = 120  # the time limit for creating the tree or the catalog
 AGENTS = 30
 LARGE_BYTES = 400_000
 WRITE_PAUSE_S = 0.1  # lets each write reach all watchers before the next replaces it
@@ -182,9 +182,8 @@ def large_writes(system: System, job: Job) -> Figures:
             time.sleep(WRITE_PAUSE_S)
 
     # After a failure, the agents end first, which ends the blocked reads.
-    with ThreadPoolExecutor(AGENTS) as readers, contextlib.ExitStack() as stack:
-        agents = [stack.enter_context(consul_systems.new_agent(system, job._replace(number=number)))
-                  for number in range(AGENTS)]
+    with (ThreadPoolExecutor(AGENTS) as readers,
+          consul_systems.new_agents(system, job, AGENTS) as agents):
         send(agents[0], "PUT", "kv/holder", b"old")
         reads = [readers.submit(await_new_holder, agent) for agent in agents]
         write_through_each()  # opens the connections

@@ -16,13 +16,14 @@ CONNECTIONS_MAX = 4000  # from one address; Consul's default is 200 for HTTP, an
 
 
 class Callsign(jobs_systems.Callsign):
-    """The agent is the gateway, with its default settings."""
+    """The agent is the gateway, with its default settings. It saves services, as Consul does."""
 
     def launch_agent(self, agent: Member, job: jobs_run.Job) -> None:
         token_file = self.folder / "token"
         token_file.touch(mode=0o600)
         token_file.write_text(self.members[0].token)
-        agent.spawn([systems.BUILD / "callsign", "gateway", "--listen", agent.endpoint],
+        agent.spawn([systems.BUILD / "callsign", "gateway", "--listen", agent.endpoint,
+                     "--node-name", f"m{agent.index}", "--services-file", "services.jsonl"],
                     {"CALLSIGN_ENDPOINTS": ",".join(jobs_run.endpoints(self, job)),
                      "CACHE_DIRECTORY": self.folder / "cache",
                      "CALLSIGN_CA": self.members[0].ca, "CALLSIGN_TOKEN_FILE": token_file})
@@ -130,6 +131,14 @@ def new_agent(system: System, job: jobs_run.Job, group: int | None = None) -> It
         yield agent
     finally:
         agent.kill()
+
+
+@contextlib.contextmanager
+def new_agents(system: System, job: jobs_run.Job, count: int,
+               group: int | None = None) -> Iterator[list[Member]]:
+    with contextlib.ExitStack() as stack:
+        yield [stack.enter_context(new_agent(system, job._replace(number=number), group))
+               for number in range(count)]
 
 
 def command(endpoint: str, job: jobs_run.Job, *flags: str) -> list[str]:

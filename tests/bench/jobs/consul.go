@@ -26,6 +26,8 @@ func init() {
 		"blocked":      agentBlockedReads,
 		"fill":         fillTree,
 		"list":         listTree,
+		"register":     fillCatalog,
+		"status":       changeStatuses,
 		"tokens":       vaultTokens,
 		"relay":        relay,
 	}
