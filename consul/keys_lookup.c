@@ -22,8 +22,8 @@ static void add_note(struct task *t, struct pair *p, const struct records_item *
         p->note_size = note->size;
     }
     if (note != NULL && note->bytes != NULL) {
-        p->has_own_note =
-            pair_read_note(t, p, note->bytes, note->size) && pair_is_own_note(note->bytes);
+        p->has_own_note = pair_read_note(t, p, note->bytes, note->size) &&
+                          pair_is_own_note(t, p, note->bytes, note->size);
     }
     if (p->value_revision == 0) {
         p->bytes = p->parts == 0 ? "" : NULL;

@@ -59,6 +59,10 @@ static void remove_unused_parts(struct litter_sweep *s, struct pair *const *owne
         if (owners[i] == NULL || !parts_parse_key(part->key, &upload)) {
             continue;
         }
+        /* Each upload has a full part. Without one, these are another client's own values. */
+        if (part->size != CALLSIGN_VALUE_MAX) {
+            continue;
+        }
         if (upload == owners[i]->upload || upload == previous) {
             continue;
         }

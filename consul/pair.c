@@ -115,14 +115,21 @@ const char *pair_pad_note(struct task *t, const struct pair *before, const struc
     return task_format(t, "%s%*s", note, (int)padding, "");
 }
 
-bool pair_is_own_note(const char *note)
+bool pair_is_own_note(struct task *t, const struct pair *p, const char *note, size_t size)
 {
-    static const char padded[] = "{}  ", flags[] = "{\"flags\":";
+    const char *exact = pair_format_note(t, p);
+    const size_t padded_size = size;
 
-    if (strncmp(note, flags, strlen(flags)) == 0) {
-        return strstr(note, ",\"locks\":") != NULL;
+    while (size > 0 && note[size - 1] == ' ') {
+        size--;
     }
-    return strncmp(note, padded, strlen(padded)) == 0;
+    if (exact == NULL && padded_size < strlen(PAIR_EMPTY_NOTE)) {
+        return false;
+    }
+    if (exact == NULL) {
+        exact = "{}";
+    }
+    return size == strlen(exact) && memcmp(exact, note, size) == 0;
 }
 
 static bool read_members(struct fields note, struct pair *p)

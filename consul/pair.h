@@ -23,6 +23,9 @@
 #define PAIR_HIDDEN "\x1e" /* the gateway's own keys and names begin with it */
 #define PAIR_LOWEST " "    /* no key of a client is below it */
 
+/* The shortest note of a deleted lock. A plain "{}" may be the value of another client. */
+#define PAIR_EMPTY_NOTE "{}  "
+
 enum {
     PAIR_KEY_MAX = 1000,
     PAIR_SIZE_MAX = 512 << 10,
@@ -98,8 +101,9 @@ size_t pair_value_cost(const char *key, size_t size);
 const char *pair_pad_note(struct task *t, const struct pair *before, const struct pair *after,
                           size_t spare);
 
-/* Whether a gateway has written this note. Other programs may use such keys for their own data. */
-bool pair_is_own_note(const char *note);
+/* Whether the note, which was read into `p`, is exactly what a gateway writes. Other programs may
+ * use such keys for their own data. */
+bool pair_is_own_note(struct task *t, const struct pair *p, const char *note, size_t size);
 
 /* Sets the members that a note has. Returns false, and changes nothing, if it is malformed. */
 bool pair_read_note(struct task *t, struct pair *p, const char *note, size_t size);

@@ -4,6 +4,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "base/decimal.h"
 #include "base/hex.h"
 #include "consul/cache.h"
 #include "consul/pair.h"
@@ -134,15 +135,29 @@ void parts_sweep(struct task *t, uint64_t *revision)
 bool parts_parse_key(const char *key, uint64_t *ret_upload)
 {
     const char *id = strchr(key, PAIR_NOTE[0]);
+    const char *number;
+    uint64_t upload, part;
 
     if (id == NULL) {
         return false;
     }
     id++;
-    if (strcspn(id, "/") != HEX_U64_DIGITS || id[HEX_U64_DIGITS] != '/') {
+    if (strspn(id, "0123456789abcdef") != HEX_U64_DIGITS || id[HEX_U64_DIGITS] != '/') {
         return false;
     }
-    return hex_parse_u64(id, HEX_U64_DIGITS, ret_upload);
+    number = id + HEX_U64_DIGITS + 1;
+    if (!decimal_parse(number, strlen(number), &part) || part >= PAIR_PARTS_MAX) {
+        return false;
+    }
+    if (number[0] == '0' && number[1] != '\0') {
+        return false;
+    }
+    /* The id of an upload is from store_random_id(). */
+    if (!hex_parse_u64(id, HEX_U64_DIGITS, &upload) || upload >> 62 != 1) {
+        return false;
+    }
+    *ret_upload = upload;
+    return true;
 }
 
 void parts_remove_unused(struct task *t, const struct pair *p, uint64_t upload)

@@ -38,7 +38,7 @@ void parts_discard(const struct task *t, const char *key, const struct parts_upl
 /* Discards the uploads that had begun at `*revision`, and sets that to the current revision. */
 void parts_sweep(struct task *t, uint64_t *revision);
 
-/* Returns false if the key is not that of a part. */
+/* Returns false unless the key has exactly the form that a gateway gives to a part. */
 bool parts_parse_key(const char *key, uint64_t *ret_upload);
 
 /* Removes an upload that the note of `p` does not name, unless it has a marker. Only other clients

@@ -5,12 +5,11 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "base/decimal.h"
-#include "base/hex.h"
 #include "consul/cache.h"
 #include "consul/catalog_entry.h"
+#include "consul/parts.h"
 
-enum { UPLOAD_DIGITS = 16, WAITING_MAX = CALLSIGN_BATCH_MAX /* values of a list */ };
+enum { WAITING_MAX = CALLSIGN_BATCH_MAX /* values of a list */ };
 
 /* Values that were read, and not yet assembled. */
 struct whole_reading {
@@ -91,41 +90,15 @@ static const char *find_owner(struct whole *w, const char *stored)
     return whole_folder_len(w, key) == 0 ? key : NULL;
 }
 
-static bool is_part_key(struct task *t, const char *stored, const char *owner)
-{
-    const char *rest = stored + strlen(owner) + 1;
-    struct pair p = pair_absent(owner);
-    uint64_t part;
-
-    if (strlen(rest) <= UPLOAD_DIGITS || !hex_parse_u64(rest, UPLOAD_DIGITS, &p.upload)) {
-        return false;
-    }
-    rest += UPLOAD_DIGITS + 1;
-    if (!decimal_parse(rest, strlen(rest), &part) || part >= PAIR_PARTS_MAX) {
-        return false;
-    }
-    /* The id of an upload is from store_random_id(). */
-    return p.upload >> 62 == 1 && strcmp(stored, pair_part_key(t, &p, part)) == 0;
-}
-
 /* Leaves `p` unchanged unless a gateway would write these bytes. */
 static void read_exact_note(struct task *t, struct pair *p, const struct records_item *note)
 {
     struct pair read = *p;
-    size_t size = note->size;
-    const char *exact;
 
-    if (note->bytes == NULL || !pair_read_note(t, &read, note->bytes, size)) {
+    if (note->bytes == NULL || !pair_read_note(t, &read, note->bytes, note->size)) {
         return;
     }
-    exact = pair_format_note(t, &read);
-    if (exact == NULL) {
-        exact = "{}";
-    }
-    while (size > 0 && note->bytes[size - 1] == ' ') {
-        size--;
-    }
-    if (size == strlen(exact) && memcmp(exact, note->bytes, size) == 0) {
+    if (pair_is_own_note(t, &read, note->bytes, note->size)) {
         *p = read;
         p->note_revision = note->revision;
     }
@@ -199,6 +172,7 @@ struct pair whole_assemble(struct whole *w, const struct records_list *list,
     const struct pair plain = with_value(pair_absent(item->key), item);
     const char *owner = find_owner(w, item->key);
     const char *suffix;
+    uint64_t upload;
     struct pair p;
 
     if (owner == NULL) {
@@ -206,7 +180,7 @@ struct pair whole_assemble(struct whole *w, const struct records_list *list,
     }
     suffix = item->key + strlen(owner);
     if (strlen(suffix) > 1) {
-        return is_part_key(&w->task, item->key, owner) ? pair_absent(NULL) : plain;
+        return parts_parse_key(item->key, &upload) ? pair_absent(NULL) : plain;
     }
     p = assemble_key(&w->task, owner, list);
     if (p.note_revision == 0) {
@@ -368,7 +342,7 @@ static bool fill_notes(struct whole *w, struct records_list *list)
         if (note != NULL) {
             *item = *note;
         } else {
-            item->bytes = "{}";
+            item->bytes = PAIR_EMPTY_NOTE;
             item->size = strlen(item->bytes);
         }
     }

@@ -40,6 +40,11 @@ def fill_quota(cluster, prefix):
 
 
 def test_leftovers_are_removed_without_a_reader(small, gateway, new_gateway):
+    foreign = {"foreign\x1f": b'{"flags":1,"locks":2}',
+               "foreign\x1f00000000000000ff/0": bytes(32768),
+               "foreign\x1f40000000000000ff/0": b"small", "foreign\x1fdata": b"{}"}
+    for key, data in foreign.items():
+        value(small, "PUT", key, data)
     gateway.put("noteless", bytes(40000))
     eventually("the first gateway sweeps",
                lambda: small[1].ask("GET", "/api/registry/%1esweeper").status == 200)
@@ -58,11 +63,8 @@ def test_leftovers_are_removed_without_a_reader(small, gateway, new_gateway):
     value(small, "DELETE", "noteless\x1f")
     value(small, "PUT", "overwritten", b"small")
     value(small, "DELETE", "valueless")
-    for key in "foreign\x1f", "foreign\x1fdata":
-        value(small, "PUT", key, b'{"a":1}')
 
-    expected = ["foreign\x1f", "foreign\x1fdata", *stored(small, "held"), "overwritten",
-                "released", "released\x1f"]
+    expected = [*foreign, *stored(small, "held"), "overwritten", "released", "released\x1f"]
     eventually("only keys are left", lambda: stored(small) == expected, SWEPT_S)
     assert releasing.encode() not in value(small, "GET", "released\x1f").body
     assert other.pair("held")["Session"] == live

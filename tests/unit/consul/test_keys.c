@@ -17,6 +17,14 @@ static bool read_note(struct task *t, struct pair *p, const char *json)
     return pair_read_note(t, p, task_fixture_json(t, json), strlen(json));
 }
 
+static bool is_own_note(struct task *t, const char *note)
+{
+    struct pair p = pair_absent("k");
+
+    assert_true(pair_read_note(t, &p, note, strlen(note)));
+    return pair_is_own_note(t, &p, note, strlen(note));
+}
+
 static void clients_cannot_name_hidden_keys_or_notes(void **state)
 {
     struct task *t = *state;
@@ -109,23 +117,30 @@ static void the_note_of_a_lock_keeps_its_quota(void **state)
     assert_int_equal(strlen(empty), 500);
     assert_true(read_note(t, &absent, empty));
     assert_false(pair_is_held(&absent));
-    assert_true(pair_is_own_note(empty));
-    assert_true(pair_is_own_note(pair_format_note(t, &held)));
-    assert_false(pair_is_own_note(task_fixture_json(t, "{'flags':1}")));
+    assert_true(is_own_note(t, empty));
+    assert_true(is_own_note(t, pair_format_note(t, &held)));
+    assert_false(is_own_note(t, task_fixture_json(t, "{'flags':1}")));
+    assert_false(is_own_note(t, task_fixture_json(t, "{'flags':1,'locks':2,'doors':3}")));
+    assert_false(is_own_note(t, "{}"));
 }
 
 static void only_the_key_of_a_part_names_an_upload(void **state)
 {
     struct task *t = *state;
-    const struct pair p = {.key = "a/b", .upload = UINT64_MAX};
+    const struct pair p = {.key = "a/b", .upload = INT64_MAX};
     uint64_t upload = 0;
 
     assert_false(parts_parse_key("00000000000000ff/0", &upload));
     assert_false(parts_parse_key("k" PAIR_NOTE, &upload));
     assert_false(parts_parse_key("k" PAIR_NOTE "00000000000000ff", &upload));
     assert_false(parts_parse_key("k" PAIR_NOTE "00000000000000fg/0", &upload));
+    assert_false(parts_parse_key("k" PAIR_NOTE "00000000000000ff/0", &upload));
+    assert_false(parts_parse_key("k" PAIR_NOTE "40000000000000FF/0", &upload));
+    assert_false(parts_parse_key("k" PAIR_NOTE "40000000000000ff/01", &upload));
+    assert_false(parts_parse_key("k" PAIR_NOTE "40000000000000ff/16", &upload));
+    assert_false(parts_parse_key("k" PAIR_NOTE "40000000000000ff/", &upload));
     assert_true(parts_parse_key(pair_part_key(t, &p, 15), &upload));
-    assert_int_equal(upload, UINT64_MAX);
+    assert_int_equal(upload, INT64_MAX);
 }
 
 static void missing_or_overwritten_parts_are_not_joined(void **state)
