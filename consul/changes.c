@@ -15,14 +15,14 @@
 #include "consul/plan.h"
 #include "consul/records.h"
 #include "consul/session.h"
+#include "consul/stale.h"
 #include "consul/store.h"
 #include "consul/task.h"
 
 enum {
     LOG_SIZE = 8192,
     LINGER_MS = 5000,      /* the watch outlasts the last blocked read, whose client may return */
-    PACE_UNSURE_MS = 1000, /* the shortest delay of indexes_pace() */
-    PACE_CHANGED_MS = 500, /* the longest if the result has changed since the index */
+    PACE_CHANGED_MS = 500, /* the longest delay of a result that has changed since the index */
 };
 
 enum changes_outcome {
@@ -109,13 +109,21 @@ static void wake_waiter(struct changes_waiter *w, enum changes_outcome outcome)
     (void)eventfd_write(w->wake_fd, 1);
 }
 
-/* If `cause` has failed, so do the waiters. */
-static void wake_all(struct changes *c, const struct task *cause)
+/* Wakes the waiters whose last read was stale, or the others. If `cause` has failed, so do they,
+ * except for those that can read from one replica during an outage. */
+static void wake_all(struct changes *c, const struct task *cause, bool is_stale)
 {
-    while (!list_empty(&c->waiters)) {
-        struct changes_waiter *w = LIST_ENTRY(c->waiters.next, struct changes_waiter, link);
+    const bool is_outage = !is_stale && records_lack_majority(c->store->records);
+    struct list *at = c->waiters.next;
 
-        if (cause->failed) {
+    while (at != &c->waiters) {
+        struct changes_waiter *w = LIST_ENTRY(at, struct changes_waiter, link);
+
+        at = at->next;
+        if (w->task->is_stale != is_stale) {
+            continue;
+        }
+        if (cause->failed && !(is_outage && w->task->may_be_stale)) {
             (void)task_fail_as(w->task, cause);
         }
         wake_waiter(w, CHANGES_UNSURE);
@@ -239,11 +247,15 @@ static void watch_once(struct changes *c)
     (void)pthread_mutex_unlock(&c->lock);
     task_init(&t, c->store);
     if (callsign_watch_keys(c->store->client, &watch, on_change, c, &answer) != CALLSIGN_DONE) {
+        /* The probe tells an outage from a refusal of the watch alone. */
+        task_extend(&t);
+        t.vital = true;
+        (void)records_probe(&t);
         (void)store_fail(&t, &answer);
     }
     (void)pthread_mutex_lock(&c->lock);
     c->watching = false;
-    wake_all(c, &t);
+    wake_all(c, &t, false);
     task_fini(&t);
 }
 
@@ -292,21 +304,44 @@ void changes_stop(struct changes *c)
     free(c);
 }
 
+/* Without a majority, the state of a replica does not change. So blocked stale reads end only if no
+ * replica responds. */
+static void probe_any_replica(struct changes *c)
+{
+    struct task t;
+
+    task_init(&t, c->store);
+    t.is_stale = true;
+    if (!records_probe(&t)) {
+        (void)pthread_mutex_lock(&c->lock);
+        wake_all(c, &t, true);
+        (void)pthread_mutex_unlock(&c->lock);
+    }
+    task_fini(&t);
+}
+
 void changes_probe(struct task *t)
 {
     struct changes *c = t->store->changes;
-    bool is_needed;
+    bool has_waiters, has_majority;
 
     (void)pthread_mutex_lock(&c->lock);
-    is_needed = c->waiters_count > 0;
+    has_waiters = c->waiters_count > 0;
     (void)pthread_mutex_unlock(&c->lock);
-
+    if (!has_waiters && !records_lack_majority(t->store->records)) {
+        return;
+    }
     t->vital = true;
     t->deadline_ms -= CHANGES_PROBE_MS;
-    if (is_needed && !records_probe(t)) {
-        (void)pthread_mutex_lock(&c->lock);
-        wake_all(c, t);
-        (void)pthread_mutex_unlock(&c->lock);
+    has_majority = records_probe(t);
+
+    /* The end of an outage concerns the stale waiters, and its beginning the others. */
+    (void)pthread_mutex_lock(&c->lock);
+    wake_all(c, t, has_majority);
+    has_waiters = !list_empty(&c->waiters);
+    (void)pthread_mutex_unlock(&c->lock);
+    if (has_waiters && !has_majority) {
+        probe_any_replica(c);
     }
 }
 
@@ -314,7 +349,7 @@ void changes_probe(struct task *t)
 
 static bool add_waiter(struct changes *c, struct changes_waiter *w)
 {
-    enum changes_outcome outcome;
+    enum changes_outcome outcome = CHANGES_NONE;
 
     (void)pthread_mutex_lock(&c->lock);
     if (c->waiters_count == c->waiters_max) {
@@ -322,12 +357,16 @@ static bool add_waiter(struct changes *c, struct changes_waiter *w)
         (void)task_fail(w->task, 429, "the gateway takes up to %u blocked reads", c->waiters_max);
         return false;
     }
-    if (!c->watching) {
-        request_watch(c, w);
-    }
     c->waiters_count++;
     list_push_back(&c->waiters, &w->link);
-    outcome = search_log(c, w);
+    if (!w->task->is_stale) {
+        if (!c->watching) {
+            request_watch(c, w);
+        }
+        outcome = search_log(c, w);
+    } else if (w->after < w->view.revision) {
+        outcome = CHANGES_UNSURE;
+    }
     if (outcome != CHANGES_NONE) {
         wake_waiter(w, outcome);
     }
@@ -372,6 +411,12 @@ static bool has_own_index(const struct changes_view *view)
     return !view->is_prefix && view->modified != 0;
 }
 
+/* Whether the result is from a replica that lacks what the client has seen. */
+static bool is_behind_client(const struct task *t, const struct changes_view *view)
+{
+    return t->is_stale && view->revision < t->after;
+}
+
 /* Frees the memory of the read, back to `mark`, and waits. */
 static void await_change(struct task *t, struct changes_reader *r, const struct changes_view *view,
                          const struct task_block *mark)
@@ -393,6 +438,9 @@ static void await_change(struct task *t, struct changes_reader *r, const struct 
     free(nodes);
     task_extend(t);
 
+    if (is_behind_client(t, view)) {
+        return;
+    }
     r->has_waited = true;
     r->outcome = w.outcome;
     r->fingerprint = view->fingerprint;
@@ -444,7 +492,7 @@ static void judge_index(struct task *t, struct changes_reader *r, const struct c
         return;
     }
     if (t->after == view->modified && view->separator == NULL) {
-        delay_ms = indexes_pace(indexes, &result, PACE_UNSURE_MS, now_ms);
+        delay_ms = indexes_pace(indexes, &result, now_ms);
     }
     if (r->outcome == CHANGES_SEEN) {
         delay_ms = MIN(delay_ms, PACE_CHANGED_MS);
@@ -459,6 +507,9 @@ static uint64_t decide_read(struct task *t, struct changes_reader *r,
 {
     const bool has_changed = r->has_waited && view->fingerprint != r->fingerprint;
 
+    if (is_behind_client(t, view) && clock_now_ms() < r->end_ms) {
+        return 0;
+    }
     if (t->after == 0 || view->modified > t->after || has_changed) {
         return index_of_view(t, view);
     }
@@ -485,10 +536,13 @@ bool changes_read(struct task *t, void *data, changes_read_cb read)
     const struct task_block *mark = t->blocks;
 
     while (!t->failed) {
-        struct changes_view view = {.key = ""};
+        struct changes_view view;
 
-        if (!read(t, data, &view)) {
+        if (!stale_read(t, data, &view, read)) {
             return false;
+        }
+        if (view.revision == 0 && t->is_stale) {
+            return task_fail(t, 500, "No cluster leader: the remaining replica has no data");
         }
         if (view.revision == 0) {
             (void)plan_first_revision(t);

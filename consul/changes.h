@@ -47,7 +47,7 @@ void changes_stop(struct changes *c);
 bool changes_read(struct task *t, void *data, changes_read_cb read);
 
 /* If reads are blocked, checks that the cluster works, and otherwise fails them. The watch alone
- * would notice an outage too late. Call it every CHANGES_PROBE_MS. */
+ * would notice an outage too late. Also notices the end of an outage. Call it every CHANGES_PROBE_MS. */
 enum { CHANGES_PROBE_MS = 400 };
 void changes_probe(struct task *t);
 

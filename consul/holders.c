@@ -17,6 +17,10 @@ static bool is_orphan(struct task *t, const struct pair *p, const struct records
     const struct records_item *key = records_find(names, p->key);
     const struct session_nodes nodes = session_nodes(p->session);
 
+    /* The names may be from a replica that has not seen the acquisition. */
+    if (t->is_stale && names->first_revision < p->note_revision) {
+        return false;
+    }
     if (session == NULL || key == NULL) {
         return true;
     }

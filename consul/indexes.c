@@ -116,12 +116,11 @@ void indexes_confirm(struct indexes *x, const struct indexes_result *r, uint64_t
     cache_put_for(x->entries, key_of_entry(r, index), &e, LIFETIME_MS);
 }
 
-uint64_t indexes_pace(struct indexes *x, const struct indexes_result *r, uint64_t least_ms,
-                      uint64_t now_ms)
+uint64_t indexes_pace(struct indexes *x, const struct indexes_result *r, uint64_t now_ms)
 {
     const char *key = key_of_entry(r, r->modified);
     struct indexes_entry e = load_entry(x, key);
-    uint64_t delay_ms = least_ms;
+    uint64_t delay_ms = INDEXES_DELAY_MIN_MS;
 
     if (e.responses == 0 || e.fingerprint != r->fingerprint) {
         e = (struct indexes_entry){.fingerprint = r->fingerprint, .first_ms = now_ms};
@@ -131,7 +130,7 @@ uint64_t indexes_pace(struct indexes *x, const struct indexes_result *r, uint64_
     if (e.responses <= PROMPT_RESPONSES) {
         return 0;
     }
-    if (now_ms > e.first_ms + least_ms) {
+    if (now_ms > e.first_ms + INDEXES_DELAY_MIN_MS) {
         delay_ms = now_ms - e.first_ms;
     }
     return MIN(delay_ms, INDEXES_DELAY_MAX_MS);

@@ -44,9 +44,8 @@ void indexes_confirm(struct indexes *x, const struct indexes_result *r, uint64_t
 
 /* Counts a blocking read with the index r->modified that cannot be confirmed, and returns how long
  * to delay its response. Clients that ignore X-Consul-Index repeat such a read forever. The delay
- * is 0 twice, and then the time since the first read, from `least_ms` to INDEXES_DELAY_MAX_MS. */
-enum { INDEXES_DELAY_MAX_MS = 10000 };
-uint64_t indexes_pace(struct indexes *x, const struct indexes_result *r, uint64_t least_ms,
-                      uint64_t now_ms);
+ * is 0 twice, and then the time since the first read, within these bounds. */
+enum { INDEXES_DELAY_MIN_MS = 1000, INDEXES_DELAY_MAX_MS = 10000 };
+uint64_t indexes_pace(struct indexes *x, const struct indexes_result *r, uint64_t now_ms);
 
 #endif

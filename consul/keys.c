@@ -25,7 +25,7 @@ static bool refresh_list(struct task *t, struct pair_list *list, bool with_bytes
         return false;
     }
     /* The result must be from one revision, which includes the settlement. */
-    if (orphans.count > 0) {
+    if (orphans.count > 0 && !t->is_stale) {
         list->revision = UINT64_MAX;
         (void)keys_look_up(t, all, &list->revision);
     }

@@ -112,7 +112,9 @@ static bool look_up_pairs(struct task *t, struct pair **pairs, size_t count, uin
         if (p->bytes != NULL) {
             cache_digest(p->bytes, p->size, p->digest);
         }
-        cache_put_pair(t->store->pairs, p);
+        if (!t->is_stale) {
+            cache_put_pair(t->store->pairs, p);
+        }
     }
     return true;
 }
@@ -186,6 +188,15 @@ bool keys_complete_bytes(struct task *t, struct pair_selection s)
     return true;
 }
 
+/* A stale read cannot write, so it only reports the keys as released or deleted. */
+static void show_as_settled(struct pair_selection orphans)
+{
+    for (size_t i = 0; i < orphans.count; i++) {
+        orphans.pairs[i]->session = "";
+        orphans.pairs[i]->exists = !orphans.pairs[i]->ephemeral;
+    }
+}
+
 /* A note that has changed needs no further check, because its writer has required the session to
  * be live. So each round leaves fewer pairs, however often their locks change. */
 bool keys_settle(struct task *t, struct pair_selection orphans)
@@ -204,7 +215,9 @@ bool keys_settle(struct task *t, struct pair_selection orphans)
         for (size_t i = 0; i < count; i++) {
             noted[i] = orphans.pairs[i]->note_revision;
         }
-        holders_settle(t, orphans);
+        if (!t->is_stale) {
+            holders_settle(t, orphans);
+        }
         if (!keys_look_up(t, orphans, &revision)) {
             return false;
         }
@@ -213,6 +226,10 @@ bool keys_settle(struct task *t, struct pair_selection orphans)
             if (orphans.pairs[i]->note_revision == noted[i]) {
                 orphans.pairs[orphans.count++] = orphans.pairs[i];
             }
+        }
+        if (t->is_stale) {
+            show_as_settled(orphans);
+            break;
         }
     }
     return !t->failed;

@@ -201,7 +201,10 @@ static bool read_settled_tree(struct task *t, const struct keys_query *q)
         if (!keys_settle(t, orphans)) {
             return false;
         }
-        if (orphans.count == 0 || (q->scope != KEYS_SNAPSHOT && s.records.count > PAGE_VALUES)) {
+        if (orphans.count == 0 || t->is_stale) {
+            break;
+        }
+        if (q->scope != KEYS_SNAPSHOT && s.records.count > PAGE_VALUES) {
             break;
         }
     }

@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "base/check.h"
 #include "consul/fields.h"
 #include "consul/pair.h"
 #include "consul/store.h"
@@ -127,6 +128,7 @@ enum plan_result plan_send(struct plan_batch *p)
     struct callsign_answer answer;
     size_t refused = 0;
 
+    CHECK(!t->is_stale);
     if (!plan_fits(p)) {
         (void)task_fail(t, 413,
                         "Transaction is too large: callsign takes up to 64 keys, fewer if they are "

@@ -39,6 +39,7 @@ struct records {
     pthread_mutex_t lock;
     pthread_cond_t landed; /* any flight is done */
     struct list flights;
+    atomic_bool lacks_majority;
 };
 
 struct records *records_new(void)
@@ -129,12 +130,18 @@ static void call_replicas(struct records_flight *f)
 {
     const struct store *s = f->task.store;
     const uint32_t timeout_ms = store_enter(&f->task);
-    const struct callsign_lookup lookup = {
-        .env_id = s->env_id, .names = f->keys, .names_count = f->count, .timeout_ms = timeout_ms};
+    const enum callsign_consistency consistency =
+        f->task.is_stale ? CALLSIGN_STALE : CALLSIGN_LINEARIZABLE;
+    const struct callsign_lookup lookup = {.env_id = s->env_id,
+                                           .names = f->keys,
+                                           .names_count = f->count,
+                                           .consistency = consistency,
+                                           .timeout_ms = timeout_ms};
     const struct callsign_value_list tree = {.env_id = s->env_id,
                                              .prefix = f->keys[0],
                                              .keys_only = f->kind == RECORDS_OUTLINE,
                                              .separator = f->separator,
+                                             .consistency = consistency,
                                              .timeout_ms = timeout_ms};
     struct callsign_answer answer;
 
@@ -150,12 +157,16 @@ static void call_replicas(struct records_flight *f)
         (void)callsign_lookup(s->client, &lookup, on_name, f, &answer);
     }
     (void)store_leave(&f->task, NULL);
+    if (!f->task.is_stale) {
+        s->records->lacks_majority = answer.result == CALLSIGN_UNAVAILABLE;
+    }
     if (answer.result != CALLSIGN_DONE) {
         (void)store_fail(&f->task, &answer);
         return;
     }
     f->list.first_revision = MIN(f->list.first_revision, answer.revision);
     f->list.last_revision = answer.revision;
+    f->task.stale_ms = answer.staleness_ms;
     sort_items(&f->list);
 }
 
@@ -183,8 +194,8 @@ static bool has_same_tree(const struct records_flight *f, const struct records_q
 }
 
 /* Finds a flight for queries like this one: one in progress, or else one that it can join. */
-static struct records_flight *find_flight(struct records *r, const struct records_query *q,
-                                          bool sent)
+static struct records_flight *find_flight(struct records *r, const struct task *t,
+                                          const struct records_query *q, bool sent)
 {
     if (q->alone) {
         return NULL;
@@ -192,7 +203,7 @@ static struct records_flight *find_flight(struct records *r, const struct record
     for (struct list *at = r->flights.next; at != &r->flights; at = at->next) {
         struct records_flight *f = LIST_ENTRY(at, struct records_flight, link);
 
-        if (f->kind != q->kind || f->sent != sent) {
+        if (f->kind != q->kind || f->sent != sent || f->task.is_stale != t->is_stale) {
             continue;
         }
         if (is_tree(q->kind) && !has_same_tree(f, q)) {
@@ -236,10 +247,11 @@ static struct records_flight *lead_flight(struct records *r, const struct task *
     task_init(&f->task, t->store);
     f->task.deadline_ms = t->deadline_ms;
     f->task.vital = t->vital;
+    f->task.is_stale = t->is_stale;
     join_flight(f, q);
     list_push_back(&r->flights, &f->link);
 
-    while (find_flight(r, q, true) != NULL && store_wait(&r->landed, &r->lock, until_ms)) {
+    while (find_flight(r, t, q, true) != NULL && store_wait(&r->landed, &r->lock, until_ms)) {
     }
     f->sent = true;
     (void)pthread_mutex_unlock(&r->lock);
@@ -272,7 +284,7 @@ static struct records_flight *await_flight(const struct task *t, const struct re
     struct records_flight *f;
 
     (void)pthread_mutex_lock(&r->lock);
-    f = find_flight(r, q, false);
+    f = find_flight(r, t, q, false);
     if (f == NULL) {
         f = lead_flight(r, t, q);
         (void)pthread_mutex_unlock(&r->lock);
@@ -329,6 +341,7 @@ bool records_read(struct task *t, const struct records_query *query, struct reco
         }
         if (!f->task.failed) {
             *ret_list = copy_share(t, query, &f->list);
+            t->stale_ms = MAX(t->stale_ms, f->task.stale_ms);
             leave_flight(f);
             return !t->failed;
         }
@@ -384,4 +397,9 @@ bool records_probe(struct task *t)
     struct records_list list;
 
     return records_read(t, &query, &list);
+}
+
+bool records_lack_majority(const struct records *r)
+{
+    return r->lacks_majority;
 }

@@ -1,5 +1,6 @@
 /*
  * records.h - linearizable reads of values and names, which concurrent tasks share.
+ * A task with `is_stale` reads the state of any replica instead.
  *
  * While one request is in progress, the next one collects the keys of all tasks that arrive. The
  * first of these tasks sends it. Reads of the same tree are shared likewise.
@@ -72,7 +73,10 @@ bool records_append(struct task *t, struct records_list *list, struct records_it
 /* NULL: the list does not have it. */
 const struct records_item *records_find(const struct records_list *list, const char *key);
 
-/* Succeeds if a majority of the replicas works. */
+/* Succeeds if a majority of the replicas works; for a stale task, if any replica does. */
 bool records_probe(struct task *t);
+
+/* Whether the last linearizable request has found the cluster unavailable. */
+bool records_lack_majority(const struct records *r);
 
 #endif

@@ -123,6 +123,7 @@ static void read_sessions(struct task *t, const char *id, const char *node)
 {
     struct sessions_query q = {.id = id, .name = session_name(t, id)};
 
+    t->may_be_stale = false; /* a holder may take its listed session for proof of its lock */
     if (!changes_read(t, &q, view_sessions)) {
         return;
     }

@@ -55,6 +55,9 @@ static void leave_gate(struct store_gate *g)
 
 static struct store_gate *gate_of_calls(const struct task *t)
 {
+    if (t->is_stale) {
+        return &t->store->stale_calls;
+    }
     return t->vital ? &t->store->vital_calls : &t->store->calls;
 }
 
@@ -80,6 +83,7 @@ void store_init(struct store *s)
 {
     init_gate(&s->calls, CALLS_MAX);
     init_gate(&s->vital_calls, VITAL_CALLS_MAX);
+    init_gate(&s->stale_calls, CALLS_MAX);
     for (size_t i = 0; i < STORE_KEY_BUCKETS; i++) {
         (void)pthread_mutex_init(&s->keys[i].lock, NULL);
         list_init(&s->keys[i].turns);

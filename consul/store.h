@@ -53,6 +53,7 @@ struct store {
 
     struct store_gate calls;
     struct store_gate vital_calls;
+    struct store_gate stale_calls; /* in an outage, the other calls wait for their timeouts */
     struct store_bucket keys[STORE_KEY_BUCKETS];
 };
 

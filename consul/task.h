@@ -59,7 +59,7 @@ struct task {
     const char *content_type; /* JSON at first */
     uint64_t index;           /* X-Consul-Index; 0: none */
     bool is_stale;            /* no majority has confirmed the result */
-    uint64_t stale_ms;        /* then the time since this gateway last reached a majority */
+    uint64_t stale_ms;        /* then its age; UINT64_MAX: unknown */
     struct text_buf out;      /* the body, or the message of the failure */
 
     struct task_block *blocks;

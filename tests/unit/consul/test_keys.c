@@ -277,12 +277,12 @@ static void repeated_reads_slow_down_until_the_list_changes(void **state)
     const struct indexes_result *r = listed(t, "ab", 10);
     struct indexes *x = indexes_new();
 
-    assert_int_equal(indexes_pace(x, r, 100, 1000), 0);
-    assert_int_equal(indexes_pace(x, r, 100, 1001), 0);
-    assert_int_equal(indexes_pace(x, r, 100, 1002), 100);
-    assert_int_equal(indexes_pace(x, r, 100, 1300), 300);
-    assert_int_equal(indexes_pace(x, r, 100, 99000), INDEXES_DELAY_MAX_MS);
-    assert_int_equal(indexes_pace(x, listed(t, "a", 11), 100, 99001), 0);
+    assert_int_equal(indexes_pace(x, r, 1000), 0);
+    assert_int_equal(indexes_pace(x, r, 1001), 0);
+    assert_int_equal(indexes_pace(x, r, 1002), INDEXES_DELAY_MIN_MS);
+    assert_int_equal(indexes_pace(x, r, 4000), 3000);
+    assert_int_equal(indexes_pace(x, r, 99000), INDEXES_DELAY_MAX_MS);
+    assert_int_equal(indexes_pace(x, listed(t, "a", 11), 99001), 0);
     indexes_free(x);
 }
 

@@ -1,0 +1,119 @@
+"""Reads with `stale` or `cached` continue without a majority, and say so."""
+
+import base64
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from cluster import WAIT_S, eventually
+
+LARGE = bytes(range(256)) * 200
+
+
+@pytest.fixture
+def trio(new_cluster):
+    return new_cluster(3).start().wait_ready()
+
+
+@pytest.fixture
+def gateway(trio, new_gateway):
+    gateway = new_gateway(trio)
+    gateway.put("app/limit", b"5")
+    return gateway
+
+
+def lose_majority(trio, fault="kill"):
+    """Leaves one follower, and returns the other replicas."""
+    trio.wait_same()
+    lost = [trio.leader(), trio.followers()[0]]
+    for replica in lost:
+        getattr(replica, fault)()
+    return lost
+
+
+def read_stale(gateway, path, status=200):
+    response = gateway.ask("GET", path)
+    assert response.status == status, response
+    assert response.headers["X-Consul-KnownLeader"] == "false"
+    assert int(response.headers["X-Consul-LastContact"]) > 0
+    return response
+
+
+@pytest.mark.parametrize("fault", ["kill", "pause"])
+def test_only_stale_reads_succeed_without_a_majority(trio, gateway, new_gateway, fault):
+    session = gateway.session()
+    gateway.put("app/large", LARGE)
+    gateway.call("PUT", "agent/service/register", {"Name": "web"})
+    eventually("it is published", lambda: gateway.call("GET", "health/service/web?passing"))
+    assert gateway.ask("GET", "kv/app/limit?stale").headers["X-Consul-KnownLeader"] == "true"
+    lost = lose_majority(trio, fault)
+
+    strict = ["kv/app/limit", "kv/absent", "health/service/web", f"session/info/{session}?stale"]
+    with ThreadPoolExecutor(100) as pool:
+        refused = [pool.submit(gateway.ask, "GET", path) for path in strict]
+        refused += [pool.submit(gateway.ask, "GET", f"kv/{n}?recurse") for n in range(80)]
+        for reader in gateway, new_gateway(trio):
+            assert read_stale(reader, "kv/app/limit?raw&stale").body == b"5"
+            assert read_stale(reader, "kv/app/large?raw&stale").body == LARGE
+            assert read_stale(reader, "kv/?keys&separator=/&stale").json() == ["app/"]
+            assert len(read_stale(reader, "health/service/web?passing&cached").json()) == 1
+            read_stale(reader, "kv/absent?stale", 404)
+        assert {future.result().status for future in refused} == {500}
+
+    for replica in lost:
+        if fault == "pause":
+            replica.resume()
+        else:
+            replica.start()
+    eventually("reads are consistent again", lambda: gateway.ask(
+        "GET", "kv/app/limit?stale").headers.get("X-Consul-KnownLeader") == "true")
+
+
+def test_an_ended_session_holds_nothing(trio, gateway, new_gateway):
+    sessions = {"live": gateway.session(), "released": gateway.session(),
+                "deleted": gateway.session(Behavior="delete")}
+    for key, session in sessions.items():
+        assert gateway.put(f"lock/{key}?acquire={session}") is True
+    gateway.call("PUT", f"session/destroy/{sessions['released']}")
+    gateway.call("PUT", f"session/destroy/{sessions['deleted']}")
+    gateway.kill()  # before it releases the keys
+    lose_majority(trio)
+
+    reader = new_gateway(trio)
+    pairs = read_stale(reader, "kv/lock/?recurse&stale").json()
+    assert {pair["Key"]: pair.get("Session") for pair in pairs} == {
+        "lock/live": sessions["live"], "lock/released": None}
+    assert "Session" not in read_stale(reader, "kv/lock/released?stale").json()[0]
+    read_stale(reader, "kv/lock/deleted?stale", 404)
+
+
+@pytest.mark.parametrize("path", ["kv/app/limit?stale", "kv/app/?recurse&stale"])
+def test_a_blocked_read_outlasts_an_outage(trio, gateway, path):
+    index = gateway.index(path)
+    with ThreadPoolExecutor() as pool:
+        blocked = pool.submit(gateway.call, "GET", f"{path}&index={index}")
+        strict = pool.submit(gateway.ask, "GET", f"kv/app/limit?index={index}")
+        gateway.call("GET", f"{path}&index={index}&wait=200ms")
+        lost = lose_majority(trio)
+        assert strict.result(WAIT_S).status == 500
+        unchanged = read_stale(gateway, f"{path}&index={index}&wait=200ms")
+        assert int(unchanged.headers["X-Consul-Index"]) == index
+        assert not blocked.done()
+
+        for replica in lost:
+            replica.start()
+        eventually("a write succeeds",
+                   lambda: gateway.ask("PUT", "kv/app/limit", b"6").status == 200)
+        assert base64.b64decode(blocked.result(WAIT_S)[0]["Value"]) == b"6"
+
+
+def test_stale_reads_fail_without_any_replica(trio, gateway):
+    path = f"kv/app/limit?stale&index={gateway.index('kv/app/limit')}"
+    lose_majority(trio)
+    with ThreadPoolExecutor() as pool:
+        blocked = pool.submit(gateway.ask, "GET", path)
+        read_stale(gateway, f"{path}&wait=2s")
+        survivor, = trio.running()
+        survivor.kill()
+        assert blocked.result(WAIT_S).status == 500
+    assert gateway.ask("GET", "kv/absent?stale").status == 500
