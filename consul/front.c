@@ -30,6 +30,9 @@ enum {
     DRAIN_MAX = 64 << 20,    /* a refused body is read, or its sender would miss the response */
 };
 
+/* About 32 years. Clients convert the age of a stale read to nanoseconds, in 63 bits. */
+#define CONTACT_MAX_MS UINT64_C(1000000000000)
+
 struct front_request {
     struct task task;
     bool has_head;
@@ -134,6 +137,21 @@ static void run_handler(const struct front_server *f, struct front_request *r,
     }
 }
 
+static void add_read_headers(struct MHD_Response *response, const struct task *t)
+{
+    /* Clients compare the last contact with the age that they accept; 0 means "current". */
+    const uint64_t contact_ms = t->is_stale ? MIN(t->stale_ms, CONTACT_MAX_MS) + 1 : 0;
+    char number[DECIMAL_MAX];
+
+    if (t->index != 0) {
+        (void)decimal_format(t->index, number);
+        (void)MHD_add_response_header(response, "X-Consul-Index", number);
+    }
+    (void)MHD_add_response_header(response, "X-Consul-KnownLeader", t->is_stale ? "false" : "true");
+    (void)decimal_format(contact_ms, number);
+    (void)MHD_add_response_header(response, "X-Consul-LastContact", number);
+}
+
 static enum MHD_Result send_response(struct MHD_Connection *connection, const struct task *t)
 {
     struct MHD_Response *response =
@@ -147,13 +165,8 @@ static enum MHD_Result send_response(struct MHD_Connection *connection, const st
         (void)MHD_add_response_header(response, "Content-Type", t->content_type);
         (void)MHD_add_response_header(response, "X-Content-Type-Options", "nosniff");
     }
-    if (t->index != 0 && !t->failed) {
-        char index[DECIMAL_MAX];
-
-        (void)decimal_format(t->index, index);
-        (void)MHD_add_response_header(response, "X-Consul-Index", index);
-        (void)MHD_add_response_header(response, "X-Consul-KnownLeader", "true");
-        (void)MHD_add_response_header(response, "X-Consul-LastContact", "0");
+    if ((t->index != 0 || t->is_stale) && !t->failed) {
+        add_read_headers(response, t);
     }
     result = MHD_queue_response(connection, t->status, response);
     MHD_destroy_response(response);

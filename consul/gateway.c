@@ -14,6 +14,7 @@
 #include "consul/config.h"
 #include "consul/convoy.h"
 #include "consul/front.h"
+#include "consul/monitor.h"
 #include "consul/records.h"
 #include "consul/routes.h"
 #include "consul/services.h"
@@ -21,7 +22,7 @@
 #include "consul/store.h"
 #include "consul/upkeep.h"
 
-enum { SESSION_SLOTS = 4096 };
+enum { SESSION_SLOTS = 4096, TICK_NS = 250000000 };
 
 _Static_assert((int)GATEWAY_TIMEOUT_MS == (int)TASK_TIMEOUT_MS,
                "some calls use that of the handle");
@@ -81,7 +82,40 @@ static bool complete_config(struct task *t, struct consul_config *config)
     return !t->failed;
 }
 
-/* Serves until a signal arrives, and closes the front. */
+/* Adds a signal to the set, and blocks the set. Threads that start later inherit the mask. */
+static void block_signal(sigset_t *set, int number)
+{
+    (void)sigaddset(set, number);
+    (void)pthread_sigmask(SIG_BLOCK, set, NULL);
+}
+
+void gateway_defer_reloads(void)
+{
+    sigset_t signals;
+
+    (void)sigemptyset(&signals);
+    block_signal(&signals, SIGHUP);
+}
+
+void gateway_on_trouble(void *data, const struct callsign_trouble *trouble)
+{
+    (void)data;
+    monitor_note(MONITOR_WATCH_CHANGED, "why=%s", LOG_Q(trouble->message));
+}
+
+static void tick_until_stopped(const sigset_t *signals)
+{
+    const struct timespec tick = {.tv_nsec = TICK_NS};
+    int number = 0;
+
+    while (number != SIGTERM && number != SIGINT) {
+        number = sigtimedwait(signals, NULL, &tick);
+        monitor_tick();
+    }
+    log_event(LOG_INFO, "stopping", "signal=%d", number);
+}
+
+/* Serves until SIGTERM or SIGINT, and closes the front. */
 static void serve_clients(struct task *t, struct front_server *front, struct consul_config *config,
                           struct upkeep *upkeep)
 {
@@ -94,18 +128,17 @@ static void serve_clients(struct task *t, struct front_server *front, struct con
         {NULL, NULL},
     };
     const int host_len = (int)(strrchr(config->listen, ':') - config->listen);
-    sigset_t ends;
-    int number;
+    sigset_t signals;
 
-    /* The threads of the server inherit the mask. */
-    (void)sigemptyset(&ends);
-    (void)sigaddset(&ends, SIGTERM);
-    (void)sigaddset(&ends, SIGINT);
-    (void)pthread_sigmask(SIG_BLOCK, &ends, NULL);
+    (void)sigemptyset(&signals);
+    block_signal(&signals, SIGTERM);
+    block_signal(&signals, SIGINT);
+    block_signal(&signals, SIGHUP);
     if (services != NULL && front_serve(front, t, tables)) {
+        /* Scripts wait for this line, so it does not have the format of the log. */
         (void)fprintf(stderr, "callsign: the gateway of node %s listens on %.*s:%u\n",
                       config->node_name, host_len, config->listen, listen_port(&front->listen));
-        (void)sigwait(&ends, &number);
+        tick_until_stopped(&signals);
     }
     front_close(front);
     if (services != NULL) {
@@ -153,7 +186,9 @@ enum callsign_result gateway_run(struct callsign *client, uint64_t env_id,
 
     task_init(&t, &store);
     if (complete_config(&t, &completed) && front_open(&front, &t, &completed)) {
+        log_start();
         run_parts(&t, &front, &completed);
+        log_stop();
     }
     if (t.failed) {
         (void)fprintf(stderr, "callsign: %s\n", text_string(&t.out));

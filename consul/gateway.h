@@ -12,6 +12,12 @@ enum { GATEWAY_TIMEOUT_MS = 3500 }; /* the timeout that the handle must have */
 
 struct consul_config;
 
+/* Keeps SIGHUP pending until the gateway serves. Call it as early as possible, in the main thread. */
+void gateway_defer_reloads(void);
+
+/* The handle's `on_trouble`: logs that the watch of the cluster fails, or works again. */
+void gateway_on_trouble(void *data, const struct callsign_trouble *trouble);
+
 /* Serves until SIGTERM or SIGINT, and returns DONE. If it cannot start, prints the reason and
  * returns INVALID or FAILED. The process must have no other thread that accepts these signals. */
 enum callsign_result gateway_run(struct callsign *client, uint64_t env_id,

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "consul/fields.h"
+#include "consul/store.h"
 
 /* Returns the rest of the path, or NULL if it does not match. */
 static const char *match_path(const char *path, const char *pattern)
@@ -25,7 +26,6 @@ static const char *match_path(const char *path, const char *pattern)
 
 static bool check_parameters(struct task *t, const struct task_route *route)
 {
-    /* Each read is consistent, which also satisfies `stale` and `cached`. */
     static const char common[] = "dc token stale consistent cached pretty index wait";
     const char *datacenter = task_parameter(t, "dc");
 
@@ -39,16 +39,26 @@ static bool check_parameters(struct task *t, const struct task_route *route)
             return task_fail(t, 400, "callsign does not support the parameter \"%s\"", p->name);
         }
     }
-    if (datacenter != NULL && datacenter[0] != '\0' && strcmp(datacenter, TASK_DATACENTER) != 0) {
+    if (datacenter != NULL && datacenter[0] != '\0' &&
+        strcmp(datacenter, t->store->datacenter) != 0) {
         return task_fail(t, 500, "No path to datacenter \"%s\"", datacenter);
     }
     return true;
+}
+
+static bool accepts_stale(const struct task *t, const char *method)
+{
+    if (strcmp(method, "GET") != 0 || task_parameter(t, "consistent") != NULL) {
+        return false;
+    }
+    return task_parameter(t, "stale") != NULL || task_parameter(t, "cached") != NULL;
 }
 
 void routes_dispatch(const struct routes_table *tables, struct task *t, const char *method)
 {
     bool has_path = false;
 
+    t->may_be_stale = accepts_stale(t, method);
     for (const struct routes_table *table = tables; table->rows != NULL; table++) {
         for (const struct task_route *route = table->rows; route->method != NULL; route++) {
             const char *rest = match_path(t->path, route->pattern);

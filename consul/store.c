@@ -7,6 +7,8 @@
 #include "base/clock.h"
 #include "base/crc32c.h"
 #include "base/thread.h"
+#include "consul/fields.h"
+#include "consul/monitor.h"
 #include "consul/task.h"
 
 enum { CALLS_MAX = 64, VITAL_CALLS_MAX = 16 };
@@ -150,6 +152,25 @@ void store_unlock_key(struct task *t, struct store_turn *turn)
     (void)pthread_cond_destroy(&turn->granted);
 }
 
+static bool is_denial(const struct callsign_answer *answer)
+{
+    return strcmp(answer->code, "unauthorized") == 0 || strcmp(answer->code, "forbidden") == 0;
+}
+
+/* Reports the refusals that only the operator can end. */
+static void report_refusal(struct task *t, const struct callsign_answer *answer)
+{
+    static const char quotas[] = "values_full registry_full too_many_names too_many_nodes";
+    /* The message of a refused batch begins with the code of its operation. */
+    const char *reason = task_copy(t, answer->message, strcspn(answer->message, ";"));
+
+    if (strcmp(answer->code, "forbidden") == 0) {
+        monitor_begin(MONITOR_TOKEN_INSUFFICIENT, answer->message);
+    } else if (fields_is_listed(quotas, answer->code) || fields_is_listed(quotas, reason)) {
+        monitor_begin(MONITOR_QUOTA_FULL, answer->message);
+    }
+}
+
 bool store_fail(struct task *t, const struct callsign_answer *answer)
 {
     const char *code = answer->code;
@@ -157,10 +178,11 @@ bool store_fail(struct task *t, const struct callsign_answer *answer)
     const char *headline =
         strstr(answer->message, "no_leader") != NULL ? "No cluster leader: " : "";
 
+    report_refusal(t, answer);
     if (answer->result == CALLSIGN_UNKNOWN) {
         return task_fail(t, 500, "%sthe outcome is unknown: %s", headline, answer->message);
     }
-    if (strcmp(code, "unauthorized") == 0 || strcmp(code, "forbidden") == 0) {
+    if (is_denial(answer)) {
         return task_fail(t, 403, "Permission denied: %s", answer->message);
     }
     if (strcmp(code, "body_too_large") == 0) {
@@ -174,6 +196,25 @@ bool store_time_out(struct task *t)
     return task_fail(t, 500,
                      "the request was not completed in time: the gateway is busy, or the replicas "
                      "are slow or unavailable");
+}
+
+void store_check_cluster(struct store *s)
+{
+    const struct callsign_get get = {.env_id = s->env_id, .name = "probe"};
+    struct callsign_answer answer;
+
+    /* It passes no gate, so that a busy gateway is not mistaken for a lost cluster. */
+    (void)callsign_get(s->client, &get, &answer);
+    s->is_ready = answer.result == CALLSIGN_DONE || answer.result == CALLSIGN_NOT_FOUND;
+    if (s->is_ready) {
+        monitor_end(MONITOR_CLUSTER_LOST);
+        monitor_end(MONITOR_TOKEN_REFUSED);
+    } else if (is_denial(&answer)) {
+        monitor_end(MONITOR_CLUSTER_LOST);
+        monitor_begin(MONITOR_TOKEN_REFUSED, answer.message);
+    } else {
+        monitor_begin(MONITOR_CLUSTER_LOST, answer.message);
+    }
 }
 
 uint64_t store_random_id(void)

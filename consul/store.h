@@ -15,7 +15,7 @@
 #include "base/list.h"
 #include "client/callsign.h"
 
-enum { STORE_KEY_BUCKETS = 1024 };
+enum { STORE_KEY_BUCKETS = 1024, STORE_CHECK_MS = 2000 };
 
 struct task;
 
@@ -50,6 +50,7 @@ struct store {
     struct changes *changes;
     struct convoy *convoy;
     atomic_bool has_revision; /* the cluster is known not to be new */
+    atomic_bool is_ready;     /* the last store_check_cluster() has succeeded */
 
     struct store_gate calls;
     struct store_gate vital_calls;
@@ -76,6 +77,10 @@ void store_unlock_key(struct task *t, struct store_turn *turn);
  * false. */
 bool store_fail(struct task *t, const struct callsign_answer *answer);
 bool store_time_out(struct task *t);
+
+/* Tests that a majority responds and accepts the token, and reports the result to the operator.
+ * Call it every STORE_CHECK_MS, so that an idle gateway notices a fault too. */
+void store_check_cluster(struct store *s);
 
 /* Waits for a condition of thread_cond_init(). Returns false if `until_ms` had passed already. */
 bool store_wait(pthread_cond_t *cond, pthread_mutex_t *lock, uint64_t until_ms);

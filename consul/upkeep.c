@@ -14,7 +14,7 @@
 #include "consul/task.h"
 
 enum {
-    JOBS_N = 4,
+    JOBS_N = 5,
     SWEEP_MS = 10000, /* an upload that takes longer may be discarded */
 };
 
@@ -157,6 +157,11 @@ static void probe_cluster(struct upkeep *u)
     task_fini(&t);
 }
 
+static void check_cluster(struct upkeep *u)
+{
+    store_check_cluster(u->store);
+}
+
 static void *repeat_job(void *data)
 {
     const struct upkeep_job *job = data;
@@ -184,6 +189,7 @@ struct upkeep *upkeep_start(struct store *store)
         {.run = sweep_uploads, .pause_ms = SWEEP_MS},
         {.run = sweep_keys, .pause_ms = SWEEPER_TICK_MS},
         {.run = probe_cluster, .pause_ms = CHANGES_PROBE_MS},
+        {.run = check_cluster, .pause_ms = STORE_CHECK_MS},
     };
     struct upkeep *u = calloc(1, sizeof(*u));
 
