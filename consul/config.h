@@ -4,6 +4,8 @@
 #ifndef CALLSIGN_CONSUL_CONFIG_H
 #define CALLSIGN_CONSUL_CONFIG_H
 
+#include <stdbool.h>
+
 struct consul_config {
     /* gateway_run() gives these four their defaults. */
     const char *listen;
@@ -14,6 +16,10 @@ struct consul_config {
     const char *secret_file;
     const char *services_file;
     const char *allow_checks_to;
+    const char *http_cert;
+    const char *http_key;
+    const char *http_names; /* separated by commas */
+    bool insecure;
 };
 
 #endif

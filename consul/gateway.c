@@ -14,6 +14,7 @@
 #include "consul/config.h"
 #include "consul/convoy.h"
 #include "consul/front.h"
+#include "consul/front_secrets.h"
 #include "consul/monitor.h"
 #include "consul/records.h"
 #include "consul/routes.h"
@@ -60,6 +61,15 @@ static void check_word(struct task *t, const char *option, const char *value)
     }
 }
 
+/* These are the names that Consul accepts. */
+static void check_datacenter(struct task *t, const char *name)
+{
+    check_word(t, "--datacenter", name);
+    if (name[strspn(name, "abcdefghijklmnopqrstuvwxyz0123456789-_")] != '\0') {
+        (void)task_fail(t, 400, "--datacenter must consist of lower-case letters, digits, - and _");
+    }
+}
+
 static bool complete_config(struct task *t, struct consul_config *config)
 {
     if (config->listen == NULL) {
@@ -79,6 +89,13 @@ static bool complete_config(struct task *t, struct consul_config *config)
     }
     check_word(t, "--node-name", config->node_name);
     check_word(t, "--advertise", config->advertise);
+    check_datacenter(t, config->datacenter);
+    if (config->http_key != NULL && config->http_cert == NULL) {
+        (void)task_fail(t, 400, "--http-key needs --http-cert");
+    }
+    if (config->http_names != NULL && strpbrk(config->http_names, "/*") != NULL) {
+        (void)task_fail(t, 400, "--http-name takes host names, without a scheme or a wildcard");
+    }
     return !t->failed;
 }
 
@@ -103,13 +120,17 @@ void gateway_on_trouble(void *data, const struct callsign_trouble *trouble)
     monitor_note(MONITOR_WATCH_CHANGED, "why=%s", LOG_Q(trouble->message));
 }
 
-static void tick_until_stopped(const sigset_t *signals)
+static void tick_until_stopped(struct front_server *front, const sigset_t *signals)
 {
     const struct timespec tick = {.tv_nsec = TICK_NS};
     int number = 0;
 
     while (number != SIGTERM && number != SIGINT) {
         number = sigtimedwait(signals, NULL, &tick);
+        if (number == SIGHUP) {
+            front_reload(front);
+        }
+        front_tick(front);
         monitor_tick();
     }
     log_event(LOG_INFO, "stopping", "signal=%d", number);
@@ -138,7 +159,7 @@ static void serve_clients(struct task *t, struct front_server *front, struct con
         /* Scripts wait for this line, so it does not have the format of the log. */
         (void)fprintf(stderr, "callsign: the gateway of node %s listens on %.*s:%u\n",
                       config->node_name, host_len, config->listen, listen_port(&front->listen));
-        tick_until_stopped(&signals);
+        tick_until_stopped(front, &signals);
     }
     front_close(front);
     if (services != NULL) {
@@ -149,7 +170,7 @@ static void serve_clients(struct task *t, struct front_server *front, struct con
 static void run_parts(struct task *t, struct front_server *front, struct consul_config *config)
 {
     /* Blocked reads leave some connections for renewals and writes. */
-    const unsigned waiters_max = front->connections_max / 4 * 3;
+    const unsigned waiters_max = front->lobby.connections_max / 4 * 3;
     struct store *store = t->store;
     struct upkeep *upkeep;
 
@@ -190,6 +211,7 @@ enum callsign_result gateway_run(struct callsign *client, uint64_t env_id,
         run_parts(&t, &front, &completed);
         log_stop();
     }
+    front_secrets_fini();
     if (t.failed) {
         (void)fprintf(stderr, "callsign: %s\n", text_string(&t.out));
         result = t.status == 400 ? CALLSIGN_INVALID : CALLSIGN_FAILED;

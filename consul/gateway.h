@@ -1,5 +1,5 @@
 /*
- * gateway.h - `callsign gateway`: Consul's HTTP API on loopback, translated to calls of callsign.h.
+ * gateway.h - `callsign gateway`: Consul's HTTP API, translated to calls of callsign.h.
  *
  * Threads: one for each connection, and a few for the watch, sessions and services.
  */

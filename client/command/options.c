@@ -40,6 +40,11 @@ static const struct {
                  {"w", "wait"},
                  {"at", "at-least"},
                  {"f", "fresh"},
+                 {"ins", "insecure-token"},
+                 {"inse", "insecure-token"},
+                 {"insec", "insecure-token"},
+                 {"insecu", "insecure-token"},
+                 {"insecur", "insecure-token"},
                  {"k", "key"},
                  {"ke", "key"},
                  {"r", "replace"},
@@ -394,7 +399,8 @@ static bool is_option(const char *word)
 static bool is_selection(const struct options_spec *spec)
 {
     return strcmp(spec->name, "prefix") == 0 || strcmp(spec->name, "node") == 0 ||
-           strcmp(spec->name, "listen") == 0 || strcmp(spec->name, "allow-checks-to") == 0;
+           strcmp(spec->name, "listen") == 0 || strcmp(spec->name, "allow-checks-to") == 0 ||
+           strcmp(spec->name, "http-name") == 0;
 }
 
 /* Applies the long option that getopt_long() has returned, and sets its bit in o->given. */
@@ -431,6 +437,26 @@ static enum options_action take_option(char **argv, int index, struct options *o
                      redact_url(optarg, shown, sizeof(shown)), spec->help);
     }
     return OPTIONS_RUN;
+}
+
+static uint64_t bit_of_option(const char *name)
+{
+    for (unsigned i = 0; i < options_specs_count; i++) {
+        if (strcmp(options_specs[i].name, name) == 0) {
+            return OPTIONS_BIT(i);
+        }
+    }
+    return 0;
+}
+
+/* Until release 0.6.0, --insecure was short for --insecure-token. It still is, for every command. */
+static void expand_insecure(struct options *o)
+{
+    if (o->gateway.insecure) {
+        o->insecure_token = true;
+        o->given &= ~bit_of_option("insecure");
+        o->given |= bit_of_option("insecure-token");
+    }
 }
 
 /* Reads a word that begins with -h or -V. A text such as "-high" is no request for help. */
@@ -657,6 +683,7 @@ enum options_action options_parse(int argc, char **argv, struct options *ret_opt
         action = parse_words(words.count, words.at, o, ret_why);
     }
     if (action == OPTIONS_RUN) {
+        expand_insecure(o);
         action = check(o, o->given, ret_why);
     }
     if (action == OPTIONS_RUN) {

@@ -170,6 +170,12 @@ static void print_notes(FILE *out, uint64_t commands)
             "the environment of the lock, and names in environment 1.\n",
             out);
     }
+    if ((commands & OPTIONS_BIT(OPTIONS_GATEWAY)) != 0) {
+        (void)fputs(
+            "\nThe gateway runs until SIGTERM or SIGINT, also while the cluster is unavailable.\n"
+            "SIGHUP reads its secret and certificate again. It ignores --timeout.\n",
+            out);
+    }
     if ((commands & OPTIONS_BIT(OPTIONS_NODE_DOWN)) != 0) {
         (void)fputs(
             "\nnode down counts as a release: whoever sends it states that the work of the\n"

@@ -451,7 +451,19 @@ const struct options_spec options_specs[] = {
     {"locate", NULL, ON(GET), NULL, TO(locate),
      "also print the address and the attributes of the\nnode"},
     {"listen", "HOST:PORT", ON(GATEWAY), NULL, TO(gateway.listen),
-     "a loopback address (127.0.0.1:8500)"},
+     "its address (127.0.0.1:8500). Beyond loopback it\nneeds --http-cert and --secret-file, or "
+     "--insecure"},
+    {"http-cert", "FILE", ON(GATEWAY), NULL, TO(gateway.http_cert),
+     "PEM, serve HTTPS with this certificate"},
+    {"http-key", "FILE", ON(GATEWAY), NULL, TO(gateway.http_key),
+     "PEM, its key (default: in the same file)"},
+    {"http-name", "NAMES", ON(GATEWAY), NULL, TO(gateway.http_names),
+     "host names that clients may use, with commas, in\naddition to localhost and that of the "
+     "machine"},
+    {"insecure", NULL, ON(GATEWAY), NULL, TO(gateway.insecure),
+     "listen beyond loopback without TLS or a secret;\nincludes --insecure-token"},
+    {"datacenter", "NAME", ON(GATEWAY), NULL, TO(gateway.datacenter),
+     "the name of the data center (dc1)"},
     {"node-name", "NAME", ON(GATEWAY), NULL, TO(gateway.node_name),
      "the node of its sessions and services; unique for\neach gateway (default: the host name)"},
     {"advertise", "ADDRESS", ON(GATEWAY), NULL, TO(gateway.advertise),
@@ -473,7 +485,8 @@ const struct options_spec options_specs[] = {
      "or "
      "the\nsection [default]); see callsign(1)"},
     {"timeout", "SECONDS", ON_ALL, set_timeout, 0,
-     "for the command, over all endpoints (5; 600 to\nsave or restore); doctor: for each request"},
+     "for the command, over all endpoints (5; 600 to\nsave or restore); doctor: for each "
+     "request;\nthe gateway ignores it"},
     {"token-file", "FILE", ON_ALL, NULL, TO(token_file),
      "file with the bearer token (CALLSIGN_TOKEN_FILE)"},
     {"insecure-token", NULL, ON_ALL, NULL, TO(insecure_token),

@@ -34,6 +34,18 @@ spec:
             exec: {command: [bash, -c, ": </dev/tcp/127.0.0.1/8500"]}
             periodSeconds: 1
             failureThreshold: 30
+          # It has no readiness probe: an outage of callsign would take all pods out of service.
+          livenessProbe:
+            exec:
+              command:
+                - bash
+                - -c
+                - |
+                  exec 3<>/dev/tcp/127.0.0.1/8500
+                  printf 'GET /livez HTTP/1.0\r\n\r\n' >&3
+                  read -r _ status _ <&3
+                  [[ $status = 200 ]]
+            timeoutSeconds: 5
           # It has no CPU limit, because a throttled gateway delays the renewal of sessions.
           resources:
             requests: {cpu: 50m, memory: 32Mi}

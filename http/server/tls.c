@@ -1,3 +1,4 @@
+/* The command links this file too, so it cannot use mem.h: there, that belongs to local mode. */
 #include "http/server/tls.h"
 
 #include <gnutls/crypto.h>
@@ -13,7 +14,6 @@
 
 #include "base/check.h"
 #include "base/file.h"
-#include "base/mem.h"
 
 enum { TICKET_KEY_BYTES = 64, TICKET_LIFE_S = 3600 };
 
@@ -184,9 +184,11 @@ static void explain_one_file(char *errmsg, size_t errmsg_len)
 enum err tls_load(const char *cert_file, const char *key_file, char *errmsg, size_t errmsg_len,
                   struct tls_identity **ret_identity)
 {
-    struct tls_identity *id = mem_zalloc(1, sizeof *id);
-    enum err err = load_chain(id, cert_file, errmsg, errmsg_len);
+    struct tls_identity *id = calloc(1, sizeof *id);
+    enum err err;
 
+    CHECK(id != NULL);
+    err = load_chain(id, cert_file, errmsg, errmsg_len);
     if (err == ERR_OK) {
         err = load_key(id, key_file != NULL ? key_file : cert_file, errmsg, errmsg_len);
         if (err != ERR_OK && key_file == NULL) {

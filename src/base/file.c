@@ -1,3 +1,4 @@
+/* The command links this file too, so it cannot use mem.h: there, that belongs to local mode. */
 #include "file.h"
 
 #include <errno.h>
@@ -12,7 +13,7 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#include "mem.h"
+#include "check.h"
 
 enum { OTHERS_MODE = S_IXGRP | S_IRWXO, SHARED_DIRECTORY_MODE = S_ISGID | S_IRWXG };
 
@@ -26,10 +27,12 @@ static enum err fail(const char *path, const char *why, char *errmsg, size_t err
  * The group can then replace the file, so the right to write it adds nothing. */
 static bool is_in_shared_directory(const char *path, gid_t group)
 {
-    char *copy = mem_string(path);
+    char *copy = strdup(path);
     struct stat st;
-    const int rv = stat(dirname(copy), &st);
+    int rv;
 
+    CHECK(copy != NULL);
+    rv = stat(dirname(copy), &st);
     free(copy);
     if (rv != 0 || st.st_gid != group) {
         return false;
@@ -91,7 +94,8 @@ static const char *read_all(int fd, struct file_content *f)
 {
     ssize_t len;
 
-    f->bytes = mem_alloc(FILE_BYTES_MAX + 2);
+    f->bytes = malloc(FILE_BYTES_MAX + 2);
+    CHECK(f->bytes != NULL);
     len = file_read_up_to(fd, f->bytes, FILE_BYTES_MAX + 1);
     if (len < 0) {
         return strerror(errno);

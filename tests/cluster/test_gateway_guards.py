@@ -55,10 +55,33 @@ def test_clients_need_the_secret_and_no_foreign_site(shared, new_gateway, folder
 
 def test_wrong_options_prevent_the_start(shared, folder):
     for option, value in (("--listen", "0.0.0.0:0"), ("--node-name", "a/b"),
-                          ("--secret-file", folder / "absent")):
+                          ("--secret-file", folder / "absent"), ("--datacenter", "Dc.1"),
+                          ("--datacenter", ""), ("--http-cert", folder / "absent"),
+                          ("--http-key", folder / "absent"), ("--http-name", "http://consul")):
         done = command.callsign("gateway", "--listen", "127.0.0.1:0", option, value,
                                 endpoints=shared)
         assert done.returncode == 2 and option in done.stderr
+
+
+def test_one_protection_is_not_enough_beyond_loopback(shared, folder):
+    for option in "--http-cert", "--secret-file":
+        done = command.callsign("gateway", "--listen", "0.0.0.0:0", option, folder / "absent",
+                                endpoints=shared)
+        assert done.returncode == 2 and "or --insecure" in done.stderr
+
+
+def test_listed_host_names_are_accepted(shared, new_gateway):
+    gateway = new_gateway(shared, "--http-name", "consul,agent.example")
+    for host, status in {"consul:8500": 200, "Agent.Example.": 200, "consul.example": 403}.items():
+        assert gateway.ask("GET", "agent/self", headers={"Host": host}).status == status
+    page = {"Host": "consul:8500", "Origin": "http://consul:3000"}
+    assert gateway.ask("GET", "agent/self", headers=page).status == 403
+
+
+def test_only_the_named_data_center_is_served(shared, new_gateway):
+    gateway = new_gateway(shared, "--datacenter", "eu-west")
+    assert gateway.ask("GET", "kv/absent?dc=eu-west").status == 404
+    assert gateway.ask("GET", "kv/absent?dc=dc1").status == 500
 
 
 def test_blocked_reads_leave_connections_for_renewals(shared, new_gateway):

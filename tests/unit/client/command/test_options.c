@@ -113,6 +113,11 @@ static void options_can_be_shortened(void **state)
     assert_int_equal(parse("get n --token f --insecure-token"), OPTIONS_RUN);
     assert_string_equal(o.token_file, "f");
     assert_true(o.insecure_token);
+    assert_int_equal(parse("get n --insecure"), OPTIONS_RUN);
+    assert_true(o.insecure_token);
+    assert_int_equal(parse("gateway --ins"), OPTIONS_RUN);
+    assert_true(o.insecure_token);
+    assert_false(o.gateway.insecure);
     assert_int_equal(parse("list --p w/"), OPTIONS_RUN);
     assert_string_equal(o.prefix, "w/");
     assert_int_equal(parse("list --pr=w/"), OPTIONS_RUN);
