@@ -9,6 +9,7 @@
 #include <sys/param.h>
 #include <sys/socket.h>
 
+#include "base/clock.h"
 #include "base/thread.h"
 #include "consul/check_guard.h"
 #include "consul/task.h"
@@ -16,9 +17,14 @@
 /* Shorter bodies are read to their end, so that the service sees no broken connection. */
 enum { DISCARDED_BYTES_MAX = 1 << 20 };
 
+enum { REQUESTS_MAX = 10 }; /* in a chain of redirects, as in Consul */
+
 struct check_probe {
     const struct check_guard *guard;
     enum checkup_kind kind;
+    bool follows_redirects;
+    bool is_head;
+    uint64_t deadline_ms; /* for all requests together */
     CURL *curl;
     struct curl_slist *headers;
     pthread_t thread;
@@ -62,11 +68,82 @@ static int on_probe_progress(void *data, curl_off_t to_receive, curl_off_t recei
     return atomic_load(&p->cancelled);
 }
 
+/* The caller frees the result with curl_free(). NULL: the URL is invalid. */
+static char *host_of_url(const char *text)
+{
+    CURLU *url = curl_url();
+    char *host = NULL;
+
+    if (curl_url_set(url, CURLUPART_URL, text, 0) == CURLUE_OK) {
+        (void)curl_url_get(url, CURLUPART_HOST, &host, 0);
+    }
+    curl_url_cleanup(url);
+    return host;
+}
+
+static bool may_forward_headers(const char *from, const char *to)
+{
+    char *old_host = host_of_url(from);
+    char *new_host = host_of_url(to);
+    bool is_same = old_host != NULL && new_host != NULL && strcasecmp(old_host, new_host) == 0;
+    bool loses_tls = strncasecmp(from, "https:", 6) == 0 && strncasecmp(to, "https:", 6) != 0;
+
+    curl_free(old_host);
+    curl_free(new_host);
+    return is_same && !loses_tls;
+}
+
+/* Returns whether the response is a redirect, and the next request is prepared. libcurl can follow
+ * redirects itself, but would send headers such as X-Api-Key to any host. */
+static bool prepare_redirect(const struct check_probe *p)
+{
+    char *from = NULL, *to = NULL;
+    unsigned errors = 0;
+    long status = 0;
+
+    (void)curl_easy_getinfo(p->curl, CURLINFO_RESPONSE_CODE, &status);
+    (void)curl_easy_getinfo(p->curl, CURLINFO_EFFECTIVE_URL, &from);
+    (void)curl_easy_getinfo(p->curl, CURLINFO_REDIRECT_URL, &to);
+    bool asks_for_get = status >= 301 && status <= 303;
+    bool is_redirect = asks_for_get || status == 307 || status == 308;
+
+    if (!is_redirect || from == NULL || to == NULL) {
+        return false;
+    }
+    if (asks_for_get && !p->is_head) {
+        errors |= curl_easy_setopt(p->curl, CURLOPT_HTTPGET, 1L);
+        errors |= curl_easy_setopt(p->curl, CURLOPT_CUSTOMREQUEST, "GET");
+    }
+    if (!may_forward_headers(from, to)) {
+        errors |= curl_easy_setopt(p->curl, CURLOPT_HTTPHEADER, NULL);
+    }
+    errors |= curl_easy_setopt(p->curl, CURLOPT_URL, to);
+    return errors == 0;
+}
+
+static CURLcode perform_requests(struct check_probe *p)
+{
+    for (unsigned i = 0; i < REQUESTS_MAX; i++) {
+        uint64_t now_ms = clock_now_ms();
+        CURLcode code;
+
+        if (now_ms >= p->deadline_ms) {
+            return CURLE_OPERATION_TIMEDOUT;
+        }
+        (void)curl_easy_setopt(p->curl, CURLOPT_TIMEOUT_MS, (long)(p->deadline_ms - now_ms));
+        code = curl_easy_perform(p->curl);
+        if (code != CURLE_OK || !p->follows_redirects || !prepare_redirect(p)) {
+            return code;
+        }
+    }
+    return CURLE_TOO_MANY_REDIRECTS;
+}
+
 static void *run_probe(void *data)
 {
     struct check_probe *p = data;
     struct check_result *r = &p->result;
-    CURLcode code = curl_easy_perform(p->curl);
+    CURLcode code = perform_requests(p);
     long status = 0;
 
     (void)curl_easy_getinfo(p->curl, CURLINFO_RESPONSE_CODE, &status);
@@ -119,7 +196,7 @@ static bool set_request(struct check_probe *p, struct task *t, const struct chec
     errors |= curl_easy_setopt(p->curl, CURLOPT_URL, c->target);
     errors |= curl_easy_setopt(p->curl, CURLOPT_USERAGENT, "Consul Health Check");
     errors |= curl_easy_setopt(p->curl, CURLOPT_CUSTOMREQUEST, c->method);
-    if (strcmp(c->method, "HEAD") == 0) {
+    if (p->is_head) {
         errors |= curl_easy_setopt(p->curl, CURLOPT_NOBODY, 1L);
     } else if (needs_length || c->body[0] != '\0') {
         errors |= curl_easy_setopt(p->curl, CURLOPT_COPYPOSTFIELDS, c->body);
@@ -143,7 +220,6 @@ static bool configure_probe(struct check_probe *p, const struct checkup *c)
     errors |= curl_easy_setopt(p->curl, CURLOPT_PROTOCOLS_STR, "http,https");
     errors |= curl_easy_setopt(p->curl, CURLOPT_PROXY, "");
     errors |= curl_easy_setopt(p->curl, CURLOPT_NOSIGNAL, 1L);
-    errors |= curl_easy_setopt(p->curl, CURLOPT_TIMEOUT_MS, (long)MIN(c->timeout_ms, INT_MAX));
     errors |= curl_easy_setopt(p->curl, CURLOPT_OPENSOCKETFUNCTION, on_probe_socket);
     errors |= curl_easy_setopt(p->curl, CURLOPT_OPENSOCKETDATA, p);
     errors |= curl_easy_setopt(p->curl, CURLOPT_WRITEFUNCTION, on_probe_body);
@@ -173,6 +249,9 @@ struct check_probe *check_probe_new(const struct checkup *c, const struct check_
     }
     p->guard = guard;
     p->kind = c->kind;
+    p->follows_redirects = !c->disable_redirects;
+    p->is_head = strcmp(c->method, "HEAD") == 0;
+    p->deadline_ms = clock_now_ms() + MIN(c->timeout_ms, INT_MAX);
     p->curl = curl_easy_init();
     if (p->curl == NULL || !configure_probe(p, c)) {
         goto release;

@@ -3,7 +3,8 @@
  *
  * Invariants
  *   1. The guard judges each address that is connected, after the host name was resolved.
- *   2. There are no redirects and no proxies. Only the status code of a response is kept.
+ *   2. There are no proxies. Only the status code of a response is kept.
+ *   3. The headers of a check do not follow a redirect to another host, or from HTTPS to HTTP.
  *
  * Threads: each probe has its own, so that a slow name server delays no other check.
  * Memory: a handle of libcurl.

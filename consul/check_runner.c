@@ -44,6 +44,9 @@ static bool run_due_check(struct check_runner *r, struct checkup *c, uint64_t no
 {
     struct check_probe *probe;
 
+    if (c->kind == CHECKUP_MAINTENANCE) {
+        return false;
+    }
     if (c->kind == CHECKUP_TTL) {
         return checkup_update(c, CHECKUP_CRITICAL, "TTL expired", now_ms);
     }

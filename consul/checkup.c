@@ -10,10 +10,15 @@
 /* As in Consul. */
 enum { INTERVAL_MIN_MS = 1000, TIMEOUT_DEFAULT_MS = 10000, DEREGISTER_MIN_MS = 60000 };
 
-#define COMMON_FIELDS                                                                              \
-    "ID CheckID Name Notes Status ServiceID service_id Timeout "                                   \
-    "DeregisterCriticalServiceAfter deregister_critical_service_after "
 #define ALPHANUMERIC "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
+
+/* As in Consul, the options of HTTP have no effect on other kinds. */
+static const char known_fields[] =
+    "ID CheckID Name Notes Status ServiceID service_id TTL TCP HTTP Interval Timeout "
+    "DeregisterCriticalServiceAfter deregister_critical_service_after "
+    "Method Body Header TLSSkipVerify tls_skip_verify DisableRedirects disable_redirects "
+    "SuccessBeforePassing=1 FailuresBeforeWarning=1 FailuresBeforeCritical=1 "
+    "OutputMaxSize=4096 Namespace=default Partition=default";
 
 static const char *const status_names[] = {
     [CHECKUP_CRITICAL] = "critical",
@@ -25,6 +30,7 @@ static const char *const kind_names[] = {
     [CHECKUP_TTL] = "ttl",
     [CHECKUP_HTTP] = "http",
     [CHECKUP_TCP] = "tcp",
+    [CHECKUP_MAINTENANCE] = "maintenance",
 };
 
 enum checkup_status checkup_parse_status(struct task *t, const char *name)
@@ -102,13 +108,13 @@ static void read_http(struct checkup *c, struct fields f)
     struct fields *headers;
     size_t count = fields_members(fields_get(f, "Header"), &headers);
 
-    fields_allow(f, COMMON_FIELDS "HTTP Interval Method Body Header TLSSkipVerify tls_skip_verify "
-                                  "DisableRedirects disable_redirects");
     c->kind = CHECKUP_HTTP;
     c->target = fields_string(fields_get(f, "HTTP"));
     c->method = fields_string(fields_get(f, "Method"));
     c->body = fields_string(fields_get(f, "Body"));
     c->skip_verify = fields_bool(service_spec_field(f, "TLSSkipVerify", "tls_skip_verify"));
+    c->disable_redirects =
+        fields_bool(service_spec_field(f, "DisableRedirects", "disable_redirects"));
     for (size_t i = 0; i < count; i++) {
         read_header(c, headers[i]);
     }
@@ -127,7 +133,6 @@ static void read_tcp(struct checkup *c, struct fields f)
 {
     const char *url;
 
-    fields_allow(f, COMMON_FIELDS "TCP Interval");
     c->kind = CHECKUP_TCP;
     c->target = fields_string(fields_get(f, "TCP"));
     if (c->target[0] == ':') {
@@ -141,19 +146,23 @@ static void read_tcp(struct checkup *c, struct fields f)
 
 static void read_kind(struct checkup *c, struct fields f)
 {
+    bool has_http = !fields_is_empty(fields_get(f, "HTTP"));
+    bool has_tcp = !fields_is_empty(fields_get(f, "TCP"));
+    uint64_t ttl_ms = read_duration_ms(fields_get(f, "TTL"), 1);
+
     c->period_ms = read_duration_ms(fields_get(f, "Interval"), INTERVAL_MIN_MS);
-    if (!fields_is_empty(fields_get(f, "HTTP"))) {
+    if (has_http + has_tcp + (ttl_ms != 0) > 1) {
+        task_fail(f.task, 400, "Invalid check: it must have only one of TTL, HTTP and TCP");
+    } else if (has_http) {
         read_http(c, f);
-    } else if (!fields_is_empty(fields_get(f, "TCP"))) {
+    } else if (has_tcp) {
         read_tcp(c, f);
     } else {
-        /* An unsupported kind is refused by its own field, not by its Interval. */
-        fields_allow(f, COMMON_FIELDS "TTL Interval");
         if (c->period_ms != 0) {
             task_fail(f.task, 400, "Invalid check: Interval needs HTTP or TCP");
         }
         c->kind = CHECKUP_TTL;
-        c->period_ms = read_duration_ms(fields_get(f, "TTL"), 1);
+        c->period_ms = ttl_ms;
     }
     if (c->period_ms == 0) {
         task_fail(f.task, 400, "Invalid check: it needs a TTL, or HTTP or TCP with an Interval");
@@ -167,6 +176,7 @@ bool checkup_parse(struct fields f, struct checkup *ret_check)
     struct fields deregister = service_spec_field(f, "DeregisterCriticalServiceAfter",
                                                   "deregister_critical_service_after");
 
+    fields_allow(f, known_fields);
     read_kind(&c, f);
     c.id = fields_string(fields_get(f, "ID"));
     if (c.id[0] == '\0') {
@@ -188,6 +198,28 @@ bool checkup_parse(struct fields f, struct checkup *ret_check)
     }
     *ret_check = c;
     return true;
+}
+
+struct checkup checkup_for_maintenance(struct task *t, const char *service_id, const char *reason)
+{
+    struct checkup c = {
+        .id = "_node_maintenance",
+        .name = "Node Maintenance Mode",
+        .notes = reason,
+        .service_id = service_id,
+        .kind = CHECKUP_MAINTENANCE,
+        .period_ms = INTERVAL_MIN_MS, /* a saved definition needs one */
+        .state.status = CHECKUP_CRITICAL,
+    };
+
+    if (service_id[0] != '\0') {
+        c.id = task_format(t, "_service_maintenance:%s", service_id);
+        c.name = "Service Maintenance Mode";
+    }
+    if (reason == NULL || reason[0] == '\0') {
+        c.notes = "Maintenance mode is enabled";
+    }
+    return c;
 }
 
 bool checkup_update(struct checkup *c, enum checkup_status status, const char *output,
@@ -224,6 +256,9 @@ static void put_http(struct task *t, const struct checkup *c)
     if (c->skip_verify) {
         text_put_string(&t->out, ",\"TLSSkipVerify\":true");
     }
+    if (c->disable_redirects) {
+        text_put_string(&t->out, ",\"DisableRedirects\":true");
+    }
     text_put_string(&t->out, ",\"Header\":{");
     for (size_t i = 0; i < c->headers_count;) {
         const char *name = c->headers[i].name;
@@ -251,6 +286,7 @@ void checkup_put_definition(struct task *t, const struct checkup *c)
     put_duration(t, "DeregisterCriticalServiceAfter", c->deregister_ms);
     switch (c->kind) {
     case CHECKUP_TTL:
+    case CHECKUP_MAINTENANCE:
         put_duration(t, "TTL", c->period_ms);
         break;
     case CHECKUP_HTTP:
@@ -280,6 +316,11 @@ struct checkup_summary checkup_summarize(const struct checkup *c)
 void checkup_put(struct task *t, const struct checkup_summary *c, const char *node,
                  const struct service_spec *service)
 {
+    static const struct service_spec no_service = {.id = "", .name = ""};
+
+    if (service == NULL) {
+        service = &no_service;
+    }
     task_put_string(t, "{\"Node\":", node);
     task_put_string(t, ",\"CheckID\":", c->id);
     task_put_string(t, ",\"Name\":", c->name);

@@ -227,13 +227,27 @@ bool fields_is_empty(struct fields f)
     return !f.present || is_empty_node(f.doc->nodes, f.node);
 }
 
+static bool is_allowed_member(struct fields member, const char *known)
+{
+    const struct json_doc_node *n = node_of(member);
+
+    if (fields_is_listed(known, member.name) || fields_is_empty(member)) {
+        return true;
+    }
+    if (n->type != JSON_TYPE_STRING && n->type != JSON_TYPE_NUMBER) {
+        return false;
+    }
+    return fields_is_listed(
+        known, task_format(member.task, "%s=%.*s", member.name, (int)n->text.raw_len, n->text.raw));
+}
+
 bool fields_allow(struct fields object, const char *known)
 {
     struct fields *members;
     const size_t count = fields_members(object, &members);
 
     for (size_t i = 0; i < count; i++) {
-        if (!fields_is_listed(known, members[i].name) && !fields_is_empty(members[i])) {
+        if (!is_allowed_member(members[i], known)) {
             return task_fail(object.task, 400, "callsign does not support the field \"%s\"",
                              members[i].name);
         }

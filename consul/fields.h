@@ -50,7 +50,8 @@ uint64_t fields_duration_ns(struct fields f, uint64_t default_ns);
 bool fields_is_empty(struct fields f);
 
 /* Fails with 400 and the name of the first member that is neither empty nor one of `known`, whose
- * names are separated by spaces. Returns false if the task has failed, also earlier. */
+ * names are separated by spaces. NAME=VALUE allows only this string or number. Returns false if the
+ * task has failed, also earlier. */
 bool fields_allow(struct fields object, const char *known);
 
 /* Whether `name` is one of `names`, which are separated by spaces. Ignores case. */

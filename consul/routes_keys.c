@@ -1,18 +1,48 @@
 #include <string.h>
+#include <sys/param.h>
 
 #include "consul/keys.h"
 #include "consul/routes.h"
 #include "consul/txn.h"
+
+/* A read can block on only one spelling of a key, so it returns this often to look at the other. */
+enum { OTHER_SPELLING_MS = 2000 };
 
 static bool has_switch(const struct task *t, const char *name)
 {
     return task_parameter(t, name) != NULL;
 }
 
-/* Consul redirects a path with further slashes to the one without them. */
+/* Only slashes at the start are dropped. Transactions and gateways of 0.6.0 take "a//b" literally,
+ * so a write that turned it into "a/b" would give their lock a second holder. */
 static const char *key_of_path(const struct task *t)
 {
-    return t->rest + strspn(t->rest, "/");
+    const char *key = task_literal_rest(t);
+
+    return key + strspn(key, "/");
+}
+
+static bool has_keys(struct task *t, const char *key, enum keys_scope scope)
+{
+    struct pair_list list;
+
+    if (!keys_read(t, key, scope == KEYS_ONE ? KEYS_ONE : KEYS_OUTLINE, &list)) {
+        return false;
+    }
+    return list.count > 0;
+}
+
+/* Consul redirects a read of "a//b" to "a/b". Returns that key if only it exists. */
+static const char *choose_spelling(struct task *t, const char *literal, enum keys_scope scope)
+{
+    const char *simple = t->rest;
+    bool is_key = simple[0] != '\0' || scope != KEYS_ONE;
+
+    if (strcmp(literal, simple) == 0 || !is_key || has_keys(t, literal, scope)) {
+        return literal;
+    }
+    t->wait_ms = MIN(t->wait_ms, OTHER_SPELLING_MS);
+    return has_keys(t, simple, scope) ? simple : literal;
 }
 
 /* Each key is cut after the first separator that follows the prefix. */
@@ -64,6 +94,10 @@ static void get_keys(struct task *t, void *data)
         scope = KEYS_TREE;
     }
     if (!pair_check_key(t, key, scope != KEYS_ONE)) {
+        return;
+    }
+    key = choose_spelling(t, key, scope);
+    if (t->failed) {
         return;
     }
     if (scope == KEYS_OUTLINE) {

@@ -1,7 +1,9 @@
 #include "consul/service_spec.h"
 
+#include <arpa/inet.h>
 #include <string.h>
 
+#include "consul/store.h"
 #include "consul/task.h"
 
 struct fields service_spec_field(struct fields object, const char *name, const char *alias)
@@ -114,8 +116,13 @@ bool service_spec_allow(struct fields f)
         fields_get(connect, "sidecar_service").present) {
         return task_fail(f.task, 400, "callsign does not support Connect");
     }
+    /* With this address, clients on other hosts would connect to themselves. */
+    if (fields_is_listed("0.0.0.0 :: [::]", fields_string(fields_get(f, "Address")))) {
+        return task_fail(f.task, 400, "Invalid service address: omit Address to use the node's");
+    }
     return fields_allow(f, "ID Name Address Port Tags Meta Weights Check Checks TaggedAddresses "
-                           "tagged_addresses EnableTagOverride enable_tag_override");
+                           "tagged_addresses EnableTagOverride enable_tag_override "
+                           "Namespace=default Partition=default");
 }
 
 bool service_spec_parse(struct fields f, struct service_spec *ret_service)
@@ -164,7 +171,7 @@ void service_spec_put_tags(struct task *t, const char *before, const struct serv
     text_put_string(&t->out, "]");
 }
 
-void service_spec_put_members(struct task *t, const char *prefix, const struct service_spec *s)
+static void put_given_members(struct task *t, const char *prefix, const struct service_spec *s)
 {
     const struct task_block *mark = t->blocks;
 
@@ -193,10 +200,42 @@ void service_spec_put_members(struct task *t, const char *prefix, const struct s
     task_rewind(t, mark);
 }
 
+/* Adds the address and port of the service under this name, unless the client has used it. */
+static void add_default_address(struct task *t, struct service_spec *s, const char *name)
+{
+    struct service_entry *longer = task_alloc(t, (s->addresses_count + 1) * sizeof *longer);
+
+    for (size_t i = 0; i < s->addresses_count; i++) {
+        if (strcmp(s->addresses[i].name, name) == 0) {
+            return;
+        }
+        longer[i] = s->addresses[i];
+    }
+    longer[s->addresses_count++] = (struct service_entry){name, s->address, s->port};
+    s->addresses = longer;
+}
+
+void service_spec_put_members(struct task *t, const char *prefix, const struct service_spec *s)
+{
+    struct service_spec shown = *s;
+    struct in6_addr ip;
+    bool is_ipv4 = inet_pton(AF_INET, s->address, &ip) == 1;
+    bool is_ipv6 = inet_pton(AF_INET6, s->address, &ip) == 1;
+
+    if (is_ipv6 && !IN6_IS_ADDR_V4MAPPED(&ip)) {
+        add_default_address(t, &shown, "lan_ipv6");
+        add_default_address(t, &shown, "wan_ipv6");
+    } else if (is_ipv4 || is_ipv6) {
+        add_default_address(t, &shown, "lan_ipv4");
+        add_default_address(t, &shown, "wan_ipv4");
+    }
+    put_given_members(t, prefix, &shown);
+}
+
 void service_spec_put_definition(struct task *t, const struct service_spec *s)
 {
     task_put_string(t, "{\"Name\":", s->name);
-    service_spec_put_members(t, "", s);
+    put_given_members(t, "", s);
     text_put_string(&t->out, "}");
 }
 
@@ -204,5 +243,6 @@ void service_spec_put(struct task *t, const struct service_spec *s)
 {
     task_put_string(t, "{\"Service\":", s->name);
     service_spec_put_members(t, "", s);
-    text_put_string(&t->out, ",\"Datacenter\":\"" TASK_DATACENTER "\"}");
+    task_put_string(t, ",\"Datacenter\":", t->store->datacenter);
+    text_put_string(&t->out, "}");
 }

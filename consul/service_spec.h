@@ -39,7 +39,7 @@ struct service_spec {
     bool tag_override; /* only reported: no other gateway can change the tags */
 };
 
-/* Fails with 400 if a registration asks for anything that is unsupported. */
+/* Fails with 400 if a registration asks for anything that is unsupported, or has no usable address. */
 bool service_spec_allow(struct fields f);
 
 /* Reads a registration without its checks. Fails with 400 or 413. */
@@ -60,7 +60,8 @@ struct fields service_spec_field(struct fields object, const char *name, const c
 /* Appends `before`, then the tags as an array. */
 void service_spec_put_tags(struct task *t, const char *before, const struct service_spec *s);
 
-/* Appends all members except the name, each after a comma, and with `prefix` before its name. */
+/* Appends all members except the name, each after a comma, and with `prefix` before its name.
+ * As in Consul, an IP address also appears among the tagged addresses. */
 void service_spec_put_members(struct task *t, const char *prefix, const struct service_spec *s);
 
 /* Appends the object that service_spec_parse() reads. */

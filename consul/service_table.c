@@ -1,7 +1,6 @@
 #include "consul/service_table.h"
 
 #include <string.h>
-#include <sys/param.h>
 
 #include "base/clock.h"
 #include "consul/task.h"
@@ -70,12 +69,13 @@ static bool set_service(struct service_table *table, struct task *t, const struc
     return true;
 }
 
-static bool set_check(struct service_table *table, struct task *t, const struct checkup *c)
+bool service_table_set_check(struct service_table *table, struct task *t, const struct checkup *c)
 {
     struct checkup *old = service_table_find_check(table, c->id);
+    bool is_of_node = c->kind == CHECKUP_MAINTENANCE && c->service_id[0] == '\0';
 
-    if (service_table_find(table, c->service_id) == NULL) {
-        return task_fail(t, 400, "ServiceID \"%s\" does not exist", c->service_id);
+    if (!is_of_node && service_table_find(table, c->service_id) == NULL) {
+        return task_fail(t, 404, "ServiceID \"%s\" does not exist", c->service_id);
     }
     if (old != NULL) {
         *old = *c;
@@ -88,14 +88,14 @@ static bool set_check(struct service_table *table, struct task *t, const struct 
     return true;
 }
 
-/* Sets the state of a check that is being registered. */
+/* Sets the state of a check that is being registered or loaded. */
 static void begin_check(const struct service_table *table, struct checkup *c)
 {
     const struct checkup *old = service_table_find_check(table, c->id);
     uint64_t now_ms = clock_now_ms();
 
     c->state.since_ms = now_ms;
-    if (old != NULL && strcmp(old->service_id, c->service_id) == 0) {
+    if (old != NULL) {
         c->state = old->state;
     }
     c->state.probe = NULL;
@@ -164,7 +164,6 @@ bool service_table_register(struct service_table *table, struct fields f, bool r
     struct service_table given;
     struct service_spec s;
 
-    service_spec_allow(f);
     if (!service_spec_parse(f, &s)) {
         return false;
     }
@@ -177,7 +176,7 @@ bool service_table_register(struct service_table *table, struct fields f, bool r
     }
     set_service(table, f.task, &s);
     for (size_t i = 0; i < given.checks_count; i++) {
-        set_check(table, f.task, &given.checks[i]);
+        service_table_set_check(table, f.task, &given.checks[i]);
     }
     return !f.task->failed;
 }
@@ -199,7 +198,7 @@ bool service_table_register_check(struct service_table *table, struct fields f)
         c.id = c.name;
     }
     begin_check(table, &c);
-    return set_check(table, f.task, &c);
+    return service_table_set_check(table, f.task, &c);
 }
 
 void service_table_remove(struct service_table *table, const char *id)
@@ -226,8 +225,6 @@ void service_table_remove_check(struct service_table *table, const char *id)
 
 void service_table_put(struct task *t, const struct service_table *table)
 {
-    uint64_t boot_ms = clock_wall_ms() - clock_now_ms();
-
     task_put_number(t, "{\"Version\":", FORMAT_VERSION);
     for (size_t i = 0; i < table->services_count; i++) {
         text_put_string(&t->out, "}\n{\"Service\":");
@@ -236,28 +233,34 @@ void service_table_put(struct task *t, const struct service_table *table)
     for (size_t i = 0; i < table->checks_count; i++) {
         text_put_string(&t->out, "}\n{\"Check\":");
         checkup_put_definition(t, &table->checks[i]);
-        task_put_number(t, ",\"Due\":", boot_ms + table->checks[i].state.due_ms);
+        task_put_number(t, ",\"Due\":", table->checks[i].state.valid_until_wall_ms);
+        if (table->checks[i].kind == CHECKUP_MAINTENANCE) {
+            text_put_string(&t->out, ",\"Maintenance\":true");
+        }
     }
     text_put_string(&t->out, "}\n{\"End\":true}\n");
 }
 
-/* A restart does not extend a TTL. */
+/* As in Consul, a check begins as critical, because the host may have been down for long. Only an
+ * update that is younger than its TTL still counts, and the client then has a full TTL to renew it. */
 static void read_saved_check(struct service_table *table, struct fields line)
 {
-    uint64_t due_ms = fields_number(fields_get(line, "Due"));
-    uint64_t wall_ms = clock_wall_ms();
     struct checkup c;
 
     if (!checkup_parse(fields_get(line, "Check"), &c)) {
         return;
     }
-    c.state.since_ms = clock_now_ms();
-    if (c.kind == CHECKUP_TTL && due_ms > wall_ms) {
-        c.state.due_ms = c.state.since_ms + MIN(due_ms - wall_ms, c.period_ms);
-    } else if (c.kind == CHECKUP_TTL) {
+    if (fields_bool(fields_get(line, "Maintenance"))) {
+        c.kind = CHECKUP_MAINTENANCE;
+    }
+    if (c.kind == CHECKUP_TTL) {
+        c.state.valid_until_wall_ms = fields_number(fields_get(line, "Due"));
+    }
+    if (c.state.valid_until_wall_ms <= clock_wall_ms()) {
         c.state.status = CHECKUP_CRITICAL;
     }
-    set_check(table, line.task, &c);
+    begin_check(table, &c);
+    service_table_set_check(table, line.task, &c);
 }
 
 /* Returns whether the line is the end mark. */

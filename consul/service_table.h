@@ -8,8 +8,10 @@
  *     {"Check":DEFINITION,"Due":MS}      for each check; a TTL expires MS milliseconds after 1970
  *     {"End":true}                       so that a truncated file is noticed
  *
+ * The line of a check for maintenance also has "Maintenance":true.
+ *
  * Invariants
- *   1. IDs are unique, and the service of each check exists.
+ *   1. IDs are unique, and the service of each check exists. Only maintenance can belong to the node.
  *   2. A failed change leaves the table in an unspecified state, so callers change a copy.
  *
  * Threads: no locks and no I/O. Memory: that of the task.
@@ -42,9 +44,13 @@ struct service_spec *service_table_find(const struct service_table *table, const
 struct checkup *service_table_find_check(const struct service_table *table, const char *id);
 
 /* Add or replace what a client has sent. A check that exists keeps its status. `replace_checks`
- * removes the other checks of the service. Both fail with 400 or 413. */
+ * removes the other checks of the service. Both fail with 400, 404 or 413. The first does not
+ * call service_spec_allow(), because a file of an older release may have what that refuses. */
 bool service_table_register(struct service_table *table, struct fields f, bool replace_checks);
 bool service_table_register_check(struct service_table *table, struct fields f);
+
+/* Adds or replaces a check with its state. Fails with 404 or 413. */
+bool service_table_set_check(struct service_table *table, struct task *t, const struct checkup *c);
 
 /* Removes a service with its checks, or one check. Unknown IDs are ignored. */
 void service_table_remove(struct service_table *table, const char *id);

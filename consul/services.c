@@ -12,7 +12,10 @@
 #include "consul/service_file.h"
 #include "consul/service_publisher.h"
 
-enum { TICK_US = 100000 }; /* the precision of TTLs and intervals */
+enum {
+    TICK_US = 100000,     /* the precision of TTLs and intervals */
+    SAVE_EVERY_MS = 1000, /* renewals of TTLs rewrite the services file at most this often */
+};
 
 struct services {
     struct consul_config config;
@@ -25,6 +28,8 @@ struct services {
     struct task memory; /* of the table */
     struct service_file file;
     struct check_runner runner;
+    bool has_unsaved_status;
+    uint64_t next_save_ms;
     bool stopping;
 };
 
@@ -84,14 +89,16 @@ static bool commit_draft(struct services *s, struct task *t, const struct servic
     return true;
 }
 
-/* A status takes effect even if it cannot be saved. */
-static void save_statuses(const struct services *s)
+/* A status takes effect even if it cannot be saved. The timer then retries. */
+static void save_statuses(struct services *s)
 {
     struct task t;
 
     task_init(&t, NULL);
     service_table_put(&t, &s->table);
-    if (!service_file_write(&s->file, &t, &t.out)) {
+    s->has_unsaved_status = !service_file_write(&s->file, &t, &t.out);
+    s->next_save_ms = clock_now_ms() + SAVE_EVERY_MS;
+    if (t.failed) {
         (void)fprintf(stderr, "callsign: %s\n", text_string(&t.out));
     }
     task_fini(&t);
@@ -148,15 +155,80 @@ static void on_service_register(struct task *t, void *data)
     bool replace_checks = service_spec_switch(t, "replace-existing-checks");
     struct service_table draft = begin_draft(data, t);
 
-    service_table_register(&draft, body, replace_checks);
+    if (service_spec_allow(body)) {
+        service_table_register(&draft, body, replace_checks);
+    }
     finish_draft(data, t, &draft);
+}
+
+/* An ID with doubled slashes has precedence over the one without them. */
+static const struct service_spec *requested_service(struct task *t,
+                                                    const struct service_table *table)
+{
+    const struct service_spec *service = service_table_find(table, task_literal_rest(t));
+
+    if (service == NULL) {
+        service = service_table_find(table, t->rest);
+    }
+    if (service == NULL) {
+        task_fail(t, 404, "Unknown service ID \"%s\": give the ID, not the name", t->rest);
+    }
+    return service;
 }
 
 static void on_service_deregister(struct task *t, void *data)
 {
     struct service_table draft = begin_draft(data, t);
+    const struct service_spec *service = requested_service(t, &draft);
 
-    service_table_remove(&draft, t->rest);
+    if (service != NULL) {
+        service_table_remove(&draft, service->id);
+    }
+    finish_draft(data, t, &draft);
+}
+
+/* Returns the parameter `enable`, which needs a value. */
+static bool read_enable(struct task *t)
+{
+    const char *value = task_parameter(t, "enable");
+
+    if (value == NULL || value[0] == '\0') {
+        return task_fail(t, 400, "Missing value for enable");
+    }
+    return service_spec_switch(t, "enable");
+}
+
+/* The ID "" stands for the node. Maintenance that has already begun keeps its reason. */
+static void set_maintenance(struct service_table *draft, struct task *t, const char *service_id,
+                            bool enable)
+{
+    struct checkup c = checkup_for_maintenance(t, service_id, task_parameter(t, "reason"));
+    const struct checkup *old = service_table_find_check(draft, c.id);
+
+    if (!enable) {
+        service_table_remove_check(draft, c.id);
+    } else if (old == NULL || old->kind != CHECKUP_MAINTENANCE) {
+        service_table_set_check(draft, t, &c);
+    }
+}
+
+static void on_service_maintenance(struct task *t, void *data)
+{
+    bool enable = read_enable(t);
+    struct service_table draft = begin_draft(data, t);
+    const struct service_spec *service = requested_service(t, &draft);
+
+    if (service != NULL) {
+        set_maintenance(&draft, t, service->id, enable);
+    }
+    finish_draft(data, t, &draft);
+}
+
+static void on_node_maintenance(struct task *t, void *data)
+{
+    struct service_table draft = begin_draft(data, t);
+
+    set_maintenance(&draft, t, "", read_enable(t));
     finish_draft(data, t, &draft);
 }
 
@@ -171,8 +243,11 @@ static void on_check_register(struct task *t, void *data)
 
 static struct checkup *requested_check(struct task *t, const struct service_table *table)
 {
-    struct checkup *c = service_table_find_check(table, t->rest);
+    struct checkup *c = service_table_find_check(table, task_literal_rest(t));
 
+    if (c == NULL) {
+        c = service_table_find_check(table, t->rest);
+    }
     if (c == NULL) {
         task_fail(t, 404, "Unknown check ID \"%s\"", t->rest);
     }
@@ -182,11 +257,30 @@ static struct checkup *requested_check(struct task *t, const struct service_tabl
 static void on_check_deregister(struct task *t, void *data)
 {
     struct service_table draft = begin_draft(data, t);
+    const struct checkup *c = requested_check(t, &draft);
 
-    if (requested_check(t, &draft) != NULL) {
-        service_table_remove_check(&draft, t->rest);
+    if (c != NULL) {
+        service_table_remove_check(&draft, c->id);
     }
     finish_draft(data, t, &draft);
+}
+
+/* Returns whether the status has changed. The caller has the mutex. */
+static bool update_ttl_check(struct services *s, struct checkup *c, enum checkup_status status,
+                             const char *output)
+{
+    uint64_t now_ms = clock_now_ms();
+    uint64_t wall_ms = clock_wall_ms();
+    bool has_changed = checkup_update(c, status, output, now_ms);
+    bool is_renewal = !has_changed && c->state.valid_until_wall_ms > wall_ms;
+
+    c->state.valid_until_wall_ms = wall_ms + c->period_ms;
+    if (is_renewal && now_ms < s->next_save_ms) {
+        s->has_unsaved_status = true;
+    } else {
+        save_statuses(s);
+    }
+    return has_changed;
 }
 
 static void report_status(struct services *s, struct task *t, enum checkup_status status,
@@ -203,10 +297,7 @@ static void report_status(struct services *s, struct task *t, enum checkup_statu
     if (c != NULL && c->kind != CHECKUP_TTL) {
         task_fail(t, 400, "The check \"%s\" has no TTL", c->id);
     } else if (c != NULL) {
-        has_changed = checkup_update(c, status, output, clock_now_ms());
-    }
-    if (has_changed) {
-        save_statuses(s);
+        has_changed = update_ttl_check(s, c, status, output);
     }
     pthread_mutex_unlock(&s->mutex);
     if (has_changed) {
@@ -239,6 +330,26 @@ static void on_check_update(struct task *t, void *data)
     if (fields_allow(body, "Status Output")) {
         report_status(data, t, status, output);
     }
+}
+
+static void on_agent_service(struct task *t, void *data)
+{
+    struct services *s = data;
+    const struct service_spec *service;
+
+    pthread_mutex_lock(&s->mutex);
+    service = requested_service(t, &s->table);
+    if (service != NULL) {
+        service_spec_put(t, service);
+    }
+    pthread_mutex_unlock(&s->mutex);
+}
+
+/* Old clients deregister with GET. As a read of an ID, that would get 404, and look like success. */
+static void on_get_instead_of_put(struct task *t, void *data)
+{
+    (void)data;
+    task_fail(t, 405, "method GET not allowed");
 }
 
 static void on_agent_services(struct task *t, void *data)
@@ -279,12 +390,18 @@ static void on_agent_checks(struct task *t, void *data)
 const struct task_route services_routes[] = {
     {"PUT", "agent/service/register", "replace-existing-checks", on_service_register},
     {"PUT", "agent/service/deregister/", "", on_service_deregister},
+    {"PUT", "agent/service/maintenance/", "enable reason", on_service_maintenance},
+    {"PUT", "agent/maintenance", "enable reason", on_node_maintenance},
     {"PUT", "agent/check/register", "", on_check_register},
     {"PUT", "agent/check/deregister/", "", on_check_deregister},
     {"PUT", "agent/check/pass/", "note", on_check_pass},
     {"PUT", "agent/check/warn/", "note", on_check_warn},
     {"PUT", "agent/check/fail/", "note", on_check_fail},
     {"PUT", "agent/check/update/", "", on_check_update},
+    {"GET", "agent/service/register", "", on_get_instead_of_put},
+    {"GET", "agent/service/deregister/", "", on_get_instead_of_put},
+    {"GET", "agent/service/maintenance/", "enable reason", on_get_instead_of_put},
+    {"GET", "agent/service/", "", on_agent_service},
     {"GET", "agent/services", "", on_agent_services},
     {"GET", "agent/checks", "", on_agent_checks},
     {"GET", "catalog/services", "", catalog_get_services},
@@ -314,8 +431,11 @@ static void *run_timer(void *data)
     pthread_mutex_lock(&s->mutex);
     while (!s->stopping) {
         if (check_runner_step(&s->runner, &s->table, clock_now_ms())) {
-            save_statuses(s);
+            s->has_unsaved_status = true;
             service_publisher_wake(s->publisher);
+        }
+        if (s->has_unsaved_status && clock_now_ms() >= s->next_save_ms) {
+            save_statuses(s);
         }
         remove_overdue(s, clock_now_ms());
         if (s->table.checks_count == 0 && s->runner.probes_count == 0) {
@@ -326,8 +446,7 @@ static void *run_timer(void *data)
             pthread_cond_timedwait(&s->changed, &s->mutex, &next);
         }
     }
-    /* Renewals of a TTL were not saved. */
-    if (s->table.checks_count > 0) {
+    if (s->has_unsaved_status) {
         save_statuses(s);
     }
     pthread_mutex_unlock(&s->mutex);

@@ -34,6 +34,7 @@ void task_init(struct task *t, struct store *store)
 {
     *t = (struct task){.store = store,
                        .client_fd = -1,
+                       .literal_path = "",
                        .path = "",
                        .rest = "",
                        .body = "",
@@ -182,6 +183,39 @@ static const char *decode_part(struct task *t, const char *text, size_t len,
     return copy;
 }
 
+/* At a series of "//" and "/./", returns its last slash. Otherwise returns `at`. */
+static const char *skip_empty_segments(const char *at)
+{
+    while (strncmp(at, "//", 2) == 0 || strncmp(at, "/./", 3) == 0) {
+        at = strchr(at + 1, '/');
+    }
+    return at;
+}
+
+/* ".." stays, so that no key or ID can lead to another route. */
+static const char *simplify_path(struct task *t, const char *literal)
+{
+    char *path = task_alloc(t, strlen(literal) + 1);
+    size_t len = 0;
+
+    for (const char *at = literal; *at != '\0'; at++) {
+        at = skip_empty_segments(at);
+        path[len++] = *at;
+    }
+    return path;
+}
+
+const char *task_literal_rest(const struct task *t)
+{
+    const char *last_slash = t->rest - 1; /* of the pattern */
+    const char *literal = t->literal_path;
+
+    for (const char *at = t->path; at < last_slash; at++) {
+        literal = skip_empty_segments(literal) + 1;
+    }
+    return literal + 1;
+}
+
 static void read_blocking(struct task *t)
 {
     const char *index = task_parameter(t, "index");
@@ -209,7 +243,8 @@ bool task_read_target(struct task *t, const char *target)
     if (!uri_split(task_copy(t, target, len), len, &uri)) {
         return task_fail(t, 400, "the URL is malformed");
     }
-    t->path = decode_part(t, uri.path, uri.path_len, uri_decode_path);
+    t->literal_path = decode_part(t, uri.path, uri.path_len, uri_decode_path);
+    t->path = simplify_path(t, t->literal_path);
     while (uri_query_next(&uri, &pair)) {
         struct task_parameter *parameter;
 

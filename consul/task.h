@@ -43,8 +43,9 @@ struct task {
     int client_fd;        /* a blocking read ends when this socket is closed; -1: none */
 
     /* The request. Its strings are UTF-8. */
-    const char *path; /* decoded */
-    const char *rest; /* the path after the pattern of the route */
+    const char *literal_path; /* decoded */
+    const char *path;         /* the same with "/" for each "//" and "/./" */
+    const char *rest;         /* the path after the pattern of the route */
     struct task_parameter parameters[TASK_PARAMETERS_MAX];
     size_t parameters_count;
     const char *body;
@@ -107,6 +108,10 @@ bool task_charge(struct task *t, size_t size);
 
 /* Reads the path and the parameters, including `index` and `wait`. Fails with 400. */
 bool task_read_target(struct task *t, const char *target);
+
+/* Returns `rest` as the client wrote it, for a pattern that ends with "/". Keys and IDs can contain
+ * doubled slashes. */
+const char *task_literal_rest(const struct task *t);
 
 /* The first value of a parameter; NULL: it is absent. */
 const char *task_parameter(const struct task *t, const char *name);
