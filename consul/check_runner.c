@@ -1,6 +1,24 @@
 #include "consul/check_runner.h"
 
 #include "consul/check_probe.h"
+#include "consul/monitor.h"
+
+bool check_runner_record(struct checkup *c, enum checkup_status status, const char *output,
+                         uint64_t now_ms)
+{
+    bool has_changed = checkup_update(c, status, output, now_ms);
+
+    /* A new check is already critical, so its first failure changes no status. */
+    if (status != CHECKUP_PASSING && (has_changed || !c->state.has_failed)) {
+        monitor_note(MONITOR_CHECK_FAILED, "check=%s service=%s status=%s why=%s", LOG_Q(c->id),
+                     LOG_Q(c->service_id), checkup_summarize(c).status, LOG_Q(c->state.output));
+    } else if (status == CHECKUP_PASSING && c->state.has_failed) {
+        monitor_note(MONITOR_CHECK_PASSED, "check=%s service=%s", LOG_Q(c->id),
+                     LOG_Q(c->service_id));
+    }
+    c->state.has_failed = status != CHECKUP_PASSING;
+    return has_changed;
+}
 
 /* NULL: the check was removed or replaced. */
 static struct checkup *check_of(const struct service_table *table, const struct check_probe *probe)
@@ -27,7 +45,7 @@ static bool collect_results(struct check_runner *r, const struct service_table *
         if (c == NULL) {
             check_probe_cancel(probe);
         } else if (result != NULL) {
-            has_changed |= checkup_update(c, result->status, result->output, now_ms);
+            has_changed |= check_runner_record(c, result->status, result->output, now_ms);
             c->state.probe = NULL;
         }
         if (result == NULL) {
@@ -48,14 +66,15 @@ static bool run_due_check(struct check_runner *r, struct checkup *c, uint64_t no
         return false;
     }
     if (c->kind == CHECKUP_TTL) {
-        return checkup_update(c, CHECKUP_CRITICAL, "TTL expired", now_ms);
+        return check_runner_record(c, CHECKUP_CRITICAL, "TTL expired", now_ms);
     }
     if (c->state.probe != NULL || r->probes_count == SERVICE_TABLE_CHECKS_MAX) {
         return false;
     }
     probe = check_probe_new(c, &r->guard);
     if (probe == NULL) {
-        return checkup_update(c, CHECKUP_CRITICAL, "The gateway lacks memory or threads", now_ms);
+        return check_runner_record(c, CHECKUP_CRITICAL, "The gateway lacks memory or threads",
+                                   now_ms);
     }
     r->probes[r->probes_count++] = probe;
     c->state.probe = probe;

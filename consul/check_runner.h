@@ -16,6 +16,10 @@ struct check_runner {
     size_t probes_count;
 };
 
+/* Records a result, and logs a failure or a recovery. Returns whether the status has changed. */
+bool check_runner_record(struct checkup *c, enum checkup_status status, const char *output,
+                         uint64_t now_ms);
+
 /* Does not block. Returns whether a status has changed. */
 bool check_runner_step(struct check_runner *r, const struct service_table *table, uint64_t now_ms);
 

@@ -14,7 +14,7 @@ static bool has_switch(const struct task *t, const char *name)
 }
 
 /* Only slashes at the start are dropped. Transactions and gateways of 0.6.0 take "a//b" literally,
- * so a write that turned it into "a/b" would give their lock a second holder. */
+ * so an acquire that turned it into "a/b" would give their lock a second holder. */
 static const char *key_of_path(const struct task *t)
 {
     const char *key = task_literal_rest(t);
@@ -32,7 +32,7 @@ static bool has_keys(struct task *t, const char *key, enum keys_scope scope)
     return list.count > 0;
 }
 
-/* Consul redirects a read of "a//b" to "a/b". Returns that key if only it exists. */
+/* Consul redirects "a//b" to "a/b". Returns that key if only it exists. */
 static const char *choose_spelling(struct task *t, const char *literal, enum keys_scope scope)
 {
     const char *simple = t->rest;
@@ -124,7 +124,14 @@ static void run_operation(struct task *t, struct txn_op *op)
 {
     struct txn txn = {.ops = op, .count = 1};
 
-    if (!pair_check_key(t, op->key, false) || !txn_run(t, &txn)) {
+    if (!pair_check_key(t, op->key, false)) {
+        return;
+    }
+    /* A client changes the value that it has read. Locks and deletions never move to another key. */
+    if (op->verb == TXN_SET || op->verb == TXN_CAS) {
+        op->key = choose_spelling(t, op->key, KEYS_ONE);
+    }
+    if (t->failed || !txn_run(t, &txn)) {
         return;
     }
     if (op->bad_session) {

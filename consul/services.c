@@ -1,6 +1,5 @@
 #include "consul/services.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/clock.h"
@@ -9,6 +8,7 @@
 #include "consul/catalog_entry.h"
 #include "consul/check_runner.h"
 #include "consul/config.h"
+#include "consul/monitor.h"
 #include "consul/service_file.h"
 #include "consul/service_publisher.h"
 
@@ -54,6 +54,17 @@ static bool entries_fit(const struct services *s, struct task *t, const struct s
     return !t->failed;
 }
 
+static bool write_services_file(const struct services *s, struct task *t,
+                                const struct text_buf *text)
+{
+    if (!service_file_write(&s->file, t, text)) {
+        monitor_begin(MONITOR_SERVICES_FILE_FAILED, text_string(&t->out));
+        return false;
+    }
+    monitor_end(MONITOR_SERVICES_FILE_FAILED);
+    return true;
+}
+
 /* Saves the draft, and makes it the table. Parsing its text gives the table its own memory, and
  * shows that the next start can read the file. */
 static bool commit_draft(struct services *s, struct task *t, const struct service_table *draft)
@@ -71,7 +82,7 @@ static bool commit_draft(struct services *s, struct task *t, const struct servic
     } else if (!service_table_parse(&memory, text_string(&text.out), text.out.len, &table)) {
         task_fail_as(t, &memory);
     } else {
-        service_file_write(&s->file, t, &text.out);
+        write_services_file(s, t, &text.out);
     }
     task_fini(&text);
     if (t->failed) {
@@ -96,11 +107,8 @@ static void save_statuses(struct services *s)
 
     task_init(&t, NULL);
     service_table_put(&t, &s->table);
-    s->has_unsaved_status = !service_file_write(&s->file, &t, &t.out);
+    s->has_unsaved_status = !write_services_file(s, &t, &t.out);
     s->next_save_ms = clock_now_ms() + SAVE_EVERY_MS;
-    if (t.failed) {
-        (void)fprintf(stderr, "callsign: %s\n", text_string(&t.out));
-    }
     task_fini(&t);
 }
 
@@ -111,17 +119,19 @@ static void remove_overdue(struct services *s, uint64_t now_ms)
         struct checkup *c = &s->table.checks[i];
         bool is_counting = c->deregister_ms != 0 && c->state.status == CHECKUP_CRITICAL;
         struct service_table draft;
+        const char *id;
         struct task t;
 
         if (!is_counting || now_ms < c->state.since_ms + c->deregister_ms) {
             continue;
         }
-        (void)fprintf(stderr, "callsign: deregistering the critical service %s\n", c->service_id);
         task_init(&t, NULL);
         draft = service_table_copy(&t, &s->table);
-        service_table_remove(&draft, c->service_id);
-        if (!commit_draft(s, &t, &draft)) {
-            (void)fprintf(stderr, "callsign: %s\n", text_string(&t.out));
+        id = task_format(&t, "%s", c->service_id); /* the commit frees the old table */
+        service_table_remove(&draft, id);
+        if (commit_draft(s, &t, &draft)) {
+            monitor_note(MONITOR_SERVICE_DEREGISTERED, "service=%s", LOG_Q(id));
+        } else {
             c->state.since_ms = now_ms;
         }
         task_fini(&t);
@@ -271,7 +281,7 @@ static bool update_ttl_check(struct services *s, struct checkup *c, enum checkup
 {
     uint64_t now_ms = clock_now_ms();
     uint64_t wall_ms = clock_wall_ms();
-    bool has_changed = checkup_update(c, status, output, now_ms);
+    bool has_changed = check_runner_record(c, status, output, now_ms);
     bool is_renewal = !has_changed && c->state.valid_until_wall_ms > wall_ms;
 
     c->state.valid_until_wall_ms = wall_ms + c->period_ms;
@@ -424,6 +434,17 @@ static struct pair_list get_entries(struct task *t, void *data)
     return entries;
 }
 
+static void set_gauges(const struct service_table *table)
+{
+    size_t critical = 0;
+
+    for (size_t i = 0; i < table->checks_count; i++) {
+        critical += table->checks[i].state.status == CHECKUP_CRITICAL;
+    }
+    monitor_set(MONITOR_SERVICES, table->services_count);
+    monitor_set(MONITOR_CHECKS_CRITICAL, critical);
+}
+
 static void *run_timer(void *data)
 {
     struct services *s = data;
@@ -438,6 +459,7 @@ static void *run_timer(void *data)
             save_statuses(s);
         }
         remove_overdue(s, clock_now_ms());
+        set_gauges(&s->table);
         if (s->table.checks_count == 0 && s->runner.probes_count == 0) {
             pthread_cond_wait(&s->changed, &s->mutex);
         } else {
