@@ -123,6 +123,7 @@ static int run(const struct options *o)
     }
     if (o->command == OPTIONS_GATEWAY) {
         config.timeout_ms = GATEWAY_TIMEOUT_MS;
+        config.on_trouble = gateway_on_trouble;
     }
     if (o->ca_file != NULL) {
         ca_file_follow_replica(o->ca_file);
@@ -227,6 +228,9 @@ int main(int argc, char **argv)
     action = options_parse(argc, argv, &options, why);
     if (action == OPTIONS_RUN && options.command == OPTIONS_LEAD) {
         run_signals_init(); /* a reload may arrive while the settings are read */
+    }
+    if (action == OPTIONS_RUN && options.command == OPTIONS_GATEWAY) {
+        gateway_defer_reloads();
     }
     if (action == OPTIONS_RUN && options.command == OPTIONS_SANDBOX) {
         (void)snprintf(why, sizeof(why),
