@@ -12,7 +12,7 @@ enum { GATEWAY_TIMEOUT_MS = 3500 }; /* the timeout that the handle must have */
 
 struct consul_config;
 
-/* Keeps SIGHUP pending until the gateway serves. Call it as early as possible, in the main thread. */
+/* Keeps SIGHUP pending until the gateway serves. Call it early, in the main thread. */
 void gateway_defer_reloads(void);
 
 /* The handle's `on_trouble`: logs that the watch of the cluster fails, or works again. */

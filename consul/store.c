@@ -210,7 +210,7 @@ void store_check_cluster(struct store *s)
         monitor_end(MONITOR_CLUSTER_LOST);
         monitor_end(MONITOR_TOKEN_REFUSED);
     } else if (is_denial(&answer)) {
-        monitor_end(MONITOR_CLUSTER_LOST);
+        /* A single replica refuses a token, so this says nothing about the majority. */
         monitor_begin(MONITOR_TOKEN_REFUSED, answer.message);
     } else {
         monitor_begin(MONITOR_CLUSTER_LOST, answer.message);
