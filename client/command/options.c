@@ -449,7 +449,7 @@ static uint64_t bit_of_option(const char *name)
     return 0;
 }
 
-/* Until release 0.6.0, --insecure was short for --insecure-token. It still is, for every command. */
+/* Until release 0.6.0, --insecure was short for --insecure-token. It keeps that effect. */
 static void expand_insecure(struct options *o)
 {
     if (o->gateway.insecure) {
