@@ -43,7 +43,7 @@ def read_stale(gateway, path, status=200):
 def test_only_stale_reads_succeed_without_a_majority(trio, gateway, new_gateway, fault):
     session = gateway.session()
     gateway.put("app/large", LARGE)
-    gateway.call("PUT", "agent/service/register", {"Name": "web"})
+    assert gateway.ask("PUT", "agent/service/register", {"Name": "web"}).status == 200
     eventually("it is published", lambda: gateway.call("GET", "health/service/web?passing"))
     assert gateway.ask("GET", "kv/app/limit?stale").headers["X-Consul-KnownLeader"] == "true"
     lost = lose_majority(trio, fault)
