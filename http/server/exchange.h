@@ -94,9 +94,10 @@ struct exchange_host {
     struct service_addresses addresses; /* see member_list_refresh() */
     uint64_t addresses_changes;         /* service_addresses_changes() of that copy */
 
-    size_t held_bytes;    /* reserved for bodies and responses (exchange_budget.h) */
-    bool draining;        /* requests that need the core are refused */
-    bool unflushed;       /* requests were submitted: call service_flush() */
+    size_t held_bytes;                /* reserved for bodies and responses (exchange_budget.h) */
+    const struct exchange *overtaker; /* the stale read that has passed the queue for memory */
+    bool draining;                    /* requests that need the core are refused */
+    bool unflushed;                   /* requests were submitted: call service_flush() */
     bool again;           /* libmicrohttpd has work that no socket announces: call MHD_run() */
     unsigned unsuspended; /* exchanges in WAIT whose connections are not suspended */
     unsigned live;        /* exchanges that libmicrohttpd refers to */

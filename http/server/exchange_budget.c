@@ -244,7 +244,7 @@ static bool reserve(struct exchange *x, size_t bytes, bool for_body)
     const struct exchange_host *h = x->host;
     size_t max = h->config->held_bytes_max;
 
-    if (!for_body) {
+    if (!for_body && h->overtaker != x) {
         max -= max / BODIES_PART;
     }
     if (route_get(x->route)->kind != ROUTE_ADMIN) {
@@ -268,6 +268,21 @@ bool exchange_budget_for_answer(struct exchange *x)
                    false);
 }
 
+bool exchange_budget_overtake(struct exchange *x)
+{
+    struct exchange_host *h = x->host;
+
+    if (h->overtaker != NULL || x->request.consistency != SERVICE_STALE) {
+        return false;
+    }
+    h->overtaker = x;
+    if (!exchange_budget_for_answer(x)) {
+        h->overtaker = NULL;
+        return false;
+    }
+    return true;
+}
+
 void exchange_budget_settle(struct exchange *x)
 {
     if (x->out.capacity > EXCHANGE_POOL_ANSWER_KEPT) {
@@ -280,4 +295,7 @@ void exchange_budget_settle(struct exchange *x)
 void exchange_budget_return(struct exchange *x)
 {
     set_reservation(x, 0);
+    if (x->host->overtaker == x) {
+        x->host->overtaker = NULL;
+    }
 }

@@ -11,6 +11,8 @@
  *   2. A sixteenth of that is left to the routes of operators, so that lists cannot block metrics
  *      and the state of the cluster.
  *   3. A quarter of it is left to bodies, so that lists cannot block batches.
+ *      One stale read at a time may use it too: in an outage, the lists that wait for a majority
+ *      keep all the rest.
  *   4. A reservation ends when its exchange is released, on every path. If the client has gone
  *      while the core works on the request, the reservation lasts until the core has answered.
  *
@@ -33,6 +35,9 @@ size_t exchange_budget_needed(const struct exchange *x);
 
 /* Reserves x->answer_budget bytes for the response. Returns false if they are not free now. */
 bool exchange_budget_for_answer(struct exchange *x);
+
+/* The same for a stale read that passes the others (invariant 3). False for other requests. */
+bool exchange_budget_overtake(struct exchange *x);
 
 /* Whether one more entry, node or value fits into the memory reserved for the text of a page. A
  * full page of names without escapes always fits; with many escapes a page has fewer entries, but

@@ -87,6 +87,10 @@ void exchange_core_ask(struct exchange *x)
         hand_over(x);
         return;
     }
+    if (exchange_budget_overtake(x)) {
+        hand_over(x);
+        return;
+    }
     x->expires_ms = h->conns.now_ms + timeout_ms / BUDGET_WAIT_DIVISOR;
     list_push_back(&h->unreserved, &x->link);
 }
@@ -139,6 +143,19 @@ void exchange_core_take(struct exchange_host *h, struct list *ret_answered)
     }
 }
 
+static void admit_stale_read(struct exchange_host *h)
+{
+    for (struct list *at = h->unreserved.next; at != &h->unreserved; at = at->next) {
+        struct exchange *x = LIST_ENTRY(at, struct exchange, link);
+
+        if (x->expires_ms > h->conns.now_ms && exchange_budget_overtake(x)) {
+            list_remove(&x->link);
+            hand_over(x);
+            return;
+        }
+    }
+}
+
 void exchange_core_admit(struct exchange_host *h)
 {
     while (!list_empty(&h->unreserved) && !exchange_core_is_full(h)) {
@@ -147,6 +164,7 @@ void exchange_core_admit(struct exchange_host *h)
         /* After a pause of this process the client may have given up. So an expired request is not
          * submitted, and request_expire() refuses it. */
         if (x->expires_ms <= h->conns.now_ms || !exchange_budget_for_answer(x)) {
+            admit_stale_read(h);
             return;
         }
         list_remove(&x->link);

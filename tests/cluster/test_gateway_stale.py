@@ -51,6 +51,7 @@ def test_only_stale_reads_succeed_without_a_majority(trio, gateway, new_gateway,
     strict = ["kv/app/limit", "kv/absent", "health/service/web", f"session/info/{session}?stale"]
     with ThreadPoolExecutor(100) as pool:
         refused = [pool.submit(gateway.ask, "GET", path) for path in strict]
+        # These take all calls of the gateway, and all memory of the replica for responses.
         refused += [pool.submit(gateway.ask, "GET", f"kv/{n}?recurse") for n in range(80)]
         for reader in gateway, new_gateway(trio):
             assert read_stale(reader, "kv/app/limit?raw&stale").body == b"5"
