@@ -1,17 +1,22 @@
 /*
- * catalog.h - the handlers of the routes that read the services of all gateways. They can block,
- * and do not use `data`.
+ * catalog.h - the routes that read the nodes, services and checks of all gateways.
  *
  * Threads: any. Memory: that of the task.
  */
 #ifndef CALLSIGN_CONSUL_CATALOG_H
 #define CALLSIGN_CONSUL_CATALOG_H
 
-struct task;
+#include "consul/task.h"
 
-void catalog_get_services(struct task *t, void *data); /* catalog/services */
-void catalog_get_service(struct task *t, void *data);  /* catalog/service/NAME */
-void catalog_get_health(struct task *t, void *data);   /* health/service/NAME */
-void catalog_get_checks(struct task *t, void *data);   /* health/checks/NAME */
+/* The `data` of the routes. It borrows both. */
+struct catalog {
+    struct catalog_cache *cache;
+    struct service_publisher *publisher;
+};
+
+extern const struct task_route catalog_routes[];
+
+/* Appends a node, as agent/members and agent/self show it. */
+void catalog_put_member(struct task *t, const char *name, const char *address, bool is_alive);
 
 #endif

@@ -11,6 +11,7 @@
 #include "base/clock.h"
 #include "base/list.h"
 #include "base/thread.h"
+#include "consul/catalog_entry.h"
 #include "consul/indexes.h"
 #include "consul/plan.h"
 #include "consul/records.h"
@@ -35,6 +36,7 @@ struct changes_entry {
     uint64_t revision;
     char *key;        /* NULL: all names of the node */
     uint64_t node_id; /* the node that has lost the name; 0: the key itself has changed */
+    bool is_rewrite;  /* the value was set; a change of its note has an entry of its own */
 };
 
 struct changes_waiter {
@@ -62,6 +64,7 @@ struct changes {
     pthread_t thread;
     unsigned waiters_max;
     struct indexes *indexes;
+    atomic_uint epoch;
 
     pthread_mutex_t lock; /* for all that follows */
     pthread_cond_t wanted;
@@ -88,6 +91,9 @@ static bool has_key(const struct changes_view *view, const char *key)
 
 static bool concerns(const struct changes_entry *e, const struct changes_view *view)
 {
+    if (e->is_rewrite && view->ignores_rewrites) {
+        return false;
+    }
     if (e->key != NULL && !has_key(view, e->key)) {
         return false;
     }
@@ -152,18 +158,25 @@ static void log_entry(struct changes *c, struct changes_entry entry)
     }
 }
 
-/* A change of a note counts as one of its key. Parts change nothing that clients see. */
+/* A change of a note counts as one of its key. So does the removal of the kept copy of
+ * an entry of the catalog. Parts, and writes of such copies, change nothing that clients see. */
 static void log_key(struct changes *c, const struct callsign_event *e, uint64_t node_id)
 {
     const char *key = e->entry.name;
     const size_t len = strcspn(key, PAIR_NOTE);
+    const bool is_copy = pair_is_below(key, CATALOG_KEPT_PREFIX);
+    const size_t skipped = is_copy ? strlen(CATALOG_KEPT_PREFIX) - strlen(PAIR_HIDDEN) : 0;
     struct changes_entry entry = {.revision = e->revision, .node_id = node_id};
 
-    if (strlen(key) > len + 1) {
+    if (strlen(key) > len + 1 || (is_copy && e->kind == CALLSIGN_EVENT_SET)) {
         return;
     }
-    entry.key = strndup(key, len);
+    entry.is_rewrite = e->kind == CALLSIGN_EVENT_SET && key[len] == '\0';
+    entry.key = strndup(key + skipped, len - skipped);
     CHECK(entry.key != NULL);
+    if (is_copy) {
+        entry.key[0] = PAIR_HIDDEN[0];
+    }
     log_entry(c, entry);
 }
 
@@ -176,11 +189,12 @@ static void log_event(struct changes *c, const struct callsign_event *e)
     if (is_value || (is_session && !e->has_previous)) {
         log_key(c, e, 0);
     } else if (is_session) {
-        log_entry(c, (struct changes_entry){e->revision, NULL, e->previous_node_id});
+        log_entry(c,
+                  (struct changes_entry){.revision = e->revision, .node_id = e->previous_node_id});
     } else if (is_name && e->has_previous) {
         log_key(c, e, e->previous_node_id);
     } else if (e->kind == CALLSIGN_EVENT_NODE_DOWN && e->removed > 0) {
-        log_entry(c, (struct changes_entry){e->revision, NULL, e->node_id});
+        log_entry(c, (struct changes_entry){.revision = e->revision, .node_id = e->node_id});
     }
 }
 
@@ -255,6 +269,7 @@ static void watch_once(struct changes *c)
     }
     (void)pthread_mutex_lock(&c->lock);
     c->watching = false;
+    c->epoch++;
     wake_all(c, &t, false);
     task_fini(&t);
 }
@@ -343,6 +358,51 @@ void changes_probe(struct task *t)
     if (has_waiters && !has_majority) {
         probe_any_replica(c);
     }
+}
+
+/* --- Changes since a read ----------------------------------------------------- */
+
+uint64_t changes_epoch(const struct changes *c)
+{
+    return c->epoch;
+}
+
+static void add_rewrite(struct task *t, struct changes_rewrites *r, const char *key)
+{
+    for (size_t i = 0; i < r->count; i++) {
+        if (strcmp(r->keys[i], key) == 0) {
+            return;
+        }
+    }
+    r->keys = task_grow(t, r->keys, r->count, sizeof(*r->keys));
+    r->keys[r->count++] = task_copy(t, key, strlen(key));
+}
+
+bool changes_find_rewrites(struct task *t, const struct changes_view *view,
+                           struct changes_rewrites *ret_rewrites)
+{
+    struct changes *c = t->store->changes;
+    bool is_complete;
+
+    (void)pthread_mutex_lock(&c->lock);
+    *ret_rewrites = (struct changes_rewrites){.revision = MAX(view->revision, c->reached)};
+    is_complete = c->watching && view->revision >= c->floor;
+    for (uint64_t back = 1; is_complete && back <= MIN(c->logged, LOG_SIZE); back++) {
+        const struct changes_entry *e = &c->log[(c->logged - back) % LOG_SIZE];
+
+        if (e->revision <= view->revision) {
+            break;
+        }
+        if (!concerns(e, view)) {
+            continue;
+        }
+        is_complete = e->is_rewrite && e->revision <= c->reached;
+        if (is_complete) {
+            add_rewrite(t, ret_rewrites, e->key);
+        }
+    }
+    (void)pthread_mutex_unlock(&c->lock);
+    return is_complete;
 }
 
 /* --- Blocking reads ----------------------------------------------------------- */
@@ -434,6 +494,7 @@ static void await_change(struct task *t, struct changes_reader *r, const struct 
         w.after = MIN(t->after, view->revision);
     }
     task_rewind(t, mark);
+    text_fini(&t->out);
     block_waiter(&w, MAX(r->end_ms, now_ms) - now_ms);
     free(nodes);
     task_extend(t);
@@ -452,10 +513,11 @@ static void await_change(struct task *t, struct changes_reader *r, const struct 
 static struct indexes_result result_of_view(struct task *t, const struct changes_view *view)
 {
     const char *separator = view->separator != NULL ? view->separator : "";
+    const char *query = view->query != NULL ? view->query : "";
 
     return (struct indexes_result){
         .task = t,
-        .query = task_format(t, "%d %s\n%s", view->is_prefix, separator, view->key),
+        .query = task_format(t, "%d %s\n%s\n%s", view->is_prefix, separator, view->key, query),
         .fingerprint = view->fingerprint,
         .revision = view->revision,
         .modified = view->modified,
@@ -545,6 +607,7 @@ bool changes_read(struct task *t, void *data, changes_read_cb read)
             return task_fail(t, 500, "No cluster leader: the remaining replica has no data");
         }
         if (view.revision == 0) {
+            text_clear(&t->out);
             (void)plan_first_revision(t);
             continue;
         }

@@ -31,7 +31,17 @@ struct changes_view {
     uint64_t modified;     /* the highest index of what was found; 0: nothing was found */
     uint64_t *nodes;       /* those of the sessions on which the result depends */
     size_t nodes_count;
-    bool any_node; /* it depends on all sessions */
+    bool any_node;         /* it depends on all sessions */
+    bool ignores_rewrites; /* it does not depend on values that are set without their note */
+    const char
+        *query; /* tells reads of one key apart, if their results differ; NULL: they do not */
+};
+
+/* The keys whose value was set without its note, up to a revision. Each appears once. */
+struct changes_rewrites {
+    const char **keys;
+    size_t count;
+    uint64_t revision;
 };
 
 /* Reads, and fills in the view, which is zeroed. */
@@ -42,9 +52,18 @@ struct changes *changes_start(struct store *store, unsigned waiters_max);
 void changes_stop(struct changes *c);
 
 /* Carries out a read with Consul's rules for `index` and `wait`, and sets t->index. It may call
- * `read` several times, and frees the memory of all but the last. Fails with 429 if too many reads
+ * `read` several times, and frees the memory and the output of all but the last. Fails with 429 if too many reads
  * are blocked. */
 bool changes_read(struct task *t, void *data, changes_read_cb read);
+
+/* Finds the rewrites that concern the view after its revision. Returns false if there were other
+ * changes too, or if the log cannot tell. */
+bool changes_find_rewrites(struct task *t, const struct changes_view *view,
+                           struct changes_rewrites *ret_rewrites);
+
+/* Counts the watches that have ended. A revision from another epoch may belong to a history that
+ * a restore or a rebuild has replaced. */
+uint64_t changes_epoch(const struct changes *c);
 
 /* If reads are blocked, checks that the cluster works, and otherwise fails them. The watch alone
  * would notice an outage too late. Also notices the end of an outage. Call it every CHANGES_PROBE_MS. */

@@ -10,6 +10,7 @@
 
 #include "base/utf8.h"
 #include "consul/cache.h"
+#include "consul/catalog.h"
 #include "consul/changes.h"
 #include "consul/config.h"
 #include "consul/convoy.h"
@@ -146,6 +147,7 @@ static void serve_clients(struct task *t, struct front_server *front, struct con
         {routes_of_sessions, upkeep},
         {routes_of_agent, config},
         {services_routes, services},
+        {catalog_routes, services_catalog(services)},
         {NULL, NULL},
     };
     const int host_len = (int)(strrchr(config->listen, ':') - config->listen);

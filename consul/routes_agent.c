@@ -1,3 +1,4 @@
+#include "consul/catalog.h"
 #include "consul/config.h"
 #include "consul/records.h"
 #include "consul/routes.h"
@@ -41,12 +42,8 @@ static void get_self(struct task *t, void *data)
     text_put_string(&t->out, ",\"ACLsEnabled\":false,\"ConnectEnabled\":false,\"GRPCPort\":-1,"
                              "\"GRPCTLSPort\":-1,\"DNSPort\":-1,\"DNSAddrs\":[]}");
 
-    task_put_string(t, ",\"Member\":{\"Name\":", config->node_name);
-    task_put_string(t, ",\"Addr\":", config->advertise);
-    task_put_string(t, ",\"Tags\":{\"role\":\"node\",\"segment\":\"\",\"dc\":", config->datacenter);
-    text_put_string(&t->out,
-                    "},\"Port\":8301,\"Status\":1,\"ProtocolMin\":1,\"ProtocolMax\":5,"
-                    "\"ProtocolCur\":2,\"DelegateMin\":2,\"DelegateMax\":5,\"DelegateCur\":4}");
+    text_put_string(&t->out, ",\"Member\":");
+    catalog_put_member(t, config->node_name, config->advertise, true);
     text_put_string(&t->out, ",\"Stats\":{},\"Meta\":{}}");
 }
 

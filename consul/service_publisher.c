@@ -1,31 +1,48 @@
 #include "consul/service_publisher.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/clock.h"
 #include "base/thread.h"
 #include "consul/catalog_entry.h"
+#include "consul/catalog_store.h"
 #include "consul/keys.h"
+#include "consul/monitor.h"
+#include "consul/records.h"
 #include "consul/session.h"
 #include "consul/store.h"
 #include "consul/task.h"
-#include "consul/txn.h"
 
-enum { RETRY_US = 1000000, CLIENT_WAIT_US = 2000000 };
+enum {
+    RETRY_MS = 1000,
+    CLIENT_WAIT_US = 2000000,
+    RIVAL_CERTAIN_MS =
+        2 * SESSION_OVERDUE_MS + 1000, /* one election does not explain renewals this long */
+};
 
 struct service_publisher {
     struct store *store;
     service_publisher_cb get_wanted;
     void *data;
     pthread_t thread;
-    struct session session; /* belongs to the thread; its id is "" if there is none */
+    atomic_bool is_dormant;   /* the node is not published yet */
+    atomic_bool is_requested; /* a client asks for it */
+
+    /* These belong to the thread. */
+    struct session session;      /* its id is "" if there is none */
+    bool may_have_leftovers;     /* entries of an earlier gateway with this node name */
+    char rival[SESSION_ID_SIZE]; /* holds such entries, and still appears to be renewed; "": none */
+    uint64_t rival_since_ms;
+    bool is_displaced; /* in this round, a newer session has one of our keys */
 
     pthread_mutex_t mutex; /* for the members below */
     pthread_cond_t changed;
     uint64_t reported; /* counts changes */
     uint64_t covered;  /* its value at the start of the last finished round */
+    bool needs_round;
+    struct pair update; /* the only change that waits; its key is NULL if there is none */
+    struct task update_memory;
     bool failing;
     bool stopping;
 };
@@ -33,8 +50,8 @@ struct service_publisher {
 struct unwanted_keys {
     struct task *task;
     const struct pair_list *wanted;
-    const char **keys;
-    size_t count;
+    const char *session;
+    struct pair_selection entries;
 };
 
 static bool ensure_session(struct service_publisher *p, struct task *t)
@@ -53,41 +70,43 @@ static bool ensure_session(struct service_publisher *p, struct task *t)
         return false;
     }
     p->session = created;
+    p->may_have_leftovers = true;
     return true;
 }
 
-/* Deletes the entry if our session holds it. */
-static bool withdraw_entry(const struct service_publisher *p, struct task *t, const char *key)
-{
-    struct txn_op ops[] = {
-        {.verb = TXN_CHECK_SESSION, .key = key, .bytes = "", .session = p->session.id},
-        {.verb = TXN_DELETE, .key = key, .bytes = "", .session = ""},
-    };
+/* --- Removals ------------------------------------------------------------------ */
 
-    return txn_run(t, &(struct txn){.ops = ops, .count = 2});
+static bool is_wanted(const struct pair_list *wanted, const char *key)
+{
+    for (size_t i = 0; i < wanted->count; i++) {
+        if (strcmp(wanted->items[i].key, key) == 0) {
+            return true;
+        }
+    }
+    return false;
 }
 
 static bool on_held_name(void *data, const struct callsign_entry *entry)
 {
     struct unwanted_keys *u = data;
 
-    for (size_t i = 0; i < u->wanted->count; i++) {
-        if (strcmp(u->wanted->items[i].key, entry->name) == 0) {
-            return true;
-        }
+    if (!is_wanted(u->wanted, entry->name)) {
+        struct pair *held = task_alloc(u->task, sizeof *held);
+
+        held->key = task_copy(u->task, entry->name, strlen(entry->name));
+        held->session = u->session;
+        pair_select(u->task, &u->entries, held);
     }
-    u->keys = task_grow(u->task, u->keys, u->count, sizeof *u->keys);
-    u->keys[u->count++] = task_copy(u->task, entry->name, strlen(entry->name));
     return true;
 }
 
 static bool withdraw_unwanted(const struct service_publisher *p, struct task *t,
                               const struct pair_list *wanted)
 {
-    struct unwanted_keys unwanted = {.task = t, .wanted = wanted};
+    struct unwanted_keys unwanted = {.task = t, .wanted = wanted, .session = p->session.id};
     struct callsign_list held = {
         .env_id = p->store->env_id,
-        .prefix = CATALOG_PREFIX,
+        .prefix = CATALOG_ROOT,
         .has_node = true,
         .node_id = session_nodes(p->session.id).holder,
     };
@@ -99,71 +118,104 @@ static bool withdraw_unwanted(const struct service_publisher *p, struct task *t,
     }
     callsign_list(p->store->client, &held, on_held_name, &unwanted, &answer);
     store_leave(t, &answer);
-    for (size_t i = 0; i < unwanted.count && !t->failed; i++) {
-        withdraw_entry(p, t, unwanted.keys[i]);
-    }
+    catalog_store_remove(t, unwanted.entries);
     return !t->failed;
 }
 
-static bool write_entry(const struct service_publisher *p, struct task *t,
-                        const struct pair *wanted, const struct pair *stored)
+/* Removes the entries that an earlier gateway of this node has left. If their session was renewed
+ * recently, that gateway may still run: they stay, and the session becomes the rival. */
+static void remove_leftovers(struct service_publisher *p, struct task *t,
+                             const struct pair_list *wanted)
 {
-    struct txn_op ops[] = {
-        {.verb = TXN_DELETE, .key = wanted->key, .bytes = "", .session = ""},
-        {.verb = TXN_LOCK,
-         .key = wanted->key,
-         .bytes = wanted->bytes,
-         .size = wanted->size,
-         .session = p->session.id},
-    };
-    struct txn txn = {.ops = ops, .count = 2};
+    struct pair_selection leftovers = {.count = 0};
+    struct pair_list all;
+
+    if (!catalog_store_read(t, CATALOG_ROOT, &all)) {
+        return;
+    }
+    p->rival[0] = '\0';
+    p->rival_since_ms = clock_now_ms();
+    for (size_t i = 0; i < all.count; i++) {
+        struct pair *e = &all.items[i];
+        const bool is_of_node = strcmp(catalog_entry_node(t, e->key), p->store->node_name) == 0;
+
+        if (!is_of_node || strcmp(e->session, p->session.id) == 0) {
+            continue;
+        }
+        if (pair_is_held(e) && strcmp(e->session, p->rival) == 0) {
+            continue;
+        }
+        if (pair_is_held(e) && session_is_renewed(t, e->session)) {
+            text_copy(p->rival, sizeof p->rival, e->session, strlen(e->session));
+        } else if (!is_wanted(wanted, e->key)) {
+            pair_select(t, &leftovers, e);
+        }
+    }
+    p->may_have_leftovers = !catalog_store_remove(t, leftovers);
+}
+
+/* A failure here must not keep the gateway from publishing. The next round tries again. */
+static void follow_predecessor(struct service_publisher *p, const struct pair_list *wanted)
+{
+    struct task t;
+
+    task_init(&t, p->store);
+    if (p->rival[0] != '\0' && !session_is_renewed(&t, p->rival)) {
+        p->rival[0] = '\0';
+        p->may_have_leftovers = true;
+    }
+    if (p->may_have_leftovers) {
+        remove_leftovers(p, &t, wanted);
+    }
+    task_fini(&t);
+}
+
+/* --- Rounds -------------------------------------------------------------------- */
+
+static bool has_newer_holder(const struct service_publisher *p, struct task *t,
+                             const struct pair *stored)
+{
     struct session holder;
 
-    if (strcmp(stored->session, p->session.id) == 0) {
-        if (stored->size == wanted->size &&
-            memcmp(stored->bytes, wanted->bytes, wanted->size) == 0) {
-            return true;
-        }
-    } else if (stored->session[0] != '\0') {
-        enum session_state state = session_recall(t, stored->session, &holder);
-
-        if (state == SESSION_UNKNOWN) {
-            return false;
-        }
-        if (state == SESSION_LIVE && holder.index > p->session.index) {
-            return task_fail(t, 500, "another gateway has the same --node-name and service ID");
-        }
-    }
-    if (!txn_run(t, &txn)) {
+    if (!pair_is_held(stored) || session_recall(t, stored->session, &holder) != SESSION_LIVE) {
         return false;
     }
-    if (txn.refused) {
-        return task_fail(t, 500, "its key is held, or the session has ended");
-    }
-    return true;
+    return holder.index > p->session.index;
 }
 
 /* A failure is reported to `round`, and does not affect other entries. */
-static void publish_entry(const struct service_publisher *p, struct task *round,
-                          const struct pair *wanted, const struct pair *stored)
+static void publish_entry(struct service_publisher *p, struct task *round,
+                          const struct pair *wanted, struct pair *stored, bool has_copy)
 {
+    const bool is_ours = strcmp(stored->session, p->session.id) == 0;
+    const bool is_current = is_ours && strcmp(stored->bytes, wanted->bytes) == 0;
+    bool is_outdated;
     struct task t;
-    bool is_written;
 
+    if (is_current && has_copy) {
+        return;
+    }
     task_init(&t, p->store);
     t.deadline_ms = round->deadline_ms;
-    is_written = write_entry(p, &t, wanted, stored);
-    if (!is_written) {
-        task_fail(round, t.status, "%s: %s", wanted->key + strlen(CATALOG_PREFIX),
+    if (is_ours && catalog_entry_has_same_definition(wanted, stored)) {
+        catalog_store_update(&t, wanted, p->session.id, !is_current);
+    } else if (!is_ours && has_newer_holder(p, &t, stored)) {
+        p->is_displaced = true;
+    } else {
+        catalog_store_take(&t, wanted, stored, p->session.id);
+    }
+    if (t.failed) {
+        task_fail(round, t.status, "%s: %s", wanted->key + strlen(PAIR_HIDDEN),
                   text_string(&t.out));
     }
+    is_outdated = t.failed && !is_current && pair_is_held(stored);
     task_fini(&t);
 
     /* A full quota must not keep a failed instance passing. */
-    if (!is_written && strcmp(stored->session, p->session.id) == 0) {
+    if (is_outdated) {
         task_init(&t, p->store);
         t.deadline_ms = round->deadline_ms;
-        withdraw_entry(p, &t, wanted->key);
+        catalog_store_remove(&t, (struct pair_selection){&stored, 1});
         task_fini(&t);
     }
 }
@@ -172,81 +224,127 @@ static void publish_entry(const struct service_publisher *p, struct task *round,
 static void run_round(struct service_publisher *p, struct task *t, const struct pair_list *wanted)
 {
     struct pair *stored = task_alloc(t, wanted->count * sizeof *stored);
+    const char **kept_keys = task_alloc(t, wanted->count * sizeof *kept_keys);
+    const struct records_query query = {
+        .kind = RECORDS_VALUES, .keys = kept_keys, .count = wanted->count};
+    struct records_list copies;
 
-    if (wanted->count == 0 && p->session.id[0] == '\0') {
+    p->is_displaced = false;
+    if (!ensure_session(p, t) || !withdraw_unwanted(p, t, wanted)) {
         return;
     }
-    if (!ensure_session(p, t)) {
-        return;
-    }
-    if (!withdraw_unwanted(p, t, wanted)) {
-        return;
-    }
-    if (wanted->count == 0) {
-        session_destroy(t, p->session.id);
-        p->session.id[0] = '\0';
-        return;
-    }
+    follow_predecessor(p, wanted);
+    task_extend(t);
     for (size_t i = 0; i < wanted->count; i++) {
         stored[i] = pair_absent(wanted->items[i].key);
+        kept_keys[i] = catalog_entry_kept_key(t, stored[i].key);
     }
-    if (!keys_refresh(t, stored, wanted->count, true)) {
+    if (!keys_refresh(t, stored, wanted->count, true) || !records_read_all(t, &query, &copies)) {
         return;
     }
     for (size_t i = 0; i < wanted->count; i++) {
-        publish_entry(p, t, &wanted->items[i], &stored[i]);
+        publish_entry(p, t, &wanted->items[i], &stored[i],
+                      records_find(&copies, kept_keys[i]) != NULL);
     }
 }
 
-static bool publish_wanted(struct service_publisher *p, bool was_failing)
+static void report_faults(struct service_publisher *p, const struct task *round)
+{
+    const bool has_rival =
+        p->rival[0] != '\0' && clock_now_ms() > p->rival_since_ms + RIVAL_CERTAIN_MS;
+
+    if (round->failed) {
+        p->rival_since_ms = clock_now_ms(); /* the end of an outage renews every lease */
+        monitor_begin(MONITOR_PUBLISHING_FAILED, text_string(&round->out));
+        return;
+    }
+    monitor_end(MONITOR_PUBLISHING_FAILED);
+    if (p->is_displaced) {
+        monitor_begin(MONITOR_NAME_SHARED, "a newer gateway has replaced entries of this one");
+    } else if (has_rival) {
+        monitor_begin(MONITOR_NAME_SHARED, "an earlier gateway of this node still runs");
+    } else {
+        monitor_end(MONITOR_NAME_SHARED);
+    }
+}
+
+/* A node alone is not written to an empty cluster, which would then refuse a restore. */
+static bool publish_wanted(struct service_publisher *p)
 {
     struct pair_list wanted;
     struct task t;
-    bool is_done;
+    bool is_needed, is_done;
 
     task_init(&t, p->store);
     wanted = p->get_wanted(&t, p->data);
-    if (!t.failed) {
+    is_needed = atomic_exchange(&p->is_requested, false) || wanted.count > 1;
+    if (is_needed || catalog_store_has_values(&t)) {
         run_round(p, &t, &wanted);
+        report_faults(p, &t);
+        p->is_dormant = false;
+    } else if (!t.failed) {
+        p->is_dormant = true;
+        monitor_end(MONITOR_PUBLISHING_FAILED);
     }
     is_done = !t.failed;
-    if (!is_done && !was_failing) {
-        (void)fprintf(stderr, "callsign: cannot publish services, retrying: %s\n",
-                      text_string(&t.out));
-    } else if (is_done && was_failing) {
-        (void)fprintf(stderr, "callsign: all services are published\n");
-    }
     task_fini(&t);
     return is_done;
+}
+
+/* Publishes all changes so far. Needs the mutex, and releases it meanwhile. Returns whether it has
+ * run a round. */
+static bool publish_changes(struct service_publisher *p)
+{
+    const uint64_t reported = p->reported;
+    const struct pair update = p->update;
+    struct task t = p->update_memory;
+    bool needs_round = p->needs_round || p->failing;
+    bool failing = false;
+
+    p->needs_round = false;
+    p->update.key = NULL;
+    task_init(&p->update_memory, p->store);
+    pthread_mutex_unlock(&p->mutex);
+    if (!needs_round) {
+        task_extend(&t);
+        needs_round = !catalog_store_update(&t, &update, p->session.id, true);
+    }
+    task_fini(&t);
+    if (needs_round) {
+        failing = !publish_wanted(p);
+    }
+    pthread_mutex_lock(&p->mutex);
+    p->failing = failing;
+    p->covered = reported;
+    pthread_cond_broadcast(&p->changed);
+    return needs_round;
 }
 
 static void *run_publisher(void *data)
 {
     struct service_publisher *p = data;
-    bool failing = false;
+    uint64_t next_round_ms = 0;
 
     pthread_mutex_lock(&p->mutex);
     while (!p->stopping) {
-        uint64_t reported = p->reported;
-
-        pthread_mutex_unlock(&p->mutex);
-        failing = !publish_wanted(p, failing);
-        pthread_mutex_lock(&p->mutex);
-        p->failing = failing;
-        p->covered = reported;
-        pthread_cond_broadcast(&p->changed);
-        if (p->reported == reported && !p->stopping) {
-            struct timespec next = clock_deadline(failing ? RETRY_US : SESSION_RENEW_MS * 1000);
-
-            pthread_cond_timedwait(&p->changed, &p->mutex, &next);
+        if (clock_now_ms() >= next_round_ms) {
+            p->needs_round = true;
+        }
+        if (!p->needs_round && p->update.key == NULL) {
+            store_wait(&p->changed, &p->mutex, next_round_ms);
+        } else if (publish_changes(p)) {
+            next_round_ms = clock_now_ms() + (p->failing ? RETRY_MS : SESSION_RENEW_MS);
         }
     }
     pthread_mutex_unlock(&p->mutex);
     return NULL;
 }
 
+/* --- The interface ------------------------------------------------------------- */
+
 static void free_publisher(struct service_publisher *p)
 {
+    task_fini(&p->update_memory);
     pthread_cond_destroy(&p->changed);
     pthread_mutex_destroy(&p->mutex);
     free(p);
@@ -260,7 +358,9 @@ struct service_publisher *service_publisher_start(struct store *store, void *dat
     if (p == NULL) {
         return NULL;
     }
-    *p = (struct service_publisher){.store = store, .get_wanted = get_wanted, .data = data};
+    *p = (struct service_publisher){
+        .store = store, .get_wanted = get_wanted, .data = data, .is_dormant = true};
+    task_init(&p->update_memory, store);
     pthread_mutex_init(&p->mutex, NULL);
     thread_cond_init(&p->changed);
     thread_start(&p->thread, run_publisher, p);
@@ -271,8 +371,33 @@ void service_publisher_wake(struct service_publisher *p)
 {
     pthread_mutex_lock(&p->mutex);
     p->reported++;
+    p->needs_round = true;
     pthread_cond_broadcast(&p->changed);
     pthread_mutex_unlock(&p->mutex);
+}
+
+void service_publisher_report(struct service_publisher *p, const struct pair *entry)
+{
+    pthread_mutex_lock(&p->mutex);
+    p->reported++;
+    if (p->update.key != NULL) {
+        p->needs_round = true;
+    } else {
+        p->update.key = task_copy(&p->update_memory, entry->key, strlen(entry->key));
+        p->update.bytes = task_copy(&p->update_memory, entry->bytes, entry->size);
+        p->update.size = entry->size;
+    }
+    pthread_mutex_unlock(&p->mutex);
+    pthread_cond_broadcast(&p->changed);
+}
+
+void service_publisher_announce(struct service_publisher *p)
+{
+    if (p->is_dormant) {
+        p->is_requested = true;
+        service_publisher_wake(p);
+        service_publisher_wait(p);
+    }
 }
 
 void service_publisher_wait(struct service_publisher *p)
@@ -303,7 +428,10 @@ void service_publisher_stop(struct service_publisher *p)
     pthread_join(p->thread, NULL);
 
     task_init(&t, p->store);
-    run_round(p, &t, &(struct pair_list){0});
+    if (p->session.id[0] != '\0') {
+        run_round(p, &t, &(struct pair_list){0});
+        session_destroy(&t, p->session.id);
+    }
     task_fini(&t);
     free_publisher(p);
 }

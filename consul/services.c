@@ -5,6 +5,7 @@
 #include "base/clock.h"
 #include "base/thread.h"
 #include "consul/catalog.h"
+#include "consul/catalog_cache.h"
 #include "consul/catalog_entry.h"
 #include "consul/check_runner.h"
 #include "consul/config.h"
@@ -20,6 +21,7 @@ enum {
 struct services {
     struct consul_config config;
     struct service_publisher *publisher;
+    struct catalog catalog;
     pthread_t timer;
 
     pthread_mutex_t mutex; /* for the members below; taken before that of the publisher */
@@ -275,6 +277,24 @@ static void on_check_deregister(struct task *t, void *data)
     finish_draft(data, t, &draft);
 }
 
+/* Hands the entry of this check to the publisher, which then need not wait for the services file.
+ * The caller has the mutex. */
+static void publish_status(const struct services *s, const struct checkup *c)
+{
+    const struct service_spec *service = service_table_find(&s->table, c->service_id);
+    struct pair entry;
+    struct task t;
+
+    task_init(&t, NULL);
+    entry = catalog_entry_format(&t, &s->table, service, &s->config);
+    if (t.failed) {
+        service_publisher_wake(s->publisher);
+    } else {
+        service_publisher_report(s->publisher, &entry);
+    }
+    task_fini(&t);
+}
+
 /* Returns whether the status has changed. The caller has the mutex. */
 static bool update_ttl_check(struct services *s, struct checkup *c, enum checkup_status status,
                              const char *output)
@@ -284,6 +304,9 @@ static bool update_ttl_check(struct services *s, struct checkup *c, enum checkup
     bool has_changed = check_runner_record(c, status, output, now_ms);
     bool is_renewal = !has_changed && c->state.valid_until_wall_ms > wall_ms;
 
+    if (has_changed) {
+        publish_status(s, c);
+    }
     c->state.valid_until_wall_ms = wall_ms + c->period_ms;
     if (is_renewal && now_ms < s->next_save_ms) {
         s->has_unsaved_status = true;
@@ -311,7 +334,6 @@ static void report_status(struct services *s, struct task *t, enum checkup_statu
     }
     pthread_mutex_unlock(&s->mutex);
     if (has_changed) {
-        service_publisher_wake(s->publisher);
         service_publisher_wait(s->publisher);
     }
 }
@@ -414,10 +436,6 @@ const struct task_route services_routes[] = {
     {"GET", "agent/service/", "", on_agent_service},
     {"GET", "agent/services", "", on_agent_services},
     {"GET", "agent/checks", "", on_agent_checks},
-    {"GET", "catalog/services", "", catalog_get_services},
-    {"GET", "catalog/service/", "tag near", catalog_get_service},
-    {"GET", "health/service/", "tag near passing", catalog_get_health},
-    {"GET", "health/checks/", "near", catalog_get_checks},
     {0},
 };
 
@@ -430,6 +448,7 @@ static struct pair_list get_entries(struct task *t, void *data)
 
     pthread_mutex_lock(&s->mutex);
     entries = catalog_entry_format_all(t, &s->table, &s->config);
+    entries.items[entries.count++] = catalog_entry_format(t, &s->table, NULL, &s->config);
     pthread_mutex_unlock(&s->mutex);
     return entries;
 }
@@ -513,12 +532,18 @@ struct services *services_start(struct task *t, const struct consul_config *conf
         task_fail(t, 500, "no memory for services");
         goto free_all;
     }
+    s->catalog = (struct catalog){catalog_cache_new(), s->publisher};
     thread_start(&s->timer, run_timer, s);
     return s;
 
 free_all:
     free_services(s);
     return NULL;
+}
+
+struct catalog *services_catalog(struct services *s)
+{
+    return s != NULL ? &s->catalog : NULL;
 }
 
 void services_stop(struct services *s)
@@ -531,5 +556,6 @@ void services_stop(struct services *s)
     pthread_cond_signal(&s->changed);
     pthread_mutex_unlock(&s->mutex);
     pthread_join(s->timer, NULL);
+    catalog_cache_free(s->catalog.cache);
     free_services(s);
 }

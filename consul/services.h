@@ -16,12 +16,15 @@
 struct consul_config;
 struct services;
 
-/* These include the catalog. Their `data` is the result of services_start(). */
+/* Their `data` is the result of services_start(). */
 extern const struct task_route services_routes[];
 
 /* Borrows t->store and the strings of `config`. Returns NULL if it fails: with 400 for an invalid
  * option, otherwise with 500. */
 struct services *services_start(struct task *t, const struct consul_config *config);
+
+/* The `data` of catalog_routes. NULL-safe. */
+struct catalog *services_catalog(struct services *s);
 
 /* Removes the services from the catalog, but not from the file. No request may be in progress.
  * NULL-safe. */

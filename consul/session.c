@@ -20,8 +20,8 @@
 #define SPARE "callsign.spare"
 /* The second lease has this attribute until it is shortened to the lock delay. */
 #define DELAY "consul.delay_ms"
-
-static const char *const spare_only[] = {SPARE, "1", NULL};
+/* The command and the console show this attribute as the place of a holder. */
+#define HOST "callsign.host"
 
 enum {
     KEPT_LEASE_MS = 20000, /* without a TTL, a session outlives its gateway by this time */
@@ -99,6 +99,29 @@ static bool take_lease(struct task *t, uint64_t node_id, uint64_t ms, const char
     return store_leave(t, &answer);
 }
 
+/* Lets the second lease of an ended session run for this long. */
+static bool shorten_lease(struct task *t, uint64_t node_id, uint64_t ms, const char *host)
+{
+    const char *const attributes[] = {SPARE, "1", "consul.ended", "1", HOST, host, NULL};
+
+    return take_lease(t, node_id, ms, attributes);
+}
+
+/* Returns false if the node has no lease, or the task has failed. */
+static bool read_lease(struct task *t, uint64_t node_id, struct callsign_node_info *ret_node)
+{
+    struct callsign_answer answer;
+
+    if (store_enter(t) == 0) {
+        return false;
+    }
+    (void)callsign_node_get(t->store->client, node_id, ret_node, &answer);
+    if (!store_leave(t, &answer) || answer.result != CALLSIGN_DONE) {
+        return false;
+    }
+    return ret_node->state == CALLSIGN_STATE_UP;
+}
+
 static enum session_state renew_lease(struct task *t, uint64_t node_id)
 {
     struct callsign_answer answer;
@@ -133,6 +156,7 @@ static bool take_described_lease(struct task *t, const struct session *s, uint64
     const char *const attributes[] = {
         "consul.name", s->name,
         "consul.node", s->node,
+        HOST, s->node,
         "consul.ttl", s->ttl,
         "consul.delay_ns", task_format(t, "%" PRIu64, s->delay_ns),
         "consul.behavior", s->ephemeral ? "delete" : "release",
@@ -204,7 +228,8 @@ static void *take_holder_lease(void *data)
 {
     struct session_holder *holder = data;
     const char *delay = task_format(&holder->task, "%" PRIu64, holder->delay_ms);
-    const char *const attributes[] = {SPARE, "1", DELAY, delay, NULL};
+    const char *const attributes[] = {SPARE, "1", DELAY, delay, HOST, holder->task.store->node_name,
+                                      NULL};
 
     (void)take_lease(&holder->task, holder->node_id, holder->lease_ms, attributes);
     return NULL;
@@ -314,6 +339,16 @@ enum session_state session_renew(struct task *t, const char *id, struct session 
     return state;
 }
 
+bool session_is_renewed(struct task *t, const char *id)
+{
+    struct callsign_node_info node;
+
+    if (!read_lease(t, session_nodes(id).own, &node)) {
+        return t->failed;
+    }
+    return !node.has_lease_left || node.lease_left_ms + SESSION_OVERDUE_MS > node.ttl_ms;
+}
+
 bool session_destroy(struct task *t, const char *id)
 {
     const struct session_nodes nodes = session_nodes(id);
@@ -323,7 +358,7 @@ bool session_destroy(struct task *t, const char *id)
         return !t->failed;
     }
     /* In the other order, a failure between the steps would block the keys for the whole lease. */
-    if (nodes.holder != nodes.own && !take_lease(t, nodes.holder, delay_ms_of(&s), spare_only)) {
+    if (nodes.holder != nodes.own && !shorten_lease(t, nodes.holder, delay_ms_of(&s), s.node)) {
         return false;
     }
     return revoke_lease(t, nodes.own);
@@ -348,25 +383,20 @@ void session_limit_delay(struct task *t, const char *id)
     const uint64_t holder = session_nodes(id).holder;
     uint64_t delay_ms = DELAY_MAX_MS; /* release 0.6.0 does not set the attribute */
     struct callsign_node_info node;
-    struct callsign_answer answer;
     const char *delay;
 
-    if (!is_in_delay(t, id) || store_enter(t) == 0) {
-        return;
-    }
-    (void)callsign_node_get(t->store->client, holder, &node, &answer);
-    if (!store_leave(t, &answer) || answer.result != CALLSIGN_DONE) {
+    if (!is_in_delay(t, id) || !read_lease(t, holder, &node)) {
         return;
     }
     delay = attribute_of(&node, DELAY);
     (void)decimal_parse(delay, strlen(delay), &delay_ms);
-    if (node.state != CALLSIGN_STATE_UP || node.ttl_ms <= delay_ms) {
+    if (node.ttl_ms <= delay_ms) {
         return;
     }
     if (node.has_lease_left) {
         delay_ms = MIN(delay_ms, node.lease_left_ms);
     }
-    (void)take_lease(t, holder, delay_ms, spare_only);
+    (void)shorten_lease(t, holder, delay_ms, attribute_of(&node, HOST));
 }
 
 /* --- Lists -------------------------------------------------------------------- */

@@ -30,7 +30,8 @@ enum {
     SESSION_ID_SIZE = PAIR_SESSION_SIZE, /* sizes include the NUL */
     SESSION_TEXT_SIZE = 257,
     SESSION_TTL_SIZE = 33,
-    SESSION_RENEW_MS = 3000, /* how often a session without a TTL is renewed */
+    SESSION_RENEW_MS = 3000,   /* how often a session without a TTL is renewed */
+    SESSION_OVERDUE_MS = 5000, /* after this long without a renewal, its gateway is probably dead */
 };
 
 struct session {
@@ -86,6 +87,10 @@ enum session_state session_find(struct task *t, const char *id, struct session *
 enum session_state session_recall(struct task *t, const char *id, struct session *ret_session);
 
 enum session_state session_renew(struct task *t, const char *id, struct session *ret_session);
+
+/* Whether the lease was renewed within SESSION_OVERDUE_MS. An election counts as a renewal. Also
+ * returns true if the task has failed. */
+bool session_is_renewed(struct task *t, const char *id);
 
 /* Also succeeds if the session has ended. */
 bool session_destroy(struct task *t, const char *id);

@@ -3,6 +3,8 @@
 #include <sys/param.h>
 
 #include "base/clock.h"
+#include "consul/catalog_expiry.h"
+#include "consul/catalog_store.h"
 #include "consul/litter.h"
 #include "consul/records.h"
 #include "consul/task.h"
@@ -12,22 +14,12 @@ enum {
     PAUSE_MAX_MS = 10000,
 };
 
-static bool has_values(struct task *t)
-{
-    const char *all = "";
-    const struct records_query query = {
-        .kind = RECORDS_OUTLINE, .keys = &all, .count = 1, .limit = 1};
-    struct records_list found;
-
-    return records_read(t, &query, &found) && found.count > 0;
-}
-
 /* An empty cluster gets no sweeper, whose name would make it refuse a restore. */
 static bool take_office(struct sweeper *s, struct task *t)
 {
     struct plan_batch plan = {.task = t};
 
-    if (clock_now_ms() < s->next_ms || !has_values(t)) {
+    if (clock_now_ms() < s->next_ms || !catalog_store_has_values(t)) {
         return false;
     }
     s->session = (struct session){.name = "sweeper", .internal = true};
@@ -60,6 +52,7 @@ void sweeper_tick(struct sweeper *s, struct task *t)
     uint64_t *oldest = &s->revisions[s->ticks % SWEEPER_AGE_TICKS];
     struct litter_sweep sweep = {.task = t, .old_revision = *oldest};
     uint64_t begun_ms, pause_ms;
+    bool is_clean;
     struct records_list found;
 
     if (!records_read(t, &query, &found)) {
@@ -71,11 +64,16 @@ void sweeper_tick(struct sweeper *s, struct task *t)
     if (s->ticks == 1 || !keep_office(s, t, &found)) {
         return;
     }
-    if (clock_now_ms() < s->next_ms || found.last_revision == s->clean_revision) {
+    is_clean = found.last_revision == s->clean_revision;
+    if (clock_now_ms() < s->next_ms || (is_clean && !s->has_dead_entries)) {
         return;
     }
     begun_ms = clock_now_ms();
-    litter_remove(&sweep);
+    if (!is_clean) {
+        litter_remove(&sweep);
+    }
+    task_extend(t);
+    s->has_dead_entries = catalog_expiry_run(t);
     pause_ms = (clock_now_ms() - begun_ms) * PAUSE_FACTOR;
     if (!t->failed && !sweep.has_found) {
         s->clean_revision = found.last_revision;

@@ -1,5 +1,5 @@
 /*
- * sweeper.h - decides when this gateway looks for leftovers (litter.h).
+ * sweeper.h - decides when this gateway looks for leftovers (litter.h, catalog_expiry.h).
  *
  * The gateway that has the name SWEEPER_NAME does that for all. Two sweepers would only cost time.
  *
@@ -23,6 +23,7 @@ struct sweeper {
     uint64_t revisions[SWEEPER_AGE_TICKS]; /* of the last ticks */
     uint64_t clean_revision;               /* at this one, nothing was left to do */
     uint64_t next_ms;
+    bool has_dead_entries; /* in the catalog; they expire even if nothing changes */
 };
 
 /* Call it every SWEEPER_TICK_MS. */

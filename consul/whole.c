@@ -50,7 +50,8 @@ bool whole_fail(struct whole *w, enum callsign_result result, const char *code, 
 
 bool whole_is_internal(const char *key)
 {
-    return pair_is_below(key, CATALOG_PREFIX) || pair_is_below(key, PAIR_HIDDEN "upload/");
+    return pair_is_below(key, CATALOG_PREFIX) || pair_is_below(key, CATALOG_NODE_PREFIX) ||
+           pair_is_below(key, CATALOG_KEPT_PREFIX) || pair_is_below(key, PAIR_HIDDEN "upload/");
 }
 
 bool whole_may_have_note(const char *key)

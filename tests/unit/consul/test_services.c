@@ -190,8 +190,8 @@ static void an_entry_has_its_own_checks_without_their_secrets(void **state)
     assert_string_equal(e.address, "host");
     assert_string_equal(e.service.name, "Web");
     assert_int_equal(e.checks_count, 1);
-    assert_string_equal(e.checks[0].type, "http");
-    assert_string_equal(e.checks[0].status, "passing");
+    assert_string_equal(e.checks[0].summary.type, "http");
+    assert_string_equal(e.checks[0].summary.status, "passing");
 }
 
 static void an_entry_may_have_unknown_members_but_no_damage(void **state)
