@@ -60,7 +60,7 @@ declare -A own_files=(
     [erlang-more]="tests/erlang/test_rounds.py"
     [lunatic-more]="tests/lunatic/test_chat_rounds.py"
     [generators]="http/openapi.json tests/generators/*"
-    [consul]="consul/* tests/bench/consul/* tests/consul/* tools/get-consul"
+    [consul]="consul/* docs/consul/recipes.md tests/bench/consul/* tests/consul/* tools/get-consul"
     [kubernetes]="deploy/helm/* deploy/kubernetes/* tests/kubernetes/* tools/get-kubernetes
         client/command/kubernetes/* src/setup/pod*"
     [packages]="deploy/build-deb deploy/container/* deploy/debian/* deploy/systemd/*

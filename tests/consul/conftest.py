@@ -65,6 +65,12 @@ def host(sandbox, tmp_path):
 
 
 @pytest.fixture
+def local(host):
+    """A gateway on Consul's port, where programs with default settings look for it."""
+    return Gateway(host, 8500)
+
+
+@pytest.fixture
 def first(host):
     return Gateway(host, 8501)
 

@@ -15,10 +15,13 @@ from cluster import BUILD, FATAL, LONG_WAIT_S, TOP, WAIT_S
 
 EXAMPLES = TOP / "consul/examples"
 FAILOVER_S = 2 * LONG_WAIT_S  # twice a TTL and a lock delay are 45 s with the defaults of Go
+# Runs a program as a user other than root. Killing this ends all its processes, like a crash.
+CONTAINER = ["unshare", "--map-user=nobody", "--ipc", "--pid", "--mount-proc", "--kill-child"]
 
 # Installed during the import, because the tests have no network.
 PARTS = {part: Path(subprocess.check_output([TOP / "tools/get-consul", part], text=True).strip())
-         for part in ("consul", "programs", "patroni", "node", "go")}
+         for part in ("consul", "programs", "patroni", "node", "go", "nomad", "template",
+                      "ansible")}
 
 
 def soon(what, condition, interval=0.25, timeout=FAILOVER_S):
@@ -163,6 +166,13 @@ class Agent:
         if status != 200:
             return None
         return [instance["Service"]["Port"] for instance in instances]
+
+    def statuses(self, service):
+        """The sorted statuses of the service's own checks in the catalog."""
+        status, checks = self.send("GET", f"health/checks/{service}")
+        if status != 200:
+            return None
+        return sorted(check["Status"] for check in checks)
 
 
 class Gateway(Agent):

@@ -3,31 +3,31 @@
 import re
 
 import pytest
-from consul_host import EXAMPLES, request, soon, throughout
+from consul_host import CONTAINER, EXAMPLES, request, soon, throughout
+from consul_recipes import commands, dig, start_dns, with_resolver
 
 pytestmark = pytest.mark.slow
 
 RECIPE = EXAMPLES / "patroni.yml"
 TTL_S = 20  # of the recipe
-# PostgreSQL refuses to run as root. Killing this command ends all its processes, like a crash.
-CONTAINER = ["unshare", "--map-user=nobody", "--ipc", "--pid", "--mount-proc", "--kill-child"]
 
 
 class Member:
     def __init__(self, host, gateway, number):
         self.host = host
         self.name = f"pg{number}"
-        self.port = 5430 + number
+        self.address = f"127.0.1.{number}"
         self.api_port = 8000 + number
         self.env = {
+            "PATRONI_SCOPE": "pg",
             "PATRONI_NAME": self.name,
             "PATRONI_CONSUL_HOST": gateway.address,
             "PATRONI_RESTAPI_LISTEN": f"127.0.0.1:{self.api_port}",
             "PATRONI_RESTAPI_CONNECT_ADDRESS": f"127.0.0.1:{self.api_port}",
             "PATRONI_RESTAPI_USERNAME": "admin",
             "PATRONI_RESTAPI_PASSWORD": "api",
-            "PATRONI_POSTGRESQL_LISTEN": f"127.0.0.1:{self.port}",
-            "PATRONI_POSTGRESQL_CONNECT_ADDRESS": f"127.0.0.1:{self.port}",
+            "PATRONI_POSTGRESQL_LISTEN": f"{self.address}:5432",
+            "PATRONI_POSTGRESQL_CONNECT_ADDRESS": f"{self.address}:5432",
             "PATRONI_POSTGRESQL_DATA_DIR": str(host.directory / self.name),
             "PATRONI_POSTGRESQL_PGPASS": str(host.directory / f"{self.name}.pgpass"),
             "PATRONI_SUPERUSER_PASSWORD": "super",
@@ -43,7 +43,7 @@ class Member:
 
     def sql(self, statement):
         """The result, or None after an error."""
-        address = f"postgresql://postgres:super@127.0.0.1:{self.port}"
+        address = f"postgresql://postgres:super@{self.address}"
         done = self.host.attempt("psql", "-At", "-c", statement, address)
         return done.stdout.strip() if done.returncode == 0 else None
 
@@ -56,6 +56,13 @@ class Member:
             return False
         states = {one["name"]: (one["role"], one.get("state")) for one in cluster["members"]}
         return states.get(self.name) == ("sync_standby", "streaming")
+
+
+def primaries(gateway):
+    status, instances = gateway.send("GET", "health/service/pg?passing&tag=primary")
+    if status != 200:
+        return None
+    return [instance["Service"]["Address"] for instance in instances]
 
 
 def wait(what, condition):
@@ -78,7 +85,7 @@ def pg2(host, second, pg1):
 
 def test_failover_while_replicas_fail(sandbox, second, pg1, pg2):
     assert pg1.sql("create table t as select 7 as n") == "SELECT 1"
-    wait("pg1 is registered", lambda: second.passing_ports("demo", "primary") == [pg1.port])
+    wait("pg1 is registered", lambda: primaries(second) == [pg1.address])
 
     sandbox("kill", "leader")
     throughout(TTL_S + 2, "pg1 remains primary", pg1.is_primary)
@@ -88,7 +95,7 @@ def test_failover_while_replicas_fail(sandbox, second, pg1, pg2):
     sandbox("pause", "leader")
     wait("pg2 is primary", pg2.is_primary)
     assert pg2.sql("select n from t") == "7"
-    wait("pg2 is registered", lambda: second.passing_ports("demo", "primary") == [pg2.port])
+    wait("pg2 is registered", lambda: primaries(second) == [pg2.address])
     sandbox("heal")
 
     pg1.start()
@@ -119,3 +126,21 @@ def test_patronictl_switches_over_and_edits_the_configuration(pg1, pg2):
 
     pg1.control("edit-config", "--force", "--quiet", "--pg", "work_mem=8MB")
     wait("pg2 has the setting", lambda: pg2.sql("show work_mem") == "8MB")
+
+
+def test_the_name_of_the_primary_follows_a_switchover(host, local, pg1, pg2):
+    start_dns(host)
+    [query] = commands("Patroni")
+    psql = [*with_resolver(host), "sh", "-c", query]
+
+    def reaches(member):
+        return host.attempt(*psql, env={"PGPASSWORD": "super"}).stdout == f"{member.address}\n"
+
+    wait("psql reaches pg1", lambda: reaches(pg1))
+    wait("pg2 is the replica", lambda: dig(host, "replica.pg") == [pg2.address])
+
+    assert "Successfully" in pg1.control("switchover", "--leader=pg1", "--candidate=pg2", "--force")
+    wait("only pg2 has the name", lambda: dig(host, "master.pg") == [pg2.address])
+    wait("psql reaches pg2", lambda: reaches(pg2))
+    assert pg2.is_primary()
+    wait("pg1 is the replica", lambda: dig(host, "replica.pg") == [pg1.address])
