@@ -22,14 +22,18 @@ static const char *key_of_path(const struct task *t)
     return key + strspn(key, "/");
 }
 
+/* Does not block, and is stale if the request allows that. */
 static bool has_keys(struct task *t, const char *key, enum keys_scope scope)
 {
+    const uint64_t after = t->after;
     struct pair_list list;
+    bool is_read;
 
-    if (!keys_read(t, key, scope == KEYS_ONE ? KEYS_ONE : KEYS_OUTLINE, &list)) {
-        return false;
-    }
-    return list.count > 0;
+    t->after = 0;
+    is_read = keys_get(t, key, scope == KEYS_ONE ? KEYS_ONE : KEYS_OUTLINE, &list);
+    t->after = after;
+    t->index = 0;
+    return is_read && list.count > 0;
 }
 
 /* Consul redirects "a//b" to "a/b". Returns that key if only it exists. */
@@ -127,8 +131,8 @@ static void run_operation(struct task *t, struct txn_op *op)
     if (!pair_check_key(t, op->key, false)) {
         return;
     }
-    /* A client changes the value that it has read. Locks and deletions never move to another key. */
-    if (op->verb == TXN_SET || op->verb == TXN_CAS) {
+    /* The index of a cas comes from a read, so it must meet the key that the read has chosen. */
+    if (op->index != 0) {
         op->key = choose_spelling(t, op->key, KEYS_ONE);
     }
     if (t->failed || !txn_run(t, &txn)) {

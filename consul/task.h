@@ -20,8 +20,6 @@
 
 #include "client/c/text.h"
 
-#define TASK_DATACENTER "dc1"
-
 enum {
     TASK_PARAMETERS_MAX = 32,
     TASK_TIMEOUT_MS = 3500, /* clients learn of an outage within 4 s */
