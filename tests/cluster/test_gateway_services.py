@@ -4,7 +4,9 @@ import concurrent.futures
 import contextlib
 import ctypes
 import http.server
+import json
 import threading
+import time
 
 import cluster as clusters
 import command
@@ -15,13 +17,16 @@ PASSING = {"TTL": "1h", "Status": "passing"}
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
-    """Responds with the status in the path, or with that of its server."""
+    """Responds with the status in the path, or with that of its server. The query is the
+    target of a redirect."""
 
     def do_GET(self):
         body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
         self.server.requests.append((self.command, self.path, self.headers.get_all("X-Key"), body))
-        self.send_response(int(self.path[1:] or self.server.status))
-        self.send_header("Location", "/200")
+        self.server.credentials.append(self.headers.get("Authorization"))
+        status, _, location = self.path[1:].partition("?")
+        self.send_response(int(status or self.server.status))
+        self.send_header("Location", location or self.path)
         self.end_headers()
         self.wfile.write(b"private")
 
@@ -39,6 +44,7 @@ class Application(http.server.ThreadingHTTPServer):
         self.address = "{}:{}".format(*self.server_address)
         self.status = 200
         self.requests = []
+        self.credentials = []
         self.connections = 0
 
     def verify_request(self, *_):
@@ -96,6 +102,10 @@ def instances(gateway, query=""):
 def statuses(gateway):
     checks = gateway.call("GET", "health/checks/web")
     return {check["CheckID"]: check["Status"] for check in checks}
+
+
+def local_statuses(gateway):
+    return {name: check["Status"] for name, check in gateway.call("GET", "agent/checks").items()}
 
 
 def wait_statuses(gateway, expected):
@@ -170,7 +180,7 @@ def test_http_and_tcp_checks(single, new_gateway):
             {"CheckID": "tcp", "TCP": app.address, "Interval": "1s"},
             {"CheckID": "http", "HTTP": f"http://{app.address}/", "Interval": "1s",
              "Method": "POST", "Body": "ping", "Header": {"X-Key": ["1", "2"]}}])
-        for app.status, status in ((200, "passing"), (302, "critical"), (429, "warning")):
+        for app.status, status in ((200, "passing"), (503, "critical"), (429, "warning")):
             wait_statuses(gateway, {"tcp": "passing", "http": status})
         assert all(request == ("POST", "/", ["1", "2"], b"ping") for request in app.requests)
         assert gateway.call("GET", "agent/checks")["http"]["Output"] == "HTTP status 429"
@@ -202,6 +212,170 @@ def test_checks_reach_only_allowed_addresses(private_network, single, new_gatewa
         checks = gateway.call("GET", "agent/checks")
         assert "--allow-checks-to" in checks[foreign.address]["Output"]
     assert "--allow-checks-to must" in failed_start(single, "--allow-checks-to", "192.0.2.0/33")
+
+
+def test_redirects_stay_within_the_guard_and_keep_secrets(private_network, single, new_gateway):
+    gateway = new_gateway(single)
+
+    def probe(path, **fields):
+        """Runs a check once, and returns its status and output."""
+        app.requests.clear()
+        register(gateway, Check={
+            "HTTP": f"http://user:secret@{app.address}/{path}", "Interval": "1h", "Method": "POST",
+            "Body": "ping", "Header": {"X-Key": ["secret"]}, "Status": "warning", **fields})
+        clusters.eventually("a result", lambda: local_statuses(gateway)["service:web"] != "warning")
+        check = gateway.call("GET", "agent/checks")["service:web"]
+        put(gateway, "service/deregister/web")
+        return f"{check['Status']} {check['Output']}".strip()
+
+    with (application() as app, application("192.0.2.1") as other,
+          application("192.0.2.8") as foreign):
+        for status, method, body in ((301, "GET", b""), (303, "GET", b""), (307, "POST", b"ping")):
+            assert probe(f"{status}?/200") == "passing"
+            assert app.requests[1:] == [(method, "/200", ["secret"], body)]
+        assert all(app.credentials)
+        for scheme in ("http:", ""):
+            assert probe(f"302?{scheme}//{other.address}/302?/200") == "passing"
+        assert [request[2] for request in other.requests] == other.credentials == [None] * 4
+        assert "--allow-checks-to" in probe(f"302?http://{foreign.address}/200")
+        assert foreign.connections == 0
+        assert probe(f"302?ftp://{app.address}/") == "critical Unsupported protocol"
+        assert probe("302?/200", DisableRedirects=True) == "critical HTTP status 302"
+        assert probe("300?/200") == "critical HTTP status 300"
+        assert "redirects" in probe("302")
+        assert len(app.requests) == 10
+    assert "secret" not in gateway.log
+
+
+def test_maintenance_survives_a_crash(single, new_gateway, folder):
+    gateway = new_gateway(single, "--services-file", folder / "services")
+    register(gateway, "a")
+    register(gateway, "b")
+    put(gateway, "service/maintenance/web?enable=true", status=404)
+    put(gateway, "service/maintenance/a", status=400)
+    put(gateway, "service/maintenance/a?enable=true&reason=disk")
+    wait_instances(gateway, ["b"], "passing")
+    put(gateway, "maintenance?enable=true")
+    wait_instances(gateway, [], "passing")
+    checks = gateway.call("GET", "agent/checks")
+    assert checks["_service_maintenance:a"]["Notes"] == "disk"
+    gateway.kill()
+    gateway.start()
+    put(gateway, "check/pass/_node_maintenance", status=400)
+    assert gateway.call("GET", "agent/checks") == checks
+    put(gateway, "maintenance?enable=false")
+    wait_instances(gateway, ["b"], "passing")
+    put(gateway, "service/maintenance/a?enable=false")
+    wait_instances(gateway, ["a", "b"], "passing")
+
+
+def test_ids_in_paths(single, new_gateway):
+    gateway = new_gateway(single)
+    register(gateway, "a/b")
+    register(gateway, "a//b", Check=PASSING)
+    assert "Unknown service ID" in put(gateway, "service/deregister/web", status=404)
+    assert gateway.ask("GET", "agent/service/deregister/a/b").status == 405
+    put(gateway, "check/fail/service:a//b")
+    for expected in ("a//b", "a/b"):
+        assert gateway.call("GET", "//v1/./agent//service/a//b")["ID"] == expected
+        put(gateway, "service/deregister/a//b")
+    assert gateway.ask("GET", "agent/service/a/b").status == 404
+
+
+def test_a_key_with_doubled_slashes_stays_a_key_of_its_own(single, new_gateway):
+    gateway = new_gateway(single)
+    gateway.put("app/port")
+    gateway.put("app//port", b"0")
+    assert gateway.pair("app//port")["Value"] == b"0"
+    gateway.call("DELETE", "kv/app//port")
+    assert gateway.pair("app//port")["Value"] == b""
+    assert gateway.put(f"app//port?cas={gateway.pair('app//port')['ModifyIndex']}", b"1") is True
+    for path in ("app//port", "app/./port", "/app///port", "app//?recurse"):
+        assert gateway.pair(path)["Key"] == "app/port"
+    assert gateway.call("GET", "kv/app//?keys&separator=/") == ["app/port"]
+
+    holder, rival = gateway.session(), gateway.session()
+    lock = [{"KV": {"Verb": "lock", "Key": "app//port", "Session": holder}}]
+    gateway.call("PUT", "txn", lock)
+    assert gateway.pair("app//port")["Session"] == holder
+    assert gateway.call("PUT", f"/v1//kv/app//port?acquire={rival}") is False
+    gateway.call("DELETE", "kv/app//?recurse")
+    assert gateway.put(f"app//port?acquire={rival}") is True
+    assert gateway.ask("PUT", "txn", lock).status == 409
+    assert gateway.pair("app/port")["Value"] == b"1"
+
+
+def test_a_stale_read_with_doubled_slashes_needs_no_majority(new_cluster, new_gateway):
+    cluster = new_cluster(3).start().wait_ready()
+    gateway = new_gateway(cluster)
+    gateway.put("app/port", b"1")
+    clusters.eventually("replica 1 has the key", lambda: b"app/port" in
+                        cluster[1].ask("GET", "/api/values?keys_only=true").body)
+    cluster[2].kill()
+    cluster[3].kill()
+    clusters.eventually("a stale read succeeds",
+                        lambda: gateway.ask("GET", "kv/app//port?stale&raw").body == b"1")
+
+
+def test_after_a_crash_only_recent_updates_count(single, new_gateway, folder):
+    file = folder / "services"
+    gateway = new_gateway(single, "--services-file", file)
+
+    def saved_expiry():
+        return max(json.loads(line).get("Due", 0) for line in file.read_text().splitlines())
+
+    with application() as app:
+        register(gateway, Checks=[
+            {"CheckID": "updated", **PASSING}, {"CheckID": "silent", **PASSING},
+            {"CheckID": "http", "HTTP": f"http://{app.address}/", "Interval": "1h",
+             "Timeout": "1h"}])
+        wait_statuses(gateway, dict.fromkeys(("updated", "silent", "http"), "passing"))
+        for _ in range(3):
+            expiry = int((time.time() + 3600) * 1000)
+            put(gateway, "check/pass/updated")
+        clusters.eventually("the last renewal is saved", lambda: saved_expiry() >= expiry)
+        gateway.kill()
+        app.shutdown()  # it listens, but does not respond
+        assert local_statuses(gateway.start()) == {"updated": "passing", "silent": "critical",
+                                                   "http": "critical"}
+    gateway.kill()
+    file.write_text(file.read_text().replace(str(saved_expiry()), str(expiry - 3600_000)))
+    assert local_statuses(gateway.start())["updated"] == "critical"
+
+
+@pytest.mark.since_release("0.6.0")
+def test_the_services_file_of_a_release(released, single, new_gateway, folder):
+    gateway = new_gateway(single, "--services-file", folder / "services")
+
+    def restart_as(program):
+        gateway.stop()
+        gateway.command[0] = program
+        return local_statuses(gateway.start())
+
+    restart_as(released.COMMAND)
+    with application() as app:
+        register(gateway, Address="0.0.0.0", Checks=[
+            {"CheckID": "ttl", "TTL": "1h"},
+            {"CheckID": "http", "HTTP": f"http://{app.address}/", "Interval": "1h",
+             "Timeout": "1h"}])
+        put(gateway, "check/pass/ttl")
+        wait_statuses(gateway, {"ttl": "passing", "http": "passing"})
+        app.shutdown()  # it listens, but does not respond
+        assert restart_as(clusters.COMMAND) == {"ttl": "passing", "http": "critical"}
+    put(gateway, "service/maintenance/web?enable=true")
+    assert restart_as(released.COMMAND) == {"ttl": "passing", "http": "critical",
+                                            "_service_maintenance:web": "critical"}
+
+
+def test_a_failure_and_a_recovery_are_logged_once(single, new_gateway):
+    gateway = new_gateway(single)
+    register(gateway, Check={"TTL": "1h"})
+    for verb in ("fail", "fail", "pass", "pass"):
+        put(gateway, f"check/{verb}/service:web?note=disk")
+    gateway.stop()
+    failure, recovery = (line for line in gateway.log.splitlines() if "service:web" in line)
+    assert "status=critical why=disk" in failure.replace('"', "")
+    assert "passed" in recovery
 
 
 def test_refusals_name_the_field_and_change_nothing(private_network, single, new_gateway):

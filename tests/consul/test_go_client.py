@@ -19,6 +19,18 @@ TESTS = [name for file in FILES
 REFUSED = ["ClientTxn", "ClientTxnWrite", "SessionNodeChecks", "SessionServiceChecks"]
 SUPPORTED = [name for name in TESTS if name not in REFUSED]
 
+# Of the tests for the agent, health and the catalog, most others need Connect, filters, checks of
+# a node, Locality, or the service "consul".
+DISCOVERY = [
+    "AgentSelf", "AgentMembers", "AgentServices_CheckPassing", "AgentServices_CheckBadStatus",
+    "AgentServices_CheckID", "AgentServiceAddress", "AgentEnableTagOverride",
+    "AgentServices_MultipleChecks", "AgentSetTTLStatus", "AgentUpdateTTLOpts",
+    "ServiceMaintenanceOpts", "NodeMaintenance", "HealthNode", "HealthChecks",
+    "HealthService_SingleTag", "HealthService_MultipleTags", "HealthState", "CatalogDatacenters",
+    "CatalogService_MultipleTags", "StatusLeader", "StatusLeaderWithQueryOptions", "StatusPeers",
+    "StatusPeersWithQueryOptions", "StatusLeader_WrongDC", "StatusPeers_WrongDC",
+]
+
 
 def run(host, name):
     path = f"{AGENT}:{host.env['PATH']}"
@@ -31,7 +43,7 @@ def test_all_tests_are_found():
     assert (len(TESTS), len(SUPPORTED)) == (40, 36)
 
 
-@pytest.mark.parametrize("name", SUPPORTED)
+@pytest.mark.parametrize("name", SUPPORTED + DISCOVERY)
 def test_passes(host, name):
     assert f"--- PASS: TestAPI_{name} " in run(host, name)
 
