@@ -11,6 +11,10 @@
 #include "base/clock.h"
 #include "client/c/call.h"
 #include "client/command/command_state.h"
+#include "client/command/gateway_lease.h"
+#include "consul/session.h"
+#include "consul/sweeper.h"
+#include "consul/whole.h"
 
 /* --- Failures --------------------------------------------------------------------- */
 
@@ -161,12 +165,31 @@ void command_pass_warning(const struct command_body *body)
     }
 }
 
+void command_mention_hidden(const struct command_state *r, const char *what)
+{
+    if (r->hidden > 0) {
+        (void)printf("internal %s of gateways: %" PRIu64 "; --json shows them\n", what, r->hidden);
+    }
+}
+
+static void show_entry(struct command_state *r, const struct callsign_entry *entry)
+{
+    struct gateway_lease lease;
+
+    if (gateway_lease_find(r, entry->node_id, &lease)) {
+        print_labelled_entry(stdout, &r->rows, entry, lease.host,
+                             lease.has_ended ? "lock delay" : "session");
+    } else {
+        print_entry_row(stdout, r->form, &r->rows, entry);
+    }
+}
+
 enum callsign_result command_finish_entry(struct command_state *r, const char *done)
 {
     if (r->answer.result != CALLSIGN_DONE) {
         return command_fail(r);
     }
-    print_entry_row(stdout, r->form, &r->rows, &r->answer.entry);
+    show_entry(r, &r->answer.entry);
     if (done != NULL && r->form == PRINT_TABLE) {
         (void)printf("%s\n", done);
     }
@@ -352,12 +375,28 @@ static enum callsign_result remove_names(struct command_state *r)
     return remove_one(r);
 }
 
+/* A terminal shows the gateways' own names only if a prefix or a node selects them. */
+static bool is_hidden_name(const struct command_state *r, const char *name)
+{
+    const bool has_prefix = r->o->prefix != NULL && r->o->prefix[0] != '\0';
+
+    if (r->form != PRINT_TABLE || has_prefix || r->o->has_node) {
+        return false;
+    }
+    return whole_is_internal(name) || pair_is_below(name, SESSION_PREFIX) ||
+           pair_is_below(name, SESSION_HOLDER_PREFIX) || strcmp(name, SWEEPER_NAME) == 0;
+}
+
 static bool on_entry(void *data, const struct callsign_entry *entry)
 {
     struct command_state *r = data;
 
     progress_add(&r->progress, 1);
-    print_entry_row(stdout, r->form, &r->rows, entry);
+    if (is_hidden_name(r, entry->name)) {
+        r->hidden++;
+    } else {
+        show_entry(r, entry);
+    }
     return ferror(stdout) == 0;
 }
 
@@ -381,7 +420,8 @@ enum callsign_result command_list(struct command_state *r)
         return command_fail(r);
     }
     print_no_entry(stdout, r->form, &r->rows);
-    if (r->form == PRINT_TABLE && !r->rows.begun) {
+    command_mention_hidden(r, "names");
+    if (r->form == PRINT_TABLE && !r->rows.begun && r->hidden == 0) {
         (void)printf("no names in environment %" PRIu64, o->env_id);
         if (o->prefix != NULL) {
             (void)fputs(" begin with ", stdout);
@@ -507,6 +547,7 @@ enum callsign_result command_run(struct callsign *c, const struct callsign_confi
         [OPTIONS_VALUE_LIST] = command_value_list,
         [OPTIONS_VALUE_EXPORT] = command_value_export,
         [OPTIONS_VALUE_IMPORT] = command_value_import,
+        [OPTIONS_SERVICE_LIST] = command_service_list,
         [OPTIONS_GROUP_JOIN] = command_group_join,
         [OPTIONS_GROUP_LEAVE] = command_group_leave,
         [OPTIONS_GROUP_LIST] = command_group_list,

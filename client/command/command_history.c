@@ -4,7 +4,9 @@
 
 #include "client/c/call.h"
 #include "client/command/command_state.h"
+#include "client/command/gateway_lease.h"
 #include "client/command/print_table.h"
+#include "consul/whole.h"
 
 enum { PATH_BYTES_MAX = 8192 };
 
@@ -101,48 +103,16 @@ static const struct history_column value_columns[VALUE_COLUMNS_N] = {
     {"CAUSE", "cause", set_text}, {"BY", "by", set_text},
 };
 
-static void print_changes(const struct command_state *r, const struct json_doc *doc, unsigned list,
-                          bool of_value)
-{
-    const struct history_column *columns = name_columns;
-    const char *headings[NAME_COLUMNS_N + 1] = {NULL};
-    unsigned count = NAME_COLUMNS_N;
-    static struct print_table t;
-
-    if (r->form == PRINT_TABLE && json_doc_first(doc, list) == JSON_DOC_NONE) {
-        (void)printf("no changes of this %s\n", of_value ? "value" : "name");
-        return;
-    }
-    if (of_value) {
-        columns = value_columns;
-        count = VALUE_COLUMNS_N;
-    } else if (r->form != PRINT_TABLE || !has_origins(doc, list)) {
-        /* Only a terminal gets extra columns, because scripts rely on the number of columns. */
-        count -= ORIGIN_COLUMNS_N;
-    }
-    for (unsigned k = 0; k < count; k++) {
-        headings[k] = columns[k].heading;
-    }
-    print_table_begin(&t, headings);
-    for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE && !print_table_is_full(&t);
-         i = json_doc_after(doc, list, i)) {
-        for (unsigned k = 0; k < count; k++) {
-            columns[k].set(&t, k, doc, i, columns[k].member);
-        }
-        print_table_row(&t);
-    }
-    print_rows_of(stdout, r->form, &t);
-}
-
 /* Returns the list of changes, or JSON_DOC_NONE on failure. Always free the body afterwards. */
-static unsigned fetch_changes(struct command_state *r, bool of_value, struct command_body *ret_body)
+static unsigned fetch_changes(struct command_state *r, const char *name, bool of_value,
+                              struct command_body *ret_body)
 {
     unsigned list = JSON_DOC_NONE;
     struct text_buf path;
 
     text_init(&path, PATH_BYTES_MAX);
-    /* The response must fit into a print_table. */
-    call_put_text(&path, "/api/history?limit=100&name=", r->o->name);
+    /* Two responses, for a value and its note, must fit into a print_table. */
+    call_put_text(&path, "/api/history?limit=100&name=", name);
     if (of_value) {
         text_put_string(&path, "&values=true");
         call_put_number(&path, "&env_id=", r->o->values_env_id);
@@ -163,23 +133,210 @@ static unsigned fetch_changes(struct command_state *r, bool of_value, struct com
     return list;
 }
 
+/* --- The table ---------------------------------------------------------------------------- */
+
+struct history_table {
+    const struct command_state *r;
+    const struct history_column *columns;
+    const struct json_doc *doc;
+    unsigned list;
+    unsigned next; /* the first change in `list` that has no row yet */
+    struct print_table *rows;
+};
+
+static uint64_t revision_of_change(const struct json_doc *doc, unsigned change)
+{
+    uint64_t revision = UINT64_MAX;
+
+    if (change != JSON_DOC_NONE) {
+        (void)json_doc_u64(doc, change, "revision", &revision);
+    }
+    return revision;
+}
+
+/* Adds the rows of the changes before a revision. */
+static void add_changes(struct history_table *h, uint64_t end)
+{
+    while (revision_of_change(h->doc, h->next) < end && !print_table_is_full(h->rows)) {
+        struct gateway_lease lease;
+        uint64_t node_id = 0;
+
+        for (unsigned k = 0; k < h->rows->columns; k++) {
+            h->columns[k].set(h->rows, k, h->doc, h->next, h->columns[k].member);
+        }
+        (void)json_doc_u64(h->doc, h->next, "node_id", &node_id);
+        if (gateway_lease_find(h->r, node_id, &lease)) {
+            print_table_text(h->rows, 3, lease.host);
+            print_table_text(h->rows, 4, "session");
+        }
+        print_table_row(h->rows);
+        h->next = json_doc_after(h->doc, h->list, h->next);
+    }
+}
+
+/* A gateway stores more than 32 KiB in parts, and names their upload in a further value, the note.
+ * The history has no contents, so a watch replays the notes to find the writes of such a key. */
+struct history_replay {
+    struct history_table *table;
+    struct command_state aside;
+    struct task task;
+    uint64_t upload; /* that of the previous note; 0: none */
+    uint64_t last;   /* the revision of the note's last change; 0: it was replayed */
+};
+
+/* Returns 0 if the history lacks the last part. All other parts are full. */
+static uint64_t fetch_large_size(struct history_replay *replay, const struct pair *p)
+{
+    const char *key = pair_part_key(&replay->task, p, p->parts - 1);
+    struct command_body body;
+    const unsigned list = fetch_changes(&replay->aside, key, true, &body);
+    uint64_t size = 0;
+
+    if (json_doc_u64(&body.doc, json_doc_first(&body.doc, list), "size", &size)) {
+        size += (p->parts - 1) * CALLSIGN_VALUE_MAX;
+    }
+    command_free_body(&body);
+    return size;
+}
+
+static void add_large_change(struct history_replay *replay, const struct callsign_event *e,
+                             const struct pair *p)
+{
+    struct history_table *h = replay->table;
+    const bool is_set = p->parts > 0;
+    const uint64_t size = is_set ? fetch_large_size(replay, p) : 0;
+
+    add_changes(h, e->revision);
+    if (revision_of_change(h->doc, h->next) == e->revision) {
+        if (!is_set) {
+            return; /* a small value has replaced the parts */
+        }
+        h->next = json_doc_after(h->doc, h->list, h->next); /* the small value's "unset" */
+    }
+    if (print_table_is_full(h->rows)) {
+        return;
+    }
+    print_table_text(h->rows, 0, e->time);
+    print_table_number(h->rows, 1, true, e->revision);
+    print_table_text(h->rows, 2, is_set ? "set" : "unset");
+    print_table_number(h->rows, 3, size > 0, size);
+    print_table_text(h->rows, 4, e->cause);
+    print_table_text(h->rows, 5, e->by);
+    print_table_row(h->rows);
+}
+
+static bool on_replayed_note(void *data, const struct callsign_event *e)
+{
+    struct history_replay *replay = data;
+    struct pair p = pair_absent(replay->aside.o->name);
+
+    if (e->kind != CALLSIGN_EVENT_SET && e->kind != CALLSIGN_EVENT_UNSET) {
+        return e->kind == CALLSIGN_EVENT_NODE_DOWN; /* all watches get that event */
+    }
+    if (e->kind == CALLSIGN_EVENT_SET) {
+        (void)pair_read_note(&replay->task, &p, e->value, e->value_size);
+    }
+    if (p.upload != replay->upload) {
+        add_large_change(replay, e, &p);
+        replay->upload = p.upload;
+    }
+    if (e->revision >= replay->last) {
+        replay->last = 0;
+    }
+    return replay->last != 0;
+}
+
+static void add_large_changes(struct history_table *h)
+{
+    struct history_replay replay = {.table = h, .aside = *h->r};
+    struct callsign_watch watch = {
+        .env_id = h->r->o->values_env_id, .has_after = true, .with_values = true};
+    struct callsign_answer ignored;
+    struct command_body body;
+    uint64_t omitted = 0;
+    unsigned list, first;
+
+    task_init(&replay.task, NULL);
+    watch.name = pair_note_key(&replay.task, h->r->o->name);
+    list = fetch_changes(&replay.aside, watch.name, true, &body);
+    first = json_doc_first(&body.doc, list);
+    for (unsigned i = first; i != JSON_DOC_NONE; i = json_doc_after(&body.doc, list, i)) {
+        replay.last = revision_of_change(&body.doc, i);
+    }
+    /* A watch needs a majority. */
+    if (replay.last != 0 && h->r->o->consistency != CALLSIGN_STALE) {
+        watch.after = revision_of_change(&body.doc, first) - 1;
+        (void)callsign_watch(h->r->c, &watch, on_replayed_note, &replay, &ignored);
+    }
+    (void)json_doc_u64(&body.doc, 0, "omitted", &omitted);
+    if (list == JSON_DOC_NONE || replay.last != 0 || omitted > 0) {
+        command_warn("writes of more than 32 KiB to this key may be missing", "");
+    }
+    command_free_body(&body);
+    task_fini(&replay.task);
+}
+
+/* The table is valid until the next call. */
+static const struct print_table *tabulate_changes(const struct command_state *r,
+                                                  const struct json_doc *doc, unsigned list,
+                                                  bool of_value)
+{
+    static struct print_table t;
+    struct history_table h = {r, name_columns, doc, list, json_doc_first(doc, list), &t};
+    const char *headings[NAME_COLUMNS_N + 1] = {NULL};
+    unsigned count = NAME_COLUMNS_N;
+
+    if (of_value) {
+        h.columns = value_columns;
+        count = VALUE_COLUMNS_N;
+    } else if (r->form != PRINT_TABLE || !has_origins(doc, list)) {
+        /* Only a terminal gets extra columns, because scripts rely on the number of columns. */
+        count -= ORIGIN_COLUMNS_N;
+    }
+    for (unsigned k = 0; k < count; k++) {
+        headings[k] = h.columns[k].heading;
+    }
+    print_table_begin(&t, headings);
+    if (of_value && r->form == PRINT_TABLE && whole_may_have_note(r->o->name)) {
+        add_large_changes(&h);
+    }
+    add_changes(&h, UINT64_MAX);
+    return &t;
+}
+
+/* --- The command -------------------------------------------------------------------------- */
+
+static void print_changes(const struct command_state *r, const struct json_doc *doc, unsigned list,
+                          bool of_value)
+{
+    const struct print_table *t = tabulate_changes(r, doc, list, of_value);
+
+    if (r->form == PRINT_TABLE && t->rows == 1) {
+        (void)printf("no changes of this %s\n", of_value ? "value" : "name");
+    } else {
+        print_rows_of(stdout, r->form, t);
+    }
+}
+
 /* Adds the changes of the value whose key is the name. Scripts expect only those of the name, so
  * they get a hint. A failure does not change the result of the command. */
 static void mention_value(const struct command_state *r)
 {
     struct command_state aside = *r;
     struct command_body body;
-    const unsigned list = fetch_changes(&aside, true, &body);
-    const bool has_changes =
-        list != JSON_DOC_NONE && json_doc_first(&body.doc, list) != JSON_DOC_NONE;
+    const unsigned list = fetch_changes(&aside, r->o->name, true, &body);
 
     if (list == JSON_DOC_NONE) {
         command_warn("a value with this key may have changes", aside.answer.message);
-    } else if (has_changes && r->form == PRINT_TABLE) {
-        (void)printf("\nthe value with this key:\n");
-        print_changes(r, &body.doc, list, true);
-        print_reach(r, &body.doc);
-    } else if (has_changes) {
+    } else if (r->form == PRINT_TABLE) {
+        const struct print_table *t = tabulate_changes(r, &body.doc, list, true);
+
+        if (t->rows > 1) {
+            (void)printf("\nthe value with this key:\n");
+            print_rows_of(stdout, r->form, t);
+            print_reach(r, &body.doc);
+        }
+    } else if (json_doc_first(&body.doc, list) != JSON_DOC_NONE) {
         command_warn("a value with this key has changes", "--values shows them");
     }
     command_free_body(&body);
@@ -213,7 +370,7 @@ enum callsign_result command_history(struct command_state *r)
     if (!call_check_name(&r->answer, r->o->name)) {
         return command_fail(r);
     }
-    list = fetch_changes(r, r->o->with_values, &body);
+    list = fetch_changes(r, r->o->name, r->o->with_values, &body);
     if (list != JSON_DOC_NONE) {
         print_history(r, &body, list);
     }

@@ -5,6 +5,7 @@
 #include "base/clock.h"
 #include "client/c/call.h"
 #include "client/command/command_state.h"
+#include "client/command/gateway_lease.h"
 #include "client/command/print_table.h"
 
 enum {
@@ -20,6 +21,8 @@ struct holder_origin {
     char host[VALUE_BYTES];
     char pid[VALUE_BYTES];
     bool is_up;
+    bool is_of_gateway;
+    struct gateway_lease lease; /* if it is of a gateway */
 };
 
 static void read_origin(struct command_state *r, uint64_t node_id, struct holder_origin *ret_origin)
@@ -28,6 +31,7 @@ static void read_origin(struct command_state *r, uint64_t node_id, struct holder
     struct text_buf path;
 
     *ret_origin = (struct holder_origin){.host = ""};
+    ret_origin->is_of_gateway = gateway_lease_find(r, node_id, &ret_origin->lease);
     text_init(&path, PATH_BYTES_MAX);
     call_put_number(&path, "/api/nodes/", node_id);
     if (r->o->consistency == CALLSIGN_STALE) {
@@ -52,13 +56,30 @@ static void read_origin(struct command_state *r, uint64_t node_id, struct holder
 
 static bool is_known(const struct holder_origin *origin)
 {
-    return origin->host[0] != '\0' || origin->pid[0] != '\0';
+    return origin->is_of_gateway || origin->host[0] != '\0' || origin->pid[0] != '\0';
+}
+
+static void print_session(const struct gateway_lease *lease)
+{
+    (void)fputs(lease->has_ended ? "an ended session" : "a session", stdout);
+    if (lease->name[0] != '\0') {
+        (void)fputs(" named ", stdout);
+        print_visible(stdout, lease->name);
+    }
+    (void)fputs(" (host ", stdout);
+    print_visible(stdout, lease->host);
+    (void)putchar(')');
 }
 
 /* Prints "node 3 (host a, pid 7)" after `before`. */
 static void print_node(const char *before, uint64_t node_id, const struct holder_origin *origin)
 {
-    (void)printf("%snode %" PRIu64, before, node_id);
+    (void)fputs(before, stdout);
+    if (origin->is_of_gateway) {
+        print_session(&origin->lease);
+        return;
+    }
+    (void)printf("node %" PRIu64, node_id);
     if (!is_known(origin)) {
         return;
     }

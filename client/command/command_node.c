@@ -6,6 +6,7 @@
 #include "client/c/keeper/keeper.h"
 #include "client/c/keeper/lease.h"
 #include "client/command/command_state.h"
+#include "client/command/gateway_lease.h"
 #include "client/command/print_table.h"
 
 static void put_json_number(struct print_table *t, unsigned column, const struct json_doc *doc,
@@ -39,7 +40,13 @@ static void print_nodes(struct command_state *r, const struct command_body *page
          i = json_doc_after(doc, nodes, i)) {
         const bool is_long = json_doc_member(doc, i, "long_ttl_ms") != JSON_DOC_NONE;
         char text[PRINT_TABLE_CELL_MAX] = "";
+        struct gateway_lease lease;
+        const bool is_of_gateway = r->form == PRINT_TABLE && gateway_lease_parse(doc, i, &lease);
 
+        if (is_of_gateway && (!lease.is_session || lease.has_ended)) {
+            r->hidden++;
+            continue;
+        }
         put_json_number(&t, 0, doc, i, "node_id");
         (void)json_doc_string(doc, i, "state", text, sizeof(text));
         print_table_text(&t, 1, text);
@@ -49,14 +56,23 @@ static void print_nodes(struct command_state *r, const struct command_body *page
         text[0] = '\0';
         (void)json_doc_string(doc, i, "address", text, sizeof(text));
         print_table_text(&t, 5, text);
+        if (is_of_gateway) {
+            (void)snprintf(text, sizeof(text), "session %.200s", lease.name);
+            print_table_text(&t, 0, text);
+            print_table_text(&t, 4, ""); /* the number would count internal names, and not keys */
+            print_table_text(&t, 5, lease.host);
+        }
         print_table_row(&t);
     }
-    print_rows_of(stdout, r->form, &t);
+    if (t.rows > 1 || r->form != PRINT_TABLE) {
+        print_rows_of(stdout, r->form, &t);
+    }
 }
 
 enum callsign_result command_node_list(struct command_state *r)
 {
     (void)command_fetch_list(r, "/api/nodes?limit=100", "nodes", print_nodes);
+    command_mention_hidden(r, "or ended leases");
     return command_finish_quietly(r);
 }
 

@@ -25,6 +25,7 @@ struct command_state {
     struct print_rows rows;
     struct callsign_answer answer;
     uint64_t values_removed; /* so far, by a command that needs several requests */
+    uint64_t hidden;         /* records of gateways that a list on a terminal has left out */
 };
 
 /* Prints the failure in the chosen form, and returns the result. */
@@ -38,6 +39,8 @@ enum callsign_result command_finish_quietly(const struct command_state *r);
 void command_warn(const char *what, const char *why);
 /* Prints the entry, or the failure. A terminal shows `done` below the entry, unless it is NULL. */
 enum callsign_result command_finish_entry(struct command_state *r, const char *done);
+/* Ends a list with r->hidden, unless that is 0. `what` is a plural, such as "names". */
+void command_mention_hidden(const struct command_state *r, const char *what);
 /* Prints how many names and values were removed, or the failure. */
 enum callsign_result command_finish_removed(const struct command_state *r, uint64_t removed);
 /* Finishes a command without a result to print. On a terminal, prints `done` to say that it has
@@ -106,6 +109,8 @@ enum callsign_result command_value_export(struct command_state *r);
 enum callsign_result command_value_import(struct command_state *r);
 /* Prints a number of values as the result of a command. `what` is a word such as "removed". */
 void command_print_value_count(const struct command_state *r, const char *what, uint64_t count);
+
+enum callsign_result command_service_list(struct command_state *r);
 
 enum callsign_result command_group_join(struct command_state *r);
 enum callsign_result command_group_leave(struct command_state *r);

@@ -8,6 +8,8 @@
 #include "base/decimal.h"
 #include "client/c/call.h"
 #include "client/command/command_state.h"
+#include "client/command/gateway_lease.h"
+#include "consul/session.h"
 #include "consul/whole.h"
 
 /* --- The lock of callsign run ---------------------------------------------------------- */
@@ -229,6 +231,23 @@ struct value_listing {
     bool is_empty;
 };
 
+/* Returns the host of the session that holds the key, or "". */
+static const char *find_holding_host(struct value_listing *listing, const struct pair *p)
+{
+    struct gateway_lease lease;
+
+    if (!pair_is_held(p) || p->note_revision == 0) {
+        return "";
+    }
+    if (!gateway_lease_find(listing->r, session_nodes(p->session).own, &lease)) {
+        return "unknown";
+    }
+    if (lease.has_ended) {
+        return "";
+    }
+    return task_copy(&listing->whole.task, lease.host, strlen(lease.host));
+}
+
 static bool print_listed(void *data, const struct pair *p)
 {
     struct value_listing *listing = data;
@@ -247,6 +266,9 @@ static bool print_listed(void *data, const struct pair *p)
         shown.bytes = p->bytes;
     }
     listing->is_empty = false;
+    if (r->form == PRINT_TABLE) {
+        r->rows.holder = find_holding_host(listing, p);
+    }
     if (folder_len > 0) {
         const char *folder = task_copy(&w->task, p->key, folder_len);
 
@@ -262,6 +284,10 @@ enum callsign_result command_value_list(struct command_state *r)
     const struct options *o = r->o;
     struct value_listing listing = {.r = r, .is_empty = true};
 
+    if (r->form == PRINT_TABLE) {
+        /* Rows are printed as they arrive, so leave space for any size, and for most hosts. */
+        r->rows = (struct print_rows){.widths = {6, 0, 0, 16}};
+    }
     command_init_whole(r, o->name, &listing.whole);
     listing.whole.query.keys_only = r->form != PRINT_JSON || o->keys_only;
     (void)whole_list(&listing.whole, print_listed, &listing);

@@ -29,6 +29,7 @@ const char *const options_examples[OPTIONS_COMMANDS_N] = {
     [OPTIONS_GROUP_LIST] = "  callsign group list web\n",
     [OPTIONS_NODE_UP] = "  callsign node up 4 --ttl 60 --address 10.0.0.4:9000\n",
     [OPTIONS_NODE_DOWN] = "  callsign node down 4\n",
+    [OPTIONS_SERVICE_LIST] = "  callsign service list web\n",
     [OPTIONS_ENV_LIST] = "  callsign env list\n",
     [OPTIONS_ENV_REMOVE] = "  callsign env remove 7\n",
     [OPTIONS_MEMBER_LIST] = "  callsign member list\n",

@@ -18,8 +18,9 @@ enum { TIMEOUT_MAX_MS = 3600000 };
 #define ON_ENV                                                                                     \
     (ON(PUT) | ON(GET) | ON(REMOVE) | ON(LIST) | ON(BATCH) | ON(WATCH) | ON(CLAIM) | ON(LEAD) |    \
      ON(HISTORY) | ON_GROUP | ON_VALUE_READ | ON_VALUE_WRITE | ON(VALUE_EXPORT) |                  \
-     ON(VALUE_IMPORT) | ON(GATEWAY))
-#define ON_READ  (ON(GET) | ON(LIST) | ON(GROUP_LIST) | ON(HISTORY) | ON_VALUE_READ)
+     ON(VALUE_IMPORT) | ON(GATEWAY) | ON(SERVICE_LIST))
+#define ON_READ                                                                                    \
+    (ON(GET) | ON(LIST) | ON(GROUP_LIST) | ON(HISTORY) | ON_VALUE_READ | ON(SERVICE_LIST))
 #define ON_WATCH (ON(WATCH) | ON(GROUP_WATCH))
 
 const struct options_command_spec options_commands[OPTIONS_COMMANDS_N] = {
@@ -101,6 +102,8 @@ const struct options_command_spec options_commands[OPTIONS_COMMANDS_N] = {
     [OPTIONS_HEALTH] = {"health", NULL, "", 0, 0, "print the health, and return it as exit status"},
     [OPTIONS_DOCTOR] = {"doctor", NULL, "", 0, 0, "find problems, and show how to fix them"},
     [OPTIONS_GATEWAY] = {"gateway", NULL, "", 0, 0, "serve Consul's keys, sessions and services"},
+    [OPTIONS_SERVICE_LIST] = {"service", "list", "[SERVICE]", 0, 1,
+                              "list the gateways' instances, and their health"},
     [OPTIONS_KUBERNETES_PREPARE] = {"kubernetes", "prepare", "NAME DIR [KIND=ID...]", 2, 4,
                                     "chart 0.5.0: store credentials, permit a bootstrap"},
     [OPTIONS_KUBERNETES_PUBLISH] = {"kubernetes", "publish", "NAME DIR ENDPOINTS", 3, 3,

@@ -122,7 +122,7 @@ enum { CELLS_N = 4 }; /* columns before the name, which is the last because it m
 struct print_row {
     const char *const *headings; /* one for each cell; NULL after the last if there are fewer */
     const char *name_heading;    /* NULL for "NAME" */
-    char cells[CELLS_N][24];
+    char cells[CELLS_N][PRINT_TABLE_CELL_MAX];
     const char *color; /* the color of the first cell, or NULL */
     const char *name;
     const struct callsign_node_info *node; /* printed after the name, unless NULL */
@@ -238,6 +238,18 @@ void print_entry_row(FILE *out, enum print_form form, struct print_rows *rows,
     }
 }
 
+void print_labelled_entry(FILE *out, struct print_rows *rows, const struct callsign_entry *entry,
+                          const char *node, const char *process)
+{
+    struct print_row row = {.headings = entry_headings, .name = entry->name};
+
+    print_table_format_cell(node, row.cells[0]);
+    print_table_format_cell(process, row.cells[1]);
+    format_cell(&row, 2, entry->revision);
+    format_cell(&row, 3, entry->env_id);
+    put_row(out, PRINT_TABLE, rows, &row);
+}
+
 void print_no_entry(FILE *out, enum print_form form, struct print_rows *rows)
 {
     const struct print_row none = {.headings = entry_headings};
@@ -322,12 +334,24 @@ static void print_value_json(FILE *out, const struct print_value *value)
     print_line(out, &t);
 }
 
-static const char *const value_headings[CELLS_N] = {"SIZE", "REVISION", "ENV"};
+static struct print_row begin_value_row(const struct print_rows *rows, const char *key)
+{
+    static const char *const headings[CELLS_N] = {"SIZE", "REVISION", "ENV"};
+    static const char *const with_holder[CELLS_N] = {"SIZE", "REVISION", "ENV", "HOLDER"};
+    struct print_row row = {
+        .headings = headings, .cells = {"-", "-"}, .name_heading = "KEY", .name = key};
+
+    if (rows->holder != NULL) {
+        row.headings = with_holder;
+        print_table_format_cell(rows->holder, row.cells[3]);
+    }
+    return row;
+}
 
 void print_value_row(FILE *out, enum print_form form, struct print_rows *rows,
                      const struct print_value *value)
 {
-    struct print_row row = {.headings = value_headings, .name_heading = "KEY", .name = value->key};
+    struct print_row row = begin_value_row(rows, value->key);
 
     if (form == PRINT_JSON) {
         print_value_json(out, value);
@@ -342,8 +366,7 @@ void print_value_row(FILE *out, enum print_form form, struct print_rows *rows,
 void print_folder_row(FILE *out, enum print_form form, struct print_rows *rows, const char *folder,
                       uint64_t env_id)
 {
-    struct print_row row = {
-        .headings = value_headings, .cells = {"-", "-"}, .name_heading = "KEY", .name = folder};
+    struct print_row row = begin_value_row(rows, folder);
     struct text_buf t;
 
     if (form != PRINT_JSON) {

@@ -41,10 +41,14 @@ void print_entry(FILE *out, enum print_form form, const struct callsign_entry *e
 struct print_rows {
     bool begun;
     int widths[4];
+    const char *holder; /* the next value's cell in the column HOLDER; NULL: no such column */
 };
 
 void print_entry_row(FILE *out, enum print_form form, struct print_rows *rows,
                      const struct callsign_entry *entry);
+/* The same for a terminal, with texts in the columns of the node and the process. */
+void print_labelled_entry(FILE *out, struct print_rows *rows, const struct callsign_entry *entry,
+                          const char *node, const char *process);
 /* Ends a list. If the list had no entries, prints the headings that --headers asks for. */
 void print_no_entry(FILE *out, enum print_form form, struct print_rows *rows);
 

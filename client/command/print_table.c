@@ -15,7 +15,7 @@ void print_table_begin(struct print_table *t, const char *const *headings)
     t->rows = 1;
 }
 
-void print_table_text(struct print_table *t, unsigned column, const char *value)
+void print_table_format_cell(const char *value, char ret_cell[PRINT_TABLE_CELL_MAX])
 {
     struct text_buf visible;
     const char *shown = "-";
@@ -25,8 +25,13 @@ void print_table_text(struct print_table *t, unsigned column, const char *value)
     if (visible.len > 0) {
         shown = text_string(&visible);
     }
-    (void)snprintf(t->cells[t->rows][column], PRINT_TABLE_CELL_MAX, "%s", shown);
+    (void)snprintf(ret_cell, PRINT_TABLE_CELL_MAX, "%s", shown);
     text_fini(&visible);
+}
+
+void print_table_text(struct print_table *t, unsigned column, const char *value)
+{
+    print_table_format_cell(value, t->cells[t->rows][column]);
 }
 
 void print_table_number(struct print_table *t, unsigned column, bool known, uint64_t value)

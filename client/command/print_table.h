@@ -12,7 +12,7 @@
 
 enum {
     PRINT_TABLE_COLUMNS_MAX = 9,
-    PRINT_TABLE_ROWS_MAX = 128,
+    PRINT_TABLE_ROWS_MAX = 256,
     PRINT_TABLE_CELL_MAX = 256,
 };
 
@@ -25,6 +25,9 @@ struct print_table {
 
 /* Clears the table and sets its headings, which end with NULL. */
 void print_table_begin(struct print_table *t, const char *const *headings);
+
+/* Formats a text for a cell, with escaped control characters. An empty one becomes "-". */
+void print_table_format_cell(const char *value, char ret_cell[PRINT_TABLE_CELL_MAX]);
 
 /* Set a cell of the current row; print_table_row() ends the row. Control characters in texts are
  * shown as \xNN. */

@@ -1,6 +1,7 @@
 // Requests to this replica. The token stays in this tab: no cookie, no address.
 
 const KEY = "callsign-token";
+const LOOKUP_MAX = 30; // even the longest keys then fit in one request
 
 export class Refused extends Error {
   constructor(status, problem) {
@@ -20,9 +21,9 @@ export function setToken(token) {
   }
 }
 
-async function ask(path, signal) {
+async function ask(path, signal, request = {}) {
   const headers = hasToken() ? {Authorization: `Bearer ${sessionStorage.getItem(KEY)}`} : {};
-  const answer = await fetch(path, {signal, headers, cache: "no-store", credentials: "omit"});
+  const answer = await fetch(path, {...request, signal, headers, cache: "no-store", credentials: "omit"});
   if (!answer.ok) {
     let problem;
     try {
@@ -47,6 +48,24 @@ export async function getStale(path, query, signal) {
   const answer = await ask(withQuery(path, {...query, consistency: "stale"}), signal);
   const age_ms = Number(answer.headers.get("Callsign-Staleness-Ms"));
   return {...await answer.json(), age_ms};
+}
+
+// Returns the entry or value for each of the "names" or "keys", or null if it has none.
+export async function lookUp(kind, wanted, query, signal) {
+  const path = withQuery(kind === "names" ? "/api/lookup" : "/api/lookup/values", {...query, consistency: "stale"});
+  const found = [];
+  while (found.length < wanted.length) {
+    const body = JSON.stringify({[kind]: wanted.slice(found.length, found.length + LOOKUP_MAX)});
+    const page = await (await ask(path, signal, {method: "POST", body})).json();
+    found.push(...page.entries ?? page.values);
+  }
+  return found;
+}
+
+// The contents of a value, which come in base64, as UTF-8.
+export function textOf({value}) {
+  const binary = atob(value);
+  return new TextDecoder().decode(new Uint8Array(binary.length).map((_, i) => binary.charCodeAt(i)));
 }
 
 export async function getCluster(signal) {

@@ -2,14 +2,38 @@
 // remembers from before.
 
 import {byId, clock, fill, say, visible} from "./dom.js";
-import {origin} from "./nodes.js";
+import {isGatewayId, isOfGateway} from "./gateway.js";
+import {liveNode, origin} from "./nodes.js";
 
 const SHOWN_MAX = 200;
+const OWNERS_MAX = 10000;
 
 let kept = []; // {event, change, isOld, at}, oldest first
 let holder; // of the single name: its node; null: none; undefined: not known yet
 
-const owner = (o) => `${o.node_id} / ${o.process_id}`;
+// A removal has only the id of its node. So the page remembers the nodes of the names that it has
+// seen, if their ids could be a gateway's.
+const owners = new Map(); // id -> node, the oldest first
+
+export function noteOwner({node_id, node}) {
+  if (node !== undefined && isGatewayId(node_id)) {
+    owners.delete(node_id);
+    owners.set(node_id, node);
+  }
+  if (owners.size > OWNERS_MAX) {
+    owners.delete(owners.keys().next().value);
+  }
+}
+
+const nodeOf = (id) => owners.get(id) ?? liveNode(id);
+
+const owner = (o) => isOfGateway(nodeOf(o.node_id)) ? "session" : `${o.node_id} / ${o.process_id}`;
+
+// Whether a node that has ended is probably a gateway's, and had no name that the page has seen.
+function isInternalEnd({node_id}) {
+  const node = liveNode(node_id);
+  return isGatewayId(node_id) && !owners.has(node_id) && (node === undefined || isOfGateway(node));
+}
 
 export function startChanges(name) {
   kept = [];
@@ -22,6 +46,9 @@ export function startChanges(name) {
 // The end of a node concerns a single name only if that was held by the node. Until
 // its first own change nothing tells who held it, so all ends are kept.
 function concerns(event, change, isSingle) {
+  if (event === "node_down" && isInternalEnd(change)) {
+    return false;
+  }
   if (!isSingle) {
     return true;
   }
@@ -42,6 +69,9 @@ function newOwner(change) {
 }
 
 function describe(event, change) {
+  if (event === "node_down" && isOfGateway(nodeOf(change.node_id))) {
+    return [`session ended (${origin(nodeOf(change.node_id)) || "unknown host"}): its names were removed`, "bad"];
+  }
   if (event === "node_down") {
     const noun = Number(change.removed) === 1 ? "name" : "names";
     return [`node ${change.node_id} down: ${change.removed} ${noun} removed`, "bad"];
@@ -72,6 +102,7 @@ export function showReach({revision, time, cause, by}) {
 
 // isOld: from before the page was opened.
 export function addChange(event, change, isOld, isSingle) {
+  noteOwner(change);
   if (concerns(event, change, isSingle)) {
     kept.push({event, change, isOld, at: Date.now()});
     if (kept.length > 2 * SHOWN_MAX) {

@@ -8,6 +8,7 @@ import {getLock, showLock} from "./lock.js";
 import {showLog} from "./log.js";
 import {getNodes, showNodes} from "./nodes.js";
 import {namesAreOld, redraw, search, show, showMore} from "./registry.js";
+import {drawServices, expireServices} from "./services.js";
 import {getValues, showValues} from "./values.js";
 
 const PERIOD_MS = 1000;
@@ -59,9 +60,10 @@ function showAge() {
   const age = heard === undefined ? 0 : Date.now() - heard;
   const text = age === Infinity ? "It has not heard from a leader since it started, and cannot tell what is registered."
     : `The data below is ${duration(age)} old and may have changed.`;
-  for (const id of ["names-age", "values-age", "nodes-age"]) {
+  for (const id of ["names-age", "services-age", "values-age", "nodes-age"]) {
     say(id, age > OLD_MS ? `${reason} ${text}` : "");
   }
+  expireServices(heard === undefined || age > OLD_MS);
   if (namesAreOld() && byId("names-age").hidden) {
     say("names-age", "The names below may have changed.");
   }
@@ -127,6 +129,7 @@ byId("search").addEventListener("submit", (event) => {
   event.preventDefault();
   search();
 });
+byId("services-filter").addEventListener("input", drawServices);
 byId("more").addEventListener("click", showMore);
 window.addEventListener("hashchange", show);
 document.addEventListener("visibilitychange", () => {

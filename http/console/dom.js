@@ -2,10 +2,10 @@
 
 export const byId = (id) => document.getElementById(id);
 
-// Escapes the bidirectional controls, with which a name could look like another one.
+// Escapes control characters, also the bidirectional ones, with which a name could look like another one.
 export function visible(text) {
   const escape = (c) => `\\u${c.charCodeAt(0).toString(16).toUpperCase().padStart(4, "0")}`;
-  return String(text).replace(/\p{Bidi_Control}/gu, escape);
+  return String(text).replace(/[\p{Cc}\p{Bidi_Control}]/gu, escape);
 }
 
 // Shows a text, or nothing for "".

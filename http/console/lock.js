@@ -2,7 +2,8 @@
 
 import {getStale} from "./api.js";
 import {byId, duration, fill, say} from "./dom.js";
-import {liveNode, origin} from "./nodes.js";
+import {isOfGateway} from "./gateway.js";
+import {liveNode, origin, ownerCells} from "./nodes.js";
 
 const WAITERS_MAX = 20; // rows
 
@@ -48,18 +49,19 @@ async function getNode(id, signal) {
 }
 
 // Why this ticket prevents the next grant, and what ends that; "": it holds or waits.
-function explain({state, node_id, ttl_ms}) {
+function explain({state, node_id, node, ttl_ms}) {
+  const holder = isOfGateway(node) ? "A session" : `Node ${node_id}`;
   switch (state) {
   case "held":
   case "waiting":
     return "";
   case "registered":
-    return `Node ${node_id} has the name without a lock. That ends when the name is removed, or the lease of the node ends.`;
+    return `${holder} has the name without a lock. That ends when the name is removed, or the lease of the node ends.`;
   case "lost":
     return `Node ${node_id} has lost the name, but may still work. That ends when it releases the lock, or its lease ends. `
       + `Only if all its work has stopped: callsign node down ${node_id}.`;
   case "expiring":
-    return `Node ${node_id} had the name, and may still work. That ends by itself within ${duration(ttl_ms)}; `
+    return `${holder} had the name, and may still work. That ends by itself within ${duration(ttl_ms)}; `
       + "a new leader of the cluster restarts this time.";
   default:
     return `It waits for node ${node_id}.`;
@@ -87,6 +89,6 @@ export function showLock({of, tickets, waiters, isDeserted}) {
   byId("lock").hidden = tickets.length === 0;
   say("lock-why", reasons.length === 0 ? "" : `The lock is not granted yet. ${reasons.join(" ")}`);
   fill("tickets", tickets.map((t, i) => [
-    describe(t, i - first + 1), [t.node_id, "number"], [t.process_id, "number"], [originOf(t), "pairs"]]));
+    describe(t, i - first + 1), ...ownerCells(t, t.node), [originOf(t), "pairs"]]));
   return waiters > WAITERS_MAX ? `${waiters - WAITERS_MAX} more wait.` : "";
 }

@@ -3,6 +3,7 @@
 import {getStale} from "./api.js";
 import {cluster} from "./cluster.js";
 import {duration, fill} from "./dom.js";
+import {isOfGateway, isSession} from "./gateway.js";
 
 const [UP_MAX, DOWN_MAX] = [500, 100]; // rows
 
@@ -10,8 +11,13 @@ let live = new Map(); // id -> node
 
 // Host name and pid from the attributes of a node, which may be undefined; "": it has neither.
 export function origin(node) {
-  const {"callsign.host": host, "callsign.pid": pid} = node?.attributes ?? {};
-  return [host, pid && `pid ${pid}`].filter(Boolean).join(", ");
+  const {"callsign.host": host, "consul.node": gateway, "callsign.pid": pid} = node?.attributes ?? {};
+  return [host ?? gateway, pid && `pid ${pid}`].filter(Boolean).join(", ");
+}
+
+// The cells for the node and the process of an entry or ticket. A gateway's ids mean nothing to people.
+export function ownerCells({node_id, process_id}, node) {
+  return (isOfGateway(node) ? ["session", "–"] : [node_id, process_id]).map((text) => [text, "number"]);
 }
 
 // The node, if it is among the live ones of the table.
@@ -38,14 +44,17 @@ export function showNodes({up, down}) {
   live = new Map(up.nodes.map((n) => [n.node_id, n]));
   // A node whose lease changed between the two requests is in both responses.
   const nodes = [...up.nodes, ...down.nodes.filter((n) => !live.has(n.node_id))];
-  fill("nodes", nodes.map((n) => [
-    [n.node_id], [n.state, n.state === "up" ? "good" : "bad"],
-    [duration(n.lease_left_ms), "number"], [String(n.names), "number"],
+  const shown = nodes.filter((n) => !isOfGateway(n) || (isSession(n) && n.state === "up"));
+  fill("nodes", shown.map((n) => [
+    [isOfGateway(n) ? `session ${n.attributes["consul.name"] ?? ""}` : n.node_id],
+    [n.state, n.state === "up" ? "good" : "bad"],
+    [duration(n.lease_left_ms), "number"], [isOfGateway(n) ? "–" : String(n.names), "number"],
     [n.address ?? ""], [origin(n), "pairs"]]));
   if (nodes.length === 0) {
     return cluster.ready ? "No node has taken a lease." : "This replica cannot tell which nodes have a lease.";
   }
   const cut = [[up, "live"], [down, "ended"]].filter(([page]) => page.next !== undefined)
     .map(([page, kind]) => `the first ${page.nodes.length} ${kind} nodes`);
-  return cut.length === 0 ? "" : `Only ${cut.join(" and ")} are shown; callsign node list shows all.`;
+  return [cut.length > 0 && `Only ${cut.join(" and ")} are shown; callsign node list shows all.`,
+    shown.length < nodes.length && "Internal and ended leases of gateways are left out."].filter(Boolean).join(" ");
 }

@@ -7,11 +7,13 @@
 // has a stream. Other visible pages read the list each second, and hidden ones nothing.
 
 import {getStale, hasToken, stream} from "./api.js";
-import {addChange, drawChanges, showReach, startChanges} from "./changes.js";
+import {addChange, drawChanges, noteOwner, showReach, startChanges} from "./changes.js";
 import {cluster} from "./cluster.js";
 import {byId, fill, say} from "./dom.js";
+import {getUsersPage, isInternal} from "./gateway.js";
 import {startLock} from "./lock.js";
-import {liveNode, origin} from "./nodes.js";
+import {liveNode, origin, ownerCells} from "./nodes.js";
+import {startServices} from "./services.js";
 import {startValues} from "./values.js";
 
 const PAGE = 500;
@@ -35,6 +37,7 @@ const entries = new Map(); // name -> entry, with the time of its change
 let loaded; // revision of the list; undefined: it has not come yet
 let last; // the name at the end of the list; null: all names are here
 let seen; // revision up to which the stream went
+let hasInternal = false; // names of gateways were left out
 let scheduled = false;
 
 // The order of the replicas is by code points. JavaScript has another one above U+FFFF.
@@ -66,6 +69,9 @@ function describeNone() {
   if (prefix !== "") {
     return `No name in environment ${env} begins with “${prefix}”.`;
   }
+  if (hasInternal) {
+    return `No names are registered in environment ${env}, except the internal ones of gateways.`;
+  }
   return cluster.names > 0
     ? `No names are registered in environment ${env}. Other environments have ${cluster.names}.`
     : "No names are registered yet. To register one:";
@@ -87,9 +93,9 @@ function draw() {
   const now = Date.now();
   scheduled = false;
   fill("entries", [...entries.values()].sort((a, b) => order(a.name, b.name)).map((e) => {
-    const cells = [[e.name, "name", historyOf(e.name)], [e.node_id, "number"],
-      [e.process_id, "number"], [String(e.revision), "number"],
-      [origin(liveNode(e.node_id) ?? e.node), "pairs"]];
+    const node = liveNode(e.node_id) ?? e.node;
+    const cells = [[e.name, "name", historyOf(e.name)], ...ownerCells(e, node),
+      [String(e.revision), "number"], [origin(node), "pairs"]];
     cells.className = now - e.at < FRESH_MS ? "fresh" : "";
     return cells;
   }));
@@ -139,6 +145,11 @@ function onEvent({event, data}) {
   if (!["put", "remove", "node_down"].includes(event)) {
     return;
   }
+  if (wanted.name === null && isInternal(change.name ?? "")) {
+    hasInternal = true;
+    return;
+  }
+  change.node &&= {...change.node, node_id: change.node_id}; // as in lists
   const isOld = change.revision <= loaded;
   if (!isOld) {
     apply(event, change);
@@ -158,14 +169,16 @@ function noteNews() {
 async function load(signal) {
   const {env, prefix, name} = wanted;
   // Of the names that begin with a name, that name is the first.
-  const query = {env_id: env, prefix: name ?? prefix, limit: name === null ? PAGE : 1};
+  const query = {env_id: env, prefix: name ?? prefix, node: true, attributes: true,
+    limit: name === null ? PAGE : 1};
   let found = [];
   let answer;
   let revision;
   do {
-    answer = await getStale("/api/registry", {...query, ...(answer && {cursor: answer.next})}, signal);
+    answer = await getUsersPage("/api/registry", {...query, ...(answer && {cursor: answer.next})}, signal);
     revision ??= answer.revision;
-    found.push(...answer.entries);
+    found.push(...name === null ? answer.items : answer.entries);
+    hasInternal ||= answer.items.length < answer.entries.length;
   } while (answer.next !== undefined && found.length < (name === null ? pages * PAGE : 1));
   last = name === null && answer.next !== undefined ? found.at(-1).name : null;
   if (name !== null) {
@@ -173,6 +186,7 @@ async function load(signal) {
   }
   entries.clear();
   found.forEach((entry) => entries.set(entry.name, entry));
+  found.forEach(noteOwner);
   loaded = revision;
   noteNews();
   redraw();
@@ -257,12 +271,14 @@ export function show() {
   byId("all").hidden = wanted.name === null;
   byId("all").href = addressOf({...wanted, name: null});
   pages = 1;
+  hasInternal = false;
   entries.clear();
   loaded = undefined;
   last = null;
   seen = undefined;
   startChanges(wanted.name);
   startLock(wanted);
+  startServices(wanted);
   startValues(wanted);
   byId("stream").textContent = "connecting";
   redraw();

@@ -1,9 +1,19 @@
-// The keys and sizes of the values that match the search. Their contents are never requested.
+// The keys, sizes and holders of the values that match the search. A gateway stores a key in several
+// values: its bytes or their parts, and a note. Only the contents of notes are requested.
 
-import {getStale} from "./api.js";
+import {lookUp, textOf} from "./api.js";
 import {fill, say} from "./dom.js";
+import {NOTE, getUsersPage} from "./gateway.js";
+import {origin} from "./nodes.js";
 
 const ROWS_MAX = 200;
+
+// A value counts as a note or part only if a gateway could have written it exactly so.
+const NOTE_KEY = new RegExp(`^\\P{Cc}+${NOTE}$`, "u");
+const PART_KEY = new RegExp(`^\\P{Cc}+${NOTE}[4-7][0-9a-f]{15}/(\\d|1[0-5])$`, "u");
+const NOTE_TEXT = new RegExp('^\\{("flags":\\d+,"locks":\\d+,"created":\\d+'
+  + '(,"session":"(?<session>[0-9a-f-]{36})","ephemeral":(true|false))?'
+  + '(,"upload":(?<upload>\\d+),"parts":(?<parts>[1-9]|1[0-6]),"sha256":"[0-9a-f]{64}")?)?\\} *$');
 
 let wanted; // {env, prefix}
 
@@ -13,11 +23,77 @@ export function startValues({env, prefix, name}) {
   say("values-note", "");
 }
 
+// Returns the first stored values by key. It reads far enough to have the notes and parts of ROWS_MAX keys.
+async function getStored({env, prefix}, signal) {
+  const query = {env_id: env, prefix, keys_only: true, limit: ROWS_MAX};
+  const stored = new Map();
+  let count = 0;
+  let page;
+  do {
+    page = await getUsersPage("/api/values", {...query, ...(page && {cursor: page.next})}, signal);
+    for (const value of page.items) {
+      const hasRow = NOTE_KEY.test(value.key) ? !stored.has(value.key.slice(0, -1)) : !PART_KEY.test(value.key);
+      count += Number(hasRow);
+      if (count > ROWS_MAX) {
+        return {stored, isCut: true};
+      }
+      stored.set(value.key, value);
+    }
+  } while (page.next !== undefined);
+  return {stored, isCut: false};
+}
+
+// Returns {session, upload, parts} by the key of the note. One that is gone by now counts as empty.
+async function getNotes(env, stored, signal) {
+  const keys = [...stored.keys()].filter((key) => NOTE_KEY.test(key));
+  const values = await lookUp("keys", keys, {env_id: env}, signal);
+  return new Map(values.map((value, i) => [keys[i], value === null ? {} : NOTE_TEXT.exec(textOf(value))?.groups]));
+}
+
+function sizeOfParts(noteKey, {upload, parts = 0}, stored) {
+  let size = 0;
+  for (let i = 0; i < Number(parts); i++) {
+    const part = stored.get(`${noteKey}${BigInt(upload).toString(16)}/${i}`);
+    if (part === undefined) {
+      return "unknown";
+    }
+    size += part.size;
+  }
+  return size;
+}
+
+// Returns one {key, size, revision, session} for each key.
+function assemble(stored, notes) {
+  const rows = new Map();
+  for (const value of stored.values()) {
+    const note = notes.get(value.key);
+    const key = value.key.slice(0, -1);
+    if (note === undefined) {
+      rows.set(value.key, value);
+    } else if (rows.has(key)) {
+      rows.get(key).session = note.session;
+    } else if (note.parts !== undefined || note.session !== undefined) {
+      rows.set(key, {...value, key, size: sizeOfParts(value.key, note, stored), session: note.session});
+    }
+  }
+  return [...rows.values()].filter((row) => !PART_KEY.test(row.key));
+}
+
+// A note can outlast its session, which has a name while it lives.
+async function addHolders(env, rows, signal) {
+  const held = rows.filter((row) => row.session !== undefined);
+  const names = held.map((row) => `\x1esession/${row.session}`);
+  const sessions = await lookUp("names", names, {env_id: env, node: true}, signal);
+  held.forEach((row, i) => { row.holder = origin(sessions[i]?.node); });
+}
+
 export async function getValues(signal) {
   const of = wanted;
-  const query = {env_id: of.env, prefix: of.prefix, keys_only: true, limit: ROWS_MAX};
   try {
-    return {of, page: await getStale("/api/values", query, signal)};
+    const {stored, isCut} = await getStored(of, signal);
+    const rows = assemble(stored, await getNotes(of.env, stored, signal));
+    await addHolders(of.env, rows, signal);
+    return {of, rows, isCut};
   } catch (error) {
     if (error.status < 500) {
       return {of}; // the refusal is shown with the names, and another search may be allowed
@@ -27,14 +103,14 @@ export async function getValues(signal) {
 }
 
 // Returns what to say about the table.
-export function showValues({of, page}) {
-  if (of !== wanted || page === undefined) {
+export function showValues({of, rows, isCut}) {
+  if (of !== wanted || rows === undefined) {
     return "";
   }
-  fill("values", page.values.map((v) => [
-    [v.key, "name"], [String(v.size), "number"], [String(v.revision), "number"]]));
-  if (page.next !== undefined) {
-    return `Only the first ${page.values.length} values are shown; callsign value list shows all.`;
+  fill("values", rows.map((v) => [
+    [v.key, "name"], [String(v.size), "number"], [String(v.revision), "number"], [v.holder ?? "", "pairs"]]));
+  if (isCut) {
+    return `Only the first ${rows.length} values are shown; callsign value list shows all.`;
   }
-  return page.values.length === 0 ? "This replica has no value that matches the search." : "";
+  return rows.length === 0 ? "This replica has no value that matches the search." : "";
 }

@@ -156,7 +156,7 @@ def test_it_shows_changes(page, shared):
 def test_values_are_shown_without_contents(page, shared):
     written = shared[1].ask("PUT", "/api/values/shard/7?env_id=51", b"a secret")
     search(page, 51, "shard/")
-    expected = [["shard/7", "8", str(written.json()["revision"])]]
+    expected = [["shard/7", "8", str(written.json()["revision"]), ""]]
     clusters.eventually("the key is shown", lambda: rows(page, "values") == expected)
     assert "a secret" not in page.page_source
 
@@ -304,7 +304,7 @@ def test_hostile_names_stay_text(page, shared):
             assert a.put(name, 1, 1, env_id=10).status in (200, 201)
     search(page, 10, "")
     clusters.eventually("all names are there", lambda: sorted(r[0] for r in rows(page, "entries"))
-                        == sorted(name.replace("\u202e", "\\u202E") for name in HOSTILE))
+                        == sorted([*HOSTILE[:2], "a\\u202Eb\\u000A\\u0009c", HOSTILE[3]]))
     for i in range(len(HOSTILE)):
         name = shown_names(page)[i]
         page.find_elements("css selector", "#entries a")[i].click()
