@@ -39,7 +39,7 @@ struct service_spec {
     bool tag_override; /* only reported: no other gateway can change the tags */
 };
 
-/* Fails with 400 if a registration asks for anything that is unsupported, or has no usable address. */
+/* Fails with 400 if a registration asks for anything unsupported, or has no usable address. */
 bool service_spec_allow(struct fields f);
 
 /* Reads a registration without its checks. Fails with 400 or 413. */

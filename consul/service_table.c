@@ -242,7 +242,7 @@ void service_table_put(struct task *t, const struct service_table *table)
 }
 
 /* As in Consul, a check begins as critical, because the host may have been down for long. Only an
- * update that is younger than its TTL still counts, and the client then has a full TTL to renew it. */
+ * update that is younger than its TTL still counts. The client then has a full TTL to renew. */
 static void read_saved_check(struct service_table *table, struct fields line)
 {
     struct checkup c;

@@ -377,7 +377,7 @@ static void on_agent_service(struct task *t, void *data)
     pthread_mutex_unlock(&s->mutex);
 }
 
-/* Old clients deregister with GET. As a read of an ID, that would get 404, and look like success. */
+/* Old clients deregister with GET. As a read of an ID, it would get 404 and look like success. */
 static void on_get_instead_of_put(struct task *t, void *data)
 {
     (void)data;
