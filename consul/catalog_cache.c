@@ -238,18 +238,12 @@ void catalog_cache_free(struct catalog_cache *c)
 
 static void read_shared(struct task *t, struct catalog_reader *r, struct changes_view *view)
 {
-    const struct records_query probe = {
-        .kind = RECORDS_NAMES, .keys = &r->query.prefix, .count = 1};
-    struct records_list confirmed;
     struct store_turn turn;
 
     if (r->revision_min == 0) {
-        if (!records_read(t, &probe, &confirmed)) {
-            return;
-        }
-        r->revision_min = confirmed.last_revision;
+        r->revision_min = catalog_store_revision(t);
     }
-    if (store_lock_key(t, r->query.prefix, &turn)) {
+    if (!t->failed && store_lock_key(t, r->query.prefix, &turn)) {
         respond_from_slot(t, r, view);
         store_unlock_key(t, &turn);
     }

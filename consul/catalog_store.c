@@ -18,6 +18,15 @@ bool catalog_store_has_values(struct task *t)
     return records_read(t, &query, &found) && found.count > 0;
 }
 
+uint64_t catalog_store_revision(struct task *t)
+{
+    const char *name = CATALOG_ROOT;
+    const struct records_query query = {.kind = RECORDS_NAMES, .keys = &name, .count = 1};
+    struct records_list found;
+
+    return records_read(t, &query, &found) ? found.last_revision : 0;
+}
+
 bool catalog_store_outline(struct task *t, const char *prefix, struct records_list *ret_list)
 {
     const struct records_query query = {.kind = RECORDS_OUTLINE, .keys = &prefix, .count = 1};

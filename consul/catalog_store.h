@@ -19,6 +19,9 @@ struct records_list;
 /* Whether the environment has any value, of the catalog or not. */
 bool catalog_store_has_values(struct task *t);
 
+/* The current revision of the cluster, or 0 if the task has failed. */
+uint64_t catalog_store_revision(struct task *t);
+
 /* Lists the keys and revisions of the values with this prefix. */
 bool catalog_store_outline(struct task *t, const char *prefix, struct records_list *ret_list);
 

@@ -5,6 +5,7 @@
 
 #include "base/clock.h"
 #include "base/thread.h"
+#include "client/c/keeper/lease.h"
 #include "consul/catalog_entry.h"
 #include "consul/catalog_store.h"
 #include "consul/keys.h"
@@ -16,6 +17,7 @@
 
 enum {
     RETRY_MS = 1000,
+    VERIFY_MS = 10000, /* how soon a round repairs what another program has changed */
     CLIENT_WAIT_US = 2000000,
     RIVAL_CERTAIN_MS =
         2 * SESSION_OVERDUE_MS + 1000, /* one election does not explain renewals this long */
@@ -34,6 +36,8 @@ struct service_publisher {
     bool may_have_leftovers;     /* entries of an earlier gateway with this node name */
     char rival[SESSION_ID_SIZE]; /* holds such entries, and still appears to be renewed; "": none */
     uint64_t rival_since_ms;
+    uint64_t verified_revision; /* the last round has read this one; 0: there was none */
+    uint64_t verified_ms;
     bool is_displaced; /* in this round, a newer session has one of our keys */
 
     pthread_mutex_t mutex; /* for the members below */
@@ -239,9 +243,11 @@ static void run_round(struct service_publisher *p, struct task *t, const struct 
         stored[i] = pair_absent(wanted->items[i].key);
         kept_keys[i] = catalog_entry_kept_key(t, stored[i].key);
     }
-    if (!keys_refresh(t, stored, wanted->count, true) || !records_read_all(t, &query, &copies)) {
+    if (!records_read_all(t, &query, &copies) || !keys_refresh(t, stored, wanted->count, true)) {
         return;
     }
+    p->verified_revision = copies.first_revision;
+    p->verified_ms = clock_now_ms();
     for (size_t i = 0; i < wanted->count; i++) {
         publish_entry(p, t, &wanted->items[i], &stored[i],
                       records_find(&copies, kept_keys[i]) != NULL);
@@ -291,9 +297,28 @@ static bool publish_wanted(struct service_publisher *p)
     return is_done;
 }
 
+/* Renews the session. A jump of the revision reveals a restore or a recovery.
+ * Returns false if a round is needed. */
+static bool renew_without_round(const struct service_publisher *p, struct task *t)
+{
+    const bool has_work =
+        p->is_dormant || p->is_displaced || p->may_have_leftovers || p->rival[0] != '\0';
+    struct session renewed;
+    uint64_t revision;
+
+    if (has_work || session_renew(t, p->session.id, &renewed) != SESSION_LIVE) {
+        return false;
+    }
+    revision = catalog_store_revision(t);
+    if (t->failed || lease_is_break(p->verified_revision, revision)) {
+        return false;
+    }
+    return revision == p->verified_revision || clock_now_ms() < p->verified_ms + VERIFY_MS;
+}
+
 /* Publishes all changes so far. Needs the mutex, and releases it meanwhile. Returns whether it has
- * run a round. */
-static bool publish_changes(struct service_publisher *p)
+ * also tried to renew the session. */
+static bool publish_changes(struct service_publisher *p, bool is_renewal_due)
 {
     const uint64_t reported = p->reported;
     const struct pair update = p->update;
@@ -305,9 +330,12 @@ static bool publish_changes(struct service_publisher *p)
     p->update.key = NULL;
     task_init(&p->update_memory, p->store);
     pthread_mutex_unlock(&p->mutex);
-    if (!needs_round) {
-        task_extend(&t);
+    task_extend(&t);
+    if (!needs_round && update.key != NULL) {
         needs_round = !catalog_store_update(&t, &update, p->session.id, true);
+    }
+    if (!needs_round && is_renewal_due) {
+        needs_round = !renew_without_round(p, &t);
     }
     task_fini(&t);
     if (needs_round) {
@@ -317,23 +345,22 @@ static bool publish_changes(struct service_publisher *p)
     p->failing = failing;
     p->covered = reported;
     pthread_cond_broadcast(&p->changed);
-    return needs_round;
+    return needs_round || is_renewal_due;
 }
 
 static void *run_publisher(void *data)
 {
     struct service_publisher *p = data;
-    uint64_t next_round_ms = 0;
+    uint64_t renewal_ms = 0;
 
     pthread_mutex_lock(&p->mutex);
     while (!p->stopping) {
-        if (clock_now_ms() >= next_round_ms) {
-            p->needs_round = true;
-        }
-        if (!p->needs_round && p->update.key == NULL) {
-            store_wait(&p->changed, &p->mutex, next_round_ms);
-        } else if (publish_changes(p)) {
-            next_round_ms = clock_now_ms() + (p->failing ? RETRY_MS : SESSION_RENEW_MS);
+        const bool is_renewal_due = clock_now_ms() >= renewal_ms;
+
+        if (!is_renewal_due && !p->needs_round && p->update.key == NULL) {
+            store_wait(&p->changed, &p->mutex, renewal_ms);
+        } else if (publish_changes(p, is_renewal_due)) {
+            renewal_ms = clock_now_ms() + (p->failing ? RETRY_MS : SESSION_RENEW_MS);
         }
     }
     pthread_mutex_unlock(&p->mutex);

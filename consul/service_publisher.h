@@ -2,7 +2,7 @@
  * service_publisher.h - makes the catalog agree with the services of this gateway.
  *
  * The live entries are held by one internal session, so they vanish with the gateway. After each
- * change, and at each renewal, a round reads what the cluster has, and writes the difference. It
+ * change, and periodically, a round reads what the cluster has, and writes the difference. It
  * remembers no earlier write, so the same code repairs an outage, a lost session, a restore and a
  * recovery. Only a single change of a status is written without a round.
  *

@@ -504,10 +504,11 @@ def test_dead_gateways_and_critical_services_leave_the_catalog(single, new_gatew
     dead = new_gateway(single, "--node-name", "a")
     gateway = new_gateway(single, "--node-name", "b")
     limit = {"DeregisterCriticalServiceAfter": "1m"}
-    register(dead, "dead")
+    register(dead, "dead", Check={**PASSING, **limit})
     register(gateway, "passing", Check={**PASSING, **limit})
     register(gateway, "critical", Check={"TTL": "1s", **limit})
     wait_instances(gateway, ["dead", "critical", "passing"])
     dead.kill()
-    wait_instances(gateway, ["critical", "passing"])
+    wait_instances(gateway, ["passing"], "passing")
+    wait_instances(gateway, ["dead", "passing"])
     wait_instances(gateway, ["passing"])
