@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "consul/catalog_cache.h"
-#include "consul/service_publisher.h"
 #include "consul/store.h"
 
 enum { MEMBER_ALIVE = 1, MEMBER_FAILED = 4 };
@@ -350,7 +349,7 @@ static void read_service(const struct catalog *c, struct task *t, struct catalog
 static void read_nodes(const struct catalog *c, struct task *t, struct catalog_query query)
 {
     if (!t->failed) {
-        service_publisher_announce(c->publisher);
+        c->announce_node(c->data);
         query.prefix = CATALOG_ROOT;
         catalog_cache_read(c->cache, t, query);
     }

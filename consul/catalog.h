@@ -8,10 +8,11 @@
 
 #include "consul/task.h"
 
-/* The `data` of the routes. It borrows both. */
+/* The `data` of the routes. */
 struct catalog {
     struct catalog_cache *cache;
-    struct service_publisher *publisher;
+    void (*announce_node)(void *data); /* publishes this gateway's node, if it is missing */
+    void *data;
 };
 
 extern const struct task_route catalog_routes[];

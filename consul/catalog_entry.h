@@ -20,11 +20,6 @@
 #include "consul/pair.h"
 #include "consul/service_table.h"
 
-#define CATALOG_ROOT        PAIR_HIDDEN "service" /* all live entries begin with it */
-#define CATALOG_PREFIX      CATALOG_ROOT "/"
-#define CATALOG_NODE_PREFIX CATALOG_ROOT "-node/"
-#define CATALOG_KEPT_PREFIX PAIR_HIDDEN "kept/" /* replaces the first byte of the live key */
-
 /* An entry fits in one value. */
 enum { CATALOG_ENTRY_BYTES_MAX = 24 << 10 };
 
@@ -74,7 +69,8 @@ bool catalog_entry_has_same_definition(const struct pair *formatted, const struc
 const char *catalog_entry_add_death(struct task *t, const char *bytes, uint64_t wall_ms);
 bool catalog_entry_has_death(const char *bytes);
 
-/* For a kept copy, `p` has the live key, and `exists` is false. Fails with 500, or 429 without memory. */
+/* For a kept copy, `p` has the live key, and `exists` is false. Fails with 500,
+ * or 429 without memory. */
 bool catalog_entry_parse(struct task *t, const struct pair *p, struct catalog_entry *ret_entry);
 
 #endif

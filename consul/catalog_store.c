@@ -8,11 +8,12 @@
 #include "consul/session.h"
 #include "consul/task.h"
 
+/* The separator keeps the first page small. */
 bool catalog_store_has_values(struct task *t)
 {
     const char *all = "";
     const struct records_query query = {
-        .kind = RECORDS_OUTLINE, .keys = &all, .count = 1, .limit = 1};
+        .kind = RECORDS_OUTLINE, .keys = &all, .count = 1, .separator = "/", .limit = 1};
     struct records_list found;
 
     return records_read(t, &query, &found) && found.count > 0;
@@ -32,6 +33,23 @@ bool catalog_store_outline(struct task *t, const char *prefix, struct records_li
     const struct records_query query = {.kind = RECORDS_OUTLINE, .keys = &prefix, .count = 1};
 
     return records_read(t, &query, ret_list);
+}
+
+/* Leaves out the entries whose value or note another program has removed. */
+static bool read_live(struct task *t, const char *prefix, struct pair_list *ret_live)
+{
+    size_t count = 0;
+
+    if (!keys_read(t, prefix, KEYS_TREE, ret_live)) {
+        return false;
+    }
+    for (size_t i = 0; i < ret_live->count; i++) {
+        if (pair_is_held(&ret_live->items[i]) && ret_live->items[i].size > 0) {
+            ret_live->items[count++] = ret_live->items[i];
+        }
+    }
+    ret_live->count = count;
+    return true;
 }
 
 /* Reads the kept copies of the entries that are not in `live`, which is sorted. */
@@ -67,7 +85,7 @@ bool catalog_store_read(struct task *t, const char *prefix, struct pair_list *re
     struct pair_list live, all = {.count = 0};
     struct records_list copies;
 
-    if (!keys_read(t, prefix, KEYS_TREE, &live) || !read_other_copies(t, prefix, &live, &copies)) {
+    if (!read_live(t, prefix, &live) || !read_other_copies(t, prefix, &live, &copies)) {
         return false;
     }
     all.revision = live.revision;

@@ -29,7 +29,7 @@ bool catalog_store_outline(struct task *t, const char *prefix, struct records_li
  * no session, and the bytes of its copy; its `exists` is false. */
 bool catalog_store_read(struct task *t, const char *prefix, struct pair_list *ret_list);
 
-/* Replaces `stored` by the entry, and lets the session hold it. At a full quota, it gets no copy. */
+/* Replaces `stored` by the entry, and lets the session hold it. A full quota omits the copy. */
 bool catalog_store_take(struct task *t, const struct pair *entry, const struct pair *stored,
                         const char *session);
 

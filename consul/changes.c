@@ -11,12 +11,11 @@
 #include "base/clock.h"
 #include "base/list.h"
 #include "base/thread.h"
-#include "consul/catalog_entry.h"
+#include "consul/changes_stale.h"
 #include "consul/indexes.h"
 #include "consul/plan.h"
 #include "consul/records.h"
 #include "consul/session.h"
-#include "consul/stale.h"
 #include "consul/store.h"
 #include "consul/task.h"
 
@@ -600,7 +599,7 @@ bool changes_read(struct task *t, void *data, changes_read_cb read)
     while (!t->failed) {
         struct changes_view view;
 
-        if (!stale_read(t, data, &view, read)) {
+        if (!changes_stale_read(t, data, &view, read)) {
             return false;
         }
         if (view.revision == 0 && t->is_stale) {

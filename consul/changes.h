@@ -52,8 +52,8 @@ struct changes *changes_start(struct store *store, unsigned waiters_max);
 void changes_stop(struct changes *c);
 
 /* Carries out a read with Consul's rules for `index` and `wait`, and sets t->index. It may call
- * `read` several times, and frees the memory and the output of all but the last. Fails with 429 if too many reads
- * are blocked. */
+ * `read` several times, and frees the memory and the output of all but the last. Fails with 429 if
+ * too many reads are blocked. */
 bool changes_read(struct task *t, void *data, changes_read_cb read);
 
 /* Finds the rewrites that concern the view after its revision. Returns false if there were other
@@ -66,7 +66,8 @@ bool changes_find_rewrites(struct task *t, const struct changes_view *view,
 uint64_t changes_epoch(const struct changes *c);
 
 /* If reads are blocked, checks that the cluster works, and otherwise fails them. The watch alone
- * would notice an outage too late. Also notices the end of an outage. Call it every CHANGES_PROBE_MS. */
+ * would notice an outage too late. Also notices the end of an outage. Call it every
+ * CHANGES_PROBE_MS. */
 enum { CHANGES_PROBE_MS = 400 };
 void changes_probe(struct task *t);
 

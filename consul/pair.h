@@ -26,6 +26,12 @@
 /* The shortest note of a deleted lock. A plain "{}" may be the value of another client. */
 #define PAIR_EMPTY_NOTE "{}  "
 
+/* The hidden keys of the catalog: live entries of instances and nodes, and their kept copies. */
+#define CATALOG_ROOT        PAIR_HIDDEN "service" /* all live entries begin with it */
+#define CATALOG_PREFIX      CATALOG_ROOT "/"
+#define CATALOG_NODE_PREFIX CATALOG_ROOT "-node/"
+#define CATALOG_KEPT_PREFIX PAIR_HIDDEN "kept/" /* replaces the first byte of the live key */
+
 enum {
     PAIR_KEY_MAX = 1000,
     PAIR_SIZE_MAX = 512 << 10,

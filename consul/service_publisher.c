@@ -5,7 +5,6 @@
 
 #include "base/clock.h"
 #include "base/thread.h"
-#include "client/c/keeper/lease.h"
 #include "consul/catalog_entry.h"
 #include "consul/catalog_store.h"
 #include "consul/keys.h"
@@ -17,7 +16,8 @@
 
 enum {
     RETRY_MS = 1000,
-    VERIFY_MS = 10000, /* how soon a round repairs what another program has changed */
+    JUMP_REVISIONS = 100000, /* a restore or a recovery raises the revision by far more */
+    VERIFY_MS = 10000,       /* how soon a round repairs what another program has changed */
     CLIENT_WAIT_US = 2000000,
     RIVAL_CERTAIN_MS =
         2 * SESSION_OVERDUE_MS + 1000, /* one election does not explain renewals this long */
@@ -310,7 +310,8 @@ static bool renew_without_round(const struct service_publisher *p, struct task *
         return false;
     }
     revision = catalog_store_revision(t);
-    if (t->failed || lease_is_break(p->verified_revision, revision)) {
+    if (t->failed || revision < p->verified_revision ||
+        revision > p->verified_revision + JUMP_REVISIONS) {
         return false;
     }
     return revision == p->verified_revision || clock_now_ms() < p->verified_ms + VERIFY_MS;

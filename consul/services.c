@@ -464,6 +464,11 @@ static void set_gauges(const struct service_table *table)
     monitor_set(MONITOR_CHECKS_CRITICAL, critical);
 }
 
+static void announce_node(void *data)
+{
+    service_publisher_announce(data);
+}
+
 static void *run_timer(void *data)
 {
     struct services *s = data;
@@ -532,7 +537,7 @@ struct services *services_start(struct task *t, const struct consul_config *conf
         task_fail(t, 500, "no memory for services");
         goto free_all;
     }
-    s->catalog = (struct catalog){catalog_cache_new(), s->publisher};
+    s->catalog = (struct catalog){catalog_cache_new(), announce_node, s->publisher};
     thread_start(&s->timer, run_timer, s);
     return s;
 

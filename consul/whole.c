@@ -6,7 +6,6 @@
 #include <sys/param.h>
 
 #include "consul/cache.h"
-#include "consul/catalog_entry.h"
 #include "consul/parts.h"
 
 enum { WAITING_MAX = CALLSIGN_BATCH_MAX /* values of a list */ };

@@ -22,8 +22,10 @@ def op(verb, key, data=b"", **more):
 
 
 def stored(cluster, prefix=""):
+    """The stored keys, without the entries of the gateways' nodes."""
     page = cluster[1].ask("GET", "/api/values?keys_only=true&limit=1000").json()
-    return [value["key"] for value in page["values"] if value["key"].startswith(prefix)]
+    keys = [value["key"] for value in page["values"] if "service-node/" not in value["key"]]
+    return [key for key in keys if key.startswith(prefix)]
 
 
 @pytest.mark.essential

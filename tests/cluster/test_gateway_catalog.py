@@ -115,6 +115,18 @@ def test_a_live_host_recovers_from_the_loss_of_its_session(single, new_gateway):
     assert checks(gateway, "state/warning") == [("a", "service:w")]
 
 
+def test_removed_records_are_written_again(single, new_gateway):
+    gateway = new_gateway(single, "--node-name", "a")
+    for service_id in "123":
+        register(gateway, service_id)
+    before = stored(single, "\x1e")
+    for key in ("service/web/a/1", "service/web/a/2%1F", "kept/service/web/a/3"):
+        assert single[1].ask("DELETE", f"/api/values/%1E{key}").status == 200
+    assert list(serf_statuses(gateway)) == ["1", "2", "3"]
+    clusters.eventually("they are back", lambda: stored(single, "\x1e") == before,
+                        clusters.LONG_WAIT_S)
+
+
 def test_a_quick_restart_replaces_the_old_entries_without_an_alarm(single, new_gateway):
     gateway = new_gateway(single, "--node-name", "a")
     register(gateway, "again")
@@ -234,7 +246,8 @@ def test_a_status_makes_no_watcher_read_other_entries(single, new_gateway, pool)
     """A damaged copy wakes no watcher, but fails each read of the whole service or catalog."""
     host, reader = (new_gateway(single, "--node-name", name) for name in "ab")
     register(host, "w")
-    single[1].ask("PUT", "/api/registry/%1Esweeper", {"node_id": 1, "process_id": 1})
+    no_sweeper = single[1].ask("PUT", "/api/registry/%1Esweeper", {"node_id": 1, "process_id": 1})
+    assert no_sweeper.status in (200, 201)
     others = [watch(pool, reader, path) for path in ("catalog/nodes", "catalog/services")]
     index = reader.index("health/checks/web")
     reader.call("GET", f"health/checks/web?index={index}&wait=2s")

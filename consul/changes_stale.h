@@ -1,5 +1,5 @@
 /*
- * stale.h - lets reads with `stale` or `cached` continue without a majority.
+ * changes_stale.h - lets reads with `stale` or `cached` continue without a majority.
  *
  * Such a read is first tried briefly as a consistent one, unless the majority is known to be lost.
  * Then it is repeated with t->is_stale, and any replica may respond.
@@ -9,12 +9,13 @@
  *
  * Threads: any. Memory: that of the task.
  */
-#ifndef CALLSIGN_CONSUL_STALE_H
-#define CALLSIGN_CONSUL_STALE_H
+#ifndef CALLSIGN_CONSUL_CHANGES_STALE_H
+#define CALLSIGN_CONSUL_CHANGES_STALE_H
 
 #include "consul/changes.h"
 
 /* Calls `read` once or twice, each time with an empty view. The response must still be empty. */
-bool stale_read(struct task *t, void *data, struct changes_view *view, changes_read_cb read);
+bool changes_stale_read(struct task *t, void *data, struct changes_view *view,
+                        changes_read_cb read);
 
 #endif

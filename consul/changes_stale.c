@@ -1,4 +1,4 @@
-#include "consul/stale.h"
+#include "consul/changes_stale.h"
 
 #include "base/clock.h"
 #include "consul/records.h"
@@ -34,7 +34,7 @@ static bool try_consistent(struct task *t, void *data, struct changes_view *view
     return false;
 }
 
-bool stale_read(struct task *t, void *data, struct changes_view *view, changes_read_cb read)
+bool changes_stale_read(struct task *t, void *data, struct changes_view *view, changes_read_cb read)
 {
     *view = (struct changes_view){.key = ""};
     t->is_stale = false;
