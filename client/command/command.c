@@ -10,8 +10,8 @@
 
 #include "base/clock.h"
 #include "client/c/call.h"
+#include "client/command/command_lease.h"
 #include "client/command/command_state.h"
-#include "client/command/gateway_lease.h"
 #include "consul/session.h"
 #include "consul/sweeper.h"
 #include "consul/whole.h"
@@ -174,9 +174,9 @@ void command_mention_hidden(const struct command_state *r, const char *what)
 
 static void show_entry(struct command_state *r, const struct callsign_entry *entry)
 {
-    struct gateway_lease lease;
+    struct command_lease lease;
 
-    if (gateway_lease_find(r, entry->node_id, &lease)) {
+    if (command_lease_find(r, entry->node_id, &lease)) {
         print_labelled_entry(stdout, &r->rows, entry, lease.host,
                              lease.has_ended ? "lock delay" : "session");
     } else {

@@ -3,8 +3,8 @@
 #include <string.h>
 
 #include "client/c/call.h"
+#include "client/command/command_lease.h"
 #include "client/command/command_state.h"
-#include "client/command/gateway_lease.h"
 #include "client/command/print_table.h"
 #include "consul/whole.h"
 
@@ -158,14 +158,14 @@ static uint64_t revision_of_change(const struct json_doc *doc, unsigned change)
 static void add_changes(struct history_table *h, uint64_t end)
 {
     while (revision_of_change(h->doc, h->next) < end && !print_table_is_full(h->rows)) {
-        struct gateway_lease lease;
+        struct command_lease lease;
         uint64_t node_id = 0;
 
         for (unsigned k = 0; k < h->rows->columns; k++) {
             h->columns[k].set(h->rows, k, h->doc, h->next, h->columns[k].member);
         }
         (void)json_doc_u64(h->doc, h->next, "node_id", &node_id);
-        if (gateway_lease_find(h->r, node_id, &lease)) {
+        if (command_lease_find(h->r, node_id, &lease)) {
             print_table_text(h->rows, 3, lease.host);
             print_table_text(h->rows, 4, "session");
         }

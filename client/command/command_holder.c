@@ -4,8 +4,8 @@
 
 #include "base/clock.h"
 #include "client/c/call.h"
+#include "client/command/command_lease.h"
 #include "client/command/command_state.h"
-#include "client/command/gateway_lease.h"
 #include "client/command/print_table.h"
 
 enum {
@@ -22,7 +22,7 @@ struct holder_origin {
     char pid[VALUE_BYTES];
     bool is_up;
     bool is_of_gateway;
-    struct gateway_lease lease; /* if it is of a gateway */
+    struct command_lease lease; /* if it is of a gateway */
 };
 
 static void read_origin(struct command_state *r, uint64_t node_id, struct holder_origin *ret_origin)
@@ -31,7 +31,7 @@ static void read_origin(struct command_state *r, uint64_t node_id, struct holder
     struct text_buf path;
 
     *ret_origin = (struct holder_origin){.host = ""};
-    ret_origin->is_of_gateway = gateway_lease_find(r, node_id, &ret_origin->lease);
+    ret_origin->is_of_gateway = command_lease_find(r, node_id, &ret_origin->lease);
     text_init(&path, PATH_BYTES_MAX);
     call_put_number(&path, "/api/nodes/", node_id);
     if (r->o->consistency == CALLSIGN_STALE) {
@@ -59,7 +59,7 @@ static bool is_known(const struct holder_origin *origin)
     return origin->is_of_gateway || origin->host[0] != '\0' || origin->pid[0] != '\0';
 }
 
-static void print_session(const struct gateway_lease *lease)
+static void print_session(const struct command_lease *lease)
 {
     (void)fputs(lease->has_ended ? "an ended session" : "a session", stdout);
     if (lease->name[0] != '\0') {

@@ -5,8 +5,8 @@
 
 #include "client/c/keeper/keeper.h"
 #include "client/c/keeper/lease.h"
+#include "client/command/command_lease.h"
 #include "client/command/command_state.h"
-#include "client/command/gateway_lease.h"
 #include "client/command/print_table.h"
 
 static void put_json_number(struct print_table *t, unsigned column, const struct json_doc *doc,
@@ -40,8 +40,8 @@ static void print_nodes(struct command_state *r, const struct command_body *page
          i = json_doc_after(doc, nodes, i)) {
         const bool is_long = json_doc_member(doc, i, "long_ttl_ms") != JSON_DOC_NONE;
         char text[PRINT_TABLE_CELL_MAX] = "";
-        struct gateway_lease lease;
-        const bool is_of_gateway = r->form == PRINT_TABLE && gateway_lease_parse(doc, i, &lease);
+        struct command_lease lease;
+        const bool is_of_gateway = r->form == PRINT_TABLE && command_lease_parse(doc, i, &lease);
 
         if (is_of_gateway && (!lease.is_session || lease.has_ended)) {
             r->hidden++;

@@ -7,8 +7,8 @@
 
 #include "base/decimal.h"
 #include "client/c/call.h"
+#include "client/command/command_lease.h"
 #include "client/command/command_state.h"
-#include "client/command/gateway_lease.h"
 #include "consul/session.h"
 #include "consul/whole.h"
 
@@ -234,12 +234,12 @@ struct value_listing {
 /* Returns the host of the session that holds the key, or "". */
 static const char *find_holding_host(struct value_listing *listing, const struct pair *p)
 {
-    struct gateway_lease lease;
+    struct command_lease lease;
 
     if (!pair_is_held(p) || p->note_revision == 0) {
         return "";
     }
-    if (!gateway_lease_find(listing->r, session_nodes(p->session).own, &lease)) {
+    if (!command_lease_find(listing->r, session_nodes(p->session).own, &lease)) {
         return "unknown";
     }
     if (lease.has_ended) {

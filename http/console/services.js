@@ -15,7 +15,7 @@ const STYLES = {critical: "bad", unknown: "quiet", warning: "warn", passing: "go
 const STATES = Object.keys(STYLES);
 
 let view = {instances: []}; // also env; `revision` and `dueAt` once it is read; `failure` of the last read
-let isReplicaOld = false;
+let isReplicaOld = true;
 let wasKnown = false; // at the last drawing
 
 // --- Reading ------------------------------------------------------------------
@@ -173,7 +173,7 @@ export function expireServices(isOld) {
 }
 
 export function startServices({env}) {
-  if (env !== view.env || view.failure !== undefined) {
+  if (env !== view.env || view.revision === undefined || view.failure !== undefined) {
     view = {env, instances: []};
     drawServices();
     follow(view);

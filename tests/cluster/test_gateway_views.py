@@ -5,6 +5,7 @@ import json
 import re
 
 import api
+import certs
 import cluster as clusters
 import pytest
 import test_console
@@ -222,3 +223,23 @@ def test_the_records_of_a_released_gateway(browser, replica, gateway, released):
     wait_for_table(browser, "instances", (2,), [["critical"]])
     assert " critical " in shown(replica, "service", "list")[1]
     assert_no_records(browser, replica)
+
+
+def test_a_token_that_only_reads_is_enough(browser, folder, new_gateway):
+    for role in "read", "write":
+        token = certs.new_token(clusters.DAEMON, folder / "tokens", role, role)
+        (folder / role).touch(0o600)
+        (folder / role).write_text(token)
+    with clusters.Cluster(folder, count=1, flags=["--tokens", str(folder / "tokens")]) as one:
+        one.start()[1].wait_ready()
+        gateway = new_gateway(one, "--node-name", "db-17", "--token-file", folder / "write")
+        register(gateway, "web", 1)
+        assert gateway.put(f"leader?acquire={gateway.session()}")
+        look_at(browser, one[1])
+        clusters.eventually("it asks", lambda: "needs a token" in text(browser, "notice"))
+        browser.find_element("id", "token").send_keys((folder / "read").read_text(), "\n")
+        wait_for_table(browser, "instances", (2,), [["passing"]])
+        wait_for_table(browser, "values", (3,), [["db-17"]])
+        for noun in "service", "value":
+            assert " db-17 " in shown(one[1], noun, "list", "--token-file", folder / "read")[1]
+        gateway.stop()

@@ -1,36 +1,36 @@
 /*
- * gateway_lease.h - describes the leases of `callsign gateway` to people.
+ * command_lease.h - describes the leases of `callsign gateway` to people.
  *
  * A session is a lease with a random node id. If it has a lock delay, a second, longer lease holds
  * the names of its keys. A terminal shows the session and its host instead of these ids.
  *
  * Threads: one. Memory: only during a call.
  */
-#ifndef CALLSIGN_CLIENT_GATEWAY_LEASE_H
-#define CALLSIGN_CLIENT_GATEWAY_LEASE_H
+#ifndef CALLSIGN_CLIENT_COMMAND_LEASE_H
+#define CALLSIGN_CLIENT_COMMAND_LEASE_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
-enum { GATEWAY_LEASE_TEXT_SIZE = 257 }; /* the value of an attribute, with its NUL */
+enum { COMMAND_LEASE_TEXT_SIZE = 257 }; /* the value of an attribute, with its NUL */
 
 struct command_state;
 struct json_doc;
 
-struct gateway_lease {
-    char host[GATEWAY_LEASE_TEXT_SIZE]; /* the node name of the gateway, or "unknown" */
-    char name[GATEWAY_LEASE_TEXT_SIZE]; /* of the session; may be empty */
+struct command_lease {
+    char host[COMMAND_LEASE_TEXT_SIZE]; /* the node name of the gateway, or "unknown" */
+    char name[COMMAND_LEASE_TEXT_SIZE]; /* of the session; may be empty */
     bool is_session;                    /* it is the first lease of a client's session */
     bool has_ended;
 };
 
 /* Reads a node in a response of /api/nodes. Returns false if it is not a gateway's. */
-bool gateway_lease_parse(const struct json_doc *doc, unsigned node,
-                         struct gateway_lease *ret_lease);
+bool command_lease_parse(const struct json_doc *doc, unsigned node,
+                         struct command_lease *ret_lease);
 
 /* Asks a replica for the session that a node belongs to. Returns false if the output is for
  * scripts, or if the node is not known to be a gateway's. Never fails the command. */
-bool gateway_lease_find(const struct command_state *r, uint64_t node_id,
-                        struct gateway_lease *ret_lease);
+bool command_lease_find(const struct command_state *r, uint64_t node_id,
+                        struct command_lease *ret_lease);
 
 #endif

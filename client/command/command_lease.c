@@ -1,4 +1,4 @@
-#include "client/command/gateway_lease.h"
+#include "client/command/command_lease.h"
 
 #include <inttypes.h>
 #include <string.h>
@@ -16,12 +16,12 @@ static bool is_gateway_id(uint64_t node_id)
     return node_id >> 62 == 1;
 }
 
-bool gateway_lease_parse(const struct json_doc *doc, unsigned node, struct gateway_lease *ret_lease)
+bool command_lease_parse(const struct json_doc *doc, unsigned node, struct command_lease *ret_lease)
 {
     const unsigned attributes = json_doc_member(doc, node, "attributes");
     const bool is_spare = json_doc_member(doc, attributes, "callsign.spare") != JSON_DOC_NONE;
     const bool is_internal = json_doc_member(doc, attributes, "consul.internal") != JSON_DOC_NONE;
-    struct gateway_lease lease = {.host = "unknown"};
+    struct command_lease lease = {.host = "unknown"};
     char state[sizeof("down")] = "";
     uint64_t node_id = 0;
 
@@ -41,7 +41,7 @@ bool gateway_lease_parse(const struct json_doc *doc, unsigned node, struct gatew
 }
 
 /* A stale read is enough, because the replica has just answered the command's own request. */
-static bool fetch_lease(struct command_state *r, uint64_t node_id, struct gateway_lease *ret_lease)
+static bool fetch_lease(struct command_state *r, uint64_t node_id, struct command_lease *ret_lease)
 {
     struct command_body body;
     bool is_found = false;
@@ -49,7 +49,7 @@ static bool fetch_lease(struct command_state *r, uint64_t node_id, struct gatewa
 
     (void)snprintf(path, sizeof(path), "/api/nodes/%" PRIu64 "?consistency=stale", node_id);
     if (command_fetch(r, path, &body)) {
-        is_found = gateway_lease_parse(&body.doc, 0, ret_lease);
+        is_found = command_lease_parse(&body.doc, 0, ret_lease);
     }
     command_free_body(&body);
     return is_found;
@@ -64,8 +64,8 @@ static bool keep_first_lease(void *data, const struct callsign_entry *entry)
     return false;
 }
 
-bool gateway_lease_find(const struct command_state *r, uint64_t node_id,
-                        struct gateway_lease *ret_lease)
+bool command_lease_find(const struct command_state *r, uint64_t node_id,
+                        struct command_lease *ret_lease)
 {
     static bool is_unavailable; /* then a list must not wait again for each row */
     const struct callsign_list names = {.env_id = r->o->env_id,
