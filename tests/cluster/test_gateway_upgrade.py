@@ -243,6 +243,17 @@ def test_a_host_is_upgraded_and_goes_back(released, new_cluster, new_host, end):
     assert old.call("GET", "catalog/services") == new.call("GET", "catalog/services") == {}
 
 
+@pytest.mark.only_release("0.6.0")
+def test_going_back_keeps_an_instance_in_maintenance(released, new_cluster, new_host):
+    host = new_host(new_cluster(1).start().wait_ready(), "alive", "serviced")
+    put(host, "service/maintenance/serviced?enable=true")
+    put(host, "maintenance?enable=true")
+    put(host, "maintenance?enable=false")  # the release refuses a file with a check of the node
+    host.stop()
+    start_as(host, released.COMMAND)
+    wait_for(lambda: read_health(host), {"alive": "passing", "serviced": "critical"})
+
+
 # --- Failures of the cluster -----------------------------------------------------------------
 
 def test_a_restore_leaves_no_dead_or_removed_instance_passing(new_cluster, new_host):
