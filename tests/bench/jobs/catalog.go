@@ -119,6 +119,9 @@ func changeStatuses() figures {
 		go a.watchFirstService(arrivals)
 		go a.watchServices(&lists)
 	}
+	for lists.Load() < int64(len(writers)) {
+		time.Sleep(quiet) // the first reads of the list must not count as idle load
+	}
 	pause("watching")
 
 	lists.Store(0)
