@@ -20,6 +20,7 @@ from systems import Member
 
 SERVICES = 100  # of 20 instances each
 LENGTH = 10  # times the usual run, because there are only a few changes in a second
+SETTLE_S = 25  # for this long after the registrations, gateways verify and sweep their entries
 IDLE_S = 9  # a multiple of the 3 s after which a gateway renews its session
 
 
@@ -51,7 +52,7 @@ def follow(program: subprocess.Popen[str], system: System, agents: list[Member])
     members = [*system.members, *agents]
     if program.stdout.readline() != "watching\n":
         return {}  # the caller reports why the program has exited
-    consul_systems.wait_idle(members)
+    time.sleep(SETTLE_S)
     before = read_meters()
     time.sleep(IDLE_S)
     idle = growth(before)
