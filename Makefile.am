@@ -31,6 +31,7 @@ TESTS =
 EXTRA_DIST =
 CLEANFILES =
 
+include base/local.am
 include src/local.am
 include raft_fsm/local.am
 include http/local.am

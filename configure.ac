@@ -1,6 +1,6 @@
 AC_PREREQ([2.71])
 AC_INIT([callsign], [0.7.0])
-AC_CONFIG_SRCDIR([src/base/err.def])
+AC_CONFIG_SRCDIR([base/err.def])
 AC_CONFIG_AUX_DIR([build-aux])
 AC_CONFIG_MACRO_DIRS([m4])
 # Not config.h: that is the daemon's own, src/daemon/config.h. Every file gets it by

@@ -69,7 +69,7 @@ def test_local_cluster_keeps_its_token(folder):
 
 
 def test_haproxy_knows_the_same_secrets_as_the_log():
-    source = (TOP / "src/base/redact.c").read_text()
+    source = (TOP / "base/redact.c").read_text()
     words = re.findall(r'"(\w+)"', re.search(r"secret_words\[\] = \{(.*?)\}", source, re.S)[1])
     assert f"({'|'.join(words)})" in (TOP / "deploy/haproxy/haproxy.cfg").read_text()
 

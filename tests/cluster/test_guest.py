@@ -41,7 +41,7 @@ def hosts(tmp_path_factory):
     folder = tmp_path_factory.mktemp("guest")
     wasm = folder / "guest.wasm"
     sanitized = ["-g", "-O1", "-fsanitize=address,undefined", "-fno-sanitize-recover=all"]
-    includes = [f"-I{d}" for d in (folder, clusters.TOP, clusters.TOP / "src", GUEST, RUNTIME)]
+    includes = [f"-I{d}" for d in (folder, clusters.TOP, GUEST, RUNTIME)]
     libraries = clusters.run("pkg-config", "--libs", "libcurl").stdout.split()
 
     def build(*command, cwd=folder):
@@ -58,7 +58,7 @@ def hosts(tmp_path_factory):
           "-Wall", "-Wextra", "-Werror", GUEST / "guest.c", "-o", wasm)
     build("wasm2c", wasm, "-n", "guest", "-o", "guest_wasm.c")
     ours = [clusters.TOP / "client/c/guest.c", clusters.TOP / "client/c/text.c",
-            clusters.TOP / "src" / "base" / "utf8.c", GUEST / "host.c"]
+            clusters.TOP / "base" / "utf8.c", GUEST / "host.c"]
     objects = [compiled("gcc", source) for source in ours]
     version = f"-DWABT_{wabt_version().replace('.', '_')}"
     sources = [folder / "guest_wasm.c", GUEST / "engine_wasm2c.c", *RUNTIME.glob("wasm-rt*-impl.c")]
