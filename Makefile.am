@@ -32,6 +32,7 @@ EXTRA_DIST =
 CLEANFILES =
 
 include base/local.am
+include web/local.am
 include src/local.am
 include raft_fsm/local.am
 include http/local.am

@@ -20,9 +20,9 @@
 #include "consul/pair.h"
 #include "consul/routes.h"
 #include "consul/store.h"
-#include "http/head.h"
-#include "http/server/tls.h"
-#include "http/site.h"
+#include "web/head.h"
+#include "web/site.h"
+#include "web/tls.h"
 
 enum {
     CONNECTIONS_MAX = 4096,

@@ -10,7 +10,7 @@
 #include "consul/monitor.h"
 #include "consul/pair.h"
 #include "consul/task.h"
-#include "http/server/tls.h"
+#include "web/tls.h"
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static bool has_secret;

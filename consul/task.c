@@ -12,7 +12,7 @@
 #include "base/decimal.h"
 #include "base/utf8.h"
 #include "consul/duration.h"
-#include "http/uri.h"
+#include "web/uri.h"
 
 enum {
     BUDGET_BYTES = 256 << 20,

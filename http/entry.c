@@ -5,8 +5,8 @@
 #include "base/buf.h"
 #include "base/decimal.h"
 #include "http/json.h"
-#include "http/uri.h"
 #include "registry.h"
+#include "web/uri.h"
 
 /* The text before and after the name is formatted into one buffer first. Appending each piece to
  * the response would take longer, and a page has up to 1000 entries. */

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "base/decimal.h"
-#include "http/condition.h"
+#include "web/condition.h"
 
 /* Where to store the members of an object. */
 struct sink {

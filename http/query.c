@@ -7,9 +7,9 @@
 #include "base/decimal.h"
 #include "command.h"
 #include "http/cursor.h"
-#include "http/position.h"
-#include "http/uri.h"
 #include "restore_floor.h"
+#include "web/position.h"
+#include "web/uri.h"
 
 enum { ENV_ID_DEFAULT = 1, LIMIT_DEFAULT = 100 };
 

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "base/check.h"
-#include "http/uri.h"
+#include "web/uri.h"
 
 /* The methods that routes use, in the order of the Allow header. */
 static const char *const served_methods[] = {"GET", "POST", "PUT", "DELETE"};

@@ -6,10 +6,10 @@
 
 #include "base/buf.h"
 #include "command.h"
-#include "http/condition.h"
 #include "http/json.h"
 #include "http/server/exchange.h"
 #include "http/token.h"
+#include "web/condition.h"
 
 _Static_assert((int)TOKEN_ENVS_MAX == (int)COMMAND_BINDING_ENVS_MAX,
                "what a token is bound to fits a command");

@@ -33,9 +33,9 @@
 #include "http/server/exchange.h"
 #include "http/server/exchange_budget.h"
 #include "http/server/exchange_call.h"
-#include "http/uri.h"
 #include "http/write.h"
 #include "roster.h"
+#include "web/uri.h"
 
 #define JSON_CONTENT_TYPE "application/json"
 

@@ -3,10 +3,10 @@
  */
 #include "http/api/api.h"
 #include "http/auth.h"
-#include "http/position.h"
 #include "http/server/exchange.h"
 #include "http/watch/hub.h"
 #include "http/watch/stream.h"
+#include "web/position.h"
 
 static bool has_id(const struct exchange *x)
 {

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/buf.h"
-#include "http/head.h"
+#include "web/head.h"
 
 /* Characters allowed in host names, IPv4 and IPv6 addresses and ports. */
 #define HOST_LETTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_.:[]"

@@ -5,8 +5,8 @@
 #include "base/decimal.h"
 #include "http/control/node_name.h"
 #include "http/control/node_token.h"
-#include "http/head.h"
 #include "roster.h"
+#include "web/head.h"
 
 _Static_assert((int)NODE_TOKEN_KEY_BYTES == (int)AUTHORITY_SECRET_BYTES, "the key of tokens");
 _Static_assert((int)NODE_NAME_BYTES == (int)RUNTIME_UUID_BYTES, "the name of a node");

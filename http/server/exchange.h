@@ -22,12 +22,12 @@
 #include "base/list.h"
 #include "http/config.h"
 #include "http/control/control_thread.h"
-#include "http/head.h"
 #include "http/metrics.h"
 #include "http/query.h"
 #include "http/route.h"
 #include "http/server/conn.h"
 #include "service.h"
+#include "web/head.h"
 
 struct backup;
 struct hub;

@@ -10,8 +10,8 @@
 #include "base/decimal.h"
 #include "base/mem.h"
 #include "http/problem.h"
-#include "http/server/tls.h"
 #include "http/token.h"
+#include "web/tls.h"
 
 #define BEARER "Bearer "
 

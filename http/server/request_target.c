@@ -8,9 +8,9 @@
 #include "http/member_list.h"
 #include "http/server/exchange.h"
 #include "http/server/request_admit.h"
-#include "http/site.h"
-#include "http/uri.h"
 #include "http/write.h"
+#include "web/site.h"
+#include "web/uri.h"
 
 /* libmicrohttpd parses the query after this callback and uses some 70 bytes of the connection's
  * memory for each parameter. When that memory is exhausted, version 1.0 refuses the request; 0.9

@@ -9,8 +9,8 @@
 #include "base/log.h"
 #include "http/server/request.h"
 #include "http/server/server.h"
-#include "http/server/tls.h"
 #include "http/watch/hub.h"
+#include "web/tls.h"
 
 static void on_log(void *cls, const char *format, va_list args)
     __attribute__((format(printf, 2, 0)));

@@ -27,10 +27,10 @@
 #include "base/wakeup.h"
 #include "http/server/exchange.h"
 #include "http/server/server_listeners.h"
-#include "http/server/tls.h"
 #include "http/token_vault.h"
 #include "http/watch/disconnect.h"
 #include "http/watch/hub.h"
+#include "web/tls.h"
 
 enum server_thread_state {
     SERVER_THREAD_RUNNING,

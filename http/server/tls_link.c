@@ -13,8 +13,8 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "http/server/tls.h"
 #include "http/watch/direct.h"
+#include "web/tls.h"
 
 enum {
     AHEAD_BYTES = 1024,

@@ -13,10 +13,10 @@
 #include "http/entry.h"
 #include "http/json.h"
 #include "http/member_list.h"
-#include "http/position.h"
 #include "http/problem.h"
 #include "http/value.h"
 #include "registry.h"
+#include "web/position.h"
 
 static struct event *make(const struct buf *text, uint64_t revision, uint64_t mark)
 {

@@ -20,12 +20,12 @@
 #include "base/mem.h"
 #include "http/auth.h"
 #include "http/member_list.h"
-#include "http/position.h"
 #include "http/server/conn.h"
 #include "http/server/exchange.h"
 #include "http/watch/direct.h"
 #include "http/watch/event.h"
 #include "http/watch/hub.h"
+#include "web/position.h"
 
 enum {
     RETRY_MS = 1000,  /* how long a client waits before it reconnects */

@@ -12,7 +12,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "http/position.h"
+#include "web/position.h"
 
 struct event;
 

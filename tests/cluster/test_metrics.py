@@ -150,7 +150,7 @@ def test_the_documents_list_the_events_of_the_log():
     """docs/operations/monitoring.md has each event name that the sources pass to log_event()."""
     told = set()
     called = re.compile(r"\blog_event\(([^\"]*\"[a-z_]+\"[^\"]*(?:\"[a-z_]+\",)?)")
-    folders = "base", "src", "http"
+    folders = "base", "src", "http", "web"
     for path in [p for folder in folders for p in (clusters.TOP / folder).rglob("*.c")]:
         text = path.read_text(encoding="utf-8")
         told.update(re.findall(r"\"([a-z_]+)\"", " ".join(called.findall(text))))

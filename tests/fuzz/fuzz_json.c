@@ -9,8 +9,8 @@
 #include "base/buf.h"
 #include "base/check.h"
 #include "base/utf8.h"
-#include "http/condition.h"
 #include "http/json.h"
+#include "web/condition.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -9,10 +9,10 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "command.h"
-#include "http/head.h"
 #include "http/query.h"
 #include "http/route.h"
-#include "http/uri.h"
+#include "web/head.h"
+#include "web/uri.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

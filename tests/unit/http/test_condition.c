@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "http/condition.h"
+#include "web/condition.h"
 
 static bool is_member(const char *key)
 {

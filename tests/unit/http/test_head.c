@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "http/head.h"
+#include "web/head.h"
 
 struct header {
     const char *name;

@@ -10,12 +10,12 @@
 #include <cmocka.h>
 
 #include "base/buf.h"
-#include "http/condition.h"
 #include "http/cursor.h"
-#include "http/head.h"
 #include "http/query.h"
-#include "http/uri.h"
 #include "tests/lib/cputime.h"
+#include "web/condition.h"
+#include "web/head.h"
+#include "web/uri.h"
 
 enum { LEN = 100 * 1000 };
 

@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "http/position.h"
+#include "web/position.h"
 
 static void reads_what_it_writes(void **state)
 {

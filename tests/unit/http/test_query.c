@@ -8,7 +8,7 @@
 #include <cmocka.h>
 
 #include "http/query.h"
-#include "http/uri.h"
+#include "web/uri.h"
 
 enum { ALL = 63 };
 

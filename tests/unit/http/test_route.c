@@ -8,7 +8,7 @@
 #include <cmocka.h>
 
 #include "http/route.h"
-#include "http/uri.h"
+#include "web/uri.h"
 
 static enum err find(const char *method, const char *target, struct route_match *ret_match)
 {

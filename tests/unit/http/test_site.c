@@ -8,8 +8,8 @@
 
 #include <cmocka.h>
 
-#include "http/head.h"
-#include "http/site.h"
+#include "web/head.h"
+#include "web/site.h"
 
 #define NAMES "registry.example,b"
 

@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-#include "http/uri.h"
+#include "web/uri.h"
 
 static void targets_are_split(void **state)
 {

@@ -1,5 +1,5 @@
 /* The certificate of HTTPS: loaded, shown, exchanged, dropped in time. */
-#include "http/server/tls.h"
+#include "web/tls.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

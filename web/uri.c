@@ -1,4 +1,4 @@
-#include "http/uri.h"
+#include "web/uri.h"
 
 #include <string.h>
 #include <strings.h>

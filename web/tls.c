@@ -1,5 +1,5 @@
 /* The command links this file too, so it cannot use mem.h: there, that belongs to local mode. */
-#include "http/server/tls.h"
+#include "web/tls.h"
 
 #include <gnutls/crypto.h>
 #include <gnutls/gnutls.h>

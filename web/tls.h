@@ -8,8 +8,8 @@
  * Threads: a struct tls_store belongs to one HTTP thread and serves its handshakes; tls_load() may
  * be called by any thread. Memory: some KiB for each certificate.
  */
-#ifndef CALLSIGN_HTTP_SERVER_TLS_H
-#define CALLSIGN_HTTP_SERVER_TLS_H
+#ifndef CALLSIGN_WEB_TLS_H
+#define CALLSIGN_WEB_TLS_H
 
 #include <gnutls/abstract.h>
 #include <stddef.h>

@@ -7,8 +7,8 @@
  *
  * Threads: pure functions. Memory: none.
  */
-#ifndef CALLSIGN_HTTP_CONDITION_H
-#define CALLSIGN_HTTP_CONDITION_H
+#ifndef CALLSIGN_WEB_CONDITION_H
+#define CALLSIGN_WEB_CONDITION_H
 
 #include <stdbool.h>
 

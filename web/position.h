@@ -7,8 +7,8 @@
  *
  * Threads: pure functions. Memory: none.
  */
-#ifndef CALLSIGN_HTTP_POSITION_H
-#define CALLSIGN_HTTP_POSITION_H
+#ifndef CALLSIGN_WEB_POSITION_H
+#define CALLSIGN_WEB_POSITION_H
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -1,12 +1,12 @@
-#include "http/head.h"
+#include "web/head.h"
 
 #include <string.h>
 #include <strings.h>
 
 #include "base/decimal.h"
 #include "base/hex.h"
-#include "http/condition.h"
-#include "http/position.h"
+#include "web/condition.h"
+#include "web/position.h"
 
 static void refuse(struct head *h, enum err err, const char *detail)
 {

@@ -9,8 +9,8 @@
  *
  * Threads: pure functions. Memory: values are borrowed from the request.
  */
-#ifndef CALLSIGN_HTTP_HEAD_H
-#define CALLSIGN_HTTP_HEAD_H
+#ifndef CALLSIGN_WEB_HEAD_H
+#define CALLSIGN_WEB_HEAD_H
 
 #include <stdbool.h>
 #include <stddef.h>

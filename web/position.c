@@ -1,4 +1,4 @@
-#include "http/position.h"
+#include "web/position.h"
 
 #include <string.h>
 

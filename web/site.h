@@ -15,8 +15,8 @@
  *
  * Threads: any.
  */
-#ifndef CALLSIGN_HTTP_SITE_H
-#define CALLSIGN_HTTP_SITE_H
+#ifndef CALLSIGN_WEB_SITE_H
+#define CALLSIGN_WEB_SITE_H
 
 #include <stdbool.h>
 

@@ -1,4 +1,4 @@
-#include "http/condition.h"
+#include "web/condition.h"
 
 #include <stddef.h>
 #include <string.h>

@@ -6,8 +6,8 @@
  *
  * Threads: pure functions. Memory: none.
  */
-#ifndef CALLSIGN_HTTP_URI_H
-#define CALLSIGN_HTTP_URI_H
+#ifndef CALLSIGN_WEB_URI_H
+#define CALLSIGN_WEB_URI_H
 
 #include <stdbool.h>
 #include <stddef.h>

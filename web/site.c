@@ -1,11 +1,11 @@
-#include "http/site.h"
+#include "web/site.h"
 
 #include <arpa/inet.h>
 #include <string.h>
 #include <strings.h>
 #include <unistd.h>
 
-#include "http/head.h"
+#include "web/head.h"
 
 enum { MACHINE_NAME_MAX = 256 }; /* bytes with NUL */
 
