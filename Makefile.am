@@ -9,7 +9,6 @@ ACLOCAL_AMFLAGS = -I m4
 AM_CPPFLAGS = \
 	-include $(top_builddir)/build_config.h \
 	-I$(top_srcdir)/src \
-	-I$(top_srcdir)/raft_fsm \
 	-I$(top_srcdir) \
 	$(CALLSIGN_CPPFLAGS)
 AM_CFLAGS = \

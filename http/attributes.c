@@ -1,8 +1,8 @@
 #include "http/attributes.h"
 
 #include "base/buf.h"
-#include "command.h"
-#include "registry.h"
+#include "raft_fsm/commands/command.h"
+#include "raft_fsm/registry/registry.h"
 
 bool attributes_unescape(struct json_text *text)
 {

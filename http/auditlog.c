@@ -24,9 +24,9 @@
 #include "base/mem.h"
 #include "base/thread.h"
 #include "base/wakeup.h"
-#include "history.h"
 #include "http/change.h"
 #include "http/config.h"
+#include "raft_fsm/state/history.h"
 #include "service.h"
 
 enum {

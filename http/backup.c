@@ -14,8 +14,8 @@
 #include "base/mem.h"
 #include "base/thread.h"
 #include "base/wakeup.h"
-#include "registry.h"
-#include "snapshot.h"
+#include "raft_fsm/registry/registry.h"
+#include "raft_fsm/snapshots/snapshot.h"
 
 enum { PATH_BYTES_MAX = 4096 };
 

@@ -3,10 +3,10 @@
 #include <string.h>
 
 #include "base/buf.h"
-#include "history.h"
 #include "http/entry.h"
 #include "http/json.h"
 #include "http/value.h"
+#include "raft_fsm/state/history.h"
 
 static void put_time(struct buf *out, uint64_t time_ms)
 {

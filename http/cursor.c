@@ -2,7 +2,7 @@
 
 #include "base/buf.h"
 #include "base/hex.h"
-#include "command.h"
+#include "raft_fsm/commands/command.h"
 
 enum { VERSION = 1 };
 

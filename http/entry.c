@@ -5,7 +5,7 @@
 #include "base/buf.h"
 #include "base/decimal.h"
 #include "http/json.h"
-#include "registry.h"
+#include "raft_fsm/registry/registry.h"
 #include "web/uri.h"
 
 /* The text before and after the name is formatted into one buffer first. Appending each piece to

@@ -5,9 +5,9 @@
 #include <strings.h>
 
 #include "base/decimal.h"
-#include "command.h"
 #include "http/cursor.h"
-#include "restore_floor.h"
+#include "raft_fsm/commands/command.h"
+#include "raft_fsm/snapshots/restore_floor.h"
 #include "web/position.h"
 #include "web/uri.h"
 

@@ -7,7 +7,7 @@
 #include "http/route.h"
 #include "http/server/exchange.h"
 #include "http/upload.h"
-#include "modules.h"
+#include "raft_fsm/control/modules.h"
 
 enum {
     READ_PARAMS = QUERY_ENV_ID | QUERY_CONSISTENCY | QUERY_AT_LEAST | QUERY_IDS,

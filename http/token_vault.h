@@ -13,7 +13,7 @@
 #include <stdint.h>
 
 #include "http/token.h"
-#include "vault.h"
+#include "raft_fsm/vault.h"
 
 enum { TOKEN_FINGERPRINT_MAX = 17 }; /* bytes with NUL */
 

@@ -18,9 +18,9 @@
 #include "base/thread.h"
 #include "base/wakeup.h"
 #include "http/backup.h"
-#include "restore_floor.h"
+#include "raft_fsm/snapshots/restore_floor.h"
+#include "raft_fsm/snapshots/snapshot_scan.h"
 #include "service.h"
-#include "snapshot_scan.h"
 
 enum {
     STEP_TIMEOUT_MS = 5000, /* the timeout of one attempt at a command */

@@ -7,7 +7,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "http/json.h"
-#include "registry.h"
+#include "raft_fsm/registry/registry.h"
 
 void value_put_fields(struct buf *out, const struct value *v)
 {

@@ -5,10 +5,10 @@
 #include <sys/param.h>
 
 #include "base/buf.h"
-#include "command.h"
 #include "http/json.h"
 #include "http/server/exchange.h"
 #include "http/token.h"
+#include "raft_fsm/commands/command.h"
 #include "web/condition.h"
 
 _Static_assert((int)TOKEN_ENVS_MAX == (int)COMMAND_BINDING_ENVS_MAX,

@@ -14,7 +14,7 @@ enum {
 
 enum feature {
 #define FEATURE(name, level, what) FEATURE_##name,
-#include "feature.def"
+#include "raft_fsm/feature.def"
 #undef FEATURE
 };
 

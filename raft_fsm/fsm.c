@@ -11,7 +11,7 @@
  * errors, and leaves the buffers to it. If a raft_io drops work without calling back, fsm_fini()
  * frees the rest.
  */
-#include "fsm.h"
+#include "raft_fsm/fsm.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -20,12 +20,12 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "command.h"
-#include "history.h"
-#include "registry.h"
-#include "registry_locks.h"
-#include "snapshot.h"
-#include "values.h"
+#include "raft_fsm/commands/command.h"
+#include "raft_fsm/registry/registry.h"
+#include "raft_fsm/registry/registry_locks.h"
+#include "raft_fsm/snapshots/snapshot.h"
+#include "raft_fsm/state/history.h"
+#include "raft_fsm/values/values.h"
 
 /* libraft 0.15 cannot read a file of more than 2 GiB, and a follower needs the memory of a received
  * snapshot three times. */

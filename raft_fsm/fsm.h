@@ -27,8 +27,8 @@
 #include <stdint.h>
 
 #include "base/err.h"
-#include "registry.h"
-#include "restore.h"
+#include "raft_fsm/registry/registry.h"
+#include "raft_fsm/snapshots/restore.h"
 
 /* The results of the last entry; valid until the next apply. */
 struct fsm_result {

@@ -2,7 +2,7 @@
  * A binary heap of rows and a hash table that finds the row of a user. The rows are one array, so
  * that a view can copy them.
  */
-#include "shares.h"
+#include "raft_fsm/shares.h"
 
 #include <stdbool.h>
 #include <stdlib.h>
@@ -10,7 +10,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "table/siphash.h"
+#include "raft_fsm/table/siphash.h"
 
 enum { BUCKETS_MIN = 64 };
 

@@ -4,15 +4,15 @@
  *   a record:  u8 kind, u8 key_len, u16 value_len, u64 version, u64 expires_s, key, value
  *   a vault:   u64 version, the records
  */
-#include "vault.h"
+#include "raft_fsm/vault.h"
 
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "findings.h"
-#include "table/siphash.h"
+#include "raft_fsm/findings.h"
+#include "raft_fsm/table/siphash.h"
 
 enum { RECORD_HEAD_BYTES = 20 };
 

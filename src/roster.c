@@ -5,10 +5,10 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "control.h"
-#include "registry.h"
-#include "registry_control.h"
-#include "registry_nodes.h"
+#include "raft_fsm/control/control.h"
+#include "raft_fsm/registry/registry.h"
+#include "raft_fsm/registry/registry_control.h"
+#include "raft_fsm/registry/registry_nodes.h"
 
 /* Describes the node with its current or last lease. The strings still point into the registry. */
 static struct roster_node describe_node(const struct registry *r, const struct runtime *runtime)

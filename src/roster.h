@@ -18,8 +18,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "authority.h"
-#include "runtimes.h"
+#include "raft_fsm/control/authority.h"
+#include "raft_fsm/control/runtimes.h"
 
 struct registry;
 

@@ -36,13 +36,13 @@
 #include "base/histogram.h"
 #include "base/link_fault.h"
 #include "base/list.h"
-#include "command.h"
 #include "consensus/proposal.h"
-#include "registry.h"
-#include "registry_environments.h"
-#include "registry_locks.h"
-#include "registry_nodes.h"
-#include "registry_tenant.h"
+#include "raft_fsm/commands/command.h"
+#include "raft_fsm/registry/registry.h"
+#include "raft_fsm/registry/registry_environments.h"
+#include "raft_fsm/registry/registry_locks.h"
+#include "raft_fsm/registry/registry_nodes.h"
+#include "raft_fsm/registry/registry_tenant.h"
 
 enum service_op {
     SERVICE_WRITE,      /* apply `command` through the log */

@@ -8,7 +8,7 @@
 
 #include "base/crc32c.h"
 #include "base/hex.h"
-#include "raft_fsm/snapshot_format.h"
+#include "raft_fsm/snapshots/snapshot_format.h"
 
 enum {
     CLUSTER_BYTES = 20,

@@ -8,7 +8,6 @@
 
 #include "base/buf.h"
 #include "base/check.h"
-#include "command.h"
 #include "http/api/api.h"
 #include "http/entry.h"
 #include "http/json.h"
@@ -16,6 +15,7 @@
 #include "http/server/exchange.h"
 #include "http/value.h"
 #include "http/write.h"
+#include "raft_fsm/commands/command.h"
 
 /* One operation in the body. */
 struct op_body {

@@ -12,12 +12,12 @@
 #include "base/clock.h"
 #include "base/decimal.h"
 #include "base/hex.h"
-#include "command.h"
 #include "http/api/api.h"
 #include "http/entry.h"
 #include "http/json.h"
 #include "http/server/exchange.h"
 #include "http/write.h"
+#include "raft_fsm/commands/command.h"
 
 /* A claim id is a number, a dash and a nonce of 16 hexadecimal digits. */
 struct claim_body {

@@ -21,7 +21,6 @@
 #include "base/check.h"
 #include "base/log.h"
 #include "base/mem.h"
-#include "command.h"
 #include "http/access.h"
 #include "http/api/api.h"
 #include "http/attributes.h"
@@ -34,6 +33,7 @@
 #include "http/server/exchange_budget.h"
 #include "http/server/exchange_call.h"
 #include "http/write.h"
+#include "raft_fsm/commands/command.h"
 #include "roster.h"
 #include "web/uri.h"
 

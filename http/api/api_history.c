@@ -13,12 +13,12 @@
 #include <sys/param.h>
 
 #include "base/mem.h"
-#include "command.h"
-#include "history.h"
 #include "http/api/api.h"
 #include "http/change.h"
 #include "http/json.h"
 #include "http/server/exchange.h"
+#include "raft_fsm/commands/command.h"
+#include "raft_fsm/state/history.h"
 
 enum {
     /* Size limits in bytes of JSON, including the quotes. Longer values are left out, which limits

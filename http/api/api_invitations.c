@@ -9,7 +9,6 @@
 
 #include "base/check.h"
 #include "base/decimal.h"
-#include "feature.h"
 #include "http/api/api.h"
 #include "http/api/invitations.h"
 #include "http/api/vault_call.h"
@@ -19,6 +18,7 @@
 #include "http/server/exchange.h"
 #include "http/token_vault.h"
 #include "http/write.h"
+#include "raft_fsm/feature.h"
 
 enum { TTL_DEFAULT_S = 3600, TTL_MAX_S = 30 * 86400 };
 

@@ -7,12 +7,12 @@
 
 #include "base/buf.h"
 #include "base/check.h"
-#include "command.h"
 #include "http/api/api.h"
 #include "http/entry.h"
 #include "http/json.h"
 #include "http/server/exchange.h"
 #include "http/write.h"
+#include "raft_fsm/commands/command.h"
 
 #define COUNT_FAULT "acquire and release take 1 to 128 items in all"
 

@@ -5,7 +5,6 @@
 
 #include "base/buf.h"
 #include "base/mem.h"
-#include "command.h"
 #include "http/api/api.h"
 #include "http/entry.h"
 #include "http/json.h"
@@ -13,6 +12,7 @@
 #include "http/server/exchange_budget.h"
 #include "http/value.h"
 #include "http/write.h"
+#include "raft_fsm/commands/command.h"
 
 #define LIMITS_FAULT "a lookup takes 1 to 128 names, with at most 32768 bytes in all"
 

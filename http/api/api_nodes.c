@@ -5,7 +5,6 @@
 
 #include "base/buf.h"
 #include "base/decimal.h"
-#include "command.h"
 #include "http/api/api.h"
 #include "http/attributes.h"
 #include "http/cursor.h"
@@ -13,6 +12,7 @@
 #include "http/server/exchange.h"
 #include "http/server/exchange_budget.h"
 #include "http/write.h"
+#include "raft_fsm/commands/command.h"
 
 #define JSON_CONTENT_TYPE "application/json"
 

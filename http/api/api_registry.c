@@ -4,13 +4,13 @@
  */
 #include <string.h>
 
-#include "command.h"
 #include "http/api/api.h"
 #include "http/entry.h"
 #include "http/json.h"
 #include "http/server/exchange.h"
 #include "http/watch/longpoll.h"
 #include "http/write.h"
+#include "raft_fsm/commands/command.h"
 
 #define JSON_CONTENT_TYPE "application/json"
 

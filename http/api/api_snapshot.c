@@ -12,9 +12,9 @@
 #include "http/server/exchange.h"
 #include "http/upload.h"
 #include "http/write.h"
-#include "registry.h"
-#include "snapshot.h"
-#include "vault.h"
+#include "raft_fsm/registry/registry.h"
+#include "raft_fsm/snapshots/snapshot.h"
+#include "raft_fsm/vault.h"
 
 enum {
     WHY_MAX = 256,

@@ -8,7 +8,6 @@
 
 #include "base/check.h"
 #include "base/hex.h"
-#include "feature.h"
 #include "http/api/api.h"
 #include "http/api/invitations.h"
 #include "http/api/vault_call.h"
@@ -18,6 +17,7 @@
 #include "http/server/exchange.h"
 #include "http/token_vault.h"
 #include "http/write.h"
+#include "raft_fsm/feature.h"
 
 enum {
     TTL_MAX_S = 3650 * 86400,

@@ -7,7 +7,6 @@
 #include <sys/param.h>
 
 #include "base/check.h"
-#include "command.h"
 #include "http/api/api.h"
 #include "http/cursor.h"
 #include "http/json.h"
@@ -16,6 +15,7 @@
 #include "http/server/exchange_budget.h"
 #include "http/value.h"
 #include "http/write.h"
+#include "raft_fsm/commands/command.h"
 
 enum { BUDGET_DIVISOR = 8 }; /* with many HTTP threads, a page must fit the budget of one */
 

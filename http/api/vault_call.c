@@ -3,12 +3,12 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "feature.h"
 #include "http/auth.h"
 #include "http/json.h"
 #include "http/server/exchange.h"
 #include "http/server/exchange_call.h"
 #include "http/write.h"
+#include "raft_fsm/feature.h"
 #include "trust/keyholders.h"
 
 _Static_assert((int)SERVICE_MEMBERS_MAX <= (int)KEYHOLDERS_MEMBERS_MAX, "all members fit");

@@ -10,7 +10,7 @@
 #include <stddef.h>
 
 #include "base/buf.h"
-#include "command.h"
+#include "raft_fsm/commands/command.h"
 
 struct roster;
 

@@ -3,12 +3,12 @@
 #include <sys/param.h>
 
 #include "base/check.h"
-#include "command.h"
 #include "http/entry.h"
 #include "http/json.h"
 #include "http/server/exchange.h"
 #include "http/server/exchange_pool.h"
 #include "http/value.h"
+#include "raft_fsm/commands/command.h"
 
 enum {
     /* Upper bounds for the JSON of each item, without its variable strings. NODE includes 16

@@ -1,10 +1,10 @@
 #include "http/server/request_admit.h"
 
-#include "command.h"
 #include "http/server/exchange.h"
 #include "http/server/exchange_core.h"
 #include "http/watch/disconnect.h"
 #include "http/watch/hub.h"
+#include "raft_fsm/commands/command.h"
 
 #define SURPLUS_DETAIL "too many connections are open"
 

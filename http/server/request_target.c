@@ -3,12 +3,12 @@
 #include <string.h>
 
 #include "base/decimal.h"
-#include "command.h"
 #include "http/auth.h"
 #include "http/member_list.h"
 #include "http/server/exchange.h"
 #include "http/server/request_admit.h"
 #include "http/write.h"
+#include "raft_fsm/commands/command.h"
 #include "web/site.h"
 #include "web/uri.h"
 

@@ -7,7 +7,6 @@
 #include "base/check.h"
 #include "base/hex.h"
 #include "base/mem.h"
-#include "history.h"
 #include "http/attributes.h"
 #include "http/change.h"
 #include "http/entry.h"
@@ -15,7 +14,8 @@
 #include "http/member_list.h"
 #include "http/problem.h"
 #include "http/value.h"
-#include "registry.h"
+#include "raft_fsm/registry/registry.h"
+#include "raft_fsm/state/history.h"
 #include "web/position.h"
 
 static struct event *make(const struct buf *text, uint64_t revision, uint64_t mark)

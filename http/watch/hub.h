@@ -12,8 +12,8 @@
 
 #include "base/buf.h"
 #include "base/list.h"
-#include "history.h"
 #include "http/watch/watchset.h"
+#include "raft_fsm/state/history.h"
 #include "service.h"
 
 struct exchange;

@@ -12,8 +12,8 @@
 #include <stdint.h>
 
 #include "base/list.h"
-#include "history.h"
 #include "http/watch/watcher.h"
+#include "raft_fsm/state/history.h"
 
 struct exchange;
 struct owner;

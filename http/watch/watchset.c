@@ -5,7 +5,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "prefix_bits.h"
+#include "raft_fsm/state/prefix_bits.h"
 
 enum { BUCKETS_MIN = 64 };
 

@@ -20,8 +20,8 @@
 #include <stdint.h>
 
 #include "base/list.h"
-#include "command.h"
-#include "history.h"
+#include "raft_fsm/commands/command.h"
+#include "raft_fsm/state/history.h"
 
 /* Selects names of one environment: the one that equals `text`, or those that begin with it. With
  * by_node, only changes that concern `node_id`: names that it gets, holds or loses. */

@@ -6,14 +6,14 @@
  * The low bits of the tag are the number of the slot where a search begins, the home of the record.
  * The record is there or in a later slot, with no empty slot between.
  */
-#include "table/registry_hash.h"
+#include "raft_fsm/table/registry_hash.h"
 
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "table/siphash.h"
+#include "raft_fsm/table/siphash.h"
 
 enum {
     SHARD_SHIFT = 54,

@@ -13,7 +13,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "table/record.h"
+#include "raft_fsm/table/record.h"
 
 enum { REGISTRY_HASH_SHARDS = 1024 };
 

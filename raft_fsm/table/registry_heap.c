@@ -1,10 +1,10 @@
-#include "table/registry_heap.h"
+#include "raft_fsm/table/registry_heap.h"
 
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/check.h"
-#include "table/slab.h"
+#include "raft_fsm/table/slab.h"
 
 enum { BLOCK_BYTES = 2048, BLOCK_HEAD_BYTES = 16 };
 enum { BLOCK_OBJECTS = (BLOCK_BYTES - BLOCK_HEAD_BYTES) / sizeof(void *) };

@@ -1,11 +1,11 @@
-#include "table/registry_tree.h"
+#include "raft_fsm/table/registry_tree.h"
 
 #include <endian.h>
 #include <string.h>
 #include <sys/param.h>
 
 #include "base/check.h"
-#include "table/registry_heap.h"
+#include "raft_fsm/table/registry_heap.h"
 
 enum {
     /* Slots of a node. 32 and 128 are as fast, but with 128 each change copies twice as much while

@@ -23,7 +23,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "table/record.h"
+#include "raft_fsm/table/record.h"
 
 struct registry_heap;
 struct registry_node;

@@ -1,4 +1,4 @@
-#include "table/siphash.h"
+#include "raft_fsm/table/siphash.h"
 
 #include <endian.h>
 #include <string.h>

@@ -6,12 +6,12 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "command.h"
 #include "consensus/consensus_heap.h"
 #include "consensus/consensus_stats.h"
 #include "consensus/raftio_election.h"
-#include "origin.h"
-#include "registry.h"
+#include "raft_fsm/commands/command.h"
+#include "raft_fsm/registry/registry.h"
+#include "raft_fsm/state/origin.h"
 
 enum {
     /* raftio reports a snapshot that was lost with its connection, and does not restart one that is

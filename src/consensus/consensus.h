@@ -39,7 +39,7 @@
 #include "consensus/proposal.h"
 #include "consensus/raftio.h"
 #include "consensus/window.h"
-#include "fsm.h"
+#include "raft_fsm/fsm.h"
 
 struct net;
 

@@ -5,13 +5,13 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "command.h"
 #include "consensus/consensus.h"
 #include "consensus/consensus_mark.h"
 #include "consensus/consensus_quota.h"
 #include "consensus/consensus_stats.h"
-#include "registry.h"
-#include "registry_locks.h"
+#include "raft_fsm/commands/command.h"
+#include "raft_fsm/registry/registry.h"
+#include "raft_fsm/registry/registry_locks.h"
 
 static uint64_t now(struct consensus *c)
 {

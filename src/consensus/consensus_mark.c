@@ -2,10 +2,10 @@
 
 #include <sys/param.h>
 
-#include "command.h"
 #include "consensus/consensus.h"
-#include "feature.h"
-#include "table/siphash.h"
+#include "raft_fsm/commands/command.h"
+#include "raft_fsm/feature.h"
+#include "raft_fsm/table/siphash.h"
 
 static bool has_marks(const struct consensus *c)
 {

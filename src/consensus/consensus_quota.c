@@ -1,10 +1,10 @@
 #include "consensus/consensus_quota.h"
 
 #include "base/check.h"
-#include "command.h"
 #include "consensus/consensus.h"
-#include "registry.h"
-#include "registry_quota.h"
+#include "raft_fsm/commands/command.h"
+#include "raft_fsm/registry/registry.h"
+#include "raft_fsm/registry/registry_quota.h"
 
 /* A restore may exceed the quota by one log entry. The entry that filled the registry may have
  * done the same, and a backup of that registry must be restorable. */

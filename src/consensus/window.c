@@ -1,7 +1,7 @@
 #include "consensus/window.h"
 
 #include "base/check.h"
-#include "command.h"
+#include "raft_fsm/commands/command.h"
 
 enum {
     US_PER_MS = 1000,

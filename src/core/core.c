@@ -5,12 +5,12 @@
 #include <string.h>
 
 #include "base/check.h"
-#include "command.h"
 #include "core/core_space.h"
 #include "peer/frame.h"
-#include "registry.h"
-#include "registry_nodes.h"
-#include "registry_quota.h"
+#include "raft_fsm/commands/command.h"
+#include "raft_fsm/registry/registry.h"
+#include "raft_fsm/registry/registry_nodes.h"
+#include "raft_fsm/registry/registry_quota.h"
 
 /* Interval between two scans of the deadlines. */
 enum { SCAN_MS = 20 };

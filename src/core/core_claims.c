@@ -21,13 +21,13 @@
  */
 #include "core/core_claims.h"
 
-#include "command.h"
 #include "core/core.h"
 #include "core/core_internal.h"
-#include "feature.h"
-#include "registry.h"
-#include "registry_claims.h"
-#include "registry_nodes.h"
+#include "raft_fsm/commands/command.h"
+#include "raft_fsm/feature.h"
+#include "raft_fsm/registry/registry.h"
+#include "raft_fsm/registry/registry_claims.h"
+#include "raft_fsm/registry/registry_nodes.h"
 
 enum {
     SCAN_MS = 25,

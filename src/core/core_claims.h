@@ -2,7 +2,7 @@
  * core_claims.h - requests that wait for a claim, and claims that expire.
  *
  * The queue for a claim is replicated. A request for a claim that is taken leaves a ticket in the
- * state (raft_fsm/claims.h), and every replica sees there when the ticket is offered the claim. So
+ * state (raft_fsm/locks/claims.h), and every replica sees there when the ticket is offered the claim. So
  * a request keeps its place when the leader changes, and needs no messages between replicas. If the
  * client is still connected, its replica takes the claim by a command and then answers. When the
  * waiting time is over, the replica withdraws the ticket by a command. The command result says

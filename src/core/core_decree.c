@@ -4,9 +4,9 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "command.h"
 #include "core/core.h"
 #include "core/core_internal.h"
+#include "raft_fsm/commands/command.h"
 
 struct decree {
     struct proposal proposal; /* must be the first member */

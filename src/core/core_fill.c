@@ -9,12 +9,12 @@
 #include "base/mem.h"
 #include "core/core.h"
 #include "core/core_internal.h"
-#include "feature.h"
-#include "history.h"
-#include "origin.h"
-#include "registry.h"
-#include "registry_claims.h"
-#include "registry_nodes.h"
+#include "raft_fsm/feature.h"
+#include "raft_fsm/registry/registry.h"
+#include "raft_fsm/registry/registry_claims.h"
+#include "raft_fsm/registry/registry_nodes.h"
+#include "raft_fsm/state/history.h"
+#include "raft_fsm/state/origin.h"
 
 static enum service_role role_of(int role)
 {

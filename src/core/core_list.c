@@ -4,8 +4,8 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "registry.h"
-#include "registry_nodes.h"
+#include "raft_fsm/registry/registry.h"
+#include "raft_fsm/registry/registry_nodes.h"
 
 struct name_paging {
     const struct registry *registry;

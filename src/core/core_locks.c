@@ -14,13 +14,13 @@
  */
 #include "core/core_locks.h"
 
-#include "command.h"
 #include "core/core.h"
 #include "core/core_internal.h"
-#include "locks.h"
-#include "registry.h"
-#include "registry_locks.h"
-#include "registry_nodes.h"
+#include "raft_fsm/commands/command.h"
+#include "raft_fsm/locks/locks.h"
+#include "raft_fsm/registry/registry.h"
+#include "raft_fsm/registry/registry_locks.h"
+#include "raft_fsm/registry/registry_nodes.h"
 
 enum {
     BUCKETS = 1 << CORE_LOCKS_BUCKET_BITS,

@@ -6,7 +6,7 @@
 
 #include "base/mem.h"
 #include "core/core_locks.h"
-#include "registry_locks.h"
+#include "raft_fsm/registry/registry_locks.h"
 #include "service.h"
 
 struct filling {

@@ -5,8 +5,8 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "registry.h"
-#include "registry_nodes.h"
+#include "raft_fsm/registry/registry.h"
+#include "raft_fsm/registry/registry_nodes.h"
 
 /* One page skips at most this many nodes that fail the filter, which takes about 1 ms. */
 enum { SKIPPED_MAX = 8192 };

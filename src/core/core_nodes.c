@@ -3,8 +3,8 @@
 #include "core/core.h"
 #include "core/core_internal.h"
 #include "core/core_nodelist.h"
-#include "registry.h"
-#include "registry_nodes.h"
+#include "raft_fsm/registry/registry.h"
+#include "raft_fsm/registry/registry_nodes.h"
 
 /* --- Heartbeats ---------------------------------------------------------------- */
 

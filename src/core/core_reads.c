@@ -4,7 +4,7 @@
 #include "core/core_list.h"
 #include "core/core_nodelist.h"
 #include "core/core_values.h"
-#include "registry.h"
+#include "raft_fsm/registry/registry.h"
 
 static uint64_t now(const struct core *c)
 {

@@ -5,10 +5,10 @@
 #include <sys/param.h>
 
 #include "base/mem.h"
-#include "control.h"
 #include "core/core.h"
-#include "registry.h"
-#include "registry_control.h"
+#include "raft_fsm/control/control.h"
+#include "raft_fsm/registry/registry.h"
+#include "raft_fsm/registry/registry_control.h"
 #include "roster.h"
 
 static const struct registry *registry(const struct core *c)

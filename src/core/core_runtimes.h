@@ -16,8 +16,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "command.h"
 #include "consensus/proposal.h"
+#include "raft_fsm/commands/command.h"
 
 struct core;
 

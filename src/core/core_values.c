@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "registry.h"
+#include "raft_fsm/registry/registry.h"
 
 struct value_paging {
     const struct registry *registry;

@@ -2,8 +2,8 @@
 
 #include <stddef.h>
 
-#include "history.h"
-#include "registry.h"
+#include "raft_fsm/registry/registry.h"
+#include "raft_fsm/state/history.h"
 #include "service.h"
 
 void core_view_drop(struct core_view *c)

@@ -3,10 +3,10 @@
 #include <sys/param.h>
 
 #include "base/crc32c.h"
-#include "command.h"
 #include "core/core.h"
 #include "core/core_internal.h"
-#include "registry_sequence.h"
+#include "raft_fsm/commands/command.h"
+#include "raft_fsm/registry/registry_sequence.h"
 
 /* Interval between two checks of the time limits. */
 enum { YIELD_SCAN_MS = 20 };

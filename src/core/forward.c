@@ -8,11 +8,11 @@
 #include <string.h>
 
 #include "base/check.h"
-#include "command.h"
 #include "consensus/consensus.h"
 #include "membership/members.h"
-#include "registry.h"
-#include "verdict.h"
+#include "raft_fsm/commands/command.h"
+#include "raft_fsm/commands/verdict.h"
+#include "raft_fsm/registry/registry.h"
 
 enum {
     /* No outcome has more than twice the bytes of its command (with its length field) plus one. The

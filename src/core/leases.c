@@ -57,15 +57,15 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "command.h"
 #include "consensus/consensus.h"
 #include "consensus/proposal.h"
 #include "core/readgate.h"
-#include "locks.h"
-#include "nodes.h"
-#include "registry.h"
-#include "registry_locks.h"
-#include "registry_nodes.h"
+#include "raft_fsm/commands/command.h"
+#include "raft_fsm/locks/locks.h"
+#include "raft_fsm/registry/registry.h"
+#include "raft_fsm/registry/registry_locks.h"
+#include "raft_fsm/registry/registry_nodes.h"
+#include "raft_fsm/state/nodes.h"
 
 enum {
     /* Maximum number of lease expiries that one scan proposes. */

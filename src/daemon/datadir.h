@@ -96,7 +96,7 @@ enum err datadir_bootstrap_commit(struct datadir *d);
 /* The path of raft/, which exists once the directory is not fresh. */
 const char *datadir_log_path(const struct datadir *d);
 
-/* Get and set the identity that the cluster received at its bootstrap (raft_fsm/origin.h).
+/* Get and set the identity that the cluster received at its bootstrap (raft_fsm/state/origin.h).
  * datadir_cluster() returns false if none is stored. Setting it requires a directory that is not
  * fresh, and makes release 0.1.0 refuse the directory. After ERR_STORAGE it may or may not be on
  * disk, so set it again. */

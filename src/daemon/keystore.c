@@ -16,8 +16,8 @@
 #include "base/file.h"
 #include "base/mem.h"
 #include "daemon/config.h"
+#include "raft_fsm/vault.h"
 #include "trust/ca.h"
-#include "vault.h"
 
 #define MAGIC "CSVAULT1"
 

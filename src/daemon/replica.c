@@ -22,9 +22,9 @@
 #include "base/mem.h"
 #include "core/core_space.h"
 #include "daemon/replica_internal.h"
-#include "history.h"
 #include "modules/modstore.h"
 #include "peer/frame.h"
+#include "raft_fsm/state/history.h"
 
 enum { BEAT_MS = 100, SPACE_MS = 500, MORE_MS = 1 };
 /* How long a stopping leader waits for another replica to take over. */

@@ -7,7 +7,7 @@
 
 #include "base/address.h"
 #include "daemon/replica_internal.h"
-#include "table/siphash.h"
+#include "raft_fsm/table/siphash.h"
 
 /* After a start, the links have this long to hear all addresses. Until then an incomplete list is
  * withheld, because it would make clients forget a member that is running. */

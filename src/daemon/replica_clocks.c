@@ -13,8 +13,8 @@
 
 #include "base/log.h"
 #include "daemon/replica_internal.h"
-#include "feature.h"
 #include "peer/frame.h"
+#include "raft_fsm/feature.h"
 
 enum {
     ASK_MS = 1000,

@@ -13,8 +13,8 @@
 
 #include "base/log.h"
 #include "daemon/replica_internal.h"
-#include "feature.h"
-#include "registry.h"
+#include "raft_fsm/feature.h"
+#include "raft_fsm/registry/registry.h"
 #include "trust/keyholders.h"
 
 enum {

@@ -1,7 +1,7 @@
 /*
  * Stores the identity of the cluster in the data directory.
  *
- * The identity is created in the log (raft_fsm/origin.h). A replica that joins a running cluster
+ * The identity is created in the log (raft_fsm/state/origin.h). A replica that joins a running cluster
  * with an empty directory gets the identity from the other replicas, and stores it before its
  * first log entry. So if it is interrupted while it catches up, the others still accept it.
  */
@@ -9,9 +9,9 @@
 
 #include "base/log.h"
 #include "daemon/replica_internal.h"
-#include "feature.h"
-#include "origin.h"
-#include "registry.h"
+#include "raft_fsm/feature.h"
+#include "raft_fsm/registry/registry.h"
+#include "raft_fsm/state/origin.h"
 
 enum { AGAIN_MS = 5000 }; /* pause after a failed write */
 

@@ -4,14 +4,14 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "control.h"
 #include "daemon/config.h"
 #include "daemon/replica_internal.h"
-#include "feature.h"
 #include "modules/modstore.h"
-#include "origin.h"
-#include "registry.h"
-#include "registry_control.h"
+#include "raft_fsm/control/control.h"
+#include "raft_fsm/feature.h"
+#include "raft_fsm/registry/registry.h"
+#include "raft_fsm/registry/registry_control.h"
+#include "raft_fsm/state/origin.h"
 
 static void wake(void *data)
 {

@@ -36,7 +36,7 @@
 #include "base/log.h"
 #include "daemon/config.h"
 #include "daemon/replica_internal.h"
-#include "registry.h"
+#include "raft_fsm/registry/registry.h"
 
 enum { LISTEN_MS = 2000, YOUNG_MS = 10000, COMPLAIN_MS = 30000 };
 /* Log index of the configuration with which a cluster is bootstrapped. */

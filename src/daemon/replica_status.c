@@ -8,7 +8,7 @@
 #include "base/log.h"
 #include "daemon/replica_internal.h"
 #include "modules/modstore.h"
-#include "registry_nodes.h"
+#include "raft_fsm/registry/registry_nodes.h"
 
 static void fill_member(struct replica *r, struct service_member *m)
 {

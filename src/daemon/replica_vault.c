@@ -15,7 +15,7 @@
 #include "base/check.h"
 #include "base/log.h"
 #include "daemon/replica_internal.h"
-#include "registry.h"
+#include "raft_fsm/registry/registry.h"
 
 enum { AGAIN_MS = 1000, COMPLAIN_MS = 60000, SET_BACK_S = 5 };
 

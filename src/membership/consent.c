@@ -3,10 +3,10 @@
 #include "base/buf.h"
 #include "base/check.h"
 #include "consensus/consensus.h"
-#include "feature.h"
 #include "peer/frame.h"
 #include "peer/net.h"
-#include "registry.h"
+#include "raft_fsm/feature.h"
+#include "raft_fsm/registry/registry.h"
 
 /* A leader ends a consent that it has not needed for this many retry intervals. */
 enum { NEEDED_RETRIES = 8 };

@@ -4,10 +4,10 @@
 #include <sys/param.h>
 
 #include "base/check.h"
-#include "feature.h"
-#include "origin.h"
-#include "registry.h"
-#include "restore_floor.h"
+#include "raft_fsm/feature.h"
+#include "raft_fsm/registry/registry.h"
+#include "raft_fsm/snapshots/restore_floor.h"
+#include "raft_fsm/state/origin.h"
 
 static const struct registry *registry(const struct preamble *p)
 {

@@ -24,10 +24,10 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "command.h"
 #include "consensus/consensus.h"
 #include "consensus/proposal.h"
 #include "peer/greeting.h"
+#include "raft_fsm/commands/command.h"
 
 /* A command that the leader itself proposes. */
 struct preamble_entry {

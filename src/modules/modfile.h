@@ -1,5 +1,5 @@
 /*
- * modfile.h - the files with the content of modules (raft_fsm/modules.h), in one directory:
+ * modfile.h - the files with the content of modules (raft_fsm/control/modules.h), in one directory:
  *
  *     HASH          a complete module; its name is the SHA-256 of its content in 64 hex digits
  *     new-XXXXXX    one that is being received; removed at the next start
@@ -16,7 +16,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "modules.h"
+#include "raft_fsm/control/modules.h"
 
 enum { MODFILE_PATH_MAX = 1024 }; /* bytes with NUL */
 

@@ -2,7 +2,7 @@
  * modstore.h - the modules of lunatic nodes on this replica: files that are copied between the
  * replicas, outside the log.
  *
- * The replicated state lists the modules (raft_fsm/modules.h). A thread of its own keeps a file for
+ * The replicated state lists the modules (raft_fsm/control/modules.h). A thread of its own keeps a file for
  * each of them. It reads from other replicas what is missing or damaged, and carries out the jobs
  * of the HTTP threads:
  *

@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-#include "feature.h"
+#include "raft_fsm/feature.h"
 
 const struct greeting greeting_released = {.level = FEATURE_LEVEL_RELEASED, .has_data = true};
 

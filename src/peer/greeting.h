@@ -23,7 +23,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "command_origin.h"
+#include "raft_fsm/commands/command_origin.h"
 
 struct greeting {
     unsigned level; /* feature level that the program supports (feature.h) */

@@ -24,7 +24,7 @@
 #include "base/log.h"
 #include "daemon/keystore.h"
 #include "daemon/replica.h"
-#include "restore_floor.h"
+#include "raft_fsm/snapshots/restore_floor.h"
 #include "setup/pod_internal.h"
 
 #define DATA    "data"

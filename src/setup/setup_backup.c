@@ -6,8 +6,8 @@
 #include <unistd.h>
 
 #include "base/file.h"
+#include "raft_fsm/snapshots/snapshot_scan.h"
 #include "setup/setup_internal.h"
-#include "snapshot_scan.h"
 
 struct setup_backup_file {
     int fd;

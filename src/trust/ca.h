@@ -24,8 +24,8 @@
 #include <stdint.h>
 
 #include "base/buf.h"
+#include "raft_fsm/vault.h"
 #include "trust/certify.h"
-#include "vault.h"
 
 enum { CA_PIN_BYTES = 32, CA_PEM_MAX = 1000 };
 

@@ -20,8 +20,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "raft_fsm/vault.h"
 #include "trust/ca.h"
-#include "vault.h"
 
 enum { KEYHOLDERS_MEMBERS_MAX = 16 };
 

@@ -21,10 +21,10 @@
 #include "base/buf.h"
 #include "base/check.h"
 #include "base/mem.h"
-#include "command.h"
-#include "registry.h"
-#include "registry_nodes.h"
-#include "snapshot.h"
+#include "raft_fsm/commands/command.h"
+#include "raft_fsm/registry/registry.h"
+#include "raft_fsm/registry/registry_nodes.h"
+#include "raft_fsm/snapshots/snapshot.h"
 
 enum { NAME_BYTES = 32, PAGE = 100, PROBES_MAX = 1000000 };
 

@@ -79,7 +79,7 @@ def checkout(passed_release, folder):
 
 @pytest.mark.parametrize("path, needed, spared", [
     ("src/core/core.c", {"cluster", "chaos", "asan", "tsan"}, {"lunatic"}),
-    ("raft_fsm/snapshot.c", {"cluster", "compatibility"}, {"lunatic"}),
+    ("raft_fsm/snapshots/snapshot.c", {"cluster", "compatibility"}, {"lunatic"}),
     ("raft_fsm/feature.def", {"compatibility", "upgrade-0.1.0"}, {"lunatic"}),
     ("client/go/locker.go", {"clients", "compatibility"}, {"lunatic", "asan"}),
     ("client/erlang/callsign/src/callsign.erl", {"erlang", "compatibility"}, {"lunatic"}),

@@ -15,12 +15,12 @@
 #include "base/check.h"
 #include "base/crc32c.h"
 #include "base/mem.h"
-#include "command.h"
-#include "invariants.h"
-#include "registry.h"
-#include "registry_locks.h"
-#include "restore.h"
-#include "snapshot.h"
+#include "raft_fsm/commands/command.h"
+#include "raft_fsm/registry/invariants.h"
+#include "raft_fsm/registry/registry.h"
+#include "raft_fsm/registry/registry_locks.h"
+#include "raft_fsm/snapshots/restore.h"
+#include "raft_fsm/snapshots/snapshot.h"
 
 /* Of an entry, docs/internals/protocol.md. */
 enum { CRC_AT = 4, CRC_END = 8 };

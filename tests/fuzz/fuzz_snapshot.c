@@ -12,10 +12,10 @@
 #include "base/check.h"
 #include "base/crc32c.h"
 #include "base/mem.h"
-#include "registry.h"
-#include "registry_internal.h"
-#include "snapshot.h"
-#include "snapshot_scan.h"
+#include "raft_fsm/registry/registry.h"
+#include "raft_fsm/registry/registry_internal.h"
+#include "raft_fsm/snapshots/snapshot.h"
+#include "raft_fsm/snapshots/snapshot_scan.h"
 
 /* Of a snapshot, docs/internals/protocol.md. */
 enum { HEAD_BYTES = 56, HEAD_CRC_AT = 52, SECTION_HEAD_BYTES = 16, SECTION_CRC_AT = 12 };

@@ -8,9 +8,9 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "command.h"
 #include "http/query.h"
 #include "http/route.h"
+#include "raft_fsm/commands/command.h"
 #include "web/head.h"
 #include "web/uri.h"
 

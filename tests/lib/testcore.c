@@ -3,7 +3,7 @@
 #include "core/core_nodelist.h"
 #include "core/core_values.h"
 #include "core/core_view.h"
-#include "history.h"
+#include "raft_fsm/state/history.h"
 
 #include <pthread.h>
 #include <stdio.h>
@@ -14,7 +14,7 @@
 #include "base/check.h"
 #include "base/list.h"
 #include "base/mem.h"
-#include "registry.h"
+#include "raft_fsm/registry/registry.h"
 #include "service.h"
 
 enum { MEMBERS_MAX = 1000 }; /* ids above are refused */

@@ -4,8 +4,8 @@
 #include <stdio.h>
 
 #include "clients.h"
-#include "command.h"
 #include "node.h"
+#include "raft_fsm/commands/command.h"
 #include "roster.h"
 #include "world.h"
 

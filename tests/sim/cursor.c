@@ -2,7 +2,7 @@
 
 #include <stdlib.h>
 
-#include "../../raft_fsm/history.h"
+#include "../../raft_fsm/state/history.h"
 #include "base/mem.h"
 #include "model_values.h"
 

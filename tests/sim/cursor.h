@@ -1,5 +1,5 @@
 /*
- * cursor.h - access to the history of changes in a replica (raft_fsm/history.h) for files that
+ * cursor.h - access to the history of changes in a replica (raft_fsm/state/history.h) for files that
  * include the history of the simulation (history.h). The two headers use the same names.
  */
 #ifndef CALLSIGN_TESTS_SIM_CURSOR_H
@@ -8,7 +8,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "registry.h"
+#include "raft_fsm/registry/registry.h"
 
 struct cursor_change {
     bool put, node_down, node_up; /* node_up: also a new address; all false: the name was removed */
@@ -28,7 +28,7 @@ struct sim_cursor *sim_cursor_open(void *history, uint64_t after);
 enum cursor_next sim_cursor_next(struct sim_cursor *c, struct cursor_change *ret);
 void sim_cursor_close(struct sim_cursor *c);
 
-/* Returns the mark that forms a position with any revision read before (raft_fsm/marks.h). */
+/* Returns the mark that forms a position with any revision read before (raft_fsm/state/marks.h). */
 uint64_t sim_cursor_mark(void *history);
 
 #endif

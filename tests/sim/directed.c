@@ -10,9 +10,9 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "command.h"
 #include "consensus/raftio_wire.h"
-#include "snapshot.h"
+#include "raft_fsm/commands/command.h"
+#include "raft_fsm/snapshots/snapshot.h"
 
 enum { SETTLE_MS = 20, ELECTION_MS = 5000, READY_MS = 20000 };
 

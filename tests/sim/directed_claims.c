@@ -12,9 +12,9 @@
 
 #include "base/buf.h"
 #include "directed.h"
-#include "feature.h"
-#include "registry.h"
-#include "registry_claims.h"
+#include "raft_fsm/feature.h"
+#include "raft_fsm/registry/registry.h"
+#include "raft_fsm/registry/registry_claims.h"
 
 enum { TTL_MS = 10000, WAIT_MS = 300, LONG_WAIT_MS = 8000, TIMEOUT_MS = 5000, SOON_MS = 2000 };
 

@@ -12,7 +12,7 @@
 #include "core/core_internal.h"
 #include "directed.h"
 #include "model.h"
-#include "registry_locks.h"
+#include "raft_fsm/registry/registry_locks.h"
 
 /* Sessions of clients_locks.h, in the order of the queue. */
 enum { HOLDER = 1, FIRST = 2, SECOND = 6 };

@@ -10,9 +10,9 @@
 #include <cmocka.h>
 
 #include "clients_nodes.h"
-#include "command.h"
 #include "directed.h"
 #include "model.h"
+#include "raft_fsm/commands/command.h"
 #include "roster.h"
 
 enum { TTL_MS = 20000, POLL_MS = 5000, AFTER_MS = 500, ELECTION_MS = 3000 };

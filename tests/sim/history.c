@@ -6,9 +6,9 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "invariants.h"
 #include "model.h"
 #include "node.h"
+#include "raft_fsm/registry/invariants.h"
 #include "verdicts.h"
 #include "world.h"
 

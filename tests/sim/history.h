@@ -22,7 +22,6 @@
 
 #include "base/buf.h"
 #include "base/err.h"
-#include "command.h"
 #include "model_claims.h"
 #include "model_keys.h"
 #include "model_locks.h"
@@ -30,7 +29,8 @@
 #include "model_restore.h"
 #include "model_spare.h"
 #include "model_vault.h"
-#include "registry.h"
+#include "raft_fsm/commands/command.h"
+#include "raft_fsm/registry/registry.h"
 
 struct node;
 struct world;

@@ -15,7 +15,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "registry_locks.h"
+#include "raft_fsm/registry/registry_locks.h"
 
 struct service_locks;
 struct world;

@@ -2,11 +2,11 @@
 
 #include <string.h>
 
-#include "feature.h"
 #include "node.h"
-#include "origin.h"
 #include "peer/greeting.h"
-#include "registry.h"
+#include "raft_fsm/feature.h"
+#include "raft_fsm/registry/registry.h"
+#include "raft_fsm/state/origin.h"
 #include "world.h"
 
 static const struct origin *origin(const struct node *n)

@@ -4,10 +4,10 @@
 #include <sys/param.h>
 
 #include "base/mem.h"
-#include "feature.h"
 #include "history.h"
 #include "model_tree.h"
 #include "model_values.h"
+#include "raft_fsm/feature.h"
 #include "world.h"
 
 static struct history_name *name_row(struct history *h, const struct command *c)

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "command.h"
+#include "raft_fsm/commands/command.h"
 
 void model_claims_fini(struct model_claims *k)
 {

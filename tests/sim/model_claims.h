@@ -9,7 +9,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "verdict.h"
+#include "raft_fsm/commands/verdict.h"
 
 struct command;
 

@@ -4,8 +4,8 @@
 
 #include "base/buf.h"
 #include "base/mem.h"
-#include "command.h"
 #include "history.h"
+#include "raft_fsm/commands/command.h"
 
 enum { TTL_MS = 10 * 60 * 1000 };
 

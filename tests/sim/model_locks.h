@@ -13,7 +13,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "verdict.h"
+#include "raft_fsm/commands/verdict.h"
 
 struct command;
 struct history;

@@ -5,9 +5,9 @@
 
 #include <inttypes.h>
 
-#include "locks.h"
 #include "model.h"
-#include "registry_locks.h"
+#include "raft_fsm/locks/locks.h"
+#include "raft_fsm/registry/registry_locks.h"
 #include "world.h"
 
 /* --- Timers ---------------------------------------------------------------------- */

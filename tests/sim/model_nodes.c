@@ -3,8 +3,8 @@
 #include <inttypes.h>
 
 #include "base/check.h"
-#include "command.h"
 #include "core/leases.h"
+#include "raft_fsm/commands/command.h"
 #include "roster.h"
 #include "world.h"
 

@@ -9,8 +9,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "command.h"
 #include "model_nodes.h"
+#include "raft_fsm/commands/command.h"
 
 struct model_restored {
     uint64_t env_id, node_id, process_id;

@@ -10,7 +10,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "verdict.h"
+#include "raft_fsm/commands/verdict.h"
 
 struct command;
 struct history;

@@ -6,7 +6,7 @@
 #ifndef CALLSIGN_TESTS_SIM_MODEL_TREE_H
 #define CALLSIGN_TESTS_SIM_MODEL_TREE_H
 
-#include "verdict.h"
+#include "raft_fsm/commands/verdict.h"
 
 struct command;
 struct history;

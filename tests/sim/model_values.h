@@ -11,7 +11,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "state_types.h"
+#include "raft_fsm/state_types.h"
 
 struct command;
 struct history;

@@ -7,7 +7,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "command.h"
+#include "raft_fsm/commands/command.h"
 
 enum { MODEL_VAULT_KEYS = 4 }; /* a key is one byte below this */
 

@@ -6,7 +6,7 @@
 #include "base/buf.h"
 #include "clients.h"
 #include "node.h"
-#include "snapshot.h"
+#include "raft_fsm/snapshots/snapshot.h"
 #include "world.h"
 
 enum {

@@ -2,7 +2,7 @@
 
 #include <stddef.h>
 
-#include "verdict.h"
+#include "raft_fsm/commands/verdict.h"
 
 static bool same_owner(const struct owner *a, const struct owner *b)
 {

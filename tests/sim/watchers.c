@@ -8,7 +8,7 @@
 #include "model.h"
 #include "model_values.h"
 #include "node.h"
-#include "registry.h"
+#include "raft_fsm/registry/registry.h"
 #include "world.h"
 
 /* Probability that a watcher leaves or connects at a step of the replica. */

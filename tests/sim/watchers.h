@@ -22,7 +22,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "registry.h"
+#include "raft_fsm/registry/registry.h"
 #include "rng.h"
 
 struct node;

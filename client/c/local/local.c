@@ -1,5 +1,5 @@
 /*
- * Local mode uses the registry of a replica (raft_fsm/registry.h), and so its rules. Each call
+ * Local mode uses the registry of a replica (raft_fsm/registry/registry.h), and so its rules. Each call
  * becomes a command, and the verdict of the registry becomes the response.
  */
 #include "client/c/local/local.h"
@@ -16,7 +16,7 @@
 #include "base/thread.h"
 #include "client/c/call.h"
 #include "client/c/local/local_state.h"
-#include "feature.h"
+#include "raft_fsm/feature.h"
 
 enum {
     CHANGES_MIN = 4096,              /* minimum number of changes stored for watches */

@@ -12,8 +12,8 @@
 #include "client/c/cancel.h"
 #include "client/c/local/local.h"
 #include "client/c/local/local_state.h"
-#include "registry_claims.h"
-#include "registry_nodes.h"
+#include "raft_fsm/registry/registry_claims.h"
+#include "raft_fsm/registry/registry_nodes.h"
 
 struct expiry {
     struct local *local;

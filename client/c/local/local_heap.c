@@ -13,7 +13,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "table/slab.h"
+#include "raft_fsm/table/slab.h"
 
 enum { HEAD_BYTES = sizeof(uint64_t) };
 

@@ -10,7 +10,7 @@
 #include "client/c/call.h"
 #include "client/c/local/local.h"
 #include "client/c/local/local_state.h"
-#include "registry_nodes.h"
+#include "raft_fsm/registry/registry_nodes.h"
 
 enum { ATTRIBUTES_BYTES_MAX = 8192 }; /* limit of encoded attributes before validation */
 

@@ -19,9 +19,9 @@
 #include "base/list.h"
 #include "client/c/local/local_heap.h"
 #include "client/callsign.h"
-#include "command.h"
-#include "history.h"
-#include "registry.h"
+#include "raft_fsm/commands/command.h"
+#include "raft_fsm/registry/registry.h"
+#include "raft_fsm/state/history.h"
 
 struct local_lease;
 

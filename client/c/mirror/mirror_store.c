@@ -5,7 +5,7 @@
 #include <time.h>
 
 #include "base/clock.h"
-#include "table/siphash.h"
+#include "raft_fsm/table/siphash.h"
 
 void mirror_store_init(struct mirror_store *s)
 {

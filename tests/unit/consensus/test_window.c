@@ -7,8 +7,8 @@
 
 #include <cmocka.h>
 
-#include "command.h"
 #include "consensus/window.h"
+#include "raft_fsm/commands/command.h"
 
 static void add(struct window *w, uint64_t now_ms, unsigned commands, size_t bytes)
 {

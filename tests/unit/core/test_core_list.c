@@ -13,7 +13,7 @@
 #include <cmocka.h>
 
 #include "core/core_list.h"
-#include "registry.h"
+#include "raft_fsm/registry/registry.h"
 
 enum { NAMES = 25000, NODES = 5, ENV = 7, LONG_NAMES = 300 };
 

@@ -10,9 +10,9 @@
 
 #include <cmocka.h>
 
-#include "control.h"
 #include "core/core.h"
-#include "registry_control.h"
+#include "raft_fsm/control/control.h"
+#include "raft_fsm/registry/registry_control.h"
 #include "roster.h"
 
 static const uint8_t hash_key[16] = "test_runtimes";

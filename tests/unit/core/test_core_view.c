@@ -9,8 +9,8 @@
 #include <cmocka.h>
 
 #include "core/core_view.h"
-#include "history.h"
-#include "registry.h"
+#include "raft_fsm/registry/registry.h"
+#include "raft_fsm/state/history.h"
 #include "service.h"
 
 static const uint8_t hash_key[16];

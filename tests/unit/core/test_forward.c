@@ -10,11 +10,11 @@
 
 #include <cmocka.h>
 
-#include "command.h"
 #include "consensus/consensus.h"
 #include "membership/members.h"
 #include "peer/frame.h"
 #include "peer/net.h"
+#include "raft_fsm/commands/command.h"
 
 enum { LIFE = 77, NO_LEADER = 64, OVERLOADED = 65, OUTCOME_AT = 8 };
 

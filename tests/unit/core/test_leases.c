@@ -10,10 +10,10 @@
 #include <cmocka.h>
 
 #include "../raft_fsm/testrandom.h"
-#include "command.h"
 #include "consensus/consensus.h"
-#include "nodes.h"
-#include "registry_nodes.h"
+#include "raft_fsm/commands/command.h"
+#include "raft_fsm/registry/registry_nodes.h"
+#include "raft_fsm/state/nodes.h"
 
 static const uint8_t hash_key[16] = "test_leases";
 

@@ -9,7 +9,7 @@
 
 #include "base/buf.h"
 #include "http/problem.h"
-#include "registry.h"
+#include "raft_fsm/registry/registry.h"
 
 static void expect(const struct problem *p, const char *text)
 {

@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "feature.h"
+#include "raft_fsm/feature.h"
 
 enum { NOW = FEATURE_LEVEL_MAX };
 

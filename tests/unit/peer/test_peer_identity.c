@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "feature.h"
+#include "raft_fsm/feature.h"
 #include "tests/unit/peer/peer_fixture.h"
 
 enum { FOUNDED = 2, SEALED = 3 };

@@ -1,4 +1,4 @@
-#include "claims.h"
+#include "raft_fsm/locks/claims.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -11,10 +11,10 @@
 #include <cmocka.h>
 
 #include "base/buf.h"
-#include "command.h"
-#include "registry.h"
-#include "registry_claims.h"
-#include "snapshot.h"
+#include "raft_fsm/commands/command.h"
+#include "raft_fsm/registry/registry.h"
+#include "raft_fsm/registry/registry_claims.h"
+#include "raft_fsm/snapshots/snapshot.h"
 #include "testrandom.h"
 #include "testsnapshot.h"
 

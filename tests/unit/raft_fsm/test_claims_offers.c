@@ -9,12 +9,12 @@
 #include <cmocka.h>
 
 #include "base/buf.h"
-#include "command.h"
-#include "feature.h"
-#include "registry.h"
-#include "registry_claims.h"
-#include "registry_internal.h"
-#include "snapshot.h"
+#include "raft_fsm/commands/command.h"
+#include "raft_fsm/feature.h"
+#include "raft_fsm/registry/registry.h"
+#include "raft_fsm/registry/registry_claims.h"
+#include "raft_fsm/registry/registry_internal.h"
+#include "raft_fsm/snapshots/snapshot.h"
 #include "testrandom.h"
 #include "testsnapshot.h"
 

@@ -1,4 +1,4 @@
-#include "command.h"
+#include "raft_fsm/commands/command.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

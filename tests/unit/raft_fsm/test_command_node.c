@@ -1,4 +1,4 @@
-#include "command_node.h"
+#include "raft_fsm/commands/command_node.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -9,7 +9,7 @@
 #include <cmocka.h>
 
 #include "base/buf.h"
-#include "command.h"
+#include "raft_fsm/commands/command.h"
 
 static const struct command_node plain = {.ttl_ms = 10000};
 

@@ -1,6 +1,6 @@
 /* Whose an idempotency key is (FEATURE_KEY_SCOPES): each request below may use the key that all
  * others use. */
-#include "command_scope.h"
+#include "raft_fsm/commands/command_scope.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -10,8 +10,8 @@
 #include <cmocka.h>
 
 #include "base/buf.h"
-#include "command.h"
-#include "registry.h"
+#include "raft_fsm/commands/command.h"
+#include "raft_fsm/registry/registry.h"
 
 static const uint8_t hash_key[16] = "test_scope.....";
 

@@ -9,12 +9,12 @@
 #include <cmocka.h>
 
 #include "base/buf.h"
-#include "claims.h"
-#include "command.h"
-#include "keys.h"
-#include "registry.h"
-#include "registry_claims.h"
-#include "snapshot.h"
+#include "raft_fsm/commands/command.h"
+#include "raft_fsm/locks/claims.h"
+#include "raft_fsm/registry/registry.h"
+#include "raft_fsm/registry/registry_claims.h"
+#include "raft_fsm/snapshots/snapshot.h"
+#include "raft_fsm/state/keys.h"
 #include "testrandom.h"
 #include "testsnapshot.h"
 

@@ -1,4 +1,4 @@
-#include "fsm.h"
+#include "raft_fsm/fsm.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -13,8 +13,8 @@
 #include <cmocka.h>
 
 #include "base/buf.h"
-#include "command.h"
-#include "history.h"
+#include "raft_fsm/commands/command.h"
+#include "raft_fsm/state/history.h"
 
 static const uint8_t hash_key[16] = "test_fsm.......";
 

@@ -19,8 +19,8 @@
 #include <uv.h>
 
 #include "base/buf.h"
-#include "command.h"
-#include "fsm.h"
+#include "raft_fsm/commands/command.h"
+#include "raft_fsm/fsm.h"
 #include "storage/storage.h"
 
 enum { THRESHOLD = 16, COMMANDS_AN_ENTRY = 50 };

@@ -8,9 +8,9 @@
 
 #include <cmocka.h>
 
-#include "command.h"
-#include "history.h"
-#include "registry.h"
+#include "raft_fsm/commands/command.h"
+#include "raft_fsm/registry/registry.h"
+#include "raft_fsm/state/history.h"
 #include "testrandom.h"
 
 static const uint8_t key[16] = {3};

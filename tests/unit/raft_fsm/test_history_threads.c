@@ -15,7 +15,7 @@
 
 #include <cmocka.h>
 
-#include "history.h"
+#include "raft_fsm/state/history.h"
 
 enum { READERS = 2, REVISIONS = 60000, GROUP_MAX = 5, RESTART_EVERY = 9973, KEPT = 2000 };
 

@@ -9,13 +9,13 @@
 #include <cmocka.h>
 
 #include "base/buf.h"
-#include "claims.h"
-#include "command.h"
-#include "history.h"
-#include "registry.h"
-#include "registry_claims.h"
-#include "registry_nodes.h"
-#include "snapshot.h"
+#include "raft_fsm/commands/command.h"
+#include "raft_fsm/locks/claims.h"
+#include "raft_fsm/registry/registry.h"
+#include "raft_fsm/registry/registry_claims.h"
+#include "raft_fsm/registry/registry_nodes.h"
+#include "raft_fsm/snapshots/snapshot.h"
+#include "raft_fsm/state/history.h"
 #include "testsnapshot.h"
 
 static const uint8_t hash_key[16] = "incarnations...";

@@ -1,9 +1,9 @@
 /*
  * Each test plants one inconsistency in a sound registry, and expects it to be named.
  */
-#include "invariants.h"
-#include "registry_environments.h"
-#include "registry_internal.h"
+#include "raft_fsm/registry/invariants.h"
+#include "raft_fsm/registry/registry_environments.h"
+#include "raft_fsm/registry/registry_internal.h"
 #include "testlocks.h"
 
 static const struct record_key plain = {1, "plain", 5};

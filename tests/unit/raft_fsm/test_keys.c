@@ -1,4 +1,4 @@
-#include "keys.h"
+#include "raft_fsm/state/keys.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -12,8 +12,8 @@
 #include <cmocka.h>
 
 #include "base/buf.h"
-#include "registry.h"
-#include "snapshot.h"
+#include "raft_fsm/registry/registry.h"
+#include "raft_fsm/snapshots/snapshot.h"
 #include "testrandom.h"
 #include "testsnapshot.h"
 

@@ -3,10 +3,10 @@
  */
 #include "base/crc32c.h"
 #include "base/mem.h"
-#include "command_items.h"
-#include "registry_nodes.h"
-#include "snapshot_scan.h"
-#include "table/registry_heap.h"
+#include "raft_fsm/commands/command_items.h"
+#include "raft_fsm/registry/registry_nodes.h"
+#include "raft_fsm/snapshots/snapshot_scan.h"
+#include "raft_fsm/table/registry_heap.h"
 #include "testlocks.h"
 #include "testrandom.h"
 

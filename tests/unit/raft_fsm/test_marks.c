@@ -7,10 +7,10 @@
 #include <cmocka.h>
 
 #include "base/buf.h"
-#include "command.h"
-#include "marks.h"
-#include "registry.h"
-#include "snapshot.h"
+#include "raft_fsm/commands/command.h"
+#include "raft_fsm/registry/registry.h"
+#include "raft_fsm/snapshots/snapshot.h"
+#include "raft_fsm/state/marks.h"
 #include "testrandom.h"
 #include "testsnapshot.h"
 

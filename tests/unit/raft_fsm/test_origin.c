@@ -1,4 +1,4 @@
-#include "origin.h"
+#include "raft_fsm/state/origin.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -9,9 +9,9 @@
 #include <cmocka.h>
 
 #include "base/buf.h"
-#include "command.h"
-#include "feature.h"
-#include "registry.h"
+#include "raft_fsm/commands/command.h"
+#include "raft_fsm/feature.h"
+#include "raft_fsm/registry/registry.h"
 #include "testsnapshot.h"
 
 static const uint8_t hash_key[16] = "test_origin....";

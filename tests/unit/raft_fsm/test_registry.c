@@ -1,4 +1,4 @@
-#include "registry.h"
+#include "raft_fsm/registry/registry.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-#include "command.h"
+#include "raft_fsm/commands/command.h"
 
 static const uint8_t hash_key[16] = "test_registry..";
 

@@ -8,9 +8,9 @@
 #include <cmocka.h>
 
 #include "base/buf.h"
-#include "command.h"
-#include "registry.h"
-#include "registry_claims.h"
+#include "raft_fsm/commands/command.h"
+#include "raft_fsm/registry/registry.h"
+#include "raft_fsm/registry/registry_claims.h"
 
 static const uint8_t hash_key[16] = "registry_batch.";
 

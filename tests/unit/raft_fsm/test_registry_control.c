@@ -1,5 +1,5 @@
 /* Lunatic nodes, their authority and their modules in the replicated state (FEATURE_CONTROL). */
-#include "registry_control.h"
+#include "raft_fsm/registry/registry_control.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -10,12 +10,12 @@
 #include <cmocka.h>
 
 #include "base/buf.h"
-#include "command.h"
-#include "registry.h"
-#include "registry_nodes.h"
-#include "restore.h"
-#include "snapshot.h"
-#include "snapshot_scan.h"
+#include "raft_fsm/commands/command.h"
+#include "raft_fsm/registry/registry.h"
+#include "raft_fsm/registry/registry_nodes.h"
+#include "raft_fsm/snapshots/restore.h"
+#include "raft_fsm/snapshots/snapshot.h"
+#include "raft_fsm/snapshots/snapshot_scan.h"
 #include "testrandom.h"
 #include "testsnapshot.h"
 

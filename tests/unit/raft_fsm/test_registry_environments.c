@@ -9,11 +9,11 @@
 #include <cmocka.h>
 
 #include "base/buf.h"
-#include "command.h"
-#include "registry.h"
-#include "registry_environments.h"
-#include "registry_nodes.h"
-#include "registry_quota.h"
+#include "raft_fsm/commands/command.h"
+#include "raft_fsm/registry/registry.h"
+#include "raft_fsm/registry/registry_environments.h"
+#include "raft_fsm/registry/registry_nodes.h"
+#include "raft_fsm/registry/registry_quota.h"
 
 enum { ENV = 7, NODE = 3 };
 

@@ -9,10 +9,10 @@
 #include <cmocka.h>
 
 #include "base/buf.h"
-#include "command.h"
-#include "registry_internal.h"
-#include "registry_quota.h"
-#include "snapshot.h"
+#include "raft_fsm/commands/command.h"
+#include "raft_fsm/registry/registry_internal.h"
+#include "raft_fsm/registry/registry_quota.h"
+#include "raft_fsm/snapshots/snapshot.h"
 
 static const uint8_t hash_key[16] = "registry_full..";
 

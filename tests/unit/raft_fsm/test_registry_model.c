@@ -14,11 +14,11 @@
 #include <cmocka.h>
 
 #include "base/buf.h"
-#include "command.h"
-#include "registry.h"
-#include "registry_environments.h"
-#include "registry_nodes.h"
-#include "snapshot.h"
+#include "raft_fsm/commands/command.h"
+#include "raft_fsm/registry/registry.h"
+#include "raft_fsm/registry/registry_environments.h"
+#include "raft_fsm/registry/registry_nodes.h"
+#include "raft_fsm/snapshots/snapshot.h"
 #include "testmodel.h"
 #include "testrandom.h"
 #include "testsnapshot.h"

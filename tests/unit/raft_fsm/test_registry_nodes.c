@@ -1,4 +1,4 @@
-#include "registry_nodes.h"
+#include "raft_fsm/registry/registry_nodes.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -11,11 +11,11 @@
 #include <cmocka.h>
 
 #include "base/buf.h"
-#include "command.h"
-#include "history.h"
-#include "nodes.h"
-#include "registry.h"
-#include "snapshot.h"
+#include "raft_fsm/commands/command.h"
+#include "raft_fsm/registry/registry.h"
+#include "raft_fsm/snapshots/snapshot.h"
+#include "raft_fsm/state/history.h"
+#include "raft_fsm/state/nodes.h"
 #include "testsnapshot.h"
 
 static const uint8_t hash_key[16] = "registry_nodes.";

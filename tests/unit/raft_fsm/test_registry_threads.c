@@ -14,8 +14,8 @@
 
 #include <cmocka.h>
 
-#include "command.h"
-#include "registry.h"
+#include "raft_fsm/commands/command.h"
+#include "raft_fsm/registry/registry.h"
 #include "testrandom.h"
 
 enum { NAMES = 3000, ROUNDS = 300, COMMANDS_A_ROUND = 200, WALKERS = 2 };

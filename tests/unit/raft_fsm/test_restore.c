@@ -1,4 +1,4 @@
-#include "restore.h"
+#include "raft_fsm/snapshots/restore.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -11,13 +11,13 @@
 #include <cmocka.h>
 
 #include "base/buf.h"
-#include "command.h"
-#include "fsm.h"
-#include "history.h"
-#include "registry_claims.h"
-#include "registry_nodes.h"
-#include "snapshot.h"
-#include "snapshot_scan.h"
+#include "raft_fsm/commands/command.h"
+#include "raft_fsm/fsm.h"
+#include "raft_fsm/registry/registry_claims.h"
+#include "raft_fsm/registry/registry_nodes.h"
+#include "raft_fsm/snapshots/snapshot.h"
+#include "raft_fsm/snapshots/snapshot_scan.h"
+#include "raft_fsm/state/history.h"
 
 static const uint8_t key_a[16] = "test_restore a.";
 static const uint8_t key_b[16] = "test_restore b.";

@@ -1,5 +1,5 @@
 /* Above level 1: what a restore does to idempotency keys and claims (FEATURE_KEYED_RESTORES). */
-#include "restore.h"
+#include "raft_fsm/snapshots/restore.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -11,10 +11,10 @@
 #include <cmocka.h>
 
 #include "base/buf.h"
-#include "command.h"
-#include "registry.h"
-#include "registry_claims.h"
-#include "snapshot.h"
+#include "raft_fsm/commands/command.h"
+#include "raft_fsm/registry/registry.h"
+#include "raft_fsm/registry/registry_claims.h"
+#include "raft_fsm/snapshots/snapshot.h"
 #include "testsnapshot.h"
 
 static const uint8_t hash_key[16] = "restore keyed..";

@@ -14,9 +14,9 @@
 #include <cmocka.h>
 
 #include "base/buf.h"
-#include "command.h"
-#include "registry.h"
-#include "snapshot.h"
+#include "raft_fsm/commands/command.h"
+#include "raft_fsm/registry/registry.h"
+#include "raft_fsm/snapshots/snapshot.h"
 #include "testlocks.h"
 #include "testsnapshot.h"
 

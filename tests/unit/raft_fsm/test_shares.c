@@ -1,4 +1,4 @@
-#include "shares.h"
+#include "raft_fsm/shares.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

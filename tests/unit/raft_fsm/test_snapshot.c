@@ -1,4 +1,4 @@
-#include "snapshot.h"
+#include "raft_fsm/snapshots/snapshot.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -12,8 +12,8 @@
 
 #include "base/buf.h"
 #include "base/crc32c.h"
-#include "command.h"
-#include "registry.h"
+#include "raft_fsm/commands/command.h"
+#include "raft_fsm/registry/registry.h"
 
 static const uint8_t hash_key[16] = "test_snapshot..";
 

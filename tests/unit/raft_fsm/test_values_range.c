@@ -12,10 +12,10 @@
 #include <cmocka.h>
 
 #include "base/buf.h"
-#include "command.h"
-#include "feature.h"
-#include "invariants.h"
-#include "registry_internal.h"
+#include "raft_fsm/commands/command.h"
+#include "raft_fsm/feature.h"
+#include "raft_fsm/registry/invariants.h"
+#include "raft_fsm/registry/registry_internal.h"
 #include "testrandom.h"
 
 /* The model's keys are all strings of 1 to 5 letters from a to c. */

@@ -6,7 +6,7 @@
 #include <cmocka.h>
 
 #include "base/buf.h"
-#include "vault.h"
+#include "raft_fsm/vault.h"
 
 static const uint8_t value[VAULT_VALUE_MAX] = "a value";
 

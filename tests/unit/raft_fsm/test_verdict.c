@@ -1,4 +1,4 @@
-#include "verdict.h"
+#include "raft_fsm/commands/verdict.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -10,7 +10,7 @@
 #include <cmocka.h>
 
 #include "base/buf.h"
-#include "command.h"
+#include "raft_fsm/commands/command.h"
 #include "testrandom.h"
 
 /* --- Random verdicts ------------------------------------------------------ */

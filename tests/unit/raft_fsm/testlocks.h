@@ -7,9 +7,9 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "command.h"
-#include "locks.h"
-#include "registry_locks.h"
+#include "raft_fsm/commands/command.h"
+#include "raft_fsm/locks/locks.h"
+#include "raft_fsm/registry/registry_locks.h"
 #include "testsnapshot.h"
 
 enum { TESTLOCKS_TTL_MS = 10000 };

@@ -9,8 +9,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "command.h"
-#include "registry.h"
+#include "raft_fsm/commands/command.h"
+#include "raft_fsm/registry/registry.h"
 
 enum {
     TESTMODEL_NAME_BYTES = 64,

@@ -12,9 +12,9 @@
 #include <cmocka.h>
 
 #include "base/buf.h"
-#include "invariants.h"
-#include "registry.h"
-#include "snapshot.h"
+#include "raft_fsm/registry/invariants.h"
+#include "raft_fsm/registry/registry.h"
+#include "raft_fsm/snapshots/snapshot.h"
 
 static inline enum err testsnapshot_collect(void *data, const void *bytes, size_t n)
 {

@@ -9,8 +9,8 @@
 
 #include <cmocka.h>
 
-#include "command.h"
-#include "registry.h"
+#include "raft_fsm/commands/command.h"
+#include "raft_fsm/registry/registry.h"
 #include "service.h"
 
 static const uint8_t hash_key[16] = "test roster....";

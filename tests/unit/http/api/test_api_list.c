@@ -10,8 +10,8 @@
 #include <cmocka.h>
 
 #include "base/buf.h"
-#include "command.h"
 #include "http/cursor.h"
+#include "raft_fsm/commands/command.h"
 #include "tests/lib/httpfixture.h"
 
 static struct rawhttp_answer answer;

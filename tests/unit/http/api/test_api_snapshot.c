@@ -11,11 +11,11 @@
 
 #include <cmocka.h>
 
-#include "command.h"
-#include "registry.h"
-#include "restore_floor.h"
+#include "raft_fsm/commands/command.h"
+#include "raft_fsm/registry/registry.h"
+#include "raft_fsm/snapshots/restore_floor.h"
+#include "raft_fsm/snapshots/snapshot.h"
 #include "service.h"
-#include "snapshot.h"
 #include "tests/lib/httpfixture.h"
 
 static struct rawhttp_answer answer;

@@ -10,7 +10,7 @@
 #include <cmocka.h>
 
 #include "base/buf.h"
-#include "command.h"
+#include "raft_fsm/commands/command.h"
 #include "tests/lib/httpfixture.h"
 #include "tests/lib/wait.h"
 

@@ -14,11 +14,11 @@
 
 #include "base/buf.h"
 #include "base/log.h"
-#include "command.h"
 #include "http/api/api.h"
 #include "http/server/exchange.h"
 #include "http/server/exchange_core.h"
 #include "http/watch/disconnect.h"
+#include "raft_fsm/commands/command.h"
 #include "tests/lib/httpfixture.h"
 #include "tests/lib/wait.h"
 

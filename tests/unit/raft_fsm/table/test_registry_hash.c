@@ -1,4 +1,4 @@
-#include "table/registry_hash.h"
+#include "raft_fsm/table/registry_hash.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,4 +1,4 @@
-#include "table/registry_heap.h"
+#include "raft_fsm/table/registry_heap.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "table/slab.h"
+#include "raft_fsm/table/slab.h"
 
 enum { BYTES = 64, MANY = 5000 };
 

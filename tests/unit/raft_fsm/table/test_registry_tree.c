@@ -1,4 +1,4 @@
-#include "table/registry_tree.h"
+#include "raft_fsm/table/registry_tree.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -10,8 +10,8 @@
 
 #include <cmocka.h>
 
-#include "table/registry_heap.h"
-#include "table/slab.h"
+#include "raft_fsm/table/registry_heap.h"
+#include "raft_fsm/table/slab.h"
 #include "tests/unit/raft_fsm/testrandom.h"
 
 enum { NAMES = 40000 };

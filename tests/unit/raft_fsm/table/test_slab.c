@@ -1,4 +1,4 @@
-#include "table/slab.h"
+#include "raft_fsm/table/slab.h"
 
 #include <pthread.h>
 #include <setjmp.h>

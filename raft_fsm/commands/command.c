@@ -1,0 +1,692 @@
+/*
+ * A command, all numbers little-endian:
+ *
+ *   u8 version = 2, u8 op, u8 flags
+ *   u8 key_len, key                only with KEYED
+ *   u8 removes_environment, u8 has_time, with it u64 time_ms, u8 name_len, name
+ *                                only with AUTHORED
+ *   u64 incarnation                only with INCARNATION
+ *   then, of a put, a remove, a get, a set, an unset, a check and a guard:
+ *     u16 name_len, u64 env_id
+ *     u64 node_id, u64 process_id  only for a put, or with IF_OWNER
+ *     u64 if_revision              only with IF_REVISION
+ *     name_len bytes of name
+ *     u16 size, the bytes          only for a set
+ *   of operations on a prefix: the same, then the range (command_range.c)
+ *   of commands about claims: command_claim.c
+ *   of a batch:
+ *     u64 env_id, u8 count
+ *     the operations, each as u16 length and its bytes, a command of its own
+ *   of locks: u64 bytes_max, 16 bytes crowded, then as of a batch
+ *   of values: u64 bytes_max, with ORDERED u64 sequence, then as of a batch
+ *   of a locks end, away, back and skip: u64 node_id
+ *     u64 session                  only of an end
+ *   of a node up: u64 node_id, the terms (command_node.c)
+ *   of a node down: u64 node_id
+ *     u64 if_revision              only with IF_REVISION
+ *   of a restore: command_restore.c
+ *   about the cluster: command_origin.c
+ *   about lunatic nodes: command_control.c
+ *   of a vault set: a record (vault.c)
+ *
+ * Only the operation and the flags decide which fields are present, so each command has one
+ * encoding (invariant 2).
+ */
+#include "raft_fsm/commands/command.h"
+
+#include <string.h>
+
+#include "base/buf.h"
+#include "base/check.h"
+#include "base/codec.h"
+#include "raft_fsm/state_types.h"
+#include "raft_fsm/table/siphash.h"
+
+enum {
+    COMMAND_VERSION = 2,
+    /* Bytes of an operation of a batch without its length and its value. */
+    OP_BYTES_MAX = 3 + 2 + 8 + 16 + 8 + COMMAND_NAME_MAX,
+};
+
+_Static_assert(3 + 1 + COMMAND_KEY_MAX + 11 + COMMAND_AUTHOR_MAX + 8 + 8 + 8 + 1 +
+                       sizeof(struct command_limits) + COMMAND_OPS_BYTES_MAX <=
+                   COMMAND_ENCODED_MAX,
+               "the largest batch fits");
+
+/* These hash keys are public and part of the format. Each key gives one half of a 128-bit
+ * fingerprint. */
+static const uint8_t fingerprint_keys[2][16] = {"callsign print", "callsign PRINT"};
+
+static bool is_printable(const char *text, size_t len)
+{
+    for (size_t i = 0; i < len; i++) {
+        if (text[i] < ' ' || text[i] > '~') {
+            return false;
+        }
+    }
+    return true;
+}
+
+bool command_key_valid(const char *key, size_t len)
+{
+    return len >= 1 && len <= COMMAND_KEY_MAX && is_printable(key, len);
+}
+
+static unsigned flags_of_op(enum command_op op)
+{
+    switch (op) {
+    case COMMAND_PUT:
+        return COMMAND_IF_ABSENT | COMMAND_IF_REVISION | COMMAND_BOUND | COMMAND_INCARNATION |
+               COMMAND_KEYED;
+    case COMMAND_REMOVE:
+        return COMMAND_IF_REVISION | COMMAND_IF_OWNER | COMMAND_INCARNATION | COMMAND_KEYED;
+    case COMMAND_GET:
+        return COMMAND_IF_ABSENT | COMMAND_IF_REVISION | COMMAND_IF_OWNER;
+    case COMMAND_SET:
+    case COMMAND_CHECK:
+        return COMMAND_IF_ABSENT | COMMAND_IF_REVISION;
+    case COMMAND_UNSET:
+        return COMMAND_IF_REVISION;
+    case COMMAND_GUARD:
+        return COMMAND_IF_REVISION | COMMAND_IF_OWNER;
+    case COMMAND_BATCH:
+        return COMMAND_BOUND | COMMAND_INCARNATION | COMMAND_KEYED;
+    case COMMAND_VALUES:
+        return COMMAND_BOUND | COMMAND_INCARNATION | COMMAND_ORDERED | COMMAND_KEYED;
+    case COMMAND_NODE_UP:
+    case COMMAND_CLAIM:
+        return COMMAND_INCARNATION | COMMAND_KEYED;
+    case COMMAND_CLAIM_CONFIRM:
+    case COMMAND_CLAIM_ABORT:
+        return COMMAND_BOUND | COMMAND_KEYED;
+    case COMMAND_CHECK_PREFIX:
+    case COMMAND_UNSET_PREFIX:
+    case COMMAND_CLAIM_WITHDRAW:
+    case COMMAND_CLAIM_TAKE:
+    case COMMAND_CLAIM_OPEN:
+        return 0;
+    case COMMAND_NODE_DOWN:
+        return COMMAND_IF_ABSENT | COMMAND_IF_REVISION | COMMAND_INCARNATION | COMMAND_EARLY |
+               COMMAND_KEYED;
+    case COMMAND_LOCKS:
+        return COMMAND_INCARNATION;
+    case COMMAND_RUNTIME_REMOVE:
+        return COMMAND_KEYED;
+    case COMMAND_MODULE_REMOVE:
+        return COMMAND_IF_REVISION;
+    case COMMAND_RESTORE_BEGIN:
+        return COMMAND_IF_ABSENT;
+    case COMMAND_RESTORE_COMMIT:
+        return COMMAND_IF_ABSENT | COMMAND_KEYED;
+    case COMMAND_RESTORE_PART:
+    case COMMAND_RESTORE_ABORT:
+    case COMMAND_LEVEL:
+    case COMMAND_FOUND:
+    case COMMAND_MARK:
+    case COMMAND_RAISE:
+    case COMMAND_RUNTIME_JOIN:
+    case COMMAND_AUTHORITY_SET:
+    case COMMAND_MODULE_ADD:
+    case COMMAND_MODULE_USE:
+    case COMMAND_VAULT_SET:
+    case COMMAND_LOCKS_END:
+    case COMMAND_LOCKS_AWAY:
+    case COMMAND_LOCKS_BACK:
+    case COMMAND_LOCKS_SKIP:
+        return 0;
+    }
+    return 0;
+}
+
+static unsigned flags_allowed(enum command_op op)
+{
+    return flags_of_op(op) | COMMAND_AUTHORED;
+}
+
+/* Whether the operation is known and allowed outside a batch. */
+static bool op_known(unsigned op)
+{
+    switch ((enum command_op)op) {
+    case COMMAND_PUT:
+    case COMMAND_REMOVE:
+    case COMMAND_BATCH:
+    case COMMAND_NODE_UP:
+    case COMMAND_NODE_DOWN:
+    case COMMAND_CLAIM:
+    case COMMAND_CLAIM_CONFIRM:
+    case COMMAND_CLAIM_ABORT:
+    case COMMAND_CLAIM_WITHDRAW:
+    case COMMAND_CLAIM_TAKE:
+    case COMMAND_CLAIM_OPEN:
+    case COMMAND_RESTORE_BEGIN:
+    case COMMAND_RESTORE_PART:
+    case COMMAND_RESTORE_COMMIT:
+    case COMMAND_RESTORE_ABORT:
+    case COMMAND_LEVEL:
+    case COMMAND_FOUND:
+    case COMMAND_MARK:
+    case COMMAND_RAISE:
+    case COMMAND_RUNTIME_JOIN:
+    case COMMAND_RUNTIME_REMOVE:
+    case COMMAND_AUTHORITY_SET:
+    case COMMAND_MODULE_ADD:
+    case COMMAND_MODULE_USE:
+    case COMMAND_MODULE_REMOVE:
+    case COMMAND_VAULT_SET:
+    case COMMAND_LOCKS:
+    case COMMAND_LOCKS_END:
+    case COMMAND_LOCKS_AWAY:
+    case COMMAND_LOCKS_BACK:
+    case COMMAND_LOCKS_SKIP:
+    case COMMAND_VALUES:
+        return true;
+    case COMMAND_GET:
+    case COMMAND_SET:
+    case COMMAND_UNSET:
+    case COMMAND_CHECK:
+    case COMMAND_GUARD:
+    case COMMAND_CHECK_PREFIX:
+    case COMMAND_UNSET_PREFIX:
+        break;
+    }
+    return false;
+}
+
+static bool op_known_in_batch(unsigned op)
+{
+    return op == COMMAND_PUT || op == COMMAND_REMOVE || op == COMMAND_GET ||
+           command_needs_values(op);
+}
+
+/* Whether the command uses node_id and process_id. */
+static bool has_owner(const struct command *c)
+{
+    return c->op == COMMAND_PUT || (c->flags & COMMAND_IF_OWNER) != 0;
+}
+
+/* --- Commands on one name or value ------------------------------------------ */
+
+static enum err check_named(const struct command *c)
+{
+    const unsigned absent = c->flags & COMMAND_IF_ABSENT;
+    const unsigned held = c->flags & (COMMAND_IF_REVISION | COMMAND_IF_OWNER);
+
+    if ((c->flags & ~flags_allowed(c->op)) != 0 || (absent != 0 && held != 0)) {
+        return ERR_MALFORMED;
+    }
+    /* A field without its flag is not encoded, so it would be 0 after decoding. */
+    if ((c->flags & COMMAND_IF_REVISION) == 0 && c->if_revision != 0) {
+        return ERR_MALFORMED;
+    }
+    if (!has_owner(c) && (c->node_id != 0 || c->process_id != 0)) {
+        return ERR_MALFORMED;
+    }
+    if (c->op == COMMAND_SET && c->value.size > VALUE_SIZE_MAX) {
+        return ERR_MALFORMED;
+    }
+    if (command_is_of_prefix(c->op)) {
+        if (!command_range_valid(&c->range, c->op == COMMAND_CHECK_PREFIX)) {
+            return ERR_MALFORMED;
+        }
+        if (c->name_len == 0) {
+            return ERR_OK;
+        }
+    }
+    return command_name_valid(c->name, c->name_len) ? ERR_OK : ERR_BAD_NAME;
+}
+
+static void code_if_revision(struct codec x, struct command *c)
+{
+    if ((c->flags & COMMAND_IF_REVISION) != 0) {
+        c->if_revision = codec_u64(x, c->if_revision);
+    }
+}
+
+static void code_named(struct codec x, struct command *c)
+{
+    CHECK(x.out == NULL || c->name_len <= COMMAND_NAME_MAX);
+    c->name_len = codec_u16(x, c->name_len);
+    c->env_id = codec_u64(x, c->env_id);
+    if (has_owner(c)) {
+        c->node_id = codec_u64(x, c->node_id);
+        c->process_id = codec_u64(x, c->process_id);
+    }
+    code_if_revision(x, c);
+    c->name = codec_bytes(x, c->name, c->name_len);
+    if (c->op == COMMAND_SET) {
+        c->value.size = codec_u16(x, c->value.size);
+        c->value.bytes = codec_bytes(x, c->value.bytes, c->value.size);
+    } else if (command_is_of_prefix(c->op)) {
+        command_range_code(x, &c->range, c->op == COMMAND_CHECK_PREFIX);
+    }
+}
+
+/* --- A batch ------------------------------------------------------------------- */
+
+static void put_head(const struct command *c, struct buf *out)
+{
+    buf_put_u8(out, COMMAND_VERSION);
+    buf_put_u8(out, (uint8_t)c->op);
+    buf_put_u8(out, (uint8_t)c->flags);
+}
+
+void command_ops_add(struct buf *out, const struct command *op)
+{
+    size_t before = out->len;
+    struct command coded = *op;
+
+    DCHECK(op_known_in_batch(op->op) && (op->flags & (COMMAND_KEYED | COMMAND_AUTHORED)) == 0);
+    DCHECK(check_named(op) == ERR_OK);
+    buf_put_u16(out, 0);
+    put_head(op, out);
+    code_named(codec_writer(out), &coded);
+    if (!out->overflow) {
+        size_t n = out->len - before - 2;
+
+        CHECK(n <= OP_BYTES_MAX + VALUE_SIZE_MAX);
+        out->data[before] = (uint8_t)n;
+        out->data[before + 1] = (uint8_t)(n >> 8);
+    }
+}
+
+/* Decodes one operation of n bytes. Errors: ERR_MALFORMED, ERR_VERSION. */
+static enum err decode_op(const uint8_t *bytes, size_t n, struct command *ret_op)
+{
+    struct cursor in;
+    struct command c = {.op = COMMAND_GET};
+    unsigned version, op;
+
+    cursor_init(&in, bytes, n);
+    version = cursor_u8(&in);
+    op = cursor_u8(&in);
+    c.flags = cursor_u8(&in);
+    if (in.bad) {
+        return ERR_MALFORMED;
+    }
+    if (version != COMMAND_VERSION || !op_known_in_batch(op)) {
+        return ERR_VERSION;
+    }
+    c.op = (enum command_op)op;
+    code_named(codec_reader(&in), &c);
+    if (in.bad || cursor_left(&in) != 0 ||
+        (c.flags & (COMMAND_KEYED | COMMAND_AUTHORED | COMMAND_INCARNATION | COMMAND_BOUND)) != 0 ||
+        check_named(&c) != ERR_OK) {
+        return ERR_MALFORMED;
+    }
+    *ret_op = c;
+    return ERR_OK;
+}
+
+static enum err check_ops(const struct command_ops *ops, bool with_values)
+{
+    struct cursor in;
+    struct command op;
+
+    if (ops->count < 1 || ops->count > COMMAND_OPS_MAX || ops->len > COMMAND_OPS_BYTES_MAX) {
+        return ERR_MALFORMED;
+    }
+    cursor_init(&in, ops->bytes, ops->len);
+    for (unsigned i = 0; i < ops->count; i++) {
+        size_t n = cursor_u16(&in);
+        const uint8_t *bytes = cursor_bytes(&in, n);
+        enum err err;
+
+        if (in.bad) {
+            return ERR_MALFORMED;
+        }
+        err = decode_op(bytes, n, &op);
+        if (err != ERR_OK) {
+            return err;
+        }
+        if (command_needs_values(op.op) && !with_values) {
+            return ERR_MALFORMED;
+        }
+    }
+    return cursor_left(&in) == 0 ? ERR_OK : ERR_MALFORMED;
+}
+
+void command_ops_next(const struct command_ops *ops, size_t *at, struct command *ret_op)
+{
+    struct cursor in;
+    enum err err;
+    size_t n;
+
+    CHECK(*at < ops->len);
+    cursor_init(&in, ops->bytes + *at, ops->len - *at);
+    n = cursor_u16(&in);
+    err = decode_op(cursor_bytes(&in, n), n, ret_op);
+    CHECK(err == ERR_OK);
+    *at += 2 + n;
+}
+
+bool command_has_prefixes(const struct command *c)
+{
+    struct command op;
+    size_t at = 0;
+
+    while (c->op == COMMAND_VALUES && at < c->ops.len) {
+        command_ops_next(&c->ops, &at, &op);
+        if (command_is_of_prefix(op.op)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Checks that each operation is an acquire or a release. */
+static enum err check_lock_ops(const struct command_ops *ops)
+{
+    const enum err err = check_ops(ops, false);
+    struct command op;
+    size_t at = 0;
+
+    if (err != ERR_OK) {
+        return err;
+    }
+    while (at < ops->len) {
+        command_ops_next(ops, &at, &op);
+        if (op.op == COMMAND_GET || !has_owner(&op)) {
+            return ERR_MALFORMED;
+        }
+    }
+    return ERR_OK;
+}
+
+/* --- Any command ----------------------------------------------------------------- */
+
+static bool is_key_valid(const struct command *c)
+{
+    if ((c->flags & COMMAND_KEYED) == 0) {
+        return c->key_len == 0;
+    }
+    return command_key_valid(c->key, c->key_len);
+}
+
+static bool is_author_valid(const struct command *c)
+{
+    return (c->flags & COMMAND_AUTHORED) == 0 || (c->author.name_len <= COMMAND_AUTHOR_MAX &&
+                                                  is_printable(c->author.name, c->author.name_len));
+}
+
+static void code_author(struct codec x, struct command *c)
+{
+    if ((c->flags & COMMAND_AUTHORED) != 0) {
+        c->author.removes_environment = codec_bool(x, c->author.removes_environment);
+        if (codec_bool(x, c->author.time_ms != 0)) {
+            c->author.time_ms = codec_u64(x, c->author.time_ms);
+            if (c->author.time_ms == 0 && x.in != NULL) {
+                x.in->bad = true;
+            }
+        }
+        c->author.name_len = codec_u8(x, c->author.name_len);
+        c->author.name = codec_bytes(x, c->author.name, c->author.name_len);
+    }
+}
+
+/* Only a node up may have incarnation 0. A remove has to name the node. */
+static bool is_incarnation_valid(const struct command *c)
+{
+    if ((c->flags & COMMAND_INCARNATION) == 0 || c->op == COMMAND_NODE_UP) {
+        return true;
+    }
+    if (c->op == COMMAND_REMOVE && !has_owner(c)) {
+        return false;
+    }
+    return c->incarnation != 0;
+}
+
+/* Checks the members that the operation uses. */
+static enum err check_members(const struct command *c)
+{
+    bool valid = false;
+
+    switch (c->op) {
+    case COMMAND_PUT:
+    case COMMAND_REMOVE:
+        return check_named(c);
+    case COMMAND_BATCH:
+    case COMMAND_VALUES:
+        return check_ops(&c->ops, c->op == COMMAND_VALUES);
+    case COMMAND_LOCKS:
+        return check_lock_ops(&c->ops);
+    case COMMAND_LOCKS_END:
+    case COMMAND_LOCKS_AWAY:
+    case COMMAND_LOCKS_BACK:
+    case COMMAND_LOCKS_SKIP:
+        return ERR_OK;
+    case COMMAND_NODE_UP:
+        valid = c->env_id == 0 && command_node_valid(&c->node);
+        break;
+    case COMMAND_NODE_DOWN:
+        valid = c->env_id == 0 && ((c->flags & COMMAND_IF_REVISION) != 0 || c->if_revision == 0);
+        break;
+    case COMMAND_CLAIM:
+        return command_claim_check(c);
+    case COMMAND_CLAIM_CONFIRM:
+    case COMMAND_CLAIM_ABORT:
+        valid = c->claim.id != 0 && command_binding_valid(c);
+        break;
+    case COMMAND_CLAIM_WITHDRAW:
+    case COMMAND_CLAIM_OPEN:
+        valid = c->claim.id != 0;
+        break;
+    case COMMAND_CLAIM_TAKE:
+        valid = c->claim.id != 0 && c->claim.by != 0;
+        break;
+    case COMMAND_RESTORE_BEGIN:
+    case COMMAND_RESTORE_PART:
+    case COMMAND_RESTORE_COMMIT:
+    case COMMAND_RESTORE_ABORT:
+        valid = command_restore_valid(c);
+        break;
+    case COMMAND_LEVEL:
+    case COMMAND_FOUND:
+    case COMMAND_MARK:
+    case COMMAND_RAISE:
+        return command_origin_check(c);
+    case COMMAND_RUNTIME_JOIN:
+    case COMMAND_RUNTIME_REMOVE:
+    case COMMAND_AUTHORITY_SET:
+    case COMMAND_MODULE_ADD:
+    case COMMAND_MODULE_USE:
+    case COMMAND_MODULE_REMOVE:
+        valid = command_control_valid(c);
+        break;
+    case COMMAND_VAULT_SET:
+        valid = c->env_id == 0 && vault_record_valid(&c->record);
+        break;
+    case COMMAND_GET:
+    case COMMAND_SET:
+    case COMMAND_UNSET:
+    case COMMAND_CHECK:
+    case COMMAND_GUARD:
+    case COMMAND_CHECK_PREFIX:
+    case COMMAND_UNSET_PREFIX:
+        break;
+    }
+    return valid ? ERR_OK : ERR_MALFORMED;
+}
+
+enum err command_check(const struct command *c)
+{
+    if (!op_known(c->op) || (c->flags & ~flags_allowed(c->op)) != 0 || !is_key_valid(c) ||
+        !is_author_valid(c) || !is_incarnation_valid(c)) {
+        return ERR_MALFORMED;
+    }
+    return check_members(c);
+}
+
+static void code_ops(struct codec x, struct command *c)
+{
+    if (c->op != COMMAND_BATCH) {
+        c->limits.bytes_max = codec_u64(x, c->limits.bytes_max);
+    }
+    if (c->op == COMMAND_LOCKS) {
+        codec_array(x, c->limits.crowded, sizeof c->limits.crowded);
+    }
+    if (command_is_ordered(c)) {
+        c->sequence = codec_u64(x, c->sequence);
+    }
+    c->env_id = codec_u64(x, c->env_id);
+    c->ops.count = codec_u8(x, c->ops.count);
+    c->ops.len = codec_rest(x, c->ops.len);
+    c->ops.bytes = codec_bytes(x, c->ops.bytes, c->ops.len);
+}
+
+static void code_incarnation(struct codec x, struct command *c)
+{
+    if ((c->flags & COMMAND_INCARNATION) != 0) {
+        c->incarnation = codec_u64(x, c->incarnation);
+    }
+}
+
+/* Writes or reads the members that the operation has. */
+static void code_members(struct codec x, struct command *c)
+{
+    code_incarnation(x, c);
+    switch (c->op) {
+    case COMMAND_PUT:
+    case COMMAND_REMOVE:
+    case COMMAND_GET:
+    case COMMAND_SET:
+    case COMMAND_UNSET:
+    case COMMAND_CHECK:
+    case COMMAND_GUARD:
+    case COMMAND_CHECK_PREFIX:
+    case COMMAND_UNSET_PREFIX:
+        code_named(x, c);
+        break;
+    case COMMAND_BATCH:
+    case COMMAND_LOCKS:
+    case COMMAND_VALUES:
+        code_ops(x, c);
+        break;
+    case COMMAND_NODE_UP:
+        c->node_id = codec_u64(x, c->node_id);
+        command_node_code(x, &c->node);
+        break;
+    case COMMAND_NODE_DOWN:
+        c->node_id = codec_u64(x, c->node_id);
+        code_if_revision(x, c);
+        break;
+    case COMMAND_LOCKS_END:
+        c->node_id = codec_u64(x, c->node_id);
+        c->session = codec_u64(x, c->session);
+        break;
+    case COMMAND_LOCKS_AWAY:
+    case COMMAND_LOCKS_BACK:
+    case COMMAND_LOCKS_SKIP:
+        c->node_id = codec_u64(x, c->node_id);
+        break;
+    case COMMAND_CLAIM:
+    case COMMAND_CLAIM_CONFIRM:
+    case COMMAND_CLAIM_ABORT:
+    case COMMAND_CLAIM_WITHDRAW:
+    case COMMAND_CLAIM_TAKE:
+    case COMMAND_CLAIM_OPEN:
+        command_claim_code(x, c);
+        break;
+    case COMMAND_RESTORE_BEGIN:
+    case COMMAND_RESTORE_PART:
+    case COMMAND_RESTORE_COMMIT:
+    case COMMAND_RESTORE_ABORT:
+        command_restore_code(x, c);
+        break;
+    case COMMAND_LEVEL:
+    case COMMAND_FOUND:
+    case COMMAND_MARK:
+    case COMMAND_RAISE:
+        command_origin_code(x, c);
+        break;
+    case COMMAND_RUNTIME_JOIN:
+    case COMMAND_RUNTIME_REMOVE:
+    case COMMAND_AUTHORITY_SET:
+    case COMMAND_MODULE_ADD:
+    case COMMAND_MODULE_USE:
+    case COMMAND_MODULE_REMOVE:
+        command_control_code(x, c);
+        break;
+    case COMMAND_VAULT_SET:
+        vault_code_record(x, &c->record);
+        break;
+    }
+}
+
+void command_encode(const struct command *c, struct buf *out)
+{
+    struct command coded = *c;
+
+    DCHECK(command_check(c) == ERR_OK);
+    put_head(c, out);
+    if ((c->flags & COMMAND_KEYED) != 0) {
+        CHECK(c->key_len <= COMMAND_KEY_MAX);
+        buf_put_u8(out, (uint8_t)c->key_len);
+        buf_put(out, c->key, c->key_len);
+    }
+    code_author(codec_writer(out), &coded);
+    code_members(codec_writer(out), &coded);
+}
+
+enum err command_decode(const void *bytes, size_t n, struct command *ret_command)
+{
+    struct cursor in;
+    struct command c = {.op = COMMAND_PUT};
+    unsigned version, op;
+    enum err err;
+
+    cursor_init(&in, bytes, n);
+    version = cursor_u8(&in);
+    op = cursor_u8(&in);
+    if (in.bad) {
+        return ERR_MALFORMED;
+    }
+    if (version != COMMAND_VERSION || !op_known(op)) {
+        return ERR_VERSION;
+    }
+    c.op = (enum command_op)op;
+    c.flags = cursor_u8(&in);
+    if ((c.flags & COMMAND_KEYED) != 0) {
+        c.key_len = cursor_u8(&in);
+        c.key = (const char *)cursor_bytes(&in, c.key_len);
+    }
+    code_author(codec_reader(&in), &c);
+    code_members(codec_reader(&in), &c);
+    if (in.bad || cursor_left(&in) != 0 || n > COMMAND_ENCODED_MAX) {
+        return ERR_MALFORMED;
+    }
+    err = command_check(&c);
+    if (err != ERR_OK) {
+        return err == ERR_VERSION ? err : ERR_MALFORMED;
+    }
+    *ret_command = c;
+    return ERR_OK;
+}
+
+struct command_fingerprint command_fingerprint(const struct command *c)
+{
+    struct command_fingerprint print;
+    struct command asked = *c;
+    struct buf bytes;
+
+    /* A client may retry its request with another token. */
+    asked.flags &= ~(unsigned)(COMMAND_KEYED | COMMAND_BOUND | COMMAND_AUTHORED);
+    /* Leaves out the fields that the replica chose, because they differ in a retry. */
+    if (c->op == COMMAND_CLAIM) {
+        asked.claim.nonce = 0;
+    } else if (c->op == COMMAND_RESTORE_COMMIT) {
+        asked.restore.id = 0;
+    } else if (c->op == COMMAND_VALUES) {
+        asked.limits.bytes_max = 0;
+        asked.flags &= ~(unsigned)COMMAND_ORDERED; /* a client may raise the number for a retry */
+    }
+    buf_init(&bytes, COMMAND_ENCODED_MAX);
+    buf_put_u8(&bytes, (uint8_t)c->op);
+    buf_put_u8(&bytes, (uint8_t)asked.flags);
+    code_members(codec_writer(&bytes), &asked);
+    CHECK(!bytes.overflow);
+    for (unsigned i = 0; i < 2; i++) {
+        print.words[i] = siphash_1_3(fingerprint_keys[i], NULL, 0, bytes.data, bytes.len);
+    }
+    buf_fini(&bytes);
+    return print;
+}

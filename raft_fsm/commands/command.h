@@ -1,0 +1,337 @@
+/*
+ * command.h - the commands of the registry, and the log entries that contain them.
+ *
+ * Commands are self-contained: time, ids and conditions are fields. So every replica that applies
+ * the same bytes to the same state gets the same new state and the same verdicts.
+ * docs/internals/protocol.md describes the bytes.
+ *
+ * Invariants
+ *   1. A decoded command is valid: names, sizes and flags were checked.
+ *   2. Each command has exactly one encoding.
+ *   3. A version or operation that this program does not know gives ERR_VERSION and is never
+ *      skipped.
+ *   4. Each operation uses its own members of struct command; the others are ignored and not
+ *      encoded.
+ *
+ * Threads: pure functions. Memory: none of its own; a decoded name, key or list of operations
+ * points into the input.
+ */
+#ifndef CALLSIGN_RAFT_FSM_COMMAND_H
+#define CALLSIGN_RAFT_FSM_COMMAND_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "base/err.h"
+#include "raft_fsm/commands/command_claim.h"
+#include "raft_fsm/commands/command_control.h"
+#include "raft_fsm/commands/command_name.h"
+#include "raft_fsm/commands/command_node.h"
+#include "raft_fsm/commands/command_origin.h"
+#include "raft_fsm/commands/command_range.h"
+#include "raft_fsm/commands/command_restore.h"
+#include "raft_fsm/vault.h"
+
+struct buf;
+
+enum {
+    COMMAND_KEY_MAX = 64,    /* bytes of an idempotency key */
+    COMMAND_AUTHOR_MAX = 64, /* bytes of the name of a token */
+    COMMAND_OPS_MAX = 128,   /* operations of one COMMAND_BATCH */
+    /* Limit on the encoded operations of a command. One takes up to 39 bytes, including its length,
+     * plus its name. Only values and ranges can exceed this. */
+    COMMAND_OPS_BYTES_MAX = COMMAND_OPS_MAX * (39 + COMMAND_NAME_MAX),
+    COMMAND_ENCODED_MAX = 136 * 1024,     /* bytes of one command: those operations and its head */
+    COMMAND_BATCH_COUNT_MAX = 4096,       /* commands in one log entry */
+    COMMAND_BATCH_BYTES_MAX = 512 * 1024, /* bytes of one log entry */
+};
+
+/* The numbers are part of the format. */
+enum command_op {
+    COMMAND_PUT = 1,    /* register or replace */
+    COMMAND_REMOVE = 2, /* unregister */
+    COMMAND_GET = 3,    /* look up a name: only within a batch */
+    COMMAND_BATCH = 4,  /* several of the above, all or none */
+    /* Claims: docs/decisions/0062-claims.md. */
+    COMMAND_CLAIM = 8,           /* a node wants to start the process for the name */
+    COMMAND_CLAIM_CONFIRM = 9,   /* registers the process that the node has started */
+    COMMAND_CLAIM_ABORT = 10,    /* the claim ends */
+    COMMAND_CLAIM_WITHDRAW = 11, /* the ticket ends, unless it holds the claim by now */
+    COMMAND_CLAIM_TAKE = 12,     /* FEATURE_CLAIM_OFFERS: the ticket takes the offered claim */
+    COMMAND_CLAIM_OPEN = 13,     /* FEATURE_CLAIM_OFFERS: offers the claim to all tickets */
+    COMMAND_NODE_UP = 16,        /* a node takes a lease or replaces its present one */
+    COMMAND_NODE_DOWN = 17,      /* its lease ends, and its names are removed */
+    /* Restoring a backup: restore.h. */
+    COMMAND_RESTORE_BEGIN = 24,  /* creates an empty table beside the registry */
+    COMMAND_RESTORE_PART = 25,   /* loads a part of the backup into that table */
+    COMMAND_RESTORE_COMMIT = 26, /* replaces the registry by that table; always has a key */
+    COMMAND_RESTORE_ABORT = 27,  /* drops that table */
+    /* Commands about the cluster itself, which only its leader proposes (origin.h). */
+    COMMAND_LEVEL = 32, /* the cluster uses a new level of feature.def */
+    COMMAND_FOUND = 33, /* the cluster gets its identity */
+    COMMAND_MARK = 34,  /* further revisions are made by this leader: marks.h */
+    COMMAND_RAISE = 35, /* with FEATURE_RAISES: raises all revisions after a loss of data */
+    /* Commands about lunatic nodes, with FEATURE_CONTROL: registry_control.h. */
+    COMMAND_RUNTIME_JOIN = 40,   /* a lunatic node gets its id */
+    COMMAND_RUNTIME_REMOVE = 41, /* invalidates the node's token and ends its lease */
+    COMMAND_AUTHORITY_SET = 42, /* sets the key for certificates and tokens, if there is none yet */
+    COMMAND_MODULE_ADD = 43,    /* adds a module whose file a majority of the replicas has */
+    COMMAND_MODULE_USE = 44,    /* a node loads the module */
+    COMMAND_MODULE_REMOVE = 45, /* removes a module, so that its files may be deleted */
+    COMMAND_VAULT_SET = 48,     /* with FEATURE_VAULT: changes one record of vault.h */
+    /* With FEATURE_LOCKS: registry_locks.h. */
+    COMMAND_LOCKS = 56,      /* operations as in a batch, but each with its own result. A put
+                                acquires (IF_ABSENT: tries; IF_REVISION: replaces that token), a
+                                remove with IF_OWNER releases (IF_REVISION: only that token) */
+    COMMAND_LOCKS_END = 57,  /* ends a session that is not live, and removes some of its tickets */
+    COMMAND_LOCKS_AWAY = 58, /* a connection of the node's client has ended */
+    COMMAND_LOCKS_BACK = 59, /* the node's client is connected again */
+    COMMAND_LOCKS_SKIP = 60, /* FEATURE_ROLL_CALLS: it is not back; its waiters are passed over */
+    /* With FEATURE_VALUES. In the operations on a value, `name` is its key. */
+    COMMAND_VALUES = 64, /* a batch that may also have the following operations */
+    COMMAND_SET = 65,    /* as put, for a value */
+    COMMAND_UNSET = 66,  /* as remove, for a value */
+    COMMAND_CHECK = 67,  /* as get, for a value */
+    COMMAND_GUARD = 68,  /* the name must have the token if_revision; with IF_OWNER also node_id */
+    /* With FEATURE_PREFIXES, also operations of a COMMAND_VALUES: command_range.h. */
+    COMMAND_CHECK_PREFIX = 69, /* compares the number and the revisions of values */
+    COMMAND_UNSET_PREFIX = 70, /* removes values */
+};
+
+enum {
+    COMMAND_IF_ABSENT = 1 << 0,   /* put, get: only if the name is free; restore begin,
+                                     commit: only if no name is registered; node down, with
+                                     FEATURE_IF_UNLOCKED: only if the lease has no tickets */
+    COMMAND_IF_REVISION = 1 << 1, /* only if the entry has the revision if_revision; node
+                                     down: only if the running lease has it; module
+                                     remove: only if the module was last used at it */
+    COMMAND_IF_OWNER = 1 << 2,    /* remove, get: only if (node_id, process_id) holds the name */
+    COMMAND_BOUND = 1 << 3,       /* claim confirm, abort, with FEATURE_BOUND_CLAIMS: only if
+                                     claim.binding permits the claim; put, batch, with
+                                     FEATURE_OWN_NAMES: takes no name from another node */
+    COMMAND_INCARNATION = 1 << 4, /* put, remove (with IF_OWNER), batch, claim, locks, node up and
+                                     down, with FEATURE_INCARNATIONS: only if `incarnation` is the
+                                     present one of the node; node up: 0 begins a new one */
+    COMMAND_AUTHORED = 1 << 5,    /* with FEATURE_AUTHORS: has an author, which is only for the
+                                  history; not for operations of a batch */
+    COMMAND_EARLY = 1 << 6,       /* node down, with FEATURE_LOCKS: the lease has not expired yet */
+    COMMAND_ORDERED = 1 << 6,     /* values, with FEATURE_SEQUENCES: has a sequence number */
+    COMMAND_KEYED = 1 << 7,       /* has an idempotency key; not for operations of a batch */
+};
+
+/* The encoded operations of a COMMAND_BATCH, each with its length as u16: command_ops_add() writes
+ * them, command_ops_next() reads them. */
+struct command_ops {
+    const uint8_t *bytes; /* borrowed */
+    size_t len;
+    unsigned count; /* 1 to COMMAND_OPS_MAX */
+};
+
+/* Limits on the names that a COMMAND_LOCKS registers, or on the values of a COMMAND_VALUES. The
+ * replica that takes the request sets them, because the state machine does not know them. */
+struct command_limits {
+    uint64_t bytes_max; /* on registry_entries_bytes() or registry_values_bytes(); 0: none */
+    /* Bit i is set if the environment of operation i has reached the token's limit of names. */
+    uint8_t crowded[COMMAND_OPS_MAX / 8];
+};
+
+static inline bool command_limits_crowd(const struct command_limits *l, unsigned op)
+{
+    return (l->crowded[op / 8] >> op % 8 & 1) != 0;
+}
+
+struct command_value {
+    const void *bytes; /* borrowed */
+    size_t size;       /* 0 to VALUE_SIZE_MAX */
+};
+
+struct command_author {
+    const char *name;         /* name of the token: printable bytes, not NUL-terminated; borrowed */
+    uint8_t name_len;         /* 0 to COMMAND_AUTHOR_MAX */
+    bool removes_environment; /* the command is part of removing an environment */
+    /* The wall clock of the leader in ms since 1970, or 0 if it is not given. It also applies to
+     * the rest of the log entry. It is needed because the time of the entry lags behind after an
+     * outage. */
+    uint64_t time_ms;
+};
+
+struct command {
+    enum command_op op;
+    unsigned flags; /* COMMAND_IF_* and the others above */
+
+    /* The idempotency key, if COMMAND_KEYED is set. */
+    const char *key; /* printable bytes, not NUL-terminated; borrowed */
+    size_t key_len;  /* 1 to COMMAND_KEY_MAX */
+
+    struct command_author author; /* with COMMAND_AUTHORED */
+
+    /* Used with COMMAND_INCARNATION. In a batch, it applies to all nodes. */
+    uint64_t incarnation;
+
+    /* The environment of the name, if the command has a name. Without FEATURE_KEY_SCOPES it is also
+     * the scope of the idempotency key. */
+    uint64_t env_id;
+
+    /* PUT, REMOVE and GET use the following members. CLAIM also uses the name. */
+    const char *name;     /* not NUL-terminated; borrowed */
+    size_t name_len;      /* 1 to COMMAND_NAME_MAX */
+    uint64_t node_id;     /* put: the new owner; remove, get: the owner with IF_OWNER, else
+                             0; NODE_UP, NODE_DOWN, RUNTIME_REMOVE, CLAIM, LOCKS_*: the node */
+    uint64_t process_id;  /* the owner's process; CLAIM_CONFIRM uses it for the new owner */
+    uint64_t if_revision; /* with COMMAND_IF_REVISION, else 0 */
+
+    union {
+        struct {
+            struct command_ops ops;       /* BATCH, LOCKS, VALUES */
+            struct command_limits limits; /* LOCKS, VALUES */
+            uint64_t sequence;            /* VALUES with COMMAND_ORDERED */
+        };
+        struct command_value value; /* SET */
+        struct command_range range; /* CHECK_PREFIX, UNSET_PREFIX */
+        uint64_t session;           /* LOCKS_END: the number of the session */
+        struct command_node node;   /* NODE_UP */
+        struct command_claim claim; /* commands about claims */
+        struct command_restore restore;
+        struct command_origin origin;   /* LEVEL, FOUND, MARK, RAISE */
+        struct command_control control; /* commands about lunatic nodes */
+        struct vault_record record;     /* VAULT_SET */
+    };
+};
+
+/* Whether the operation is about claims. */
+static inline bool command_claims(unsigned op)
+{
+    return op >= COMMAND_CLAIM && op <= COMMAND_CLAIM_OPEN;
+}
+
+/* Whether the operation belongs to a restore: restore.h applies it, not registry.h. */
+static inline bool command_restores(unsigned op)
+{
+    return op >= COMMAND_RESTORE_BEGIN && op <= COMMAND_RESTORE_ABORT;
+}
+
+/* Whether the operation is about the cluster itself. */
+static inline bool command_originates(unsigned op)
+{
+    return op >= COMMAND_LEVEL && op <= COMMAND_RAISE;
+}
+
+/* Whether the operation is about locks. */
+static inline bool command_locks(unsigned op)
+{
+    return op >= COMMAND_LOCKS && op <= COMMAND_LOCKS_SKIP;
+}
+
+/* Whether all operations of the command are applied, or none. */
+static inline bool command_is_batch(unsigned op)
+{
+    return op == COMMAND_BATCH || op == COMMAND_VALUES;
+}
+
+static inline bool command_is_of_prefix(unsigned op)
+{
+    return op == COMMAND_CHECK_PREFIX || op == COMMAND_UNSET_PREFIX;
+}
+
+/* Whether an operation of a batch is about values, and not about a name. */
+static inline bool command_is_of_value(unsigned op)
+{
+    return (op >= COMMAND_SET && op <= COMMAND_CHECK) || command_is_of_prefix(op);
+}
+
+static inline bool command_is_ordered(const struct command *c)
+{
+    return c->op == COMMAND_VALUES && (c->flags & COMMAND_ORDERED) != 0;
+}
+
+/* Whether an operation is allowed only in a COMMAND_VALUES. */
+static inline bool command_needs_values(unsigned op)
+{
+    return op >= COMMAND_SET && op <= COMMAND_UNSET_PREFIX;
+}
+
+/* Whether the operation can take a name from another node. Claims and locks get only free names. */
+static inline bool command_replaces(unsigned op)
+{
+    return op == COMMAND_PUT || command_is_batch(op);
+}
+
+/* Whether a command with this operation uses the member `ops`. */
+static inline bool command_has_ops(unsigned op)
+{
+    return command_is_batch(op) || op == COMMAND_LOCKS;
+}
+
+/* Whether the command deletes a node on condition that this ends no lock. */
+static inline bool command_spares_locks(const struct command *c)
+{
+    return c->op == COMMAND_NODE_DOWN && (c->flags & COMMAND_IF_ABSENT) != 0;
+}
+
+/* Whether an idempotency key has 1 to 64 bytes, each printable ASCII or a space. */
+bool command_key_valid(const char *key, size_t len);
+
+/* Whether the command is valid (invariant 1): ERR_OK, ERR_BAD_NAME, ERR_VERSION (a level that only
+ * newer programs know) or ERR_MALFORMED. */
+enum err command_check(const struct command *c);
+
+/* Appends the bytes of `c`, which must be valid, to `out`. */
+void command_encode(const struct command *c, struct buf *out);
+
+/* Decodes a command. Errors: ERR_MALFORMED, ERR_VERSION. ret_command->name points into `bytes`. */
+enum err command_decode(const void *bytes, size_t n, struct command *ret_command);
+
+/* Appends a valid operation without an idempotency key to those of a batch. */
+void command_ops_add(struct buf *out, const struct command *op);
+
+/* Reads the operation at offset `*at` of a valid command, and moves `*at` to the next operation.
+ * Start with offset 0. */
+void command_ops_next(const struct command_ops *ops, size_t *at, struct command *ret_op);
+
+/* Whether a valid command has an operation on a prefix. */
+bool command_has_prefixes(const struct command *c);
+
+/* A digest of the request without key and author. Two requests with the same digest count as equal.
+ * It is the same on every machine. */
+struct command_fingerprint {
+    uint64_t words[2];
+};
+struct command_fingerprint command_fingerprint(const struct command *c);
+
+/* A log entry under construction. Call command_batch_begin(), command_batch_add() for each command,
+ * and command_batch_end(). The entry is padded with zeros to a multiple of 8 bytes, because libraft
+ * 0.15 loses entries of any other length. */
+struct command_batch {
+    struct buf *out;
+    size_t start;   /* offset of the batch in out */
+    unsigned count; /* commands added */
+};
+
+void command_batch_begin(struct command_batch *b, struct buf *out);
+
+/* Whether a further command of n encoded bytes still fits the limits. */
+bool command_batch_fits(const struct command_batch *b, size_t n);
+
+/* Appends one already encoded command; it must fit. */
+void command_batch_add(struct command_batch *b, const void *encoded, size_t n);
+
+/* Completes the entry. `now_ms` is the time of the leader, about milliseconds since 1970
+ * (src/consensus/logclock.h). The state machine ignores a time that is lower than the one
+ * before. */
+void command_batch_end(struct command_batch *b, uint64_t now_ms);
+
+/* Reads a log entry. Opening it checks the count, so `next` gives exactly `count` commands, or an
+ * error. */
+struct command_reader {
+    const uint8_t *at;
+    const uint8_t *end;
+    unsigned left;
+    unsigned count;
+    uint64_t now_ms;
+};
+
+enum err command_reader_open(struct command_reader *r, const void *bytes, size_t n);
+enum err command_reader_next(struct command_reader *r, struct command *ret_command);
+
+#endif

@@ -1,0 +1,358 @@
+/*
+ * All numbers little-endian:
+ *
+ *   u8 outcome     a number from the table below, which is the same in all versions
+ *   u16 flags      FLAG_*
+ *   u64 revision   of the registry
+ *   owner          with FLAG_OWNER: u64 node, u64 process, u64 revision
+ *   u64 removed    with FLAG_REMOVED: number of removed names, not 0
+ *   u64 sequence   with FLAG_SEQUENCE: not 0
+ *   u64 id, u64 nonce
+ *                  with FLAG_CLAIM: of a ticket
+ *   u64 env_id, u16 len, name
+ *                  with FLAG_NAME
+ *   u8 at, u8 outcome
+ *                  with FLAG_REFUSED: which operation of a batch, and why
+ *   u8 count, then each: u8 outcome, u8 flags, the owner with RESULT_OWNER,
+ *                  or u32 removed (not 0) with RESULT_REMOVED
+ *                  with FLAG_RESULTS
+ */
+#include "raft_fsm/commands/verdict.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/check.h"
+#include "base/codec.h"
+#include "base/mem.h"
+#include "raft_fsm/commands/command.h"
+
+enum {
+    FLAG_CREATED = 1 << 0,
+    FLAG_CHANGED = 1 << 1,
+    FLAG_OWNER = 1 << 2,
+    FLAG_REPLAYED = 1 << 3,
+    FLAG_REFUSED = 1 << 4,
+    FLAG_RESULTS = 1 << 5,
+    FLAG_CLAIM = 1 << 6,
+    FLAG_NAME = 1 << 7,
+    FLAG_REMOVED = 1 << 8,
+    FLAG_SEQUENCE = 1 << 9,
+};
+
+enum { RESULT_CREATED = 1 << 0, RESULT_OWNER = 1 << 1, RESULT_REMOVED = 1 << 2 };
+
+static const struct {
+    uint8_t wire;
+    enum err err;
+} outcomes[] = {
+    {0, ERR_OK},
+    {1, ERR_PROCESS_NOT_FOUND},
+    {2, ERR_NAME_TAKEN},
+    {3, ERR_PRECONDITION_FAILED},
+    {4, ERR_NOT_OWNER},
+    {5, ERR_REVISION_EXHAUSTED},
+    {6, ERR_BATCH_REFUSED},
+    {7, ERR_IDEMPOTENCY_MISMATCH},
+    {8, ERR_NAME_CLAIMED},
+    {9, ERR_CLAIM_HELD},
+    {10, ERR_CLAIM_NOT_FOUND},
+    {11, ERR_TOO_MANY_CLAIMS},
+    {12, ERR_REGISTRY_FULL},
+    {16, ERR_NODE_NOT_FOUND},
+    {17, ERR_NODE_DOWN},
+    {18, ERR_TOO_MANY_NODES},
+    {19, ERR_INCARNATION_ENDED},
+    {24, ERR_NOT_EMPTY},
+    {25, ERR_RESTORE_ENDED},
+    {40, ERR_MODULE_NOT_FOUND},
+    {41, ERR_MODULES_FULL},
+    {48, ERR_VAULT_FULL},
+    {56, ERR_TOO_MANY_LOCKS},
+    {57, ERR_TOO_MANY_NAMES},
+    {58, ERR_NAME_LOCKED},
+    {59, ERR_CLAIM_LOCKED},
+    {60, ERR_LOCKS_HELD},
+    {64, ERR_VALUE_NOT_FOUND},
+    {65, ERR_VALUE_EXISTS},
+    {66, ERR_VALUES_FULL},
+    {67, ERR_LOCK_NOT_HELD},
+    {68, ERR_SEQUENCE_TOO_LOW},
+    {69, ERR_PREFIX_TOO_LARGE},
+};
+
+enum { OUTCOMES = sizeof outcomes / sizeof outcomes[0] };
+
+static size_t results_bytes(unsigned count)
+{
+    return sizeof(struct verdict_results) + count * sizeof(struct verdict_result);
+}
+
+struct verdict_results *verdict_results_new(unsigned count)
+{
+    struct verdict_results *results = mem_zalloc(1, results_bytes(count));
+
+    results->count = count;
+    return results;
+}
+
+struct verdict_name *verdict_name_new(uint64_t env_id, const char *bytes, size_t len)
+{
+    struct verdict_name *name = mem_zalloc(1, sizeof *name + len);
+
+    name->env_id = env_id;
+    name->len = len;
+    memcpy(name->bytes, bytes, len);
+    return name;
+}
+
+void verdict_drop_results(struct verdict *v)
+{
+    free(v->results);
+    v->results = NULL;
+}
+
+void verdict_clear(struct verdict *v)
+{
+    verdict_drop_results(v);
+    free(v->name);
+    *v = (struct verdict){.err = ERR_OK};
+}
+
+void verdict_copy(struct verdict *to, const struct verdict *from)
+{
+    *to = *from;
+    if (from->name != NULL) {
+        to->name = verdict_name_new(from->name->env_id, from->name->bytes, from->name->len);
+    }
+    if (from->results != NULL) {
+        to->results = mem_copy(from->results, results_bytes(from->results->count));
+    }
+}
+
+/* --- Encoding ------------------------------------------------------------------- */
+
+static void put_outcome(struct buf *out, enum err e)
+{
+    for (unsigned i = 0; i < OUTCOMES; i++) {
+        if (outcomes[i].err == e) {
+            buf_put_u8(out, outcomes[i].wire);
+            return;
+        }
+    }
+    CHECK(!"the outcome must be in the table outcomes[]");
+}
+
+static void code_owner(struct codec x, struct owner *o)
+{
+    o->node_id = codec_u64(x, o->node_id);
+    o->process_id = codec_u64(x, o->process_id);
+    o->revision = codec_u64(x, o->revision);
+}
+
+/* Writes or reads the numbers in front of the name. */
+static void code_numbers(struct codec x, unsigned flags, struct verdict *v)
+{
+    v->revision = codec_u64(x, v->revision);
+    if ((flags & FLAG_OWNER) != 0) {
+        code_owner(x, &v->owner);
+    }
+    if ((flags & FLAG_REMOVED) != 0) {
+        v->removed = codec_u64(x, v->removed);
+    }
+    if ((flags & FLAG_SEQUENCE) != 0) {
+        v->sequence = codec_u64(x, v->sequence);
+    }
+    if ((flags & FLAG_CLAIM) != 0) {
+        v->claim.id = codec_u64(x, v->claim.id);
+        v->claim.nonce = codec_u64(x, v->claim.nonce);
+    }
+}
+
+static uint8_t flags_of_result(const struct verdict_result *r)
+{
+    uint8_t flags = 0;
+
+    if (r->created) {
+        flags |= RESULT_CREATED;
+    }
+    if (r->has_owner) {
+        flags |= RESULT_OWNER;
+    } else if (r->removed != 0) {
+        flags |= RESULT_REMOVED;
+    }
+    return flags;
+}
+
+static void put_results(struct buf *out, struct verdict_results *results)
+{
+    CHECK(results->count >= 1 && results->count <= COMMAND_OPS_MAX);
+    buf_put_u8(out, (uint8_t)results->count);
+    for (unsigned i = 0; i < results->count; i++) {
+        struct verdict_result *r = &results->at[i];
+
+        put_outcome(out, r->err);
+        buf_put_u8(out, flags_of_result(r));
+        if (r->has_owner) {
+            code_owner(codec_writer(out), &r->owner);
+        } else if (r->removed != 0) {
+            buf_put_u32(out, r->removed);
+        }
+    }
+}
+
+static unsigned flags_of(const struct verdict *v)
+{
+    unsigned flags = 0;
+
+    if (v->created) {
+        flags |= FLAG_CREATED;
+    }
+    if (v->changed) {
+        flags |= FLAG_CHANGED;
+    }
+    if (v->has_owner) {
+        flags |= FLAG_OWNER;
+    }
+    if (v->replayed) {
+        flags |= FLAG_REPLAYED;
+    }
+    if (v->err == ERR_BATCH_REFUSED) {
+        flags |= FLAG_REFUSED;
+    }
+    if (v->results != NULL) {
+        flags |= FLAG_RESULTS;
+    }
+    if (v->removed != 0) {
+        flags |= FLAG_REMOVED;
+    }
+    if (v->sequence != 0) {
+        flags |= FLAG_SEQUENCE;
+    }
+    if (v->claim.id != 0) {
+        flags |= FLAG_CLAIM;
+    }
+    if (v->name != NULL) {
+        flags |= FLAG_NAME;
+    }
+    return flags;
+}
+
+bool verdict_known(const struct verdict *v)
+{
+    bool known = v->err != ERR_OUTCOME_UNKNOWN && v->refused_by != ERR_OUTCOME_UNKNOWN;
+
+    for (unsigned i = 0; v->results != NULL && i < v->results->count; i++) {
+        known = known && v->results->at[i].err != ERR_OUTCOME_UNKNOWN;
+    }
+    return known;
+}
+
+void verdict_encode(const struct verdict *v, struct buf *out)
+{
+    unsigned flags = flags_of(v);
+    struct verdict numbers = *v;
+
+    put_outcome(out, v->err);
+    buf_put_u16(out, (uint16_t)flags);
+    code_numbers(codec_writer(out), flags, &numbers);
+    if ((flags & FLAG_NAME) != 0) {
+        buf_put_u64(out, v->name->env_id);
+        buf_put_u16(out, (uint16_t)v->name->len);
+        buf_put(out, v->name->bytes, v->name->len);
+    }
+    if ((flags & FLAG_REFUSED) != 0) {
+        buf_put_u8(out, (uint8_t)v->refused_at);
+        put_outcome(out, v->refused_by);
+    }
+    if ((flags & FLAG_RESULTS) != 0) {
+        put_results(out, v->results);
+    }
+}
+
+/* --- Decoding ------------------------------------------------------------------- */
+
+/* An outcome that this version does not know is reported as unknown. */
+static enum err take_outcome(struct cursor *in)
+{
+    uint8_t wire = cursor_u8(in);
+
+    for (unsigned i = 0; i < OUTCOMES; i++) {
+        if (outcomes[i].wire == wire) {
+            return outcomes[i].err;
+        }
+    }
+    return ERR_OUTCOME_UNKNOWN;
+}
+
+/* Reads the results. Returns NULL if the bytes are not valid results. */
+static struct verdict_results *take_results(struct cursor *in)
+{
+    unsigned count = cursor_u8(in);
+    struct verdict_results *results;
+
+    if (count < 1 || count > COMMAND_OPS_MAX) {
+        return NULL;
+    }
+    results = verdict_results_new(count);
+    for (unsigned i = 0; i < count; i++) {
+        struct verdict_result *r = &results->at[i];
+        unsigned flags;
+
+        r->err = take_outcome(in);
+        flags = cursor_u8(in);
+        r->created = (flags & RESULT_CREATED) != 0;
+        r->has_owner = (flags & RESULT_OWNER) != 0;
+        if (r->has_owner) {
+            code_owner(codec_reader(in), &r->owner);
+        } else if ((flags & RESULT_REMOVED) != 0) {
+            r->removed = cursor_u32(in);
+        }
+        if (flags != flags_of_result(r)) {
+            in->bad = true;
+        }
+    }
+    return results;
+}
+
+/* Reads a name. Returns NULL if the bytes are not a valid name. */
+static struct verdict_name *take_name(struct cursor *in)
+{
+    uint64_t env_id = cursor_u64(in);
+    size_t len = cursor_u16(in);
+    const char *bytes = (const char *)cursor_bytes(in, len);
+
+    if (in->bad || !command_name_valid(bytes, len)) {
+        return NULL;
+    }
+    return verdict_name_new(env_id, bytes, len);
+}
+
+bool verdict_decode(struct cursor *in, struct verdict *ret_verdict)
+{
+    struct verdict v = {.err = take_outcome(in)};
+    unsigned flags = cursor_u16(in);
+
+    code_numbers(codec_reader(in), flags, &v);
+    v.created = (flags & FLAG_CREATED) != 0;
+    v.changed = (flags & FLAG_CHANGED) != 0;
+    v.replayed = (flags & FLAG_REPLAYED) != 0;
+    v.has_owner = (flags & FLAG_OWNER) != 0;
+    if ((flags & FLAG_NAME) != 0) {
+        v.name = take_name(in);
+    }
+    if ((flags & FLAG_REFUSED) != 0) {
+        v.refused_at = cursor_u8(in);
+        v.refused_by = take_outcome(in);
+    }
+    if ((flags & FLAG_RESULTS) != 0) {
+        v.results = take_results(in);
+    }
+    /* The flags differ if one is unknown, or if the field that it announces is not valid. */
+    if (in->bad || flags != flags_of(&v)) {
+        verdict_clear(&v);
+        return false;
+    }
+    *ret_verdict = v;
+    return true;
+}
