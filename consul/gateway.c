@@ -9,20 +9,20 @@
 #include <unistd.h>
 
 #include "base/utf8.h"
-#include "consul/cache.h"
-#include "consul/catalog.h"
-#include "consul/changes.h"
+#include "consul/agent/services.h"
+#include "consul/agent/upkeep.h"
+#include "consul/catalog/catalog.h"
 #include "consul/config.h"
-#include "consul/convoy.h"
-#include "consul/front.h"
-#include "consul/front_secrets.h"
-#include "consul/monitor.h"
-#include "consul/records.h"
-#include "consul/routes.h"
-#include "consul/services.h"
-#include "consul/session.h"
-#include "consul/store.h"
-#include "consul/upkeep.h"
+#include "consul/front/front.h"
+#include "consul/front/front_secrets.h"
+#include "consul/front/routes.h"
+#include "consul/keys/changes.h"
+#include "consul/sessions/session.h"
+#include "consul/store/cache.h"
+#include "consul/store/convoy.h"
+#include "consul/store/records.h"
+#include "consul/store/store.h"
+#include "consul/task/monitor.h"
 
 enum { SESSION_SLOTS = 4096, TICK_NS = 250000000 };
 

@@ -12,9 +12,9 @@
 #include "client/c/call.h"
 #include "client/command/command_lease.h"
 #include "client/command/command_state.h"
-#include "consul/session.h"
-#include "consul/sweeper.h"
-#include "consul/whole.h"
+#include "consul/agent/sweeper.h"
+#include "consul/keys/whole.h"
+#include "consul/sessions/session.h"
 
 /* --- Failures --------------------------------------------------------------------- */
 

@@ -22,7 +22,7 @@
 #include "client/c/call.h"
 #include "client/command/command_input.h"
 #include "client/command/command_state.h"
-#include "consul/whole.h"
+#include "consul/keys/whole.h"
 
 enum { FORMAT_VERSION = 1, PATH_BYTES_MAX = 8192 };
 enum { SOME_REVISION = 1 }; /* files have no revisions, and 0 means that a value is absent */

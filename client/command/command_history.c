@@ -6,7 +6,7 @@
 #include "client/command/command_lease.h"
 #include "client/command/command_state.h"
 #include "client/command/print_table.h"
-#include "consul/whole.h"
+#include "consul/keys/whole.h"
 
 enum { PATH_BYTES_MAX = 8192 };
 

@@ -7,7 +7,7 @@
 
 #include "base/plaintext.h"
 #include "client/c/call.h"
-#include "consul/whole.h"
+#include "consul/keys/whole.h"
 
 enum {
     GROUP_VALUES_BYTES_MAX = 64 << 10, /* the values of one request */

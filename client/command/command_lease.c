@@ -6,7 +6,7 @@
 #include "base/clock.h"
 #include "client/c/call.h"
 #include "client/command/command_state.h"
-#include "consul/session.h"
+#include "consul/sessions/session.h"
 
 enum { FIND_MS = 3000 }; /* total timeout of the requests about one node */
 

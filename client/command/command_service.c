@@ -9,8 +9,8 @@
 
 #include "client/command/command_state.h"
 #include "client/command/print_table.h"
-#include "consul/catalog_entry.h"
-#include "consul/whole.h"
+#include "consul/catalog/catalog_entry.h"
+#include "consul/keys/whole.h"
 
 enum { SERVICE, INSTANCE, HEALTH, HOST, ADDRESS, PORT, TAGS, FAILING, COLUMNS_N };
 

@@ -9,8 +9,8 @@
 #include "client/c/call.h"
 #include "client/command/command_lease.h"
 #include "client/command/command_state.h"
-#include "consul/session.h"
-#include "consul/whole.h"
+#include "consul/keys/whole.h"
+#include "consul/sessions/session.h"
 
 /* --- The lock of callsign run ---------------------------------------------------------- */
 

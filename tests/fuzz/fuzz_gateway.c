@@ -6,11 +6,11 @@
 #include <string.h>
 
 #include "base/check.h"
-#include "consul/duration.h"
-#include "consul/pair.h"
-#include "consul/session.h"
-#include "consul/task.h"
-#include "consul/txn.h"
+#include "consul/keys/txn.h"
+#include "consul/sessions/session.h"
+#include "consul/store/pair.h"
+#include "consul/task/duration.h"
+#include "consul/task/task.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

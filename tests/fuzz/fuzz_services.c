@@ -7,10 +7,10 @@
 #include <string.h>
 
 #include "base/check.h"
-#include "consul/catalog_entry.h"
-#include "consul/check_guard.h"
+#include "consul/catalog/catalog_entry.h"
 #include "consul/config.h"
-#include "consul/task.h"
+#include "consul/services/check_guard.h"
+#include "consul/task/task.h"
 
 enum { INPUT_BYTES_MAX = 16384 }; /* no text that derives from it reaches a limit of the parser */
 

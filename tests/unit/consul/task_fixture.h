@@ -13,8 +13,8 @@
 
 #include <cmocka.h>
 
-#include "consul/fields.h"
-#include "consul/task.h"
+#include "consul/task/fields.h"
+#include "consul/task/task.h"
 
 #define TASK_TEST(f) cmocka_unit_test_setup_teardown(f, task_fixture_setup, task_fixture_teardown)
 #define ROWS(table)  (sizeof(table) / sizeof((table)[0]))

@@ -1,12 +1,12 @@
 /* Keys without the replicas: pair.c, parts.c, cache.c, indexes.c and txn_parse.c. */
 #include <string.h>
 
-#include "consul/cache.h"
-#include "consul/indexes.h"
-#include "consul/pair.h"
-#include "consul/parts.h"
-#include "consul/records.h"
-#include "consul/txn.h"
+#include "consul/keys/indexes.h"
+#include "consul/keys/parts.h"
+#include "consul/keys/txn.h"
+#include "consul/store/cache.h"
+#include "consul/store/pair.h"
+#include "consul/store/records.h"
 #include "tests/unit/consul/task_fixture.h"
 
 #define HOLDER        "00000000-0000-0007-0000-000000000000"

@@ -1,8 +1,8 @@
 /* How the gateway reads a request: duration.c, task.c, fields.c and session_parse.c. */
 #include <string.h>
 
-#include "consul/duration.h"
-#include "consul/session.h"
+#include "consul/sessions/session.h"
+#include "consul/task/duration.h"
 #include "tests/unit/consul/task_fixture.h"
 
 static void durations_have_the_notation_of_go(void **state)

@@ -3,9 +3,9 @@
 #include <arpa/inet.h>
 #include <string.h>
 
-#include "consul/catalog_entry.h"
-#include "consul/check_guard.h"
+#include "consul/catalog/catalog_entry.h"
 #include "consul/config.h"
+#include "consul/services/check_guard.h"
 #include "tests/unit/consul/task_fixture.h"
 
 static struct service_table two_services(struct task *t)

@@ -1,10 +1,10 @@
 /* The operations of a transaction, in memory. */
 #include <string.h>
 
-#include "consul/cache.h"
-#include "consul/session.h"
-#include "consul/store.h"
-#include "consul/txn_internal.h"
+#include "consul/keys/txn_internal.h"
+#include "consul/sessions/session.h"
+#include "consul/store/cache.h"
+#include "consul/store/store.h"
 #include "tests/unit/consul/task_fixture.h"
 
 #define HOLDER "00000000-0000-0007-0000-000000000000"

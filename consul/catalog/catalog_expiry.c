@@ -1,0 +1,184 @@
+#include "consul/catalog/catalog_expiry.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "base/clock.h"
+#include "consul/catalog/catalog_entry.h"
+#include "consul/catalog/catalog_store.h"
+#include "consul/store/plan.h"
+#include "consul/store/records.h"
+#include "consul/store/store.h"
+#include "consul/task/monitor.h"
+#include "consul/task/task.h"
+
+enum {
+    KEPT_MS = 72 * 3600 * 1000, /* as Consul's reconnect_timeout */
+    QUOTA_PERCENT_MAX = 90,
+    METRICS_BYTES_MAX = 4 << 20,
+};
+
+struct catalog_expiry {
+    struct task *task;
+    struct records_list live;  /* without bytes; includes the notes */
+    struct records_list kept;  /* without bytes */
+    struct text_buf old_nodes; /* the names of the gateways of 0.6.0, separated by spaces */
+    bool is_quota_short;
+};
+
+static bool on_metrics(void *data, const char *bytes, size_t size)
+{
+    if (bytes == NULL) {
+        text_clear(data);
+    } else {
+        text_put(data, bytes, size);
+    }
+    return true;
+}
+
+static uint64_t number_after(const struct text_buf *text, const char *label)
+{
+    const char *found = strstr(text_string(text), label);
+
+    return found != NULL ? strtoull(found + strlen(label), NULL, 10) : 0;
+}
+
+/* Returns false if that is unknown. */
+static bool is_quota_short(struct task *t)
+{
+    struct callsign_answer answer;
+    struct text_buf metrics;
+    uint64_t used, quota;
+
+    if (store_enter(t) == 0) {
+        return false;
+    }
+    text_init(&metrics, METRICS_BYTES_MAX);
+    callsign_fetch(t->store->client, "/metrics", on_metrics, &metrics, &answer);
+    store_leave(t, NULL);
+    used = number_after(&metrics, "\ncallsign_values_bytes ");
+    quota = number_after(&metrics, "\ncallsign_values_max_bytes ");
+    text_fini(&metrics);
+    return answer.result == CALLSIGN_DONE && quota != 0 && used > quota / 100 * QUOTA_PERCENT_MAX;
+}
+
+/* Finds the nodes that have written an entry without its copy. The copies were listed first, so
+ * later writes show nothing. */
+static void find_old_nodes(struct catalog_expiry *x)
+{
+    for (size_t i = 0; i < x->live.count; i++) {
+        const struct records_item *entry = &x->live.items[i], *copy;
+        const char *node;
+
+        if (strstr(entry->key, PAIR_NOTE) != NULL || entry->revision > x->kept.first_revision) {
+            continue;
+        }
+        copy = records_find(&x->kept, catalog_entry_kept_key(x->task, entry->key));
+        if (copy != NULL && copy->revision >= entry->revision) {
+            continue;
+        }
+        node = catalog_entry_node(x->task, entry->key);
+        if (!fields_is_listed(text_string(&x->old_nodes), node)) {
+            text_put_string(&x->old_nodes, task_format(x->task, "%s ", node));
+        }
+    }
+}
+
+/* Reads the copies whose live entry is absent or newer. */
+static bool read_abandoned(struct catalog_expiry *x, struct records_list *ret_copies)
+{
+    const char **keys = task_alloc(x->task, x->kept.count * sizeof *keys);
+    struct records_query query = {.kind = RECORDS_VALUES, .keys = keys};
+
+    for (size_t i = 0; i < x->kept.count; i++) {
+        const struct records_item *copy = &x->kept.items[i];
+        const struct records_item *entry =
+            records_find(&x->live, catalog_entry_live_key(x->task, copy->key));
+
+        if (entry == NULL || entry->revision > copy->revision) {
+            keys[query.count++] = copy->key;
+        }
+    }
+    return records_read_all(x->task, &query, ret_copies);
+}
+
+/* Returns why the copy must go, or NULL. A death in the future counts like one in the past, so
+ * that a wrong clock cannot keep an entry forever. */
+static const char *judge_age(const struct pair *copy)
+{
+    const uint64_t now_ms = clock_wall_ms();
+    const char *why = NULL;
+    struct catalog_entry e;
+    struct task parser;
+
+    task_init(&parser, NULL);
+    if (!catalog_entry_parse(&parser, copy, &e)) {
+        why = parser.status == 500 ? "damaged" : NULL;
+    } else if (e.died_wall_ms != 0) {
+        const uint64_t age_ms = MAX(now_ms, e.died_wall_ms) - MIN(now_ms, e.died_wall_ms);
+
+        if (age_ms >= KEPT_MS || (e.deregister_ms != 0 && age_ms >= e.deregister_ms)) {
+            why = "expired";
+        }
+    }
+    task_fini(&parser);
+    return why;
+}
+
+static void expire_copy(const struct catalog_expiry *x, const struct records_item *copy)
+{
+    struct task *t = x->task;
+    const struct pair p = {
+        .key = catalog_entry_live_key(t, copy->key), .bytes = copy->bytes, .size = copy->size};
+    const char *node = catalog_entry_node(t, p.key);
+    const char *why = judge_age(&p);
+    struct plan_batch plan = {.task = t};
+    struct callsign_op *op = plan_check(&plan, copy->key, copy->revision);
+
+    if (x->is_quota_short) {
+        why = "quota";
+    } else if (fields_is_listed(text_string(&x->old_nodes), node)) {
+        why = "downgraded";
+    }
+    if (why != NULL) {
+        plan_write(op, NULL, 0);
+    } else if (!catalog_entry_has_death(copy->bytes)) {
+        plan_write_string(op, catalog_entry_add_death(t, copy->bytes, clock_wall_ms()));
+        plan_check(&plan, p.key, 0);
+    } else {
+        return;
+    }
+    if (plan_send(&plan) == PLAN_APPLIED && why != NULL) {
+        monitor_note(MONITOR_INSTANCE_REMOVED, "node=%s entry=%s why=%s", LOG_Q(node),
+                     LOG_Q(p.key + strlen(PAIR_HIDDEN)), why);
+    }
+}
+
+bool catalog_expiry_run(struct task *t)
+{
+    struct catalog_expiry x = {.task = t};
+    struct records_list copies;
+
+    if (!catalog_store_outline(t, CATALOG_KEPT_PREFIX, &x.kept) ||
+        !catalog_store_outline(t, CATALOG_ROOT, &x.live)) {
+        return true;
+    }
+    if (!read_abandoned(&x, &copies) || copies.count == 0) {
+        return t->failed;
+    }
+    text_init(&x.old_nodes, TASK_RESPONSE_MAX);
+    find_old_nodes(&x);
+    x.is_quota_short = is_quota_short(t);
+    task_extend(t);
+
+    /* The next run continues if the time is over. A copy that was just written has a gateway. */
+    for (size_t i = 0; i < copies.count && clock_now_ms() + TASK_TIMEOUT_MS / 2 < t->deadline_ms;
+         i++) {
+        if (copies.items[i].revision <= x.kept.first_revision) {
+            expire_copy(&x, &copies.items[i]);
+        }
+    }
+    text_fini(&x.old_nodes);
+    return true;
+}

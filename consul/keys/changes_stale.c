@@ -1,0 +1,51 @@
+#include "consul/keys/changes_stale.h"
+
+#include "base/clock.h"
+#include "consul/store/records.h"
+#include "consul/store/store.h"
+#include "consul/task/task.h"
+
+enum { CONSISTENT_MS = 1000 /* the time for the first attempt */ };
+
+/* Returns whether the attempt has decided the read. Otherwise the task is as it was before. */
+static bool try_consistent(struct task *t, void *data, struct changes_view *view,
+                           changes_read_cb read)
+{
+    const char *content_type = t->content_type;
+    const struct task_block *mark = t->blocks;
+    const uint64_t deadline_ms = t->deadline_ms;
+
+    t->deadline_ms = clock_now_ms() + CONSISTENT_MS;
+    if (read(t, data, view) || t->status != 500) {
+        task_extend(t);
+        return true;
+    }
+    task_rewind(t, mark);
+    text_clear(&t->out);
+    t->failed = false;
+    t->status = 200;
+    t->content_type = content_type;
+
+    /* A request that the read has shared may have used up all its time. */
+    t->deadline_ms = deadline_ms;
+    if (clock_now_ms() + CONSISTENT_MS > deadline_ms) {
+        task_extend(t);
+    }
+    return false;
+}
+
+bool changes_stale_read(struct task *t, void *data, struct changes_view *view, changes_read_cb read)
+{
+    *view = (struct changes_view){.key = ""};
+    t->is_stale = false;
+    t->stale_ms = 0;
+    if (!t->may_be_stale) {
+        return read(t, data, view);
+    }
+    if (!records_lack_majority(t->store->records) && try_consistent(t, data, view, read)) {
+        return !t->failed;
+    }
+    *view = (struct changes_view){.key = ""};
+    t->is_stale = true;
+    return read(t, data, view);
+}
