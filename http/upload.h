@@ -4,7 +4,8 @@
  *     new --write...--> start --thread--> done --finish--> free
  *
  * The body is written to a file without a name. A separate thread reads the file twice: first to
- * check it, which changes nothing, then to send it through the log in parts (raft_fsm/snapshots/restore.h).
+ * check it, which changes nothing, then to send it through the log in parts
+ * (raft_fsm/snapshots/restore.h).
  * It sends one part at a time, as an ordinary client of the core, so other writes continue.
  *
  * Threads: the HTTP thread, and the restore thread. Memory: 3 MiB while the thread runs. The file

@@ -40,7 +40,7 @@ find_general_stages() { # PATH
 level_files="raft_fsm/feature.* tests/lib/release.py"
 setup_files="quickstart tools/dependencies tools/get-libraft tools/install-deps tests/systems/*"
 lunatic_routes="http/routes.def http/control/* http/watch/* src/modules/* src/roster.*
-    src/core/core_runtimes.* raft_fsm/*control.* raft_fsm/control/modules.* raft_fsm/control/runtimes.*
+    src/core/core_runtimes.* raft_fsm/*control.* raft_fsm/control/*
     http/api/api_@(claims|control|list|locks*|modules|nodes|registry|watch).*"
 declare -A own_files=(
     [lunatic]="*lunatic* tools/build-guests deploy/haproxy/* $lunatic_routes"

@@ -2,11 +2,11 @@
  * core_claims.h - requests that wait for a claim, and claims that expire.
  *
  * The queue for a claim is replicated. A request for a claim that is taken leaves a ticket in the
- * state (raft_fsm/locks/claims.h), and every replica sees there when the ticket is offered the claim. So
- * a request keeps its place when the leader changes, and needs no messages between replicas. If the
- * client is still connected, its replica takes the claim by a command and then answers. When the
- * waiting time is over, the replica withdraws the ticket by a command. The command result says
- * whether the ticket had got the claim before.
+ * state (raft_fsm/locks/claims.h), and every replica sees there when the ticket is offered the
+ * claim. So a request keeps its place when the leader changes, and needs no messages between
+ * replicas. If the client is still connected, its replica takes the claim by a command and then
+ * answers. When the waiting time is over, the replica withdraws the ticket by a command. The
+ * command result says whether the ticket had got the claim before.
  *
  * The leader opens an offer to all waiting tickets if no replica takes it. It ends expired claims,
  * and tickets that were not withdrawn in time, by commands that name the ticket. It measures the

@@ -1,8 +1,9 @@
 /*
  * core_locks.h - requests that read locks or wait for them, and the leader's timers of locks.
  *
- * The state machine grants locks by itself (raft_fsm/registry/registry_locks.h). The core only tells it what
- * it cannot know: that time has passed, and whether the client of a node is connected.
+ * The state machine grants locks by itself (raft_fsm/registry/registry_locks.h). The core only
+ * tells it what it cannot know: that time has passed, and whether the client of a node is
+ * connected.
  *
  * Invariants
  *   1. In each term, the leader lets a lingering session last its whole ttl before it ends it. If

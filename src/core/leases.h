@@ -1,10 +1,10 @@
 /*
  * leases.h - heartbeats of nodes, and the end of leases without heartbeats.
  *
- * Which nodes have a lease is replicated (raft_fsm/state/nodes.h). How long a lease still lasts is known
- * only to the leader, which measures it with its own monotonic clock. Heartbeats are sent to the
- * leader as frames and are not written to the log. When a lease has expired, the leader proposes a
- * command that ends it, with the revision of that lease as a condition.
+ * Which nodes have a lease is replicated (raft_fsm/state/nodes.h). How long a lease still lasts is
+ * known only to the leader, which measures it with its own monotonic clock. Heartbeats are sent to
+ * the leader as frames and are not written to the log. When a lease has expired, the leader
+ * proposes a command that ends it, with the revision of that lease as a condition.
  *
  * Invariants
  *   1. A replica answers a heartbeat with ERR_OK only if it was confirmed as leader after the

@@ -1,9 +1,9 @@
 /*
  * Stores the identity of the cluster in the data directory.
  *
- * The identity is created in the log (raft_fsm/state/origin.h). A replica that joins a running cluster
- * with an empty directory gets the identity from the other replicas, and stores it before its
- * first log entry. So if it is interrupted while it catches up, the others still accept it.
+ * The identity is created in the log (raft_fsm/state/origin.h). A replica that joins a running
+ * cluster with an empty directory gets the identity from the other replicas, and stores it before
+ * its first log entry. So if it is interrupted while it catches up, the others still accept it.
  */
 #include <string.h>
 

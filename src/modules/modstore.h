@@ -2,9 +2,9 @@
  * modstore.h - the modules of lunatic nodes on this replica: files that are copied between the
  * replicas, outside the log.
  *
- * The replicated state lists the modules (raft_fsm/control/modules.h). A thread of its own keeps a file for
- * each of them. It reads from other replicas what is missing or damaged, and carries out the jobs
- * of the HTTP threads:
+ * The replicated state lists the modules (raft_fsm/control/modules.h). A thread of its own keeps a
+ * file for each of them. It reads from other replicas what is missing or damaged, and carries out
+ * the jobs of the HTTP threads:
  *
  *   ADD   hash and sync the file -> a majority of the voters has it on disk -> MODULE_ADD applied
  *   GET   open the file; if it is missing or damaged, first read it from another replica

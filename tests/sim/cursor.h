@@ -1,6 +1,6 @@
 /*
- * cursor.h - access to the history of changes in a replica (raft_fsm/state/history.h) for files that
- * include the history of the simulation (history.h). The two headers use the same names.
+ * cursor.h - access to the history of changes in a replica (raft_fsm/state/history.h) for files
+ * that include the history of the simulation (history.h). The two headers use the same names.
  */
 #ifndef CALLSIGN_TESTS_SIM_CURSOR_H
 #define CALLSIGN_TESTS_SIM_CURSOR_H

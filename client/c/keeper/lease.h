@@ -54,7 +54,8 @@ uint64_t lease_random_id(void);
 bool lease_is_break(uint64_t before, uint64_t revision);
 
 /* Whether a backup was restored between *revision and the revision of `a`, which is then stored in
- * *revision. A restore raises the revision by a billion (RESTORE_REVISIONS in raft_fsm/snapshots/restore.h).
+ * *revision. A restore raises the revision by a billion (RESTORE_REVISIONS in
+ * raft_fsm/snapshots/restore.h).
  * Ordinary writes cannot raise it by half as much, either between two heartbeats or during a
  * restore. */
 bool lease_saw_restore(const struct callsign_answer *a, uint64_t *revision);

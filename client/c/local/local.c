@@ -1,6 +1,6 @@
 /*
- * Local mode uses the registry of a replica (raft_fsm/registry/registry.h), and so its rules. Each call
- * becomes a command, and the verdict of the registry becomes the response.
+ * Local mode uses the registry of a replica (raft_fsm/registry/registry.h), and so its rules. Each
+ * call becomes a command, and the verdict of the registry becomes the response.
  */
 #include "client/c/local/local.h"
 
