@@ -10,6 +10,7 @@ find_python=${BASH_SOURCE[0]%/*}/find-python
 low_priority=(nice -n 19 sh -c 'echo 15 2>/dev/null >/proc/self/autogroup; exec "$@"' sh)
 
 wrapper=()
+postponed=() # the stages that the caller has left for a later run
 declare -A once_status=() background_pids=()
 
 reset_totals() {
@@ -211,7 +212,10 @@ step_pytest() { # NAME WHAT BUILD-DIRECTORY ARGUMENT...
 
 # Prints the totals, and exits with 1 if a step has failed.
 end_steps() {
-    local name
+    local name ending=
+    if [ "${#postponed[@]}" -ne 0 ]; then
+        ending="; POSTPONED and still due: ${postponed[*]}"
+    fi
     for name in "${!background_pids[@]}"; do
         once "$name"
     done
@@ -222,10 +226,13 @@ end_steps() {
             grep -E '^ *((FAIL|ERROR|XPASS): |(FAILED|ERROR) tests/|E  )' "$logs/$name.log" |
                 sed 's/^ *//' | awk '!seen[$0]++' | tail -n $((log_tail_lines / 2)) | indent
         done
-        echo "== check FAILED in: ${failed_steps[*]}; logs: $logs"
+        echo "== check FAILED in: ${failed_steps[*]}; logs: $logs$ending"
         exit 1
     elif [ "$unexpected_skips" -ne 0 ]; then
-        echo "== check passed, but is incomplete: CI does not accept $unexpected_skips of the skips"
+        echo "== check passed, but is incomplete:" \
+            "CI does not accept $unexpected_skips of the skips$ending"
+    elif [ -n "$ending" ]; then
+        echo "== check passed, but is incomplete$ending"
     else
         echo "== check passed"
     fi
