@@ -1,3 +1,5 @@
+/* Checks the options, starts the modules of the gateway, and stops them after a signal.
+ * docs/internals/gateway.md shows how they work together. */
 #include "consul/gateway.h"
 
 #include <arpa/inet.h>
@@ -137,7 +139,7 @@ static void tick_until_stopped(struct front_server *front, const sigset_t *signa
     log_event(LOG_INFO, "stopping", "signal=%d", number);
 }
 
-/* Serves until SIGTERM or SIGINT, and closes the front. */
+/* Serves until SIGTERM or SIGINT, and closes the HTTP server. */
 static void serve_clients(struct task *t, struct front_server *front, struct consul_config *config,
                           struct upkeep *upkeep)
 {
@@ -188,7 +190,8 @@ static void run_parts(struct task *t, struct front_server *front, struct consul_
 
     serve_clients(t, front, config, upkeep);
 
-    /* The sessions of clients stay: their holders may still work. */
+    /* The sessions of clients are not destroyed, because those clients may still use their
+     * locks. */
     callsign_cancel(store->client);
     upkeep_stop(upkeep);
     changes_stop(store->changes);

@@ -8,14 +8,14 @@
 
 #include "client/callsign.h"
 
-enum { GATEWAY_TIMEOUT_MS = 3500 }; /* the timeout that the handle must have */
+enum { GATEWAY_TIMEOUT_MS = 3500 }; /* the timeout that `client` must have */
 
 struct consul_config;
 
 /* Keeps SIGHUP pending until the gateway serves. Call it early, in the main thread. */
 void gateway_defer_reloads(void);
 
-/* The handle's `on_trouble`: logs that the watch of the cluster fails, or works again. */
+/* The `on_trouble` of `client`: logs that the watch of the cluster fails, or works again. */
 void gateway_on_trouble(void *data, const struct callsign_trouble *trouble);
 
 /* Serves until SIGTERM or SIGINT, and returns DONE. If it cannot start, prints the reason and

@@ -1,3 +1,6 @@
+/* The thread that writes this gateway's services to the catalog. A "round" reads the stored
+ * entries, and writes the difference. A "rival" is the session of an earlier gateway with the same
+ * node name that may still run. */
 #include "consul/agent/service_publisher.h"
 
 #include <stdlib.h>
@@ -29,12 +32,12 @@ struct service_publisher {
     void *data;
     pthread_t thread;
     atomic_bool is_dormant;   /* the node is not published yet */
-    atomic_bool is_requested; /* a client asks for it */
+    atomic_bool is_requested; /* a client reads nodes, so this one must be published */
 
     /* These belong to the thread. */
     struct session session;      /* its id is "" if there is none */
     bool may_have_leftovers;     /* entries of an earlier gateway with this node name */
-    char rival[SESSION_ID_SIZE]; /* holds such entries, and still appears to be renewed; "": none */
+    char rival[SESSION_ID_SIZE]; /* its ID, while it holds such entries; "": there is none */
     uint64_t rival_since_ms;
     uint64_t verified_revision; /* the last round has read this one; 0: there was none */
     uint64_t verified_ms;
@@ -43,7 +46,7 @@ struct service_publisher {
     pthread_mutex_t mutex; /* for the members below */
     pthread_cond_t changed;
     uint64_t reported; /* counts changes */
-    uint64_t covered;  /* its value at the start of the last finished round */
+    uint64_t covered;  /* `reported` when the last finished publication began */
     bool needs_round;
     struct pair update; /* the only change that waits; its key is NULL if there is none */
     struct task update_memory;
@@ -158,7 +161,8 @@ static void remove_leftovers(struct service_publisher *p, struct task *t,
     p->may_have_leftovers = !catalog_store_remove(t, leftovers);
 }
 
-/* A failure here must not keep the gateway from publishing. The next round tries again. */
+/* Removes the entries of an earlier gateway of this node once it has stopped. A failure here must
+ * not keep this gateway from publishing; the next round tries again. */
 static void follow_predecessor(struct service_publisher *p, const struct pair_list *wanted)
 {
     struct task t;

@@ -28,7 +28,7 @@ struct service_publisher *service_publisher_start(struct store *store, void *dat
 /* Withdraws the entries if the cluster is available, and frees the publisher. NULL-safe. */
 void service_publisher_stop(struct service_publisher *p);
 
-/* Reports a change. */
+/* Reports that the services or their checks have changed, which starts a round. */
 void service_publisher_wake(struct service_publisher *p);
 
 /* Reports that only the statuses in this entry have changed, and copies it. Calls of this function

@@ -1,3 +1,5 @@
+/* The routes below /v1/agent/ for services and checks, and the timer of the checks. A route changes
+ * a "draft", a copy of the table of services, which replaces the table once it is saved. */
 #include "consul/agent/services.h"
 
 #include <stdlib.h>

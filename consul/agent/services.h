@@ -5,7 +5,7 @@
  *   1. A registration or its removal takes effect only after it is in the services file.
  *   2. No route of the agent needs the cluster.
  *
- * Threads: two, and one for each running probe. The routes are thread-safe.
+ * Threads: two, and one for each running HTTP or TCP check. The routes are thread-safe.
  * Memory: a table within the limits of service_table.h, and a second one during a change.
  */
 #ifndef CALLSIGN_CONSUL_SERVICES_H

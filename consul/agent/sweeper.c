@@ -14,7 +14,8 @@ enum {
     PAUSE_MAX_MS = 10000,
 };
 
-/* An empty cluster gets no sweeper, whose name would make it refuse a restore. */
+/* Tries to become the one gateway that sweeps. An empty cluster gets no sweeper, whose name would
+ * make it refuse a restore. */
 static bool take_office(struct sweeper *s, struct task *t)
 {
     struct plan_batch plan = {.task = t};

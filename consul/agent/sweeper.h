@@ -1,5 +1,5 @@
 /*
- * sweeper.h - decides when this gateway looks for leftovers (litter.h, catalog_expiry.h).
+ * sweeper.h - decides when this gateway cleans up after ended sessions and dead gateways.
  *
  * The gateway that has the name SWEEPER_NAME does that for all. Two sweepers would only cost time.
  *
@@ -14,7 +14,7 @@
 
 enum {
     SWEEPER_TICK_MS = 5000,
-    SWEEPER_AGE_TICKS = 5, /* an empty note keeps its quota for the next holder this long */
+    SWEEPER_AGE_TICKS = 5, /* a deleted lock reserves quota for the next holder this long */
 };
 
 struct sweeper {

@@ -1,7 +1,7 @@
 /*
- * upkeep.h - the gateway's periodic jobs: it renews the sessions of its node that have no TTL,
- * discards the uploads of dead gateways, settles the keys of ended sessions, and notices an outage
- * for the blocked reads and for the operator.
+ * upkeep.h - the gateway's periodic jobs. It renews the sessions of its node that have no TTL,
+ * discards unfinished uploads of large values, cleans up after ended sessions and dead gateways,
+ * and notices an outage for the blocked reads and for the operator.
  *
  * Threads: any, and one for each job, so that none delays another. Memory: 40 KiB.
  */

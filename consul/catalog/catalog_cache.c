@@ -1,3 +1,5 @@
+/* A "slot" has the parsed entries of one prefix, which its blocked reads share. To "patch" it is to
+ * replace only the entries whose checks have changed. */
 #include "consul/catalog/catalog_cache.h"
 
 #include <stdlib.h>
@@ -31,7 +33,7 @@ struct catalog_slot {
     unsigned users;
     uint64_t used_ms;
 
-    /* These need the turn for the prefix. */
+    /* These need store_lock_key() for the prefix. */
     struct task memory;         /* of `state`; `out` has the last response */
     struct catalog_state state; /* its revision is 0 if there is none */
     uint64_t epoch;             /* changes_epoch() before it was read */
@@ -87,7 +89,7 @@ static bool load_state(struct task *t, const char *prefix, struct catalog_state 
     return true;
 }
 
-/* --- One slot: these functions need the turn for its prefix ---------------------- */
+/* --- One slot: these functions need store_lock_key() for its prefix ------------- */
 
 static bool patch_entry(struct catalog_slot *s, const struct records_item *value)
 {

@@ -21,8 +21,8 @@ enum {
 
 struct catalog_expiry {
     struct task *task;
-    struct records_list live;  /* without bytes; includes the notes */
-    struct records_list kept;  /* without bytes */
+    struct records_list live;  /* the keys of the live entries, and of their metadata */
+    struct records_list kept;  /* the keys of their copies, which outlast a gateway */
     struct text_buf old_nodes; /* the names of the gateways of 0.6.0, separated by spaces */
     bool is_quota_short;
 };
@@ -44,7 +44,7 @@ static uint64_t number_after(const struct text_buf *text, const char *label)
     return found != NULL ? strtoull(found + strlen(label), NULL, 10) : 0;
 }
 
-/* Returns false if that is unknown. */
+/* Whether the values take more than QUOTA_PERCENT_MAX of their quota; false if that is unknown. */
 static bool is_quota_short(struct task *t)
 {
     struct callsign_answer answer;
@@ -63,8 +63,8 @@ static bool is_quota_short(struct task *t)
     return answer.result == CALLSIGN_DONE && quota != 0 && used > quota / 100 * QUOTA_PERCENT_MAX;
 }
 
-/* Finds the nodes that have written an entry without its copy. The copies were listed first, so
- * later writes show nothing. */
+/* Finds the nodes that have written an entry without its copy, as release 0.6.0 does. Entries that
+ * are newer than the list of the copies prove nothing, and are skipped. */
 static void find_old_nodes(struct catalog_expiry *x)
 {
     for (size_t i = 0; i < x->live.count; i++) {

@@ -1,3 +1,5 @@
+/* An entry of the catalog is stored as a live value, a note (a value that names the session of its
+ * gateway), a name that this session owns, and a kept copy, which outlasts the session. */
 #include "consul/catalog/catalog_store.h"
 
 #include <string.h>

@@ -1,5 +1,8 @@
 /*
- * catalog_store.h - reads and writes the entries of the catalog together with their kept copies.
+ * catalog_store.h - reads and writes the entries of the catalog.
+ *
+ * A live entry is a key that its gateway's session holds; its "note" is the value that names this
+ * session. Its "kept copy" outlasts the session, and then stands for the dead instance or node.
  *
  * Invariants
  *   1. A live entry and its copy are written in one batch, which requires a live session.

@@ -41,7 +41,7 @@ enum {
 struct front_request {
     struct task task;
     bool has_head;
-    bool is_trusted; /* it has passed the guards; a probe skips them */
+    bool is_trusted; /* Host, Origin and secret were accepted; never for /livez and /readyz */
     struct text_buf body;
     size_t received;
 };
@@ -178,7 +178,8 @@ static void run_handler(const struct front_server *f, struct front_request *r,
     }
 }
 
-/* A probe needs no secret, so it causes no request to the replicas, and reveals no details. */
+/* /livez and /readyz need no secret, so they cause no request to the replicas, and reveal no
+ * details. */
 static void answer_probe(struct task *t)
 {
     if (strcmp(t->path, "/readyz") == 0 && !t->store->is_ready) {

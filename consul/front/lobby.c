@@ -39,8 +39,9 @@ static void cut_oldest(struct lobby *l, const char *why)
     monitor_note(MONITOR_CONNECTION_CUT, "why=%s", LOG_Q(why));
 }
 
-/* The last eighth is for new connections, while the threads of those that were cut exit. A few may
- * always wait, or good clients that connect at the same time would cut each other. */
+/* The last eighth of the limit is for new connections, while the threads of those that were cut
+ * exit. A few connections may always wait for their request, or good clients that connect at the
+ * same time would cut each other. */
 static bool is_crowded(const struct lobby *l)
 {
     return l->connections > l->connections_max / 8 * 7 &&

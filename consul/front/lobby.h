@@ -1,9 +1,9 @@
 /*
  * lobby.h - keeps slow and unauthenticated clients from taking all connections.
  *
- * A connection waits in the lobby from its start, and from the first line of each later request,
- * until a request has arrived completely and has passed the guards. Only connections that wait are
- * cut, the oldest first.
+ * The lobby is a list of the connections that may be cut, the oldest first. A connection waits
+ * there from its start, and from the first line of each later request, until a request has arrived
+ * completely with an acceptable Host, Origin and secret.
  *
  * Threads: any. Memory: a few bytes for each connection.
  */

@@ -1,5 +1,5 @@
 /*
- * routes.h - finds the handler of a request. The routes for services are in services.h.
+ * routes.h - finds the handler of a request. services.h and catalog.h have further routes.
  *
  * Threads: any. Memory: that of the task.
  */

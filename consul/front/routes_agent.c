@@ -1,3 +1,4 @@
+/* The routes with which clients examine their agent: /v1/status/ and /v1/agent/self. */
 #include "consul/catalog/catalog.h"
 #include "consul/config.h"
 #include "consul/front/routes.h"

@@ -1,3 +1,4 @@
+/* The routes /v1/kv/ and /v1/txn. */
 #include <string.h>
 #include <sys/param.h>
 
@@ -5,7 +6,8 @@
 #include "consul/keys/keys.h"
 #include "consul/keys/txn.h"
 
-/* A read can block on only one spelling of a key, so it returns this often to look at the other. */
+/* A read of "a//b" also considers "a/b". It can block on only one of these spellings, so it returns
+ * this often to look at the other. */
 enum { OTHER_SPELLING_MS = 2000 };
 
 static bool has_switch(const struct task *t, const char *name)
@@ -22,7 +24,7 @@ static const char *key_of_path(const struct task *t)
     return key + strspn(key, "/");
 }
 
-/* Does not block, and is stale if the request allows that. */
+/* Whether the key or prefix exists. The read does not block, and may be stale if the request is. */
 static bool has_keys(struct task *t, const char *key, enum keys_scope scope)
 {
     const uint64_t after = t->after;

@@ -1,3 +1,4 @@
+/* The routes below /v1/session/. A "kept" session has no TTL, so the gateway renews it. */
 #include <string.h>
 #include <sys/param.h>
 

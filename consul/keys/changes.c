@@ -1,3 +1,5 @@
+/* Blocking reads. One thread watches the environment, appends each change to a log in memory, and
+ * wakes the waiting reads that it concerns. Each of them then reads again. */
 #include "consul/keys/changes.h"
 
 #include <poll.h>
@@ -35,7 +37,7 @@ struct changes_entry {
     uint64_t revision;
     char *key;        /* NULL: all names of the node */
     uint64_t node_id; /* the node that has lost the name; 0: the key itself has changed */
-    bool is_rewrite;  /* the value was set; a change of its note has an entry of its own */
+    bool is_rewrite;  /* the key's own value was set, as opposed to its metadata */
 };
 
 struct changes_waiter {
@@ -45,7 +47,7 @@ struct changes_waiter {
     uint64_t after;
     int wake_fd;
     enum changes_outcome outcome;
-    uint64_t reached; /* that of the watch, at the end of the wait */
+    uint64_t reached; /* the revision of the watch at the end of the wait */
 };
 
 /* What a blocking read knows between its waits. */
@@ -55,7 +57,7 @@ struct changes_reader {
     enum changes_outcome outcome; /* of the last wait */
     uint64_t fingerprint;         /* of the result before that wait */
     bool is_current;              /* that result was the same at the client's index */
-    bool is_paced;                /* it may not have been, so the response is only delayed */
+    bool is_paced;                /* that is unknown, so it responds after a short delay */
 };
 
 struct changes {
@@ -72,7 +74,7 @@ struct changes {
     struct list waiters;
     unsigned waiters_count;
     uint64_t used_ms;
-    uint64_t floor;
+    uint64_t floor;   /* the log begins after this revision */
     uint64_t reached; /* the watch has reported all changes up to this revision */
     uint64_t logged;  /* entries since the watch began */
     struct changes_entry log[LOG_SIZE];
@@ -157,8 +159,9 @@ static void log_entry(struct changes *c, struct changes_entry entry)
     }
 }
 
-/* A change of a note counts as one of its key. So does the removal of the kept copy of
- * an entry of the catalog. Parts, and writes of such copies, change nothing that clients see. */
+/* Logs a change under the key that clients read. That includes a change of the key's note (the
+ * value with its flags and holder), and the removal of the copy that outlasts an entry of the
+ * catalog. Writes of such copies, and pieces of large values, change nothing that clients see. */
 static void log_key(struct changes *c, const struct callsign_event *e, uint64_t node_id)
 {
     const char *key = e->entry.name;
@@ -235,7 +238,8 @@ static bool on_change(void *data, const struct callsign_event *event)
     struct changes *c = data;
     bool is_needed;
 
-    /* The whole environment would follow. It is cheaper if the waiters read again. */
+    /* After a reset, the watch sends the whole environment. It is cheaper if the waiters read
+     * again. */
     if (event->kind == CALLSIGN_EVENT_RESET) {
         return false;
     }
@@ -535,7 +539,8 @@ static uint64_t index_of_view(struct task *t, const struct changes_view *view)
     return indexes_assign(t->store->changes->indexes, &result, t->after);
 }
 
-/* Finds out what it can about the client's index, after a read that has shown no change. */
+/* After a read that has shown no change, decides whether the client's index stands for this result.
+ * If that cannot be known, shortens the wait. */
 static void judge_index(struct task *t, struct changes_reader *r, const struct changes_view *view)
 {
     const struct indexes_result result = result_of_view(t, view);

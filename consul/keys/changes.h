@@ -5,8 +5,8 @@
  * block. Its latest changes are kept in a log, which reveals the deletions since an unknown index,
  * and all changes between a read and its wait.
  *
- * Invariant: each change after the revision `floor` is in the log, or the watch will still report
- * it. A wait that begins before `floor` ends immediately.
+ * Invariant: each change after the start of the log is in it, or the watch will still report
+ * it. A wait for changes since an earlier revision ends immediately.
  *
  * Threads: any, and one for the watch. Memory: 8192 keys; a descriptor for each blocked read.
  */
@@ -26,18 +26,18 @@ struct changes_view {
     const char *key; /* a key, or the name of a session; it must outlive the read's memory */
     bool is_prefix;
     const char *separator; /* the read has only one key of each folder; NULL: it has all */
-    uint64_t fingerprint;  /* of what was found (indexes.h) */
+    uint64_t fingerprint;  /* a hash of what was found, from indexes_mix() */
     uint64_t revision;     /* of the read */
     uint64_t modified;     /* the highest index of what was found; 0: nothing was found */
     uint64_t *nodes;       /* those of the sessions on which the result depends */
     size_t nodes_count;
     bool any_node;         /* it depends on all sessions */
-    bool ignores_rewrites; /* it does not depend on values that are set without their note */
-    const char
-        *query; /* tells reads of one key apart, if their results differ; NULL: they do not */
+    bool ignores_rewrites; /* it does not depend on rewrites (see below) */
+    const char *query;     /* tells apart reads of one key with different results; or NULL */
 };
 
-/* The keys whose value was set without its note, up to a revision. Each appears once. */
+/* The keys that were rewritten, up to a revision; each appears once. A rewrite sets the bytes of a
+ * key, but not the second value that has its flags and holder. */
 struct changes_rewrites {
     const char **keys;
     size_t count;

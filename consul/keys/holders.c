@@ -1,3 +1,5 @@
+/* Finds "orphans": keys whose note, the value with their flags and holder, shows a session that no
+ * longer holds them. Releases or deletes ("settles") them, and restores lost notes. */
 #include "consul/keys/holders.h"
 
 #include <string.h>
@@ -10,7 +12,7 @@
 
 enum { LIMITING_MS = 1000 };
 
-/* Without the name of the key, the session does not exclude callsign's own locks. */
+/* A live session must also have the key's name, or it would not exclude callsign's own locks. */
 static bool is_orphan(struct task *t, const struct pair *p, const struct records_list *names)
 {
     const struct records_item *session = records_find(names, session_name(t, p->session));
@@ -82,8 +84,9 @@ static size_t plan_settlements(struct plan_batch *plan, struct pair_selection s)
     return s.count;
 }
 
-/* This is only a precaution against an election, so it never fails the task, and stops after
- * LIMITING_MS. A client that tries to acquire the key does the same. */
+/* Shortens the leases that carry the lock delays, which a new leader would restart in full. This is
+ * only a precaution, so it never fails the task, and stops after LIMITING_MS. A client that tries
+ * to acquire the key does the same. */
 static void limit_delays(const struct task *t, struct pair_selection settled)
 {
     const char *previous = "";

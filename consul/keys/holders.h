@@ -1,8 +1,10 @@
 /*
- * holders.h - keeps the holder in the note of a key equal to the owner of its name.
+ * holders.h - keeps the two records of a lock in agreement.
  *
- * An orphan is a key whose note shows a session that has ended, or has lost the name. To settle it
- * is to release or delete it, as the behaviour of that session says.
+ * The lock itself is a name that equals the key, and ends with a lease. Clients see the holder in
+ * the key's note, a value that does not expire. An "orphan" is a key whose note shows a session
+ * that has ended, or has lost the name. To "settle" it is to release or delete it, as the Behavior
+ * of that session says.
  *
  * Threads: any. Memory: that of the task.
  */

@@ -17,7 +17,8 @@ enum {
     PROMPT_RESPONSES = 2,
 };
 
-/* Its key has a query, and either an index of a client or 0 for the latest result. */
+/* What is known about a result. It is cached under its query, together with either an index that a
+ * client has sent, or 0 for the latest result. */
 struct indexes_entry {
     uint64_t fingerprint;
     bool is_confirmed;

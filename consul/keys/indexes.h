@@ -3,7 +3,7 @@
  *
  * The replicas keep no trace of a deleted key, so the highest index in a list does not reveal all
  * changes. The index of a list is the revision at which the gateway first saw it, and stays while
- * its fingerprint is the same.
+ * its fingerprint, a hash of its contents, is the same.
  *
  * Invariant: an index is current only if it stands for the present result. What is forgotten is
  * unknown, which costs a client one early response.

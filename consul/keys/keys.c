@@ -24,7 +24,7 @@ static bool refresh_list(struct task *t, struct pair_list *list, bool with_bytes
     if (!keys_settle(t, orphans)) {
         return false;
     }
-    /* The result must be from one revision, which includes the settlement. */
+    /* The result must be from one revision, at which the keys of ended sessions are free. */
     if (orphans.count > 0 && !t->is_stale) {
         list->revision = UINT64_MAX;
         (void)keys_look_up(t, all, &list->revision);

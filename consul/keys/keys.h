@@ -1,8 +1,8 @@
 /*
- * keys.h - linearizable reads of Consul's keys.
+ * keys.h - reads of Consul's keys. They are linearizable unless the task has `is_stale`.
  *
- * A read first releases or deletes the keys whose session has ended, or has lost their name. A tree
- * is read in pages; each pair is from one revision.
+ * A read first releases or deletes the keys whose session has ended, or has lost the name that
+ * locks them. A prefix is read in pages; each key is from one revision.
  *
  * Threads: any. Memory: that of the task.
  */
@@ -24,7 +24,7 @@ enum keys_scope {
  * t->wait_ms. */
 bool keys_get(struct task *t, const char *key, enum keys_scope scope, struct pair_list *ret_list);
 
-/* The same for an outline, which may have only one key of each folder. `separator` may be NULL. */
+/* The same with KEYS_OUTLINE. With a `separator`, the list may have only one key of each folder. */
 bool keys_get_folder(struct task *t, const char *prefix, const char *separator,
                      struct pair_list *ret_list);
 

@@ -1,3 +1,6 @@
+/* Reads given keys, each from its value, its note (a value with its flags and holder) and its parts
+ * (the pieces of large bytes). An "orphan" is a key whose note shows a session that no longer holds
+ * it; to "settle" it is to release or delete it. */
 #include <string.h>
 #include <sys/param.h>
 

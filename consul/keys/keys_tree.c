@@ -1,3 +1,5 @@
+/* Reads a tree: all keys with a prefix. The replicas list its records in pages. The records of a
+ * key are its value, its note (flags and holder) and its parts (the pieces of large bytes). */
 #include <stdlib.h>
 #include <string.h>
 
@@ -178,8 +180,9 @@ static void describe_storage(struct task *t, const struct records_list *records,
     }
 }
 
-/* Only a new scan keeps a tree atomic after its orphans are settled. The last one needs no check:
- * each holder in it was live during this request. A larger tree is mended key by key. */
+/* Reads the tree, and releases or deletes ("settles") the keys of ended sessions ("orphans"). Only
+ * a new scan is atomic after that. The last scan needs no check: each holder in it was live during
+ * this request. In a tree of several pages, only the settled keys are read again. */
 static bool read_settled_tree(struct task *t, const struct keys_query *q)
 {
     const struct task_block *mark = t->blocks;
@@ -242,7 +245,7 @@ bool keys_read_tree(struct task *t, const struct keys_query *q)
     if (!read_settled_tree(t, q)) {
         return false;
     }
-    /* The first record of a folder may be a leftover, or a part of an unfinished upload. */
+    /* The first record of a folder may belong to a deleted key, or to an unfinished upload. */
     for (size_t i = 0; i < q->list->count; i++) {
         struct pair *p = &q->list->items[i];
         const size_t len = measure_folder(q, p->key);

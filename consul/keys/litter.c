@@ -1,3 +1,5 @@
+/* One sweep over the notes (values with a key's flags and holder) and parts (pieces of large
+ * values). It removes those that no key uses, and frees the keys of ended sessions. */
 #include "consul/keys/litter.h"
 
 #include <string.h>
@@ -21,8 +23,8 @@ static bool belongs_to(const char *stored, const char *key)
     return strcspn(stored, PAIR_NOTE) == len && strncmp(stored, key, len) == 0;
 }
 
-/* Returns the pair of each pending record, or NULL for foreign ones. Selects those whose notes may
- * show litter. */
+/* Returns the pair of each pending record, or NULL for foreign ones. Selects the pairs whose notes
+ * must be read: they may have a holder or parts, or their key is gone. */
 static struct pair **assemble_pending(struct litter_sweep *s, struct pair_selection *suspects)
 {
     struct task *t = s->task;
@@ -91,7 +93,8 @@ static void remove_hidden_parts(struct task *t, const struct pair *p)
     (void)plan_send(&plan);
 }
 
-/* During a lock delay, the name is taken, and the note still keeps quota for the next holder. */
+/* Removes the notes of deleted keys. During a lock delay, which the key's name shows, the note
+ * stays, because it reserves quota for the next holder. */
 static void remove_notes(struct task *t, struct pair_selection absent)
 {
     const char **names = task_alloc(t, absent.count * sizeof(*names));

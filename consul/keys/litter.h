@@ -1,8 +1,9 @@
 /*
- * litter.h - settles the keys of ended sessions, and removes notes and parts that belong to no key.
+ * litter.h - releases or deletes the keys of ended sessions, and removes litter.
  *
- * It lists only the keys that have a note or a part, and reads only notes. Each change is a batch
- * that checks what was read.
+ * Litter is a note (the value with a key's flags and holder) or a part (a piece of a large value)
+ * that belongs to no key any more. A sweep lists only the keys that have a note or a part, and
+ * reads only notes. Each change is a batch that checks what was read.
  *
  * Threads: any. Memory: that of the task, for about a thousand keys at a time.
  */

@@ -1,3 +1,5 @@
+/* Writes, reads and removes the parts of large values. An upload is one set of parts. Its marker is
+ * a hidden value that exists until the upload is committed or discarded. */
 #include "consul/keys/parts.h"
 
 #include <inttypes.h>
@@ -34,7 +36,7 @@ static bool send_step(struct plan_batch *plan)
     return true;
 }
 
-/* A follower would send all bytes once more. */
+/* Makes the client find the leader, because a follower would have to forward all the bytes. */
 static void turn_to_leader(struct task *t)
 {
     struct callsign_cluster *cluster = task_alloc(t, sizeof(*cluster));

@@ -1,8 +1,8 @@
 /*
- * parts.h - bytes that do not fit in one value.
+ * parts.h - splits bytes that do not fit in one value into several values, the "parts".
  *
  * An upload first sets a marker, a hidden value that names the key, and then writes the parts.
- * Readers see them only when the key's note names the upload.
+ * Readers see them only when the key's note, the value with its metadata, names the upload.
  *
  * Invariant: each part belongs to a marker or to a note. Each batch that writes, commits or
  * discards the parts of an upload requires its marker, and the last two remove it. So any gateway

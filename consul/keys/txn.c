@@ -1,3 +1,5 @@
+/* Repeats the attempts at a transaction until one decides it. The first attempt "guesses" the state
+ * of the keys from the cache; the others read it. */
 #include "consul/keys/txn.h"
 
 #include <stdlib.h>
@@ -12,7 +14,7 @@
 #include "consul/task/task.h"
 
 enum {
-    ATTEMPTS_MIN = 5,      /* an optional transaction gets no more */
+    ATTEMPTS_MIN = 5,      /* a transaction with `is_optional` gives up after these */
     LAST_ATTEMPT_MS = 250, /* with less time, the outcome of a further one may stay unknown */
 };
 
@@ -181,7 +183,8 @@ static void merge_keys(struct txn_attempt *a)
     a->count = kept;
 }
 
-/* A holder must be able to release a key whose note was lost. Returns whether to try again. */
+/* A holder must be able to release a key even if another client has removed the value that records
+ * the holder. Returns whether to try again. */
 static bool repair_unlocks(struct txn_attempt *a)
 {
     for (size_t i = 0; i < a->txn->count; i++) {
@@ -248,8 +251,9 @@ static void try_until_decided(struct task *t, struct txn *txn, struct parts_uplo
     }
 }
 
-/* Returns the key whose writers take turns, or NULL. After a conflict, the other verbs are usually
- * refused, and do not try again. */
+/* Returns the key for which this transaction queues behind the gateway's other writers, or NULL.
+ * Only set and delete queue: after a conflict, the other verbs are usually refused, and do not try
+ * again. */
 static const char *find_contended_key(const struct txn *txn)
 {
     for (size_t i = 0; i < txn->count; i++) {

@@ -2,11 +2,12 @@
  * txn.h - Consul's transactions on keys. Each write of a client is one.
  *
  * A transaction reads its keys, decides, and sends one batch that checks all that it has read. It
- * starts again after a conflict. The first attempt guesses the state of the keys instead of reading
- * it, and counts only if the replicas accept its batch.
+ * starts again after a conflict. The first attempt saves the read: it guesses that each key is as
+ * in the cache, or else absent, and counts only if the replicas accept its batch.
  *
- * A tree is checked and removed as a whole. The guess for a deleted tree is that it has no notes
- * and no parts; then it is not read, and other writers cause no conflict.
+ * A tree, which is all keys with a prefix, is checked and removed as a whole. The guess for a
+ * deleted tree is that each key is one plain value; then it is not read, and other writers cause no
+ * conflict.
  *
  * Threads: any. Memory: that of the task.
  */
@@ -59,7 +60,7 @@ struct txn {
     /* Set by txn_run(). */
     bool refused;        /* an operation has an error, and nothing was changed */
     bool abandoned;      /* with is_optional: nothing was changed */
-    bool has_large_tree; /* that was the reason */
+    bool has_large_tree; /* it was abandoned because a tree has too many values */
     struct pair *results;
     size_t results_count;
 };

@@ -1,3 +1,8 @@
+/* Stores the outcome of a transaction in one batch, which requires that its keys are still as they
+ * were read, or "guessed" without a read. Also interprets a refusal of that batch.
+ *
+ * Besides its value, a key may have a note (a value with its flags and holder), parts (the pieces
+ * of large bytes) and, while it is held, a name. */
 #include <string.h>
 
 #include "base/check.h"
@@ -34,7 +39,7 @@ static bool is_blind(const struct txn_attempt *a, const struct txn_key *k)
 /* --- Trees -------------------------------------------------------------------- */
 
 /* Whether the removal of trees must spare notes and parts, together with their keys. The parts of
- * an unfinished upload may only be removed with its marker. */
+ * an unfinished upload may only be removed with the value that marks it as unfinished. */
 static bool keeps_linked(const struct txn_attempt *a)
 {
     for (size_t i = 0; i < a->txn->count; i++) {
@@ -265,7 +270,8 @@ static bool plan_attempt(struct txn_attempt *a, struct plan_batch *plan)
             plan_session(plan, a->txn->ops[i].session);
         }
     }
-    /* These come last, so if a name is taken, the guess was right. */
+    /* The names of the keys come last. So if one is refused as taken, all other conditions were
+     * met, and the refusal is valid even if the keys were guessed. */
     for (size_t i = 0; i < a->count; i++) {
         plan_holder(plan, &a->keys[i]);
     }

@@ -1,9 +1,11 @@
+/* Deletes all keys with a prefix: atomically if possible, and otherwise in steps. */
 #include "consul/keys/keys.h"
 #include "consul/keys/txn.h"
 #include "consul/store/plan.h"
 #include "consul/task/task.h"
 
-/* A step that removes fewer values has reached the end of the tree, or too many notes. */
+/* A step that removes fewer values has reached the end of the tree, or has skipped too many keys
+ * that consist of several values. */
 enum { STEP_VALUES_MIN = CALLSIGN_PREFIX_MAX / 10 };
 
 static struct txn delete_atomically(struct task *t, const char *prefix)
@@ -45,7 +47,7 @@ static size_t delete_some(struct task *t, const struct pair *pairs, size_t count
     while (txn.count < count) {
         const struct pair *p = &pairs[txn.count];
 
-        batch_ops += 2 + p->parts; /* with the value and the note */
+        batch_ops += 2 + p->parts; /* two for the value and its metadata */
         if (pair_is_held(p)) {
             batch_ops += 3; /* its name, and those of the session */
         }

@@ -18,15 +18,15 @@ struct txn_key {
 
 /* What earlier attempts have learned. */
 struct txn_limits {
-    bool is_full;        /* the quota has no space to spare */
-    bool lacks_room;     /* the batch fits only without padded notes and checks of parts */
+    bool is_full;        /* the quota is full, so a lock reserves none for its next holder */
+    bool lacks_room;     /* the batch fits only without optional padding and checks */
     bool lacks_prefixes; /* a replica is too old, so a tree is checked key by key */
 };
 
 struct txn_attempt {
     struct task *task;
     struct txn *txn;
-    bool is_guess;                /* `before` is from the cache */
+    bool is_guess;                /* `before` was not read: it is cached, or assumed absent */
     struct parts_upload *uploads; /* one for each operation; they outlast the attempt */
     struct pair_list *trees;      /* one for each operation; only those of trees are set */
     struct txn_limits *limits;

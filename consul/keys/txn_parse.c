@@ -1,3 +1,4 @@
+/* Parses the body of PUT /v1/txn. */
 #include <string.h>
 
 #include "consul/keys/txn.h"

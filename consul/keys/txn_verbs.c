@@ -1,3 +1,4 @@
+/* Applies the operations of a transaction to its keys in memory, by Consul's rules. */
 #include <inttypes.h>
 #include <string.h>
 
@@ -62,7 +63,8 @@ static void delete_key(struct txn_key *k, struct txn_op *op)
     k->writer = op;
 }
 
-/* Whether another client has removed or overwritten a part, so that equal bytes must be written. */
+/* Whether another client has removed or overwritten a piece of a large value. Then even equal bytes
+ * must be written again. */
 static bool is_torn(struct task *t, struct pair p)
 {
     if (p.parts == 0 || p.value_revision != 0 || p.bytes != NULL) {

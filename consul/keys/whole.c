@@ -1,4 +1,5 @@
-/* Recognizes and reads whole keys. */
+/* Reads keys for `callsign value`. It tells plain values from those that a gateway has added to a
+ * key: its note (flags and holder) and its parts (the pieces of large bytes). */
 #include "consul/keys/whole.h"
 
 #include <stdio.h>
@@ -8,7 +9,7 @@
 #include "consul/keys/parts.h"
 #include "consul/store/cache.h"
 
-enum { WAITING_MAX = CALLSIGN_BATCH_MAX /* values of a list */ };
+enum { WAITING_MAX = CALLSIGN_BATCH_MAX /* listed values that are assembled together */ };
 
 /* Values that were read, and not yet assembled. */
 struct whole_reading {

@@ -1,5 +1,8 @@
 /*
- * whole.h - for `callsign value`: a key together with its note and parts (consul/store/pair.h).
+ * whole.h - for `callsign value`: treats the values that store one of Consul's keys as a whole.
+ *
+ * These are the value itself, a "note" with the flags and the holder, and the "parts" into which
+ * large bytes are split. consul/store/pair.h has the format.
  *
  * Invariants
  *   1. A value counts as a note or part only if a gateway could have written it exactly so. All
@@ -39,7 +42,7 @@ bool whole_fail(struct whole *w, enum callsign_result result, const char *code, 
 /* Whether a gateway could have this key. */
 bool whole_may_have_note(const char *key);
 
-/* Whether it is the marker of an upload, or an entry of the catalog. */
+/* Whether the key is the gateway's own: it marks an unfinished upload, or is in the catalog. */
 bool whole_is_internal(const char *key);
 
 /* The length of the key's folder in w->query; 0: it is in none. */

@@ -1,5 +1,6 @@
-/* Sets and removes whole keys. The first attempt guesses that the key has no note, so a plain value
- * takes one request. */
+/* Sets and removes a key for `callsign value`, together with its note (the value with its flags and
+ * holder) and its parts (the pieces of large bytes). The first attempt assumes that there is no
+ * note, so a plain value takes one request. */
 #include <string.h>
 
 #include "consul/keys/parts.h"
@@ -21,7 +22,7 @@ struct whole_change {
     uint64_t ended_note; /* the revision of a note whose session has ended or lost the name */
 };
 
-/* The texts are those of the replicas. */
+/* These two errors have the same messages as those of the replicas. */
 static bool refuse_existing(struct whole *w)
 {
     return whole_fail(w, CALLSIGN_REFUSED, "value_exists", "the key has a value already");
@@ -83,7 +84,7 @@ static const char *format_new_note(const struct whole_change *c)
     return pair_format_note(&c->w->task, &after);
 }
 
-/* A note that stays keeps its padding, which reserves quota. */
+/* Whether the note need not be written. It then keeps its trailing spaces, which reserve quota. */
 static bool keeps_note(const struct whole_change *c)
 {
     if (!c->sets || !c->before.exists || c->before.parts > 0 || c->uploaded.parts > 0) {

@@ -2,7 +2,7 @@
  * check_probe.h - one run of an HTTP or TCP check.
  *
  * Invariants
- *   1. The guard judges each address that is connected, after the host name was resolved.
+ *   1. It connects only to addresses that check_guard_allows(), after resolving the host name.
  *   2. There are no proxies. Only the status code of a response is kept.
  *   3. The headers of a check do not follow a redirect to another host, or from HTTPS to HTTP.
  *

@@ -20,7 +20,7 @@ bool check_runner_record(struct checkup *c, enum checkup_status status, const ch
     return has_changed;
 }
 
-/* NULL: the check was removed or replaced. */
+/* Returns the check of which `probe` is a run, or NULL if it was removed or replaced. */
 static struct checkup *check_of(const struct service_table *table, const struct check_probe *probe)
 {
     for (size_t i = 0; i < table->checks_count; i++) {

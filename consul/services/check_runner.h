@@ -1,6 +1,8 @@
 /*
  * check_runner.h - expires TTLs, starts the probes that are due, and records their results.
  *
+ * A probe is one run of an HTTP or TCP check.
+ *
  * Threads: one at a time. Memory: at most SERVICE_TABLE_CHECKS_MAX probes.
  */
 #ifndef CALLSIGN_CONSUL_CHECK_RUNNER_H

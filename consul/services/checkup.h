@@ -33,7 +33,7 @@ struct checkup_state {
     uint64_t since_ms;               /* when it got this status */
     uint64_t due_ms;                 /* the TTL expires, or the next probe starts */
     uint64_t valid_until_wall_ms;    /* last update plus TTL, on clock_wall_ms(); 0: no update */
-    const struct check_probe *probe; /* in progress; borrowed */
+    const struct check_probe *probe; /* the HTTP or TCP run in progress; borrowed */
     char output[CHECKUP_OUTPUT_SIZE];
 };
 

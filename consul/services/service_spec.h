@@ -48,7 +48,7 @@ bool service_spec_parse(struct fields f, struct service_spec *ret_service);
 /* Fails with 400, and names `what`, if the text cannot be the name or ID of a service. */
 void service_spec_check_name(struct task *t, const char *what, const char *text);
 
-/* Reads a parameter that can also be "false", unlike the switches of keys. Fails with 400. */
+/* Reads a boolean parameter; without a value, it is true. Fails with 400. */
 bool service_spec_switch(struct task *t, const char *name);
 
 /* Gives the failure of the task another status, and appends `more` to its message. */

@@ -11,7 +11,7 @@
  * The line of a check for maintenance also has "Maintenance":true.
  *
  * Invariants
- *   1. IDs are unique, and the service of each check exists. The node has only maintenance.
+ *   1. IDs are unique, and the service of each check exists. Only the node's maintenance has none.
  *   2. A failed change leaves the table in an unspecified state, so callers change a copy.
  *
  * Threads: no locks and no I/O. Memory: that of the task.

@@ -1,3 +1,5 @@
+/* Creates, renews, ends and lists sessions. A session is a node with a lease. With a lock delay, it
+ * has a second node, the "holder", whose longer lease blocks its keys after its end. */
 #include "consul/sessions/session.h"
 
 #include <inttypes.h>

@@ -1,9 +1,10 @@
 /*
  * session.h - Consul's sessions.
  *
- * A session is a random node with a lease of twice the TTL. It lives while that node has the name
- * SESSION_PREFIX + ID. With a lock delay, a second node holds the names of its keys; that lease is
- * longer by the delay. The ID consists of the two node ids.
+ * A session is a node of callsign with a random id, and a lease of twice the TTL. It lives while
+ * that node has the name SESSION_PREFIX + ID. For each key that it holds, it also registers the key
+ * as a name. With a lock delay, those names belong to a second node, whose lease is longer by the
+ * delay, so the keys stay blocked after the session. The ID consists of the two node ids.
  *
  * Invariants
  *   1. The second lease is longer and renewed first, so it outlasts what a client was promised.
@@ -80,7 +81,7 @@ uint64_t session_ttl_ms(const struct session *s);
 /* Creates the session that `s` describes, and sets its id, node and index. */
 bool session_create(struct task *t, struct session *s);
 
-/* Asks the replicas. */
+/* Reads the session from the replicas. */
 enum session_state session_find(struct task *t, const char *id, struct session *ret_session);
 
 /* The same, but prefers the cache, so a session that has ended may appear as live. */

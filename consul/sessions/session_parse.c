@@ -1,3 +1,4 @@
+/* Parses the request that creates a session, and the ID and TTL of a session. It does no I/O. */
 #include <inttypes.h>
 #include <string.h>
 #include <sys/param.h>

@@ -1,7 +1,8 @@
 /*
  * cache.h - what the gateway has recently seen of keys and sessions.
  *
- * Entries may be outdated or missing. Pairs serve only as guesses, which a batch then checks.
+ * Entries may be outdated or missing. A write uses a cached key only to save a read: the replicas
+ * refuse its batch if the key has changed.
  *
  * Threads: any. Memory: up to 18 MiB. A new entry replaces the oldest of four.
  */
@@ -16,7 +17,7 @@
 
 struct cache;
 
-/* The lifetime of a guess. It is short because a rebuilt cluster uses its revisions again. */
+/* The lifetime of an entry is short because a rebuilt cluster uses its revisions again. */
 enum { CACHE_LIFETIME_MS = 30000 };
 
 /* A cache for objects of one size. An entry lasts for CACHE_LIFETIME_MS. */

@@ -1,3 +1,5 @@
+/* A convoy is the batches of several writers, sent as one. The thread that sends it is its leader,
+ * and the others ride with it. */
 #include "consul/store/convoy.h"
 
 #include <stdlib.h>
@@ -16,7 +18,7 @@ enum {
 
 enum convoy_state {
     CONVOY_WAITING,
-    CONVOY_LEADING, /* it has the place of a sender */
+    CONVOY_LEADING, /* this thread sends, as one of SENDERS_MAX */
     CONVOY_RIDING,  /* another thread sends its batch, and may fail its task */
     CONVOY_ARRIVED,
 };

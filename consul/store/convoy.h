@@ -1,5 +1,6 @@
 /*
- * convoy.h - sends the batches of concurrent writers as one, if many are in progress.
+ * convoy.h - merges the batches of concurrent writers into one, a "convoy", if many are in
+ * progress.
  *
  * A request costs the gateway and the replicas more than its operations do. Each operation sees the
  * effects of those before it, so the result is that of the single batches in some order. If the

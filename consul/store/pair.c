@@ -1,3 +1,5 @@
+/* Formats and parses a key's note: the second value, in JSON, that has its flags and holder. Also
+ * checks keys, and writes them to responses. */
 #include "consul/store/pair.h"
 
 #include <inttypes.h>

@@ -1,14 +1,20 @@
 /*
- * pair.h - one of Consul's keys, and how it is stored. N is the byte PAIR_NOTE.
+ * pair.h - a pair is one of Consul's keys with its bytes, flags and holder.
  *
- *     value KEY            the bytes, if they fit in one value
- *     value KEY N          the note: flags, holder and upload, as JSON; absent if there are none
- *     value KEY N UPLOAD/I part I of larger bytes. The note names the upload. If the value KEY
- *                          exists too, another client has set it, and it wins
- *     name  KEY            while a session holds the key, and during the lock delay
+ * A value of callsign has only bytes and a revision, and is smaller than Consul allows. So a pair
+ * is stored as several records. N is the byte PAIR_NOTE.
  *
- * The note of a lock ends in spaces, which keep a part of the quota for the next holder. If the end
- * of a session deletes a key, an empty note with such spaces stays for a while (sweeper.h).
+ *   value KEY             the bytes, if they fit in one value
+ *   value KEY N           the "note": JSON with the flags, the count of locks, the holding session
+ *                         and the id of the upload; absent if the pair has none of these
+ *   value KEY N UPLOAD/I  "part" number I of larger bytes. An "upload" is one set of parts. If the
+ *                         value KEY exists too, another client has set it, and it wins
+ *   name  KEY             while a session holds the key, and during the lock delay
+ *
+ * The note of a lock ends in spaces, which reserve quota for the next holder. If the end of a
+ * session deletes a key, an empty note with such spaces stays for a while.
+ *
+ * A "tree" is all keys with one prefix.
  *
  * Threads: pure functions. Memory: that of the task.
  */
@@ -26,7 +32,8 @@
 /* The shortest note of a deleted lock. A plain "{}" may be the value of another client. */
 #define PAIR_EMPTY_NOTE "{}  "
 
-/* The hidden keys of the catalog: live entries of instances and nodes, and their kept copies. */
+/* The keys of the catalog. A live entry, of an instance or a node, ends with its gateway's session.
+ * Its "kept copy" stays, so that it can be reported as dead. */
 #define CATALOG_ROOT        PAIR_HIDDEN "service" /* all live entries begin with it */
 #define CATALOG_PREFIX      CATALOG_ROOT "/"
 #define CATALOG_NODE_PREFIX CATALOG_ROOT "-node/"
@@ -52,8 +59,8 @@ struct pair {
     uint64_t lock_index;
     const char *session; /* the holder; "": none */
     bool ephemeral;      /* it is deleted when the session ends */
-    uint64_t created;    /* 0: the write in progress */
-    uint64_t modified;   /* 0: the write in progress */
+    uint64_t created;    /* CreateIndex; 0: that of the write in progress */
+    uint64_t modified;   /* ModifyIndex; likewise */
 
     /* What is stored. A revision of 0 means that the value is absent. */
     uint64_t value_revision;
@@ -75,7 +82,7 @@ struct pair_list {
     bool has_upload;     /* in trees: a part belongs to no note yet */
 };
 
-/* Pairs that need a further step. */
+/* Pointers to some pairs of a list, such as those that must be read again. */
 struct pair_selection {
     struct pair **pairs;
     size_t count;

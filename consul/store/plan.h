@@ -1,5 +1,5 @@
 /*
- * plan.h - builds and sends one batch.
+ * plan.h - builds and sends one batch: operations that the replicas apply all or not at all.
  *
  * Threads: that of the task. Memory: that of the task; keys and bytes are borrowed.
  */

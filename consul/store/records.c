@@ -18,7 +18,8 @@ enum {
     RETRY_MIN_MS = 250, /* a task with this much more time than a failed request tries again */
 };
 
-/* One request. After `sent`, only its sender changes it; after `done`, no thread. */
+/* A flight is one request to the replicas, which several tasks share. After `sent`, only its sender
+ * changes it; after `done`, no thread does. */
 struct records_flight {
     struct list link;
     enum records_kind kind;
@@ -37,7 +38,7 @@ struct records_flight {
 
 struct records {
     pthread_mutex_t lock;
-    pthread_cond_t landed; /* any flight is done */
+    pthread_cond_t landed; /* signalled whenever a flight is done */
     struct list flights;
     atomic_bool lacks_majority;
 };
@@ -193,7 +194,8 @@ static bool has_same_tree(const struct records_flight *f, const struct records_q
     return strcmp(f->separator, q->separator) == 0;
 }
 
-/* Finds a flight for queries like this one: one in progress, or else one that it can join. */
+/* Finds a flight for queries like this one: with `sent`, one in progress; without, one that the
+ * task can still join. */
 static struct records_flight *find_flight(struct records *r, const struct task *t,
                                           const struct records_query *q, bool sent)
 {

@@ -3,7 +3,7 @@
  * A task with `is_stale` reads the state of any replica instead.
  *
  * While one request is in progress, the next one collects the keys of all tasks that arrive. The
- * first of these tasks sends it. Reads of the same tree are shared likewise.
+ * first of these tasks sends it. Reads of the same prefix are shared likewise.
  *
  * Invariant: a task joins only a request that was not sent yet. An earlier one could miss a write
  * that the task's client has seen.
@@ -17,7 +17,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* The keys of a query; a lookup takes this many bytes even if they need escapes. */
+/* The limit for all keys of a query together. They fit in one request even if they need escapes. */
 enum { RECORDS_KEY_BYTES_MAX = 10 << 10 };
 
 struct records;
@@ -49,7 +49,8 @@ struct records_item {
     uint64_t node_id; /* names: the owner */
 };
 
-/* The records that exist, sorted by key. They are consistent if the two revisions are equal. */
+/* The records that exist, sorted by key. The revisions are those of the first and the last page of
+ * the response; if they are equal, the list is consistent. */
 struct records_list {
     struct records_item *items;
     size_t count;
@@ -63,7 +64,7 @@ void records_free(struct records *r);
 /* The time that the task has left applies to each page of a tree. */
 bool records_read(struct task *t, const struct records_query *query, struct records_list *ret_list);
 
-/* The same for any number of values or names. Each further request extends the deadline. */
+/* As records_read(), for any number of keys or names. Each further request extends the deadline. */
 bool records_read_all(struct task *t, const struct records_query *query,
                       struct records_list *ret_list);
 

@@ -1,5 +1,6 @@
 /*
- * records_snapshot.h - reads a tree of any size at one revision, from the beginning of a watch.
+ * records_snapshot.h - reads all values with a prefix at one revision, however many there are. It
+ * starts a watch, which first sends the current state.
  *
  * Threads: that of the task. Memory: that of the task.
  */

@@ -68,7 +68,7 @@ static struct store_bucket *bucket_of_key(const struct task *t, const char *key)
     return &t->store->keys[crc32c(0, key, strlen(key)) % STORE_KEY_BUCKETS];
 }
 
-/* Returns the writer that has the turn, or NULL. */
+/* Returns the first task in the queue for this key, or NULL. */
 static struct store_turn *find_turn(const struct store_bucket *b, const char *key)
 {
     for (struct list *at = b->turns.next; at != &b->turns; at = at->next) {
@@ -203,7 +203,7 @@ void store_check_cluster(struct store *s)
     const struct callsign_get get = {.env_id = s->env_id, .name = "probe"};
     struct callsign_answer answer;
 
-    /* It passes no gate, so that a busy gateway is not mistaken for a lost cluster. */
+    /* This call skips store_enter(), so that a busy gateway is not mistaken for a lost cluster. */
     (void)callsign_get(s->client, &get, &answer);
     s->is_ready = answer.result == CALLSIGN_DONE || answer.result == CALLSIGN_NOT_FOUND;
     if (s->is_ready) {

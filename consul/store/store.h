@@ -1,8 +1,9 @@
 /*
  * store.h - what all tasks share, and their access to the replicas.
  *
- * Each call to the replicas stands between store_enter() and store_leave(), which limit the number
- * of concurrent calls, and so of connections. Vital tasks have a limit of their own.
+ * A task calls the replicas between store_enter() and store_leave(), which limit the number of
+ * concurrent calls, and so of connections. Tasks marked `vital`, such as renewals of leases, have a
+ * limit of their own, so that they do not queue behind other calls.
  *
  * Threads: any. Memory: the gateway owns all that the store points to.
  */
@@ -26,7 +27,7 @@ struct store_gate {
     unsigned vacant;
 };
 
-/* A writer that has the turn for a key, or waits for it. */
+/* A task's place in the queue for a key. The first task in that queue "has the turn". */
 struct store_turn {
     struct list link;
     const char *key;
@@ -54,7 +55,7 @@ struct store {
 
     struct store_gate calls;
     struct store_gate vital_calls;
-    struct store_gate stale_calls; /* in an outage, the other calls wait for their timeouts */
+    struct store_gate stale_calls; /* separate, because an outage fills the other gates */
     struct store_bucket keys[STORE_KEY_BUCKETS];
 };
 
@@ -69,7 +70,8 @@ uint32_t store_enter(struct task *t);
  * if the caller handles the result. */
 bool store_leave(struct task *t, const struct callsign_answer *answer);
 
-/* Lets the writers of a key take turns, so that they cause no conflicts for each other. */
+/* A mutex for each key, within this gateway, so that its writers cause no conflicts for each other.
+ * It has nothing to do with the locks of clients. Fails at the deadline of the task. */
 bool store_lock_key(struct task *t, const char *key, struct store_turn *ret_turn);
 void store_unlock_key(struct task *t, struct store_turn *turn);
 

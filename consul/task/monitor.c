@@ -23,8 +23,8 @@ enum {
 static const struct {
     const char *begin, *end; /* the events in the log */
     const char *action;
-    /* It ends after QUIET_MS without a report. A success does not show that it is over: a small
-     * write can fit when a large one does not. */
+    /* The fault ends after QUIET_MS without a report. A success does not show that it is over: a
+     * small write can fit when a large one does not. */
     bool expires;
 } faults[MONITOR_FAULTS_N] = {
     [MONITOR_CLUSTER_LOST] = {"cluster_lost", "cluster_found", "run callsign doctor here", false},

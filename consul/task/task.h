@@ -37,7 +37,7 @@ struct task_parameter {
 struct task {
     struct store *store;
     uint64_t deadline_ms; /* for calls to the replicas, on clock_now_ms() */
-    bool vital;           /* it renews a lease, and does not queue behind other calls */
+    bool vital;           /* it uses reserved connections, as for the renewal of a lease */
     int client_fd;        /* a blocking read ends when this socket is closed; -1: none */
 
     /* The request. Its strings are UTF-8. */
