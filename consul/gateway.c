@@ -166,9 +166,7 @@ static void serve_clients(struct task *t, struct front_server *front, struct con
         tick_until_stopped(front, &signals);
     }
     front_close(front);
-    if (services != NULL) {
-        services_stop(services);
-    }
+    services_stop(services);
 }
 
 static void run_parts(struct task *t, struct front_server *front, struct consul_config *config)

@@ -328,17 +328,10 @@ static void put_state_checks(struct task *t, struct catalog_entries all)
 
 /* --- Routes -------------------------------------------------------------------- */
 
-static void require_rest(struct task *t, const char *what)
-{
-    if (t->rest[0] == '\0') {
-        task_fail(t, 400, "Missing %s", what);
-    }
-}
-
 static void read_service(const struct catalog *c, struct task *t, struct catalog_query query)
 {
     service_spec_switch(t, "passing"); /* refuses an invalid value, even without instances */
-    require_rest(t, "service name");
+    task_require_rest(t, "service name");
     service_spec_check_name(t, "The service name", t->rest);
     if (!t->failed) {
         query.prefix = catalog_entry_prefix(t, t->rest);
@@ -393,20 +386,20 @@ static void on_catalog_nodes(struct task *t, void *data)
 
 static void on_catalog_node(struct task *t, void *data)
 {
-    require_rest(t, "node name");
+    task_require_rest(t, "node name");
     read_nodes(data, t,
                (struct catalog_query){.put = put_node_with_services, .ignores_checks = true});
 }
 
 static void on_health_node(struct task *t, void *data)
 {
-    require_rest(t, "node name");
+    task_require_rest(t, "node name");
     read_nodes(data, t, (struct catalog_query){.put = put_node_checks});
 }
 
 static void on_health_state(struct task *t, void *data)
 {
-    require_rest(t, "check state");
+    task_require_rest(t, "check state");
     read_nodes(data, t, (struct catalog_query){.put = put_state_checks});
 }
 

@@ -29,14 +29,6 @@ static void put_session(struct task *t, const struct session *s)
     text_put_string(&t->out, "}");
 }
 
-static bool require_rest(struct task *t, const char *what)
-{
-    if (t->rest[0] == '\0') {
-        return task_fail(t, 400, "Missing %s", what);
-    }
-    return true;
-}
-
 static void refuse_kept_session(struct task *t)
 {
     (void)task_fail(t, 500, "a gateway has up to %d sessions without a TTL: destroy unused ones",
@@ -74,7 +66,7 @@ static void renew_session(struct task *t, void *data)
     struct session s;
 
     (void)data;
-    if (!require_rest(t, "session")) {
+    if (!task_require_rest(t, "session")) {
         return;
     }
     switch (session_renew(t, t->rest, &s)) {
@@ -93,7 +85,7 @@ static void renew_session(struct task *t, void *data)
 
 static void destroy_session(struct task *t, void *data)
 {
-    if (require_rest(t, "session") && session_destroy(t, t->rest)) {
+    if (task_require_rest(t, "session") && session_destroy(t, t->rest)) {
         upkeep_forget(data, t->rest);
         text_put_string(&t->out, "true");
     }
@@ -145,7 +137,7 @@ static void read_sessions(struct task *t, const char *id, const char *node)
 static void get_session(struct task *t, void *data)
 {
     (void)data;
-    if (require_rest(t, "session")) {
+    if (task_require_rest(t, "session")) {
         read_sessions(t, t->rest, "");
     }
 }
@@ -159,7 +151,7 @@ static void get_all_sessions(struct task *t, void *data)
 static void get_node_sessions(struct task *t, void *data)
 {
     (void)data;
-    if (require_rest(t, "node name")) {
+    if (task_require_rest(t, "node name")) {
         read_sessions(t, "", t->rest);
     }
 }

@@ -216,6 +216,14 @@ const char *task_literal_rest(const struct task *t)
     return literal + 1;
 }
 
+bool task_require_rest(struct task *t, const char *what)
+{
+    if (t->rest[0] == '\0') {
+        return task_fail(t, 400, "Missing %s", what);
+    }
+    return true;
+}
+
 static void read_blocking(struct task *t)
 {
     const char *index = task_parameter(t, "index");

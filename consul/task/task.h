@@ -111,6 +111,9 @@ bool task_read_target(struct task *t, const char *target);
  * doubled slashes. */
 const char *task_literal_rest(const struct task *t);
 
+/* Fails with 400, and names `what`, if `rest` is empty. */
+bool task_require_rest(struct task *t, const char *what);
+
 /* The first value of a parameter; NULL: it is absent. */
 const char *task_parameter(const struct task *t, const char *name);
 
