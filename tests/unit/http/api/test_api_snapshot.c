@@ -152,7 +152,10 @@ static void a_failed_write_is_reported(void **state)
 
 /* --- The revision of a restore ------------------------------------------------------- */
 
-#define YEAR_MS(year) (UINT64_C(31557600000) * ((year)-1970))
+static uint64_t year_ms(unsigned year)
+{
+    return UINT64_C(31557600000) * (year - 1970);
+}
 
 static uint64_t restored(struct restore_floor f)
 {
@@ -169,20 +172,20 @@ static uint64_t restored(struct restore_floor f)
 
 static void the_revision_is_the_time(void **state)
 {
-    struct restore_floor f = {.backup_revision = 77, .now_ms = YEAR_MS(2030)};
+    struct restore_floor f = {.backup_revision = 77, .now_ms = year_ms(2030)};
 
     (void)state;
-    assert_int_equal(restored(f), YEAR_MS(2030) * 1000);
-    f.backup_time_ms = YEAR_MS(2200);
-    assert_int_equal(restored(f), YEAR_MS(2030) * 1000);
-    f.above = YEAR_MS(2040) * 1000;
+    assert_int_equal(restored(f), year_ms(2030) * 1000);
+    f.backup_time_ms = year_ms(2200);
+    assert_int_equal(restored(f), year_ms(2030) * 1000);
+    f.above = year_ms(2040) * 1000;
     assert_int_equal(restored(f), f.above + RESTORE_REVISIONS);
 }
 
 /* Also if the backup was made right after a restore. In the end the clock decides again. */
 static void a_later_restore_of_a_backup_is_higher(void **state)
 {
-    const uint64_t saved_ms = YEAR_MS(2030);
+    const uint64_t saved_ms = year_ms(2030);
     struct restore_floor f = {.backup_revision = saved_ms * 1000, .backup_time_ms = saved_ms};
     uint64_t last = 0;
 
@@ -197,7 +200,7 @@ static void a_later_restore_of_a_backup_is_higher(void **state)
 
 static void no_clock_uses_up_the_revisions(void **state)
 {
-    const uint64_t wrong_ms[] = {0, 1000, YEAR_MS(2113), YEAR_MS(2200), YEAR_MS(9999), UINT64_MAX};
+    const uint64_t wrong_ms[] = {0, 1000, year_ms(2113), year_ms(2200), year_ms(9999), UINT64_MAX};
     struct restore_floor f = {.cluster_revision = 5, .backup_revision = 77};
 
     (void)state;
@@ -205,9 +208,9 @@ static void no_clock_uses_up_the_revisions(void **state)
         f.now_ms = wrong_ms[i];
         assert_int_equal(restored(f), 77 + RESTORE_REVISIONS);
     }
-    f.now_ms = YEAR_MS(2112);
+    f.now_ms = year_ms(2112);
     f.cluster_revision = restored(f);
-    f.now_ms = YEAR_MS(2030);
+    f.now_ms = year_ms(2030);
     assert_int_equal(restored(f), f.cluster_revision + RESTORE_REVISIONS);
 }
 
@@ -217,12 +220,12 @@ static void the_revision_stays_exact_in_json(void **state)
     const struct restore_floor refused[] = {
         {.backup_revision = last + 1},
         {.cluster_revision = last + 1},
-        {.backup_revision = UINT64_MAX, .now_ms = YEAR_MS(2030)},
+        {.backup_revision = UINT64_MAX, .now_ms = year_ms(2030)},
     };
     uint64_t revision = 0;
 
     (void)state;
-    (void)restored((struct restore_floor){.backup_revision = last, .now_ms = YEAR_MS(2030)});
+    (void)restored((struct restore_floor){.backup_revision = last, .now_ms = year_ms(2030)});
     (void)restored((struct restore_floor){.above = RESTORE_FLOOR_ABOVE_MAX});
     for (size_t i = 0; i < sizeof refused / sizeof refused[0]; i++) {
         assert_int_equal(restore_floor_choose(&refused[i], &revision), ERR_REVISION_EXHAUSTED);
