@@ -1,4 +1,5 @@
-# Builds the files of a release as artifacts of the run. It publishes nothing.
+# Builds the files of a release as artifacts of the run, after all stages have passed.
+# It publishes nothing.
 name: release
 
 on:
@@ -9,7 +10,11 @@ permissions:
   contents: read
 
 jobs:
+  stages:
+    uses: ./.github/workflows/all-stages.yml
+
   files:
+    needs: stages
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     # The image has no git, so the checkout has no history, and the packages get the plain version.
@@ -32,6 +37,7 @@ jobs:
             build/deb/*.deb
 
   image:
+    needs: stages
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     steps:

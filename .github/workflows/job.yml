@@ -1,0 +1,57 @@
+# One job in the container for tests. The other workflows call it.
+name: job
+
+on:
+  workflow_call:
+    inputs:
+      stage:
+        description: A stage of ./check. Without one, .ci/run chooses the stages.
+        type: string
+      minutes:
+        description: The time limit.
+        type: number
+        required: true
+
+permissions:
+  contents: read
+
+jobs:
+  check:
+    runs-on: ubuntu-24.04
+    timeout-minutes: ${{ inputs.minutes }}
+    container:
+      image: golang:1.26-bookworm  # Debian 12 with git, and a newer Go than its own
+      # Tests create namespaces and mounts, and leave orphans. Overlays need a /tmp that is none.
+      # ./check keeps the data of clusters in /dev/shm if 8 GiB are free and programs can run there.
+      options: --privileged --init --volume /tmp --shm-size=10g
+    steps:
+      - run: mount -o remount,exec /dev/shm  # Docker mounts it with noexec
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0  # the tests build earlier releases
+          persist-credentials: false
+      - run: git config --system safe.directory '*'
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - if: ${{ !inputs.stage }}
+        run: .ci/run
+        env:
+          CALLSIGN_CI_BASE: ${{ github.event.before }}  # a pull request uses GITHUB_BASE_REF
+      - if: inputs.stage
+        name: Build the releases that earlier stages would have built
+        run: |
+          tools/install-deps test
+          versions=$(PYTHONPATH=tests/lib python3 -Bc 'import release; print(*release.COMMITS)')
+          for version in $versions; do
+            CALLSIGN_RELEASE=$version python3 tests/lib/release.py
+          done
+      - if: inputs.stage
+        run: ./check "$STAGE"
+        env:
+          STAGE: ${{ inputs.stage }}
+      - if: failure()
+        uses: actions/upload-artifact@v5
+        with:
+          name: check-logs-${{ inputs.stage || 'ci' }}
+          path: build/check-logs
