@@ -181,7 +181,7 @@ static void describe_storage(struct task *t, const struct records_list *records,
 }
 
 /* Reads the tree, and releases or deletes ("settles") the keys of ended sessions ("orphans"). Only
- * a new scan is atomic after that. The last scan needs no check: each holder in it was live during
+ * a new scan is atomic after that. The last scan is valid anyway: each holder in it was live during
  * this request. In a tree of several pages, only the settled keys are read again. */
 static bool read_settled_tree(struct task *t, const struct keys_query *q)
 {
@@ -190,7 +190,7 @@ static bool read_settled_tree(struct task *t, const struct keys_query *q)
     struct keys_scan s;
 
     for (unsigned scans = 1;; scans++) {
-        struct pair_selection orphans = {.count = 0};
+        struct pair_selection orphans;
 
         task_rewind(t, mark);
         s = (struct keys_scan){.query = q};
@@ -198,8 +198,11 @@ static bool read_settled_tree(struct task *t, const struct keys_query *q)
             return false;
         }
         all = keys_select_all(t, q->list->items, q->list->count);
-        if (scans < SCANS_MAX) {
-            orphans = holders_find_orphans(t, all);
+        orphans = holders_find_orphans(t, all);
+        if (scans == SCANS_MAX) {
+            /* The result keeps them. This write ends a wait that would miss their end otherwise. */
+            holders_settle(t, orphans);
+            break;
         }
         if (!keys_settle(t, orphans)) {
             return false;
@@ -215,7 +218,7 @@ static bool read_settled_tree(struct task *t, const struct keys_query *q)
         return false;
     }
     describe_storage(t, &s.records, q->list);
-    return true;
+    return !t->failed;
 }
 
 /* Replaces `p` by the first key of the folder, if it has one. */

@@ -266,6 +266,24 @@ def test_blocking_on_the_highest_index_of_the_keys_is_no_busy_loop(gateway):
     assert time.monotonic() - begun > 1
 
 
+def test_a_session_that_ends_before_the_last_scan_is_noticed(alone, tapped):
+    """Blocked reads wait for changes after that scan, so they need the removal of its key."""
+    sessions = []
+
+    def end_one_session(data):
+        if data.startswith(b"GET /api/values?") and b"prefix=job" in data and sessions:
+            gateway.call("PUT", f"session/destroy/{sessions.pop()}")
+
+    gateway = tapped(end_one_session)
+    for number in range(3):
+        sessions.append(gateway.session(Behavior="delete"))
+        assert gateway.put(f"job/{number}?acquire={sessions[-1]}") is True
+    assert gateway.ask("GET", "kv/job/?recurse").status in (200, 404)
+    assert [key for key in stored(alone) if not key.endswith("\x1f")] == [
+        f"job/{number}" for number in range(len(sessions))]
+    assert len(sessions) < 3
+
+
 def test_a_slow_replica_is_not_reported_as_a_missing_leader(tapped):
     resumed = threading.Event()
     response = tapped(lambda _data: resumed.wait()).ask("GET", "kv/?recurse")
