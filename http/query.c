@@ -95,11 +95,6 @@ static bool looks_like_condition(const struct uri_pair *pair)
     return pair->key_len > 2 && strncasecmp(pair->key, "if", 2) == 0;
 }
 
-static bool equals(const char *text, size_t len, const char *wanted)
-{
-    return strlen(wanted) == len && memcmp(text, wanted, len) == 0;
-}
-
 /* Parses after= or at_least=. They exclude each other, so they can share q->mark. */
 static bool read_position(const struct param *p, const char *value, size_t len, struct query *q)
 {
@@ -123,12 +118,12 @@ static bool read_ids(const char *value, size_t len, struct query *q)
         const char *word_end = comma != NULL ? comma : end;
         const size_t n = (size_t)(word_end - value);
 
-        if (equals(value, n, "string")) {
+        if (uri_equals(value, n, "string")) {
             q->ids_are_strings = true;
         } else if ((q->seen & QUERY_EVENT_IDS) == 0 &&
-                   (equals(value, n, "positions") || equals(value, n, "revisions"))) {
+                   (uri_equals(value, n, "positions") || uri_equals(value, n, "revisions"))) {
             q->seen |= QUERY_EVENT_IDS;
-            q->ids_are_positions = equals(value, n, "positions");
+            q->ids_are_positions = uri_equals(value, n, "positions");
         } else {
             return false;
         }
@@ -141,7 +136,7 @@ static bool read_ids(const char *value, size_t len, struct query *q)
 
 static bool read_incarnation(const char *value, size_t len, struct query *q)
 {
-    if (equals(value, len, "new")) {
+    if (uri_equals(value, len, "new")) {
         q->seen |= QUERY_NEW_INCARNATION;
         return true;
     }
@@ -150,8 +145,8 @@ static bool read_incarnation(const char *value, size_t len, struct query *q)
 
 static bool read_boolean(const char *value, size_t len, bool *ret_is_true)
 {
-    *ret_is_true = equals(value, len, "true");
-    return *ret_is_true || equals(value, len, "false");
+    *ret_is_true = uri_equals(value, len, "true");
+    return *ret_is_true || uri_equals(value, len, "false");
 }
 
 static bool read_string(const struct param *p, const char *value, size_t len, struct query *q)
@@ -211,10 +206,10 @@ static bool read_value(const struct param *p, char *value, size_t len, struct qu
     case QUERY_ABOVE:
         return decimal_parse(value, len, &q->above) && q->above <= RESTORE_FLOOR_ABOVE_MAX;
     case QUERY_CONSISTENCY:
-        if (equals(value, len, "stale")) {
+        if (uri_equals(value, len, "stale")) {
             q->consistency = SERVICE_STALE;
         }
-        return equals(value, len, "stale") || equals(value, len, "linearizable");
+        return uri_equals(value, len, "stale") || uri_equals(value, len, "linearizable");
     case QUERY_AFTER:
     case QUERY_AT_LEAST:
         return read_position(p, value, len, q);
@@ -232,11 +227,11 @@ static bool read_value(const struct param *p, char *value, size_t len, struct qu
     case QUERY_KEYS_ONLY:
         return read_boolean(value, len, (bool *)((char *)q + p->offset));
     case QUERY_STATE:
-        q->is_up = equals(value, len, "up");
-        return q->is_up || equals(value, len, "down");
+        q->is_up = uri_equals(value, len, "up");
+        return q->is_up || uri_equals(value, len, "down");
     case QUERY_AUTHORITY:
-        q->without_authority = equals(value, len, "false");
-        return q->without_authority || equals(value, len, "true");
+        q->without_authority = uri_equals(value, len, "false");
+        return q->without_authority || uri_equals(value, len, "true");
     default:
         if (!decimal_parse(value, len, &number)) {
             return false;

@@ -168,6 +168,11 @@ static struct uri_pair split_pair(char *text, size_t len)
     return pair;
 }
 
+bool uri_equals(const char *text, size_t len, const char *wanted)
+{
+    return strlen(wanted) == len && memcmp(text, wanted, len) == 0;
+}
+
 bool uri_query_next(struct uri *uri, struct uri_pair *ret_pair)
 {
     while (uri->query_len > 0) {

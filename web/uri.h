@@ -43,6 +43,9 @@ bool uri_decode_query(char *text, size_t len, size_t *ret_len);
 /* Appends text as a value in a query: everything but letters, digits and -._~ is escaped. */
 void uri_put_value(struct buf *out, const char *text, size_t len);
 
+/* Whether a part of a target, which need not end with NUL, has exactly the bytes of `wanted`. */
+bool uri_equals(const char *text, size_t len, const char *wanted);
+
 /* One `key=value` of a query, not decoded. */
 struct uri_pair {
     char *key;

@@ -102,11 +102,6 @@ static bool check_site(struct exchange *x, bool changes)
     return err == ERR_OK;
 }
 
-static bool text_equals(const char *text, size_t len, const char *wanted)
-{
-    return strlen(wanted) == len && memcmp(text, wanted, len) == 0;
-}
-
 /* Takes the parameter `cluster` out of the query. Returns false if it names another cluster. */
 static bool take_cluster(struct exchange *x, struct uri *uri)
 {
@@ -116,11 +111,11 @@ static bool take_cluster(struct exchange *x, struct uri *uri)
     while (uri_query_next(&rest, &pair)) {
         const char *identity;
 
-        if (!text_equals(pair.key, pair.key_len, "cluster")) {
+        if (!uri_equals(pair.key, pair.key_len, "cluster")) {
             continue;
         }
         identity = member_list_refresh(x->host)->identity;
-        if (identity[0] == '\0' || !text_equals(pair.value, pair.value_len, identity)) {
+        if (identity[0] == '\0' || !uri_equals(pair.value, pair.value_len, identity)) {
             return false;
         }
         x->names_cluster = true;
