@@ -56,7 +56,7 @@ struct route {
     enum route_kind kind;
     uint64_t params;               /* the QUERY_* it accepts */
     const struct route_body *body; /* NULL: a body is refused or, for GET, ignored */
-    /* Answers, or fills in x->request and calls exchange_ask(). */
+    /* Answers, or fills in x->request and calls exchange_prepare(). */
     void (*handle)(struct exchange *x);
     /* Called when the core answered OK or with an error of class CALLER. It is routes_no_answer if
      * `handle` never asks the core, or begins a call (exchange_call.h). */

@@ -475,7 +475,7 @@ void api_batch_post(struct exchange *x)
         c->ops.count = r.count;
         x->ops = buf_take(&r.ops, &c->ops.len);
         c->ops.bytes = x->ops;
-        exchange_ask(x, SERVICE_WRITE);
+        exchange_prepare(x, SERVICE_WRITE);
     }
     buf_fini(&r.value);
     buf_fini(&r.ops);

@@ -102,7 +102,7 @@ void api_claims_post(struct exchange *x)
     c->claim.wait = x->request.wait_ms > 0;
     random_bytes = getrandom(&c->claim.nonce, sizeof(c->claim.nonce), 0);
     CHECK(random_bytes == sizeof(c->claim.nonce));
-    exchange_ask(x, SERVICE_WRITE);
+    exchange_prepare(x, SERVICE_WRITE);
 }
 
 static void reply_entry(struct exchange *x, int status, const struct entry *e)
@@ -184,7 +184,7 @@ void api_claims_confirm(struct exchange *x)
     } else if (result.seen == 0) {
         exchange_refuse(x, ERR_BAD_JSON, "the body takes process_id");
     } else {
-        exchange_ask(x, SERVICE_WRITE);
+        exchange_prepare(x, SERVICE_WRITE);
     }
 }
 
@@ -206,7 +206,7 @@ void api_claims_confirm_answer(struct exchange *x)
 void api_claims_abort(struct exchange *x)
 {
     if (prepare_claim_end(x, COMMAND_CLAIM_ABORT)) {
-        exchange_ask(x, SERVICE_WRITE);
+        exchange_prepare(x, SERVICE_WRITE);
     }
 }
 

@@ -118,7 +118,7 @@ void api_cluster_put_details(struct buf *out, const struct service_cluster *c)
 
 void api_cluster_get(struct exchange *x)
 {
-    exchange_ask(x, SERVICE_CLUSTER);
+    exchange_prepare(x, SERVICE_CLUSTER);
 }
 
 void api_cluster_get_answer(struct exchange *x)

@@ -84,7 +84,7 @@ static void propose(struct exchange *x, enum command_op op, void (*then)(struct 
 {
     x->request.command.op = op;
     x->call->then = then;
-    exchange_ask(x, SERVICE_WRITE);
+    exchange_prepare(x, SERVICE_WRITE);
 }
 
 /* --- POST / ------------------------------------------------------------------------- */
@@ -431,7 +431,7 @@ static void start_nodes(struct exchange *x)
     }
     x->request.command.node_id = x->caller_id;
     x->call->then = on_heartbeat;
-    exchange_ask(x, SERVICE_HEARTBEAT);
+    exchange_prepare(x, SERVICE_HEARTBEAT);
 }
 
 void api_control_nodes(struct exchange *x)

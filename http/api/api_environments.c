@@ -28,7 +28,7 @@ static void ask(struct exchange *x, uint64_t from, unsigned limit)
     x->request.list = (struct service_list){.limit = limit};
     x->request.consistency = x->query.consistency;
     x->request.at_least = x->query.at_least;
-    exchange_ask(x, SERVICE_ENVS);
+    exchange_prepare(x, SERVICE_ENVS);
 }
 
 void api_environments_list(struct exchange *x)
@@ -124,7 +124,7 @@ static void ask_page(struct exchange *x)
                                             .keys_only = true,
                                             .bytes_max = (size_t)COMMAND_OPS_MAX * COMMAND_NAME_MAX,
                                             .limit = COMMAND_OPS_MAX};
-    exchange_ask(x, x->removes_values ? SERVICE_VALUES : SERVICE_LIST);
+    exchange_prepare(x, x->removes_values ? SERVICE_VALUES : SERVICE_LIST);
 }
 
 void api_environments_delete(struct exchange *x)
@@ -192,7 +192,7 @@ static void ask_removal(struct exchange *x, enum command_op kind, unsigned count
         .env_id = x->path_id,
         .ops = {.bytes = x->body.data, .len = x->body.len, .count = count},
     };
-    exchange_ask(x, SERVICE_WRITE);
+    exchange_prepare(x, SERVICE_WRITE);
 }
 
 static void take_names(struct exchange *x)

@@ -71,7 +71,7 @@ void api_health_readyz(struct exchange *x)
         reply_ready(x, false, SERVICE_STOPPING, "this replica is stopping", NULL);
         return;
     }
-    exchange_ask(x, SERVICE_CLUSTER);
+    exchange_prepare(x, SERVICE_CLUSTER);
 }
 
 void api_health_readyz_answer(struct exchange *x)
@@ -106,7 +106,7 @@ void api_health_version(struct exchange *x)
 
 void api_health_metrics(struct exchange *x)
 {
-    exchange_ask(x, SERVICE_METRICS);
+    exchange_prepare(x, SERVICE_METRICS);
 }
 
 void api_health_metrics_answer(struct exchange *x)

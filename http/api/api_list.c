@@ -61,7 +61,7 @@ static void ask_revision(struct exchange *x)
     x->request.list = (struct service_list){.limit = 1};
     x->request.consistency = SERVICE_LINEARIZABLE;
     x->request.at_least = x->query.after_revision;
-    exchange_ask(x, SERVICE_ENVS);
+    exchange_prepare(x, SERVICE_ENVS);
 }
 
 /* --- Pages ---------------------------------------------------------------------------- */
@@ -84,7 +84,7 @@ static void ask_page(struct exchange *x)
     };
     x->request.consistency = q->consistency;
     x->request.at_least = q->at_least;
-    exchange_ask(x, SERVICE_LIST);
+    exchange_prepare(x, SERVICE_LIST);
 }
 
 void api_list_get(struct exchange *x)

@@ -217,7 +217,7 @@ void api_locks_post(struct exchange *x)
         c->ops.count = r.count;
         x->ops = buf_take(&r.releases, &c->ops.len);
         c->ops.bytes = x->ops;
-        exchange_ask(x, SERVICE_WRITE);
+        exchange_prepare(x, SERVICE_WRITE);
     }
     buf_fini(&r.releases);
     buf_fini(&r.acquires);
@@ -307,7 +307,7 @@ static void begin_wait(struct exchange *x)
                           .process_id = op.process_id,
                           .incarnation = c->incarnation};
     x->request.wait_ms = (uint32_t)x->query.wait * 1000;
-    exchange_ask(x, SERVICE_LOCKS_WAIT);
+    exchange_prepare(x, SERVICE_LOCKS_WAIT);
 }
 
 static void end_wait(struct exchange *x)

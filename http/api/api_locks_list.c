@@ -23,7 +23,7 @@ void api_locks_get(struct exchange *x)
     r->command.name_len = x->name_len;
     r->consistency = x->query.consistency;
     r->at_least = x->query.at_least;
-    exchange_ask(x, SERVICE_LOCKS);
+    exchange_prepare(x, SERVICE_LOCKS);
 }
 
 void api_locks_follow(struct exchange *x)
@@ -35,7 +35,7 @@ void api_locks_follow(struct exchange *x)
     r->learns_members = x->learns_members;
     r->members_version = x->head.members_version;
     r->wait_ms = (uint32_t)x->query.wait * 1000;
-    exchange_ask(x, r->wait_ms > 0 ? SERVICE_LOCKS_WAIT : SERVICE_LOCKS);
+    exchange_prepare(x, r->wait_ms > 0 ? SERVICE_LOCKS_WAIT : SERVICE_LOCKS);
 }
 
 /* --- The response ------------------------------------------------------------------ */
@@ -127,7 +127,7 @@ void api_locks_get_answer(struct exchange *x)
         r->wait_ms = 0;
         /* The first request, which waited, has already passed the read gate. */
         r->consistency = SERVICE_AT_LEAST;
-        exchange_ask(x, SERVICE_LOCKS);
+        exchange_prepare(x, SERVICE_LOCKS);
         return;
     }
     put_page(x);

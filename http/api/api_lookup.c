@@ -92,7 +92,7 @@ static void ask(struct exchange *x, enum service_op op, const struct json_member
                                     .bytes_max = VALUES_BYTES_PER_LOOKUP};
     r->consistency = x->query.consistency;
     r->at_least = x->query.at_least;
-    exchange_ask(x, op);
+    exchange_prepare(x, op);
 }
 
 void api_lookup_post(struct exchange *x)

@@ -36,7 +36,7 @@ static void ask(struct exchange *x, const struct service_members *m)
         return;
     }
     x->request.members = mem_copy(m, sizeof *m);
-    exchange_ask(x, SERVICE_MEMBERS);
+    exchange_prepare(x, SERVICE_MEMBERS);
 }
 
 static bool copy_address(const struct json_text *text, char ret_address[SERVICE_ADDRESS_MAX])

@@ -121,7 +121,7 @@ static void finish_post(struct exchange *x)
 
 void api_modules_post(struct exchange *x)
 {
-    exchange_ask(x, SERVICE_CLUSTER);
+    exchange_prepare(x, SERVICE_CLUSTER);
 }
 
 void api_modules_post_answer(struct exchange *x)
@@ -226,7 +226,7 @@ static void finish_get(struct exchange *x)
 
 void api_modules_get(struct exchange *x)
 {
-    exchange_ask(x, SERVICE_CLUSTER);
+    exchange_prepare(x, SERVICE_CLUSTER);
 }
 
 void api_modules_get_answer(struct exchange *x)

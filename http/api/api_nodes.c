@@ -136,7 +136,7 @@ void api_nodes_put(struct exchange *x)
         return;
     }
     if (keep_texts(x, &body)) {
-        exchange_ask(x, SERVICE_WRITE);
+        exchange_prepare(x, SERVICE_WRITE);
     }
 }
 
@@ -171,7 +171,7 @@ void api_nodes_beat(struct exchange *x)
     x->request.command.node_id = x->path_id;
     /* A heartbeat needs no idempotency key: a retry has the same effect. */
     if (write_take_no_conditions(x)) {
-        exchange_ask(x, SERVICE_HEARTBEAT);
+        exchange_prepare(x, SERVICE_HEARTBEAT);
     }
 }
 
@@ -223,7 +223,7 @@ void api_nodes_delete(struct exchange *x)
     if (x->query.if_unlocked) {
         x->request.command.flags |= COMMAND_IF_ABSENT;
     }
-    exchange_ask(x, SERVICE_WRITE);
+    exchange_prepare(x, SERVICE_WRITE);
 }
 
 void api_nodes_delete_answer(struct exchange *x)
@@ -250,7 +250,7 @@ void api_nodes_get(struct exchange *x)
     x->request.list = (struct service_list){.by_node = true, .node_id = x->path_id, .limit = 1};
     x->request.consistency = x->query.consistency;
     x->request.at_least = x->query.at_least;
-    exchange_ask(x, SERVICE_NODES);
+    exchange_prepare(x, SERVICE_NODES);
 }
 
 void api_nodes_list(struct exchange *x)
@@ -271,7 +271,7 @@ void api_nodes_list(struct exchange *x)
     };
     x->request.consistency = q->consistency;
     x->request.at_least = q->at_least;
-    exchange_ask(x, SERVICE_NODES);
+    exchange_prepare(x, SERVICE_NODES);
 }
 
 static void put_node(struct buf *out, const struct service_node *n)

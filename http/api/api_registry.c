@@ -139,7 +139,7 @@ void api_registry_get(struct exchange *x)
     set_key(x, query_env_id(&x->query));
     x->request.consistency = x->query.consistency;
     x->request.at_least = x->query.at_least;
-    exchange_ask(x, SERVICE_READ);
+    exchange_prepare(x, SERVICE_READ);
 }
 
 void api_registry_get_answer(struct exchange *x)
@@ -272,7 +272,7 @@ void api_registry_put(struct exchange *x)
         return;
     }
     if (read_body(x)) {
-        exchange_ask(x, SERVICE_WRITE);
+        exchange_prepare(x, SERVICE_WRITE);
     }
 }
 
@@ -322,7 +322,7 @@ void api_registry_delete(struct exchange *x)
         return;
     }
     set_key(x, query_env_id(&x->query));
-    exchange_ask(x, SERVICE_WRITE);
+    exchange_prepare(x, SERVICE_WRITE);
 }
 
 void api_registry_delete_answer(struct exchange *x)

@@ -106,7 +106,7 @@ void api_snapshot_get(struct exchange *x)
     }
     r->consistency = x->query.consistency;
     r->fresh = true;
-    exchange_ask(x, SERVICE_WATCH);
+    exchange_prepare(x, SERVICE_WATCH);
 }
 
 static bool is_backup_done(const struct exchange *x)
@@ -245,7 +245,7 @@ void api_snapshot_receive(struct exchange *x, const char *bytes, size_t n)
 void api_snapshot_put(struct exchange *x)
 {
     if (write_take_no_conditions(x) && write_take_key(x)) {
-        exchange_ask(x, SERVICE_CLUSTER);
+        exchange_prepare(x, SERVICE_CLUSTER);
     }
 }
 

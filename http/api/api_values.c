@@ -30,7 +30,7 @@ static void ask_values(struct exchange *x)
     x->request.command.env_id = query_env_id(&x->query);
     x->request.consistency = x->query.consistency;
     x->request.at_least = x->query.at_least;
-    exchange_ask(x, SERVICE_VALUES);
+    exchange_prepare(x, SERVICE_VALUES);
 }
 
 static void set_read_headers(struct exchange *x)
@@ -207,7 +207,7 @@ static void ask_write(struct exchange *x, struct command *op)
     command_ops_add(&ops, op);
     x->ops = buf_take(&ops, &c->ops.len);
     c->ops.bytes = x->ops;
-    exchange_ask(x, SERVICE_WRITE);
+    exchange_prepare(x, SERVICE_WRITE);
 }
 
 void api_values_put(struct exchange *x)

@@ -72,7 +72,7 @@ void api_watch_get(struct exchange *x)
     if (!r->resumes) {
         r->at_least = x->query.at_least;
     }
-    exchange_ask(x, SERVICE_WATCH);
+    exchange_prepare(x, SERVICE_WATCH);
 }
 
 static struct watch_filter make_filter(const struct exchange *x)

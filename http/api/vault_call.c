@@ -21,7 +21,7 @@ static const struct vault_call *call_of(const struct exchange *x)
 static void ask_then(struct exchange *x, enum service_op op, void (*then)(struct exchange *x))
 {
     x->call->then = then;
-    exchange_ask(x, op);
+    exchange_prepare(x, op);
 }
 
 /* --- Reading --------------------------------------------------------------------- */

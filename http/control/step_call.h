@@ -40,7 +40,7 @@ struct node_registration {
 };
 
 struct step_call {
-    /* The next step: sets the response, or calls exchange_ask() or exchange_call_wait().
+    /* The next step: sets the response, or calls exchange_prepare() or exchange_call_wait().
      * x->request.err is what the core answered. */
     void (*then)(struct exchange *x);
     step_call_shown_cb shown;               /* the condition that ends the current wait */

@@ -163,7 +163,7 @@ struct command_author exchange_author(struct exchange *x)
                                    .removes_environment = x->route == ROUTE_ENVIRONMENT_DELETE};
 }
 
-void exchange_ask(struct exchange *x, enum service_op op)
+void exchange_prepare(struct exchange *x, enum service_op op)
 {
     if (op == SERVICE_WRITE && (x->token != NULL || x->route == ROUTE_ENVIRONMENT_DELETE)) {
         x->request.command.flags |= COMMAND_AUTHORED;
@@ -171,7 +171,7 @@ void exchange_ask(struct exchange *x, enum service_op op)
     }
     x->request.op = op;
     x->request.mark = x->query.mark != 0 ? x->query.mark : x->head.mark;
-    x->asked = true;
+    x->prepared = true;
 }
 
 /* --- The end of a wait ---------------------------------------------------- */

@@ -159,7 +159,7 @@ struct exchange {
     bool unsuspended;               /* it is in WAIT, and its connection is not suspended */
     bool resumed;                   /* its connection was suspended and is not any more */
     bool is_head;                   /* HEAD: the response has no body */
-    bool asked;                     /* the handler called exchange_ask() */
+    bool prepared;                  /* the handler called exchange_prepare() */
     struct longpoll *poll;          /* WAIT: the long poll that responds instead of the core */
     struct step_call *call;         /* owned: a request to the control routes; or NULL */
     const struct exchange_job *job; /* work for another thread, or NULL if there is none */
@@ -264,8 +264,9 @@ void exchange_refuse_entry(struct exchange *x, enum err err, const struct entry 
 /* Responds with a problem that has further members. */
 void exchange_refuse_with(struct exchange *x, const struct problem *p);
 
-/* Asks the core for x->request once the handler returns. Timeout and owner are filled in then. */
-void exchange_ask(struct exchange *x, enum service_op op);
+/* Completes x->request with the operation, the history mark and the author of a write. After the
+ * handler has returned, request.c passes it to exchange_core_submit(), or refuses it. */
+void exchange_prepare(struct exchange *x, enum service_op op);
 
 /* Whether the core succeeded; otherwise refuses the request. */
 bool exchange_has_succeeded(struct exchange *x);

@@ -39,16 +39,9 @@ void exchange_core_leave(struct exchange *x)
     x->host->in_core--;
 }
 
-void exchange_core_submit(struct exchange *x)
-{
-    exchange_core_enter(x);
-    service_submit(x->host->port, &x->request);
-    x->host->unflushed = true;
-}
-
 /* Submits a request whose response memory is reserved. The core counts the timeout from since_ms,
  * which includes the wait for memory; expires_ms counts from now, which keeps the list sorted. */
-static void hand_over(struct exchange *x)
+static void submit_reserved(struct exchange *x)
 {
     struct exchange_host *h = x->host;
 
@@ -59,7 +52,9 @@ static void hand_over(struct exchange *x)
         x->expires_ms = h->conns.now_ms + x->request.timeout_ms + CORE_SLACK_MS;
         list_push_back(x->request.wait_ms > 0 ? &h->holding : &h->waiting, &x->link);
     }
-    exchange_core_submit(x);
+    exchange_core_enter(x);
+    service_submit(h->port, &x->request);
+    h->unflushed = true;
 }
 
 /* Whether x need not queue behind the exchanges that wait for memory. */
@@ -68,7 +63,7 @@ static bool skips_queue(const struct exchange *x)
     return x->answer_budget == 0 || route_get(x->route)->kind == ROUTE_ADMIN;
 }
 
-void exchange_core_ask(struct exchange *x)
+void exchange_core_submit(struct exchange *x)
 {
     struct exchange_host *h = x->host;
     uint32_t timeout_ms = h->config->request_timeout_ms;
@@ -84,15 +79,29 @@ void exchange_core_ask(struct exchange *x)
     x->request.owner = x;
     x->answer_budget = exchange_budget_needed(x);
     if ((list_empty(&h->unreserved) || skips_queue(x)) && exchange_budget_for_answer(x)) {
-        hand_over(x);
+        submit_reserved(x);
         return;
     }
     if (exchange_budget_overtake(x)) {
-        hand_over(x);
+        submit_reserved(x);
         return;
     }
     x->expires_ms = h->conns.now_ms + timeout_ms / BUDGET_WAIT_DIVISOR;
     list_push_back(&h->unreserved, &x->link);
+}
+
+bool exchange_core_return_claim(struct exchange *x)
+{
+    struct exchange_host *h = x->host;
+
+    if (!service_claim_return(&x->request)) {
+        return false;
+    }
+    x->request.timeout_ms = h->config->request_timeout_ms;
+    exchange_core_enter(x);
+    service_submit(h->port, &x->request);
+    h->unflushed = true;
+    return true;
 }
 
 uint64_t exchange_core_due_ms(struct exchange_host *h)
@@ -150,7 +159,7 @@ static void admit_stale_read(struct exchange_host *h)
 
         if (x->expires_ms > h->conns.now_ms && exchange_budget_overtake(x)) {
             list_remove(&x->link);
-            hand_over(x);
+            submit_reserved(x);
             return;
         }
     }
@@ -168,7 +177,7 @@ void exchange_core_admit(struct exchange_host *h)
             return;
         }
         list_remove(&x->link);
-        hand_over(x);
+        submit_reserved(x);
     }
 }
 

@@ -15,13 +15,14 @@ struct list;
 void exchange_core_enter(struct exchange *x);
 void exchange_core_leave(struct exchange *x);
 
-/* Submits x->request. */
-void exchange_core_submit(struct exchange *x);
-
 /* Submits the request of an exchange in WAIT, which then waits in one of the host's lists until the
  * response arrives or it expires. As long as there is no memory for the response
  * (exchange_budget.h), the exchange waits in h->unreserved, and the core is not asked. */
-void exchange_core_ask(struct exchange *x);
+void exchange_core_submit(struct exchange *x);
+
+/* If the core's response grants a claim, submits the request that gives it back, and returns true.
+ * No client reads that result, so it needs neither reserved memory nor a place in a list. */
+bool exchange_core_return_claim(struct exchange *x);
 
 /* Marks x as abandoned: its client no longer waits. Its memory is kept until the core is done. */
 void exchange_core_abandon(struct exchange *x);

@@ -52,10 +52,7 @@ static void make_ready(struct exchange *x)
 /* Discards a response that the client will not read. If it grants a claim, gives the claim back. */
 static void drop(struct exchange *x)
 {
-    if (service_claim_return(&x->request)) {
-        x->request.timeout_ms = x->host->config->request_timeout_ms;
-        exchange_core_submit(x);
-    } else {
+    if (!exchange_core_return_claim(x)) {
         exchange_pool_release(x);
     }
 }
@@ -66,23 +63,23 @@ static void end_step(struct exchange *x)
 {
     if (x->status != 0) {
         make_ready(x);
-    } else if (x->asked) {
-        exchange_core_ask(x);
+    } else if (x->prepared) {
+        exchange_core_submit(x);
     }
 }
 
 static void continue_call(struct exchange *x)
 {
-    x->asked = false;
+    x->prepared = false;
     x->call->then(x);
     end_step(x);
 }
 
 void request_deliver(struct exchange *x)
 {
-    x->asked = false;
+    x->prepared = false;
     request_answer_core(x);
-    if (x->call != NULL || x->asked) {
+    if (x->call != NULL || x->prepared) {
         end_step(x);
     } else if (x->job != NULL && x->status == 0) {
         exchange_core_enter(x); /* until the job is done */
@@ -381,25 +378,20 @@ static enum MHD_Result begin(struct exchange *x, const char *method, const char 
     return MHD_YES;
 }
 
-/* Submits the request, unless x waits for the roster. The connection stays unsuspended at first
- * (invariant 2). This thread also collects the responses, so none can arrive in between. */
-static enum MHD_Result ask_core(struct exchange *x)
+/* BODY -> WAIT. The connection stays unsuspended at first (invariant 2). */
+static void enter_wait(struct exchange *x)
 {
     struct exchange_host *h = x->host;
 
     x->waits_ms = h->conns.now_ms;
     x->state = EXCHANGE_WAIT;
-    if (x->asked) {
-        exchange_core_ask(x);
-    }
     x->unsuspended = true;
     h->unsuspended++;
-    return MHD_YES;
 }
 
 /* Called when libmicrohttpd asks for a response that is not ready. May suspend the connection.
- * Suspending earlier, in ask_core(), would be wrong: after a resume libmicrohttpd would first read
- * from the connection, and close it without a response if the client has closed its sending
+ * Suspending earlier, in enter_wait(), would be wrong: after a resume libmicrohttpd would first
+ * read from the connection, and close it without a response if the client has closed its sending
  * side. */
 static enum MHD_Result wait_unsuspended(struct exchange *x)
 {
@@ -456,7 +448,7 @@ static enum MHD_Result dispatch(struct exchange *x)
         route->handle(x);
     }
     if (x->status == 0 && auth_permit(x)) {
-        CHECK(x->asked || x->call != NULL);
+        CHECK(x->prepared || x->call != NULL);
         if (h->draining || dismissal_take_request(x)) {
             exchange_refuse(x, ERR_SHUTTING_DOWN, NULL);
         } else if (is_outdated(x)) {
@@ -464,7 +456,12 @@ static enum MHD_Result dispatch(struct exchange *x)
                 x, ERR_OVERLOADED,
                 "this replica was suspended when the request came; nothing was started");
         } else if (request_admit_to_core(x)) {
-            return ask_core(x);
+            enter_wait(x);
+            /* Without a prepared request, x waits for the roster (exchange_call.h). */
+            if (x->prepared) {
+                exchange_core_submit(x);
+            }
+            return MHD_YES;
         }
         list_remove(&x->link); /* x was in the list of waiting calls */
     }

@@ -10,9 +10,9 @@
  *   BODY  begin: the headers are checked and the route is known; the body is expected. If the
  *         framing of the message is in doubt, or its body is not wanted, the exchange goes from
  *         NEW to SENT
- *   WAIT  ask_core: the core works on the request, or the request waits until memory for its
- *         answer is free (exchange_core_ask), for a long poll (longpoll.h), or for news of lunatic
- *         nodes (exchange_call.h), after which it may ask the core again. At first its
+ *   WAIT  enter_wait: the core works on the request, or the request waits until memory for its
+ *         answer is free (exchange_core_submit), for a long poll (longpoll.h), or for news of
+ *         lunatic nodes (exchange_call.h), after which it may ask the core again. At first its
  *         connection is not suspended, and libmicrohttpd asks for the response in each of its runs.
  *         After REQUEST_SUSPEND_AFTER_MS the connection is suspended (wait_unsuspended)
  *   READY exchange_make_ready: the response is known

@@ -112,7 +112,7 @@ void longpoll_restart(struct longpoll *p)
     x->request.at_least = x->query.at_least;
     longpoll_drop(p);
     x->poll = NULL;
-    exchange_core_ask(x);
+    exchange_core_submit(x);
 }
 
 void longpoll_refuse(struct longpoll *p)
