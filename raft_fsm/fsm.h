@@ -8,8 +8,9 @@
  *                      refusals are verdicts, and libraft ignores errors here. If an entry cannot
  *                      be decoded, `fatal` ends the process: no entry is ever skipped
  *   snapshot           takes a view on the core thread, in microseconds. Returns RAFT_BUSY while a
- *                      backup is being restored, and if `may_snapshot` refuses (rule R9: a snapshot
- *                      must not contain an uncommitted configuration)
+ *                      backup is being restored, and if `may_snapshot` refuses
+ *                      (GUARD_KEEP_COMMITTED_CONFIG: a snapshot must not contain an uncommitted
+ *                      configuration)
  *   snapshot_async     serialises the view in the worker pool
  *   snapshot_finalize  takes the buffers back. fsm_reclaim() frees a few of them at a time, because
  *                      a snapshot of ten million names has 460

@@ -410,7 +410,7 @@ struct service_metrics {
     uint64_t snapshots_taken, snapshots_restored, snapshot_bytes, snapshot_index;
     uint64_t history_changes, history_begin;
     uint64_t restoring, backups_restored;
-    uint64_t guard_hits[19];      /* by rule number, R1 is [1] */
+    uint64_t guard_hits[19];      /* by enum guard_rule; [0] is unused */
     uint64_t peer_cert_not_after; /* seconds since 1970; 0: links without TLS */
     uint64_t peer_reload_failed;
     uint64_t peers_connected, peer_bytes_in, peer_bytes_out, peer_frames_dropped;

@@ -16,7 +16,7 @@
  *      configuration and the guard's barrier, never from a callback of libraft.
  *   4. The process ends (`fatal`) when libraft cannot continue.
  *   5. The configuration changes by one server at a time, and only after the
- *      barrier of this leader's term is applied (R10).
+ *      barrier of this leader's term is applied (GUARD_BARRIER_BEFORE_CHANGE).
  *   6. While consensus_must_raise() is true, only commands about the cluster itself enter the log.
  *
  * Threads: the core thread. Memory: CONSENSUS_QUEUE_MAX proposals, which belong
@@ -205,8 +205,8 @@ void consensus_on_founded(struct consensus *c);
 
 /*
  * Changes of the configuration. ERR_AGAIN: not now, nothing was begun (does not
- * lead, R10, or another change or transfer is under way); else ERR_OK, and once
- * `changing` is false again `change_end` tells how it ended.
+ * lead, GUARD_BARRIER_BEFORE_CHANGE, or another change or transfer is under way); else ERR_OK, and
+ * once `changing` is false again `change_end` tells how it ended.
  *   add      a spare, which must be no member yet
  *   promote  spare -> standby -> voter, one step; the last one waits until the
  *            member has caught up, ten seconds at most

@@ -145,7 +145,8 @@ static void on_changed(struct raft_change *req, int status)
     }
 }
 
-/* Translates libraft's result of starting a change. reserve_change() has already checked R10. */
+/* Translates libraft's result of starting a change. reserve_change() has already checked
+ * GUARD_BARRIER_BEFORE_CHANGE. */
 static enum err note_change_result(struct consensus *c, int rv)
 {
     if (rv == 0) {
@@ -167,7 +168,7 @@ static bool reserve_change(struct consensus *c)
 
     if (!consensus_may_change(c)) {
         if (consensus_leads(c) && !guard_may_change_configuration(g)) {
-            g->hits[10]++;
+            g->hits[GUARD_BARRIER_BEFORE_CHANGE]++;
         }
         return false;
     }

@@ -118,8 +118,8 @@ static int on_start(struct raft_io *io, unsigned msecs, raft_io_tick_cb tick, ra
 
 /* --- The disk half -------------------------------------------------------- */
 
-/* Exits the process if `status` is an error (R4). Adds the disk's message, which names the file and
- * the reason. */
+/* Exits the process if `status` is an error (GUARD_EXIT_ON_ERROR). Adds the disk's message, which
+ * names the file and the reason. */
 static void stop_on_error(struct raftio *x, const char *what, int status)
 {
     char detail[2 * RAFT_ERRMSG_BUF_SIZE];
@@ -204,8 +204,9 @@ static int on_truncate(struct raft_io *io, raft_index index)
     return rv;
 }
 
-/* Exits the process if the state machine could not read the leader's snapshot (R4). The snapshot
- * has already replaced the log, and libraft would continue without applying anything. */
+/* Exits the process if the state machine could not read the leader's snapshot
+ * (GUARD_EXIT_ON_ERROR). The snapshot has already replaced the log, and libraft would continue
+ * without applying anything. */
 static void stop_without_state(struct raftio *x, raft_index index)
 {
     if (x->raft->state != RAFT_UNAVAILABLE && x->raft->last_applied < index) {

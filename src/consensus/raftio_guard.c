@@ -6,8 +6,8 @@
 #include "base/check.h"
 #include "consensus/raftio_wire.h"
 
-/* A snapshot that takes longer will not finish (R7), and the log would never be compacted again
- * without a restart. */
+/* A snapshot that takes longer will not finish (GUARD_EXIT_DURING_SNAPSHOT), and the log would
+ * never be compacted again without a restart. */
 enum { SNAPSHOT_STUCK_MS = 5 * 60 * 1000 };
 /* State of a raft_progress while libraft searches the follower's next index. */
 enum { PROGRESS_PROBE = 0 };
@@ -109,10 +109,10 @@ void guard_start_own_term(struct guard *g)
 {
     struct raft *r = g->raft;
 
-    if (!guard_on(g, 16) || guard_voters(r) != 1) {
+    if (!guard_on(g, GUARD_SOLE_VOTER_NEW_TERM) || guard_voters(r) != 1) {
         return;
     }
-    /* If set_term or set_vote fails, the process exits (R4). */
+    /* If set_term or set_vote fails, the process exits (GUARD_EXIT_ON_ERROR). */
     if (r->io->set_term(r->io, r->current_term + 1) != 0) {
         return;
     }
@@ -121,7 +121,7 @@ void guard_start_own_term(struct guard *g)
     if (r->io->set_vote(r->io, r->id) == 0) {
         r->voted_for = r->id;
     }
-    guard_hit(g, 16);
+    guard_hit(g, GUARD_SOLE_VOTER_NEW_TERM);
 }
 
 void guard_start_leadership(struct guard *g)
@@ -146,7 +146,7 @@ void guard_start_leadership(struct guard *g)
         }
         return;
     }
-    guard_hit(g, 1);
+    guard_hit(g, GUARD_OWN_TERM_BARRIER);
 }
 
 bool guard_park_result(struct guard *g, const struct raft_message *m)
@@ -154,8 +154,8 @@ bool guard_park_result(struct guard *g, const struct raft_message *m)
     struct raft *r = g->raft;
     int at = -1;
 
-    if (!guard_on(g, 1) || r->state != RAFT_LEADER || g->durable_term == r->current_term ||
-        m->append_entries_result.term != r->current_term) {
+    if (!guard_on(g, GUARD_OWN_TERM_BARRIER) || r->state != RAFT_LEADER ||
+        g->durable_term == r->current_term || m->append_entries_result.term != r->current_term) {
         return false;
     }
     for (int i = 0; i < GUARD_PARKED_MAX; i++) {
@@ -204,7 +204,7 @@ void guard_forget_follower(struct guard *g, const struct raft_message *m)
     struct raft *r = g->raft;
     struct raft_progress *p;
 
-    if (!guard_on(g, 14) || a->term != r->current_term || a->rejected == 0 ||
+    if (!guard_on(g, GUARD_RESET_LOST_PROGRESS) || a->term != r->current_term || a->rejected == 0 ||
         a->last_log_index >= guard_match_index(r, m->server_id)) {
         return;
     }
@@ -213,7 +213,7 @@ void guard_forget_follower(struct guard *g, const struct raft_message *m)
     p->next_index = a->last_log_index + 1;
     p->snapshot_index = 0;
     p->state = PROGRESS_PROBE;
-    guard_hit(g, 14);
+    guard_hit(g, GUARD_RESET_LOST_PROGRESS);
 }
 
 /* --- R18: commits while further entries are in flight ---------------------- */
@@ -227,9 +227,9 @@ void guard_advance_commit(struct guard *g, const struct raft_message *m)
     struct raft *r = g->raft;
     unsigned holders = 0;
 
-    if (!guard_on(g, 18) || r->state != RAFT_LEADER || a->term != r->current_term ||
-        a->rejected != 0 || index <= r->commit_index || index >= r->last_stored ||
-        guard_server_at(r, m->server_id) == r->configuration.n ||
+    if (!guard_on(g, GUARD_ADVANCE_COMMIT) || r->state != RAFT_LEADER ||
+        a->term != r->current_term || a->rejected != 0 || index <= r->commit_index ||
+        index >= r->last_stored || guard_server_at(r, m->server_id) == r->configuration.n ||
         index <= guard_match_index(r, m->server_id) || guard_term_of(r, index) != r->current_term) {
         return;
     }
@@ -245,7 +245,7 @@ void guard_advance_commit(struct guard *g, const struct raft_message *m)
     }
     if (holders > guard_voters(r) / 2) {
         r->commit_index = index;
-        guard_hit(g, 18);
+        guard_hit(g, GUARD_ADVANCE_COMMIT);
     }
 }
 
@@ -253,26 +253,26 @@ void guard_advance_commit(struct guard *g, const struct raft_message *m)
 
 void guard_stop_on_error(struct guard *g, const char *what, int status)
 {
-    if (status == 0 || status == RAFT_CANCELED || !guard_on(g, 4)) {
+    if (status == 0 || status == RAFT_CANCELED || !guard_on(g, GUARD_EXIT_ON_ERROR)) {
         return;
     }
-    guard_hit(g, 4);
+    guard_hit(g, GUARD_EXIT_ON_ERROR);
     g->fatal(g->data, ERR_STORAGE, what);
 }
 
 void guard_stop_on_truncate(struct guard *g)
 {
-    if (!g->snapshotting || !guard_on(g, 7)) {
+    if (!g->snapshotting || !guard_on(g, GUARD_EXIT_DURING_SNAPSHOT)) {
         return;
     }
-    guard_hit(g, 7);
+    guard_hit(g, GUARD_EXIT_DURING_SNAPSHOT);
     g->fatal(g->data, ERR_STORAGE, "the log has to be truncated while a snapshot is written");
 }
 
 void guard_watch_snapshot(struct guard *g, raft_time now_ms)
 {
     if (g->snapshotting && now_ms - g->snapshot_started_ms > SNAPSHOT_STUCK_MS) {
-        guard_hit(g, 7);
+        guard_hit(g, GUARD_EXIT_DURING_SNAPSHOT);
         g->fatal(g->data, ERR_STORAGE, "a snapshot is being written for more than five minutes");
     }
 }
@@ -302,12 +302,12 @@ void guard_hold_elections(struct guard *g, raft_time now_ms)
 {
     struct raft *r = g->raft;
 
-    if (!guard_on(g, 6) || !unpersisted(g)) {
+    if (!guard_on(g, GUARD_STORE_BEFORE_ELECTION) || !unpersisted(g)) {
         return;
     }
     if (r->state == RAFT_FOLLOWER || r->state == RAFT_CANDIDATE) {
         r->election_timer_start = now_ms;
-        guard_hit(g, 6);
+        guard_hit(g, GUARD_STORE_BEFORE_ELECTION);
     }
 }
 
@@ -316,11 +316,11 @@ bool guard_refuse_second_vote(struct guard *g, const struct raft_message *m)
     const struct raft_request_vote *v = &m->request_vote;
     struct raft *r = g->raft;
 
-    if (!guard_on(g, 5) || r->transfer == NULL || v->pre_vote || v->term != r->current_term ||
-        r->voted_for == 0 || r->voted_for == v->candidate_id) {
+    if (!guard_on(g, GUARD_ONE_VOTE_PER_TERM) || r->transfer == NULL || v->pre_vote ||
+        v->term != r->current_term || r->voted_for == 0 || r->voted_for == v->candidate_id) {
         return false;
     }
-    guard_hit(g, 5);
+    guard_hit(g, GUARD_ONE_VOTE_PER_TERM);
     return true;
 }
 
@@ -328,7 +328,7 @@ bool guard_refuse_disruption(struct guard *g, const struct raft_message *m)
 {
     bool refuse;
 
-    if (!guard_on(g, 6)) {
+    if (!guard_on(g, GUARD_STORE_BEFORE_ELECTION)) {
         return false;
     }
     if (m->type == RAFT_IO_TIMEOUT_NOW) {
@@ -337,7 +337,7 @@ bool guard_refuse_disruption(struct guard *g, const struct raft_message *m)
         refuse = g->installing;
     }
     if (refuse) {
-        guard_hit(g, 6);
+        guard_hit(g, GUARD_STORE_BEFORE_ELECTION);
     }
     if (refuse && m->type == RAFT_IO_TIMEOUT_NOW) {
         g->held_id = m->server_id;
@@ -381,13 +381,14 @@ void guard_forget_leader(struct guard *g, raft_time now_ms, bool waits)
     struct raft *r = g->raft;
     const struct raft_server *s = self(r);
 
-    if (!guard_on(g, 15) || r->state != RAFT_FOLLOWER || r->follower_state.current_leader.id == 0 ||
+    if (!guard_on(g, GUARD_NONVOTER_VOTES) || r->state != RAFT_FOLLOWER ||
+        r->follower_state.current_leader.id == 0 ||
         (s != NULL && s->role == RAFT_VOTER && !waits) ||
         now_ms - g->leader_heard_ms < 2 * (raft_time)r->election_timeout) {
         return;
     }
     r->follower_state.current_leader.id = 0;
-    guard_hit(g, 15);
+    guard_hit(g, GUARD_NONVOTER_VOTES);
 }
 
 void guard_raise_term(struct guard *g, raft_term term)
@@ -395,7 +396,7 @@ void guard_raise_term(struct guard *g, raft_term term)
     struct raft *r = g->raft;
 
     CHECK(r->state == RAFT_FOLLOWER);
-    /* If this fails, the process exits (R4). */
+    /* If this fails, the process exits (GUARD_EXIT_ON_ERROR). */
     if (r->current_term < term && r->io->set_term(r->io, term) == 0) {
         r->current_term = term;
         r->voted_for = 0;
@@ -412,10 +413,10 @@ void guard_make_voter(struct guard *g, bool even_if_absent, struct guard_role *r
     const bool is_eligible = s != NULL || even_if_absent;
 
     *ret_role = (struct guard_role){.role = NO_ROLE};
-    if (!guard_on(g, 15) || is_voter || !is_eligible) {
+    if (!guard_on(g, GUARD_NONVOTER_VOTES) || is_voter || !is_eligible) {
         return;
     }
-    guard_hit(g, 15);
+    guard_hit(g, GUARD_NONVOTER_VOTES);
     if (s != NULL) {
         ret_role->role = s->role;
         s->role = RAFT_VOTER;
@@ -447,9 +448,9 @@ void guard_clamp_commit(struct guard *g, struct raft_append_entries *a)
 {
     raft_index compared = a->prev_log_index + a->n_entries;
 
-    if (guard_on(g, 12) && a->leader_commit > compared) {
+    if (guard_on(g, GUARD_COMMIT_ONLY_COMPARED) && a->leader_commit > compared) {
         a->leader_commit = compared;
-        guard_hit(g, 12);
+        guard_hit(g, GUARD_COMMIT_ONLY_COMPARED);
     }
 }
 
@@ -459,8 +460,8 @@ void guard_trim_entries(struct guard *g, struct raft_append_entries *a)
     raft_index snapshot = l->snapshot.last_index;
     raft_index last = a->prev_log_index + a->n_entries;
 
-    if (!guard_on(g, 13) || a->term < g->raft->current_term || snapshot == 0 ||
-        a->prev_log_index >= l->offset) {
+    if (!guard_on(g, GUARD_TRIM_BELOW_SNAPSHOT) || a->term < g->raft->current_term ||
+        snapshot == 0 || a->prev_log_index >= l->offset) {
         return;
     }
     /* Everything up to the snapshot is committed, so the leader of this term has it as well and the
@@ -475,7 +476,7 @@ void guard_trim_entries(struct guard *g, struct raft_append_entries *a)
     }
     a->prev_log_index = snapshot;
     a->prev_log_term = l->snapshot.last_term;
-    guard_hit(g, 13);
+    guard_hit(g, GUARD_TRIM_BELOW_SNAPSHOT);
 }
 
 /* --- R2, R3, R6, R11, R17: outgoing ------------------------------------------- */
@@ -483,19 +484,20 @@ void guard_trim_entries(struct guard *g, struct raft_append_entries *a)
 static bool adjust_result(struct guard *g, struct raft_message *m)
 {
     struct raft_append_entries_result *result = &m->append_entries_result;
-    unsigned rule = g->context == GUARD_RECEIVING ? 2 : 3;
+    enum guard_rule rule =
+        g->context == GUARD_RECEIVING ? GUARD_ACK_ONLY_COMPARED : GUARD_DROP_STALE_RESULTS;
 
     /* The leader's address is unknown, and libraft would dereference NULL. */
-    if (guard_on(g, 3) && (m->server_id == 0 || m->server_address == NULL)) {
-        guard_hit(g, 3);
+    if (guard_on(g, GUARD_DROP_STALE_RESULTS) && (m->server_id == 0 || m->server_address == NULL)) {
+        guard_hit(g, GUARD_DROP_STALE_RESULTS);
         return false;
     }
     if (g->context == GUARD_NONE) {
         return true;
     }
-    if (g->context != GUARD_RECEIVING && guard_on(g, 3) &&
+    if (g->context != GUARD_RECEIVING && guard_on(g, GUARD_DROP_STALE_RESULTS) &&
         g->raft->current_term != g->context_term) {
-        guard_hit(g, 3);
+        guard_hit(g, GUARD_DROP_STALE_RESULTS);
         return false;
     }
     if (guard_on(g, rule) && result->rejected == 0 && result->last_log_index > g->context_max) {
@@ -522,24 +524,24 @@ bool guard_adjust_outgoing(struct guard *g, struct raft_message *m)
 
     switch (m->type) {
     case RAFT_IO_APPEND_ENTRIES:
-        if (guard_on(g, 17) && carries_unsafe_change(g, &m->append_entries)) {
-            guard_hit(g, 17);
+        if (guard_on(g, GUARD_STORE_CHANGE_FIRST) && carries_unsafe_change(g, &m->append_entries)) {
+            guard_hit(g, GUARD_STORE_CHANGE_FIRST);
             return false;
         }
         return true;
     case RAFT_IO_APPEND_ENTRIES_RESULT:
         return adjust_result(g, m);
     case RAFT_IO_REQUEST_VOTE:
-        if (guard_on(g, 6) && unpersisted(g)) {
-            guard_hit(g, 6);
+        if (guard_on(g, GUARD_STORE_BEFORE_ELECTION) && unpersisted(g)) {
+            guard_hit(g, GUARD_STORE_BEFORE_ELECTION);
             return false;
         }
         return true;
     case RAFT_IO_REQUEST_VOTE_RESULT:
-        if (guard_on(g, 11) && vote->pre_vote == raft_tribool_true && !vote->vote_granted &&
-            vote->term < g->raft->current_term) {
+        if (guard_on(g, GUARD_REJECT_WITH_OWN_TERM) && vote->pre_vote == raft_tribool_true &&
+            !vote->vote_granted && vote->term < g->raft->current_term) {
             vote->term = g->raft->current_term;
-            guard_hit(g, 11);
+            guard_hit(g, GUARD_REJECT_WITH_OWN_TERM);
         }
         return true;
     default:

@@ -63,7 +63,30 @@
 
 #include "base/err.h"
 
-enum { GUARD_RULES = 19, GUARD_PARKED_MAX = 16 };
+/* The rules R1 to R18 of the table above. Their numbers must not change: they are the label `rule`
+ * of the metric callsign_guard_hits_total, and the values of the simulation's option --off. */
+enum guard_rule {
+    GUARD_OWN_TERM_BARRIER = 1,
+    GUARD_ACK_ONLY_COMPARED = 2,
+    GUARD_DROP_STALE_RESULTS = 3,
+    GUARD_EXIT_ON_ERROR = 4,
+    GUARD_ONE_VOTE_PER_TERM = 5,
+    GUARD_STORE_BEFORE_ELECTION = 6,
+    GUARD_EXIT_DURING_SNAPSHOT = 7,
+    GUARD_DELAY_INSTALL = 8,
+    GUARD_KEEP_COMMITTED_CONFIG = 9,
+    GUARD_BARRIER_BEFORE_CHANGE = 10,
+    GUARD_REJECT_WITH_OWN_TERM = 11,
+    GUARD_COMMIT_ONLY_COMPARED = 12,
+    GUARD_TRIM_BELOW_SNAPSHOT = 13,
+    GUARD_RESET_LOST_PROGRESS = 14,
+    GUARD_NONVOTER_VOTES = 15,
+    GUARD_SOLE_VOTER_NEW_TERM = 16,
+    GUARD_STORE_CHANGE_FIRST = 17,
+    GUARD_ADVANCE_COMMIT = 18,
+};
+
+enum { GUARD_RULES = GUARD_ADVANCE_COMMIT + 1, GUARD_PARKED_MAX = 16 };
 
 /* Reports a fatal error. The callback must not return. */
 typedef void (*guard_fatal_cb)(void *data, enum err err, const char *what);
@@ -108,12 +131,12 @@ struct guard {
 };
 
 /* Whether a rule is enabled. Only the guard's own files use this function and the next. */
-static inline bool guard_on(const struct guard *g, unsigned rule)
+static inline bool guard_on(const struct guard *g, enum guard_rule rule)
 {
     return (g->off & (1u << rule)) == 0;
 }
 
-static inline void guard_hit(struct guard *g, unsigned rule)
+static inline void guard_hit(struct guard *g, enum guard_rule rule)
 {
     g->hits[rule]++;
 }

@@ -17,10 +17,10 @@ bool guard_busy_with_snapshot(const struct guard *g)
 
 bool guard_refuse_install(struct guard *g)
 {
-    if (!guard_busy_with_snapshot(g) || !guard_on(g, 8)) {
+    if (!guard_busy_with_snapshot(g) || !guard_on(g, GUARD_DELAY_INSTALL)) {
         return false;
     }
-    guard_hit(g, 8);
+    guard_hit(g, GUARD_DELAY_INSTALL);
     return true;
 }
 
@@ -43,8 +43,8 @@ static void keep(struct guard *g, const struct raft_configuration *c, raft_index
 }
 
 /* Keeps the configuration before the newest one. It was committed before the newest was created
- * (R10), even if this replica does not know that yet. It is in the log, unless it is kept
- * already. */
+ * (GUARD_BARRIER_BEFORE_CHANGE), even if this replica does not know that yet. It is in the log,
+ * unless it is kept already. */
 static void keep_previous(struct guard *g, raft_index newest)
 {
     for (raft_index i = newest - 1; i > g->committed_index; i--) {
@@ -114,7 +114,7 @@ void guard_rollback_configuration(struct guard *g, const struct raft_append_entr
     struct raft *r = g->raft;
     struct raft_configuration c;
 
-    if (!guard_on(g, 9) || r->configuration_uncommitted_index == 0 ||
+    if (!guard_on(g, GUARD_KEEP_COMMITTED_CONFIG) || r->configuration_uncommitted_index == 0 ||
         !overwrites_configuration(g, a)) {
         return;
     }
@@ -123,12 +123,13 @@ void guard_rollback_configuration(struct guard *g, const struct raft_append_entr
     r->configuration = c;
     r->configuration_uncommitted_index = 0;
     r->configuration_index = g->committed_index;
-    guard_hit(g, 9);
+    guard_hit(g, GUARD_KEEP_COMMITTED_CONFIG);
 }
 
 bool guard_may_snapshot(const struct guard *g)
 {
-    return !guard_on(g, 9) || g->raft->configuration_uncommitted_index == 0;
+    return !guard_on(g, GUARD_KEEP_COMMITTED_CONFIG) ||
+           g->raft->configuration_uncommitted_index == 0;
 }
 
 bool guard_may_change_configuration(const struct guard *g)
@@ -136,7 +137,7 @@ bool guard_may_change_configuration(const struct guard *g)
     const struct raft *r = g->raft;
 
     return r->state == RAFT_LEADER &&
-           (!guard_on(g, 10) ||
+           (!guard_on(g, GUARD_BARRIER_BEFORE_CHANGE) ||
             (g->committed_term == r->current_term && r->configuration_uncommitted_index == 0));
 }
 
@@ -238,7 +239,7 @@ void guard_after_start(struct guard *g, struct guard_boot *boot)
     /* A later configuration than the snapshot's may be uncommitted, with three exceptions: the
      * bootstrap configuration (index 1); one that this replica noted as committed (consent.h); and
      * any if this replica is the only voter, which has committed its whole log by now. */
-    if (guard_on(g, 9) && boot->known && boot->newest > r->commit_index &&
+    if (guard_on(g, GUARD_KEEP_COMMITTED_CONFIG) && boot->known && boot->newest > r->commit_index &&
         boot->newest > boot->snapshot_index && boot->newest > g->noted_index) {
         r->configuration_uncommitted_index = boot->newest;
         r->configuration_index = boot->previous;

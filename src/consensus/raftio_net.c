@@ -289,7 +289,7 @@ void raftio_push_commit(struct raftio *x, uint64_t to)
     if (match == 0 || p == NULL || p->commit_sent >= r->commit_index) {
         return;
     }
-    /* The message commits only what the follower has acknowledged (R12). */
+    /* The message commits only what the follower has acknowledged (GUARD_COMMIT_ONLY_COMPARED). */
     if (match < r->commit_index) {
         p->commit_owed = r->commit_index;
     }

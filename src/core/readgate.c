@@ -40,11 +40,11 @@
  *     elected. So C' is C itself, or its neighbour before or after it, and the two majorities have
  *     a voter in common.
  *   - C' was made by a leader of an earlier term, and is not in the log of L. That leader made C'
- *     after its own barrier was applied (R10), and on top of a committed configuration. So C' is a
- *     neighbour of B, and each majority of C' has a voter that holds the barrier of T. The log of
- *     L' has no entry of term T, because it would then also have the entries before it in the log
- *     of L, and not C'. So it is older than the log of that voter, which does not vote for L'. L'
- *     cannot have been elected.
+ *     after its own barrier was applied (GUARD_BARRIER_BEFORE_CHANGE), and on top of a committed
+ *     configuration. So C' is a neighbour of B, and each majority of C' has a voter that holds the
+ *     barrier of T. The log of L' has no entry of term T, because it would then also have the
+ *     entries before it in the log of L, and not C'. So it is older than the log of that voter,
+ *     which does not vote for L'. L' cannot have been elected.
  *
  * A voter that is added during a round is asked when the round asks again. One that is removed is
  * no longer counted. A leader is never removed, because it transfers leadership first (members.h).

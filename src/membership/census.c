@@ -2,9 +2,9 @@
  * Why every configuration that matters counts
  *
  * Assumptions
- *   - The leader makes a configuration only after the one before it is committed (R10), and changes
- *     one voter at a time. So a log proves that all its configurations except the newest one are
- *     committed.
+ *   - The leader makes a configuration only after the one before it is committed
+ *     (GUARD_BARRIER_BEFORE_CHANGE), and changes one voter at a time. So a log proves that all its
+ *     configurations except the newest one are committed.
  *   - All replicas that have to answer have answered, and census_suffices().
  *
  * The committed configurations. Let S be the newest configuration that any replica reports as

@@ -10,8 +10,8 @@
  * Assumptions
  *   - A replica in doubt has lost its last write and nothing else. Its term and vote are intact, so
  *     it does not vote twice in a term. Its log is a prefix of what it acknowledged.
- *   - A configuration is made only after the one before it is committed (R10), and one voter
- *     changes at a time.
+ *   - A configuration is made only after the one before it is committed
+ *     (GUARD_BARRIER_BEFORE_CHANGE), and one voter changes at a time.
  *
  * 1. Which replicas are asked
  *

@@ -9,9 +9,9 @@
  *   CHANGING     -> the change of the configuration ends -> done
  *   HANDING_OVER -> another replica leads -> done
  *
- * Rule R10 alone makes a change safe. H1 and H2 are needed in addition, because after a safe change
- * the cluster may still be unable to commit. A member answers if its results of AppendEntries
- * arrive; there is one per heartbeat.
+ * GUARD_BARRIER_BEFORE_CHANGE alone makes a change safe. H1 and H2 are needed in addition, because
+ * after a safe change the cluster may still be unable to commit. A member answers if its results of
+ * AppendEntries arrive; there is one per heartbeat.
  */
 #include "membership/members.h"
 
@@ -200,7 +200,8 @@ static enum err judge_add(struct members *m, struct service_members *ask)
     if (known != NULL) {
         return strcmp(known->address, address) == 0 ? ERR_OK : ERR_MEMBER_EXISTS;
     }
-    /* libraft refuses the same address twice with an error that ends the process (R4). */
+    /* libraft refuses the same address twice with an error that ends the process
+     * (GUARD_EXIT_ON_ERROR). */
     if (members_find_taken(m, &set, ask)) {
         return ERR_MEMBER_EXISTS;
     }

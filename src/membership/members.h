@@ -5,7 +5,7 @@
  * time, and only under these rules:
  *
  *   R10  Every change: the leader has applied the barrier of its own term, and no other change is
- *        under way (consensus.h).
+ *        under way (GUARD_BARRIER_BEFORE_CHANGE, consensus.h).
  *   H1   Removal of a voter: a majority of the remaining voters answers.
  *   H2   Promotion to voter: all voters answer, the new one answers too, it has caught up, and its
  *        probation is over. Voters on probation could not help to elect the next leader.

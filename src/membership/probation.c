@@ -12,7 +12,7 @@
  *   - At any time at most f = N - m voters are without persistent state. census_suffices() checks
  *     it.
  *   - While Z waits for answers, no other voter loses its disk. This is not checked.
- *   - Rules R10 and R17 of consensus/raftio_guard.h hold.
+ *   - GUARD_BARRIER_BEFORE_CHANGE and GUARD_STORE_CHANGE_FIRST (consensus/raftio_guard.h) hold.
  *
  * 1. A new cluster
  *
@@ -60,11 +60,11 @@
  * voter there.
  *
  * A replica that joins is not a voter in any of these configurations, and has nothing to remember.
- * If it was a voter earlier, its removal was committed before it was added again (R10, one change
- * at a time). Another replica may still count its old vote, as a candidate, or its old
- * acknowledgement, as a leader. That replica does not have the removal in its log, but a majority
- * of the other voters has. To win or to commit, it needs so many of the old voters other than Z
- * that one of them belongs to that majority. This voter rejects it.
+ * If it was a voter earlier, its removal was committed before it was added again
+ * (GUARD_BARRIER_BEFORE_CHANGE, one change at a time). Another replica may still count its old
+ * vote, as a candidate, or its old acknowledgement, as a leader. That replica does not have the
+ * removal in its log, but a majority of the other voters has. To win or to commit, it needs so many
+ * of the old voters other than Z that one of them belongs to that majority. This voter rejects it.
  *
  * 4. Two voters, Z and S
  *
@@ -79,7 +79,7 @@
  *   - In a later configuration that Z made as the leader, entries could be committed without S. But
  *     before Z makes such a change, S agrees to it (consent.h), and is then no longer a witness.
  *   - A later configuration that S made as the leader is on the disk of S before it is sent to
- *     others (R17). So S reports it, and it counts here.
+ *     others (GUARD_STORE_CHANGE_FIRST). So S reports it, and it counts here.
  *
  * Z is needed, because S has no majority alone. So Z votes before it has caught up, but only
  *   - in terms above floor. Its former self gave no vote there, because every member has answered.

@@ -18,7 +18,7 @@
 
 #include "world.h"
 
-#define RULE(n) (UINT32_C(1) << (n))
+#define RULE(rule) (UINT32_C(1) << (rule))
 
 /* Starts replica 1. `off`: bits of the rules of the guard that are off. */
 void directed_begin(struct world *w, uint32_t off);

@@ -71,7 +71,7 @@ static void r1_on(void **state)
 static void r1_off_loses_a_committed_entry(void **state)
 {
     (void)state;
-    assert_true(figure_8(RULE(1)));
+    assert_true(figure_8(RULE(GUARD_OWN_TERM_BARRIER)));
     assert_true(w->failed);
     assert_non_null(strstr(w->why, "applies another entry 2"));
     directed_end(w);
@@ -103,7 +103,7 @@ static void r2_on(void **state)
 static void r2_off_acknowledges_entries_that_differ(void **state)
 {
     (void)state;
-    assert_int_equal(acknowledged_to_new_leader(RULE(2)), 4);
+    assert_int_equal(acknowledged_to_new_leader(RULE(GUARD_ACK_ONLY_COMPARED)), 4);
 }
 
 /* --- R3: results that outlive their term ---------------------------------------------- */
@@ -141,18 +141,18 @@ static void r3_off_acknowledges_old_entries_to_a_new_leader(void **state)
     struct raft_message m = {0};
 
     (void)state;
-    assert_true(late_result(RULE(3), &m));
+    assert_true(late_result(RULE(GUARD_DROP_STALE_RESULTS), &m));
     assert_int_equal(m.append_entries_result.term, 3);
     assert_int_equal(m.append_entries_result.rejected, 0);
     assert_int_equal(m.append_entries_result.last_log_index, 3);
 }
 
 /* The entries become durable after the replica has left the term of their leader, so there is no
- * leader to acknowledge them to. Rule 6 is off in both runs, because with it the replica would not
- * become a candidate while entries are being written. */
+ * leader to acknowledge them to. GUARD_STORE_BEFORE_ELECTION is off in both runs, because with it
+ * the replica would not become a candidate while entries are being written. */
 static void answer_nobody(uint32_t off)
 {
-    directed_begin(w, off | RULE(6));
+    directed_begin(w, off | RULE(GUARD_STORE_BEFORE_ELECTION));
     directed_node(w)->disk.hold = true;
     directed_append(
         w, &(struct directed_append){
@@ -178,7 +178,7 @@ static void r3_on_sends_no_answer(void **state)
 static void r3_off_sends_without_a_leader(void **state)
 {
     (void)state;
-    answer_nobody(RULE(3));
+    answer_nobody(RULE(GUARD_DROP_STALE_RESULTS));
     assert_true(w->failed);
     assert_non_null(strstr(w->why, "to replica 0"));
     directed_end(w);
@@ -211,7 +211,7 @@ static void r4_off_acknowledges_missing_entries(void **state)
     struct raft_message m = {0};
 
     (void)state;
-    fail_a_write(RULE(4));
+    fail_a_write(RULE(GUARD_EXIT_ON_ERROR));
     assert_true(directed_node(w)->up);
     directed_append(
         w, &(struct directed_append){
@@ -279,7 +279,7 @@ static void r5_on(void **state)
 static void r5_off_votes_twice(void **state)
 {
     (void)state;
-    assert_int_equal(votes_while_handing_over(RULE(5)), 2);
+    assert_int_equal(votes_while_handing_over(RULE(GUARD_ONE_VOTE_PER_TERM)), 2);
 }
 
 /* --- R6: elections with a log that is not on disk -------------------------------------- */
@@ -312,7 +312,7 @@ static void r6_on(void **state)
 static void r6_off_campaigns_with_entries_that_are_not_durable(void **state)
 {
     (void)state;
-    assert_true(campaigns_unpersisted(RULE(6)));
+    assert_true(campaigns_unpersisted(RULE(GUARD_STORE_BEFORE_ELECTION)));
 }
 
 /* --- R11: rejections that hide the term ------------------------------------------------ */
@@ -348,7 +348,7 @@ static void r11_on(void **state)
 static void r11_off_hides_its_term(void **state)
 {
     (void)state;
-    assert_int_equal(term_told_to_candidate(RULE(11)), 3);
+    assert_int_equal(term_told_to_candidate(RULE(GUARD_REJECT_WITH_OWN_TERM)), 3);
 }
 
 /* --- R12: commit indexes beyond what was compared
@@ -377,7 +377,7 @@ static void r12_on(void **state)
 static void r12_off_commits_entries_that_differ(void **state)
 {
     (void)state;
-    assert_int_equal(commits_of_new_leader(RULE(12)), 4);
+    assert_int_equal(commits_of_new_leader(RULE(GUARD_COMMIT_ONLY_COMPARED)), 4);
 }
 
 /* --- R14: a follower that lost its disk
@@ -417,7 +417,7 @@ static void r14_on(void **state)
 static void r14_off_never_sends_the_lost_entries(void **state)
 {
     (void)state;
-    assert_false(begins_anew(RULE(14)));
+    assert_false(begins_anew(RULE(GUARD_RESET_LOST_PROGRESS)));
 }
 
 int main(void)

@@ -76,7 +76,7 @@ static void r10_off_loses_an_acknowledged_write(void **state)
     enum err change;
 
     (void)state;
-    assert_true(change_too_early(RULE(10), &change));
+    assert_true(change_too_early(RULE(GUARD_BARRIER_BEFORE_CHANGE), &change));
     assert_int_equal(change, ERR_OK);
     assert_true(w->failed);
     directed_end(w);

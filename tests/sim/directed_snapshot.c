@@ -108,7 +108,7 @@ static void r7_on_ends_the_process(void **state)
 static void r7_off_cannot_start_again(void **state)
 {
     (void)state;
-    truncate_under_snapshot(RULE(7));
+    truncate_under_snapshot(RULE(GUARD_EXIT_DURING_SNAPSHOT));
     assert_false(w->failed);
     assert_int_equal(directed_node(w)->fatals, 0);
     directed_restart(w);
@@ -158,7 +158,7 @@ static void r8_on_holds_it(void **state)
 static void r8_off_loses_it(void **state)
 {
     (void)state;
-    assert_false(takes_snapshot_in_the_end(RULE(8)));
+    assert_false(takes_snapshot_in_the_end(RULE(GUARD_DELAY_INSTALL)));
 }
 
 /* --- R4: an installed snapshot that the state machine cannot read ------------------------- */
@@ -198,7 +198,7 @@ static void r4_on_ends_the_process(void **state)
 static void r4_off_continues_without_a_state(void **state)
 {
     (void)state;
-    install_unreadable(RULE(4));
+    install_unreadable(RULE(GUARD_EXIT_ON_ERROR));
     assert_int_equal(directed_node(w)->fatals, 0);
     assert_int_equal(directed_raft(w)->log.snapshot.last_index, 50);
     assert_true(directed_raft(w)->last_applied < 50);
@@ -244,7 +244,7 @@ static void r9_on_rolls_back(void **state)
 
 static bool r9_violated(void)
 {
-    roll_back_configuration(RULE(9));
+    roll_back_configuration(RULE(GUARD_KEEP_COMMITTED_CONFIG));
     return directed_raft(w)->configuration.n != 3;
 }
 
@@ -307,7 +307,7 @@ static void r13_on(void **state)
 
 static bool r13_violated(void)
 {
-    return last_after_resend(RULE(13)) > 12;
+    return last_after_resend(RULE(GUARD_TRIM_BELOW_SNAPSHOT)) > 12;
 }
 
 static void r13_off_appends_old_entries_behind_new_ones(void **state)

@@ -127,7 +127,7 @@ static void r18_off_takes_two_round_trips(void **state)
     struct node *leader = begin(MS(ROUND_TRIP_MS));
 
     (void)state;
-    consensus_of(leader)->raftio.guard.off = RULE(18);
+    consensus_of(leader)->raftio.guard.off = RULE(GUARD_ADVANCE_COMMIT);
     write_steadily(leader, CALLS);
     finish(leader);
     assert_true(longest_ms() > ROUND_TRIP_MS * 19 / 10);

@@ -169,7 +169,7 @@ static void count(struct node *n)
     const struct core *c = n->core;
 
     for (unsigned i = 1; i < GUARD_RULES; i++) {
-        count_difference(w, (enum coverage)(SEEN_GUARD_1 + i - 1), &n->guard_hits[i],
+        count_difference(w, (enum coverage)(SEEN_GUARD_OWN_TERM_BARRIER + i - 1), &n->guard_hits[i],
                          c->consensus.raftio.guard.hits[i]);
     }
     count_difference(w, SEEN_INSTALL, &n->restores, c->consensus.fsm.restores);
@@ -219,7 +219,8 @@ static bool fatal_expected(const struct node *n)
 {
     const struct guard *g = &n->core->consensus.raftio.guard;
 
-    return n->fatal_err == ERR_STORAGE && (n->disk.error_injected || g->hits[7] > 0);
+    return n->fatal_err == ERR_STORAGE &&
+           (n->disk.error_injected || g->hits[GUARD_EXIT_DURING_SNAPSHOT] > 0);
 }
 
 static void end_fatally(struct node *n)

@@ -11,8 +11,9 @@
  * Damage at the end of the log removes the last write, and nothing before it. As in src/storage, a
  * write is a batch, which may hold several appends and a truncation before them.
  *
- * As in raft_uv, a truncation is lost if it comes while an own snapshot is being written (rule R7
- * prevents this). The entries stay, new ones overlap them, and the next start fails.
+ * As in raft_uv, a truncation is lost if it comes while an own snapshot is being written
+ * (GUARD_EXIT_DURING_SNAPSHOT prevents this). The entries stay, new ones overlap them, and the next
+ * start fails.
  */
 #ifndef CALLSIGN_TESTS_SIM_SIMDISK_H
 #define CALLSIGN_TESTS_SIM_SIMDISK_H

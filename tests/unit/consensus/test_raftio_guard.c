@@ -114,7 +114,7 @@ static void test_r1_parks_results_until_durable(void **state)
     m.append_entries_result.term = 6;
     assert_false(guard_park_result(&w->guard, &m)); /* a higher term must be heard */
     m.append_entries_result.term = 5;
-    w->guard.off = 1u << 1;
+    w->guard.off = 1u << GUARD_OWN_TERM_BARRIER;
     assert_false(guard_park_result(&w->guard, &m));
 }
 
@@ -128,13 +128,13 @@ static void test_r2_clamps_success(void **state)
     w->guard.context_max = 7;
     assert_true(guard_adjust_outgoing(&w->guard, &m));
     assert_int_equal(m.append_entries_result.last_log_index, 7);
-    assert_int_equal(w->guard.hits[2], 1);
+    assert_int_equal(w->guard.hits[GUARD_ACK_ONLY_COMPARED], 1);
     m = result_from(2, 5, 10);
     m.append_entries_result.rejected = 9;
     assert_true(guard_adjust_outgoing(&w->guard, &m));
     assert_int_equal(m.append_entries_result.last_log_index, 10); /* a hint, no promise */
     m = result_from(2, 5, 10);
-    w->guard.off = 1u << 2;
+    w->guard.off = 1u << GUARD_ACK_ONLY_COMPARED;
     assert_true(guard_adjust_outgoing(&w->guard, &m));
     assert_int_equal(m.append_entries_result.last_log_index, 10);
 }
@@ -157,7 +157,7 @@ static void test_r3_suppresses_late_and_lost_results(void **state)
     w->guard.context_max = 9;
     assert_true(guard_adjust_outgoing(&w->guard, &m));
     assert_int_equal(m.append_entries_result.last_log_index, 9);
-    w->guard.off = 1u << 3;
+    w->guard.off = 1u << GUARD_DROP_STALE_RESULTS;
     w->guard.context_term = 4;
     assert_true(guard_adjust_outgoing(&w->guard, &m));
 }
@@ -172,7 +172,7 @@ static void test_r4_stops_on_errors(void **state)
     guard_stop_on_error(&w->guard, "test", RAFT_IOERR);
     guard_stop_on_error(&w->guard, "test", RAFT_NOSPACE);
     assert_int_equal(w->fatals, 2);
-    w->guard.off = 1u << 4;
+    w->guard.off = 1u << GUARD_EXIT_ON_ERROR;
     guard_stop_on_error(&w->guard, "test", RAFT_IOERR);
     assert_int_equal(w->fatals, 2);
 }
@@ -197,7 +197,7 @@ static void test_r5_refuses_a_second_vote(void **state)
     m.request_vote.pre_vote = true;
     assert_false(guard_refuse_second_vote(&w->guard, &m));
     m.request_vote.pre_vote = false;
-    w->guard.off = 1u << 5;
+    w->guard.off = 1u << GUARD_ONE_VOTE_PER_TERM;
     assert_false(guard_refuse_second_vote(&w->guard, &m));
 }
 
@@ -232,7 +232,7 @@ static void test_r6_holds_elections_while_unpersisted(void **state)
     assert_false(guard_refuse_disruption(&w->guard, &timeout));
     w->guard.installing = true;
     assert_true(guard_refuse_disruption(&w->guard, &vote));
-    w->guard.off = 1u << 6;
+    w->guard.off = 1u << GUARD_STORE_BEFORE_ELECTION;
     assert_false(guard_refuse_disruption(&w->guard, &vote));
     assert_true(guard_adjust_outgoing(&w->guard, &vote));
 }
@@ -278,7 +278,7 @@ static void test_r8_refuses_install_during_snapshot(void **state)
     assert_false(guard_refuse_install(&w->guard));
     w->guard.snapshotting = true;
     assert_true(guard_refuse_install(&w->guard));
-    w->guard.off = 1u << 8;
+    w->guard.off = 1u << GUARD_DELAY_INSTALL;
     assert_false(guard_refuse_install(&w->guard));
 }
 
@@ -347,11 +347,11 @@ static void test_r15_lends_its_vote(void **state)
     assert_int_equal(w->raft.configuration.servers[0].role, RAFT_VOTER);
     guard_restore_role(&w->guard, &loan);
     assert_int_equal(w->raft.configuration.servers[0].role, RAFT_STANDBY);
-    assert_int_equal(w->guard.hits[15], 2);
-    w->guard.off = 1u << 15;
+    assert_int_equal(w->guard.hits[GUARD_NONVOTER_VOTES], 2);
+    w->guard.off = 1u << GUARD_NONVOTER_VOTES;
     guard_make_voter(&w->guard, false, &loan);
     guard_restore_role(&w->guard, &loan);
-    assert_int_equal(w->guard.hits[15], 2);
+    assert_int_equal(w->guard.hits[GUARD_NONVOTER_VOTES], 2);
     raft_configuration_close(&w->raft.configuration);
 }
 
@@ -386,7 +386,7 @@ static void test_r16_takes_a_term_of_its_own(void **state)
     guard_start_own_term(&w->guard); /* of two: somebody elected it */
     assert_int_equal(written_term, 0);
     w->raft.configuration.servers[1].role = RAFT_STANDBY;
-    w->guard.off = 1u << 16;
+    w->guard.off = 1u << GUARD_SOLE_VOTER_NEW_TERM;
     guard_start_own_term(&w->guard);
     assert_int_equal(w->raft.current_term, 5);
     w->guard.off = 0;
@@ -395,7 +395,7 @@ static void test_r16_takes_a_term_of_its_own(void **state)
     assert_int_equal(written_vote, 1);
     assert_int_equal(w->raft.current_term, 6);
     assert_int_equal(w->raft.voted_for, 1);
-    assert_int_equal(w->guard.hits[16], 1);
+    assert_int_equal(w->guard.hits[GUARD_SOLE_VOTER_NEW_TERM], 1);
     raft_configuration_close(&w->raft.configuration);
 }
 
@@ -412,11 +412,11 @@ static void test_r17_holds_a_change_back(void **state)
     assert_true(guard_adjust_outgoing(&w->guard, &m));
     m.append_entries.n_entries = 2;
     assert_false(guard_adjust_outgoing(&w->guard, &m));
-    assert_int_equal(w->guard.hits[17], 1);
+    assert_int_equal(w->guard.hits[GUARD_STORE_CHANGE_FIRST], 1);
     m.append_entries.prev_log_index = 9; /* it has it */
     assert_true(guard_adjust_outgoing(&w->guard, &m));
     m.append_entries.prev_log_index = 7;
-    w->guard.off = 1u << 17;
+    w->guard.off = 1u << GUARD_STORE_CHANGE_FIRST;
     assert_true(guard_adjust_outgoing(&w->guard, &m));
     w->guard.off = 0;
     w->raft.last_stored = 9;
@@ -490,7 +490,7 @@ static void test_r11_rejections_carry_the_own_term(void **state)
     assert_int_equal(m.request_vote_result.term, 6);
     m.request_vote_result.term = 3;
     m.request_vote_result.vote_granted = false;
-    w->guard.off = 1u << 11;
+    w->guard.off = 1u << GUARD_REJECT_WITH_OWN_TERM;
     assert_true(guard_adjust_outgoing(&w->guard, &m));
     assert_int_equal(m.request_vote_result.term, 3);
 }
@@ -503,9 +503,9 @@ static void test_r12_clamps_commit(void **state)
     guard_clamp_commit(&w->guard, &a);
     assert_int_equal(a.leader_commit, 6);
     guard_clamp_commit(&w->guard, &a);
-    assert_int_equal(w->guard.hits[12], 1);
+    assert_int_equal(w->guard.hits[GUARD_COMMIT_ONLY_COMPARED], 1);
     a.leader_commit = 9;
-    w->guard.off = 1u << 12;
+    w->guard.off = 1u << GUARD_COMMIT_ONLY_COMPARED;
     guard_clamp_commit(&w->guard, &a);
     assert_int_equal(a.leader_commit, 9);
 }
@@ -552,7 +552,7 @@ static void test_r13_trims_below_the_snapshot(void **state)
     assert_int_equal(a.n_entries, 0);
     assert_null(a.entries);
     assert_int_equal(a.prev_log_index, 6);
-    assert_int_equal(w->guard.hits[13], 2);
+    assert_int_equal(w->guard.hits[GUARD_TRIM_BELOW_SNAPSHOT], 2);
 }
 
 int main(void)
