@@ -63,6 +63,8 @@ static void run(const struct world_options *options, struct result *ret)
 static void run_apart(const struct world_options *options, struct result *ret)
 {
     struct rlimit no_core = {0};
+    /* Not the time of the clock, because ./check runs this at a low priority. */
+    struct rlimit cpu_time = {.rlim_cur = SEED_SECONDS_MAX, .rlim_max = SEED_SECONDS_MAX + 1};
     int status = 0;
     pid_t pid;
 
@@ -71,7 +73,7 @@ static void run_apart(const struct world_options *options, struct result *ret)
     pid = fork();
     if (pid == 0) {
         setrlimit(RLIMIT_CORE, &no_core);
-        alarm(SEED_SECONDS_MAX);
+        setrlimit(RLIMIT_CPU, &cpu_time);
         run(options, ret);
         fflush(stdout);
         _exit(0);
