@@ -1,14 +1,20 @@
 """tools/install-deps uses what is there, names what is not, and removes nothing."""
 
+import re
 import shutil
 
 import pytest
 
 import cluster as clusters
 
-PROGRAMS = ("ar", "as", "autoconf", "automake", "awk", "cc", "dirname", "env", "grep", "libtoolize",
-            "make", "mktemp", "pkg-config", "rm", "tail", "tr", "uname")
-LIBRARIES = {"gnutls", "libcurl", "libmicrohttpd", "libuv", "raft"}
+PROGRAMS = ("ar", "as", "autoconf", "automake", "awk", "bash", "cc", "dirname", "env", "grep",
+            "libtoolize", "make", "mktemp", "pkg-config", "rm", "tail", "tr", "uname")
+LIBRARIES = {"gnutls": "3.10.0", "libcurl": "7.88.1", "libmicrohttpd": "0.9.75", "libuv": "1.44.2",
+             "raft": "0.15.0"}
+
+
+def library(name, version):
+    return f"Name: {name}\nDescription: none\nVersion: {version}\n"
 
 
 def package(name, *fields):
@@ -40,10 +46,10 @@ class System:
         self.add_script("apt-get", f"APT_CONFIG={here}/apt.conf exec /usr/bin/apt-get "
                                    f'--simulate --with-source {here}/Packages "$@"')
 
-    def install(self, missing=None):
-        for name in LIBRARIES - {missing}:
-            text = f"Name: {name}\nDescription: none\nVersion: 0.15.0\n"
-            (self.folder / f"{name}.pc").write_text(text)
+    def install(self, missing=None, **versions):
+        for name, version in (LIBRARIES | versions).items():
+            if name != missing:
+                (self.folder / f"{name}.pc").write_text(library(name, version))
         return clusters.run(clusters.TOP / "tools/install-deps", "build",
                             env={"PATH": str(self.folder), "PKG_CONFIG_LIBDIR": str(self.folder)})
 
@@ -64,6 +70,37 @@ def test_a_missing_library_is_named_for_each_distribution(system):
     for command in ("apt-get install --no-remove libuv1-dev", "dnf install libuv-devel",
                     "pacman -S --needed libuv", "apk add libuv-dev"):
         assert f" {command}\n" in done.stderr
+
+
+def test_bash_is_named_for_alpine(system):
+    (system.folder / "bash").unlink()
+    done = system.install()
+    assert done.returncode == 1
+    assert " apk add bash\n" in done.stderr and '"Without root"' in done.stderr
+
+
+def test_old_libraries_are_named_before_anything_is_installed(system):
+    system.add_apt("libuv1-dev", package("libgnutls28-dev", "Filename: none", "Size: 1"))
+    done = system.install(missing="gnutls", libuv="1.43.0", libcurl="7.81.0")
+    assert (done.returncode, done.stdout) == (1, "")
+    assert "libuv 1.43.0 is too old; it must be 1.44 or later" in done.stderr
+    assert "libcurl 7.81.0 is too old" in done.stderr
+    assert '"Without root"' in done.stderr
+
+
+def test_an_old_library_from_apt_is_noticed(system):
+    system.add_apt("other", "")
+    system.add_script("apt-get", f"echo '{library('libuv', '1.9.0')}' >{system.folder}/libuv.pc")
+    done = system.install(missing="libuv")
+    assert done.returncode == 1
+    assert "libuv 1.9.0 is too old" in done.stderr
+
+
+def test_the_versions_are_those_of_configure():
+    configure = (clusters.TOP / "configure.ac").read_text()
+    table = (clusters.TOP / "tools/dependencies").read_text()
+    needed = dict(re.findall(r"NEEDS\(\[\w+\], \[(\S+) >= ([\d.]+)\]", configure))
+    assert needed and dict(re.findall(r"library:(\S+)>=(\S+)", table)) == needed
 
 
 def test_the_other_flavour_of_libcurl_stays(system):
