@@ -70,6 +70,35 @@ def test_only_new_files_are_linted(folder, name, text, linter):
     assert clusters.run(TOP / "tools/lint-new", folder).returncode == 0
 
 
+def test_the_linters_of_the_system_are_not_used(folder):
+    for name in ("clang-format", "shellcheck", "node"):
+        write(folder / "bin" / name, "#!/bin/sh\nexit 0\n")
+        (folder / "bin" / name).chmod(0o755)
+    tree = folder / "tree"
+    write(tree / "tools/lint-exceptions", "")
+    shutil.copy(TOP / "tools/lint", tree / "tools")
+    (tree / "tools/get-linters").symlink_to(TOP / "tools/get-linters")
+    write(tree / "base/a.c", "int  a;\n")
+    write(tree / "a.sh", "#!/bin/sh\nrm $1\n")
+    write(tree / "scripts/a.js", "missing();\n")
+    assert clusters.run(TOP / "tools/get-linters", timeout=5 * clusters.LONG_WAIT_S).returncode == 0
+    env = {**os.environ, "PATH": f"{folder}/bin:{os.environ['PATH']}"}
+    found = clusters.run(tree / "tools/lint", "format", "shell", env=env).stdout
+    assert "base/a.c:1: not as clang-format" in found and "SC2086" in found
+    assert "no-undef" in clusters.run(TOP / "tools/lint-new", tree / "scripts", env=env).stdout
+
+
+@pytest.mark.skipif(os.uname().machine != "x86_64", reason="no packages are pinned for this CPU")
+def test_a_linter_with_another_checksum_is_not_used(folder):
+    for word in (TOP / "tools/linters/packages").read_text().split():
+        if word.endswith(".conda"):
+            write(folder / "mirror" / word, "something else")
+    env = {"CONDA_FORGE_MIRROR": f"file://{folder}/mirror", "XDG_CACHE_HOME": str(folder)}
+    done = clusters.run(TOP / "tools/get-linters", env=os.environ | env)
+    assert (done.returncode, done.stdout) == (1, "") and "wrong checksum" in done.stderr
+    assert [path.name for path in folder.glob("callsign/linters-*/**/*")] == ["bin"]
+
+
 # --- The steps of ./check ------------------------------------------------------------
 
 
