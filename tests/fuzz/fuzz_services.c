@@ -10,6 +10,7 @@
 #include "consul/catalog/catalog_entry.h"
 #include "consul/config.h"
 #include "consul/services/check_guard.h"
+#include "consul/store/store.h"
 #include "consul/task/task.h"
 
 enum { INPUT_BYTES_MAX = 16384 }; /* no text that derives from it reaches a limit of the parser */
@@ -101,6 +102,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     static void (*const parsers[])(struct task *) = {
         try_service, try_check, try_file, try_entry, try_networks,
     };
+    static struct store store = {.datacenter = "dc1"};
 
     if (size > INPUT_BYTES_MAX) {
         return 0;
@@ -108,7 +110,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     for (size_t i = 0; i < sizeof parsers / sizeof *parsers; i++) {
         struct task t;
 
-        task_init(&t, NULL);
+        task_init(&t, &store);
         t.body = (const char *)data;
         t.body_size = size;
         parsers[i](&t);
