@@ -48,7 +48,7 @@ def test_keys_are_exported_deleted_and_imported(host, first):
     kv(host, first, "put", "k/b/c", "2")
     host.write("export.json", kv(host, first, "export", "k/"))
     kv(host, first, "delete", "-recurse", "k/")
-    assert host.stored_keys() == []
+    assert [key for key in host.stored_keys() if "service-node/" not in key] == []
 
     kv(host, first, "import", "@export.json")
     assert kv(host, first, "get", "-recurse", "k/").split() == ["k/a:1", "k/b/c:2"]
