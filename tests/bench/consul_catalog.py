@@ -19,7 +19,7 @@ from jobs_run import Failed, Figures, Job
 from systems import Member
 
 SERVICES = 100  # of 20 instances each
-LENGTH = 10  # times the usual run, because there are only a few changes in a second
+LENGTH = 4  # times the usual run, because there are only a few changes in a second
 SETTLE_S = 25  # for this long after the registrations, gateways verify and sweep their entries
 IDLE_S = 9  # a multiple of the 3 s after which a gateway renews its session
 

@@ -210,9 +210,7 @@ def table_rows(measured: dict[str, jobs.BySystem]) -> Iterator[list[str]]:
 
 def run(options: Options, folder: pathlib.Path) -> None:
     names, _ = chosen(options)
-    with systems.awake(not options.let_idle):
-        measured = measure_jobs(options, folder)
-    # Vault needs all CPU time, and the loops that keep the CPUs awake would take a quarter of it.
+    measured = measure_jobs(options, folder)
     measured |= measure_loads(options, folder)
 
     head = ["job", *(SYSTEMS[name] for name in names)]

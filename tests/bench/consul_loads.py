@@ -23,7 +23,8 @@ from jobs_run import Failed, Figures, Job
 from systems import Member
 
 VAULT = systems.TOOLS / "vault"
-VAULT_LENGTH = 4  # times the usual run, because each client gets only a few tokens in a second
+VAULT_LENGTH = 2  # times the usual run, because each client gets only a few tokens in a second
+VAULT_WARM_UP_S = 2
 ROUND_TRIP_S = 0.01
 FILL_S = 120  # the time limit for creating the tree or the catalog
 AGENTS = 30
@@ -128,7 +129,7 @@ def tokens(system: System, job: Job, relay: Member | None = None) -> Figures:
 
     with (consul_systems.new_agent(system, job, AGENT_GROUP) as agent,
           new_vault(system, agent) as vault):
-        warm_up = create(job.seconds)
+        warm_up = create(VAULT_WARM_UP_S)
         before = costs()
         figures = create(VAULT_LENGTH * job.seconds)
         for name, total in costs().items():

@@ -16,7 +16,7 @@ KINDS = (jobs_systems.Callsign, jobs_systems.Etcd)
 ATTEMPT_S = 0.1
 BEFORE_S = 5  # of writes before each fault: callsign distrusts a leader that has just been elected
 FLAP_S, FLAP_DOWN_S = 10, 0.3
-SLOW_FLUSH_S, SLOW_FOR_S, SLOW_LAST_S = 0.2, 13, 3
+SLOW_FLUSH_S, SLOW_FOR_S, SLOW_LAST_S = 0.2, 15, 5
 
 
 class Writer(threading.Thread):

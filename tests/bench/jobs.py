@@ -160,7 +160,7 @@ def measure_rows(options: Options, folder: pathlib.Path, language: str) -> dict[
     jobs = {row: Job(language, row, 0 if row in DONE_ONCE else options.seconds, options.shards)
             for row in rows if row in LABELS}
     if "floor" in rows:
-        jobs["floor"] = Job(language, "one-put", options.seconds / 4, 0)
+        jobs["floor"] = Job(language, "one-put", options.seconds, 0)
     if not jobs:
         return {}
     with contextlib.ExitStack() as stack:
@@ -280,8 +280,7 @@ def problems(every: list[BySystem], names: Iterable[str]) -> list[str]:
 
 
 def conditions(options: Options, synced_ms: float) -> str:
-    idle = ", with `--let-idle`" if options.let_idle else ""
-    return (f"Medians of {options.runs} runs{idle}; rates and delays are "
+    return (f"Medians of {options.runs} runs; rates and delays are "
             f"measured for {options.seconds} s. "
             f"One `fdatasync` takes {report.figure(synced_ms)} ms.")
 

@@ -73,13 +73,16 @@ def poll(connection, node):
     return len(answer.body)
 
 
-def cpu_per_poll(system, nodes):
+def cpu_per_poll(system, nodes, seconds):
     """Microseconds of all replicas together, and the bytes of an answer."""
     polls = (nodes * (POLLS // len(nodes) + 1))[:POLLS]
     in_parallel(system, poll, nodes)
     before = system.cpu_s()
-    sizes = in_parallel(system, poll, polls)
-    return (system.cpu_s() - before) / POLLS * 1e6, max(sizes)
+    end = time.monotonic() + seconds
+    sizes = []
+    while time.monotonic() < end:
+        sizes += in_parallel(system, poll, polls)
+    return (system.cpu_s() - before) / len(sizes) * 1e6, max(sizes)
 
 
 def loading_mb(system, nodes):
@@ -134,7 +137,7 @@ def run(options, folder):
             began = time.monotonic()
             nodes += in_parallel(system, join, new)
             joins = len(new) / (time.monotonic() - began)
-            cpu_us, size = cpu_per_poll(system, nodes)
+            cpu_us, size = cpu_per_poll(system, nodes, options.seconds)
             rows.append([count, report.figure(joins), report.figure(cpu_us),
                          report.figure(size / 1024),
                          report.figure(count / POLL_PERIOD_S * cpu_us / 1e4)])

@@ -4,7 +4,7 @@
     suite.py [--quick] [--runs N] [--seconds S] [OPTION...] [MODE...]
 
 Modes, up to gap by default:
-    jobs          what applications do, through the Go and Python clients: about 15 minutes
+    jobs          what applications do, through the Go and Python clients
     gap           how long no write gets through when the leader ends, is silent or slow (as root)
     fleet         3,000 programs with locks while one member fails, next to etcd
     consul        the gateway next to Consul, also under Vault (as root); has --rows and --systems
@@ -50,8 +50,8 @@ MODES = {
 }
 BY_DEFAULT = ("jobs", "gap")
 PEERS = {"jobs": ("etcd", "zookeeper"), "fleet": ("etcd",), "gap": ("etcd",), "consul": ("consul",)}
-# Runs and their seconds, for the modes that do not have the usual 5 of 4 s.
-LENGTHS = {"jobs": (3, 2), "consul": (3, 1), "erlang": (3, 0.5)}
+RUN_S = 5
+RUNS = {"gap": 5, "fleet": 2}  # the other modes have three
 
 
 def duration(text):
@@ -69,8 +69,7 @@ def arguments():
                         help="of consul: another Consul than the one that ./bench builds")
     jobs.add_options(parser, consul_jobs.ROWS, consul_jobs.SYSTEMS)
     fleet.add_options(parser)
-    parser.add_argument("--let-idle", action="store_true",
-                        help="do not keep the CPUs awake, for example under a profiler")
+    parser.add_argument("--let-idle", action="store_true", help="has no effect")
     parser.add_argument("--publish", action="store_true")
     parser.add_argument("--results", type=pathlib.Path, default=systems.BUILD / "results")
     options = parser.parse_args()
@@ -88,6 +87,8 @@ def arguments():
             parser.error(f"the rows {','.join(consul_jobs.LOADS)} need root; --rows selects others")
         if options.publish and consul_jobs.is_partial(options):
             parser.error("--publish needs all rows and systems of consul")
+    if options.publish and (options.quick or (options.seconds or RUN_S) < RUN_S):
+        parser.error(f"--publish needs runs of at least {RUN_S} s")
     if options.publish and jobs.is_partial(options):
         parser.error("--publish needs all rows, columns and systems of jobs")
     return options
@@ -95,7 +96,7 @@ def arguments():
 
 def options_of(mode, options):
     """With the number and the length of the runs."""
-    runs, seconds = (3, 1) if options.quick else LENGTHS.get(mode, (5, 4))
+    runs, seconds = (3, 1) if options.quick else (RUNS.get(mode, 3), RUN_S)
     return argparse.Namespace(**{**vars(options), "runs": options.runs or runs,
                                  "seconds": options.seconds or seconds})
 
@@ -119,8 +120,7 @@ def main():
     folder = pathlib.Path(tempfile.mkdtemp(prefix="callsign-bench-"))
     try:
         for mode in options.modes:
-            with systems.awake(mode in BY_DEFAULT and not options.let_idle):
-                MODES[mode](options_of(mode, options), folder)
+            MODES[mode](options_of(mode, options), folder)
     finally:
         shutil.rmtree(folder, ignore_errors=True)
     print(f"written to {options.results}")

@@ -377,17 +377,3 @@ class ZooKeeper(System):
 
     def is_ready(self, member):
         return "Mode: " in self.ask(member, b"srvr")
-
-
-@contextlib.contextmanager
-def awake(wanted):
-    """Keeps the CPUs busy at the lowest priority. An idle CPU of a virtual machine may need
-    milliseconds to wake, which would be measured instead of the systems."""
-    command = ["chrt", "--idle", "0", "sh", "-c", "while kill -0 $PPID; do :; done"]
-    loops = [subprocess.Popen(command) for _ in range(os.cpu_count() if wanted else 0)]
-    try:
-        yield
-    finally:
-        for loop in loops:
-            loop.kill()
-            loop.wait()

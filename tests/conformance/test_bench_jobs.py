@@ -35,7 +35,7 @@ def built_programs(tmp_path_factory):
 def options(folder, *words):
     parser = argparse.ArgumentParser()
     jobs.add_options(parser, more_rows=(), more_systems=())
-    parser.set_defaults(runs=1, seconds=0.1, quick=True, let_idle=False,
+    parser.set_defaults(runs=1, seconds=0.1, quick=True,
                         results=folder / "results")
     return parser.parse_args(["--systems", "callsign", "--shards", "20", *words])
 
