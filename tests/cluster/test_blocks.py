@@ -1,4 +1,4 @@
-"""The examples in docs/blocks.md print what the page shows."""
+"""The examples in docs/blocks.md and docs/run.md print what the pages show."""
 
 import os
 import re
@@ -9,7 +9,8 @@ import cluster as clusters
 from command import url
 from test_library import is_sanitized
 
-PAGE = (clusters.TOP / "docs/blocks.md").read_text(encoding="utf-8")
+PAGE = "".join((clusters.TOP / "docs" / name).read_text(encoding="utf-8")
+               for name in ("blocks.md", "run.md"))
 SHELL = re.findall(r"^## ([^\n]*)\n(?:(?!^## ).)*?^```sh\n(.*?)^```\n```text\n(.*?)^```$", PAGE,
                    re.M | re.S)
 LINES_MAX = 30

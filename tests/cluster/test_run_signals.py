@@ -1,4 +1,4 @@
-"""callsign run does what the table of signals in docs/blocks.md says, in each cell."""
+"""callsign run does what the table of signals in docs/run.md says, in each cell."""
 
 import contextlib
 import os
@@ -22,7 +22,7 @@ from test_run_descendants import AS_PROCESS_1, children
 from test_run_leadership import Proxy, await_waiters, proxy, tickets
 from test_run_restart import remove
 
-PAGE = pathlib.Path(__file__).parents[2] / "docs/blocks.md"
+PAGE = pathlib.Path(__file__).parents[2] / "docs/run.md"
 JOB = ("--", sys.executable, "-S", signal_job.__file__)
 RECEIVERS = {"to all": ROLES, "to the group": ROLES[:2], "to the command": ROLES[:1]}
 HANGUP = "hangup"
