@@ -205,7 +205,7 @@ spec:
           resources:
             requests: {cpu: 250m, memory: 256Mi}
             # Enough for the quotas of names and values, also during a restore: see "Memory" in
-            # docs/operations/setup.md.
+            # docs/operations/sizing.md.
             limits: {memory: 6Gi}
           securityContext:
             allowPrivilegeEscalation: false

@@ -1,4 +1,4 @@
-"""Replicas on the file systems that docs/operations/setup.md names: they start, fill several
+"""Replicas on the file systems that docs/operations/sizing.md names: they start, fill several
 segments of the log and restart. With a full disk they vote, write to the log and serve reads."""
 
 import contextlib

@@ -11,7 +11,7 @@ imagePullSecrets: []
 replicas: 3
 
 # Options of callsignd, without the dashes. The quotas must fit the limit of memory: see "Memory"
-# in docs/operations/setup.md.
+# in docs/operations/sizing.md.
 options:
   names-max-mib: 70
   values-max-mib: 16
