@@ -3,6 +3,8 @@
 `sh` blocks must succeed. `console` blocks show commands with their output on a terminal. `text`
 blocks show what the watcher in the second terminal prints next. The output of a command that starts
 or kills a candidate is what the candidates print next.
+
+The quick start of the README is run too. It shows output in comments that begin with `#>`.
 """
 
 import os
@@ -22,6 +24,9 @@ BLOCK = re.compile(r"^```(\w+)\n(.*?)^```$", re.M | re.S)
 COMMAND = re.compile(r"^\$ ([^\n]*)\n(.*?)(?=^\$ |\Z)", re.M | re.S)
 CONTROL = re.compile(r"\x1b\[[0-9;]*m|\r")
 CANDIDATE = re.compile(r"(.*) & (\w)=\$!")
+SHOWN = re.compile(r"^#> (.*\n)", re.M)
+KILLED_JOB = re.compile(r"^bash: line \d+: +\d+ Killed .*\n", re.M)
+NEEDS_CURL = pytest.mark.skipif(shutil.which("curl") is None, reason="curl is not installed")
 # The real ./quickstart compiles, and uses fixed ports. This one leaves the same revision.
 QUICKSTART = """#!/bin/sh -e
 [ "$1" != stop ] || exec deploy/local-cluster stop
@@ -86,8 +91,11 @@ class Reader:
         script.write_text(QUICKSTART.format(http=self.http, peer=three_free_ports()))
         script.chmod(0o755)
 
+    def with_own_ports(self, block):
+        return re.sub(r":810([123])\b", lambda m: f":{self.http + int(m[1]) - 1}", block)
+
     def follow(self, language, block):
-        block = re.sub(r":810([123])\b", lambda m: f":{self.http + int(m[1]) - 1}", block)
+        block = self.with_own_ports(block)
         if language == "c":
             (self.directory / "lookup.c").write_text(block)
         elif language == "python":
@@ -184,15 +192,23 @@ class Reader:
         self.run("./quickstart stop")
 
 
+@NEEDS_CURL
 def test_the_quick_start_of_the_readme(folder):
-    _, block = BLOCK.findall((clusters.TOP / "README.md").read_text(encoding="utf-8"))[0]
+    readme = (clusters.TOP / "README.md").read_text(encoding="utf-8")
+    section = readme.split("\n## Quick start\n")[1].split("\n## ")[0]
+    # tests/systems/newcomer expects these three blocks too.
+    start, registry, singleton = (block for _, block in BLOCK.findall(section))
+    pasted = registry + singleton
     reader = Reader(folder)
     try:
-        reader.type(f"export CALLSIGN_ENDPOINTS=127.0.0.1:{reader.http}")
-        status, printed = reader.run(block)
+        reader.follow("sh", start)
+        status, printed = reader.run(reader.with_own_ports(pasted))
+        _, replicas = reader.run("deploy/local-cluster status")
     finally:
         reader.close()
-    assert status == 0 and "B takes over\n" in printed, printed
+    assert status == 0, printed
+    assert KILLED_JOB.sub("", printed) == "".join(SHOWN.findall(pasted))
+    assert replicas.count(" down\n") == 1, replicas
 
 
 def test_the_example_of_locks_continues_after_a_loss(folder, cluster):
@@ -213,9 +229,8 @@ def test_the_example_of_locks_continues_after_a_loss(folder, cluster):
         program.close()
 
 
+@NEEDS_CURL
 def test_the_commands_of_the_page(folder):
-    if shutil.which("curl") is None:
-        pytest.skip("curl is not installed")
     blocks = BLOCK.findall(PAGE)
     assert {language for language, _ in blocks} == {"sh", "console", "text", "c", "python"}
     reader = Reader(folder)
