@@ -1,7 +1,7 @@
 """The gateway next to Consul's agent, both through Consul's Go client: ./bench consul.
 
-jobs/consul.go, consul_loads.py and consul_catalog.py do the jobs. docs/performance.md describes
-them.
+jobs/consul.go, consul_loads.py and consul_catalog.py do the jobs.
+docs/internals/benchmarks.md describes them.
 """
 
 import argparse

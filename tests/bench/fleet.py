@@ -1,6 +1,6 @@
 """Thousands of small programs, and the failure of one member: ./bench fleet.
 
-jobs/fleet.go runs the programs. docs/performance.md describes the method.
+jobs/fleet.go runs the programs. docs/internals/benchmarks.md describes the method.
 """
 
 import argparse

@@ -1,6 +1,6 @@
 """What applications do, through the clients of each system: ./bench jobs.
 
-The programs jobs/ (Go) and jobs_client.py (Python) do the jobs. docs/performance.md describes them.
+The programs jobs/ (Go) and jobs_client.py (Python) do the jobs. See docs/internals/benchmarks.md.
 """
 
 import argparse
