@@ -53,6 +53,13 @@ class Examples:
     def __init__(self, cluster, directory):
         self.replica = cluster[1]
         self.directory = directory
+        self.env = {
+            **{key: value for key, value in os.environ.items()
+               if not key.startswith(("CALLSIGN_", "XDG_"))},
+            "PATH": f"{clusters.BUILD.resolve()}{os.pathsep}{os.environ['PATH']}",
+            "HOME": str(directory),
+            "CALLSIGN_ENDPOINTS": f"{api.HOST}:{self.replica.http_port}",
+        }
         self.random = {}  # random value on the page -> value in this run
         self.addresses = {}  # address on the page -> address in this run
         ports = [(replica.http_port, replica.peer_port) for replica in cluster]
@@ -69,7 +76,7 @@ class Examples:
         lines = []
         with subprocess.Popen(command.replace("curl ", "curl -sS ", 1), shell=True, text=True,
                               cwd=self.directory, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-                              start_new_session=True) as process:
+                              env=self.env, start_new_session=True) as process:
             for line in process.stdout:
                 lines.append(line.rstrip("\r\n"))
                 if stream and line == f"id: {revision}\n":
