@@ -17,4 +17,6 @@ tests:
           - exp_labels: {severity: ticket, job: callsign}
             exp_annotations:
               summary: The last backup of callsign was taken 2d 1h 0m 0s ago.
-              action: Find out why "callsign snapshot save" has not run since. If there never was a backup, there is no alert.
+              action: >-
+                Run "callsign snapshot save" now, and find out why the scheduled backup fails.
+                See docs/operations/alerts.md#callsignbackupold

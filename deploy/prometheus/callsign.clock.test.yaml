@@ -25,4 +25,6 @@ tests:
           - exp_labels: {severity: ticket, job: callsign, instance: c}
             exp_annotations:
               summary: The clock of c differs from those of the other replicas by more than 5 s.
-              action: Synchronize the clocks, because tokens and certificates expire by them. "callsign doctor" shows the difference.
+              action: >-
+                Synchronize the clock of this host. "callsign doctor" shows the difference.
+                See docs/operations/alerts.md#callsignclockdiffers

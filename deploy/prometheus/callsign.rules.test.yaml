@@ -17,8 +17,8 @@ tests:
             exp_annotations:
               summary: No replica of callsign knows a leader; writes and linearizable reads are refused.
               action: >-
-                A majority of the replicas has to be up and to reach each other. See which are
-                down with "callsign status" against each, and docs/operations/troubleshooting.md.
+                Run "callsign doctor". Start or reconnect replicas until a majority is connected.
+                See docs/operations/alerts.md#callsignnoleader
       - {eval_time: 3m, alertname: CallsignReplicaWithoutLeader, exp_alerts: []}
 
   - name: one replica is stale, and has missed a reload
@@ -38,21 +38,27 @@ tests:
           - exp_labels: {severity: ticket, job: callsign, instance: a}
             exp_annotations:
               summary: Replica a has a leader, but is not up to date.
-              action: Check its disk and its link to the leader.
+              action: >-
+                Check its disk and its link to the leader.
+                See docs/operations/alerts.md#callsignreplicastale
       - eval_time: 8m
         alertname: CallsignReloadFailed
         exp_alerts:
           - exp_labels: {severity: ticket, job: callsign, instance: a}
             exp_annotations:
               summary: Replica a still uses old certificates or tokens.
-              action: Correct the file that its log names.
+              action: >-
+                Correct the file that its log names.
+                See docs/operations/alerts.md#callsignreloadfailed
       - eval_time: 8m
         alertname: CallsignTokensDiffer
         exp_alerts:
           - exp_labels: {severity: ticket, job: callsign}
             exp_annotations:
               summary: The replicas of callsign accept different tokens.
-              action: Copy the right file to all replicas.
+              action: >-
+                Copy the right token file to all replicas.
+                See docs/operations/alerts.md#callsigntokensdiffer
 
   - name: one replica cut off is a ticket
     interval: 10s
@@ -68,7 +74,9 @@ tests:
           - exp_labels: {severity: ticket, job: callsign, instance: b}
             exp_annotations:
               summary: Replica b knows no leader, but others do.
-              action: It has no connection to the others, or lost its data and is catching up. "callsign status" with its address shows the reason.
+              action: >-
+                Run "callsign status" with its address for the reason. Repair its links, or let it catch up.
+                See docs/operations/alerts.md#callsignreplicawithoutleader
 
   - name: a replica that is down, and its missing links
     interval: 10s
@@ -85,14 +93,18 @@ tests:
           - exp_labels: {severity: page, job: callsign, instance: c}
             exp_annotations:
               summary: Replica c does not answer.
-              action: Look at its log and its exit status. With three replicas, the service stops after one more fault.
+              action: >-
+                Read its log, and start it. If it runs, check the token and the CA of the scrape.
+                See docs/operations/alerts.md#callsignreplicadown
       - eval_time: 3m
         alertname: CallsignPeersMissing
         exp_alerts:
           - exp_labels: {severity: ticket, job: callsign, instance: a}
             exp_annotations:
               summary: Replica a has links to only 1 other replicas.
-              action: Check the peer port between the replicas, and their certificates.
+              action: >-
+                Start replicas that are down. Check the peer port between the replicas, and their certificates.
+                See docs/operations/alerts.md#callsignpeersmissing
 
   - name: a leader that changes all the time, and one failover that does not alert
     interval: 10s
@@ -107,8 +119,8 @@ tests:
             exp_annotations:
               summary: Replica a saw 60 changes of leader within 10 minutes.
               action: >-
-                The election timeout is too short for the network, the disks or the load between the
-                replicas: look at callsign_loop_stall_max_seconds and the round trip.
+                Look for stalls, slow disks and a slow network. If they must stay, raise --election-timeout-ms.
+                See docs/operations/alerts.md#callsignleaderchanges
 
   - name: a replica that falls behind
     interval: 10s
@@ -122,7 +134,9 @@ tests:
           - exp_labels: {severity: ticket, job: callsign, instance: b}
             exp_annotations:
               summary: Replica b is 30000 log entries behind.
-              action: Its disk or its network is too slow for the load. Only stale reads are still fast there.
+              action: >-
+                Unless it is catching up, give it a faster disk or network, or reduce the writes.
+                See docs/operations/alerts.md#callsignreplicabehind
 
   - name: unknown outcomes alert when they continue, not when a leader died
     interval: 1m
@@ -136,7 +150,9 @@ tests:
           - exp_labels: {severity: ticket, job: callsign, instance: a}
             exp_annotations:
               summary: Replica a keeps returning 504 outcome_unknown.
-              action: This is normal for a moment after a leader died, but not for ten minutes. Check its network links and its disk.
+              action: >-
+                Check its network links, its disk and the disk of the leader.
+                See docs/operations/alerts.md#callsignoutcomesunknown
 
   - name: overload, errors, slow writes and stalls
     interval: 1m
@@ -155,28 +171,36 @@ tests:
           - exp_labels: {severity: page, job: callsign, instance: a}
             exp_annotations:
               summary: Replica a refuses requests, because too many are waiting.
-              action: Find the client that sends most requests, or use faster disks and CPUs.
+              action: >-
+                Slow down the client that sends most requests, or use faster disks and CPUs.
+                See docs/operations/alerts.md#callsignrefuseswork
       - eval_time: 15m
         alertname: CallsignServerErrors
         exp_alerts:
           - exp_labels: {severity: page, job: callsign, instance: a}
             exp_annotations:
               summary: Replica a answers 10% of its requests with 5xx.
-              action: '"callsign status" with its address shows whether it knows a leader. Its log has other reasons.'
+              action: >-
+                Run "callsign doctor", and read the lines with event=request in the log of this replica.
+                See docs/operations/alerts.md#callsignservererrors
       - eval_time: 20m
         alertname: CallsignWritesSlow
         exp_alerts:
           - exp_labels: {severity: ticket, job: callsign, instance: a}
             exp_annotations:
               summary: The slowest 1% of the writes at a take 199ms.
-              action: The disk (synced writes) or the network between the replicas has become slow.
+              action: >-
+                Check callsign_storage_write_duration_seconds, and then the network between the replicas.
+                See docs/operations/alerts.md#callsignwritesslow
       - eval_time: 12m
         alertname: CallsignStalls
         exp_alerts:
           - exp_labels: {severity: ticket, job: callsign, instance: a}
             exp_annotations:
               summary: The core thread of a was blocked for 250ms.
-              action: The machine had no free CPU, or is swapping. If this lasts longer than the election timeout, the replica loses its leadership.
+              action: >-
+                Check whether the host swaps or has no free CPU, and give the replica more memory or CPU.
+                See docs/operations/alerts.md#callsignstalls
       - {eval_time: 29m, alertname: CallsignStalls, exp_alerts: []}
 
   - name: disk, files, certificate and log
@@ -206,49 +230,63 @@ tests:
           - exp_labels: {severity: page, job: callsign, instance: a}
             exp_annotations:
               summary: The disk of a has little or no space left.
-              action: Free some space. Until then this replica leads only if no other one can, and then refuses writes.
+              action: >-
+                Free some space, but delete nothing in the data directory.
+                See docs/operations/alerts.md#callsigndisklow
       - eval_time: 20m
         alertname: CallsignDiskSlow
         exp_alerts:
           - exp_labels: {severity: ticket, job: callsign, instance: a}
             exp_annotations:
               summary: The slowest 1% of the synced writes at a take 99.5ms.
-              action: Every write waits for the disks of a majority. Find out which other programs use this disk.
+              action: >-
+                Find out which other programs use this disk, and move them or the replica to another one.
+                See docs/operations/alerts.md#callsigndiskslow
       - eval_time: 10m
         alertname: CallsignAlmostFull
         exp_alerts:
           - exp_labels: {severity: ticket, job: callsign}
             exp_annotations:
               summary: The names of callsign take 90% of --names-max-mib; at 100% new names are refused.
-              action: Find the client that registers names and does not remove them, with "callsign list" or the console.
+              action: >-
+                Find unused names with "callsign list" or the console, and remove them.
+                See docs/operations/alerts.md#callsignalmostfull
       - eval_time: 10m
         alertname: CallsignValuesAlmostFull
         exp_alerts:
           - exp_labels: {severity: ticket, job: callsign}
             exp_annotations:
               summary: The values of callsign take 90% of --values-max-mib; at 100% they cannot grow.
-              action: Find unused values with "callsign value list" and remove them, or raise the quota on all replicas.
+              action: >-
+                Find unused values with "callsign value list" and remove them, or raise the quota on all replicas.
+                See docs/operations/alerts.md#callsignvaluesalmostfull
       - eval_time: 10m
         alertname: CallsignFilesShort
         exp_alerts:
           - exp_labels: {severity: ticket, job: callsign, instance: a}
             exp_annotations:
               summary: Replica a uses 90% of its open file limit.
-              action: Raise LimitNOFILE of the service, or lower --http-connections.
+              action: >-
+                Raise LimitNOFILE of the service, or lower --http-connections.
+                See docs/operations/alerts.md#callsignfilesshort
       - eval_time: 10m
         alertname: CallsignCertificateEnds
         exp_alerts:
           - exp_labels: {severity: ticket, job: callsign, instance: a}
             exp_annotations:
               summary: A certificate of a expires within two weeks.
-              action: Replace the file; the replica reads it again.
+              action: >-
+                Renew your own certificate. In a managed cluster, check the log and --certificate-lifetime-s.
+                See docs/operations/alerts.md#callsigncertificateends
       - eval_time: 12m
         alertname: CallsignLogLost
         exp_alerts:
           - exp_labels: {severity: ticket, job: callsign, instance: a}
             exp_annotations:
               summary: The log of a is read too slowly, and lines are lost.
-              action: Check the program that reads its standard error, such as journald.
+              action: >-
+                Check the program that reads its standard error, such as journald.
+                See docs/operations/alerts.md#callsignloglost
       - {eval_time: 9m, alertname: CallsignSnapshotsOverdue, exp_alerts: []}
       - eval_time: 20m
         alertname: CallsignSnapshotsOverdue
@@ -257,8 +295,8 @@ tests:
             exp_annotations:
               summary: The newest snapshot of a is 210000 log entries old.
               action: >-
-                Its log grows and its restarts take longer. Check its free disk space, and whether
-                --snapshot-threshold is meant to be so large.
+                Check its free disk space, and whether --snapshot-threshold is meant to be so large.
+                See docs/operations/alerts.md#callsignsnapshotsoverdue
 
   - name: clients that two replicas could hardly carry
     interval: 1m
@@ -283,7 +321,9 @@ tests:
           - exp_labels: {severity: ticket, job: callsign}
             exp_annotations:
               summary: Without one replica, the clients of callsign need 90% of --watch-streams.
-              action: Raise the option on each replica, and the limit of open files with it.
+              action: >-
+                Raise --watch-streams on each replica, and the limit of open files with it.
+                See docs/operations/alerts.md#callsignstreamsshort
       - {eval_time: 10m, alertname: CallsignConnectionsShort, exp_alerts: []}
       - eval_time: 20m
         alertname: CallsignConnectionsShort
@@ -291,4 +331,6 @@ tests:
           - exp_labels: {severity: ticket, job: callsign}
             exp_annotations:
               summary: Without one replica, the clients of callsign need 90% of --http-connections.
-              action: Raise the option on each replica, and the limit of open files with it.
+              action: >-
+                Raise --http-connections on each replica, and the limit of open files with it.
+                See docs/operations/alerts.md#callsignconnectionsshort

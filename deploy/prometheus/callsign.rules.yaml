@@ -22,44 +22,52 @@ groups:
         annotations:
           summary: No replica of {{ $labels.job }} knows a leader; writes and linearizable reads are refused.
           action: >-
-            A majority of the replicas has to be up and to reach each other. See which are
-            down with "callsign status" against each, and docs/operations/troubleshooting.md.
+            Run "callsign doctor". Start or reconnect replicas until a majority is connected.
+            See docs/operations/alerts.md#callsignnoleader
       - alert: CallsignReplicaDown
         expr: up{job="callsign"} == 0
         for: 1m
         labels: {severity: page}
         annotations:
           summary: Replica {{ $labels.instance }} does not answer.
-          action: Look at its log and its exit status. With three replicas, the service stops after one more fault.
+          action: >-
+            Read its log, and start it. If it runs, check the token and the CA of the scrape.
+            See docs/operations/alerts.md#callsignreplicadown
       - alert: CallsignReplicaWithoutLeader
         expr: callsign_has_leader == 0 and on (job) max by (job) (callsign_has_leader) == 1
         for: 1m
         labels: {severity: ticket}
         annotations:
           summary: Replica {{ $labels.instance }} knows no leader, but others do.
-          action: It has no connection to the others, or lost its data and is catching up. "callsign status" with its address shows the reason.
+          action: >-
+            Run "callsign status" with its address for the reason. Repair its links, or let it catch up.
+            See docs/operations/alerts.md#callsignreplicawithoutleader
       - alert: CallsignReplicaStale
         expr: callsign_is_stale == 1 and callsign_has_leader == 1
         for: 1m
         labels: {severity: ticket}
         annotations:
           summary: Replica {{ $labels.instance }} has a leader, but is not up to date.
-          action: Check its disk and its link to the leader.
+          action: >-
+            Check its disk and its link to the leader.
+            See docs/operations/alerts.md#callsignreplicastale
       - alert: CallsignPeersMissing
         expr: callsign_peers_connected < on (job) group_left () (count by (job) (up{job="callsign"}) - 1)
         for: 2m
         labels: {severity: ticket}
         annotations:
           summary: Replica {{ $labels.instance }} has links to only {{ $value }} other replicas.
-          action: Check the peer port between the replicas, and their certificates.
+          action: >-
+            Start replicas that are down. Check the peer port between the replicas, and their certificates.
+            See docs/operations/alerts.md#callsignpeersmissing
       - alert: CallsignLeaderChanges
         expr: increase(callsign_leader_changes_total[10m]) > 3
         labels: {severity: ticket}
         annotations:
           summary: Replica {{ $labels.instance }} saw {{ $value | humanize }} changes of leader within 10 minutes.
           action: >-
-            The election timeout is too short for the network, the disks or the load between the
-            replicas: look at callsign_loop_stall_max_seconds and the round trip.
+            Look for stalls, slow disks and a slow network. If they must stay, raise --election-timeout-ms.
+            See docs/operations/alerts.md#callsignleaderchanges
       - alert: CallsignReplicaBehind
         expr: >-
           max by (job) (callsign_applied_index) - on (job) group_right () callsign_applied_index > 20000
@@ -67,21 +75,27 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: Replica {{ $labels.instance }} is {{ $value }} log entries behind.
-          action: Its disk or its network is too slow for the load. Only stale reads are still fast there.
+          action: >-
+            Unless it is catching up, give it a faster disk or network, or reduce the writes.
+            See docs/operations/alerts.md#callsignreplicabehind
       - alert: CallsignOutcomesUnknown
         expr: increase(callsign_outcomes_unknown_total[5m]) > 0
         for: 10m
         labels: {severity: ticket}
         annotations:
           summary: Replica {{ $labels.instance }} keeps returning 504 outcome_unknown.
-          action: This is normal for a moment after a leader died, but not for ten minutes. Check its network links and its disk.
+          action: >-
+            Check its network links, its disk and the disk of the leader.
+            See docs/operations/alerts.md#callsignoutcomesunknown
       - alert: CallsignRefusesWork
         expr: increase(callsign_refused_overloaded_total[5m]) > 0
         for: 5m
         labels: {severity: page}
         annotations:
           summary: Replica {{ $labels.instance }} refuses requests, because too many are waiting.
-          action: Find the client that sends most requests, or use faster disks and CPUs.
+          action: >-
+            Slow down the client that sends most requests, or use faster disks and CPUs.
+            See docs/operations/alerts.md#callsignrefuseswork
       - alert: CallsignServerErrors
         expr: >-
           sum by (job, instance) (rate(callsign_http_requests_total{status="5xx"}[5m]))
@@ -90,7 +104,9 @@ groups:
         labels: {severity: page}
         annotations:
           summary: Replica {{ $labels.instance }} answers {{ $value | humanizePercentage }} of its requests with 5xx.
-          action: '"callsign status" with its address shows whether it knows a leader. Its log has other reasons.'
+          action: >-
+            Run "callsign doctor", and read the lines with event=request in the log of this replica.
+            See docs/operations/alerts.md#callsignservererrors
       - alert: CallsignWritesSlow
         expr: >-
           histogram_quantile(0.99, sum by (job, instance, le)
@@ -99,20 +115,26 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: The slowest 1% of the writes at {{ $labels.instance }} take {{ $value | humanizeDuration }}.
-          action: The disk (synced writes) or the network between the replicas has become slow.
+          action: >-
+            Check callsign_storage_write_duration_seconds, and then the network between the replicas.
+            See docs/operations/alerts.md#callsignwritesslow
       - alert: CallsignStalls
         expr: callsign_loop_stall_max_seconds > 0.1 and changes(callsign_loop_stall_max_seconds[10m]) > 0
         labels: {severity: ticket}
         annotations:
           summary: The core thread of {{ $labels.instance }} was blocked for {{ $value | humanizeDuration }}.
-          action: The machine had no free CPU, or is swapping. If this lasts longer than the election timeout, the replica loses its leadership.
+          action: >-
+            Check whether the host swaps or has no free CPU, and give the replica more memory or CPU.
+            See docs/operations/alerts.md#callsignstalls
       - alert: CallsignDiskLow
         expr: callsign_storage_space > 0
         for: 1m
         labels: {severity: page}
         annotations:
           summary: The disk of {{ $labels.instance }} has little or no space left.
-          action: Free some space. Until then this replica leads only if no other one can, and then refuses writes.
+          action: >-
+            Free some space, but delete nothing in the data directory.
+            See docs/operations/alerts.md#callsigndisklow
       - alert: CallsignDiskSlow
         expr: >-
           histogram_quantile(0.99, sum by (job, instance, le)
@@ -121,7 +143,9 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: The slowest 1% of the synced writes at {{ $labels.instance }} take {{ $value | humanizeDuration }}.
-          action: Every write waits for the disks of a majority. Find out which other programs use this disk.
+          action: >-
+            Find out which other programs use this disk, and move them or the replica to another one.
+            See docs/operations/alerts.md#callsigndiskslow
       - alert: CallsignSnapshotsOverdue
         expr: callsign_applied_index - callsign_snapshot_index > 200000
         for: 10m
@@ -129,35 +153,43 @@ groups:
         annotations:
           summary: The newest snapshot of {{ $labels.instance }} is {{ $value }} log entries old.
           action: >-
-            Its log grows and its restarts take longer. Check its free disk space, and whether
-            --snapshot-threshold is meant to be so large.
+            Check its free disk space, and whether --snapshot-threshold is meant to be so large.
+            See docs/operations/alerts.md#callsignsnapshotsoverdue
       - alert: CallsignAlmostFull
         expr: max by (job) (callsign_names_bytes / callsign_names_max_bytes) > 0.8
         for: 5m
         labels: {severity: ticket}
         annotations:
           summary: The names of {{ $labels.job }} take {{ $value | humanizePercentage }} of --names-max-mib; at 100% new names are refused.
-          action: Find the client that registers names and does not remove them, with "callsign list" or the console.
+          action: >-
+            Find unused names with "callsign list" or the console, and remove them.
+            See docs/operations/alerts.md#callsignalmostfull
       - alert: CallsignValuesAlmostFull
         expr: max by (job) (callsign_values_bytes / callsign_values_max_bytes) > 0.8
         for: 5m
         labels: {severity: ticket}
         annotations:
           summary: The values of {{ $labels.job }} take {{ $value | humanizePercentage }} of --values-max-mib; at 100% they cannot grow.
-          action: Find unused values with "callsign value list" and remove them, or raise the quota on all replicas.
+          action: >-
+            Find unused values with "callsign value list" and remove them, or raise the quota on all replicas.
+            See docs/operations/alerts.md#callsignvaluesalmostfull
       - alert: CallsignBackupOld
         expr: time() - (max by (job) (max_over_time(callsign_backup_timestamp_seconds[14d])) > 0) > 172800
         labels: {severity: ticket}
         annotations:
           summary: The last backup of callsign was taken {{ $value | humanizeDuration }} ago.
-          action: Find out why "callsign snapshot save" has not run since. If there never was a backup, there is no alert.
+          action: >-
+            Run "callsign snapshot save" now, and find out why the scheduled backup fails.
+            See docs/operations/alerts.md#callsignbackupold
       - alert: CallsignFilesShort
         expr: process_open_fds{job="callsign"} / process_max_fds{job="callsign"} > 0.8
         for: 5m
         labels: {severity: ticket}
         annotations:
           summary: Replica {{ $labels.instance }} uses {{ $value | humanizePercentage }} of its open file limit.
-          action: Raise LimitNOFILE of the service, or lower --http-connections.
+          action: >-
+            Raise LimitNOFILE of the service, or lower --http-connections.
+            See docs/operations/alerts.md#callsignfilesshort
       - alert: CallsignStreamsShort
         # Two replicas that respond are taken for three of which one is down.
         expr: >-
@@ -167,7 +199,9 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: Without one replica, the clients of {{ $labels.job }} need {{ $value | humanizePercentage }} of --watch-streams.
-          action: Raise the option on each replica, and the limit of open files with it.
+          action: >-
+            Raise --watch-streams on each replica, and the limit of open files with it.
+            See docs/operations/alerts.md#callsignstreamsshort
       - alert: CallsignConnectionsShort
         expr: >-
           sum by (job) (callsign_http_connections - callsign_http_streams)
@@ -177,7 +211,9 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: Without one replica, the clients of {{ $labels.job }} need {{ $value | humanizePercentage }} of --http-connections.
-          action: Raise the option on each replica, and the limit of open files with it.
+          action: >-
+            Raise --http-connections on each replica, and the limit of open files with it.
+            See docs/operations/alerts.md#callsignconnectionsshort
       - alert: CallsignCertificateEnds
         expr: >-
           min by (job, instance) ({__name__=~"callsign_(http|peer)_certificate_expiry_seconds"} > 0)
@@ -186,7 +222,9 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: A certificate of {{ $labels.instance }} expires within two weeks.
-          action: Replace the file; the replica reads it again.
+          action: >-
+            Renew your own certificate. In a managed cluster, check the log and --certificate-lifetime-s.
+            See docs/operations/alerts.md#callsigncertificateends
       - alert: CallsignClockDiffers
         # A replica whose clock differs from those of more than half of its peers.
         expr: avg by (job, instance) (abs(callsign_peer_clock_offset_seconds) > bool 5) > 0.5
@@ -194,24 +232,32 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: The clock of {{ $labels.instance }} differs from those of the other replicas by more than 5 s.
-          action: Synchronize the clocks, because tokens and certificates expire by them. "callsign doctor" shows the difference.
+          action: >-
+            Synchronize the clock of this host. "callsign doctor" shows the difference.
+            See docs/operations/alerts.md#callsignclockdiffers
       - alert: CallsignReloadFailed
         expr: callsign_http_reload_failed == 1 or callsign_peer_reload_failed == 1
         for: 5m
         labels: {severity: ticket}
         annotations:
           summary: Replica {{ $labels.instance }} still uses old certificates or tokens.
-          action: Correct the file that its log names.
+          action: >-
+            Correct the file that its log names.
+            See docs/operations/alerts.md#callsignreloadfailed
       - alert: CallsignTokensDiffer
         expr: max by (job) (callsign_tokens_digest) != min by (job) (callsign_tokens_digest)
         for: 5m
         labels: {severity: ticket}
         annotations:
           summary: The replicas of {{ $labels.job }} accept different tokens.
-          action: Copy the right file to all replicas.
+          action: >-
+            Copy the right token file to all replicas.
+            See docs/operations/alerts.md#callsigntokensdiffer
       - alert: CallsignLogLost
         expr: increase(callsign_log_lines_dropped_total[10m]) > 0
         labels: {severity: ticket}
         annotations:
           summary: The log of {{ $labels.instance }} is read too slowly, and lines are lost.
-          action: Check the program that reads its standard error, such as journald.
+          action: >-
+            Check the program that reads its standard error, such as journald.
+            See docs/operations/alerts.md#callsignloglost

@@ -1,11 +1,16 @@
 """The metrics page: each part of the work has its own metrics, and they change with it."""
 
+import pathlib
 import re
+import shutil
 
 import pytest
+import yaml
 
+import api
 import cluster as clusters
 import lunatic
+from test_deploy import DEPLOY, names_exposed, names_in, needs
 from test_upgrade import wait_switched
 
 # The metrics for finding the cause of a slow request, in the order of its way.
@@ -159,3 +164,71 @@ def test_the_documents_list_the_events_of_the_log():
         line.split("|")[1] for line in section("The log").splitlines() if line.startswith("|"))))
     assert len(told) > 30
     assert told == listed
+
+
+ALERTS = (clusters.TOP / "docs/operations/alerts.md").read_text(encoding="utf-8")
+RULES = DEPLOY / "prometheus/callsign.rules.yaml"
+
+
+def blocks(language: str, page: str) -> list[str]:
+    return re.findall(rf"^```{language}\n(.*?)^```$", page, re.M | re.S)
+
+
+def actions(path: pathlib.Path) -> dict[str, str]:
+    """Returns the annotation `action` of each alert in a file of rules."""
+    groups = yaml.safe_load(path.read_text(encoding="utf-8"))["groups"]
+    return {rule["alert"]: rule["annotations"]["action"]
+            for group in groups for rule in group["rules"]}
+
+
+def test_each_alert_of_the_replicas_says_what_to_do() -> None:
+    sections = dict(re.findall(r"^### (\w+)\n(.*?)(?=^#|\Z)", ALERTS, re.M | re.S))
+    assert set(sections) == set(actions(RULES))
+    for name, action in actions(RULES).items():
+        assert re.search(r"\.\n\n\*\*What to do:\*\* \S", sections[name]), name
+        assert action.endswith(f". See docs/operations/alerts.md#{name.lower()}"), name
+
+
+def test_each_other_alert_has_an_action_on_the_page_of_the_gateway() -> None:
+    assert "(../consul/operations.md#respond-to-alerts)" in ALERTS
+    page = (clusters.TOP / "docs/consul/operations.md").read_text(encoding="utf-8")
+    others = set(RULES.parent.glob("*.rules.yaml")) - {RULES}
+    assert others
+    for path in others:
+        for name, action in actions(path).items():
+            assert action, name
+            assert re.search(rf"^\| `{name}` \| .+ \| \S.* \|$", page, re.M), name
+
+
+def test_the_examples_show_what_a_replica_serves(shared: clusters.Cluster) -> None:
+    with shared[1].api() as a:
+        page = a.request("GET", "/metrics").body.decode()
+    served = names_exposed(page) | set(re.findall(r"^# TYPE (\S+) ", page, re.M))
+    assert names_in(MONITORING + ALERTS) - served == set()
+    [example] = blocks("console", MONITORING)
+    command, output = example.removeprefix("$ ").split("\n", 1)
+    command = command.replace("127.0.0.1:8101", f"{api.HOST}:{shared[1].http_port}")
+    clusters.eventually("the output of the example",
+                        lambda: clusters.run("sh", "-c", command).stdout == output)
+
+
+def test_promtool_accepts_the_configuration_and_the_queries(folder: pathlib.Path) -> None:
+    [configuration] = blocks("yaml", ALERTS)
+    (folder / "prometheus.yml").write_text(configuration)
+    (folder / "prometheus.token").touch()
+    shutil.copy(RULES, folder)
+    queries = [{"record": f"query{number}", "expr": query}
+               for number, query in enumerate(blocks("promql", MONITORING))]
+    assert queries
+    (folder / "queries.yml").write_text(yaml.dump({"groups": [{"name": "a", "rules": queries}]}))
+    for arguments in (("config", "prometheus.yml"), ("rules", "queries.yml")):
+        checked = clusters.run(needs("promtool"), "check", *arguments, cwd=folder)
+        assert checked.returncode == 0, checked.stdout + checked.stderr
+
+
+def test_troubleshooting_begins_with_the_sections_that_messages_name() -> None:
+    page = (clusters.TOP / "docs/operations/troubleshooting.md").read_text(encoding="utf-8")
+    beginning = "\n".join(page.splitlines()[:12])
+    for title in ("A damaged replica", "A lost data directory", "All replicas in doubt",
+                  "A lost majority", "Locks after a loss of data"):
+        assert f"[{title}](recovery.md#" in beginning
