@@ -11,6 +11,7 @@ import operations
 import rehearsal
 import release
 from operations import BOOTSTRAP, READY
+from test_deploy import needs
 
 PAGES = [page for page in operations.PAGES
          if page not in (operations.LUNATIC_PAGE, operations.SERVICES_PAGE)]
@@ -119,7 +120,7 @@ UNATTENDED = [
     "Unattended setup",
     "END\n",
     RECIPE,
-    "eval \"$(grep '^export ' recipe)\"\n",
+    "Run commands against the cluster",
     "callsign put kept 3 42\n",
     voters(3),
     f"{FACTS} >before\n",
@@ -132,6 +133,7 @@ UNATTENDED = [
     "for n in 1 2 3; do curl -sf --cacert ca.crt --resolve other.example:8101:10.0.0.$n "
     "--noproxy '*' https://other.example:8101/livez; done\n",
     *(rebuild(n) for n in (1, 2, 3)),
+    "deploy/setup-cluster 10.0.0.1:8101 2>&1 | grep 'must list the hosts'\n",
     "bash recipe 2>&1 | grep 'restore a backup'\n",
     "ssh root@10.0.0.1 test ! -e /var/lib/callsignd\n",
 ]
@@ -140,9 +142,30 @@ STORIES = {"managed": MANAGED, "own": OWN_CERTIFICATES, "unattended": UNATTENDED
            **{f"emergencies-{n}": emergencies(n) for n in (1, 2, 3)}}
 
 
+PRODUCTION = list(operations.commands([operations.PRODUCTION_PAGE]))
+REPLICAS, CONNECT, SERVICE, ALERTS, BACKUPS, REPLICA_CRASH, SERVICE_CRASH = PRODUCTION
+# The service of that page. It records each start, and whether another copy is still running.
+INSTALL_MAILER = """
+install -m 666 /dev/null ../starts
+for n in 11 12; do ssh root@10.0.0.$n install /dev/stdin /usr/local/bin/mailer <<'END'
+#!/bin/sh
+exec >>"$MACHINES/starts"
+flock --nonblock 1 || echo overlap
+hostname
+exec sleep infinity
+END
+done
+"""
+MAILER_MOVED_ONCE = """
+until grep host-12 ../starts; do sleep 0.1; done
+[ "$(xargs <../starts)" = 'host-11 host-12' ]
+flock --nonblock ../starts true && exit 1
+"""
+
+
 def start_programs(group: str, host: int) -> str:
-    """They get only the address of that host."""
-    return (f"sed s/10.0.0.1:/10.0.0.{host}:/ shop.env >{group}.env\n"
+    """They get only the address of that host, which is harder than the page's three."""
+    return (f"sed 's|https://.*|https://10.0.0.{host}:8101|' shop.env >{group}.env\n"
             f"programs start {group} {group}.env\n")
 
 
@@ -172,15 +195,19 @@ ip address add 10.0.0.100/24 dev void
 ip link set void up
 ip link set void-end up
 """
+# It follows production.md, and then does the planned work of the other pages.
 # Each group of programs loses its only address in another way. All run until the end.
 REHEARSAL = [
     SILENT_NETWORK,
     "Bootstrap the first replica",
-    "Get access from your machine",
-    "Connect a program",
+    CONNECT,
     start_programs("moved", 1),
     "Bootstrap the other replicas",
     *BOOTSTRAP[2:],
+    INSTALL_MAILER,
+    SERVICE,
+    ALERTS,
+    BACKUPS,
     CHECK,
     tell_members(0),
     "mkdir -p build/deb && touch build/deb/callsignd_2_amd64.deb\n",
@@ -188,6 +215,12 @@ REHEARSAL = [
     "Upgrades",
     CHECK,
     tell_members(3),
+    "programs outage\n",  # the crash of the leader can leave the outcome of a write unknown
+    REPLICA_CRASH,
+    CHECK,
+    "programs crash $(callsign get mailer | cut -f 1)\n",
+    SERVICE_CRASH,
+    CHECK,
     "Rolling restart",
     CHECK,
     "Rotate the CA",
@@ -218,6 +251,7 @@ REHEARSAL = [
     CHECK,
     "Restart the new replicas",
     "programs outlast\n",
+    MAILER_MOVED_ONCE,
     KEPT,
 ]
 
@@ -231,7 +265,7 @@ def script(page, step):
 
 
 def test_all_commands_are_run():
-    stories = [*STORIES.values(), REHEARSAL]
+    stories = [*STORIES.values(), PRODUCTION, REHEARSAL]
     steps = {s if isinstance(s, str) else s[0] for story in stories for s in story}
     assert set(operations.commands(PAGES)) - steps == set()
 
@@ -240,6 +274,54 @@ def test_all_commands_are_run():
 def test_the_commands_of_the_page(folder, story):
     page = operations.commands(PAGES)
     operations.run(folder, [script(page, step) for step in STORIES[story]])
+
+
+def machines_in(folder: pathlib.Path) -> pathlib.Path:
+    """The machines hide their directory, so files that outlast them must be outside of it."""
+    machines = folder / "machines"
+    machines.mkdir()
+    folder.chmod(0o755)
+    return machines
+
+
+def rotate_ca_with_services() -> str:
+    """As services.md says, the hosts of a service get each new CA."""
+    page = operations.commands(operations.PAGES)
+    give_ca = page["Give a host the CA"]
+    copies = "".join(give_ca.replace("10.0.0.4", f"10.0.0.{n}") for n in (11, 12))
+    return page["Rotate the CA"].replace("ca update\n", f"ca update\n{copies}")
+
+
+def test_the_production_page_from_top_to_bottom(folder: pathlib.Path) -> None:
+    page = operations.commands(PAGES)
+    restore = page["After the loss of all hosts"].replace("restore credentials.backup",
+                                                          "restore callsign-backup")
+    operations.run(machines_in(folder), [
+        INSTALL_MAILER,
+        f"exec 3>&1 >'{folder}/output'\n",
+        *(page[heading] for heading in PRODUCTION),
+        f"exec >&3; cp -r prometheus '{folder}'\n",
+        rotate_ca_with_services(),
+        page["Back up the credentials"],
+        MAILER_MOVED_ONCE,
+        # The copied backups suffice, and the program needs no new settings.
+        *(rebuild(n) for n in (1, 2, 3)),
+        restore,
+        "env $(cat shop.env) callsign get shop/cart\n",
+    ])
+
+    # The page shows the real results, except for ids, revisions and process ids.
+    text = operations.PRODUCTION_PAGE.read_text(encoding="utf-8")
+    output = (folder / "output").read_text(encoding="utf-8")
+    for shown in re.findall(r"```text\n(.*?)```", text, re.S):
+        pattern = re.sub(r"(?<![- ])\b\d+", r"\\d+", re.escape(shown))
+        found = re.search(pattern, output)
+        assert found, f"{shown}is not in:\n{output}"
+        output = output[found.end():]
+
+    config = folder / "prometheus/prometheus.yml"
+    checked = clusters.run(needs("promtool"), "check", "config", config)
+    assert checked.returncode == 0, checked.stdout + checked.stderr
 
 
 def prepare_rehearsal(folder: pathlib.Path) -> str:
@@ -264,13 +346,10 @@ def test_programs_keep_working(folder: pathlib.Path) -> None:
     except release.Missing as why:
         pytest.skip(str(why))
     page = operations.commands(PAGES)
-    first, *others = page["Bootstrap a cluster"].splitlines(keepends=True)
+    first, *others = page[REPLICAS].splitlines(keepends=True)
     page["Bootstrap the first replica"] = first
     page["Bootstrap the other replicas"] = "".join(others)
     page["Restart the new replicas"] = page["Rolling restart"].replace("1 2 3", "6 7 8")
-    # The machines hide their directory, so the logs are outside of it.
-    machines = folder / "machines"
-    machines.mkdir()
-    folder.chmod(0o755)
+    page["Rotate the CA"] = rotate_ca_with_services()
     steps = [script(page, step) for step in REHEARSAL]
-    operations.run(machines, [prepare_rehearsal(folder), *steps])
+    operations.run(machines_in(folder), [prepare_rehearsal(folder), *steps])

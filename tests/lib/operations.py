@@ -12,6 +12,7 @@ KUBERNETES_PAGE = clusters.TOP / "docs/operations/kubernetes.md"  # see tests/ku
 PAGES = sorted(set((clusters.TOP / "docs/operations").glob("*.md")) - {KUBERNETES_PAGE})
 LUNATIC_PAGE = clusters.TOP / "docs/operations/lunatic.md"  # run by tests/lunatic
 SERVICES_PAGE = clusters.TOP / "docs/operations/services.md"  # run by tests/systemd
+PRODUCTION_PAGE = clusters.TOP / "docs/operations/production.md"
 
 READY = """
 for n in 1 2 3; do

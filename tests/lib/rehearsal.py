@@ -7,6 +7,7 @@ FOLDER gets the logs of the programs. Each line of input is a request:
     start GROUP FILE    starts programs of each kind, with the variables in FILE, and checks
     check               waits until each program has made progress, and each watch has seen it
     outage              lets requests fail and be retried, until the end of the next check
+    crash NODE          lets the watches report the end of that node, which the test will kill
     outlast             checks for one ttl, after which a holder without heartbeats has lost
 
 The response is `ok`. After a fault of any program, this prints the faults and exits instead.
@@ -141,6 +142,8 @@ def main(folder: pathlib.Path) -> None:
                 check(groups)
             case ["outage"]:
                 programs.outage.set()
+            case ["crash", node]:
+                programs.crashed_nodes.add(int(node))
             case ["outlast"]:
                 outlast(groups)
             case ["check"]:

@@ -23,6 +23,7 @@ DEFAULT_TTL_MS = 10_000
 CONSUL_DEFAULT_TTL = "15s"
 
 outage = threading.Event()  # while it is set, a failed request is no fault
+crashed_nodes: set[int] = set()  # killed on purpose, so a watch may report their end
 
 
 class RequestFailed(Exception):
@@ -204,9 +205,14 @@ class Watcher(Program):
         while (line := self.process.read()) != "synced\n":
             self.progress = int(line.split()[3])
         while True:
-            name, _node, number, _revision = self.process.expect("put")
-            check_order(name, self.progress, int(number))
-            self.progress = int(number)
+            match self.process.read().split():
+                case ["put", name, _node, number, _revision]:
+                    check_order(name, self.progress, int(number))
+                    self.progress = int(number)
+                case ["node_down", node] if int(node) in crashed_nodes:
+                    pass
+                case words:
+                    raise AssertionError(f"unexpected event: {words}")
 
 
 class Auditor(Program):
@@ -239,6 +245,8 @@ class Auditor(Program):
                     self.note_grant(event["entry"]["name"])
                 case "set":
                     self.note_checkpoint(event["key"], int(base64.b64decode(event["value"])))
+                case "node_down" if event["node_id"] in crashed_nodes:
+                    pass
                 case "synced" | "bookmark" | "disconnected" | "node_up" | "node_changed":
                     pass
                 case _:
