@@ -2,6 +2,7 @@
 
 import concurrent.futures
 import os
+import re
 import subprocess
 import time
 import urllib.request
@@ -104,22 +105,28 @@ def loading_mb(system, nodes):
     return leader.memory_mb("VmHWM") - before
 
 
-def guest_us(folder, member):
-    """Median and 99th percentile of each call of a guest. Without a member: in lunatic's own
-    registry."""
+def guest_log(folder, role, member):
+    """What a guest prints in one run. Without a member, it uses lunatic's own registry."""
+    wasm = folder / f"{role}.wasm"
+    if member is None:
+        return clusters.run(lunatic_node.program(), "run", wasm).stdout
+    node = lunatic_node.Node(folder, role, f"http://{member.endpoint}/", wasm)
+    node.wait_for(r"measured (\d+)", timeout=60)
+    log = node.log
+    node.interrupt()
+    return log
+
+
+def guest_us(folder, member, seconds):
+    """Median and 99th percentile of each call of a guest, which is run repeatedly."""
     times = {}
     for role, calls in (("measure", ["hit"]), ("time", ["miss", "put"])):
-        wasm = folder / f"{role}.wasm"
-        if member is None:
-            lines = clusters.run(lunatic_node.program(), "run", wasm).stdout.splitlines()
-            found = {c: [line.split()[1] for line in lines if line.startswith(c + " ")]
-                     for c in calls}
-        else:
-            node = lunatic_node.Node(folder, role, f"http://{member.endpoint}/", wasm)
-            node.wait_for(r"measured (\d+)", timeout=60)
-            found = {c: node.printed(c + r" (\d+)") for c in calls}
-            node.interrupt()
-        for call, texts in found.items():
+        end = time.monotonic() + seconds
+        log = ""
+        while time.monotonic() < end:
+            log += guest_log(folder, role, member)
+        for call in calls:
+            texts = re.findall(rf"^{call} (\d+)$", log, re.M)
             us = sorted(map(int, texts))
             times[call] = f"{us[len(us) // 2]:,} ({us[len(us) * 99 // 100]:,})"
     return times
@@ -142,7 +149,8 @@ def run(options, folder):
                          report.figure(size / 1024),
                          report.figure(count / POLL_PERIOD_S * cpu_us / 1e4)])
         module_mb = loading_mb(system, nodes)
-        local, shared = guest_us(folder, None), guest_us(folder, system.leader())
+        local = guest_us(folder, None, options.seconds)
+        shared = guest_us(folder, system.leader(), options.seconds)
     page.say(f"Three replicas. Each node asks for the list of all nodes every {POLL_PERIOD_S} s. "
              "The last column is what this takes of one CPU, for all replicas together.")
     page.say(report.table(["nodes", "joins/s", "CPU us/poll", "KiB/response", "% of a CPU"],
@@ -151,6 +159,8 @@ def run(options, folder):
         [what, shared[call], local[call]] for call, what in (
             ("hit", "lookup of a registered name"), ("miss", "lookup of a missing name"),
             ("put", "registration"))]))
+    page.say(f"Polls and each guest's runs are repeated for {options.seconds} s. "
+             "The joins are timed once, from the first to the last.")
     page.say(f"While {LOADERS} nodes load a module of {MODULE_MB} MiB, a replica needs "
              f"{module_mb:.0f} MiB more.")
     page.end({"nodes": rows, "guest_us": shared, "local_guest_us": local, "loading_mb": module_mb})
