@@ -42,13 +42,14 @@ func (s *sequence) raise(to uint64) {
 	}
 }
 
-// end ends a request. It is settled if no copy of it can arrive any more.
-func (s *sequence) end(isSettled bool) {
+// end ends a request that has number. It is settled if no copy of it can arrive any more.
+// Requests that share a number raise it once, so that they rarely overtake each other.
+func (s *sequence) end(number uint64, isSettled bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.running--
 	if !isSettled {
-		s.number++
+		s.raise(number + 1)
 	}
 }
 
@@ -67,7 +68,7 @@ func (t *transport) change(ctx context.Context, r *request, isGuarded bool) erro
 	for {
 		r.sequence = t.sequence.begin(least)
 		a, err := t.do(ctx, r)
-		t.sequence.end(!a.uncertain)
+		t.sequence.end(r.sequence, !a.uncertain)
 		if least != 0 && undecided(err) {
 			return fmt.Errorf("%w; %s", err, overtakenAdvice)
 		}

@@ -100,6 +100,30 @@ def test_concurrent_changes_need_one_request_each(scene, client):
     clusters.eventually("no change needs a second request", lambda: count_requests() == 20)
 
 
+def test_concurrent_unsettled_changes_raise_the_number_once(scene, client):
+    """With a number each, they would overtake each other for as long as the replicas are slow."""
+    locker = start_holder(scene, client, is_shared=True)
+
+    def highest_number():
+        return write_directly(scene, 1).json()["sequence"]
+
+    def measure_rise():
+        before = highest_number()
+        since = time.monotonic()
+        scene.gateway.set(gateways.LOSE_RESPONSE, WRITE)
+        for number in range(4):
+            locker.tell("save", "a", number)
+        clusters.eventually("requests arrive", lambda: len(scene.gateway.seen(WRITE, since)) >= 4)
+        scene.gateway.set(gateways.PASS)
+        for _ in range(4):
+            locker.expect("saved", "a")
+        locker.save("a", "last")
+        return highest_number() - before
+
+    # On a busy machine, a later change can be unsettled too.
+    clusters.eventually("the number rises by one", lambda: measure_rise() == 1)
+
+
 def test_changes_of_another_process_are_ordered(scene, client):
     locker = start_holder(scene, client)
     abandoned = now_us()

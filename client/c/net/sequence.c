@@ -20,10 +20,10 @@ uint64_t sequence_begin(struct sequence *s, uint64_t least)
     return s->number;
 }
 
-void sequence_end(struct sequence *s, bool is_settled)
+void sequence_end(struct sequence *s, uint64_t number, bool is_settled)
 {
     s->running--;
     if (!is_settled) {
-        s->number++;
+        s->number = MAX(s->number, number + 1);
     }
 }

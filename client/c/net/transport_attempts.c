@@ -607,7 +607,7 @@ static void send_ordered(struct transport *t, struct channel *ch,
         make_attempts(t, ch, &numbered, ret_result);
 
         (void)pthread_mutex_lock(&t->lock);
-        sequence_end(&t->sequence, !ret_result->has_lost_attempt);
+        sequence_end(&t->sequence, numbered.http.sequence, !ret_result->has_lost_attempt);
         (void)pthread_mutex_unlock(&t->lock);
 
         if (least != 0 && ret_result->outcome != TRANSPORT_ANSWERED) {
