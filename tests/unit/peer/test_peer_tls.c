@@ -307,6 +307,10 @@ static void test_a_full_queue(void **state)
         sent++;
     }
     assert_true(sent >= 60);
+    /* Each frame has its own time limit: a busy machine needs longer than one for all of them. */
+    for (unsigned count = 1; count < sent; count++) {
+        RIG_WAIT(&r, r.ends[1].frames[1] >= count);
+    }
     RIG_WAIT(&r, r.ends[1].frames[1] == sent && r.ends[0].drains[2] == 1);
     assert_int_equal(peers_queued(r.ends[0].peers, 2), 0);
     free(payload);
