@@ -98,14 +98,18 @@ def test_a_list_that_is_held_back_is_not_timed(shared, folder):
     node = lunatic.Node(shared[1], lunatic.new_registration(folder))
     node.start(shared[1], "127.0.0.1:21031")
 
-    def is_timed():
-        before = timed(shared[1])
-        assert node.id in node.nodes(shared[1])
-        return timed(shared[1]) > before
+    headers = "".join(f"{name}: {value}\r\n" for name, value in node.headers.items())
+    poll = f"GET /nodes HTTP/1.1\r\nHost: localhost\r\n{headers}\r\n".encode()
 
-    assert is_timed()
-    # Several in a row, because a pause between two polls makes them ordinary ones.
-    clusters.eventually("rapid polls are held back", lambda: not all(is_timed() for _ in range(50)))
+    def count_timed(polls):
+        """Sends them all at once, so that their rate does not depend on the speed of the test."""
+        before = timed(shared[1])
+        answers = api.pipeline(shared[1].http_port, [poll] * polls)
+        assert [answer.status for answer in answers] == [200] * polls
+        return timed(shared[1]) - before
+
+    assert count_timed(1) == 1
+    clusters.eventually("rapid polls are held back", lambda: count_timed(22) < 22)
     node.stop(shared[1])
 
 
