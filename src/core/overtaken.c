@@ -26,6 +26,47 @@ static void remove_change(struct overtaken *o, struct overtaken_change *change)
     *change = o->changes[o->count];
 }
 
+/* Returns the position of a change in the window around `middle`; outside: OVERTAKEN_WINDOW. */
+static unsigned find_position(const struct overtaken_change *change,
+                              const struct overtaken_change *middle)
+{
+    const uint64_t position = change->sequence - middle->sequence + OVERTAKEN_WINDOW / 2;
+
+    if (position >= OVERTAKEN_WINDOW || !has_same_lock(change->id, middle->id)) {
+        return OVERTAKEN_WINDOW;
+    }
+    return (unsigned)position;
+}
+
+static unsigned count_numbers_around(const struct overtaken *o,
+                                     const struct overtaken_change *middle)
+{
+    bool is_counted[OVERTAKEN_WINDOW] = {false};
+    unsigned count = 0;
+
+    for (unsigned i = 0; i < o->count; i++) {
+        const unsigned position = find_position(&o->changes[i], middle);
+
+        if (position < OVERTAKEN_WINDOW && !is_counted[position]) {
+            is_counted[position] = true;
+            count++;
+        }
+    }
+    return count;
+}
+
+static void mark_crowd(struct overtaken *o, const struct overtaken_change *middle)
+{
+    if (count_numbers_around(o, middle) < OVERTAKEN_CROWD) {
+        return;
+    }
+    for (unsigned i = 0; i < o->count; i++) {
+        if (find_position(&o->changes[i], middle) < OVERTAKEN_WINDOW) {
+            o->changes[i].is_in_crowd = true;
+        }
+    }
+}
+
 void overtaken_note_refusal(struct overtaken *o, struct overtaken_id id, uint64_t sequence,
                             uint64_t now_ms)
 {
@@ -35,19 +76,21 @@ void overtaken_note_refusal(struct overtaken *o, struct overtaken_id id, uint64_
         if (o->count < OVERTAKEN_MAX) {
             o->changes[o->count++] = (struct overtaken_change){
                 .id = id, .sequence = sequence, .first_ms = now_ms, .last_ms = now_ms};
+            mark_crowd(o, &o->changes[o->count - 1]);
         }
         return;
     }
     if (sequence <= change->sequence) {
         return; /* another copy of an earlier attempt */
     }
-    if (now_ms - change->first_ms >= OVERTAKEN_STARVING_MS) {
+    change->sequence = sequence;
+    mark_crowd(o, change);
+    if (now_ms - change->first_ms >= OVERTAKEN_STARVING_MS && !change->is_in_crowd) {
         const uint64_t round_trip_ms = now_ms - change->last_ms;
         const uint64_t wait_ms = 2 * round_trip_ms + OVERTAKEN_SLACK_MS;
 
         change->priority_end_ms = now_ms + MIN(wait_ms, OVERTAKEN_MEMORY_MS);
     }
-    change->sequence = sequence;
     change->last_ms = now_ms;
 }
 

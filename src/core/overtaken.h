@@ -9,7 +9,10 @@
  * Invariants
  *   1. Only a retry with a higher number gets priority, so an abandoned change never does.
  *   2. A priority ends at most OVERTAKEN_MEMORY_MS after the last refusal.
- *   3. This state decides only when a change is proposed, never its result.
+ *   3. A change gets no priority if it was ever refused in a crowd: among changes with several
+ *      different numbers that are close together. They come from one client that overtakes itself,
+ *      as those of 0.6.0 do with slow disks. Delaying its other changes would make them time out.
+ *   4. This state decides only when a change is proposed, never its result.
  *
  * Threads: the core thread. Memory: that of the caller, all zero at first.
  */
@@ -24,6 +27,8 @@ enum {
     OVERTAKEN_MEMORY_MS = 3000,  /* the longest wait for a retry */
     OVERTAKEN_STARVING_MS = 100, /* near writers succeed sooner, without priority */
     OVERTAKEN_SLACK_MS = 100,    /* added to the expected time of a retry */
+    OVERTAKEN_WINDOW = 256,      /* far less than a clock adds in a round trip */
+    OVERTAKEN_CROWD = 4,         /* different numbers within one window */
 };
 
 /* A change under one lock. If checksums collide, a change is only proposed earlier or later. */
@@ -38,6 +43,7 @@ struct overtaken_change {
     uint64_t sequence;          /* the highest that was refused */
     uint64_t first_ms, last_ms; /* times of its refusals */
     uint64_t priority_end_ms;
+    bool is_in_crowd;
 };
 
 struct overtaken {
