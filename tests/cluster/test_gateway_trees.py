@@ -111,7 +111,8 @@ def test_writes_that_share_a_batch_have_their_own_results(tapped):
         return won, result["KV"]
 
     gateway = tapped(slow_down)
-    with concurrent.futures.ThreadPoolExecutor(64) as pool:
+    # Three times the gateway's senders. More threads would slow the link, which is in this process.
+    with concurrent.futures.ThreadPoolExecutor(24) as pool:
         results = list(pool.map(race, range(640)))
     assert max(batch_sizes) > 1
     written = sorted((pair for _, pair in results), key=lambda pair: pair["Key"])
