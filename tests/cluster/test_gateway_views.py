@@ -56,7 +56,11 @@ def wait_for_table(page, identifier, columns, expected):
     def has_rows():
         return [[row[c] for c in columns] for row in rows(page, identifier)] == expected
 
-    clusters.eventually(f"the table {identifier} is {expected}", has_rows)
+    try:
+        clusters.eventually(f"the table {identifier} is {expected}", has_rows)
+    except AssertionError as error:
+        seen = page.execute_script("return document.body.innerText")
+        pytest.fail(f"{error}\nbrowser's log: {page.get_log('browser')}\npage: {seen[:4000]}")
 
 
 def assert_no_records(page, replica):
