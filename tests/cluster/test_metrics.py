@@ -104,8 +104,9 @@ def test_a_list_that_is_held_back_is_not_timed(shared, folder):
     def count_timed(polls):
         """Sends them all at once, so that their rate does not depend on the speed of the test."""
         before = timed(shared[1])
-        answers = api.pipeline(shared[1].http_port, [poll] * polls)
-        assert [answer.status for answer in answers] == [200] * polls
+        for answer in api.pipeline(shared[1].http_port, [poll] * polls):
+            assert answer.status == 200, answer
+            assert node.id in [entry["id"] for entry in answer.json()["nodes"]]
         return timed(shared[1]) - before
 
     assert count_timed(1) == 1
