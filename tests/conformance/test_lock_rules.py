@@ -141,6 +141,18 @@ def test_no_work_begins_after_a_restore(scene, client, seen_in):
 
 
 @each_client
+def test_no_acquire_follows_a_slow_release(scene, client):
+    locker = scene.start(client, 10)
+    locker.lock("a")
+    scene.wait_heartbeats(1)
+    scene.gateway.latency_s = 0.3
+    began = time.monotonic()
+    locker.release("a")
+    scene.wait_states("a")
+    assert scene.gateway.seen(ACQUIRE, began) == []
+
+
+@each_client
 def test_tickets_of_others_are_left_alone(scene, client):
     locker = scene.start(client, TTL_S)
     locker.lock("own")

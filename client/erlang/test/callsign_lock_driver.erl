@@ -32,43 +32,53 @@ lock(Name) ->
     {ok, Supervisor} = supervisor:start_link(?MODULE, []),
     Child = #{id => holder, start => {?MODULE, start_holder, [Name, self()]}},
     spawn(supervisor, start_child, [Supervisor, callsign:singleton(Name, Child)]),
-    Stop = fun() -> gen_server:stop(Supervisor) end,
     receive
         {held, Holder} ->
-            watch(Name, Holder, Stop);
+            watch(Name, Holder, Supervisor);
         cancel ->
-            Stop(),
+            gen_server:stop(Supervisor),
             print("cancelled ~ts", [Name])
     end.
 
 try_lock(Name) ->
     case proc_lib:start(?MODULE, hold, [Name, self()]) of
-        {ok, Holder} -> watch(Name, Holder, fun() -> exit(Holder, shutdown) end);
+        {ok, Holder} -> watch(Name, Holder, none);
         {error, {already_started, _}} -> print("taken ~ts", [Name]);
         {error, Reason} -> print("failed ~ts ~0p", [Name, Reason])
     end.
 
-%% Stop ends the holder, and keeps a singleton from waiting again.
-watch(Name, Holder, Stop) ->
-    watch(Name, Holder, monitor(process, Holder), Stop),
+%% The supervisor of a plain registration is `none'.
+watch(Name, Holder, Supervisor) ->
+    watch(Name, Holder, monitor(process, Holder), Supervisor),
     print("released ~ts", [Name]).
 
-watch(Name, Holder, Monitor, Stop) ->
+watch(Name, Holder, Monitor, Supervisor) ->
     receive
         {save, Text} ->
             Holder ! {save, Text},
-            watch(Name, Holder, Monitor, Stop);
+            watch(Name, Holder, Monitor, Supervisor);
         release ->
+            suspend_singleton(Supervisor),
             _ = (catch callsign:unregister_name(Name)),
-            Stop();
+            stop_holder(Holder, Supervisor);
         {'DOWN', Monitor, process, Holder, _} ->
             Time = os_monotonic_ns(),
-            Stop(),
+            stop_holder(Holder, Supervisor),
             print("lost ~ts ~b ~s", [Name, Time, callsign:why_killed(Holder)]),
             receive
                 release -> ok
             end
     end.
+
+%% An unregistered singleton queues again, and could get the name before it is stopped.
+suspend_singleton(none) ->
+    ok;
+suspend_singleton(Supervisor) ->
+    [{_Id, Singleton, _Type, _Modules}] = supervisor:which_children(Supervisor),
+    sys:suspend(Singleton).
+
+stop_holder(Holder, none) -> exit(Holder, shutdown);
+stop_holder(_Holder, Supervisor) -> gen_server:stop(Supervisor).
 
 init([]) ->
     {ok, {#{}, []}}.
