@@ -87,8 +87,8 @@ def test_a_hundred_instances_and_a_dead_host(browser, replica, gateway, new_gate
     clusters.eventually("only the kept copy is left", lambda: replica.ask(
         "GET", "/api/values?key=%1Eservice/pg/db-18/pg-2").status == 404)
     wait_for_table(browser, "services", (0, 2), [["pg", "1 critical, 1 passing"], cache, web])
-    assert rows(browser, "instances")[0] == [
-        "pg", "pg-2", "critical", "db-18", "127.0.0.18:80", "replica", "gateway is down"]
+    dead = ["pg", "pg-2", "critical", "db-18", "127.0.0.18:80", "replica", "gateway is down"]
+    clusters.eventually(f"the first row is {dead}", lambda: rows(browser, "instances")[0] == dead)
     assert shown(replica, "service", "list", "PG")[1:] == [
         "pg pg-1 passing db-17 127.0.0.17 80 primary -",
         "pg pg-2 critical db-18 127.0.0.18 80 replica gateway is down"]
@@ -101,7 +101,7 @@ def test_a_hundred_instances_and_a_dead_host(browser, replica, gateway, new_gate
 
     browser.find_element("id", "services-filter").send_keys("primary")
     wait_for_table(browser, "instances", (1,), [["pg-1"]])
-    assert rows(browser, "services") == [["pg", "2", "1 critical, 1 passing"]]
+    wait_for_table(browser, "services", (0, 1, 2), [["pg", "2", "1 critical, 1 passing"]])
 
 
 def test_each_key_is_shown_once_with_its_holder(browser, replica, gateway):
@@ -187,7 +187,8 @@ def test_thousands_of_instances(browser, replica):
     look_at(browser, replica)
     wait_for_table(browser, "services", (1, 2), [["3000", "1 critical, 2999 passing"]])
     assert rows(browser, "instances")[0][1] == "2999"
-    assert "Only 500 of 3000" in text(browser, "services-note")
+    clusters.eventually("it names the limit",
+                        lambda: "Only 500 of 3000" in text(browser, "services-note"))
     wait_for_table(browser, "entries", (0,), [["printer"]])
     wait_for_table(browser, "values", (0,), [[f"key/{i:03}"] for i in range(200)])
     assert "Only the first 200" in text(browser, "values-note")
