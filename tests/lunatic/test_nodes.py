@@ -35,12 +35,12 @@ def revisions(replica, nodes):
     return [one["revision"] for one in found]
 
 
-def visit_each_other(nodes):
+def visit_each_other(nodes, timeout=30):
     """Each spawns a process on each other node, and gets its message."""
     for node in nodes:
         for other in nodes:
             if other is not node:
-                node.wait_for_next(f"visited ({other.id})", 30)
+                node.wait_for_next(f"visited ({other.id})", timeout)
 
 
 def test_nodes_outlive_every_replica(cluster, proxy, new_node):
@@ -118,7 +118,8 @@ def test_a_replica_that_hangs_costs_no_lease(cluster, proxy, new_node):
 
 def test_a_module_of_45_mb(cluster, proxy, new_node, folder):
     lunatic_node.pad(folder / "visit.wasm", 45 * MIB)
-    visit_each_other([new_node("visit", proxy), new_node("visit", proxy)])
+    nodes = [new_node("visit", proxy), new_node("visit", proxy)]
+    visit_each_other(nodes, clusters.LONG_WAIT_S)  # each node parses 168 MB of JSON
 
 
 def test_a_cluster_with_tls_and_tokens(secure_cluster, new_proxy, new_node):
