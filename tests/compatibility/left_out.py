@@ -12,7 +12,11 @@ PYTHON = {}
 
 # Modules of client/erlang/test, and functions of the other modules.
 ERLANG_MODULES = {}
-ERLANG_FUNCTIONS = {}
+ERLANG_FUNCTIONS = {
+    "a_silent_address_is_tried_last": "reads the private table of addresses",
+    "addresses_are_kept_and_refreshed": "reads the private table of addresses",
+    "an_address_without_a_cluster_is_tried_last": "reads the private table of addresses",
+}
 
 # In tests/cluster.
 C = {

@@ -17,9 +17,6 @@ http_test_() ->
     callsign_fixture:tests(#{}, [
         fun unusual_responses_are_read/0,
         fun a_closed_connection_is_replaced/0,
-        fun a_silent_address_is_tried_last/0,
-        fun an_address_without_a_cluster_is_tried_last/0,
-        fun addresses_are_kept_and_refreshed/0,
         fun malformed_responses_are_refused/0,
         fun any_certificate_of_the_chain_can_be_trusted/0,
         fun trust_does_not_replace_the_other_checks/0,
@@ -27,6 +24,17 @@ http_test_() ->
         fun a_busy_node_changes_its_replica_without_a_handshake/0,
         fun a_spare_leaves_a_learned_endpoint_of_another_cluster/0
     ]).
+
+%% ?HOST is not a replica, so a client that learns the members would forget its addresses.
+addresses_test_() ->
+    Fix = fun() -> application:set_env(callsign, fixed_endpoints, true) end,
+    Restore = fun(ok) -> application:unset_env(callsign, fixed_endpoints) end,
+    Tests = callsign_fixture:tests(#{}, [
+        fun a_silent_address_is_tried_last/0,
+        fun an_address_without_a_cluster_is_tried_last/0,
+        fun addresses_are_kept_and_refreshed/0
+    ]),
+    {setup, Fix, Restore, Tests}.
 
 unusual_responses_are_read() ->
     Responses = [
