@@ -30,6 +30,8 @@ RACES = (
     "test_restore.py::test_only_an_admin_may",
     # its program prints a name again if the connection is lost between the name and `synced`
     "test_library.py::test_follow",
+    # takes a bookmark for its event if opening the streams lasts more than 5 s
+    "test_watch.py::test_idle_streams_are_small",
 )
 # These take long and test timing and load. The tests of this version include them.
 LONG = (

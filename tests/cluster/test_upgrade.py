@@ -232,6 +232,7 @@ def test_a_full_disk_keeps_no_replica_from_serving(released, folder):
         clusters.eventually("it says what is missing",
                             lambda: "event=marker_failed" in replica.log[before:])
         assert "No space left" in replica.log[before:]
+        clusters.eventually("it serves", lambda: "event=http_listening" in replica.log[before:])
         with replica.api() as a:
             assert a.get("kept").status == 200
         balloon.unlink()
