@@ -114,7 +114,12 @@ report_failure() { # LOG
                 for (i = n > lines ? n - lines : 0; i < n; i++) print kept[i]
                 n = 0
             }
-            /^=+ .* =+$/ { flush(); inside = /FAILURES|ERRORS/; next }
+            # The output of a test may have such headings too, for example that of EUnit.
+            /^=+ (FAILURES|ERRORS|PASSES|.* summary.*|slowest .*|[0-9]+ .*) =+$/ {
+                flush()
+                inside = /FAILURES|ERRORS/
+                next
+            }
             !inside { next }
             /^_+ .*[a-z].* _+$/ { flush(); print; next }
             /^E  / { print; next }

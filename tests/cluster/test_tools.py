@@ -154,3 +154,13 @@ def test_a_failure_shows_the_test_and_the_end_of_its_log(folder):
     assert done.returncode == 1 and "== 1 passed, 1 failed, 0 skipped" in done.stdout
     assert "FAILED tests/test_it.py::test_bad" in done.stdout and "== 41" in done.stdout
     assert "   999\n" in done.stdout and "   500\n" not in done.stdout
+
+
+def test_a_heading_in_the_output_of_a_test_hides_nothing(folder):
+    write(folder / "tests/test_it.py", "def test_bad():\n"
+          "    print('===== EUnit =====')\n"
+          "    print('the cause is', 6 * 7)\n"
+          "    assert False\n")
+    done = run_steps(folder, "step_pytest one what . tests", "")
+    assert "the cause is 42" in done.stdout
+    assert "short test summary" not in done.stdout
