@@ -152,6 +152,11 @@ static void add_own(struct head *h, const char *name, const char *value)
     } else if (strcasecmp(name, "Callsign-Members") == 0) {
         h->asks_members = true;
         (void)hex_parse_u64(value, head_value_len(value), &h->members_version);
+    } else if (strcasecmp(name, "Callsign-Cluster") == 0) {
+        if (h->cluster != NULL) {
+            refuse(h, ERR_BAD_HEADER, "Callsign-Cluster must be sent only once");
+        }
+        h->cluster = value;
     } else if (strcasecmp(name, "Callsign-Ping") == 0) {
         h->wants_pings = true;
     } else if (strcasecmp(name, "Callsign-Names-Only") == 0) {

@@ -57,6 +57,7 @@ struct head {
     unsigned more_tags_count;
     const char *idempotency_key; /* NULL if absent */
     const char *last_event_id;   /* NULL if absent */
+    const char *cluster;         /* Callsign-Cluster; NULL if absent */
     uint64_t mark;               /* Callsign-Mark (position.h); 0 if absent */
     uint64_t sequence;           /* Callsign-Sequence; 0 if absent */
     uint64_t members_version;    /* Callsign-Members; 0 if it is no version */

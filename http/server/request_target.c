@@ -126,6 +126,40 @@ static bool take_cluster(struct exchange *x, struct uri *uri)
     return true;
 }
 
+static bool is_header_value(const char *value, const char *wanted)
+{
+    const size_t len = head_value_len(value);
+
+    return len == strlen(wanted) && memcmp(value, wanted, len) == 0;
+}
+
+/* Refuses the request and returns false unless Callsign-Cluster admits this cluster. Probes describe
+ * the process, so they are never refused. */
+static bool check_cluster_header(struct exchange *x)
+{
+    const char *wanted = x->head.cluster;
+    const char *identity;
+
+    if (wanted == NULL) {
+        return true;
+    }
+    identity = member_list_refresh(x->host)->identity;
+    if (is_header_value(wanted, "*") ||
+        (identity[0] != '\0' && is_header_value(wanted, identity))) {
+        x->names_cluster = true;
+        return true;
+    }
+    if (is_probe(x->route)) {
+        return true;
+    }
+    if (identity[0] == '\0') {
+        exchange_refuse(x, ERR_NOT_CAUGHT_UP, "this replica does not know its cluster yet");
+    } else {
+        exchange_refuse(x, ERR_WRONG_CLUSTER, NULL);
+    }
+    return false;
+}
+
 /* On these routes, a client may use `cluster` as a parameter of its own. */
 static bool takes_any_parameter(enum route_id id)
 {
@@ -174,6 +208,9 @@ void request_target_read(struct exchange *x, const char *method)
     }
     if (!is_own_cluster && !takes_any_parameter(x->route)) {
         exchange_refuse(x, ERR_WRONG_CLUSTER, NULL);
+        return;
+    }
+    if (!check_cluster_header(x)) {
         return;
     }
     if (!auth_admit(x)) {

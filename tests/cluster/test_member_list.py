@@ -104,6 +104,8 @@ def test_a_replica_without_its_cluster_sends_no_list(new_cluster):
     cluster[2].kill()
     cluster[3].kill()
     eventually("the list is withheld", lambda: ask_list(cluster[1], "/api/cluster") is None)
+    response = cluster[1].ask("GET", "/api/registry", headers={"Callsign-Cluster": "*"})
+    assert response.headers["callsign-cluster"] == cluster[1].state()["identity"]
 
 
 @pytest.mark.parametrize("query", ["cluster={}&env_id=2", "env_id=2&cluster={}"])
@@ -124,3 +126,25 @@ def test_routes_with_free_parameters_still_take_any_cluster(replica, path):
     response = replica.ask("GET", f"{path}?cluster=production")
     assert response.status == 200
     assert "callsign-cluster" not in response.headers
+
+
+def test_the_header_keeps_a_request_out_of_another_cluster(replica, name):
+    identity = await_list(replica)["cluster"]
+    target = f"/api/registry/{api.quote(name)}"
+    for other in ("0" * 32, "", identity[:-1], identity + "0"):
+        refused = replica.ask("PUT", target, OWNER, headers={"Callsign-Cluster": other})
+        assert (refused.status, refused.code) == (421, "wrong_cluster")
+        assert "callsign-cluster" not in refused.headers
+        assert replica.ask("GET", "/livez", headers={"Callsign-Cluster": other}).status == 200
+    for own, status in (identity, 201), ("*", 200):
+        accepted = replica.ask("PUT", target, OWNER, headers={"Callsign-Cluster": own})
+        assert (accepted.status, accepted.headers["callsign-cluster"]) == (status, identity)
+
+
+def test_a_replica_without_an_identity_starts_no_request_that_names_one(new_cluster):
+    replica = new_cluster()[1]
+    replica.start()
+    eventually("the replica listens", replica.state)
+    refused = replica.ask("PUT", "/api/registry/a", OWNER, headers={"Callsign-Cluster": "0" * 32})
+    assert (refused.status, refused.code) == (503, "not_caught_up")
+    assert "does not know its cluster" in refused.body.decode()
