@@ -55,6 +55,7 @@ prints ok PROCESS, or foreign NODE for the name of another client. settings prin
 SCHEME://HOST:PORT, and the four files. watch has no options, and may print no synced.
 """
 
+import contextlib
 import os
 import pathlib
 import sys
@@ -62,7 +63,7 @@ import sys
 import pytest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-pytest.register_assert_rewrite("member_scene")
+pytest.register_assert_rewrite("member_scene", "move_scene")
 
 import layout_network as networks  # noqa: E402
 
@@ -77,6 +78,13 @@ pytest_runtest_makereport = fixtures.pytest_runtest_makereport
 folder = fixtures.folder
 new_managed = fixtures.new_managed
 released = fixtures.released
+
+
+@pytest.fixture
+def stack(folder):
+    """It ends before the folder is removed."""
+    with contextlib.ExitStack() as one:
+        yield one
 
 
 @pytest.fixture

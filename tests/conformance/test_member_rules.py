@@ -1,6 +1,5 @@
 """The rules of docs/internals/clients.md about the members of a cluster, in all clients."""
 
-import contextlib
 import hashlib
 import json
 import shutil
@@ -28,13 +27,6 @@ SHORT_TTL_S = 4
 MIRROR_PROOF = r"^GET /api/registry\?limit=1&"
 
 each_client = pytest.mark.parametrize("client", drivers.WITH_LOCKS)
-
-
-@pytest.fixture
-def stack(folder):
-    """It ends before the folder is removed."""
-    with contextlib.ExitStack() as one:
-        yield one
 
 
 @pytest.fixture
@@ -331,22 +323,6 @@ def test_a_response_without_the_identity_does_not_count(scene, client):
     for front in learned:
         front.hidden_headers = set()
     lookups.wait_result("not_found", "absent")
-
-
-@each_client
-def test_another_cluster_at_a_given_address_ends_the_learned_ones(scene, client):
-    given, *learned = scene.start_behind_gateways()
-    stranger = scene.start_stranger()
-    for front in learned:
-        front.set(gateways.LOSE_REQUEST)
-    lookups = scene.start_lookups(client)
-    given.target = endpoint_of(stranger).removeprefix("http://")
-    scene.cluster[1].kill()
-    lookups.wait_result("not_found", "absent")
-    stranger.kill()
-    for front in learned:
-        front.set(gateways.PASS)
-    assert lookups.look_up("absent") == "failed"
 
 
 @pytest.mark.parametrize("client", drivers.WITH_LEASES)  # Rust's driver is built without TLS

@@ -80,6 +80,7 @@ class Replica:
         self.data_dir = pathlib.Path(data_dir or folder / f"replica-{replica_id}")
         self.log_path = folder / f"replica-{replica_id}.log"
         self._locks = []
+        self.http_host = api.HOST
         self.http_port = free_port(self._locks)
         self.peer_port = free_port(self._locks)
         self.flags = list(flags)
@@ -96,7 +97,7 @@ class Replica:
     def command(self):
         command = [*map(str, self.wrapper), str(self.daemon), "--id", str(self.id), "--data-dir",
                    str(self.data_dir), "--peer", self.peer_address, "--http",
-                   f"{api.HOST}:{self.http_port}"]
+                   f"{self.http_host}:{self.http_port}"]
         if self.members:
             command += ["--initial-cluster", self.members]
         return command + self.flags
