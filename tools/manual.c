@@ -155,8 +155,8 @@ static const char jobs[] =
     "(also in a batch) and of\n.B \\-\\-values\nis that of the lock. For names it is 1.\n"
     "A value that is missing, but exists in the other of the two environments, causes a warning.\n"
     ".PP\nAn option after the program is refused, unless \\-\\- comes before it.\n"
-    "Write \\-\\- between the name and the program. Elsewhere, it causes a warning or is refused\n"
-    "if the line can be read in two ways.\n";
+    "Write \\-\\- between the name and the program. After the program, it causes a warning,\n"
+    "because the program does not get it.\n";
 
 static const char other_topics[] =
     ".SH VALUES IN BULK\n"
@@ -212,7 +212,7 @@ static const char members[] =
     ".SH MEMBERS\n"
     "A command that is given a member's own address learns the other members, and uses them if\n"
     "its endpoints fail. Behind a balancer or proxy, it keeps to its endpoints. So do\n"
-    ".BR health \", \" doctor \" and \" kubernetes ,\n"
+    ".BR status \", \" health \", \" doctor \" and \" kubernetes ,\n"
     "and single requests with \\fB\\-\\-endpoint\\fR or \\fBCALLSIGN_ENDPOINTS\\fR.\n"
     ".BR run \", \" watch \", \" \"group watch\" \", \" \"node keep\" \" and \" gateway\n"
     "learn with those too. Commands in a job use the members that their \\fBrun\\fR knows.\n"

@@ -7,7 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { AFTER_NAME = 1, AFTER_PROGRAM = 2 };
+enum { AFTER_NAME = 1 };
 
 static bool is_executable(const char *path)
 {
@@ -56,33 +56,13 @@ static struct options_run_doubt check_before_name(const char *name, const char *
     return (struct options_run_doubt){NULL, false};
 }
 
-static bool has_option(char *const *words)
-{
-    for (; *words != NULL; words++) {
-        if ((*words)[0] == '-') {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* "ls -- -l", "cargo run -- serve" and "npm start -- -- --port 80" work without their first "--".
- * In "npm start -- --port 80", the option would go to another program. */
-static struct options_run_doubt check_after_program(char *const *rest, int before)
-{
-    if (before > AFTER_PROGRAM && has_option(rest) && strcmp(rest[0], "--") != 0) {
-        return (struct options_run_doubt){"a -- among the program's arguments is ambiguous", true};
-    }
-    return (struct options_run_doubt){"the program does not get the first --", false};
-}
-
 struct options_run_doubt options_run_check_separator(char *const *arguments, int before)
 {
     if (before < AFTER_NAME) {
         return check_before_name(arguments[0], arguments[1]);
     }
     if (before > AFTER_NAME) {
-        return check_after_program(arguments + before, before);
+        return (struct options_run_doubt){"the program does not get the first --", false};
     }
     return (struct options_run_doubt){NULL, false};
 }

@@ -431,6 +431,7 @@ static bool check_ca(const char *path, char *ret_why)
 static bool keeps_to_endpoints(enum options_command command, bool is_explicit)
 {
     switch (command) {
+    case OPTIONS_STATUS:
     case OPTIONS_HEALTH:
     case OPTIONS_DOCTOR:
     case OPTIONS_KUBERNETES_PREPARE:

@@ -33,6 +33,7 @@ def test_a_clear_line_has_no_message(run: Run, line: str, output: str) -> None:
 @pytest.mark.parametrize("line, output, warning", [
     ("run web echo -- -x", "-x\n", "does not get the first --"),
     ("run web echo a -- b", "a b\n", "does not get the first --"),
+    ("run web echo app.py -- --port 80", "app.py --port 80\n", "does not get the first --"),
     ("run web echo a --", "a\n", "does not get the first --"),
     ("run web echo a -- -- -x", "a -- -x\n", "does not get the first --"),
     ("run -- env echo a", "a\n", "taken as the name of the lock"),
@@ -48,7 +49,6 @@ def test_a_doubtful_line_keeps_its_meaning(run: Run, line: str, output: str, war
 
 
 @pytest.mark.parametrize("line, why", [
-    ("run web echo start -- --port 80", "ambiguous"),
     ("run -- sleep 1", "name of the lock is missing"),
     ("run -- sh -c true", "name of the lock is missing"),
     ("run web --address --env=7 -- true", "--address needs a value"),

@@ -134,7 +134,7 @@ def test_a_new_command_works_while_its_endpoint_is_down(
     before = file.stat()
     assert look_up() == NOT_FOUND
     fault(three[1])
-    for words in ("put", "a", 1, 1), ("get", "a"), ("status",):
+    for words in ("put", "a", 1, 1), ("get", "a"), ("member", "list"):
         done = callsign(*words)
         assert (done.returncode, done.stderr) == (DONE, "")
     assert file.stat().st_mtime_ns == before.st_mtime_ns
@@ -161,6 +161,7 @@ def test_some_commands_ask_only_their_endpoint(three: Grown, cache: pathlib.Path
     assert look_up(CALLSIGN_FIXED_ENDPOINTS="1") == UNAVAILABLE
     assert look_up(CALLSIGN_FIXED_ENDPOINTS="yes") == USAGE
     assert callsign("health").returncode == UNAVAILABLE
+    assert callsign("status").returncode == UNAVAILABLE
     assert url(three[2]) not in callsign("doctor", "--json").stdout
     assert look_up(CALLSIGN_FIXED_ENDPOINTS="0") == NOT_FOUND
 
