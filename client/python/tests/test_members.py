@@ -77,6 +77,16 @@ def test_name_for_a_member_is_direct(monkeypatch):
     assert addresses(tell(members, 0, [A, B], local=D, self=A).endpoints) == [REMOTE, B]
 
 
+def test_member_is_learned_when_its_name_leads_elsewhere():
+    members = given(REMOTE)
+    host = members.roster.given[0].host
+    host._addresses = {"127.0.0.1": {}}
+    assert not tell(members, 0, [A, B], local=A, self=A).has_unfamiliar()
+    host._addresses = {"127.0.0.2": {}}
+    members.follow_names()
+    assert addresses(members.roster.learned) == [A, B] and members.roster.has_unfamiliar()
+
+
 def test_second_address_of_a_replica_is_a_member_as_long_as_the_replica():
     members = given(D)
     assert not tell(members, 0, [A, B], self=A).former
@@ -103,14 +113,13 @@ def test_near_learned_endpoint_is_no_home():
         assert addresses([home.endpoint, home.take_trial(10)]) == [A, A]
 
 
-@pytest.mark.parametrize(("local", "learned"), [(D, [C]), (C, [])])
-def test_only_a_given_endpoint_changes_the_cluster(local, learned):
+@pytest.mark.parametrize("first", [0, 1], ids=["direct", "proxy"])
+def test_no_list_changes_the_cluster(first):
     members = given(A, D)
-    old = tell(members, 0, [A, B, C])
-    assert tell(members, 2, [B], cluster=OTHER_CLUSTER) is old
-    new = tell(members, 1, [C], cluster=OTHER_CLUSTER, local=local, self=C)
-    assert addresses(new.learned) == learned and versions(new)[0] == "0"
-    assert all(endpoint.cluster == OTHER_CLUSTER for endpoint in new.learned)
+    old = tell(members, first, [A, B, C], local=A)
+    assert old.cluster == CLUSTER
+    for place in range(len(old.endpoints)):
+        assert tell(members, place, [B], cluster=OTHER_CLUSTER) is old
 
 
 @pytest.mark.parametrize(("endpoints", "settings", "learned"), [

@@ -38,6 +38,14 @@ class Scope:
     _lookups: dict[tuple[bool, bool], Lookups] = field(default_factory=dict)
     _callbacks: set[asyncio.Task[None]] = field(default_factory=set)
 
+    @property
+    def is_idle(self) -> bool:
+        return not self.activities
+
+    def on_move(self) -> None:
+        for activity in self.activities:
+            activity._on_move()
+
     def log(self, level: int, message: str) -> None:
         if self.post_log is None:
             log.log(level, "%s", message)
@@ -115,6 +123,9 @@ class Activity:
 
     def _abandon(self) -> None:
         """Called before `_stop` if the client is closed while the object is still in use."""
+
+    def _on_move(self) -> None:
+        """Called when the client moves to another cluster, before it sends anything there."""
 
     async def _supervise(self, work: asyncio.Task[None]) -> None:
         await asyncio.wait([work])
@@ -205,13 +216,6 @@ async def race(*coroutines: Coroutine[Any, Any, object]) -> None:
             if not task.cancelled():
                 task.exception()  # otherwise asyncio logs those that are not raised
     done.pop().result()
-
-
-async def wait_at_most(event: asyncio.Event, seconds: float) -> None:
-    if not event.is_set():
-        with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(seconds):
-                await event.wait()
 
 
 async def sleep_until(moment: float) -> None:

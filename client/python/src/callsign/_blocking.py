@@ -474,6 +474,7 @@ class Client(_Facade[AsyncClient]):
             if self._core._closed:
                 raise Closed("closed", "the client is closed")
             runner = Runner(self._core._end_sessions)
+            self._core._post_log = runner.logs.post
             if self._runners.setdefault(process, runner) is not runner:
                 runner.close()  # another thread was faster
             elif self._core._closed:
@@ -483,7 +484,7 @@ class Client(_Facade[AsyncClient]):
     @contextlib.contextmanager
     def _running(self, make: Callable[[Scope], A]) -> Iterator[A]:
         async def create() -> A:
-            return make(self._core._open(runner.logs.post))
+            return make(self._core._open())
 
         runner = self._runner()
         activity = runner.call(create)

@@ -39,7 +39,7 @@ class Candidate:
 
     def __post_init__(self) -> None:
         self.lease_ttl = self.ttl
-        self.history = History(self.ttl)
+        self.history = History(self.scope, self.ttl)
         self.new_term()
 
     @property

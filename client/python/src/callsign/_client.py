@@ -58,6 +58,7 @@ class AsyncClient:
         self._target = Target(settings)
         self._env_id, self._timeout = env_id, timeout
         self._scope: Scope | None = None
+        self._post_log: Callable[..., None] | None = None  # set by the blocking client
         self._closed = False
         self._cleanup: Cleanup | None = None
 
@@ -97,14 +98,14 @@ class AsyncClient:
             activities = self._scope.activities
             await stop_all([a for a in activities if a._stopping or isinstance(a, AsyncSession)])
 
-    def _open(self, post_log: Callable[..., None] | None = None) -> Scope:
+    def _open(self) -> Scope:
         if self._closed:
             raise Closed("closed", "the client is closed")
         if self._scope is None or self._scope.transport.inherited:
-            self._scope = Scope(Transport(self._target), self._env_id, self._timeout)
+            transport = Transport(self._target)
+            self._scope = Scope(transport, self._env_id, self._timeout, self._post_log)
+            transport.surveyor.start(self._scope)
             _system.protect_in_children(self._scope)
-        if post_log is not None:
-            self._scope.post_log = post_log
         if self._scope.transport.loop is not asyncio.get_running_loop():
             raise RuntimeError("the client is in use in another event loop")
         return self._scope

@@ -79,7 +79,7 @@ class AsyncLeadership(Activity, GuardedWrites):
     @property
     def guard(self) -> Guard:
         """The operation that guards a batch."""
-        return Guard(self.name, self.token)
+        return self._candidate.term.guard(self.name)
 
     @property
     def node_id(self) -> int:
@@ -144,6 +144,12 @@ class AsyncLeadership(Activity, GuardedWrites):
 
     def _abandon(self) -> None:
         self._abandoned = self._started.done()
+
+    def _on_move(self) -> None:
+        if self._tickets is None:
+            self._candidate.term.leave_cluster(self.name)
+        else:
+            self._tickets.leave_cluster()
 
     async def _start(self) -> None:
         timeout = self._scope.timeout if self._candidate.once else self._wait

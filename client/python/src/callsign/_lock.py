@@ -169,7 +169,7 @@ class AsyncLock(AsyncGuard, GuardedWrites):
     @property
     def guard(self) -> Guard:
         """The operation that guards a batch."""
-        return Guard(self.name, self.token)
+        return self._tickets[0].guard(self.name)
 
 
 class AsyncLockSet(AsyncGuard):

@@ -9,19 +9,21 @@ import enum
 import ipaddress
 import itertools
 import json
+import math
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple, Self
 
 from yarl import URL
 
-from ._model import member
+from ._model import Guard, member
 from ._resolver import Host, find_host
 from ._settings import is_loopback
+from ._system import now
 
 _ADDRESSES_MAX = 15
-_NO_VERSION = "0"
+NO_VERSION = "0"
 _VERSION = re.compile(r"[0-9a-fA-F]{16}")
 _CLUSTER = re.compile(r"[0-9a-fA-F]{1,64}")
 _IPV6 = r"[0-9a-fA-F:.]+(?:%[-\w]{1,15})?"
@@ -30,7 +32,7 @@ _ADDRESS = re.compile(rf"(?:\[(?P<ipv6>{_IPV6})\]|(?P<name>{_NAME})):(?P<port>\d
 _numbers = itertools.count()  # of learned endpoints
 
 
-class _Address(NamedTuple):
+class Address(NamedTuple):
     host: str  # in one spelling, so that addresses can be compared
     port: int
 
@@ -39,17 +41,17 @@ class _Address(NamedTuple):
         return f"{host}:{self.port}"
 
 
-def _make_address(host: str, port: int) -> _Address:
+def _make_address(host: str, port: int) -> Address:
     try:
         number = ipaddress.ip_address(host)
     except ValueError:
-        return _Address(host.lower(), port)
+        return Address(host.lower(), port)
     if isinstance(number, ipaddress.IPv6Address):
         number = number.ipv4_mapped or number
-    return _Address(str(number), port)
+    return Address(str(number), port)
 
 
-def _parse_address(text: object) -> _Address:
+def _parse_address(text: object) -> Address:
     """Raises ValueError."""
     parts = _ADDRESS.fullmatch(text) if isinstance(text, str) else None
     if parts is None or not 0 < int(parts["port"]) < 1 << 16:
@@ -59,17 +61,17 @@ def _parse_address(text: object) -> _Address:
     return _make_address(parts["ipv6"] or parts["name"], int(parts["port"]))
 
 
-class _List(NamedTuple):
+class MemberList(NamedTuple):
     """The content of the header Callsign-Members."""
 
     version: str
     cluster: str
-    addresses: tuple[_Address, ...]
-    sender: _Address | None  # the field "self"
-    local: _Address | None
+    addresses: tuple[Address, ...]
+    sender: Address | None  # the field "self"
+    local: Address | None
 
 
-def _parse_list(text: str) -> _List:
+def _parse_list(text: str) -> MemberList:
     """Raises ValueError or RecursionError."""
     data = json.loads(text)
     version, cluster = member(data, "version", str), member(data, "cluster", str)
@@ -79,12 +81,20 @@ def _parse_list(text: str) -> _List:
     if not 0 < len(addresses) <= _ADDRESSES_MAX:
         raise ValueError(f"a list must have 1 to {_ADDRESSES_MAX} addresses")
     sender, local = member(data, "self", str), member(data, "local", str)
-    return _List(
+    return MemberList(
         version, cluster,
         addresses=tuple(dict.fromkeys(map(_parse_address, addresses))),
         sender=_parse_address(sender) if sender else None,
         local=_parse_address(local) if local else None,
     )
+
+
+def read_list(text: str) -> MemberList | None:
+    """Returns None if the list is malformed."""
+    try:
+        return _parse_list(text)
+    except (ValueError, RecursionError):
+        return None
 
 
 class Endpoint(int):
@@ -94,7 +104,7 @@ class Endpoint(int):
     """
 
     url: str
-    address: _Address
+    address: Address
     host: Host | None  # unless it has an IP address
     cluster: str | None  # to which it must belong; None for a given endpoint
 
@@ -110,10 +120,20 @@ class Endpoint(int):
         """A client that is not yet in use can be pickled, as multiprocessing does."""
         return type(self), (int(self), self.url, self.cluster)
 
-    def aliases(self) -> set[_Address]:
-        """Returns its address, and those to which that has last resolved."""
-        resolved = self.host.addresses if self.host else []
-        return {self.address, *(_make_address(host, self.address.port) for host in resolved)}
+    def resolved(self) -> set[Address]:
+        """Returns the addresses that its host name had at the last lookup."""
+        hosts = self.host.addresses if self.host else []
+        return {_make_address(host, self.address.port) for host in hosts}
+
+    def aliases(self) -> set[Address]:
+        return {self.address, *self.resolved()}
+
+    def split(self) -> Mapping[Address, Host | None]:
+        """Returns its addresses, each with the host for a connection to only that one."""
+        if self.host is None or not self.host.addresses:
+            return {self.address: self.host}
+        hosts = self.host.split()
+        return {_make_address(number, self.address.port): host for number, host in hosts.items()}
 
 
 class Rank(enum.IntEnum):
@@ -131,11 +151,15 @@ class Roster:
     given: tuple[Endpoint, ...]
     learned: tuple[Endpoint, ...] = ()
     former: frozenset[Endpoint] = frozenset()
-    cluster: str | None = None
-    version: str = _NO_VERSION
+    cluster: str | None = None  # the own one
+    version: str = NO_VERSION
     # Given endpoints: the direct ones with the sender of their last list, others with its version.
-    direct: Mapping[Endpoint, _Address | None] = field(default_factory=dict)
+    direct: Mapping[Endpoint, Address | None] = field(default_factory=dict)
     indirect: Mapping[Endpoint, str] = field(default_factory=dict)
+    adopted: MemberList | None = None  # the source of `learned`
+    listed: tuple[Address, ...] = ()  # by the last own list, also from a proxy
+    # The addresses of given endpoints, when these were last known to lead to the own cluster.
+    familiar: Mapping[Endpoint, Collection[Address]] = field(default_factory=dict)
 
     @property
     def endpoints(self) -> tuple[Endpoint, ...]:
@@ -162,15 +186,21 @@ class Roster:
 
     def required_cluster(self, endpoint: Endpoint) -> str | None:
         """Returns the identity that the endpoint must confirm, if any."""
-        if endpoint in self.former and not endpoint.host:
-            return self.cluster  # another cluster may have got its IP address
-        return endpoint.cluster
+        return self.cluster if endpoint in self.former else endpoint.cluster
+
+    def is_familiar(self, address: Address) -> bool:
+        return address in self.listed or any(address in known for known in self.familiar.values())
+
+    def has_unfamiliar(self) -> bool:
+        """Whether a given name may have left the own cluster."""
+        addresses = (address for one in self.given for address in one.resolved())
+        return self.cluster is not None and not all(map(self.is_familiar, addresses))
 
     def version_for(self, endpoint: Endpoint) -> str:
         """Returns the value of Callsign-Members for a request."""
         if endpoint.cluster or endpoint in self.direct:
             return self.version
-        return self.indirect.get(endpoint, _NO_VERSION)
+        return self.indirect.get(endpoint, NO_VERSION)
 
 
 class Members:
@@ -180,35 +210,65 @@ class Members:
         given = tuple(Endpoint(number, url) for number, url in enumerate(urls))
         self.roster = Roster(given)
         self.fixed = fixed
+        self.moved = -math.inf  # when the client last moved to another cluster
+        self.former_guards: set[Guard] = set()  # of the holders that moves have stopped
         has_tls = any(url.startswith("https:") for url in urls)
         is_local = all(is_loopback(one.address.host) for one in given)
         self._scheme = "https" if has_tls else "http"
         self._only_loopback = has_token and is_local and not has_tls
 
-    def learn(self, source: Endpoint, text: str) -> None:
-        """Takes note of a list that `source` has sent. A malformed one is ignored."""
-        roster = self.roster
-        if self.fixed or source not in roster.endpoints:
-            return
-        try:
-            members = _parse_list(text)
-        except (ValueError, RecursionError):
-            return
-        if source.cluster is None:
-            self.roster = self._learn_from_given(roster, source, members)
-        elif source.cluster == members.cluster:
-            self.roster = self._adopt(roster, members)
+    def learn(self, source: Endpoint, text: str, peer: str | None = None) -> bool:
+        """Takes a list that `source` has sent from the IP address `peer`, unless it is malformed.
 
-    def _learn_from_given(self, roster: Roster, source: Endpoint, members: _List) -> Roster:
-        if members.cluster != roster.cluster:
-            roster = Roster(roster.given, indirect=roster.indirect)
+        Returns False if it is the list of another cluster.
+        """
+        roster, members = self.roster, read_list(text)
+        if self.fixed or members is None:
+            return True
+        if roster.cluster is None:
+            roster = replace(roster, familiar=_first_familiar(roster, source, peer))
+        elif roster.cluster != members.cluster:
+            return False
+        if source in roster.given:
+            self.roster = self._learn_from_given(roster, source, members)
+        elif source in roster.learned:
+            self.roster = self._adopt(replace(roster, listed=members.addresses), members)
+        return True
+
+    def follow_names(self) -> None:
+        """Makes a member a learned endpoint if its given name leads elsewhere now."""
+        roster = self.roster
+        if roster.adopted is not None:
+            updated = self._adopt(roster, roster.adopted)
+            if updated != roster:
+                self.roster = updated
+
+    def note_familiar(self, endpoint: Endpoint, addresses: Collection[Address]) -> None:
+        roster = self.roster
+        self.roster = replace(roster, familiar={**roster.familiar, endpoint: addresses})
+
+    def move(self, lists: Mapping[Endpoint, MemberList]) -> None:
+        """Begins again with the lists of another cluster, which given endpoints have sent."""
+        roster = Roster(self.roster.given)
+        for source, members in lists.items():
+            roster = self._learn_from_given(roster, source, members)
+        self.roster, self.moved = roster, now()
+
+    def is_foreign(self, guard: Guard) -> bool:
+        """Whether the lock is of another cluster. Its token may be valid in the own one too."""
+        if guard._cluster and self.roster.cluster:
+            return guard._cluster != self.roster.cluster
+        return guard in self.former_guards
+
+    def _learn_from_given(self, roster: Roster, source: Endpoint, members: MemberList) -> Roster:
+        roster = replace(roster, cluster=members.cluster, listed=members.addresses)
         is_listed = not source.aliases().isdisjoint([members.local, *members.addresses])
         if not is_listed and source not in roster.direct:
             return replace(roster, indirect={**roster.indirect, source: members.version})
         roster = replace(roster, direct={**roster.direct, source: members.sender})
         return self._adopt(roster, members)
 
-    def _adopt(self, roster: Roster, members: _List) -> Roster:
+    def _adopt(self, roster: Roster, members: MemberList) -> Roster:
         direct, former = dict(roster.direct), set()
         covered = {one.address for one in roster.given}
         for one in roster.given:
@@ -232,5 +292,16 @@ class Members:
         if not learned and len(former) == len(roster.given):
             former.clear()  # there is nothing to prefer to them
         indirect = {one: version for one, version in roster.indirect.items() if one not in direct}
-        return Roster(roster.given, tuple(learned), frozenset(former), members.cluster,
-                      members.version, direct, indirect)
+        return replace(roster, learned=tuple(learned), former=frozenset(former), adopted=members,
+                       version=members.version, direct=direct, indirect=indirect)
+
+
+def _first_familiar(
+    roster: Roster, source: Endpoint, peer: str | None
+) -> dict[Endpoint, set[Address]]:
+    familiar = {one: one.resolved() for one in roster.given}
+    if peer and source.host:
+        address = _make_address(peer, source.address.port)
+        if address not in familiar[source]:  # the names have changed since the connection began
+            return {source: {address}}
+    return familiar

@@ -170,6 +170,8 @@ class Guard:
 
     name: str
     token: int
+    # The cluster that has granted the lock, unless the program has made this object.
+    _cluster: str | None = field(default=None, kw_only=True, compare=False, repr=False)
 
 
 ValueOp = SetValue | RemoveValue | CheckValue

@@ -109,7 +109,7 @@ class OldElection:
             return
         if not await self._await_begin(term):
             return
-        term.begun = True
+        term.begin(self._name)
         self._candidate.begin()
         await race(self._guard(term), self._await_expiry(term), self._await_loss(term))
         term.lose("no_proof")

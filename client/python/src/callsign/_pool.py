@@ -7,12 +7,13 @@ connector of its own, a line, and this module chooses the line for a request.
 
 import asyncio
 import contextlib
+import errno
 import inspect
 import math
 import socket
 import ssl
 import weakref
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from types import SimpleNamespace
 from typing import Any
 
@@ -26,11 +27,17 @@ from ._resolver import Host, Resolver, format_address
 from ._system import now
 from ._tasks import Cleanup
 
+NETWORK_ERRORS = (aiohttp.ClientError, aiohttp.http.HttpProcessingError, OSError)
 _HANDSHAKE_MAX = 10.0  # after its request has ended
 _ADOPT_MAX = 1.0  # an older handshake may be with a frozen replica, so no request waits for it
 _ORPHANS_MAX = 8  # handshakes without a request, in one pool
 _IDLE_MAX = 3.0
 _SWEEP_EVERY = 2.0
+
+
+def is_shortage(error: Exception) -> bool:
+    """Whether this process has no file descriptor left."""
+    return isinstance(error, OSError) and error.errno in (errno.EMFILE, errno.ENFILE)
 
 
 def _new_socket(address_info: tuple[Any, ...]) -> socket.socket:
@@ -91,6 +98,7 @@ class _Pool(aiohttp.BaseConnector):
         super().__init__()
         self.lines: list[_Line] = []
         self.last_lines = weakref.WeakKeyDictionary[object, _Line]()  # by task
+        self.disconnected = -math.inf  # no connection that began before is used
         self._own_host, self._on_idle = host, on_idle
         self._idle: list[_Line] = []
         self._empty: list[_Line] = []
@@ -110,6 +118,8 @@ class _Pool(aiohttp.BaseConnector):
                 raise
         line.used = math.inf
         connection.add_callback(lambda: self._put_back(line))
+        if line.dialed < self.disconnected:
+            line.abort()
         if not line.is_open:  # closed right after the handshake; older aiohttp asserts otherwise
             connection.close()
             raise aiohttp.ServerDisconnectedError()
@@ -246,6 +256,34 @@ class Pools:
             self._http[key] = _make_http(self._pools[key])
         return self._http[key]
 
+    @contextlib.contextmanager
+    def separate(self, host: Host | None) -> Iterator[aiohttp.ClientSession]:
+        """Provides a new connection, which no other request uses."""
+        pool = _Pool(host, lambda: None)
+        http = _make_http(pool)
+        try:
+            yield http
+        finally:
+            self._dispose(pool, http)
+
+    def peer(self, endpoint: Endpoint) -> str | None:
+        """Returns the IP address at which the current task has last reached an endpoint."""
+        return next((line.resolver.address for line in self._own_lines(endpoint)), None)
+
+    def reject(self, endpoint: Endpoint) -> None:
+        """Like `distrust`, but keeps the other connections, which may be all that still work."""
+        for line in self._own_lines(endpoint):
+            line.resolver.note_failure()
+            if line.used < math.inf:
+                line.abort()
+
+    def disconnect(self) -> None:
+        """Ends all connections, also those in use."""
+        for pool in self._pools.values():
+            pool.disconnected = now()
+            for line in pool.lines:
+                line.abort()
+
     def distrust(
         self, endpoint: Endpoint, since: float, task: asyncio.Task[Any] | None = None
     ) -> None:
@@ -271,7 +309,9 @@ class Pools:
             self._timer.cancel()
 
     def _begin_close(self, key: tuple[Endpoint, bool]) -> None:
-        pool, http = self._pools.pop(key), self._http.pop(key)
+        self._dispose(self._pools.pop(key), self._http.pop(key))
+
+    def _dispose(self, pool: _Pool, http: aiohttp.ClientSession) -> None:
         task = Cleanup(_close_pool(pool, http))
         self._closing.add(task)
         task.add_done_callback(self._closing.discard)
@@ -280,6 +320,12 @@ class Pools:
         for key in [key for key in self._pools if key[0] not in self._endpoints]:
             if all(line.used < math.inf for line in self._pools[key].lines):
                 self._begin_close(key)
+
+    def _own_lines(self, endpoint: Endpoint) -> list[_Line]:
+        """Returns the last line of the current task in each pool of an endpoint."""
+        task = asyncio.current_task()
+        pools = [pool for key, pool in self._pools.items() if key[0] == endpoint]
+        return [pool.last_lines[task] for pool in pools if task in pool.last_lines]
 
     def _open_lines(self, selects: Callable[[Endpoint, bool], bool]) -> list[_Line]:
         """Returns them in the order of their last use."""

@@ -8,12 +8,13 @@ is sent again, with its Idempotency-Key.
 import asyncio
 
 from . import _requests
-from ._activity import Scope, wait_at_most
+from ._activity import Scope
 from ._changes import SEND_MIN, Change
 from ._errors import Error, OutcomeUnknown
 from ._gathering import Gathering
 from ._model import BatchResult, Entry, Put
 from ._system import now
+from ._tasks import wait_at_most
 from ._transport import Request
 
 

@@ -192,7 +192,7 @@ def batch(env_id: int, ops: Sequence[Op], incarnation: int | None = None) -> Req
     body = {"ops": [{"op": _OP_KINDS[type(op)], **_encode(op)} for op in ops]}
     query = {"env_id": env_id, "incarnation": incarnation}
     return Request("POST", "/api/batch", parse, query, body, key=new_key(),
-                   guarded=any(isinstance(op, Guard) for op in ops))
+                   guards=[op for op in ops if isinstance(op, Guard)])
 
 
 def claim(

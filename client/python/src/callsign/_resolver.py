@@ -37,24 +37,38 @@ class Host:
         self._addresses: dict[str, ResolveResult] = {}
         self._failed: dict[str, float] = {}  # when each address has last failed
         self._failure = ""
-        self._looked_up = self._changed = -math.inf
+        self.looked_up = -math.inf  # when the last lookup ended
+        self._begun = self._changed = -math.inf
 
     @property
     def addresses(self) -> list[str]:
         """The result of the last successful lookup."""
         return list(self._addresses)
 
+    def split(self) -> dict[str, "Host"]:
+        """Returns a copy for each address, which has only that one and never looks up another."""
+        copies = {}
+        for address, result in self._addresses.items():
+            copy = copies[address] = Host(self._name, self._port)
+            copy._addresses, copy.looked_up = {address: result}, math.inf
+        return copies
+
     def refresh(self) -> None:
         """Begins a lookup, unless one is running or recent."""
-        if self._addresses and now() - self._looked_up < _FRESH:
+        if self._addresses and now() - self.looked_up < _FRESH:
             return
         waiters: set[asyncio.Future[None]] = set()
         if _lookups.setdefault(self, waiters) is not waiters:
             return
+        self._begun = now()
         try:
             _threads.start_own(self._look_up)
         except RuntimeError as error:
             self._on_result({}, str(error))
+
+    async def await_refresh(self, limit: float) -> None:
+        """Waits until the running lookup has ended, or has taken `limit`."""
+        await self._await_lookup(self._begun + limit - now())
 
     async def resolve(self) -> "list[ResolveResult]":
         self.refresh()
@@ -72,13 +86,13 @@ class Host:
         is_refreshing = bool(self._addresses) and self in _lookups
         return is_refreshing or self._changed >= since
 
-    async def _await_lookup(self) -> None:
+    async def _await_lookup(self, timeout: float | None = None) -> None:
         waiters = _lookups.get(self, set())
         waiter = asyncio.get_running_loop().create_future()
         waiters.add(waiter)
         try:
             if _lookups.get(self) is waiters:  # otherwise it has ended meanwhile
-                await asyncio.wait([waiter])
+                await asyncio.wait([waiter], timeout=timeout)
         finally:
             waiters.discard(waiter)
 
@@ -106,7 +120,7 @@ class Host:
             self._addresses = addresses
             for gone in self._failed.copy().keys() - addresses.keys():
                 del self._failed[gone]
-        self._looked_up, self._failure = now(), failure
+        self.looked_up, self._failure = now(), failure
         for waiter in _lookups.pop(self).copy():
             with contextlib.suppress(RuntimeError):  # its loop is closed
                 waiter.get_loop().call_soon_threadsafe(waiter.set_result, None)

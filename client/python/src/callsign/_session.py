@@ -1,8 +1,8 @@
 """A session: a node with a lease, its locks, and names that are registered again after a loss.
 
 A generation is a time in which the cluster keeps the names of the node. It ends with the lease,
-or when a backup is restored. Each kept name records the generation in which its registration was
-sent, so a registration that races with the end of a generation is repeated as well.
+a restore, or a move to another cluster. Each kept name records the generation in which its
+registration was sent, so one that races with the end of a generation is repeated as well.
 """
 
 import asyncio
@@ -67,6 +67,7 @@ class AsyncSession(Activity):
         self._ended = False
         self._revision = 0
         self._generation = 0
+        self._has_moved = False  # since a heartbeat has last had a result
         self._kept: dict[str, tuple[int, int]] = {}  # name: process id, generation
         self._heartbeat_due = asyncio.Event()  # a request was refused because there is no lease
         self._repair_due = asyncio.Event()
@@ -74,7 +75,7 @@ class AsyncSession(Activity):
         self._batches = gather_batches(scope, self.incarnation)
         self._dropped = False  # the removal of the node has begun
         self._uses_locks = asyncio.Event()
-        self._tickets = Tickets(scope, self.node_id, ttl, History(ttl), self._health,
+        self._tickets = Tickets(scope, self.node_id, ttl, History(scope, ttl), self._health,
                                 self._heartbeat_due.set)
 
     def __str__(self) -> str:
@@ -352,6 +353,10 @@ class AsyncSession(Activity):
             await send_last(self._scope, self._tickets.last_requests(), self._scope.timeout)
         self._tickets.drop_releases()
 
+    def _on_move(self) -> None:
+        self._renewed, self._has_moved = -self._ttl, True
+        self._tickets.leave_cluster()
+
     def _on_failure(self, error: BaseException) -> None:
         super()._on_failure(error)
         if isinstance(error, Error):
@@ -415,6 +420,7 @@ class AsyncSession(Activity):
                 self._tickets.note_failure(error)
                 if error.code == "node_not_found":
                     self._renewed = -self._ttl
+                    self._has_moved = False
                     self._tickets.end_lease()
                     await self._take_lease()
                     self._health.fail("names", error)  # the outage lasts until they are back
@@ -426,7 +432,8 @@ class AsyncSession(Activity):
             self._health.recover("lease")
             before = self._revision
             self._revision = _requests.revision_of(request) or before
-            if self._revision - before >= _requests.RESTORE_REVISIONS_MIN:
+            if self._has_moved or self._revision - before >= _requests.RESTORE_REVISIONS_MIN:
+                self._has_moved = False
                 self._begin_generation()
 
     async def _keep_locks(self) -> None:

@@ -19,8 +19,9 @@ from ._activity import Scope
 from ._errors import Closed, Error, Refused, Unavailable
 from ._members import Endpoint, Rank
 from ._model import Entry, Event, Value, member, parse_entry, parse_value, with_node
+from ._pool import NETWORK_ERRORS
 from ._system import backoff, between, now
-from ._transport import NETWORK_ERRORS, Request, Response, Scout, Transport
+from ._transport import Request, Response, Scout, Transport
 
 _SILENCE = 3.0  # of a replica that has promised a ping every second
 _IDLE = 15.0  # without an event; replicas send a bookmark every 5 to 10 s
@@ -164,6 +165,8 @@ class Stream:
     ) -> None:
         self.connected = False
         self._transport = scope.transport
+        self._timeout = scope.timeout
+        self._leaving = scope.transport.leaving  # the cluster to which `_place` belongs
         self._query = {"env_id": scope.env_id, **query}
         self._with_nodes = "node" in query
         self._deliver, self._on_outage = deliver, on_outage
@@ -186,6 +189,7 @@ class Stream:
     async def follow(self) -> None:
         """Never returns. Raises an `Error` if no endpoint will ever serve the watch."""
         transport = self._transport
+        await transport.surveyor.catch_up(self._timeout)
         transport.sync_roster()
         turns, failures = _Turns(transport, transport.home.current), 0
         verdicts: list[Error | None] = []  # of the last attempts
@@ -285,6 +289,8 @@ class Stream:
 
     async def _connect(self, endpoint: Endpoint, begin: float) -> Response | None:
         """Reads one stream until it ends. Returns a response that is not a stream."""
+        if self._leaving.done():
+            self._leaving, self._place = self._transport.leaving, None
         headers = {"Callsign-Ping": "1", "Callsign-Names-Only": "1"}
         if self._place is not None and self._mark:
             headers["Callsign-Mark"] = self._mark
@@ -327,6 +333,7 @@ class Stream:
                 chunk = await response.content.readany()
             if not chunk or endpoint not in self._transport.sync_roster().endpoints:
                 return
+            self._transport.surveyor.note_response()
             *lines, rest = (rest + chunk).split(b"\n")
             for line in lines:
                 text = line.decode().removesuffix("\r")
@@ -336,15 +343,21 @@ class Stream:
                         before = fields.get(key, "") + "\n" if key == "data" else ""
                         fields[key] = before + value.removeprefix(" ")
                     continue
-                if fields.get("event") == "unavailable":
+                if fields.get("event") == "unavailable" or self._leaving.done():
                     return
                 if fields.get("event") == "members":
-                    self._transport.learn(endpoint, fields.get("data", ""))
+                    self._on_members(endpoint, fields.get("data", ""))
                 if fields.get("event") in _KINDS:
                     data = json.loads(fields.get("data", ""))
                     await self._deliver(self._on_event(fields["event"], data, "id" in fields))
                     heard = now()
                 fields = {}
+
+    def _on_members(self, endpoint: Endpoint, members: str) -> None:
+        if not self._transport.learn(endpoint, members):
+            self._place = None  # the earlier events came from there too
+            self._transport.reject(endpoint)
+            raise aiohttp.ClientError("the events come from another cluster")
 
     def _on_event(self, kind: str, data: Any, is_last: bool) -> list[Event]:
         """Raises ValueError if the event is invalid."""

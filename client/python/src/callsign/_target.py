@@ -37,8 +37,14 @@ class Target:
         self.tls_problem: ConfigError | None = None  # why the present files are not in use
 
     def reload_token(self) -> None:
-        with contextlib.suppress(ConfigError):
-            self.token = read_token(self._settings)
+        self.token = self.peek_token()
+
+    def peek_token(self) -> str | None:
+        """Returns the token that a reload would give."""
+        try:
+            return read_token(self._settings)
+        except ConfigError:
+            return self.token
 
     def load_tls(self) -> ssl.SSLContext | None:
         """Returns the context for the present files, or None for the defaults of the system."""

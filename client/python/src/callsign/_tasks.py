@@ -1,6 +1,7 @@
-"""The cancellation of tasks."""
+"""The cancellation of tasks and waits."""
 
 import asyncio
+import contextlib
 from typing import Any
 
 
@@ -16,3 +17,10 @@ async def cancel_all(*tasks: asyncio.Task[Any]) -> None:
     running = [task for task in tasks if task.cancel()]
     if running:
         await asyncio.wait(running)
+
+
+async def wait_at_most(event: asyncio.Event, seconds: float) -> None:
+    if not event.is_set():
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(seconds):
+                await event.wait()

@@ -14,6 +14,7 @@ from typing import Any
 from . import _requests
 from ._activity import Scope
 from ._errors import Cause, Error, OutcomeUnknown, Unavailable
+from ._model import Guard
 from ._system import backoff, now
 from ._transport import Request, Transport
 
@@ -42,6 +43,8 @@ class Tenure:
         self.ended: asyncio.Future[None] = scope.transport.loop.create_future()
         self._cause: Cause | None = None
         self.margin = self._full_margin = margin
+        self._members = scope.transport.target.members
+        self._cluster: str | None = None  # in which the work began
 
     @property
     def cause(self) -> Cause | None:
@@ -57,6 +60,18 @@ class Tenure:
         if self._cause:
             return 0.0
         return max(left, 0.0)
+
+    def guard(self, name: str) -> Guard:
+        return Guard(name, self.token, _cluster=self._cluster)
+
+    def begin(self, name: str) -> None:
+        self.begun, self._cluster = True, self._members.roster.cluster
+        self._members.former_guards.discard(self.guard(name))  # clusters can give equal tokens
+
+    def leave_cluster(self, name: str) -> None:
+        """Ends the time before a move, and keeps the guarded changes from the new cluster."""
+        self._members.former_guards.add(self.guard(name))
+        self.lose("no_proof")
 
     def extend(self, renewed: float, ttl: float) -> None:
         """Takes the proof of a heartbeat that was sent at `renewed`."""
@@ -118,10 +133,16 @@ async def during(tenures: Sequence[Tenure], make_error: Callable[[], Error]) -> 
 class History:
     """Notices a restored or rebuilt cluster, which may not know holders that still work."""
 
-    def __init__(self, ttl: float) -> None:
-        self.others_end = 0.0  # when the leases from before the last break have ended
+    def __init__(self, scope: Scope, ttl: float) -> None:
+        self._members = scope.transport.target.members
+        self._broken = -math.inf  # when the last break was noticed
         self._ttl = ttl
         self._revision = 0
+
+    @property
+    def others_end(self) -> float:
+        """When the leases from before the last break or move have ended."""
+        return max(self._broken, self._members.moved) + self._ttl
 
     def history_changed(self, request: Request[Any]) -> bool:
         """Whether the response belongs to another history than the one before."""
@@ -130,14 +151,14 @@ class History:
         advance = self._revision - before
         changed = before != 0 and (advance < 0 or advance >= _requests.RESTORE_REVISIONS_MIN)
         if changed:
-            self.others_end = now() + self._ttl
+            self._broken = now()
         return changed
 
     def note_grant(self, token: int) -> None:
         """A grant can be the first sign of a restore."""
         if self._revision and token - self._revision >= _requests.RESTORE_REVISIONS_MIN:
             self._revision = token
-            self.others_end = now() + self._ttl
+            self._broken = now()
 
 
 class Jumps:

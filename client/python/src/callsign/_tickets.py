@@ -21,11 +21,12 @@ from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple
 
 from . import _lock_requests, _requests
-from ._activity import CLOCK_POLL_INTERVAL, Scope, race, sleep_until, wait_at_most
+from ._activity import CLOCK_POLL_INTERVAL, Scope, race, sleep_until
 from ._errors import Cause, Error, Refused, Unavailable
 from ._health import Health
 from ._lock_requests import ITEMS_MAX, NO_LEASE, NO_LOCKS, Key, Page, State, Summary, summarize
 from ._system import backoff, now, random_id
+from ._tasks import wait_at_most
 from ._tenure import HEARTBEATS, History, Jumps, Tenure
 from ._transport import Request, Urgency
 
@@ -160,6 +161,20 @@ class Tickets:
             self._on_missing(ticket, "lease_ended")
         self._leaving.clear()
         self._cursor = None
+
+    def leave_cluster(self) -> None:
+        """Ends the locks before a move. The other tickets queue again.
+
+        The new cluster may have the tickets from a backup, so they are released there as usual.
+        """
+        for ticket in self.working:
+            ticket.leave_cluster(ticket.key.name)
+        for ticket in list(self._tickets.values()):
+            if not ticket.begun:
+                self._on_lost(ticket, "no_proof")
+        self._leases_ended += 1
+        self._cursor = None
+        self._on_doubt()
 
     async def run(self) -> None:
         """Works until it is cancelled."""
@@ -334,7 +349,7 @@ class Tickets:
         if proven < self._jumps.last:
             return
         if self._history.others_end <= now() <= ticket.deadline - self.ttl / 2:
-            ticket.begun = True
+            ticket.begin(ticket.key.name)
             self.working.add(ticket)
             ticket.decided.set()
 

@@ -4,6 +4,7 @@
     no connection; a foreign 4xx; 401; 403            next endpoint
     503 of a replica; 408; 425; 429                   next endpoint, and another round
     503 of a replica without a cluster                the same, on a new connection
+    another cluster at a given endpoint               the same, and a survey is due
     sent without a valid response; 504; foreign 5xx   the same, and a write is "lost"
     200 ms of silence (a heartbeat: about 1 s)        next endpoint as well
     about 1 s of silence, then twice as much          a new connection to the same one as well
@@ -15,11 +16,13 @@ only to one of them, which has responded to a probe.
 
 Every write has an Idempotency-Key, so all its attempts together take effect once. A lost write has
 an unknown outcome unless a later attempt gets a result.
+
+A move to another cluster ends all attempts. The request begins again there, unless it is a lost
+write, or refers to the former cluster.
 """
 
 import asyncio
 import contextlib
-import errno
 import functools
 import itertools
 import json
@@ -45,19 +48,20 @@ from ._errors import (
 )
 from ._home import Home
 from ._members import Endpoint, Rank, Roster
-from ._model import parse_entry
-from ._pool import Pools
+from ._model import Guard, parse_entry
+from ._pool import NETWORK_ERRORS, Pools, is_shortage
 from ._sequence import Sequence
+from ._surveyor import Surveyor
 from ._target import Target
 from ._tasks import Cleanup, cancel_all
 
 T = TypeVar("T")
 Probe = asyncio.Task[str | None]  # its result is the reason of a failure
 
-NETWORK_ERRORS = (aiohttp.ClientError, aiohttp.http.HttpProcessingError, OSError)
 _TRANSIENT = (TimeoutError, aiohttp.ServerDisconnectedError)
 _OVERTAKEN = ("other changes under this lock have overtaken this one; let their writers pause, "
               "or give this writer its own lock")
+_FOREIGN_LOCK = "the lock was granted by another cluster than the client uses now"
 _PATIENCE = 0.2  # of silence, until the next endpoint is asked as well
 _SILENCE = 1.0  # until the same endpoint is asked again
 REPEAT_MAX = 300.0  # half of the time for which the cluster remembers a key
@@ -184,16 +188,22 @@ class Request(Generic[T]):
     refusals: tuple[str, ...] = ()  # further codes that are a result, so they are not retried
     data: bytes | None = None  # sent instead of `body`
     needs_upgrade: bool = False  # older replicas lack the route
-    guarded: bool = False  # by a lock, so it gets a sequence number
+    guards: Collection[Guard] = ()  # with any, it gets a sequence number
     response: Response | None = None  # the one that decided; set by the transport
     copies: int = 0  # attempts of a write that may take effect; counted by the transport
 
+    @property
+    def is_bound(self) -> bool:
+        """Whether it has a meaning only in the cluster in which it began."""
+        continues_lease = self.vital and not self.key
+        return continues_lease or bool(self.guards or self.query.get("cursor"))
+
 
 class _WrongCluster(aiohttp.ClientError):
-    """The response of a learned endpoint has not named the cluster."""
+    """A response does not count, because it may come from another cluster."""
 
-    def __init__(self, status: int) -> None:
-        super().__init__(f"status {status}, not confirmed as a response of this cluster")
+    def __init__(self, status: int, reason: str) -> None:
+        super().__init__(f"status {status}, {reason}")
         self.harmless = 400 <= status < 500
 
 
@@ -208,6 +218,7 @@ class Transport:
         self.responsive: set[Endpoint] = set()  # they gave a result, and have not failed since
         self.home = Home(roster)
         self.pools = Pools(roster.endpoints)
+        self.surveyor = Surveyor(target, self.pools, self.sync_roster)
         self.last_round_trip = 0.0
         self._round_trip = 0.0
         self._sequence = Sequence()
@@ -216,6 +227,8 @@ class Transport:
         self._tasks: set[asyncio.Task[Any]] = set()
         self._probes: dict[Endpoint, tuple[Probe, float]] = {}  # with when they began
         self.closing: asyncio.Future[None] = self.loop.create_future()
+        # Done when the client is closed or moves. A move also replaces it.
+        self.leaving: asyncio.Future[None] = self.loop.create_future()
         files = resource.getrlimit(resource.RLIMIT_NOFILE)[0]
         share = (files if files > 0 else 1 << 16) // 4
         self._calls = asyncio.Semaphore(max(min(share // len(roster.given), _CALLS_MAX), 1))
@@ -244,6 +257,8 @@ class Transport:
         """Returns the endpoints, and adapts to what any transport of the client has learned."""
         roster = self.target.members.roster
         if roster is not self._roster:
+            if self._roster.cluster not in (None, roster.cluster) and not self.closed:
+                self._leave_cluster()
             if self.first in roster.former - self._roster.former:
                 self.first = roster.homes[0]
             self._roster = roster
@@ -254,9 +269,28 @@ class Transport:
                 del self._probes[dropped]
         return roster
 
-    def learn(self, source: Endpoint, members: str) -> None:
-        self.target.members.learn(source, members)
+    def _leave_cluster(self) -> None:
+        self.leaving.set_result(None)
+        self.leaving = self.loop.create_future()
+        self.pools.disconnect()
+        self.responsive.clear()
+        self._probes.clear()
+
+    def learn(self, source: Endpoint, members: str) -> bool:
+        """Takes a list that the current task has got. Returns False if it is of another cluster."""
+        is_own = self.target.members.learn(source, members, self.pools.peer(source))
         self.sync_roster()
+        return is_own
+
+    def reject(self, endpoint: Endpoint) -> None:
+        """Leaves the address from which the current task has a response that does not count."""
+        self.pools.reject(endpoint)
+        if endpoint in self._roster.given:
+            self._doubt()
+
+    def _doubt(self) -> None:
+        self.target.members.follow_names()
+        self.surveyor.note_doubt()
 
     def doubtful(self, order: list[Endpoint]) -> set[Endpoint]:
         """Returns those that may be out of reach. `order` begins with the endpoint in use."""
@@ -272,8 +306,10 @@ class Transport:
     async def close(self) -> None:
         if not self.closed:
             self.closing.set_result(None)
+            self.leaving.set_result(None)
             # What aiohttp raises in a request whose session is closed depends on its version.
             await cancel_all(*self._tasks)
+            await self.surveyor.close()
             await asyncio.wait([Cleanup(self.pools.close())])
 
     def spawn(self, coroutine: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
@@ -305,7 +341,7 @@ class Transport:
                 async with await self.open(endpoint, request) as opened:
                     await Response.read(opened)
         except NETWORK_ERRORS as error:
-            if _is_shortage(error):  # which says nothing about the endpoint
+            if is_shortage(error):  # which says nothing about the endpoint
                 return None
             if self._roster.rank(endpoint) is not Rank.GIVEN:
                 self.pools.distrust(endpoint, begun)  # no request follows that would do it
@@ -324,14 +360,41 @@ class Transport:
     ) -> aiohttp.ClientResponse:
         """Makes one attempt, and returns when the headers of the response have arrived."""
         cluster = self._roster.required_cluster(endpoint)
-        response = await self._request(endpoint, cluster, request, on_send)
-        if cluster and response.headers.get("Callsign-Cluster") != cluster:
+        try:
+            response = await self._request(endpoint, cluster, request, on_send)
+        except aiohttp.ClientConnectorError:
+            if endpoint in self._roster.given and self._roster.has_unfamiliar():
+                self._doubt()
+            raise
+        try:
+            objection = await self._find_objection(endpoint, cluster, response)
+        except BaseException:
             response.close()
-            raise _WrongCluster(response.status)
-        members = response.headers.get("Callsign-Members")
-        if members:
-            self.learn(endpoint, members)
+            raise
+        if objection:
+            response.close()
+            self.reject(endpoint)
+            raise _WrongCluster(response.status, objection)
+        # Older replicas do not repeat the header, and any cluster serves a probe.
+        is_served = response.status == 200 and request.path.startswith("/api/")
+        if is_served or "Callsign-Cluster" in response.headers:
+            self.surveyor.note_response()
         return response
+
+    async def _find_objection(
+        self, endpoint: Endpoint, required: str | None, response: aiohttp.ClientResponse
+    ) -> str | None:
+        """Returns why a response does not count, or else learns its list."""
+        if response.status == 421 and self._roster.cluster:
+            refusal = await Response.read(response)
+            if refusal.code == "wrong_cluster":
+                return "from another cluster"
+        if required and response.headers.get("Callsign-Cluster") != required:
+            return "not confirmed as a response of this cluster"
+        members = response.headers.get("Callsign-Members")
+        if members and not self.learn(endpoint, members):
+            return "from another cluster"
+        return None
 
     async def _request(
         self, endpoint: Endpoint, cluster: str | None, request: Request[Any],
@@ -344,6 +407,8 @@ class Transport:
             parameters["cluster"] = cluster
         query = urlencode(parameters, quote_via=quote)
         headers = dict(request.headers)
+        if self._roster.cluster and not cluster:
+            headers["Callsign-Cluster"] = self._roster.cluster
         if not self.target.members.fixed:
             headers["Callsign-Members"] = self._roster.version_for(endpoint)
         if self.target.token:
@@ -361,29 +426,29 @@ class Transport:
             try:
                 return await http.request(request.method, url, **options)
             except OSError as error:
-                if not _is_shortage(error):  # otherwise the other pool may have an idle connection
+                if not is_shortage(error):  # otherwise the other pool may have an idle connection
                     raise
         return await self.pools.http(endpoint, vital=False).request(request.method, url, **options)
 
     async def send(self, request: Request[T], timeout: float) -> T:
         """Returns the result, or raises an `Error`, within `timeout` plus the request's wait."""
         self._check_open()
-        if request.wait:
-            timeout += request.wait + _WAIT_LATE
-        timeout = min(timeout, REPEAT_MAX)
-        call = _Call(self, request, timeout)
+        wait = request.wait + _WAIT_LATE if request.wait else 0
+        call = _Call(self, request, min(timeout + wait, REPEAT_MAX))
+        if not request.urgency:
+            await self.surveyor.catch_up(timeout)
         if request.vital:
             return await call.run()
         places = self._held_calls if request.wait else self._calls
         try:
-            async with asyncio.timeout(timeout):
+            async with asyncio.timeout(call.time_left):
                 await places.acquire()
         except TimeoutError:
             why = self.last_failure or "the client has too many requests"
             raise Unavailable("overloaded", f"the request was not sent in time: {why}") from None
         try:
             self._check_open()
-            if request.guarded:
+            if request.guards:
                 return await self._send_ordered(request, call)
             return await call.run()
         finally:
@@ -411,7 +476,7 @@ class Transport:
             if call.time_left <= 0:
                 raise Unavailable("sequence_too_low", _OVERTAKEN)
             request.copies, request.response = 0, None
-            call = _Call(self, request, call.time_left)
+            call = call.repeat()
 
     def _check_open(self) -> None:
         if self.closed:
@@ -466,6 +531,7 @@ class _Call(Generic[T]):
     def __init__(self, transport: Transport, request: Request[T], timeout: float) -> None:
         self._transport = transport
         self._request = request
+        self._leaving = transport.leaving
         self._begun = _system.now()
         self._deadline = self._begun + timeout
         self._attempts: list[_Attempt] = []
@@ -486,23 +552,49 @@ class _Call(Generic[T]):
     def time_left(self) -> float:
         return self._deadline - _system.now()
 
+    @property
+    def _has_moved(self) -> bool:
+        return self._leaving is not self._transport.leaving
+
+    def repeat(self) -> "_Call[T]":
+        """Returns a new call for the rest of the time. A bound request keeps its cluster."""
+        call = _Call(self._transport, self._request, self.time_left)
+        call._begun = self._begun
+        if self._request.is_bound:
+            call._leaving = self._leaving
+        return call
+
     async def run(self) -> T:
+        if any(map(self._transport.target.members.is_foreign, self._request.guards)):
+            raise LockLost("lock_not_held", _FOREIGN_LOCK)
         try:
-            await self._try_rounds()
+            if not self._has_moved:
+                await self._try_rounds()
         finally:
             running = self._running()
             for attempt in running:
                 if _system.now() >= attempt.overdue:
                     self._transport.pools.distrust(attempt.endpoint, attempt.begun, attempt.task)
             await cancel_all(*(attempt.task for attempt in running))
-        if self._result.done():
+        is_outdated = self._has_moved and not self._request.key
+        if self._result.done() and not is_outdated:
             return self._result.result()()
         why = "; ".join(f"{endpoint.url}: {reason}" for endpoint, reason in self._reasons.items())
         if self._lost:
             raise OutcomeUnknown("outcome_unknown", f"the write may have taken effect: {why}")
+        if self._has_moved:
+            return await self._follow_move()
         if self._denial and not self._admitted:
             raise self._denial.to_error()
         raise Unavailable(self._code, f"no replica could serve the request: {why}")
+
+    async def _follow_move(self) -> T:
+        self._request.response = None
+        if self._request.guards:
+            raise LockLost("lock_not_held", _FOREIGN_LOCK)
+        if self._request.is_bound or self.time_left < _WRITE_AGAIN_MIN:
+            raise Unavailable("unreachable", "the client has moved to another cluster meanwhile")
+        return await self.repeat().run()
 
     def _running(self) -> list[_Attempt]:
         return [attempt for attempt in self._attempts if not attempt.task.done()]
@@ -648,13 +740,16 @@ class _Call(Generic[T]):
         left = self.time_left
         if timeout is not None:
             left = min(timeout, left)
-        awaited: list[asyncio.Future[Any]] = [self._result, self._transport.closing, *tasks]
+        awaited: list[asyncio.Future[Any]] = [self._result, self._leaving, *tasks]
         done, _ = await asyncio.wait(awaited, timeout=left, return_when=asyncio.FIRST_COMPLETED)
         # A program may cancel all tasks, also one that has not begun.
         self._worth_a_round |= any(future.cancelled() for future in done)
-        return self._result.done() or self._transport.closed or _system.now() >= self._deadline
+        has_left = self._has_moved or self._transport.closed
+        return self._result.done() or has_left or _system.now() >= self._deadline
 
     async def _attempt(self, endpoint: Endpoint) -> None:
+        if self._has_moved:
+            return
         request, target, begun = self._request, self._transport.target, _system.now()
         token, sent, harmless = target.token, False, False
         connected = begun
@@ -688,12 +783,14 @@ class _Call(Generic[T]):
                 if request.urgency and response.status == 200:
                     self._transport.home.note_response(endpoint, _system.now() - connected)
         except NETWORK_ERRORS as error:
-            if request.vital and not _is_shortage(error):
+            if request.vital and not is_shortage(error):
                 self._transport.home.note_failure(endpoint)
             self._note(endpoint, self._transport.describe(error))
             harmless = isinstance(error, _WrongCluster) and error.harmless
             self._worth_a_round |= sent and not harmless
-            self._worth_a_round |= isinstance(error, _TRANSIENT) or _is_shortage(error)
+            # The endpoint may have other replicas, or the client may be about to move.
+            self._worth_a_round |= harmless and endpoint.cluster is None
+            self._worth_a_round |= isinstance(error, _TRANSIENT) or is_shortage(error)
             if endpoint.host:
                 self._worth_a_round |= endpoint.host.may_have_moved(begun)
         except Exception as error:  # of the caller, such as a value that is not JSON
@@ -768,17 +865,12 @@ class _Call(Generic[T]):
             transport.home.current = endpoint
 
     def _decide(self, endpoint: Endpoint, response: Response, result: Callable[[], T]) -> None:
-        if not self._result.done():
+        if not self._result.done() and not self._has_moved:
             if endpoint in self._transport.sync_roster().endpoints:
                 self._prefer(endpoint)
             self._transport.last_failure = None
             self._request.response = response
             self._result.set_result(result)
-
-
-def _is_shortage(error: Exception) -> bool:
-    """Whether this process has no file descriptor left."""
-    return isinstance(error, OSError) and error.errno in (errno.EMFILE, errno.ENFILE)
 
 
 def _raise(error: Exception) -> Any:

@@ -45,7 +45,7 @@ def change(env_id: int, op: SetValue | RemoveValue, guard: Guard | None = None) 
         if op.if_absent:
             headers["If-None-Match"] = "*"
     return Request(method, _PATH, parse, query, headers=headers, key=new_key(), data=data,
-                   needs_upgrade=True, guarded=guard is not None)
+                   needs_upgrade=True, guards=[guard] if guard else [])
 
 
 def page(
