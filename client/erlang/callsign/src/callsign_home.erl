@@ -4,19 +4,19 @@
 -module(callsign_home).
 
 -export([init/0, endpoint/0, client/0, return_time/0, new/0, steer/3]).
--export_type([survey/0]).
+-export_type([timing/0]).
 
 %% An endpoint is too far away if it takes this much more than twice the time of another.
 -define(NEAR_MS, 20).
 
--record(survey, {
+-record(timing, {
     fastest_ms = #{} :: #{callsign_config:endpoint() => non_neg_integer()},
     %% Each of these gets one of the next heartbeats.
     visits = [] :: [callsign_config:endpoint()],
     return_at :: callsign_clock:time()
 }).
 
--opaque survey() :: #survey{}.
+-opaque timing() :: #timing{}.
 
 -spec init() -> ok.
 init() ->
@@ -39,33 +39,33 @@ return_time() ->
     Ttl = callsign_config:get(ttl_ms),
     callsign_clock:now() + Ttl + rand:uniform(2 * Ttl).
 
--spec new() -> survey().
+-spec new() -> timing().
 new() ->
-    #survey{return_at = return_time()}.
+    #timing{return_at = return_time()}.
 
 %% Notes the round trip of a heartbeat, and says where the next one goes.
--spec steer(callsign_config:endpoint(), non_neg_integer(), survey()) ->
-    {callsign_config:endpoint() | anywhere, survey()}.
-steer(Endpoint, Ms, #survey{fastest_ms = Fastest} = Survey0) ->
+-spec steer(callsign_config:endpoint(), non_neg_integer(), timing()) ->
+    {callsign_config:endpoint() | anywhere, timing()}.
+steer(Endpoint, Ms, #timing{fastest_ms = Fastest} = Timing0) ->
     Least = min(Ms, maps:get(Endpoint, Fastest, Ms)),
-    Survey = Survey0#survey{fastest_ms = maps:with(homes(), Fastest#{Endpoint => Least})},
-    case {callsign_clock:left(Survey#survey.return_at), Survey#survey.visits} of
-        {0, []} -> visit(unmeasured(Survey), Survey);
-        {0, [_Visited | Others]} -> visit(Others, Survey);
-        _ -> {anywhere, Survey}
+    Timing = Timing0#timing{fastest_ms = maps:with(homes(), Fastest#{Endpoint => Least})},
+    case {callsign_clock:left(Timing#timing.return_at), Timing#timing.visits} of
+        {0, []} -> visit(unmeasured(Timing), Timing);
+        {0, [_Visited | Others]} -> visit(Others, Timing);
+        _ -> {anywhere, Timing}
     end.
 
-unmeasured(#survey{fastest_ms = Fastest}) ->
+unmeasured(#timing{fastest_ms = Fastest}) ->
     case maps:get(endpoint(), Fastest, 0) > ?NEAR_MS of
         true -> homes() -- maps:keys(Fastest);
         false -> []
     end.
 
-visit([Next | _] = Visits, Survey) ->
-    {Next, Survey#survey{visits = Visits}};
-visit([], #survey{fastest_ms = Fastest} = Survey) ->
+visit([Next | _] = Visits, Timing) ->
+    {Next, Timing#timing{visits = Visits}};
+visit([], #timing{fastest_ms = Fastest} = Timing) ->
     Home = choose(near(homes(), Fastest)),
-    {Home, Survey#survey{visits = [], return_at = return_time()}}.
+    {Home, Timing#timing{visits = [], return_at = return_time()}}.
 
 near(Homes, Fastest) ->
     case maps:values(maps:with(Homes, Fastest)) of

@@ -38,7 +38,7 @@
     lease :: unused | new | ended | map(),
     %% The configured time of the lease, unless the cluster has reported a shorter one.
     ttl_ms :: pos_integer(),
-    survey :: callsign_home:survey(),
+    timing :: callsign_home:timing(),
     heartbeat_to = anywhere :: callsign_config:endpoint() | anywhere,
     poll = none :: callsign_request:pending() | paused | none,
     poll_end :: callsign_clock:time(),
@@ -99,7 +99,7 @@ init([]) ->
     ok = net_kernel:monitor_nodes(true),
     State = #state{
         client = callsign_home:client(),
-        survey = callsign_home:new(),
+        timing = callsign_home:new(),
         tickets = callsign_tickets:new(callsign_config:get(env_id)),
         ttl_ms = callsign_config:get(ttl_ms),
         node_id = new_node_id(),
@@ -248,9 +248,9 @@ heartbeat(#state{node_id = NodeId, heartbeat_to = Endpoint, client = Client} = S
     callsign_log:report(heartbeat, ok),
     schedule(Sent + Ttl div ?HEARTBEATS_PER_TTL, State#state{proven_at = Sent}).
 
-note_round_trip(Ms, #state{client = Client, survey = Survey0} = State) ->
-    {Next, Survey} = callsign_home:steer(callsign_request:endpoint(Client), Ms, Survey0),
-    State#state{survey = Survey, heartbeat_to = Next, round_trip_ms = Ms}.
+note_round_trip(Ms, #state{client = Client, timing = Timing0} = State) ->
+    {Next, Timing} = callsign_home:steer(callsign_request:endpoint(Client), Ms, Timing0),
+    State#state{timing = Timing, heartbeat_to = Next, round_trip_ms = Ms}.
 
 prove(Summary, #state{tickets = Tickets, polled = Polled, cursor = Cursor} = State) ->
     case callsign_tickets:is_proven(Summary, Tickets) of
