@@ -4,6 +4,7 @@
 -include_lib("eunit/include/eunit.hrl").
 
 -define(CLUSTER, "e470487619e541254d280c03376980c4").
+-define(OTHER_CLUSTER, "00000000000000000000000000000001").
 -define(CONFIRMED, "200 OK\r\nCallsign-Cluster: " ?CLUSTER).
 -define(GET, #{target => "/test", expect => <<"a">>}).
 
@@ -13,7 +14,11 @@ members_test_() ->
         fun the_stream_learns_and_leaves_a_dropped_endpoint/0,
         fun the_setting_prevents_learning/0,
         fun short_requests_get_past_silent_endpoints/0,
-        fun only_a_refusal_by_another_cluster_has_no_effect/0
+        fun only_a_refusal_by_another_cluster_has_no_effect/0,
+        fun another_cluster_at_a_given_endpoint_decides_nothing/0,
+        fun a_late_response_of_the_former_cluster_does_not_count/0,
+        fun a_change_stays_unknown_if_the_new_cluster_refuses_it/0,
+        fun a_move_kills_holders_and_drops_their_queued_changes/0
     ]).
 
 members_outlive_the_processes() ->
@@ -59,10 +64,74 @@ only_a_refusal_by_another_cluster_has_no_effect() ->
 %% With this pause, each endpoint gets one attempt.
 change_at(Head) ->
     start(#{}, serve("503 No"), [serve(Head)]),
-    Change = maps:merge(?GET, #{idempotency_key => <<"k">>, headers => [], pause_ms => 30000}),
+    send((change())#{pause_ms => 30000}).
+
+%% A replica of 0.7.0 ignores the header, and carries the request out.
+another_cluster_at_a_given_endpoint_decides_nothing() ->
+    List = binary_to_list(other_list(<<"127.0.0.1:1">>)),
+    [
+        begin
+            start(#{}, serve(Head), []),
+            {error, {Kind, Cause}} = send((change())#{expect := any, pause_ms => 30000}),
+            ?assertNotEqual(nomatch, string:find(Cause, "another cluster"))
+        end
+     || {Head, Kind} <- [{"421 No", unavailable}, {"200 OK\r\nCallsign-Members: " ++ List, unknown}]
+    ].
+
+a_late_response_of_the_former_cluster_does_not_count() ->
+    ?assertMatch({error, {refused, <<"value_exists">>, _}}, send_during_move(?GET)).
+
+a_change_stays_unknown_if_the_new_cluster_refuses_it() ->
+    ?assertMatch({error, {unknown, _}}, send_during_move(change())).
+
+%% The former cluster accepts the request, but the node moves before the response.
+send_during_move(Request) ->
+    Respond = fun
+        (<<"GET /test", Rest/binary>>) ->
+            case string:find(Rest, ?OTHER_CLUSTER) of
+                nomatch ->
+                    [Given] = callsign_config:get(endpoints),
+                    callsign_members:move([{Given, other_list(<<"127.0.0.1:1">>)}]),
+                    ?CONFIRMED;
+                _ ->
+                    "409 No"
+            end;
+        (_Watch) ->
+            "503 No"
+    end,
+    start(#{}, serve(Respond), []),
+    send(Request).
+
+%% The node moves to the same cluster, which would therefore still accept the token.
+a_move_kills_holders_and_drops_their_queued_changes() ->
+    Number = 1 + erlang:phash2(<<"a">>, length(callsign_values:child_specs())),
+    Worker = whereis(list_to_atom(lists:concat([callsign_values_, Number]))),
+    ok = sys:suspend(Worker),
+    Holder = spawn_link(fun() ->
+        yes = callsign:register_name(<<"a">>, self()),
+        callsign:checkpoint(<<"a">>, <<"late">>)
+    end),
+    callsign_fixture:eventually(fun() -> process_info(Worker, messages) =/= {messages, []} end),
+    ok = sys:suspend(callsign_lease),
+    callsign_holders:stop_for(fun() ->
+        false = is_process_alive(Holder),
+        callsign_members:move([])
+    end),
+    ?assertEqual(no_proof, callsign:why_killed(Holder)),
+    ok = sys:resume(Worker),
+    _ = sys:get_state(Worker, infinity),
+    ?assertEqual(not_found, callsign:get_value(<<"a">>)).
+
+change() ->
+    maps:merge(?GET, #{idempotency_key => <<"k">>, headers => []}).
+
+send(Request) ->
     Deadline = callsign_clock:now() + 30000,
-    {Result, _Client} = callsign_request:send(callsign_request:new(), Change, Deadline),
+    {Result, _Client} = callsign_request:send(callsign_request:new(), Request, Deadline),
     Result.
+
+other_list(Self) ->
+    binary:replace(list(Self, [Self]), <<?CLUSTER>>, <<?OTHER_CLUSTER>>).
 
 %% The settings last only for this run of the application.
 start(Settings, Given, Others) ->
@@ -84,8 +153,11 @@ accept(Listener, Head) ->
     case gen_tcp:accept(Listener) of
         {ok, Socket} ->
             spawn(fun() -> accept(Listener, Head) end),
-            gen_tcp:recv(Socket, 0),
-            respond(Socket, Head),
+            case gen_tcp:recv(Socket, 0) of
+                {ok, Request} when is_function(Head) -> respond(Socket, Head(Request));
+                {ok, _Request} -> respond(Socket, Head);
+                {error, _} -> ok
+            end,
             gen_tcp:close(Socket);
         {error, _} ->
             ok
@@ -105,5 +177,7 @@ ping(Socket) ->
         _ -> ok
     end.
 
+body("409" ++ _) -> "{\"type\":\"urn:callsign:problem:value_exists\"}";
+body("421" ++ _) -> "{\"type\":\"urn:callsign:problem:wrong_cluster\"}";
 body("503" ++ _) -> "{\"type\":\"urn:callsign:problem:no_leader\"}";
 body(_Head) -> "{\"a\":1}".

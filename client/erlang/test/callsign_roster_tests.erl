@@ -52,14 +52,29 @@ learned_endpoints_are_homes_only_without_a_given_member_test() ->
     ?assertEqual([at(1), at(2)], callsign_roster:former(None)),
     ?assertEqual([at(1)], callsign_roster:homes(learn(learned(3), list(3, [1, 3]), None))).
 
-only_a_given_endpoint_changes_the_cluster_test() ->
+only_a_move_changes_the_cluster_test() ->
     Roster = informed([1, 9]),
     Other = (list(1, [1, 4]))#{cluster := ?OTHER_CLUSTER},
     ?assertEqual(Roster, learn(learned(2), Other, Roster)),
-    ?assertEqual([], callsign_roster:learned(learn(at(9), Other, Roster))),
-    Changed = learn(at(1), Other, Roster),
+    ?assertEqual(Roster, learn(at(9), Other, Roster)),
+    ?assertEqual(Roster, learn(at(1), Other, Roster)),
+    Changed = callsign_roster:move([{at(1), json(Other)}], #{}, Roster),
+    ?assertEqual(Changed, learn(at(1), list(1, [1, 2]), Changed)),
     ?assertEqual([(at(4))#{cluster => ?OTHER_CLUSTER}], callsign_roster:learned(Changed)),
     ?assertEqual(Changed, learn(learned(2), list(2, [1, 2]), Changed)).
+
+a_balancer_names_the_own_cluster_test() ->
+    ?assertEqual(?CLUSTER, callsign_roster:cluster(learn(at(9), list(1, [1]), new([9])))).
+
+addresses_are_familiar_from_the_list_or_the_last_confirmation_test() ->
+    Name = callsign_config:member(<<"replica.test:8101">>),
+    At = fun(Numbers) -> #{Name => [{127, 0, 0, N} || N <- Numbers]} end,
+    Empty = callsign_roster:new([Name, at(7)], false),
+    First = callsign_roster:learn(Name, json(list(1, [1])), At([8]), Empty),
+    Later = callsign_roster:learn(Name, json(list(1, [1, 2])), At([9]), First),
+    ?assertEqual([true, true, true, false], callsign_roster:familiarity(At([2, 7, 8, 9]), Later)),
+    Confirmed = callsign_roster:confirm(At([9]), Later),
+    ?assertEqual([false, true], callsign_roster:familiarity(At([8, 9]), Confirmed)).
 
 any_endpoint_with_tls_sets_the_scheme_test() ->
     Mixed = callsign_roster:new([at(1), (at(9))#{transport := ssl}], false),

@@ -1,19 +1,24 @@
 %% The command `watch' of callsign_driver. The client's only watch is the one that feeds its mirror,
-%% so this traces the events that the mirror gets.
+%% so this traces the events that the mirror gets, and its restarts.
 -module(callsign_watch_driver).
 
 -export([start/1]).
 
 %% Must precede the start of the application.
 start(Prefix) ->
-    Tracer = spawn_link(fun() -> follow(Prefix, listing) end),
+    Tracer = spawn_link(fun() -> follow(Prefix, starting) end),
     {module, _} = code:ensure_loaded(callsign_mirror),
     1 = erlang:trace_pattern({callsign_mirror, apply_events, 1}, true, []),
+    1 = erlang:trace_pattern({callsign_mirror, init, 1}, true, []),
     _ = erlang:trace(new_processes, true, [call, {tracer, Tracer}]),
     ok.
 
 follow(Prefix, Phase) ->
     receive
+        {trace, _Mirror, call, {callsign_mirror, init, _}} when Phase =:= starting ->
+            follow(Prefix, listing);
+        {trace, _Mirror, call, {callsign_mirror, init, _}} ->
+            follow(Prefix, print(Prefix, #{<<"event">> => <<"reset">>}, Phase));
         {trace, _Stream, call, {callsign_mirror, apply_events, [Events]}} ->
             Print = fun(Event, Before) -> print(Prefix, Event, Before) end,
             follow(Prefix, lists:foldl(Print, Phase, Events))

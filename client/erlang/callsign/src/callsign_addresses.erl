@@ -6,7 +6,7 @@
 %% costs an attempt, which then makes the change again.
 -module(callsign_addresses).
 
--export([init/0, track/1, find/1, known/1, demote/2, promote/2]).
+-export([init/0, track/1, find/1, known/1, resolve/2, demote/2, promote/2]).
 
 %% Lets a lookup get past several silent name servers.
 -define(RESOLVE_MS, 30000).
@@ -38,6 +38,27 @@ find(Endpoint) ->
             refresh(Endpoint),
             {ok, Addresses}
     end.
+
+%% Looks the host names up again. One whose lookup fails, or takes longer, keeps its addresses.
+-spec resolve([endpoint()], non_neg_integer()) -> #{endpoint() => [inet:ip_address()]}.
+resolve(Endpoints, WaitMs) ->
+    Deadline = callsign_clock:now() + WaitMs,
+    Lookups = [
+        spawn_monitor(fun() -> look_up(Endpoint, fun(_Result) -> ok end) end)
+     || #{host := [_ | _]} = Endpoint <- Endpoints
+    ],
+    lists:foreach(fun({_Pid, Monitor}) -> await_end(Monitor, Deadline) end, Lookups),
+    maps:from_list([{Endpoint, current(Endpoint)} || Endpoint <- Endpoints]).
+
+await_end(Monitor, Deadline) ->
+    receive
+        {'DOWN', Monitor, process, _, _} -> true
+    after callsign_clock:left(Deadline) ->
+        demonitor(Monitor, [flush])
+    end.
+
+current(#{host := Address}) when is_tuple(Address) -> [Address];
+current(Endpoint) -> known(Endpoint).
 
 %% The address is tried last from now on.
 -spec demote(endpoint(), inet:ip_address()) -> ok.

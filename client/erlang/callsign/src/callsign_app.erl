@@ -7,7 +7,7 @@
 -behaviour(application).
 -behaviour(supervisor).
 
--export([start/2, stop/1, init/1]).
+-export([start/2, stop/1, init/1, without_mirror/1]).
 
 -spec start(application:start_type(), []) -> {ok, pid()} | {error, term()}.
 start(_Type, []) ->
@@ -29,6 +29,17 @@ stop(_State) ->
     callsign_lease:revoke(),
     callsign_config:unload().
 
+%% Ends the watch while `Fun' runs. Afterwards the mirror begins again, with an empty copy.
+-spec without_mirror(fun(() -> ok)) -> ok.
+without_mirror(Fun) ->
+    ok = supervisor:terminate_child(callsign_sup, mirror),
+    callsign_table:set_fresh_until(callsign_clock:now()),
+    try
+        Fun()
+    after
+        {ok, _} = supervisor:restart_child(callsign_sup, mirror)
+    end.
+
 -spec init(top | [module()]) -> {ok, {supervisor:sup_flags(), [supervisor:child_spec()]}}.
 init(top) ->
     Registry = registry(callsign_config:get(mode)),
@@ -42,7 +53,7 @@ registry(cluster) ->
     callsign_home:init(),
     Session = group(session, [callsign_holders, callsign_lease]),
     Mirror = group(mirror, [callsign_liveness, callsign_mirror, callsign_stream]),
-    callsign_lookup:child_specs() ++ [Session, Mirror];
+    callsign_lookup:child_specs() ++ [Session, Mirror, worker(callsign_survey)];
 registry(local) ->
     [group(session, [callsign_holders, callsign_local])].
 

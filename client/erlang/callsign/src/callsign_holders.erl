@@ -14,7 +14,7 @@
 -behaviour(gen_server).
 
 -export([start_link/0, register/3, unregister/1, token/1, reserve/1, cancel/1, holder/1]).
--export([adopt/3, guard/1, why_killed/1, update/1, proven/2, failing/1, hold_off/0]).
+-export([adopt/3, guard/1, why_killed/1, update/1, proven/2, failing/1, hold_off/0, stop_for/1]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
 -define(NO_CAUSE, {unavailable, <<"no replica has granted the name in time">>}).
@@ -157,6 +157,12 @@ failing(Reason) ->
 hold_off() ->
     gen_server:cast(?MODULE, hold_off).
 
+%% Kills all holders, and then calls `Move', which must not block. No work begins for one ttl after
+%% that, which outlasts each proof from the former cluster.
+-spec stop_for(fun(() -> ok)) -> ok.
+stop_for(Move) ->
+    gen_server:call(?MODULE, {stop_for, Move}, infinity).
+
 -spec init([]) -> {ok, #state{}}.
 init([]) ->
     process_flag(priority, high),
@@ -212,6 +218,11 @@ handle_call({holder, Key}, _From, State) ->
     end;
 handle_call({why_killed, Pid}, _From, #state{kills = Kills} = State) ->
     {reply, {ok, callsign_recent:get(Pid, Kills, undefined)}, State};
+handle_call({stop_for, Move}, _From, State0) ->
+    State = expire(State0#state{stop_at = callsign_clock:now()}),
+    Move(),
+    callsign_lease:hurry(),
+    {reply, ok, hold_off(<<"the node has moved to another cluster less than one ttl ago">>, State)};
 handle_call({update, Events}, _From, State0) ->
     Lost = [{Ref, Why} || {Ref, {lost, Why}} <- Events, is_map_key(Ref, State0#state.names)],
     State = lose(Lost, notice_jump(State0)),
@@ -229,10 +240,12 @@ handle_cast({proven, Deadline, Ttl}, State0) ->
 handle_cast({failing, Reason}, State) ->
     {noreply, State#state{cause = Reason}};
 handle_cast(hold_off, State) ->
+    {noreply, hold_off(<<"the cluster was restored or rebuilt less than one ttl ago">>, State)}.
+
+hold_off(Cause, State) ->
     From = callsign_clock:now() + callsign_config:get(ttl_ms),
     send_at(From, hand_out),
-    Cause = {unavailable, <<"the cluster was restored or rebuilt less than one ttl ago">>},
-    {noreply, State#state{begin_from = From, cause = Cause}}.
+    State#state{begin_from = From, cause = {unavailable, Cause}}.
 
 -spec handle_info(term(), #state{}) -> {noreply, #state{}}.
 handle_info(expire, State) ->

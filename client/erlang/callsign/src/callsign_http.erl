@@ -6,7 +6,7 @@
 -module(callsign_http).
 
 -export([connect/2, allow_wait/2, demote/1, exchange/5, exchange/6, read_part/2, read_body/2]).
--export([require_cluster/2]).
+-export([connect/3, require_cluster/2]).
 -export_type([connection/0]).
 
 -define(BODY_BYTES_MAX, (8 bsl 20)).
@@ -39,10 +39,13 @@
 
 %% The last address of the host is tried before `Soon', and gets the full time for its handshake.
 -spec connect(callsign_config:endpoint(), time()) -> connection().
-connect(#{transport := Transport, authority := Authority} = Endpoint, Soon) ->
+connect(Endpoint, Soon) ->
+    connect(Endpoint, any, Soon).
+
+-spec connect(callsign_config:endpoint(), inet:ip_address() | any, time()) -> connection().
+connect(#{transport := Transport, authority := Authority} = Endpoint, Wanted, Soon) ->
     Headers = ["Host: ", Authority, "\r\nCallsign-Ping: 1\r\n" | callsign_credentials:headers()],
-    Addresses = value(callsign_addresses:find(Endpoint)),
-    {Address, Socket} = connect_any(Addresses, Endpoint, Soon),
+    {Address, Socket} = connect_any(addresses(Endpoint, Wanted), Endpoint, Soon),
     #connection{
         endpoint = Endpoint,
         address = Address,
@@ -50,6 +53,9 @@ connect(#{transport := Transport, authority := Authority} = Endpoint, Soon) ->
         socket = Socket,
         headers = fun() -> Headers end
     }.
+
+addresses(Endpoint, any) -> value(callsign_addresses:find(Endpoint));
+addresses(_Endpoint, Address) -> [Address].
 
 %% The server may hold the next request for this time.
 -spec allow_wait(connection(), non_neg_integer()) -> connection().

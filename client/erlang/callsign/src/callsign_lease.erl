@@ -34,6 +34,8 @@
     client :: callsign_request:client(),
     tickets :: callsign_tickets:tickets(),
     node_id :: pos_integer(),
+    %% The lease and its tickets belong to the cluster of this era.
+    era = callsign_members:era() :: callsign_roster:era(),
     %% While the lease runs, this is what it says about the node.
     lease :: unused | new | ended | map(),
     %% The configured time of the lease, unless the cluster has reported a shorter one.
@@ -130,7 +132,7 @@ handle_cast({release, Ref}, #state{tickets = Tickets} = State) ->
 
 -spec handle_info(term(), #state{}) -> {noreply, #state{}}.
 handle_info(work, State) ->
-    {noreply, work(State#state{is_woken = false})};
+    {noreply, work(follow_move(callsign_members:era(), State#state{is_woken = false}))};
 handle_info({timeout, Timer, heartbeat}, #state{timer = Timer} = State) ->
     {noreply, wake(State)};
 %% Distribution has started. Even with its former name, the node has new pids.
@@ -158,6 +160,15 @@ wake(State) ->
 schedule(Time, State) ->
     Timer = erlang:start_timer(Time, self(), heartbeat, [{abs, true}]),
     State#state{heartbeat_at = Time, timer = Timer}.
+
+%% No grant of the former cluster is kept. The new one may have the lease from a backup, so it is
+%% ended there.
+follow_move(Era, #state{era = Era} = State) ->
+    State;
+follow_move(Era, #state{lease = #{}} = State) ->
+    follow_move(Era, end_lease(State));
+follow_move(Era, State) ->
+    State#state{era = Era, revision = none, timing = callsign_home:new(), heartbeat_to = anywhere}.
 
 work(#state{lease = unused} = State) ->
     confirm_releases(State);
@@ -336,6 +347,7 @@ announce({Events, Tickets}, #state{revision = Revision} = State0) ->
 request(Duty, Request, #state{client = Client0} = State0) ->
     Deadline = callsign_clock:now() + time_limit_ms(Duty, State0),
     Reporting = Request#{
+        era => State0#state.era,
         on_failure => fun callsign_holders:failing/1,
         patience_ms_max => max(?PATIENCE_MS_MAX, 4 * State0#state.round_trip_ms)
     },

@@ -4,7 +4,7 @@
 -module(callsign_log).
 -behaviour(gen_server).
 
--export([start_link/0, report/2, killed/3]).
+-export([start_link/0, report/2, killed/3, stays/1, moves/1]).
 -export([init/1, handle_call/3, handle_cast/2]).
 
 -include_lib("kernel/include/logger.hrl").
@@ -28,6 +28,15 @@ report(Duty, Result) ->
 killed(Pid, Key, Why) ->
     gen_server:cast(?MODULE, {killed, Pid, Key, Why}).
 
+%% These given endpoints do not lead to the own cluster.
+-spec stays([callsign_config:endpoint()]) -> ok.
+stays(Endpoints) ->
+    gen_server:cast(?MODULE, {stays, Endpoints}).
+
+-spec moves(callsign_evidence:ground()) -> ok.
+moves(Ground) ->
+    gen_server:cast(?MODULE, {moves, Ground}).
+
 -spec init([]) -> {ok, state()}.
 init([]) ->
     {ok, {#{}, false}}.
@@ -39,6 +48,19 @@ handle_call(_Request, _From, State) ->
 -spec handle_cast(tuple(), state()) -> {noreply, state()}.
 handle_cast({killed, Pid, Key, Why}, State) ->
     ?LOG_WARNING("callsign: killed ~p, the holder of ~ts: ~s", [Pid, Key, describe_loss(Why)]),
+    {noreply, State};
+handle_cast({stays, Endpoints}, State) ->
+    ?LOG_WARNING(
+        "callsign: found another cluster, or a refused certificate, at ~ts; "
+        "this node stays in its own cluster; check its endpoints",
+        [lists:join(", ", [Authority || #{authority := Authority} <- Endpoints])]
+    ),
+    {noreply, State};
+handle_cast({moves, Ground}, State) ->
+    ?LOG_WARNING(
+        "callsign: this node kills its holders and moves to another cluster: ~s",
+        [describe_ground(Ground)]
+    ),
     {noreply, State};
 handle_cast({Duty, ok}, {Failing0, HasWarned}) ->
     case maps:filter(fun is_current/2, maps:remove(Duty, Failing0)) of
@@ -63,6 +85,10 @@ handle_cast({Duty, {error, Reason}}, {Failing0, HasWarned}) ->
 %% Requests for locks are not retried after their callers have given up, so no success may follow.
 is_current(locks, {_First, Last}) -> callsign_clock:left(Last + ?OUTAGE_MS) > 0;
 is_current(_Duty, _Failures) -> true.
+
+describe_ground(names_moved) -> "the host names of its endpoints lead there now";
+describe_ground(replaced) -> "that one has all addresses of the former cluster";
+describe_ground(gone) -> "its endpoints lead there, and the former cluster does not respond".
 
 describe_loss(removed) -> "the name was removed or replaced";
 describe_loss(lease_ended) -> "the lease has ended";

@@ -24,6 +24,7 @@
 %% How late the response to start/2 may be, in addition to the patience.
 -define(OVERDUE_MS, 1500).
 -define(TYPE, <<"content-type">>).
+-define(MOVED, <<"the node has moved to another cluster">>).
 
 -record(client, {
     route :: callsign_route:route(),
@@ -51,6 +52,7 @@
 -record(call, {
     request :: request(),
     deadline :: callsign_clock:time(),
+    began_in = callsign_members:era() :: callsign_roster:era(),
     running = #{} :: #{reference() => #attempt{}},
     attempts = 0 :: non_neg_integer(),
     %% A failed attempt may have had an effect.
@@ -77,12 +79,14 @@
 %% `pause_ms' replaces the pause after each round of failures. A request with an
 %% `idempotency_key' fails with `unknown' if it may have had an effect. The refusal
 %% `sequence_too_low' is returned as a response.
+%% A request with an `era' fails when the node moves to another cluster. Others continue there.
 -type request() :: #{
     target := iodata(),
     expect := binary() | stream | bytes | any,
     method => string(),
     headers => iodata(),
     idempotency_key => binary(),
+    era => callsign_roster:era(),
     body => map() | binary(),
     wait_ms => non_neg_integer(),
     patience_ms_max => pos_integer(),
@@ -129,14 +133,26 @@ refresh(#client{members = {Generation, _}, route = Route} = Client) ->
         _ -> load_members(Client)
     end.
 
-load_members(#client{idle = Idle} = Client) ->
+load_members(Client0) ->
     Generation = callsign_members:generation(),
     Roster = callsign_members:roster(),
+    #client{idle = Idle} = Client = disconnect_if_moved(Roster, Client0),
     Route = callsign_route:update(Roster, Client#client.route),
     IsKept = fun(One) -> callsign_route:has(callsign_connection:endpoint(One), Route) end,
     {Kept, Dropped} = lists:partition(IsKept, Idle),
     lists:foreach(fun callsign_connection:close/1, Dropped),
     Client#client{route = Route, members = {Generation, Roster}, idle = Kept}.
+
+disconnect_if_moved(_Roster, #client{members = fixed} = Client) ->
+    Client;
+disconnect_if_moved(Roster, #client{members = {_, Former}, spare = Spare} = Client) ->
+    case callsign_roster:era(Roster) =:= callsign_roster:era(Former) of
+        true ->
+            Client;
+        false ->
+            callsign_spare:close(Spare),
+            disconnect(Client#client{spare = none})
+    end.
 
 -spec send(client(), request(), callsign_clock:time()) -> {result(), client()}.
 send(#client{turn_at = Time, route = Route} = Client, Request, Deadline) when Time =/= none ->
@@ -156,13 +172,21 @@ proceed(Client, #call{running = Running} = Call) ->
             true -> last_moment(Call);
             false -> Call#call.deadline
         end,
+    IsOutdated = is_outdated(Call#call.request),
     if
+        IsOutdated -> give_up_after_move(Client, Call);
         Now >= End -> give_up(Client, Call);
         NextAt >= End, not IsWaiting -> give_up(Client, Call);
         Now >= NextAt, Next =:= turn -> take_turn(Client, Call);
         Now >= NextAt -> try_reserve(Next, Client, Call);
         true -> await(Client, Call, min(NextAt, End))
     end.
+
+is_outdated(#{era := Era}) -> Era =/= callsign_members:era();
+is_outdated(#{}) -> false.
+
+give_up_after_move(Client, Call) ->
+    give_up(Client, note_failure(endpoint(Client), {moved, unsent}, Call#call{awaited = none})).
 
 next_attempt(#call{next_at = TurnAt, reserves = Plan}) ->
     case callsign_reserves:next(Plan) of
@@ -283,13 +307,24 @@ outcome(Message) ->
 on_outcome({decided, Result, Ms}, #attempt{connection = Connection}, Client0, Call) ->
     Client1 = cancel_all(Call#call.running, Client0#client{patience_ms = patience(4 * Ms)}),
     Client2 = prefer(callsign_connection:endpoint(Connection), Client1#client{failed_at = none}),
-    {Result, tend_spare(Call#call.request, keep(Connection, Client2))};
+    {qualify(Result, Call), tend_spare(Call#call.request, keep(Connection, Client2))};
 on_outcome({failed, Failure}, Attempt, #client{unanswered = Count} = Client, Call) ->
     IsLost = Call#call.is_lost orelse may_have_effect(Failure, Attempt),
     Counted = Client#client{unanswered = Count + 1},
     Paused = pause_reserve(callsign_connection:endpoint(Attempt#attempt.connection), Call),
     on_failure(Failure, Attempt, Counted, Paused#call{is_lost = IsLost}).
 
+%% A refusal by the new cluster says nothing about an attempt in the former one.
+qualify({error, _} = Refusal, #call{began_in = Era} = Call) ->
+    HasMoved = Era =/= callsign_members:era(),
+    case final_reason(Call) of
+        {unknown, _} when HasMoved -> {error, {unknown, ?MOVED}};
+        _ -> Refusal
+    end;
+qualify(Success, _Call) ->
+    Success.
+
+may_have_effect({moved, Stage}, _Attempt) -> Stage =:= sent;
 may_have_effect({denied, _}, _Attempt) -> false;
 may_have_effect({foreign, Status}, _Attempt) -> Status < 400 orelse Status > 499;
 may_have_effect({refused, Code, _}, _Attempt) -> Code =:= <<"outcome_unknown">>;
@@ -527,41 +562,67 @@ keep(Connection, #client{idle = Idle} = Client) ->
 partition(Endpoint, Connections) ->
     lists:partition(fun(One) -> callsign_connection:endpoint(One) =:= Endpoint end, Connections).
 
-job(Endpoint, Request, TimeoutMs, Client) ->
-    Lines = [members_header(Endpoint, Client), headers(Request)],
-    Cluster = required_cluster(Endpoint, Client),
-    fun(Http) ->
-        exchange(callsign_http:require_cluster(Http, Cluster), Endpoint, Request, Lines, TimeoutMs)
+%% The job runs in the process of the connection.
+job(Endpoint, Request, TimeoutMs, #client{members = fixed}) ->
+    fun(Http) -> exchange(Http, {Endpoint, none}, Request, headers(Request), TimeoutMs) end;
+job(Endpoint, Request, TimeoutMs, #client{members = {_, Roster}}) ->
+    Own = callsign_roster:cluster(Roster),
+    Required = callsign_roster:required_cluster(Endpoint, Roster),
+    Members = ["Callsign-Members: ", callsign_roster:version(Endpoint, Roster), "\r\n"],
+    Lines = [Members, cluster_header(Required, Own), headers(Request)],
+    RosterEra = callsign_roster:era(Roster),
+    Era = min(RosterEra, maps:get(era, Request, RosterEra)),
+    fun(Http0) ->
+        check_era(Era, unsent),
+        Http = callsign_http:require_cluster(Http0, Required),
+        try exchange(Http, {Endpoint, Own}, Request, Lines, TimeoutMs) of
+            Decided ->
+                check_era(Era, sent),
+                Decided
+        catch
+            throw:{foreign, _} = Failure ->
+                callsign_survey:doubt(Endpoint),
+                throw(Failure)
+        end
     end.
 
-required_cluster(_Endpoint, #client{members = fixed}) ->
-    none;
-required_cluster(Endpoint, #client{members = {_, Roster}}) ->
-    callsign_roster:required_cluster(Endpoint, Roster).
+%% Replicas before 0.7.0 ignore this header, whereas they refuse the parameter.
+cluster_header(none, Own) when Own =/= none -> ["Callsign-Cluster: ", Own, "\r\n"];
+cluster_header(_Required, _Own) -> [].
 
-members_header(_Endpoint, #client{members = fixed}) ->
-    [];
-members_header(Endpoint, #client{members = {_, Roster}}) ->
-    ["Callsign-Members: ", callsign_roster:version(Endpoint, Roster), "\r\n"].
+check_era(Era, Stage) ->
+    case callsign_members:era() of
+        Era -> ok;
+        _ -> throw({moved, Stage})
+    end.
 
-%% Runs in the process of the connection.
-exchange(Http, Endpoint, #{target := Target} = Request, Lines, TimeoutMs) ->
+exchange(Http, {Endpoint, Own}, #{target := Target} = Request, Lines, TimeoutMs) ->
     C0 = callsign_http:allow_wait(Http, maps:get(wait_ms, Request, 0)),
     Sent = callsign_clock:now(),
     Limit = Sent + TimeoutMs,
     Method = maps:get(method, Request, "GET"),
     {Status, Headers, C1} = callsign_http:exchange(C0, Method, Target, Lines, body(Request), Limit),
-    learn_members(Endpoint, Headers),
+    case learn_members(Endpoint, Headers) of
+        ok -> note_if_own(Status, Headers, Own);
+        foreign -> reject(C1, {foreign, Status})
+    end,
     {Body, C2} = read_object(C1, Headers, Request, Limit),
     Revision = number(<<"callsign-revision">>, Headers),
     Response = #{status => Status, body => Body, revision => Revision, sent => Sent},
     case judge(Response, Headers, Request) of
-        {decided, Result} ->
-            {{Result, callsign_clock:now() - Sent}, C2};
-        {failed, Failure} ->
-            callsign_http:demote(C2),
-            throw(Failure)
+        {decided, Result} -> {{Result, callsign_clock:now() - Sent}, C2};
+        {failed, Failure} -> reject(C2, Failure)
     end.
+
+-spec reject(callsign_http:connection(), tuple()) -> no_return().
+reject(Http, Failure) ->
+    callsign_http:demote(Http),
+    throw(Failure).
+
+%% Replicas before 0.8.0 do not repeat the header.
+note_if_own(_Status, #{<<"callsign-cluster">> := Own}, Own) -> callsign_members:note_response();
+note_if_own(200, #{<<"callsign-revision">> := _}, _Own) -> callsign_members:note_response();
+note_if_own(_Status, _Headers, _Own) -> ok.
 
 learn_members(From, #{<<"callsign-members">> := Text}) -> callsign_members:learn(From, Text);
 learn_members(_From, #{}) -> ok.
@@ -607,6 +668,8 @@ number(Header, Headers) ->
     end.
 
 %% Only a response that comes from callsign decides a request. A gateway's 404 does not.
+judge(#{status := 421, body := #{<<"type">> := <<"urn:callsign:problem:wrong_cluster">>}}, _, _) ->
+    {failed, {foreign, 421}};
 judge(Response, _Headers, #{expect := any}) ->
     {decided, {ok, Response}};
 judge(#{status := Status, body := Body, revision := Revision} = Response, Headers, Request) ->
@@ -641,7 +704,9 @@ conclude(_Last, Failures) ->
 cause({denied, Refusal}) -> cause(Refusal);
 cause({refused, Code, Detail}) -> [Code, " (", Detail, ")"];
 cause({gateway, Status, _}) -> ["status ", integer_to_list(Status), ", not from callsign"];
-cause({foreign, Status}) -> ["status ", integer_to_list(Status), ", not from this cluster"];
+cause({foreign, 421}) -> "it belongs to another cluster";
+cause({foreign, Status}) -> ["status ", integer_to_list(Status), ", probably from another cluster"];
+cause({moved, _Stage}) -> ?MOVED;
 cause({bad_config, Message}) -> Message;
 cause({http, timeout}) -> "no response";
 cause({http, closed}) -> "the connection was closed";

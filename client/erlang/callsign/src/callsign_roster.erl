@@ -4,8 +4,9 @@
 -module(callsign_roster).
 
 -export([new/2, learn/4, version/2, homes/1, learned/1, former/1, endpoints/1]).
--export([required_cluster/2]).
--export_type([roster/0]).
+-export([cluster/1, era/1, last_listed/1, required_cluster/2, familiarity/2, confirm/2, move/3]).
+-export([describe/1]).
+-export_type([roster/0, era/0, address/0, resolved/0]).
 
 -define(ADDRESSES_MAX, 15).
 -define(NO_VERSION, <<"0">>).
@@ -29,7 +30,12 @@
     given :: [endpoint()],
     has_token :: boolean(),
     sources :: #{endpoint() => #source{}},
+    %% The own cluster, and the addresses in its last list, direct or not.
     cluster = none :: binary() | none,
+    last_listed = [] :: [address()],
+    era = 0 :: era(),
+    %% The addresses of each given name when it was last known to lead to the own cluster.
+    familiar = #{} :: resolved(),
     version = ?NO_VERSION :: binary(),
     learned = [] :: [endpoint()]
 }).
@@ -37,22 +43,68 @@
 -opaque roster() :: #roster{}.
 -type endpoint() :: callsign_config:endpoint().
 -type address() :: {string() | inet:ip_address(), inet:port_number()}.
+%% The number of moves to another cluster so far.
+-type era() :: non_neg_integer().
+-type resolved() :: #{endpoint() => [inet:ip_address()]}.
 
 -spec new([endpoint()], HasToken :: boolean()) -> roster().
 new(Given, HasToken) ->
     #roster{given = Given, has_token = HasToken, sources = maps:from_keys(Given, #source{})}.
 
 %% Takes the JSON of a list that `From' has sent. `Resolved' has the addresses of given host names.
--spec learn(endpoint(), binary(), #{endpoint() => [inet:ip_address()]}, roster()) -> roster().
+%% The first list names the own cluster, and those of others are ignored.
+-spec learn(endpoint(), binary(), resolved(), roster()) -> roster().
 learn(From, Text, Resolved, #roster{cluster = Cluster, sources = Sources} = Roster) ->
     case {parse(Text), From} of
         {#list{cluster = Cluster} = List, #{cluster := Cluster}} ->
             adopt(List, Resolved, Roster);
-        {#list{} = List, _} when is_map_key(From, Sources) ->
-            learn_from_given(From, List, Resolved, forget_other_cluster(List, Roster));
+        {#list{cluster = Cluster} = List, _} when is_map_key(From, Sources) ->
+            learn_from_given(From, List, Resolved, Roster);
+        {#list{cluster = First} = List, _} when is_map_key(From, Sources), Cluster =:= none ->
+            Named = Roster#roster{cluster = First, familiar = Resolved},
+            learn_from_given(From, List, Resolved, Named);
         _ ->
             Roster
     end.
+
+%% Forgets the own cluster, and takes that of these lists from given endpoints.
+-spec move([{endpoint(), binary()}], resolved(), roster()) -> roster().
+move(Lists, Resolved, #roster{given = Given, has_token = HasToken, era = Era}) ->
+    Empty = new(Given, HasToken),
+    Learn = fun({From, Text}, Roster) -> learn(From, Text, Resolved, Roster) end,
+    lists:foldl(Learn, Empty#roster{era = Era + 1}, Lists).
+
+%% A survey has found the own cluster at an address of each of these endpoints.
+-spec confirm(resolved(), roster()) -> roster().
+confirm(Resolved, #roster{familiar = Familiar} = Roster) ->
+    Roster#roster{familiar = maps:merge(Familiar, Resolved)}.
+
+%% Says for each address whether it is familiar. One that is given as an IP address always is.
+-spec familiarity(resolved(), roster()) -> [boolean()].
+familiarity(Resolved, #roster{given = Given, last_listed = Listed, familiar = Familiar}) ->
+    Known = Listed ++ [Address || One <- Given, Address <- addresses(One, Familiar)],
+    Present = [{Ip, Port} || {#{port := Port}, Ips} <- maps:to_list(Resolved), Ip <- Ips],
+    [lists:member(Address, Known) || Address <- Present].
+
+%% The cluster and the addresses in the JSON of a list.
+-spec describe(binary()) -> {binary(), [address()]} | malformed.
+describe(Text) ->
+    case parse(Text) of
+        #list{cluster = Cluster} = List -> {Cluster, listed(List)};
+        malformed -> malformed
+    end.
+
+-spec cluster(roster()) -> binary() | none.
+cluster(#roster{cluster = Cluster}) ->
+    Cluster.
+
+-spec era(roster()) -> era().
+era(#roster{era = Era}) ->
+    Era.
+
+-spec last_listed(roster()) -> [address()].
+last_listed(#roster{last_listed = Listed}) ->
+    Listed.
 
 %% The value of Callsign-Members in a request to the endpoint. A former member gets its own version,
 %% so that it says who it is if its host name leads to a member again.
@@ -63,12 +115,11 @@ version(Endpoint, #roster{sources = Sources, version = Current}) ->
         #{} -> Current
     end.
 
-%% The identity that the endpoint must confirm. Another cluster may have got the IP address of a
-%% former member.
+%% The identity that the endpoint must confirm, if it is learned or a former member.
 -spec required_cluster(endpoint(), roster()) -> binary() | none.
-required_cluster(#{host := Host} = Endpoint, #roster{sources = Sources, cluster = Cluster}) ->
+required_cluster(Endpoint, #roster{sources = Sources, cluster = Cluster}) ->
     case Sources of
-        #{Endpoint := #source{kind = former}} when is_tuple(Host) -> Cluster;
+        #{Endpoint := #source{kind = former}} -> Cluster;
         #{} -> maps:get(cluster, Endpoint, none)
     end.
 
@@ -93,13 +144,6 @@ former(#roster{given = Given, sources = Sources}) ->
 endpoints(#roster{given = Given, learned = Learned}) ->
     Given ++ Learned.
 
-forget_other_cluster(#list{cluster = New}, #roster{cluster = Old} = Roster) when
-    Old =:= none; Old =:= New
-->
-    Roster;
-forget_other_cluster(_List, #roster{given = Given, has_token = HasToken}) ->
-    new(Given, HasToken).
-
 learn_from_given(From, #list{self = Self} = List, Resolved, #roster{sources = Sources} = Roster) ->
     #source{kind = Kind} = map_get(From, Sources),
     IsNamed = overlap(addresses(From, Resolved), [List#list.local | listed(List)]),
@@ -111,14 +155,14 @@ learn_from_given(From, #list{self = Self} = List, Resolved, #roster{sources = So
             Direct = Source#source{kind = member, self = Self},
             adopt(List, Resolved, Roster#roster{sources = Sources#{From := Direct}});
         false ->
-            Roster#roster{sources = Sources#{From := Source}}
+            Roster#roster{sources = Sources#{From := Source}, last_listed = listed(List)}
     end.
 
-adopt(#list{cluster = Cluster, version = Version} = List, Resolved, Roster) ->
+adopt(#list{version = Version} = List, Resolved, Roster) ->
     Classify = fun(Endpoint, Source) -> classify(addresses(Endpoint, Resolved), List, Source) end,
     Roster#roster{
         sources = maps:map(Classify, Roster#roster.sources),
-        cluster = Cluster,
+        last_listed = listed(List),
         version = Version,
         learned = usable(List, Roster)
     }.

@@ -5,7 +5,7 @@
 %% that can take longer than the lease, so it must be done before the present replica fails.
 -module(callsign_spare).
 
--export([tend/3, take/2, endpoint/1]).
+-export([tend/3, take/2, close/1, endpoint/1]).
 -export_type([spare/0]).
 
 %% A node is busy if this many processes wait for one of its schedulers.
@@ -72,6 +72,10 @@ take(#spare{connection = Connection} = Spare, Endpoint) ->
         Endpoint -> {ok, Connection};
         _ -> none
     end.
+
+-spec close(spare() | none) -> true.
+close(none) -> true;
+close(#spare{connection = Connection}) -> callsign_connection:close(Connection).
 
 -spec endpoint(spare()) -> endpoint().
 endpoint(#spare{connection = Connection}) ->

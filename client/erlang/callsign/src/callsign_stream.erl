@@ -54,18 +54,32 @@ return_home(Client) ->
 read(Client, Unparsed, ReturnAt) ->
     case callsign_request:read_stream(Client, callsign_clock:now() + ?SILENCE_MS) of
         ended ->
-            callsign_request:leave(Client, callsign_clock:jitter(?PAUSE_MS_MIN));
+            leave(Client);
         Part ->
             Blocks = binary:split(<<Unparsed/binary, Part/binary>>, <<"\n\n">>, [global]),
             Events = [parse(Block) || Block <- lists:droplast(Blocks)],
-            deliver(Events, callsign_request:endpoint(Client)),
-            follow(Client, lists:last(Blocks), ReturnAt)
+            case deliver(Events, callsign_request:endpoint(Client)) of
+                ok -> follow(Client, lists:last(Blocks), ReturnAt);
+                foreign -> leave(Client)
+            end
     end.
 
+leave(Client) ->
+    callsign_request:leave(Client, callsign_clock:jitter(?PAUSE_MS_MIN)).
+
+%% A stream that began without a list may turn out to come from another cluster.
 deliver(Events, From) ->
     {Lists, Changes} = lists:partition(fun is_member_list/1, Events),
-    lists:foreach(fun(#{<<"data">> := Text}) -> callsign_members:learn(From, Text) end, Lists),
-    callsign_mirror:apply_events(Changes).
+    Results = [callsign_members:learn(From, Text) || #{<<"data">> := Text} <- Lists],
+    case lists:member(foreign, Results) of
+        true ->
+            callsign_mirror:apply_events([#{<<"event">> => <<"reset">>, <<"data">> => <<"{}">>}]),
+            callsign_survey:doubt(From),
+            foreign;
+        false ->
+            callsign_members:note_response(),
+            callsign_mirror:apply_events(Changes)
+    end.
 
 is_member_list(#{<<"event">> := <<"members">>, <<"data">> := _}) -> true;
 is_member_list(#{}) -> false.

@@ -29,6 +29,8 @@
     action :: read | remove | {set, binary()},
     condition = any :: any | absent | callsign:revision(),
     guard = none :: {callsign_codec:key(), callsign:token()} | none,
+    %% It is read before the token of the guard, so that no later cluster gets that token.
+    era = callsign_members:era() :: callsign_roster:era(),
     idempotency_key = none :: binary() | none
 }).
 
@@ -186,7 +188,8 @@ send(#job{guard = none} = Job, Deadline, #worker{client = Client0} = Worker) ->
     {Result, Client} = callsign_request:send(Client0, request(Job), Deadline),
     {Result, Worker#worker{client = Client}};
 send(Job, Deadline, #worker{client = Client0, sequence = Least} = Worker) ->
-    {Result, Client, Sequence} = send_ordered(Client0, request(Job), Least, Deadline),
+    Request = maps:put(era, Job#job.era, request(Job)),
+    {Result, Client, Sequence} = send_ordered(Client0, Request, Least, Deadline),
     {Result, Worker#worker{client = Client, sequence = Sequence}}.
 
 %% Sends the request again while another one overtakes it. Also returns the least next number.
