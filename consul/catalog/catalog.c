@@ -30,9 +30,6 @@ static bool is_selected(struct task *t, const struct catalog_entry *e)
 {
     const bool only_passing = service_spec_switch(t, "passing");
 
-    if (only_passing && !e->is_alive) {
-        return false;
-    }
     for (size_t i = 0; i < t->parameters_count; i++) {
         const struct task_parameter *p = &t->parameters[i];
 
@@ -330,7 +327,7 @@ static void put_state_checks(struct task *t, struct catalog_entries all)
 
 static void read_service(const struct catalog *c, struct task *t, struct catalog_query query)
 {
-    service_spec_switch(t, "passing"); /* refuses an invalid value, even without instances */
+    query.ignores_dead = service_spec_switch(t, "passing");
     task_require_rest(t, "service name");
     service_spec_check_name(t, "The service name", t->rest);
     if (!t->failed) {

@@ -33,12 +33,13 @@ struct catalog_slot {
     unsigned users;
     uint64_t used_ms;
 
-    /* These need store_lock_key() for the prefix. */
+    /* These need the turn that read_shared() takes. */
     struct task memory;         /* of `state`; `out` has the last response */
     struct catalog_state state; /* its revision is 0 if there is none */
     uint64_t epoch;             /* changes_epoch() before it was read */
     size_t patches;
     struct text_buf request; /* describes the request of that response; "": there is none */
+    bool ignores_dead;       /* with the prefix, it identifies the slot */
     char prefix[];
 };
 
@@ -65,14 +66,22 @@ static int compare_entries(const void *left, const void *right)
     return order != 0 ? order : strcmp(a->key, b->key);
 }
 
-static bool load_state(struct task *t, const char *prefix, struct catalog_state *ret_state)
+static bool load_state(struct task *t, const char *prefix, bool ignores_dead,
+                       struct catalog_state *ret_state)
 {
     struct catalog_state s = {.view = {.key = prefix, .is_prefix = true}};
     struct pair_list list;
+    bool is_read;
 
-    if (!catalog_store_read(t, prefix, &list)) {
+    if (ignores_dead) {
+        is_read = catalog_store_read_live(t, prefix, &list);
+    } else {
+        is_read = catalog_store_read(t, prefix, &list);
+    }
+    if (!is_read) {
         return false;
     }
+    s.view.ignores_copies = ignores_dead;
     s.view.revision = list.revision;
     s.view.nodes = task_alloc(t, list.count * sizeof *s.view.nodes);
     s.view.nodes_count = list.count;
@@ -89,7 +98,7 @@ static bool load_state(struct task *t, const char *prefix, struct catalog_state 
     return true;
 }
 
-/* --- One slot: these functions need store_lock_key() for its prefix ------------- */
+/* --- One slot: these functions need the turn that read_shared() takes ----------- */
 
 static bool patch_entry(struct catalog_slot *s, const struct records_item *value)
 {
@@ -144,7 +153,7 @@ static bool reload_slot(struct catalog_slot *s, struct task *t)
     s->state.view.revision = 0;
     s->epoch = changes_epoch(t->store->changes);
     s->patches = 0;
-    if (!t->failed && !load_state(&s->memory, s->prefix, &s->state)) {
+    if (!t->failed && !load_state(&s->memory, s->prefix, s->ignores_dead, &s->state)) {
         task_fail_as(t, &s->memory);
     }
     return !t->failed;
@@ -185,7 +194,8 @@ static void free_slot(struct catalog_slot *s)
 }
 
 /* Also frees the slots that are not used any more. */
-static struct catalog_slot *take_slot(struct catalog_cache *c, const char *prefix)
+static struct catalog_slot *take_slot(struct catalog_cache *c, const char *prefix,
+                                      bool ignores_dead)
 {
     const uint64_t now_ms = clock_now_ms();
     struct catalog_slot *found = NULL;
@@ -197,7 +207,7 @@ static struct catalog_slot *take_slot(struct catalog_cache *c, const char *prefi
         at = at->next;
         if (s->users == 0 && now_ms > s->used_ms + LINGER_MS) {
             free_slot(s);
-        } else if (strcmp(s->prefix, prefix) == 0) {
+        } else if (s->ignores_dead == ignores_dead && strcmp(s->prefix, prefix) == 0) {
             found = s;
         }
     }
@@ -205,6 +215,7 @@ static struct catalog_slot *take_slot(struct catalog_cache *c, const char *prefi
         found = calloc(1, sizeof *found + strlen(prefix) + 1);
         CHECK(found != NULL);
         memcpy(found->prefix, prefix, strlen(prefix) + 1);
+        found->ignores_dead = ignores_dead;
         task_init(&found->memory, NULL);
         text_init(&found->request, TASK_RESPONSE_MAX);
         list_push_back(&c->slots, &found->link);
@@ -240,12 +251,17 @@ void catalog_cache_free(struct catalog_cache *c)
 
 static void read_shared(struct task *t, struct catalog_reader *r, struct changes_view *view)
 {
+    const char *key = r->query.prefix;
     struct store_turn turn;
 
+    /* The two slots of a prefix do not wait for each other. */
+    if (!r->query.ignores_dead) {
+        key = catalog_entry_kept_key(t, key);
+    }
     if (r->revision_min == 0) {
         r->revision_min = catalog_store_revision(t);
     }
-    if (!t->failed && store_lock_key(t, r->query.prefix, &turn)) {
+    if (!t->failed && store_lock_key(t, key, &turn)) {
         respond_from_slot(t, r, view);
         store_unlock_key(t, &turn);
     }
@@ -258,7 +274,7 @@ static bool view_catalog(struct task *t, void *data, struct changes_view *view)
 
     if (r->slot != NULL && !t->is_stale) {
         read_shared(t, r, view);
-    } else if (load_state(t, r->query.prefix, &state)) {
+    } else if (load_state(t, r->query.prefix, r->query.ignores_dead, &state)) {
         *view = state.view;
         r->query.put(t, state.entries);
     }
@@ -296,7 +312,7 @@ void catalog_cache_read(struct catalog_cache *c, struct task *t, struct catalog_
     if (t->may_be_stale) {
         r.revision_min = t->after;
     }
-    r.slot = take_slot(c, query.prefix);
+    r.slot = take_slot(c, query.prefix, query.ignores_dead);
     changes_read(t, &r, view_catalog);
     pthread_mutex_lock(&c->lock);
     r.slot->users--;

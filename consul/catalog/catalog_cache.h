@@ -26,6 +26,7 @@ struct catalog_entries {
 struct catalog_query {
     const char *prefix;  /* of the live keys */
     bool ignores_checks; /* the response does not depend on them */
+    bool ignores_dead;   /* `put` gets only live entries, and no others are read */
     /* Writes the response. Of the request, it may use the path, `tag` and `passing`. */
     void (*put)(struct task *t, struct catalog_entries all);
 };

@@ -38,7 +38,7 @@ bool catalog_store_outline(struct task *t, const char *prefix, struct records_li
 }
 
 /* Leaves out the entries whose value or note another program has removed. */
-static bool read_live(struct task *t, const char *prefix, struct pair_list *ret_live)
+bool catalog_store_read_live(struct task *t, const char *prefix, struct pair_list *ret_live)
 {
     size_t count = 0;
 
@@ -87,7 +87,8 @@ bool catalog_store_read(struct task *t, const char *prefix, struct pair_list *re
     struct pair_list live, all = {.count = 0};
     struct records_list copies;
 
-    if (!read_live(t, prefix, &live) || !read_other_copies(t, prefix, &live, &copies)) {
+    if (!catalog_store_read_live(t, prefix, &live) ||
+        !read_other_copies(t, prefix, &live, &copies)) {
         return false;
     }
     all.revision = live.revision;

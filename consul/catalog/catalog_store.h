@@ -32,6 +32,9 @@ bool catalog_store_outline(struct task *t, const char *prefix, struct records_li
  * no session, and the bytes of its copy; its `exists` is false. */
 bool catalog_store_read(struct task *t, const char *prefix, struct pair_list *ret_list);
 
+/* Reads only the live entries, sorted by key. The number of dead ones does not affect its cost. */
+bool catalog_store_read_live(struct task *t, const char *prefix, struct pair_list *ret_live);
+
 /* Replaces `stored` by the entry, and lets the session hold it. A full quota omits the copy. */
 bool catalog_store_take(struct task *t, const struct pair *entry, const struct pair *stored,
                         const char *session);

@@ -38,6 +38,7 @@ struct changes_entry {
     char *key;        /* NULL: all names of the node */
     uint64_t node_id; /* the node that has lost the name; 0: the key itself has changed */
     bool is_rewrite;  /* the key's own value was set, as opposed to its metadata */
+    bool is_copy;     /* only the kept copy of an entry of the catalog was removed */
 };
 
 struct changes_waiter {
@@ -93,6 +94,9 @@ static bool has_key(const struct changes_view *view, const char *key)
 static bool concerns(const struct changes_entry *e, const struct changes_view *view)
 {
     if (e->is_rewrite && view->ignores_rewrites) {
+        return false;
+    }
+    if (e->is_copy && view->ignores_copies) {
         return false;
     }
     if (e->key != NULL && !has_key(view, e->key)) {
@@ -168,7 +172,7 @@ static void log_key(struct changes *c, const struct callsign_event *e, uint64_t 
     const size_t len = strcspn(key, PAIR_NOTE);
     const bool is_copy = pair_is_below(key, CATALOG_KEPT_PREFIX);
     const size_t skipped = is_copy ? strlen(CATALOG_KEPT_PREFIX) - strlen(PAIR_HIDDEN) : 0;
-    struct changes_entry entry = {.revision = e->revision, .node_id = node_id};
+    struct changes_entry entry = {.revision = e->revision, .node_id = node_id, .is_copy = is_copy};
 
     if (strlen(key) > len + 1 || (is_copy && e->kind == CALLSIGN_EVENT_SET)) {
         return;

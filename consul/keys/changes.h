@@ -33,6 +33,7 @@ struct changes_view {
     size_t nodes_count;
     bool any_node;         /* it depends on all sessions */
     bool ignores_rewrites; /* it does not depend on rewrites (see below) */
+    bool ignores_copies;   /* nor on the copies that outlast the entries of the catalog */
     const char *query;     /* tells apart reads of one key with different results; or NULL */
 };
 

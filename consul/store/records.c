@@ -14,8 +14,16 @@
 #include "consul/task/task.h"
 
 enum {
-    PATIENCE_MS = 10,   /* a slow request delays the next one for no longer than this */
-    RETRY_MIN_MS = 250, /* a task with this much more time than a failed request tries again */
+    PATIENCE_MS = 10,    /* a slow request delays the next one for no longer than this */
+    RETRY_MIN_MS = 250,  /* a task with this much more time than a failed request tries again */
+    SEEK_MS = 1000,      /* a stale read waits this long for a replica that is further ahead */
+    SEEK_SPARE_MS = 500, /* it leaves this much time for the other requests of the task */
+};
+
+struct records_call {
+    enum callsign_consistency consistency;
+    uint64_t at_least;
+    uint32_t timeout_ms;
 };
 
 /* A flight is one request to the replicas, which several tasks share. After `sent`, only its sender
@@ -41,6 +49,7 @@ struct records {
     pthread_cond_t landed; /* signalled whenever a flight is done */
     struct list flights;
     atomic_bool lacks_majority;
+    _Atomic uint64_t revision; /* of the last result */
 };
 
 struct records *records_new(void)
@@ -127,47 +136,91 @@ static bool on_name(void *data, const struct callsign_entry *entry)
     return records_append(&f->task, &f->list, item);
 }
 
-static void call_replicas(struct records_flight *f)
+/* Replaces the list of the flight. It is valid only after CALLSIGN_DONE. */
+static void fetch_list(struct records_flight *f, struct records_call call,
+                       struct callsign_answer *ret_answer)
 {
     const struct store *s = f->task.store;
-    const uint32_t timeout_ms = store_enter(&f->task);
-    const enum callsign_consistency consistency =
-        f->task.is_stale ? CALLSIGN_STALE : CALLSIGN_LINEARIZABLE;
     const struct callsign_lookup lookup = {.env_id = s->env_id,
                                            .names = f->keys,
                                            .names_count = f->count,
-                                           .consistency = consistency,
-                                           .timeout_ms = timeout_ms};
+                                           .consistency = call.consistency,
+                                           .at_least = call.at_least,
+                                           .timeout_ms = call.timeout_ms};
     const struct callsign_value_list tree = {.env_id = s->env_id,
                                              .prefix = f->keys[0],
                                              .keys_only = f->kind == RECORDS_OUTLINE,
                                              .separator = f->separator,
-                                             .consistency = consistency,
-                                             .timeout_ms = timeout_ms};
-    struct callsign_answer answer;
+                                             .consistency = call.consistency,
+                                             .at_least = call.at_least,
+                                             .timeout_ms = call.timeout_ms};
 
-    if (timeout_ms == 0) {
+    f->list = (struct records_list){.first_revision = UINT64_MAX};
+    if (is_tree(f->kind)) {
+        (void)callsign_value_list(s->client, &tree, on_value, f, ret_answer);
+    } else if (f->kind == RECORDS_VALUES) {
+        (void)callsign_value_lookup(s->client, &lookup, on_value, f, ret_answer);
+    } else {
+        (void)callsign_lookup(s->client, &lookup, on_name, f, ret_answer);
+    }
+    f->list.first_revision = MIN(f->list.first_revision, ret_answer->revision);
+    f->list.last_revision = ret_answer->revision;
+}
+
+/* Replaces a stale list by newer ones until it has the revision `wanted`. Each step accepts any
+ * newer one, because only a lost replica may have that revision. Returns false if it ran out of
+ * time or memory before it had asked. */
+static bool seek_newer_list(struct records_flight *f, uint64_t wanted)
+{
+    while (f->list.first_revision < wanted) {
+        const struct records_list older = f->list;
+        const struct records_call call = {.consistency = CALLSIGN_AT_LEAST,
+                                          .at_least = older.first_revision + 1,
+                                          .timeout_ms = SEEK_MS};
+        struct callsign_answer answer;
+
+        if (f->task.failed || clock_now_ms() + SEEK_MS + SEEK_SPARE_MS > f->task.deadline_ms) {
+            return false;
+        }
+        fetch_list(f, call, &answer);
+        if (answer.result != CALLSIGN_DONE || f->list.first_revision < call.at_least) {
+            f->list = older;
+            break;
+        }
+    }
+    return true;
+}
+
+static void call_replicas(struct records_flight *f)
+{
+    struct records *r = f->task.store->records;
+    const struct records_call call = {
+        .consistency = f->task.is_stale ? CALLSIGN_STALE : CALLSIGN_LINEARIZABLE,
+        .timeout_ms = store_enter(&f->task),
+    };
+    uint64_t known = r->revision;
+    struct callsign_answer answer;
+    bool is_newest = true;
+
+    if (call.timeout_ms == 0) {
         return;
     }
-    f->list.first_revision = UINT64_MAX;
-    if (is_tree(f->kind)) {
-        (void)callsign_value_list(s->client, &tree, on_value, f, &answer);
-    } else if (f->kind == RECORDS_VALUES) {
-        (void)callsign_value_lookup(s->client, &lookup, on_value, f, &answer);
-    } else {
-        (void)callsign_lookup(s->client, &lookup, on_name, f, &answer);
+    fetch_list(f, call, &answer);
+    if (!f->task.is_stale) {
+        r->lacks_majority = answer.result == CALLSIGN_UNAVAILABLE;
+    } else if (answer.result == CALLSIGN_DONE) {
+        is_newest = seek_newer_list(f, known);
     }
     (void)store_leave(&f->task, NULL);
-    if (!f->task.is_stale) {
-        s->records->lacks_majority = answer.result == CALLSIGN_UNAVAILABLE;
-    }
     if (answer.result != CALLSIGN_DONE) {
         (void)store_fail(&f->task, &answer);
         return;
     }
-    f->list.first_revision = MIN(f->list.first_revision, answer.revision);
-    f->list.last_revision = answer.revision;
-    f->task.stale_ms = answer.staleness_ms;
+    /* The known revision is on lost replicas, or of another history. Do not seek it again. */
+    if (is_newest && f->list.last_revision < known) {
+        (void)atomic_compare_exchange_strong(&r->revision, &known, f->list.last_revision);
+    }
+    f->task.stale_ms = answer.staleness_ms; /* a newer list is at most this old */
     sort_items(&f->list);
 }
 
@@ -261,6 +314,9 @@ static struct records_flight *lead_flight(struct records *r, const struct task *
         records_snapshot(&f->task, f->keys[0], &f->list);
     } else {
         call_replicas(f);
+    }
+    if (!f->task.failed) {
+        records_note_revision(r, f->list.last_revision);
     }
     (void)pthread_mutex_lock(&r->lock);
     f->done = true;
@@ -399,6 +455,14 @@ bool records_probe(struct task *t)
     struct records_list list;
 
     return records_read(t, &query, &list);
+}
+
+void records_note_revision(struct records *r, uint64_t revision)
+{
+    uint64_t known = r->revision;
+
+    while (known < revision && !atomic_compare_exchange_weak(&r->revision, &known, revision)) {
+    }
 }
 
 bool records_lack_majority(const struct records *r)

@@ -1,6 +1,7 @@
 /*
  * records.h - linearizable reads of values and names, which concurrent tasks share.
- * A task with `is_stale` reads the state of any replica instead.
+ * A task with `is_stale` reads the state of any replica instead. It prefers one that is not behind
+ * the last result of this gateway, and otherwise the most advanced one that responds.
  *
  * While one request is in progress, the next one collects the keys of all tasks that arrive. The
  * first of these tasks sends it. Reads of the same prefix are shared likewise.
@@ -76,6 +77,9 @@ const struct records_item *records_find(const struct records_list *list, const c
 
 /* Succeeds if a majority of the replicas works; for a stale task, if any replica does. */
 bool records_probe(struct task *t);
+
+/* Notes the revision of a result, such as that of a write, for later stale reads. */
+void records_note_revision(struct records *r, uint64_t revision);
 
 /* Whether the last linearizable request has found the cluster unavailable. */
 bool records_lack_majority(const struct records *r);

@@ -96,6 +96,31 @@ def test_a_dead_host_stays_as_critical(single, new_gateway, pool):
     assert services.result() == {}
 
 
+def test_passing_instances_are_read_without_the_dead_ones(single, new_gateway, pool):
+    # No gateway sweeps, so a damaged copy stays, and fails each read that fetches it.
+    taken = single[1].ask("PUT", "/api/registry/%1Esweeper", {"node_id": 1, "process_id": 1})
+    assert taken.status == 201
+    gateway = new_gateway(single)
+    register(gateway, "w")
+    store(single, "\x1ekept/service/web/dead/d", b"damaged")
+    assert gateway.ask("GET", "health/service/web?passing=false").status == 500
+    assert len(gateway.call("GET", "health/service/web?passing&stale")) == 1
+    blocked = watch(pool, gateway, "health/service/web?passing")
+    register(gateway, "x")
+    assert len(blocked.result()) == 2
+
+
+def test_blocked_reads_with_and_without_passing_keep_their_results(single, new_gateway):
+    host, reader = (new_gateway(single, "--node-name", name) for name in "ab")
+    register(host, "dead")
+    register(reader, "live")
+    host.kill()
+    expire_leases(single, "a")
+    for query, count in [("passing", 1), ("passing=false", 2)] * 2:
+        path = f"health/service/web?{query}"
+        assert len(reader.call("GET", f"{path}&index={reader.index(path)}&wait=50ms")) == count
+
+
 def test_a_clean_stop_leaves_nothing(single, new_gateway):
     gateway = new_gateway(single)
     for i in range(60):

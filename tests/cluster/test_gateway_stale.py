@@ -5,6 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+import links
 from cluster import WAIT_S, eventually
 
 LARGE = bytes(range(256)) * 200
@@ -118,3 +119,35 @@ def test_stale_reads_fail_without_any_replica(trio, gateway):
         survivor.kill()
         assert blocked.result(WAIT_S).status == 500
     assert gateway.ask("GET", "kv/absent?stale").status == 500
+
+
+def write_limit(gateway, value: bytes, replicas: list) -> None:
+    """Returns when these replicas have applied the value."""
+    gateway.put("app/limit", value)
+    index = gateway.index("kv/app/limit")
+    eventually("it is applied", lambda: all(r.state()["revision"] >= index for r in replicas))
+
+
+@pytest.mark.parametrize("path", ["kv/app/limit?stale", "kv/app/?recurse&stale"])
+@pytest.mark.parametrize("is_last_result_lost", [False, True])
+def test_a_stale_read_prefers_the_replica_that_is_ahead(new_cluster, new_gateway, path: str,
+                                                        is_last_result_lost: bool) -> None:
+    def read_limit() -> bytes:
+        return base64.b64decode(read_stale(gateway, path).json()[0]["Value"])
+
+    cluster = new_cluster(5, ["--fixed-peers"])
+    with links.interposed(cluster) as link_to:
+        leader = cluster.start().wait_ready().leader()
+        behind, ahead, *others = cluster.followers()
+        gateway = new_gateway([leader, behind])  # it learns the other members
+        write_limit(gateway, b"5", list(cluster))
+        link_to[behind.id].cut()
+        write_limit(gateway, b"6", [ahead])
+        if is_last_result_lost:
+            link_to[ahead.id].cut()
+            write_limit(gateway, b"7", [leader])
+        for replica in leader, *others:
+            replica.kill()
+        assert [read_limit() for _ in range(5)] == [b"6"] * 5
+        ahead.kill()
+        assert read_limit() == b"5"
