@@ -238,6 +238,20 @@ static int make_pod_secret(char **words)
     return pod_secret_make(words[0]);
 }
 
+/* Removes `flag` from the words, and returns whether they had it. */
+static bool take_flag(char **words, const char *flag)
+{
+    char **kept = words;
+
+    for (; *words != NULL; words++) {
+        if (strcmp(*words, flag) != 0) {
+            *kept++ = *words;
+        }
+    }
+    *kept = NULL;
+    return kept != words;
+}
+
 /* Must be called before a log is opened. */
 static void prepare_process(void)
 {
@@ -257,6 +271,7 @@ int main(int argc, char **argv)
     struct replica_front port = {front_start,   front_stop,          front_free, front_reload,
                                  front_dismiss, front_has_dismissed, &front};
     bool recover = argc >= 2 && strcmp(argv[1], "recover") == 0;
+    bool is_separate = false;
     enum config_action action;
     int rc;
 
@@ -277,6 +292,7 @@ int main(int argc, char **argv)
     if (argc >= 2 && strcmp(argv[1], "pod") == 0) {
         action = pod_prepare(argv + 1, environ, &config, why, sizeof why);
     } else if (recover) {
+        is_separate = take_flag(argv + 2, "--separate");
         action = config_parse(argv + 1, environ, &config, why, sizeof why);
     } else {
         action = config_parse(argv, environ, &config, why, sizeof why);
@@ -304,7 +320,7 @@ int main(int argc, char **argv)
     front.watch_streams_max = config.watch_streams;
     raise_file_limit(&front);
     if (recover) {
-        rc = replica_recover(&config, stdout);
+        rc = replica_recover(&config, is_separate, stdout);
     } else {
         rc = replica_run(&config, &port);
     }

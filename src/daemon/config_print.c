@@ -143,7 +143,7 @@ void config_help(FILE *out)
         "       callsignd join INVITATION --address HOST\n"
         "       callsignd token new FILE NAME ROLE [BINDING]...\n"
         "       callsignd inspect DIR\n"
-        "       callsignd recover [OPTION]...\n"
+        "       callsignd recover [--separate] [OPTION]...\n"
         "       callsignd pod --help\n"
         "       callsignd pod-secret DIR\n"
         "Runs one replica of callsign, the fault-tolerant registry of process names.\n"
@@ -151,6 +151,7 @@ void config_help(FILE *out)
         "init and join prepare a replica of a secure cluster: see callsignd init --help.\n"
         "token new creates a token; inspect shows the content of a data directory and\n"
         "its faults; recover makes a replica continue alone if the majority is lost.\n"
+        "With --separate, it makes a cluster with its own identity from a copy of a disk.\n"
         "pod runs one of a numbered set of replicas; pod-secret makes their credentials.\n\n",
         out);
     for (int i = 0; i < CONFIG_OPTIONS_N; i++) {

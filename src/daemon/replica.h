@@ -56,8 +56,9 @@ int replica_run(const struct config *config, const struct replica_front *front);
 enum err replica_check(const struct config *config, char *errmsg, size_t errmsg_len);
 
 /* Makes this replica, which must not be running, the only member of a cluster with a new id, and
- * prints what to do next. Returns the exit code; errors are logged. */
-int replica_recover(const struct config *config, FILE *out);
+ * prints what to do next. The cluster also gets a new identity if `is_separate` is set, or a
+ * majority of the old one responds. Returns the exit code; errors are logged. */
+int replica_recover(const struct config *config, bool is_separate, FILE *out);
 
 struct replica_recovery {
     const char *cluster_id; /* the new id, as hexadecimal digits */
@@ -67,7 +68,7 @@ struct replica_recovery {
     uint64_t used_revision; /* with `bootstraps`: the cluster begins above this revision */
 };
 
-/* Like replica_recover(), but prints nothing. */
+/* Like replica_recover(), but keeps the identity, and prints nothing. */
 int replica_recover_as(const struct config *config, const struct replica_recovery *how);
 
 #endif

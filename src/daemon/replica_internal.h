@@ -210,6 +210,8 @@ enum err replica_read_number(struct replica *r, const char *name, bool *ret_foun
                              uint64_t *ret_number);
 /* Opens the configured data directory. */
 enum err replica_open_datadir(struct replica *r, char *errmsg, size_t errmsg_len);
+/* Sets `cluster_id` to the id that the last recovery chose, if there was one. */
+enum err replica_read_cluster_id(struct replica *r);
 typedef enum err (*replica_change_fn)(struct consensus *c, char *errmsg, size_t errmsg_len);
 /* Opens the log at `path`, or creates it, without starting a replica. Calls `change`, if it is not
  * NULL, and closes the log. */

@@ -5,6 +5,9 @@
  * The new id is written first. With it, the replicas of the old cluster refuse this one, whatever
  * happens next. So after an interruption, the same command can simply be repeated. The loss is
  * stored before the configuration, so the replica never leads without raising the revision.
+ *
+ * A true recovery keeps the identity, by which clients know their cluster. A separate cluster from
+ * a copy gets its own (replica_copy.h).
  */
 #include <inttypes.h>
 #include <stdlib.h>
@@ -15,7 +18,21 @@
 #include "base/hex.h"
 #include "base/mem.h"
 #include "daemon/keystore.h"
+#include "daemon/replica_copy.h"
 #include "daemon/replica_internal.h"
+
+enum recover_kind {
+    RECOVER_UNDECIDED,
+    RECOVER_SAME_CLUSTER,
+    RECOVER_SEPARATE,
+    RECOVER_FOUND_ORIGINAL, /* separate, although the operator did not say so */
+};
+
+struct recover_job {
+    struct replica replica;
+    const struct replica_recovery *how;
+    enum recover_kind kind;
+};
 
 static enum err bootstrap_alone(struct consensus *k, char *errmsg, size_t errmsg_len)
 {
@@ -41,12 +58,37 @@ static enum err create_log(struct replica *r, uint64_t used_revision, char *errm
     return e;
 }
 
+static enum recover_kind decide_kind(struct replica *r, enum recover_kind wanted)
+{
+    if (replica_copy_is_unfinished(r)) {
+        return RECOVER_SEPARATE;
+    }
+    if (wanted != RECOVER_UNDECIDED) {
+        return wanted;
+    }
+    /* A damaged id does not prevent the recovery, which replaces it. */
+    if (replica_read_cluster_id(r) == ERR_OK && replica_copy_has_live_original(r)) {
+        return RECOVER_FOUND_ORIGINAL;
+    }
+    return RECOVER_SAME_CLUSTER;
+}
+
+static enum err write_cluster_id(struct replica *r, const char *id)
+{
+    const bool is_valid = hex_parse(id, sizeof r->cluster_id, r->cluster_id);
+
+    CHECK(is_valid);
+    return datadir_marker_write(r->datadir, REPLICA_MARKER_GENERATION, r->cluster_id,
+                                sizeof r->cluster_id);
+}
+
 /* Writes the new cluster id, and makes this replica the only member. The log is already open, so
  * nothing is written if it is damaged. */
 static enum err recover_log(struct consensus *k, char *errmsg, size_t errmsg_len)
 {
     struct replica *r = k->data;
-    enum err e;
+    struct recover_job *job = LIST_ENTRY(r, struct recover_job, replica);
+    enum err e = ERR_OK;
 
     if (storage_last_change(r->storage) == NULL &&
         storage_snapshot_configuration(r->storage) == NULL) {
@@ -55,8 +97,13 @@ static enum err recover_log(struct consensus *k, char *errmsg, size_t errmsg_len
                        "joined; use another survivor, or a backup");
         return ERR_CONFIG;
     }
-    e = datadir_marker_write(r->datadir, REPLICA_MARKER_GENERATION, r->cluster_id,
-                             sizeof r->cluster_id);
+    job->kind = decide_kind(r, job->kind);
+    if (job->kind != RECOVER_SAME_CLUSTER) {
+        e = replica_copy_begin(r);
+    }
+    if (e == ERR_OK) {
+        e = write_cluster_id(r, job->how->cluster_id);
+    }
     if (e == ERR_OK) {
         e = replica_write_loss(r, storage_log_end(r->storage));
     }
@@ -75,10 +122,11 @@ static enum err recover_log(struct consensus *k, char *errmsg, size_t errmsg_len
     return consensus_recover(k, errmsg, errmsg_len);
 }
 
-static int recover_datadir(struct replica *r, const struct replica_recovery *how)
+static int recover_datadir(struct recover_job *job)
 {
+    const struct replica_recovery *how = job->how;
+    struct replica *r = &job->replica;
     char why[STORAGE_WHY_MAX] = "";
-    bool is_valid;
     enum err e;
 
     if (access(r->config->data_dir, F_OK) != 0) {
@@ -94,13 +142,30 @@ static int recover_datadir(struct replica *r, const struct replica_recovery *how
     if (datadir_is_fresh(r->datadir)) {
         return replica_refuse(r, "data_directory", ERR_CONFIG, "there is no log to recover");
     }
-    is_valid = hex_parse(how->cluster_id, sizeof r->cluster_id, r->cluster_id);
-    CHECK(is_valid);
     e = replica_change_log(r, datadir_log_path(r->datadir), recover_log, why, sizeof why);
+    if (e == ERR_OK && job->kind != RECOVER_SAME_CLUSTER) {
+        e = replica_copy_finish(r, why, sizeof why);
+    }
     if (e != ERR_OK) {
         return replica_refuse(r, "log", e, why);
     }
     return REPLICA_EXIT_OK;
+}
+
+static void print_kind(enum recover_kind kind, FILE *out)
+{
+    if (kind == RECOVER_SAME_CLUSTER) {
+        fprintf(out, "this is a recovery: the cluster keeps its identity, and so its clients\n"
+                     "the replicas of the old cluster must not serve clients any more\n"
+                     "if this is a copy and the original continues, run the command again with "
+                     "--separate\n");
+        return;
+    }
+    if (kind == RECOVER_FOUND_ORIGINAL) {
+        fprintf(out, "a majority of the original cluster still responds, so --separate applies\n");
+    }
+    fprintf(out, "this is a separate cluster with a new identity: clients do not take it for the "
+                 "original\n");
 }
 
 static void print_next_steps(const struct config *config, FILE *out)
@@ -109,14 +174,12 @@ static void print_next_steps(const struct config *config, FILE *out)
 
     if (!config->managed) {
         fprintf(out, "start it with its previous options, then add other replicas with empty data "
-                     "directories; the\nreplicas of the old cluster must not serve clients any "
-                     "more\n");
+                     "directories\n");
         return;
     }
     fprintf(out,
             "start it with its previous options, then add hosts with empty data directories by\n"
-            "`callsign member invite`; the replicas of the old cluster must not serve clients any "
-            "more\n"
+            "`callsign member invite`\n"
             "clients keep their tokens, and the CA is in %s/" KEYSTORE_TRUSTED "\n"
             "without an admin token, make one before the start:\n"
             "    callsignd token new %s rescue admin\n",
@@ -127,25 +190,39 @@ static void print_next_steps(const struct config *config, FILE *out)
     }
 }
 
-int replica_recover_as(const struct config *config, const struct replica_recovery *how)
+/* Replaces *kind by the kind that was carried out. */
+static int run_recovery(const struct config *config, const struct replica_recovery *how,
+                        enum recover_kind *kind)
 {
-    struct replica *r = mem_zalloc(1, sizeof *r);
+    struct recover_job *job = mem_zalloc(1, sizeof *job);
+    struct replica *r = &job->replica;
     int rc;
     int rv;
 
+    job->how = how;
+    job->kind = *kind;
     r->config = config;
     rv = uv_loop_init(&r->loop);
     CHECK(rv == 0);
-    rc = recover_datadir(r, how);
+    rc = recover_datadir(job);
     datadir_close(r->datadir);
     rv = uv_loop_close(&r->loop);
     CHECK(rv == 0);
-    free(r);
+    *kind = job->kind;
+    free(job);
     return rc;
 }
 
-int replica_recover(const struct config *config, FILE *out)
+int replica_recover_as(const struct config *config, const struct replica_recovery *how)
 {
+    enum recover_kind kind = RECOVER_SAME_CLUSTER;
+
+    return run_recovery(config, how, &kind);
+}
+
+int replica_recover(const struct config *config, bool is_separate, FILE *out)
+{
+    enum recover_kind kind = is_separate ? RECOVER_SEPARATE : RECOVER_UNDECIDED;
     uint8_t bytes[DATADIR_CLUSTER_ID_BYTES];
     char id[2 * sizeof bytes + 1];
     const ssize_t got = getrandom(bytes, sizeof bytes, 0);
@@ -153,10 +230,11 @@ int replica_recover(const struct config *config, FILE *out)
 
     CHECK(got == sizeof bytes);
     hex_format(bytes, sizeof bytes, id);
-    rc = replica_recover_as(config, &(struct replica_recovery){.cluster_id = id});
+    rc = run_recovery(config, &(struct replica_recovery){.cluster_id = id}, &kind);
     if (rc == REPLICA_EXIT_OK) {
         fprintf(out, "replica %" PRIu64 " is the only member of its cluster now, whose id is %s\n",
                 config->id, id);
+        print_kind(kind, out);
         print_next_steps(config, out);
     }
     return rc;

@@ -15,6 +15,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "consensus/raftio_wire.h"
+#include "daemon/replica_copy.h"
 #include "daemon/replica_internal.h"
 #include "peer/peer_tls.h"
 
@@ -268,7 +269,7 @@ static enum err bootstrap(struct consensus *k, char *errmsg, size_t errmsg_len)
     return consensus_bootstrap(k, ids, get_contacts(r->config, ids), errmsg, errmsg_len);
 }
 
-static enum err read_cluster_id(struct replica *r)
+enum err replica_read_cluster_id(struct replica *r)
 {
     struct datadir_marker marker;
     enum err e = datadir_marker_read(r->datadir, REPLICA_MARKER_GENERATION, &marker);
@@ -303,9 +304,13 @@ static int open_datadir(struct replica *r)
     }
     replica_issue_first(r);
     if (!datadir_is_fresh(r->datadir)) {
-        e = read_cluster_id(r);
+        e = replica_read_cluster_id(r);
         if (e != ERR_OK) {
             return replica_refuse(r, "data_directory", e, datadir_why(r->datadir));
+        }
+        if (replica_copy_is_unfinished(r)) {
+            return replica_refuse(r, "data_directory", ERR_CONFIG,
+                                  "callsignd recover was interrupted: run it again");
         }
         return replica_check_second(r);
     }

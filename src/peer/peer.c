@@ -239,7 +239,7 @@ enum err peers_start(uv_loop_t *loop, const struct peers_config *config, char *e
                      size_t errmsg_len, struct peers **ret_peers)
 {
     struct peers *p = mem_zalloc(1, sizeof *p);
-    enum err e;
+    enum err e = ERR_OK;
     int rv;
 
     p->loop = loop;
@@ -270,7 +270,9 @@ enum err peers_start(uv_loop_t *loop, const struct peers_config *config, char *e
     p->check.data = p;
     p->idle.data = p;
     p->handles = 4;
-    e = peer_in_start(p, config->listen_address);
+    if (config->listen_address != NULL) {
+        e = peer_in_start(p, config->listen_address);
+    }
     if (e != ERR_OK) {
         (void)snprintf(errmsg, errmsg_len, "%s", p->listen.why);
         peers_stop(p, NULL, NULL);

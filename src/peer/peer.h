@@ -75,6 +75,8 @@ struct peers_events {
     void (*on_inbound)(void *data, uint64_t id, bool up);
     /* Peer `id`, which is connected or about to be, has said which cluster it belongs to. */
     void (*on_greeting)(void *data, uint64_t id, const struct greeting *g);
+    /* Peer `id` was dialled, and has said which cluster it belongs to. It may still be refused. */
+    void (*on_dialled)(void *data, uint64_t id, const struct greeting *g);
     /* A replica of this cluster that is not yet a peer has connected. `address` is its peer address
      * ("": unknown). Return true after calling peers_add() for it. */
     bool (*admit)(void *data, uint64_t id, const char *address);
@@ -100,7 +102,7 @@ struct peers_events {
 struct peers_config {
     uint64_t id; /* the id of this replica */
     uint8_t cluster_id[16];
-    const char *listen_address; /* "127.0.0.1:7101", "[::1]:7101", "host:7101" */
+    const char *listen_address; /* "127.0.0.1:7101", "[::1]:7101", "host:7101"; NULL: only dial */
     const char *http_address;   /* sent to the peers */
     /* The address at which the peers reach this replica, or NULL if unknown. It is sent to them. */
     const char *peer_address;

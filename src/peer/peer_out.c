@@ -197,6 +197,7 @@ static void on_refused(struct peer_link *l, struct peer *q, const struct frame *
  * the other, so that both can log what is wrong. */
 static void on_identity(struct peer_link *l, struct peer *q, const struct frame *f)
 {
+    const struct peers_events *events = &q->peers->events;
     struct greeting theirs;
 
     if (l->kept != NULL || hello_get_identity(f, &theirs) != ERR_OK) {
@@ -205,6 +206,9 @@ static void on_identity(struct peer_link *l, struct peer *q, const struct frame 
     }
     peer_identity_dialled(q, &theirs);
     peer_identity_respond(q->peers, l, &theirs);
+    if (events->on_dialled != NULL) {
+        events->on_dialled(events->data, q->id, &theirs);
+    }
 }
 
 static void on_welcome(struct peer_link *l, struct peer *q, const struct frame *f)
