@@ -80,11 +80,32 @@ static enum err front_start(void *data, struct service *service, char *errmsg, u
     return http_server_start(service, &config, errmsg, errmsg_len, &f->server);
 }
 
-static bool front_dismiss(void *data)
+static bool front_is_congested(void *data)
+{
+    const struct front *f = data;
+
+    return http_server_is_congested(f->server);
+}
+
+static bool front_has_crowd(void *data)
+{
+    const struct front *f = data;
+
+    return http_server_has_crowd(f->server);
+}
+
+static void front_dismiss(void *data)
 {
     struct front *f = data;
 
-    return http_server_dismiss(f->server);
+    http_server_dismiss(f->server);
+}
+
+static void front_throttle(void *data, bool is_throttled)
+{
+    struct front *f = data;
+
+    http_server_throttle(f->server, is_throttled);
 }
 
 static bool front_has_dismissed(void *data)
@@ -263,13 +284,28 @@ static void prepare_process(void)
     setenv("UV_THREADPOOL_SIZE", "8", 0);
 }
 
+static struct replica_front front_port(struct front *f)
+{
+    return (struct replica_front){
+        .start = front_start,
+        .stop = front_stop,
+        .free = front_free,
+        .reload = front_reload,
+        .is_congested = front_is_congested,
+        .has_crowd = front_has_crowd,
+        .dismiss = front_dismiss,
+        .throttle = front_throttle,
+        .has_dismissed = front_has_dismissed,
+        .front = f,
+    };
+}
+
 int main(int argc, char **argv)
 {
     struct config config;
     char why[CONFIG_WHY_MAX] = "";
     struct front front = {.config = &config};
-    struct replica_front port = {front_start,   front_stop,          front_free, front_reload,
-                                 front_dismiss, front_has_dismissed, &front};
+    struct replica_front port = front_port(&front);
     bool recover = argc >= 2 && strcmp(argv[1], "recover") == 0;
     bool is_separate = false;
     enum config_action action;

@@ -6,10 +6,12 @@
 #include "http/watch/watches.h"
 
 enum {
-    /* Connections of a replica in each tick. Two cores manage these handshakes beside the
-     * heartbeats of 5,000 programs. */
-    PER_TICK_MIN = 30,
-    TICKS_MAX = 200, /* a replica with more connections dismisses them faster */
+    PER_TICK_MIN = 30, /* connections of a replica in each tick, at the full pace */
+    TICKS_MAX = 200,   /* a replica with more connections dismisses them faster */
+    /* After this time the sessions go first. Even if they are throttled, they need only
+     * SESSION_TICKS_MAX, which ends before the replica has to exit (replica_stop.c). */
+    WATCHES_FIRST_MS = 6000,
+    SESSION_TICKS_MAX = 180,
     /* Additional time for the next request of the last clients. A session whose heartbeats are
      * rarer has enough time to move after the stop. */
     NEXT_REQUEST_MS = 3000,
@@ -43,25 +45,49 @@ void dismissal_begin(struct exchange_host *h)
 {
     struct exchange_dismissal *d = &h->dismissal;
     struct conn_table *t = &h->conns;
+    unsigned sessions = 0;
     unsigned count;
-    uint64_t ticks;
 
     for (struct list *link = t->conns.next; link != &t->conns; link = link->next) {
-        LIST_ENTRY(link, struct conn, link)->must_leave = true;
+        struct conn *c = LIST_ENTRY(link, struct conn, link);
+
+        c->must_leave = true;
+        if (t->now_ms < c->session_end_ms) {
+            sessions++;
+        }
     }
     count = count_remaining(t);
-    d->per_tick = MAX(howmany(PER_TICK_MIN, h->threads), howmany(count, TICKS_MAX));
-    ticks = howmany(count, d->per_tick);
-    d->end_ms = t->now_ms + ticks * DISMISSAL_TICK_MS + NEXT_REQUEST_MS;
+    d->sessions_per_tick_min = howmany(sessions, SESSION_TICKS_MAX);
+    d->per_tick_max = MAX(howmany(PER_TICK_MIN, h->threads), howmany(count, TICKS_MAX));
+    d->per_tick = d->per_tick_max;
+    d->ticks_left = howmany(count, d->per_tick) + NEXT_REQUEST_MS / DISMISSAL_TICK_MS;
+    d->begin_ms = t->now_ms;
 }
 
-bool dismissal_tick(struct exchange_host *h)
+/* The pace recovers gradually, because a queue is reported only some ticks after its cause. */
+static void adjust_pace(struct exchange_dismissal *d, bool is_throttled)
+{
+    if (is_throttled) {
+        d->per_tick /= 2;
+    } else if (d->per_tick < d->per_tick_max) {
+        d->per_tick++;
+    } else if (d->ticks_left > 0) {
+        d->ticks_left--;
+    }
+}
+
+bool dismissal_tick(struct exchange_host *h, bool is_throttled)
 {
     struct exchange_dismissal *d = &h->dismissal;
 
-    watches_dismiss(h->hub, d->allowance);
-    d->allowance = d->per_tick;
-    return h->conns.now_ms < d->end_ms && count_remaining(&h->conns) > DISMISSAL_FEW / h->threads;
+    adjust_pace(d, is_throttled);
+    if (h->conns.now_ms - d->begin_ms < WATCHES_FIRST_MS) {
+        d->allowance = watches_dismiss(h->hub, d->per_tick);
+    } else {
+        (void)watches_dismiss(h->hub, MIN(d->allowance, d->per_tick));
+        d->allowance = MAX(d->per_tick, d->sessions_per_tick_min);
+    }
+    return d->ticks_left > 0 && count_remaining(&h->conns) > DISMISSAL_FEW / h->threads;
 }
 
 /* Closes the connection after this response, if it is its turn. */

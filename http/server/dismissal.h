@@ -5,9 +5,16 @@
  * In each tick, a limited number of connections is dismissed. All others are served as usual.
  *
  *   a session     its next heartbeat is refused, because only that makes a client try another
- *                 endpoint. Sessions go before watches
+ *                 endpoint
  *   a watch       ends in the orderly way, and is refused if it resumes on that connection
  *   any other     closes after its next response, so that a balancer chooses again
+ *
+ * Watches go first, because a session that has moved comes back after one ttl or more, whereas a
+ * watch waits until the replica is ready. When time gets short, sessions go first.
+ *
+ * A dismissed session is not renewed until another replica has completed its handshake. So the
+ * dismissal is throttled while handshakes queue there. Watches then stay, and sessions leave only
+ * as fast as the time limit of the stop requires.
  *
  * Only the connections that were open at the beginning are dismissed. A client that connects later
  * may know no other replica, and is served until the end.
@@ -30,7 +37,7 @@ enum {
 void dismissal_begin(struct exchange_host *h);
 
 /* Call it every DISMISSAL_TICK_MS. Returns false when few clients are left, or the time is over. */
-bool dismissal_tick(struct exchange_host *h);
+bool dismissal_tick(struct exchange_host *h, bool is_throttled);
 
 /* Call it before x goes to the core. Returns true if x is to be refused instead. */
 bool dismissal_take_request(struct exchange *x);

@@ -61,8 +61,11 @@ struct exchange_rate {
 /* The pace at which a stopping replica sends its clients away (dismissal.h); all zero before. */
 struct exchange_dismissal {
     unsigned per_tick;
-    unsigned allowance; /* connections that may still be dismissed in this tick */
-    uint64_t end_ms;
+    unsigned per_tick_max;
+    unsigned sessions_per_tick_min;
+    unsigned allowance;  /* connections that may still be dismissed in this tick */
+    unsigned ticks_left; /* only those at the full pace count */
+    uint64_t begin_ms;
 };
 
 /* The state that all exchanges of one HTTP thread share. */

@@ -237,22 +237,45 @@ void http_server_reload(struct http_server *s)
     auditlog_reopen(s->audit);
 }
 
-bool http_server_dismiss(struct http_server *s)
+bool http_server_is_congested(const struct http_server *s)
+{
+    for (unsigned i = 0; i < s->threads_count; i++) {
+        if (atomic_load(&s->threads[i].is_congested)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static uint64_t count_connections(const struct http_server *s)
 {
     uint64_t connections = 0;
 
     for (unsigned i = 0; i < s->threads_count; i++) {
         connections += atomic_load(&s->metrics[i]->connections);
     }
-    if (connections <= DISMISSAL_FEW) {
-        return false;
-    }
-    log_event(LOG_INFO, "draining", "connections=%" PRIu64 " why=%s", connections,
+    return connections;
+}
+
+bool http_server_has_crowd(const struct http_server *s)
+{
+    return count_connections(s) > DISMISSAL_FEW;
+}
+
+void http_server_dismiss(struct http_server *s)
+{
+    log_event(LOG_INFO, "draining", "connections=%" PRIu64 " why=%s", count_connections(s),
               LOG_Q("the clients move a few at a time; a second signal ends the wait"));
     for (unsigned i = 0; i < s->threads_count; i++) {
         server_thread_dismiss(&s->threads[i]);
     }
-    return true;
+}
+
+void http_server_throttle(struct http_server *s, bool is_throttled)
+{
+    for (unsigned i = 0; i < s->threads_count; i++) {
+        atomic_store(&s->threads[i].is_throttled, is_throttled);
+    }
 }
 
 bool http_server_has_dismissed(const struct http_server *s)

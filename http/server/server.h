@@ -41,10 +41,17 @@ uint16_t http_server_port(const struct http_server *s);
  * thread logs the result. If a file cannot be used, the thread keeps what it had. */
 void http_server_reload(struct http_server *s);
 
+/* Whether handshakes arrive faster than a thread completes them. */
+bool http_server_is_congested(const struct http_server *s);
+/* Whether the clients are too many to move to other replicas at the same time. */
+bool http_server_has_crowd(const struct http_server *s);
+
 /* Begins to send the clients to other replicas, while the server keeps serving (dismissal.h).
- * Returns false, and does nothing, if they are few. Call it at most once. */
-bool http_server_dismiss(struct http_server *s);
-/* Whether that has finished. It takes at most 23 s. */
+ * Call it at most once. */
+void http_server_dismiss(struct http_server *s);
+/* Slows that down, or restores its pace. */
+void http_server_throttle(struct http_server *s, bool is_throttled);
+/* Whether it has finished. It takes up to 23 s, unless it is throttled. */
 bool http_server_has_dismissed(const struct http_server *s);
 
 /*

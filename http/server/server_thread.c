@@ -231,6 +231,15 @@ static void flush(struct server_thread *t)
     }
 }
 
+static void advance_handshakes(struct server_thread *t)
+{
+    if (tls_links_turn(&t->links)) {
+        t->runnable = true;
+    }
+    atomic_store_explicit(&t->is_congested, tls_links_are_congested(&t->links),
+                          memory_order_relaxed);
+}
+
 static void on_prepare(uv_prepare_t *prepare)
 {
     struct server_thread *t = prepare->data;
@@ -245,8 +254,8 @@ static void on_prepare(uv_prepare_t *prepare)
             t->sweeping = conn_sweep(&t->host.conns);
         }
         t->asks = disconnect_turn(&t->disconnect);
-        if (has_tls(t) && tls_links_turn(&t->links)) {
-            t->runnable = true;
+        if (has_tls(t)) {
+            advance_handshakes(t);
         }
         run_daemon(t); /* send responses before watch events */
         flush(t);
@@ -327,7 +336,7 @@ static void on_dismissal(uv_timer_t *dismissal)
     struct server_thread *t = dismissal->data;
 
     update_clock(t);
-    if (!dismissal_tick(&t->host)) {
+    if (!dismissal_tick(&t->host, atomic_load(&t->is_throttled))) {
         atomic_store(&t->has_dismissed, true);
     }
 }

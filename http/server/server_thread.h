@@ -91,6 +91,8 @@ struct server_thread {
     atomic_uint wanted;
     _Atomic uint32_t grace_ms; /* written before WANTS_DRAIN is set */
     atomic_bool has_dismissed; /* any thread may read it */
+    atomic_bool is_congested;  /* tls_links_are_congested(); any thread may read it */
+    atomic_bool is_throttled;  /* for dismissal_tick(); any thread may write it */
     void (*ended)(void *data);
     void *ended_data;
 };

@@ -227,6 +227,11 @@ bool tls_links_have_work(const struct tls_links *all)
     return !list_empty(&all->queued);
 }
 
+bool tls_links_are_congested(const struct tls_links *all)
+{
+    return TLS_LINK_STEPS + all->extra_steps == TLS_LINK_STEPS_MAX;
+}
+
 static void resume_list(const struct tls_links *all, struct list *list)
 {
     while (!list_empty(list)) {

@@ -53,6 +53,8 @@ bool tls_links_turn(struct tls_links *all);
 void tls_links_after_run(struct tls_links *all);
 /* Whether handshakes wait for the next iteration. */
 bool tls_links_have_work(const struct tls_links *all);
+/* Whether handshakes stay queued although the number of steps has risen to its limit. */
+bool tls_links_are_congested(const struct tls_links *all);
 /* Resumes all connections. libmicrohttpd cannot be stopped while one is suspended. */
 void tls_links_resume_all(struct tls_links *all);
 

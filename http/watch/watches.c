@@ -301,7 +301,7 @@ unsigned watches_renew(struct hub *h)
 
 /* --- Shutdown --------------------------------------------------------------------- */
 
-void watches_dismiss(struct hub *h, unsigned count)
+unsigned watches_dismiss(struct hub *h, unsigned count)
 {
     struct list *link, *next;
 
@@ -323,6 +323,7 @@ void watches_dismiss(struct hub *h, unsigned count)
             count--;
         }
     }
+    return count;
 }
 
 void watches_drain(struct hub *h, bool as_outage)

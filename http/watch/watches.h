@@ -44,8 +44,9 @@ void watches_on_view(struct hub *h);
  * polls whose token does not permit them any more, and returns their number. */
 unsigned watches_renew(struct hub *h);
 
-/* Ends up to `count` streams and polls whose connections must leave (dismissal.h). */
-void watches_dismiss(struct hub *h, unsigned count);
+/* Ends up to `count` streams and polls whose connections must leave (dismissal.h). Returns the
+ * unused part of `count`. */
+unsigned watches_dismiss(struct hub *h, unsigned count);
 /* Ends all streams with a hint to reconnect, and answers all polls. With `as_outage`, the streams
  * also get the event `unavailable`. */
 void watches_drain(struct hub *h, bool as_outage);

@@ -40,8 +40,13 @@ struct replica_front {
     void (*free)(void *front);
     /* Reloads the certificate and the tokens; returns immediately. */
     void (*reload)(void *front);
-    /* Begins to send the clients to other replicas. Returns false if there are too few for that. */
-    bool (*dismiss)(void *front);
+    /* Whether new connections have to wait. */
+    bool (*is_congested)(void *front);
+    /* Whether the clients are too many to move at the same time. */
+    bool (*has_crowd)(void *front);
+    /* Begins to send the clients to other replicas; slowly while it is throttled. */
+    void (*dismiss)(void *front);
+    void (*throttle)(void *front, bool is_throttled);
     bool (*has_dismissed)(void *front);
     void *front;
 };

@@ -92,14 +92,18 @@ struct replica_duties {
 struct replica_report {
     uint64_t id; /* the voter that sent it, or 0 in a free slot */
     uint8_t flags;
+    uint64_t expiry_ms; /* from then on, the voter counts as silent */
 };
 
 struct replica_stop {
     bool has_signal;
     bool waits_for_voters; /* --stop-wait-s is set, and has not expired */
-    uint64_t latest_ms;    /* end of the wait for other voters */
-    uint64_t needed_ms;    /* when the cluster last needed this replica, or 0 */
+    uint64_t signal_ms;
+    uint64_t exit_ms;   /* latest end of the delay; --stop-wait-s postpones it */
+    uint64_t needed_ms; /* when the cluster last needed this replica, or 0 */
     uint64_t logged_ms;
+    uint64_t peer_delay_ms; /* see peer_delay_ms(); it outlasts the report */
+    uint64_t peer_delay_expiry_ms;
     struct replica_report reports[CONSENSUS_MEMBERS_MAX];
 };
 

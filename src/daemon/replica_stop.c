@@ -1,16 +1,26 @@
 /*
  * Decides how long a replica keeps serving after SIGTERM. A second signal ends the delay.
  *
+ * A replica that delays its stop sends STOP to the other voters on each beat. Their responses say
+ * whether they serve, stop too, or are congested.
+ *
  * A replica with many clients is first "leaving": it passes on its leadership, is not ready, and
- * serves until the front has sent its clients to the others.
+ * serves until the front has sent its clients to the others. That needs a majority that serves
+ * without it. The delay must not cause an outage that a prompt exit would have avoided, so without
+ * that majority:
+ *
+ *   another voter got its signal later      exit, so that the restart begins
+ *   another voter has delayed its stop      wait equally long: the exits are then as far apart as
+ *                                           the signals were
+ *   another voter fails during the leaving  keep the quorum until it is back
  *
  * With --stop-wait-s, a voter also waits, before and after that, while another voter is missing,
- * unless there is no quorum anyway or all voters are being stopped. It sends STOP to the others on
- * each beat, and needs a response from each. So of two voters that get the signal together, either
- * both know of the other's signal and the higher id goes first, or one is already leaving when it
- * responds.
+ * unless there is no quorum anyway or all voters are being stopped. It needs a response from each.
+ * So of two voters that get the signal together, either both know of the other's signal and the
+ * higher id goes first, or one is already leaving when it responds.
  */
 #include <inttypes.h>
+#include <sys/param.h>
 
 #include "base/log.h"
 #include "daemon/replica_internal.h"
@@ -19,16 +29,24 @@ enum {
     STOP_LEVEL = 10,  /* a program of a lower feature level logs STOP as an error */
     OUTAGE_MS = 3000, /* a shorter loss of the quorum does not end the wait */
     COMPLAIN_MS = 30000,
+    DELAY_MAX_MS = 27000, /* without --stop-wait-s; the exit may take 8 s more */
+    SILENCE_MS = 2000,    /* a voter without a response for this time takes no clients */
 };
 
-/* The payload of STOP. */
-enum { IS_RESPONSE = 1, VOTES = 2, SERVES = 4, STOPS = 8 };
+/* The payload of STOP: flags, and the time since the signal, which older programs omit. */
+enum { IS_RESPONSE = 1, VOTES = 2, SERVES = 4, STOPS = 8, IS_CONGESTED = 16 };
+enum { DELAY_UNIT_MS = 200 };
 
 /* What is known of the other voters. */
 struct stop_tally {
     unsigned voting;  /* connected, and not on probation */
     unsigned staying; /* connected, and not being stopped */
+    unsigned serving; /* those that can take clients */
     uint64_t awaited; /* one that is missing or stops first, or 0 */
+    bool any_silent;  /* connected, but without a recent response */
+    bool any_exiting; /* being stopped, and not held back by --stop-wait-s */
+    bool any_congested;
+    bool self_votes;
 };
 
 /* --- Reports ------------------------------------------------------------------------- */
@@ -49,12 +67,25 @@ static uint8_t own_flags(struct replica *r)
     if (has_signal) {
         flags |= STOPS;
     }
+    if (r->state == RUNNING && r->front->is_congested(r->front->front)) {
+        flags |= IS_CONGESTED;
+    }
     return flags;
+}
+
+static uint64_t own_delay_ms(const struct replica *r)
+{
+    if (!r->stop.has_signal) {
+        return 0;
+    }
+    return uv_now(&r->loop) - r->stop.signal_ms;
 }
 
 static void send_flags(struct replica *r, uint64_t to, uint8_t flags)
 {
-    const struct frame f = {.type = FRAME_STOP, .payload = &flags, .payload_len = sizeof flags};
+    const uint64_t delay_ms = MIN(own_delay_ms(r), DELAY_MAX_MS);
+    const uint8_t payload[] = {flags, (uint8_t)(delay_ms / DELAY_UNIT_MS)};
+    const struct frame f = {.type = FRAME_STOP, .payload = payload, .payload_len = sizeof payload};
 
     (void)peers_send(r->peers, to, &f); /* the request is sent again on the next beat */
 }
@@ -78,12 +109,30 @@ void replica_forget_report(struct replica *r, uint64_t id)
     }
 }
 
+/* Returns the longest time by which another replica has recently delayed its stop. */
+static uint64_t peer_delay_ms(const struct replica *r)
+{
+    if (uv_now(&r->loop) >= r->stop.peer_delay_expiry_ms) {
+        return 0;
+    }
+    return r->stop.peer_delay_ms;
+}
+
+static void note_peer_delay(struct replica *r, uint64_t delay_ms)
+{
+    r->stop.peer_delay_ms = MAX(peer_delay_ms(r), delay_ms);
+    r->stop.peer_delay_expiry_ms = uv_now(&r->loop) + DELAY_MAX_MS;
+}
+
 enum err replica_on_stop(struct replica *r, uint64_t from, const struct frame *f)
 {
     struct replica_report *report = find_report(r, from);
 
     if (f->payload_len == 0) {
         return ERR_MALFORMED;
+    }
+    if (f->payload_len > 1 && f->payload[1] != 0) {
+        note_peer_delay(r, (uint64_t)f->payload[1] * DELAY_UNIT_MS);
     }
     if ((f->payload[0] & IS_RESPONSE) == 0) {
         send_flags(r, from, own_flags(r) | IS_RESPONSE);
@@ -92,38 +141,47 @@ enum err replica_on_stop(struct replica *r, uint64_t from, const struct frame *f
         report = find_report(r, 0);
     }
     if (report != NULL) {
-        *report = (struct replica_report){.id = from, .flags = f->payload[0]};
+        report->id = from;
+        report->flags = f->payload[0];
+        report->expiry_ms = uv_now(&r->loop) + SILENCE_MS;
     }
     return ERR_OK;
 }
 
-/* Asks the connected voter `id` for its flags, and returns those that are known so far. */
-static uint8_t poll_voter(struct replica *r, uint64_t id)
+/* Asks the connected voter `id` for its report, and returns what is known so far. */
+static struct replica_report poll_voter(struct replica *r, uint64_t id)
 {
     const struct greeting *g = preamble_find(&r->core.preamble, id);
     const struct replica_report *report = find_report(r, id);
 
     if (g == NULL || g->level < STOP_LEVEL) {
-        return VOTES | SERVES;
+        return (struct replica_report){.flags = VOTES | SERVES, .expiry_ms = UINT64_MAX};
     }
     send_flags(r, id, own_flags(r));
     if (report == NULL) {
-        return VOTES;
+        return (struct replica_report){.flags = VOTES};
     }
-    return report->flags;
+    return *report;
 }
 
-/* --- Waiting ------------------------------------------------------------------------- */
-
-static void count_voter(struct replica *r, uint64_t id, struct stop_tally *tally)
+static void count_for_leaving(const struct replica *r, const struct replica_report *report,
+                              struct stop_tally *tally)
 {
-    uint8_t flags;
-
-    if (!peers_connected(r->peers, id)) {
-        tally->awaited = id;
-        return;
+    if (uv_now(&r->loop) >= report->expiry_ms) {
+        tally->any_silent = true;
+    } else if ((report->flags & SERVES) != 0) {
+        tally->serving++;
+        if ((report->flags & IS_CONGESTED) != 0) {
+            tally->any_congested = true;
+        }
+    } else if ((report->flags & STOPS) != 0) {
+        tally->any_exiting = true;
     }
-    flags = poll_voter(r, id);
+}
+
+static void count_for_waiting(const struct replica *r, uint64_t id, uint8_t flags,
+                              struct stop_tally *tally)
+{
     if ((flags & VOTES) != 0) {
         tally->voting++;
     }
@@ -140,121 +198,168 @@ static void count_voter(struct replica *r, uint64_t id, struct stop_tally *tally
     }
 }
 
-/* Asks the other voters. Returns one for which this replica has to wait, or 0. */
-static uint64_t poll_voters(struct replica *r)
+static struct stop_tally poll_voters(struct replica *r)
 {
     const struct consensus *c = &r->core.consensus;
-    const uint64_t now_ms = uv_now(&r->loop);
     struct stop_tally tally = {0};
-    bool votes = false;
 
     for (unsigned i = 0; i < consensus_members(c); i++) {
         int role;
         const uint64_t id = consensus_member(c, i, &role);
 
-        if (role == RAFT_VOTER && id == r->config->id) {
-            votes = probation_over(&r->core.probation);
-        } else if (role == RAFT_VOTER) {
-            count_voter(r, id, &tally);
+        if (role != RAFT_VOTER) {
+            continue;
+        }
+        if (id == r->config->id) {
+            tally.self_votes = probation_over(&r->core.probation);
+        } else if (peers_connected(r->peers, id)) {
+            const struct replica_report report = poll_voter(r, id);
+
+            count_for_leaving(r, &report, &tally);
+            count_for_waiting(r, id, report.flags, &tally);
+        } else {
+            tally.awaited = id;
         }
     }
-    if (!votes) {
+    return tally;
+}
+
+static bool is_majority(const struct replica *r, unsigned voters)
+{
+    return voters > consensus_voters(&r->core.consensus) / 2;
+}
+
+/* --- Waiting ------------------------------------------------------------------------- */
+
+/* Returns a voter for which this replica has to wait with --stop-wait-s, or 0. */
+static uint64_t choose_awaited(struct replica *r, const struct stop_tally *tally)
+{
+    const uint64_t now_ms = uv_now(&r->loop);
+
+    if (!r->stop.waits_for_voters || !tally->self_votes) {
         return 0;
     }
-    if (tally.voting + 1 <= consensus_voters(c) / 2) {
+    if (!is_majority(r, tally->voting + 1)) {
         const bool is_recent = r->stop.needed_ms != 0 && now_ms - r->stop.needed_ms < OUTAGE_MS;
 
-        return is_recent ? tally.awaited : 0;
+        return is_recent ? tally->awaited : 0;
     }
-    if (tally.staying == 0) {
+    if (tally->staying == 0) {
         return 0;
     }
     r->stop.needed_ms = now_ms;
-    return tally.awaited;
+    return tally->awaited;
+}
+
+static void log_wait(struct replica *r, uint64_t awaited, uint64_t until_ms)
+{
+    const uint64_t now_ms = uv_now(&r->loop);
+
+    if (log_due(&r->stop.logged_ms, now_ms, COMPLAIN_MS)) {
+        log_event(LOG_INFO, "stop_waits", "peer=%" PRIu64 " left_ms=%" PRIu64 " why=%s", awaited,
+                  until_ms - now_ms,
+                  LOG_Q("that voter is not ready, or stops first; a second signal ends the wait"));
+    }
 }
 
 /* Whether --stop-wait-s lets this replica wait for the voter `awaited`. */
 static bool may_wait(struct replica *r, uint64_t awaited)
 {
-    const uint64_t now_ms = uv_now(&r->loop);
+    const uint64_t latest_ms = r->stop.signal_ms + (uint64_t)r->config->stop_wait_s * 1000;
 
-    if (now_ms >= r->stop.latest_ms) {
+    if (uv_now(&r->loop) >= latest_ms) {
         log_event(LOG_WARN, "stop_wait_expired", "peer=%" PRIu64 " action=%s", awaited,
                   LOG_Q("start both replicas; the cluster may have no quorum until then"));
         return false;
     }
-    if (log_due(&r->stop.logged_ms, now_ms, COMPLAIN_MS)) {
-        log_event(LOG_INFO, "stop_waits", "peer=%" PRIu64 " left_ms=%" PRIu64 " why=%s", awaited,
-                  r->stop.latest_ms - now_ms,
-                  LOG_Q("that voter is not ready, or stops first; a second signal ends the wait"));
-    }
+    log_wait(r, awaited, latest_ms);
     return true;
 }
 
 /* --- Leaving ------------------------------------------------------------------------- */
-
-/* Whether this replica can still serve, and the others can do so without it. */
-static bool can_clients_move(struct replica *r)
-{
-    const struct consensus *c = &r->core.consensus;
-    unsigned others = 0;
-
-    for (unsigned i = 0; i < consensus_members(c); i++) {
-        int role;
-        const uint64_t id = consensus_member(c, i, &role);
-
-        if (role == RAFT_VOTER && id != r->config->id && peers_connected(r->peers, id)) {
-            others++;
-        }
-    }
-    return others > consensus_voters(c) / 2 && !core_confirm_expired(&r->core);
-}
 
 /* Sends the clients away. Returns true while that lasts. */
 static bool move_clients(struct replica *r)
 {
     const struct replica_front *f = r->front;
 
-    if (!can_clients_move(r)) {
-        return false;
-    }
     if (r->core.is_leaving) {
         return !f->has_dismissed(f->front);
     }
-    if (!f->dismiss(f->front)) {
+    if (!f->has_crowd(f->front)) {
         return false;
     }
     core_leave(&r->core);
+    f->dismiss(f->front);
     return true;
+}
+
+/* Whether an exit would end the quorum because a stop was delayed: see the table above. */
+static bool must_keep_quorum(const struct replica *r, const struct stop_tally *tally)
+{
+    if (!tally->self_votes || !is_majority(r, tally->voting + 1)) {
+        return false;
+    }
+    if (own_delay_ms(r) < peer_delay_ms(r)) {
+        return true;
+    }
+    return r->core.is_leaving && !tally->any_exiting;
+}
+
+/* Returns true while the replica keeps serving for another reason than --stop-wait-s. */
+static bool continue_delay(struct replica *r, const struct stop_tally *tally)
+{
+    if (uv_now(&r->loop) >= r->stop.exit_ms || core_confirm_expired(&r->core)) {
+        return false;
+    }
+    if (is_majority(r, tally->serving)) {
+        return move_clients(r);
+    }
+    if (must_keep_quorum(r, tally)) {
+        if (tally->awaited != 0 && !tally->any_silent) {
+            log_wait(r, tally->awaited, r->stop.exit_ms);
+        }
+        return true;
+    }
+    if (tally->any_silent && own_delay_ms(r) < SILENCE_MS) {
+        return r->front->has_crowd(r->front->front); /* the first responses decide */
+    }
+    return false;
 }
 
 bool replica_delay_stop(struct replica *r)
 {
+    struct stop_tally tally;
+
     if (r->stop.has_signal) {
         return false;
     }
     r->stop.has_signal = true;
-    r->stop.latest_ms = uv_now(&r->loop) + (uint64_t)r->config->stop_wait_s * 1000;
+    r->stop.signal_ms = uv_now(&r->loop);
+    r->stop.exit_ms = r->stop.signal_ms + DELAY_MAX_MS;
     r->stop.waits_for_voters = r->config->stop_wait_s != 0;
-    if (r->stop.waits_for_voters && poll_voters(r) != 0) {
+    tally = poll_voters(r);
+    if (choose_awaited(r, &tally) != 0) {
         return true;
     }
-    return move_clients(r);
+    return continue_delay(r, &tally);
 }
 
 bool replica_stop_beat(struct replica *r)
 {
-    uint64_t awaited = 0;
+    struct stop_tally tally;
+    uint64_t awaited;
 
     if (!r->stop.has_signal) {
         return false;
     }
-    if (r->stop.waits_for_voters) {
-        awaited = poll_voters(r);
-    }
+    tally = poll_voters(r);
+    r->front->throttle(r->front->front, tally.any_congested || !is_majority(r, tally.serving));
+    awaited = choose_awaited(r, &tally);
     if (awaited != 0) {
         r->stop.waits_for_voters = may_wait(r, awaited);
+        r->stop.exit_ms = uv_now(&r->loop) + DELAY_MAX_MS;
         return false;
     }
-    return !move_clients(r);
+    return !continue_delay(r, &tally);
 }
