@@ -196,17 +196,16 @@ var errNoHistory = errors.New("the replica does not have the missed changes")
 
 // onEvent processes one event. Only the last event of a revision has an id. An error ends the
 // stream.
-func (w *watcher) onEvent(ctx context.Context, kind, data string, hasID bool) error {
+func (w *watcher) onEvent(ctx context.Context, kind, data, id string) error {
 	switch kind {
 	case "unavailable":
 		return fmt.Errorf("the replica ended the stream: %.200s", data)
 	case "put", "remove", "set", "unset", "node_down", "node_up", "node_changed", "bookmark", "reset", "synced":
 	default:
-		if !hasID || len(w.partial) == 0 {
-			return nil
+		// An event of a later release may complete the revision. The "id: 0" before a reset does not.
+		if n := len(w.partial); n > 0 && id == decimal(w.partial[n-1].Revision) {
+			w.commit(ctx, w.partial[n-1])
 		}
-		// An event of a later release completes the revision.
-		w.commit(ctx, w.partial[len(w.partial)-1])
 		return nil
 	}
 	e := streamEvent{kind: kind}
@@ -230,7 +229,7 @@ func (w *watcher) onEvent(ctx context.Context, kind, data string, hasID bool) er
 		return fmt.Errorf("%s event out of order", kind)
 	default:
 		w.partial = append(w.partial, e)
-		if hasID {
+		if id != "" {
 			w.commit(ctx, e)
 		}
 	}

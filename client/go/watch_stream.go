@@ -303,8 +303,7 @@ func (w *watcher) judgeRefusal(a attempt) attempt {
 
 // readEvents parses a text/event-stream. An event counts only when its empty line has arrived.
 func (w *watcher) readEvents(ctx context.Context, from *endpoint, body io.Reader) error {
-	var kind, data string
-	var hasID bool
+	var kind, data, id string
 	lines := bufio.NewScanner(body)
 	for lines.Scan() {
 		field, value, _ := strings.Cut(lines.Text(), ":")
@@ -315,14 +314,14 @@ func (w *watcher) readEvents(ctx context.Context, from *endpoint, body io.Reader
 		case field == "data" && len(data) < bodyBytesMax:
 			data += value + "\n"
 		case field == "id":
-			hasID = true
+			id = value
 		case lines.Text() == "":
 			if kind == "members" {
 				w.t.members.learn(from, data)
-			} else if err := w.onEvent(ctx, kind, data, hasID); err != nil {
+			} else if err := w.onEvent(ctx, kind, data, id); err != nil {
 				return err
 			}
-			kind, data, hasID = "", "", false
+			kind, data, id = "", "", ""
 		}
 	}
 	if err := lines.Err(); err != nil {

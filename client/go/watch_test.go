@@ -92,3 +92,29 @@ func TestWatchInACrowdPausesOnlyAfterAFailure(t *testing.T) {
 		}
 	}
 }
+
+func streamOf(events string) http.HandlerFunc {
+	return func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "text/event-stream")
+		fmt.Fprint(w, events)
+	}
+}
+
+func TestOnlyItsOwnIDCompletesARevision(t *testing.T) {
+	t.Parallel()
+	const begun = "event: synced\nid: 1\ndata: {\"revision\":1}\n\n" +
+		"event: put\ndata: {\"name\":\"a\",\"revision\":2}\n\n"
+	for ending, want := range map[string]string{
+		"id: 0\n\nevent: reset\ndata: {\"revision\":9}\n\n": "1",
+		"event: added_later\nid: 2\ndata: {}\n\n":           "2",
+	} {
+		resumed := make(chan string, 1)
+		resume := func(_ http.ResponseWriter, r *http.Request) { resumed <- r.Header.Get("Last-Event-ID") }
+		replica := sequence(streamOf(begun+ending), resume, staySilent)
+		c := fake(t, replica, problem(503, "no_leader"))
+		startWatch(t, c, "")
+		if got := receive(t, "the next stream", resumed); got != want {
+			t.Errorf("after %q, the watch resumes from %q, want %q", ending, got, want)
+		}
+	}
+}
