@@ -11,7 +11,7 @@ const (
 	// nearMargin is added to twice the response time of the nearest endpoint. A slower one is distant.
 	nearMargin = 20 * time.Millisecond
 	samplesMin = 3 // responses of the home before its distance is judged
-	surveysMax = 2 // heartbeats that go to another endpoint only to measure it
+	trialsMax  = 2 // heartbeats that go to another endpoint only to measure it
 )
 
 // home chooses the endpoint for the sessions and watches of a client, so that many clients spread
@@ -28,8 +28,8 @@ type home struct {
 }
 
 type distance struct {
-	fastest          time.Duration
-	samples, surveys int
+	fastest         time.Duration
+	samples, trials int
 }
 
 func newHome(endpoints []*endpoint) *home {
@@ -74,7 +74,7 @@ func (h *home) order() []*endpoint {
 
 // heartbeatOrder is order, but at times begins with the home in order to return to it, or with
 // another endpoint in order to measure it.
-func (h *home) heartbeatOrder(ttl time.Duration) (order []*endpoint, isSurvey bool) {
+func (h *home) heartbeatOrder(ttl time.Duration) (order []*endpoint, isTrial bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	order = withFirst(h.shuffled, h.current)
@@ -96,8 +96,8 @@ func (h *home) heartbeatOrder(ttl time.Duration) (order []*endpoint, isSurvey bo
 		return order, false
 	}
 	for _, other := range order[1:] {
-		if h.isEligible(other) && h.distances[other].surveys < surveysMax {
-			h.distances[other].surveys++
+		if h.isEligible(other) && h.distances[other].trials < trialsMax {
+			h.distances[other].trials++
 			return withFirst(order, other), true
 		}
 	}

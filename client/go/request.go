@@ -121,7 +121,7 @@ type call struct {
 	roster   *roster   // from which the stations were made
 	stations []station // in the order of their attempts
 	shared   schedule  // of the given members
-	isSurvey bool      // the first endpoint is only being measured
+	isTrial  bool      // the first endpoint is only being measured
 
 	lost     bool // an attempt may have had an effect
 	admitted bool // a replica has accepted the token
@@ -183,7 +183,7 @@ func (c *call) chooseOrder() {
 	var order []*endpoint
 	switch {
 	case c.r.isHeartbeat:
-		order, c.isSurvey = c.t.home.heartbeatOrder(c.r.lease.ttl)
+		order, c.isTrial = c.t.home.heartbeatOrder(c.r.lease.ttl)
 	case c.r.lane.keepsLease():
 		order = c.t.home.order()
 	default:
@@ -240,7 +240,7 @@ func (c *call) preferDecider() {
 		return
 	}
 	t.home.measure(e, leaseClock()-c.decision.sent)
-	if !c.isSurvey {
+	if !c.isTrial {
 		former := t.home.use(e)
 		t.first.CompareAndSwap(former, e)
 	}
