@@ -51,6 +51,7 @@ type attempt struct {
 	uncertain bool
 	code      string        // of a problem that a replica has reported
 	sent      time.Duration // on leaseClock; set if there is a response
+	era       *era          // set if there is a response
 	status    int
 	header    http.Header
 	body      []byte
@@ -68,6 +69,11 @@ func (t *transport) try(ctx context.Context, e *endpoint, r *request, hold time.
 	}
 	if r.hold > 0 {
 		r = r.withWait(hold)
+		var cancel context.CancelFunc
+		limited, cancel = context.WithCancel(limited)
+		defer cancel()
+		stop := afterDone(t.era().replaced, cancel)
+		defer stop()
 	}
 	isPoll := r.lane == laneSession                                               // it ends before the next heartbeat
 	if r.hold > 0 && !isPoll && time.Until(deadline) > probeInterval+silenceMax { // else the deadline comes first
@@ -81,7 +87,7 @@ func (t *transport) try(ctx context.Context, e *endpoint, r *request, hold time.
 		defer probe.stop()
 	}
 	a := t.authorized(limited, func(with access) attempt { return t.exchange(limited, e, r, with) })
-	if a.status == 0 && a.verdict != denied && limited.Err() != nil {
+	if a.status == 0 && a.verdict != denied && a.verdict != decided && limited.Err() != nil {
 		a.cut = ctx.Err() != nil
 		a.err = errNoResponse
 	}
@@ -94,6 +100,7 @@ func (t *transport) exchange(ctx context.Context, e *endpoint, r *request, with 
 	if err == nil {
 		a = t.receive(e, resp)
 		a.sent = resp.Body.(*responseBody).sent
+		a.era = resp.Body.(*responseBody).era
 	} else if copies == 0 {
 		a = unsent(e, err)
 	}
@@ -118,10 +125,17 @@ func (t *transport) probe(ctx context.Context, e *endpoint) {
 	}
 }
 
-// unsent describes an attempt that got no connection.
+// unsent describes an attempt without an effect, and without a response that counts.
 func unsent(e *endpoint, err error) attempt {
-	if errors.Is(err, errInsecureToken) && !e.isLearned() {
+	switch {
+	case errors.Is(err, errInsecureToken) && !e.isLearned():
 		return attempt{endpoint: e, verdict: denied, err: errInsecureToken}
+	case errors.Is(err, errFormerLock):
+		refused := &RefusedError{Status: http.StatusConflict, Code: "lock_not_held", Message: err.Error()}
+		return attempt{endpoint: e, verdict: decided, err: refused}
+	case errors.Is(err, errMoved), errors.Is(err, errOtherCluster) && !e.isLearned():
+		// The next attempt may get another address, or follow a move.
+		return attempt{endpoint: e, verdict: busy, err: err}
 	}
 	return attempt{endpoint: e, verdict: unreachable, err: err}
 }

@@ -29,6 +29,7 @@ type Op struct {
 	conds             []Condition
 	data              []byte
 	token             uint64
+	guardedIn         *era // set by a Guard
 }
 
 // PutOp registers a name. It accepts [IfAbsent] and [IfRevision].
@@ -63,6 +64,7 @@ func CheckValueOp(key string, conds ...Condition) Op {
 }
 
 // GuardOp requires that a lock is held with this token. A refusal matches [ErrLockNotHeld].
+// A holder should use [Guard.GuardOp], which also knows the cluster that has granted the token.
 func GuardOp(name string, token uint64) Op {
 	return Op{kind: "guard", name: name, token: token}
 }
@@ -127,7 +129,7 @@ type BatchResult struct {
 // Commit is [Client.Batch] with the revisions in its result.
 func (c *Client) Commit(ctx context.Context, ops ...Op) (BatchResult, error) {
 	list := make([]object, len(ops))
-	isGuarded := false
+	var guardedIn *era
 	for i, op := range ops {
 		fields, err := op.fields()
 		if err != nil {
@@ -136,7 +138,12 @@ func (c *Client) Commit(ctx context.Context, ops ...Op) (BatchResult, error) {
 		}
 		fields["op"] = op.kind
 		list[i] = fields
-		isGuarded = isGuarded || op.kind == "guard"
+		if op.kind == "guard" && guardedIn == nil {
+			guardedIn = c.t.era()
+		}
+		if op.guardedIn != nil && op.guardedIn.isOver.Load() {
+			guardedIn = op.guardedIn
+		}
 	}
 	var body struct {
 		Revision uint64 `json:"revision"`
@@ -147,7 +154,8 @@ func (c *Client) Commit(ctx context.Context, ops ...Op) (BatchResult, error) {
 	}
 	accept := into(&body, func() bool { return body.Results != nil && len(body.Results) == len(ops) })
 	r := newWrite(http.MethodPost, "/api/batch", c.query(), object{"ops": list}, accept)
-	if err := c.t.change(ctx, r, isGuarded); err != nil {
+	r.guardedIn = guardedIn
+	if err := c.t.change(ctx, r); err != nil {
 		return BatchResult{}, err
 	}
 	done := BatchResult{Revision: body.Revision}

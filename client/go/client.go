@@ -64,6 +64,7 @@ func (c *Client) InEnvironment(id uint64) *Client {
 // and finished elections. It does not end sessions, elections or watches.
 func (c *Client) Close() {
 	c.t.background.stop()
+	c.t.surveyor.rest()
 	c.t.credentials.pools().closeIdle()
 }
 

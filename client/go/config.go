@@ -29,7 +29,8 @@ type Config struct {
 	// Timeout limits a request whose context has no deadline. The default is 5 s.
 	Timeout time.Duration
 	// Logger gets one warning with the cause when a session, watch or candidate stops working, and
-	// one line when it recovers. The default is the standard logger.
+	// one line when it recovers. It also gets a warning if an endpoint leads to another cluster. The
+	// default is the standard logger.
 	Logger *log.Logger
 	// FixedEndpoints keeps the client to Endpoints: it learns no members. The environment variable
 	// CALLSIGN_FIXED_ENDPOINTS=1 has the same effect on every client of the program.

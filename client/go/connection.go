@@ -175,6 +175,7 @@ type responseBody struct {
 	isLast     bool        // the server closes the connection
 	hasEnded   bool
 	sent       time.Duration // on leaseClock: just before the request was written
+	era        *era          // in which the response counts
 }
 
 func (b *responseBody) Read(p []byte) (int, error) {
@@ -202,13 +203,21 @@ func (b *responseBody) leaveSender() {
 	b.pool.closeMatching(func(c *connection) bool { return c.address == b.address })
 }
 
+// reject closes the connections to an address whose response does not count.
+func (b *responseBody) reject() {
+	b.demoteSender()
+	b.isLast = true
+	b.Close()
+	b.leaveSender()
+}
+
 // message returns the bytes of a request.
-func (r *request) message(to *endpoint, cluster, token string) ([]byte, error) {
+func (r *request) message(to *endpoint, named naming, token string) ([]byte, error) {
 	query := r.query.Encode()
-	if cluster != "" {
-		query = strings.TrimPrefix(query+"&cluster="+cluster, "&")
+	if named.isParameter {
+		query = strings.TrimPrefix(query+"&cluster="+named.cluster, "&")
 	}
-	m := make([]byte, 0, 288+len(r.path)+len(query)+len(token)+len(r.body))
+	m := make([]byte, 0, 340+len(r.path)+len(query)+len(token)+len(r.body))
 	m = appendAll(m, r.method, " ", r.path)
 	if query != "" {
 		m = appendAll(m, "?", query)
@@ -216,6 +225,9 @@ func (r *request) message(to *endpoint, cluster, token string) ([]byte, error) {
 	m = appendAll(m, " HTTP/1.1\r\nHost: ", to.host, "\r\nUser-Agent: callsign-go\r\n")
 	if version := *to.version.Load(); version != "" {
 		m = appendAll(m, "Callsign-Members: ", version, "\r\n")
+	}
+	if named.cluster != "" && !named.isParameter {
+		m = appendAll(m, "Callsign-Cluster: ", named.cluster, "\r\n")
 	}
 	for name, value := range r.header {
 		if hasControl(value) {

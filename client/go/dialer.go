@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"net"
 	"net/http/httptrace"
+	"strings"
 	"time"
 )
 
@@ -16,30 +17,48 @@ type dialer struct {
 	tls *tls.Config // nil for http
 }
 
+// dial continues with the other addresses of a host name if one refuses the handshake.
 func (d *dialer) dial(ctx context.Context) (*connection, error) {
 	d.hasAccepted.Store(false)
-	c, err := d.connectAny(ctx)
-	if err != nil {
-		return nil, err
-	}
-	d.hasAccepted.Store(true)
-	if d.tls != nil {
-		settle := d.book.expect(ctx, c.address, patience)
-		c.stream, err = d.handshake(ctx, c.tcp)
-		settle(err)
+	var refusing []string
+	var refusals []error
+	for {
+		c, err := d.connectAny(ctx, refusing, refusals)
 		if err != nil {
-			c.abort()
+			return nil, err
+		}
+		d.hasAccepted.Store(true)
+		if d.tls != nil {
+			settle := d.book.expect(ctx, c.address, patience)
+			c.stream, err = d.handshake(ctx, c.tcp)
+			settle(err)
+		}
+		if err == nil {
+			c.limited.R = c.stream
+			c.reader = bufio.NewReader(&c.limited)
+			return c, nil
+		}
+		c.abort()
+		refusing = append(refusing, c.address)
+		refusals = append(refusals, err)
+		if !isRefusedHandshake(err) || len(refusing) >= len(d.book.known()) {
 			return nil, err
 		}
 	}
-	c.limited.R = c.stream
-	c.reader = bufio.NewReader(&c.limited)
-	return c, nil
+}
+
+// isRefusedHandshake reads the text, because crypto/tls has no types for these errors in Go 1.19.
+func isRefusedHandshake(err error) bool {
+	if err == nil {
+		return false
+	}
+	return strings.Contains(err.Error(), "tls: ") || strings.Contains(err.Error(), "x509: ")
 }
 
 // connectAny returns the first TCP connection that an address accepts, or else the first error. The
 // next address is tried when one has failed or is silent. A concurrent lookup may add further ones.
-func (d *dialer) connectAny(ctx context.Context) (*connection, error) {
+// tried has the addresses that have already failed, and failures their errors.
+func (d *dialer) connectAny(ctx context.Context, tried []string, failures []error) (*connection, error) {
 	if d.book.isLiteral {
 		return d.connect(ctx, d.book.host)
 	}
@@ -48,8 +67,6 @@ func (d *dialer) connectAny(ctx context.Context) (*connection, error) {
 	lookup := d.book.refresh(ctx)
 	resolved := lookup.done // nil once the book has the result
 	results := make(chan dialResult)
-	var tried []string
-	var failures []error
 	var nextAt time.Time
 	ticker := time.NewTicker(patience / 4)
 	defer ticker.Stop()

@@ -53,12 +53,31 @@ func (e *endpoint) hasLeft() bool { return e.rank() >= rankFormer }
 // isDoubtful reports whether nothing suggests that the endpoint can be reached.
 func (e *endpoint) isDoubtful() bool { return e.rank() != rankGiven && !e.hasResponded.Load() }
 
+func (e *endpoint) addressAt(ip string) string {
+	return canonicalAddress(net.JoinHostPort(ip, e.book.port))
+}
+
+// resolved returns the canonical addresses to which the endpoint resolves.
+func (e *endpoint) resolved() (addresses []string) {
+	for _, ip := range e.book.known() {
+		addresses = append(addresses, e.addressAt(ip))
+	}
+	return addresses
+}
+
+// copyAt returns a copy for a survey, which asks for a list. It connects only to ip, unless that is empty.
+func (e *endpoint) copyAt(ip string) *endpoint {
+	c := &endpoint{target: e.target, book: e.book, isLoopbackOnly: e.isLoopbackOnly}
+	if ip != "" {
+		c.book = newAddressBook(target{address: e.addressAt(ip)})
+	}
+	c.setVersion(noVersion)
+	return c
+}
+
 // among returns the canonical addresses that are that of the endpoint, or to which it resolves.
 func (e *endpoint) among(addresses ...string) []string {
-	own := []string{canonicalAddress(e.address)}
-	for _, ip := range e.book.known() {
-		own = append(own, canonicalAddress(net.JoinHostPort(ip, e.book.port)))
-	}
+	own := append(e.resolved(), canonicalAddress(e.address))
 	matching, _ := partition(addresses, isOneOf(own...))
 	return matching
 }

@@ -34,7 +34,8 @@ var (
 	ErrNameRemoved error = lossError{errors.New("callsign: the name of the lock was removed or replaced")}
 	// ErrLeaseEnded means that the lease has expired, was revoked or was replaced.
 	ErrLeaseEnded error = lossError{errors.New("callsign: the lease of the lock has ended")}
-	// ErrNoProof means that no heartbeat has confirmed the lock in time.
+	// ErrNoProof means that no heartbeat has confirmed the lock in time, or that the client has moved
+	// to another cluster.
 	ErrNoProof error = lossError{errors.New("callsign: no heartbeat has confirmed the lock in time")}
 )
 

@@ -11,3 +11,11 @@ func SetResolver(c *Client, lookUp func(ctx context.Context, host string) ([]str
 
 // JoinCrowd has the effect of a heartbeat in a cluster with 2,000 leases.
 func JoinCrowd(c *Client) { c.t.home.setSpread(4000) }
+
+// PutOffChecks has the effect of a long time in which the client has not resolved its names.
+func PutOffChecks(c *Client) {
+	s := c.t.surveyor
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.schedule(leaseClock() - checkInterval)
+}

@@ -17,6 +17,7 @@ type Guard struct {
 	c        *Client
 	name     string
 	token    uint64
+	era      *era // of the grant
 	isLeader bool
 }
 
@@ -32,11 +33,14 @@ func Leadership(ctx context.Context) Guard {
 	return g
 }
 
+// leaderWork is the work of a leader, which runs in the context of its lock.
+type leaderWork func(*lockContext) error
+
 // withLeadership makes the guard available in the context of work.
-func (c *Client) withLeadership(name string, work func(context.Context, uint64) error) func(context.Context, uint64) error {
-	return func(ctx context.Context, token uint64) error {
-		g := Guard{c: c, name: name, token: token, isLeader: true}
-		return work(context.WithValue(ctx, leadershipKey{}, g), token)
+func (c *Client) withLeadership(name string, work func(context.Context, uint64) error) leaderWork {
+	return func(ctx *lockContext) error {
+		g := Guard{c: c, name: name, token: ctx.token, era: ctx.era, isLeader: true}
+		return work(context.WithValue(ctx, leadershipKey{}, g), ctx.token)
 	}
 }
 
@@ -52,9 +56,14 @@ func (g Guard) RemoveValue(ctx context.Context, key string, conds ...Condition) 
 }
 
 // GuardOp returns the operation that guards a batch.
-func (g Guard) GuardOp() Op { return GuardOp(g.name, g.token) }
+func (g Guard) GuardOp() Op {
+	op := GuardOp(g.name, g.token)
+	op.guardedIn = g.era
+	return op
+}
 
 func (g Guard) change(ctx context.Context, op Op) (uint64, error) {
+	op.guardedIn = g.era
 	revision, err := g.c.changeValue(ctx, op, "lock", g.name, "token", decimal(g.token))
 	if g.isLeader && errors.Is(err, ErrLockNotHeld) {
 		err = deposedError{err}

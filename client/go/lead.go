@@ -52,16 +52,16 @@ func (c *Client) Lead(ctx context.Context, name string, opts LeadOptions, work f
 		return err
 	}
 	k := &candidate{c: c, name: name, ttl: ttlOrDefault(opts.TTL), address: opts.Address}
-	k.history.ttl = k.ttl
+	k.history = c.t.newHistoryTracker(k.ttl)
 	k.health = c.t.newHealth(fmt.Sprintf("the candidate for %q", name), opts.OnError)
 	defer k.health.close()
-	work = c.withLeadership(name, work)
+	lead := c.withLeadership(name, work)
 	tryNode := k.tryNode
 	for failures := 0; ; failures++ {
-		worked, err := tryNode(ctx, work)
+		worked, err := tryNode(ctx, lead)
 		if !worked && refusal(err).Code == "upgrade_in_progress" {
 			tryNode = newFallback(k).tryNode
-			worked, err = tryNode(ctx, work)
+			worked, err = tryNode(ctx, lead)
 		}
 		if worked || permanent(err) {
 			return err
@@ -78,7 +78,7 @@ type candidate struct {
 	name, address string
 	ttl           time.Duration
 	health        *health
-	history       historyTracker
+	history       *historyTracker
 }
 
 func (k *candidate) takeLease(ctx context.Context, id uint64) (renewal, error) {
@@ -91,13 +91,13 @@ func (k *candidate) takeLease(ctx context.Context, id uint64) (renewal, error) {
 }
 
 // tryNode competes with a new node, and reports whether work was called.
-func (k *candidate) tryNode(ctx context.Context, work func(context.Context, uint64) error) (worked bool, err error) {
+func (k *candidate) tryNode(ctx context.Context, work leaderWork) (worked bool, err error) {
 	id := randomID()
 	first, err := k.takeLease(ctx, id)
 	if err != nil {
 		return false, err
 	}
-	locker := k.c.newLocker(id, k.ttl, k.health, &k.history)
+	locker := k.c.newLocker(id, k.ttl, k.health, k.history)
 	locker.begin(0, first)
 
 	// Heartbeats continue until work has returned, even after ctx has ended or the lock was lost:
@@ -124,7 +124,7 @@ func (k *candidate) tryNode(ctx context.Context, work func(context.Context, uint
 		return false, err
 	}
 	limit = k.c.t.timeout
-	err = work(lock.Context(), lock.Token())
+	err = work(lock.ticket.work)
 	return true, leadResult(err, lock.ticket.work.isLost(leaseClock()))
 }
 

@@ -32,7 +32,7 @@ func newFallback(k *candidate) *fallback { return &fallback{candidate: k, rivals
 var errNodeSpent = errors.New("this node cannot lead")
 
 // tryNode competes with a new node, and reports whether work was called.
-func (k *fallback) tryNode(ctx context.Context, work func(context.Context, uint64) error) (worked bool, err error) {
+func (k *fallback) tryNode(ctx context.Context, work leaderWork) (worked bool, err error) {
 	id := randomID()
 	first, err := k.takeLease(ctx, id)
 	if err != nil {
@@ -43,6 +43,11 @@ func (k *fallback) tryNode(ctx context.Context, work func(context.Context, uint6
 	// Heartbeats continue until work has returned, even after ctx has ended: successors wait for
 	// the end of the lease.
 	l := newLeadership(ctx, k, id, first)
+	leave := k.c.t.surveyor.attend(func() { l.lose(ErrNoProof) })
+	defer leave()
+	if l.era.isOver.Load() {
+		l.lose(ErrNoProof)
+	}
 	heartbeats := spawn(context.Background(), l.keepLease)
 	limit := shorter(withdrawMax, k.c.t.timeout)
 	defer func() {
@@ -144,7 +149,7 @@ func (k *fallback) awaitBegin(l *leadership, entry Entry) (mark string, err erro
 			err = k.rivals.forgetEnded(ctx, k.c, leaseClock()-won)
 		}
 		k.health.note(ctx, dutyNames, err)
-		othersHaveEnded := len(k.rivals) == 0 && leaseClock() >= k.history.quietUntil
+		othersHaveEnded := len(k.rivals) == 0 && !k.history.isQuiet(leaseClock())
 		if confirmed && othersHaveEnded && l.left() >= l.lastProof().ttl/2 {
 			return mark, nil
 		}
@@ -171,6 +176,7 @@ type leadership struct {
 
 func newLeadership(ctx context.Context, k *fallback, nodeID uint64, first renewal) *leadership {
 	l := &leadership{lockContext: newLockContext(ctx), k: k, nodeID: nodeID}
+	l.era = first.era
 	l.setProof(first)
 	return l
 }
@@ -259,7 +265,7 @@ func (l *leadership) extend(ctx context.Context, r renewal) error {
 
 // run calls work, unless the leadership has already ended. The watch only shortens the time until
 // a loss is noticed; the guarantee does not depend on it.
-func (l *leadership) run(entry Entry, mark string, work func(context.Context, uint64) error) (worked bool, err error) {
+func (l *leadership) run(entry Entry, mark string, work leaderWork) (worked bool, err error) {
 	w := l.k.c.newWatcher(l.k.c.query("name", entry.Name), func(e NodeEvent) {
 		if e.Kind == EventPut || e.Kind == EventRemove {
 			l.lose(ErrNameRemoved)
@@ -282,7 +288,8 @@ func (l *leadership) run(entry Entry, mark string, work func(context.Context, ui
 	if l.Err() != nil {
 		return false, errNodeSpent
 	}
-	err = work(l, entry.Revision)
+	l.token = entry.Revision
+	err = work(l.lockContext)
 	return true, leadResult(err, l.isLost(leaseClock()))
 }
 

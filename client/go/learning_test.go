@@ -71,6 +71,7 @@ func TestLocksAndWatchesWhileMembersChange(t *testing.T) {
 				query.Del("cluster")
 				r.URL.RawQuery = query.Encode()
 				r.Header.Del("Callsign-Members")
+				r.Header.Del("Callsign-Cluster")
 				proxy.ServeHTTP(w, r)
 			}
 			if n%5 == 0 {

@@ -112,6 +112,7 @@ type lockContext struct {
 	context.Context
 	cancel func(cause error)
 	token  uint64
+	era    *era         // in which the work has begun
 	stopAt atomic.Int64 // on leaseClock: when the work must begin to stop
 	lost   atomic.Bool
 }

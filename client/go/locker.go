@@ -37,6 +37,7 @@ type locker struct {
 	renewal          renewal         // the last one; empty before begin
 	ended            error           // why no further lock is granted; set with the end of ctx
 	clientAtEnd      context.Context // set with ended; the next Close of the client cancels it
+	leaveSurveyor    func()          // nil before begin
 	isClosed         bool
 	senders          int
 	isSenderStarting bool // a sender has not yet taken its first batch
@@ -64,6 +65,9 @@ func (k *locker) begin(incarnation uint64, r renewal) {
 	k.update(func() {
 		k.incarnation, k.renewal = incarnation, r
 		k.history.note(r.revision)
+		if k.ended == nil {
+			k.leaveSurveyor = k.c.t.surveyor.attend(func() { k.update(k.noticeMove) })
+		}
 	})
 }
 
@@ -92,7 +96,7 @@ func (k *locker) lock(ctx, parent context.Context, name string, try bool) (*Lock
 	if t.refusal != nil {
 		return nil, t.refusal
 	}
-	return &Lock{Guard: Guard{c: k.c, name: name, token: t.work.token}, locker: k, ticket: t}, nil
+	return &Lock{Guard: Guard{c: k.c, name: name, token: t.work.token, era: t.work.era}, locker: k, ticket: t}, nil
 }
 
 // endWork begins the release of a lock. It reports whether that was the last work of a closed locker.
@@ -127,6 +131,9 @@ func (k *locker) end(cause, err error) {
 	k.ended = err
 	k.clientAtEnd = k.c.t.background.context()
 	k.cancel()
+	if k.leaveSurveyor != nil {
+		k.leaveSurveyor()
+	}
 	for _, t := range k.byID {
 		k.interrupt(t, cause, err)
 	}

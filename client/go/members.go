@@ -18,18 +18,21 @@ type members struct {
 	insecureToken bool
 	onChange      func(*roster) // called with the mutex, so changes arrive in order
 	roster        atomic.Pointer[roster]
+	era           atomic.Pointer[era]
 
 	mu      sync.Mutex
 	given   []*givenEndpoint
 	learned []*endpoint
-	list    *memberList // nil without one
+	list    *memberList // the last one from a direct or learned endpoint; nil without one
+	lastOwn *memberList // the last one from any endpoint
 }
 
 // givenEndpoint is what the lists have shown about an endpoint of the settings.
 type givenEndpoint struct {
 	*endpoint
 	isDirect bool
-	self     string // of its last list
+	self     string   // of its last list
+	familiar []string // its addresses when it was last known to lead to the own cluster
 }
 
 func newMembers(given []*endpoint, cfg Config, onChange func(*roster)) *members {
@@ -49,49 +52,49 @@ func newMembers(given []*endpoint, cfg Config, onChange func(*roster)) *members 
 		}
 	}
 	m.roster.Store(&roster{all: given, given: len(given)})
+	m.era.Store(newEra(0))
 	return m
 }
 
-// requiredCluster returns the identity that the endpoint must confirm, if any. Another cluster may have
-// got the IP address of a former member.
-func (m *members) requiredCluster(e *endpoint) string {
-	if e.rank() != rankFormer || !e.book.isLiteral {
-		return e.cluster
-	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.list == nil {
-		return ""
-	}
-	return m.list.Cluster
+// names returns the given endpoints that have a host name.
+func (m *members) names() []*givenEndpoint {
+	_, names := partition(m.given, func(g *givenEndpoint) bool { return g.book.isLiteral })
+	return names
 }
 
-// learn processes the list that an endpoint has sent, if any.
-func (m *members) learn(from *endpoint, text string) {
-	if text == "" || m.isFixed {
-		return
-	}
-	list := parseMemberList(text)
-	if list == nil {
-		return
-	}
+// learn processes a list, unless it is of another cluster. The first one names the own cluster.
+func (m *members) learn(from *endpoint, list *memberList) (isOwn bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if from.rank() == rankLearned && list.Cluster == from.cluster {
+	present := m.era.Load()
+	if present.identity() == "" {
+		present.cluster.Store(&list.Cluster)
+		for _, g := range m.given {
+			g.familiar = g.resolved()
+		}
+	}
+	if list.Cluster != present.identity() {
+		return false
+	}
+	m.record(from, list)
+	m.update()
+	return true
+}
+
+func (m *members) record(from *endpoint, list *memberList) {
+	if from.rank() == rankLearned {
 		m.list = list
+		m.lastOwn = list
 	}
 	for _, g := range m.given {
 		if g.endpoint == from {
 			m.learnFromGiven(g, list)
+			m.lastOwn = list
 		}
 	}
-	m.update()
 }
 
 func (m *members) learnFromGiven(g *givenEndpoint, list *memberList) {
-	if m.list != nil && m.list.Cluster != list.Cluster {
-		m.forgetCluster()
-	}
 	// Behind address translation, only the earlier lists show that a removed member is direct.
 	wasRemoved := g.isDirect && list.Self == ""
 	isListed := len(g.among(list.Addresses...)) > 0
@@ -103,14 +106,66 @@ func (m *members) learnFromGiven(g *givenEndpoint, list *memberList) {
 	}
 }
 
-func (m *members) forgetCluster() {
+// planSurvey returns a survey in which all addresses are still silent. The client has an own cluster.
+func (m *members) planSurvey() *survey {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	names := m.names()
+	s := &survey{hasOnlyNames: len(names) == len(m.given), ownAddresses: m.lastOwn.Addresses}
+	familiar := append([]string{}, s.ownAddresses...)
+	for _, g := range names {
+		familiar = append(familiar, g.familiar...)
+	}
+	for _, g := range m.given {
+		ips := g.book.known()
+		if len(ips) == 0 {
+			s.given = append(s.given, finding{endpoint: g.endpoint, address: g.address})
+		}
+		for _, ip := range ips {
+			f := finding{endpoint: g.endpoint, ip: ip, address: g.addressAt(ip)}
+			f.isFamiliar = isOneOf(familiar...)(f.address)
+			s.given = append(s.given, f)
+		}
+	}
+	for _, e := range m.learned {
+		s.learned = append(s.learned, finding{endpoint: e, address: e.address})
+	}
+	return s
+}
+
+// noteFamiliar records the addresses of the names that still lead to the own cluster.
+func (m *members) noteFamiliar(s *survey) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, g := range m.names() {
+		findings, _ := partition(s.given, func(f finding) bool { return f.endpoint == g.endpoint })
+		if !hasOwn(findings) {
+			continue
+		}
+		g.familiar = nil
+		for _, f := range findings {
+			g.familiar = append(g.familiar, f.address)
+		}
+	}
+}
+
+// move forgets the own cluster, and begins an era in the one on which the given addresses agree.
+func (m *members) move(s *survey, next *era) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	m.list = nil
 	for _, g := range m.given {
-		if g.isDirect {
-			g.setVersion(noVersion)
-		}
+		g.setVersion(noVersion)
 		g.isDirect = false
+		g.self = ""
+		g.familiar = g.resolved()
 	}
+	for _, f := range withStanding(s.given, addressOther) {
+		m.record(f.endpoint, f.list)
+	}
+	m.update()
+	next.cluster.Store(&m.lastOwn.Cluster)
+	m.era.Store(next)
 }
 
 // review applies the list again, because a given host name may now resolve to other addresses.

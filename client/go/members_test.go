@@ -44,7 +44,7 @@ func newLearner(t *testing.T, cfg Config, endpoints ...string) learner {
 	return learner{transport, t, transport.roster().all}
 }
 
-func (l learner) learn(from *endpoint, list memberList) { l.members.learn(from, list.text()) }
+func (l learner) learn(from *endpoint, list memberList) { l.members.learn(from, &list) }
 
 func (l learner) expect(r rank, addresses ...string) {
 	l.t.Helper()
@@ -61,7 +61,7 @@ func (l learner) expect(r rank, addresses ...string) {
 }
 
 func messageTo(e *endpoint) string {
-	message, _ := (&request{method: "GET", path: "/"}).message(e, e.cluster, "")
+	message, _ := (&request{method: "GET", path: "/"}).message(e, naming{e.cluster, e.isLearned()}, "")
 	return string(message)
 }
 
@@ -140,14 +140,18 @@ func TestHostNameStandsForOneMember(t *testing.T) {
 	l.expect(rankLearned, member1, other)
 }
 
-func TestOnlyGivenEndpointChangesTheCluster(t *testing.T) {
+func TestOnlyAMoveChangesTheCluster(t *testing.T) {
 	l := newLearner(t, Config{}, member1)
 	old := listOf("aa", member1, member1, member2)
 	l.learn(l.given[0], old)
 	second := l.roster().all[1]
 	l.learn(second, listOf("bb", member3, member3))
 	l.expect(rankLearned, member2)
-	l.learn(l.given[0], listOf("bb", member3, member3))
+	other := listOf("bb", member3, member3)
+	l.learn(l.given[0], other)
+	l.expect(rankLearned, member2)
+	found := finding{endpoint: l.given[0], standing: addressOther, list: &other}
+	l.surveyor.move(&survey{given: []finding{found}}, moveAsGone)
 	l.learn(second, old) // a late response
 	l.expect(rankLearned)
 	l.expect(rankGiven, member1)
@@ -185,7 +189,7 @@ func TestFixedEndpoints(t *testing.T) {
 	for value, option := range map[string]bool{"1": false, "0": true} {
 		t.Setenv("CALLSIGN_FIXED_ENDPOINTS", value)
 		l := newLearner(t, Config{FixedEndpoints: option}, member1)
-		l.learn(l.given[0], listOf("aa", member1, member1, member2))
+		l.transport.learn(l.given[0], listOf("aa", member1, member1, member2).text())
 		l.expect(rankLearned)
 		if m := messageTo(l.given[0]); strings.Contains(m, "Callsign-Members") {
 			t.Fatal(m)

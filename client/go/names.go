@@ -171,6 +171,7 @@ func (c *Client) list(ctx context.Context, q url.Values) ([]Entry, error) {
 
 func readPages[T any](ctx context.Context, c *Client, q url.Values, convert func(*wireEntry) T) ([]T, error) {
 	var entries []T
+	beganIn := c.t.era()
 	for {
 		var page struct {
 			Entries  []wireEntry `json:"entries"`
@@ -183,6 +184,10 @@ func readPages[T any](ctx context.Context, c *Client, q url.Values, convert func
 		r := &request{method: http.MethodGet, path: "/api/registry", query: q, accept: accept}
 		if _, err := c.t.do(ctx, r); err != nil {
 			return nil, err
+		}
+		if beganIn.isOver.Load() { // the pages may be of two clusters
+			q.Del("cursor")
+			return readPages(ctx, c, q, convert)
 		}
 		for i := range page.Entries {
 			entries = append(entries, convert(&page.Entries[i]))

@@ -129,11 +129,12 @@ type renewal struct {
 	ttl      time.Duration // the smaller of the requested and the granted one
 	revision uint64        // of the registry; 0 if the response has none
 	took     time.Duration // the response time
+	era      *era
 }
 
 func newRenewal(sent, requested time.Duration, grantedMillis int64, a attempt) renewal {
 	revision, _ := a.revision()
-	return renewal{sent, shorter(requested, time.Duration(grantedMillis)*time.Millisecond), revision, leaseClock() - a.sent}
+	return renewal{sent, shorter(requested, time.Duration(grantedMillis)*time.Millisecond), revision, leaseClock() - a.sent, a.era}
 }
 
 func (r renewal) end() time.Duration { return r.sent + r.ttl }

@@ -67,13 +67,15 @@ func (ps *pools) of(e *endpoint) *pool {
 		return p
 	}
 	p := ps.newPool(e)
-	if e.rank() != rankDropped {
+	if e.rank() == rankDropped {
+		p.isRetired.Store(true)
+	} else {
 		ps.byEndpoint[e] = p
 	}
 	return p
 }
 
-func (ps *pools) newPool(e *endpoint) *pool {
+func (ps *pools) newDialer(e *endpoint) *dialer {
 	d := &dialer{endpoint: e, tcp: net.Dialer{Timeout: longer(ps.timeout, dialTimeMin)}}
 	if e.isSecure {
 		d.tls = ps.tls.Clone()
@@ -81,7 +83,11 @@ func (ps *pools) newPool(e *endpoint) *pool {
 	} else if ps.guarded || e.isLoopbackOnly {
 		d.tcp.Control = permitLoopback // checks the addresses of host names
 	}
-	p := &pool{owner: ps, dialer: d}
+	return d
+}
+
+func (ps *pools) newPool(e *endpoint) *pool {
+	p := &pool{owner: ps, dialer: ps.newDialer(e)}
 	for l, width := range laneWidth {
 		if width > 0 {
 			p.busy[l] = make(chan struct{}, width)
@@ -100,12 +106,13 @@ func (ps *pools) all() []*pool {
 	return all
 }
 
-// removeDropped removes the pools of dropped endpoints. Their running requests continue.
-func (ps *pools) removeDropped() {
+// retire removes the pools of the matching endpoints. Their running requests continue.
+func (ps *pools) retire(match func(*endpoint) bool) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	for e, p := range ps.byEndpoint {
-		if e.rank() == rankDropped {
+		if match(e) {
+			p.isRetired.Store(true)
 			delete(ps.byEndpoint, e)
 			p.cancelUnwantedDials()
 			go p.closeIdle(0) // closing a TLS connection writes to it
@@ -130,9 +137,10 @@ func (ps *pools) hasExpired(c *connection) bool {
 
 // pool has the connections to one endpoint.
 type pool struct {
-	owner  *pools
-	dialer *dialer
-	busy   [laneCount]chan struct{} // a value for each connection in use; nil without a limit
+	owner     *pools
+	dialer    *dialer
+	isRetired atomic.Bool              // it keeps no idle connections
+	busy      [laneCount]chan struct{} // a value for each connection in use; nil without a limit
 
 	mu    sync.Mutex
 	idle  []*connection // the longest unused first
@@ -302,7 +310,7 @@ func (p *pool) keep(c *connection) {
 			return
 		}
 	}
-	if len(p.idle) == idleConnectionsMax || p.dialer.rank() == rankDropped {
+	if len(p.idle) == idleConnectionsMax || p.isRetired.Load() {
 		c.abort()
 		return
 	}

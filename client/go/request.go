@@ -37,6 +37,7 @@ type request struct {
 	isRaw        bool                // the body is a value, not JSON
 	key          string              // Idempotency-Key; empty unless this is a write
 	sequence     uint64              // Callsign-Sequence; 0 unless this is a guarded change
+	guardedIn    *era                // of the lock of a guarded change, which is sent in no later one
 	hold         time.Duration       // how long a replica may wait before it responds
 	accept       func(*attempt) bool // decodes a success; false if it is not one of callsign
 	// needsUpgrade marks a route that older clusters lack. If a replica says so, and no other one
@@ -136,10 +137,14 @@ func (t *transport) do(ctx context.Context, r *request) (attempt, error) {
 	ctx, cancel := t.limit(ctx, r.hold)
 	defer cancel()
 	c := &call{t: t, r: r, began: leaseClock(), results: make(chan *attempt, pendingMax)}
+	if !c.isPaced() {
+		t.surveyor.catchUp(ctx, c.began)
+	}
 	if err := t.enter(ctx, r.lane); err != nil {
 		return attempt{}, err
 	}
 	defer t.leave(r.lane)
+	beganIn := t.era()
 	c.chooseOrder()
 	first := c.stations[0].endpoint
 	cause := c.begin(ctx, cancel)
@@ -148,6 +153,10 @@ func (t *transport) do(ctx context.Context, r *request) (attempt, error) {
 	}
 	if c.decision != nil && c.decision.verdict != decided {
 		return *c.decision, c.decision.err
+	}
+	isRefusedWrite := c.decision != nil && c.decision.err != nil && r.key != ""
+	if isRefusedWrite && c.lost && beganIn.isOver.Load() { // the former cluster may have applied it
+		return attempt{uncertain: true}, &undecidedError{kind: ErrUnknown, detail: errMoved.Error(), failed: true}
 	}
 	if c.decision != nil {
 		c.preferDecider()

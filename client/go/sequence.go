@@ -54,8 +54,8 @@ func (s *sequence) end(number uint64, isSettled bool) {
 }
 
 // change sends a write. If it is guarded, it is sent again while a later one overtakes it.
-func (t *transport) change(ctx context.Context, r *request, isGuarded bool) error {
-	if !isGuarded {
+func (t *transport) change(ctx context.Context, r *request) error {
+	if r.guardedIn == nil {
 		_, err := t.do(ctx, r)
 		return err
 	}

@@ -66,6 +66,7 @@ type lease struct {
 	epoch       int           // rises whenever the names may have been removed
 	end         time.Duration // on leaseClock; 0 if the lease is lost
 	revision    uint64        // of the registry, in the last response
+	era         *era          // of the last response
 }
 
 // NewSession takes a lease. ctx limits only this call; the session runs until [Session.Close].
@@ -77,7 +78,7 @@ func (c *Client) NewSession(ctx context.Context, opts SessionOptions) (*Session,
 		tend: make(chan struct{}, 1),
 	}
 	s.health = c.t.newHealth(fmt.Sprint("the session of node ", s.id), opts.OnError)
-	s.locker.Store(c.newLocker(s.id, opts.TTL, s.health, &historyTracker{ttl: opts.TTL}))
+	s.locker.Store(c.newLocker(s.id, opts.TTL, s.health, c.t.newHistoryTracker(opts.TTL)))
 	takeLease := s.newIncarnation()
 	if err := takeLease(ctx); err != nil {
 		return nil, err
@@ -95,7 +96,8 @@ func (s *Session) Incarnation() uint64 { return s.currentLease().incarnation }
 
 // Left returns how long the lease lasts at least. It is 0 if the lease may have expired.
 func (s *Session) Left() time.Duration {
-	if left := s.currentLease().end - leaseClock(); left > 0 && s.ctx.Err() == nil {
+	l := s.currentLease()
+	if left := l.end - leaseClock(); left > 0 && s.ctx.Err() == nil && !l.era.isOver.Load() {
 		return left
 	}
 	return 0
@@ -173,7 +175,7 @@ func (s *Session) newIncarnation() func(context.Context) error {
 		a, err := s.c.t.do(ctx, r)
 		if err == nil {
 			first := newRenewal(sent, s.opts.TTL, node.TTLMillis, a)
-			s.setLease(lease{node.Incarnation, s.currentLease().epoch + 1, first.end(), first.revision})
+			s.setLease(lease{node.Incarnation, s.currentLease().epoch + 1, first.end(), first.revision, first.era})
 			s.locker.Load().begin(node.Incarnation, first)
 		}
 		return err
@@ -205,13 +207,14 @@ func (s *Session) keepLease(ctx context.Context) {
 
 func (s *Session) noteRenewal(r renewal) {
 	l := s.currentLease()
-	if r.revision >= l.revision+restoreRevisions {
+	if r.revision >= l.revision+restoreRevisions || r.era != l.era {
 		l.epoch++ // a restore keeps the lease, but removes names newer than the backup
 	}
 	if r.revision != 0 {
 		l.revision = r.revision
 	}
 	l.end = r.end()
+	l.era = r.era
 	s.setLease(l)
 }
 

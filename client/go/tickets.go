@@ -3,6 +3,7 @@ package callsign
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 )
 
@@ -198,6 +199,7 @@ func (ts *tickets) prove(t *ticket, proof renewal) {
 	}
 	if begins {
 		t.use, t.work.token = useWorking, t.token
+		t.work.era = ts.history.era.Load()
 		ts.working++
 		ts.endWait(t)
 	}
@@ -277,6 +279,16 @@ func (ts *tickets) loseUnlisted() {
 	}
 }
 
+// noticeMove cancels all work, and lets the waiters queue again. The heartbeat shows what the new
+// cluster knows of the lease.
+func (ts *tickets) noticeMove() {
+	for _, t := range ts.byID {
+		ts.interrupt(t, ErrNoProof, errTicketGone)
+	}
+	ts.cursor = 0
+	notify(ts.beatNow)
+}
+
 // stopUnproven cancels the work whose time is over, and returns the time until the next check.
 func (ts *tickets) stopUnproven(now time.Duration) time.Duration {
 	if now >= ts.nextStop {
@@ -331,11 +343,16 @@ func (ts *tickets) withUse(use ticketUse) (list []*ticket) {
 }
 
 // historyTracker notices that a cluster was restored or rebuilt. The cluster may then have forgotten
-// a holder that is cut off and still works, so no work begins for one TTL.
+// a holder that is cut off and still works, so no work begins for one TTL. The same holds after a move.
 type historyTracker struct {
 	ttl        time.Duration
-	revision   uint64        // of the registry, in the last response
-	quietUntil time.Duration // on leaseClock
+	revision   uint64               // of the registry, in the last response
+	quietUntil time.Duration        // on leaseClock
+	era        *atomic.Pointer[era] // of the client
+}
+
+func (t *transport) newHistoryTracker(ttl time.Duration) *historyTracker {
+	return &historyTracker{ttl: ttl, era: &t.members.era}
 }
 
 // note records the revision of a response, or nothing for 0. It reports whether the history has
@@ -355,7 +372,11 @@ func (h *historyTracker) note(revision uint64) bool {
 // permits reports whether work may begin with a token. After a leap, the next heartbeat starts the
 // quiet time.
 func (h *historyTracker) permits(token uint64, now time.Duration) bool {
-	return !h.isLeap(token) && now >= h.quietUntil
+	return !h.isLeap(token) && !h.isQuiet(now)
+}
+
+func (h *historyTracker) isQuiet(now time.Duration) bool {
+	return now < h.quietUntil || !h.era.Load().permitsWork(now, h.ttl)
 }
 
 func (h *historyTracker) isLeap(revision uint64) bool {

@@ -18,6 +18,7 @@ import (
 // transport has the endpoints of a cluster, the credentials and the connections.
 type transport struct {
 	members     *members
+	surveyor    *surveyor
 	first       atomic.Pointer[endpoint] // the one to begin with
 	hasDecided  atomic.Bool              // any request
 	home        *home
@@ -60,6 +61,7 @@ func newTransport(cfg Config) (*transport, error) {
 		given = append(given, newEndpoint(u))
 	}
 	t.members = newMembers(given, cfg, t.onRoster)
+	t.surveyor = newSurveyor(t)
 	t.home = newHome(given)
 	t.first.Store(given[0])
 	var err error
@@ -84,7 +86,7 @@ func (t *transport) onRoster(r *roster) {
 	if t.first.Load().hasLeft() {
 		t.first.Store(t.home.order()[0])
 	}
-	t.credentials.pools().removeDropped()
+	t.credentials.pools().retire(func(e *endpoint) bool { return e.rank() == rankDropped })
 	for _, e := range r.all {
 		e.book.prepare(context.Background())
 	}
@@ -194,16 +196,23 @@ func (t *transport) authorized(ctx context.Context, send func(access) attempt) a
 // send sends one HTTP request. It uses no proxy and follows no redirect, so the token reaches only
 // the given and the learned endpoints. It counts the copies that may have had an effect.
 func (t *transport) send(ctx context.Context, e *endpoint, r *request, with access) (_ *http.Response, copies int, _ error) {
-	cluster := t.members.requiredCluster(e)
-	message, err := r.message(e, cluster, with.token)
+	mustConfirm := e.rank() != rankGiven // read first: then the era has an identity
+	present := t.era()
+	if r.guardedIn != nil && r.guardedIn.isOver.Load() {
+		return nil, 0, errFormerLock
+	}
+	named := naming{cluster: present.identity(), isParameter: mustConfirm}
+	message, err := r.message(e, named, with.token)
 	if err != nil {
 		return nil, 0, err
 	}
 	resp, copies, err := with.pools.of(e).roundTrip(ctx, r, message)
-	if err == nil && cluster != "" && resp.Header.Get("Callsign-Cluster") != cluster {
-		resp.Body.(*responseBody).demoteSender()
-		resp.Body.Close()
-		err = fmt.Errorf("status %d, not from a member of this cluster", resp.StatusCode)
+	if err == nil {
+		err = t.checkOrigin(e, present, named, resp)
+	}
+	if err != nil && resp != nil {
+		resp.Body.(*responseBody).reject()
+		err = fmt.Errorf("status %d, %w", resp.StatusCode, err)
 		if resp.StatusCode/100 == 4 {
 			copies--
 		}
@@ -215,7 +224,11 @@ func (t *transport) send(ctx context.Context, e *endpoint, r *request, with acce
 		}
 		return nil, copies, err
 	}
-	t.members.learn(e, resp.Header.Get("Callsign-Members"))
+	resp.Body.(*responseBody).era = present
+	isFromReplica := resp.StatusCode/100 == 2 || resp.Header.Get("Callsign-Served-By") != ""
+	if isFromReplica && r.lane != laneProbe { // any cluster responds to a probe
+		t.surveyor.noteOwn()
+	}
 	return resp, copies, nil
 }
 

@@ -100,7 +100,8 @@ func (c *Client) changeValue(ctx context.Context, op Op, guard ...string) (uint6
 	if fields["if_absent"] != nil {
 		r.header["If-None-Match"] = "*"
 	}
-	if err := c.t.change(ctx, r, len(guard) > 0); err != nil {
+	r.guardedIn = op.guardedIn
+	if err := c.t.change(ctx, r); err != nil {
 		return 0, err
 	}
 	return v.Revision, nil
@@ -112,10 +113,14 @@ func (c *Client) changeValue(ctx context.Context, op Op, guard ...string) (uint6
 // they differ. A watch with [WatchOptions].WithValues reads any amount at one revision.
 func (c *Client) ListValues(ctx context.Context, prefix string, opts ...ReadOption) (values []Value, revision uint64, _ error) {
 	var at PageOptions
+	beganIn := c.t.era()
 	for {
 		page, err := c.ListValuesPage(ctx, prefix, at, opts...)
 		if err != nil {
 			return nil, 0, err
+		}
+		if beganIn.isOver.Load() { // the pages may be of two clusters
+			return c.ListValues(ctx, prefix, opts...)
 		}
 		for _, listed := range page.Values {
 			values = append(values, listed.Value)

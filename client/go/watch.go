@@ -117,6 +117,7 @@ type watcher struct {
 	resumable bool      // names is the state at revision
 	revision  uint64
 	mark      string
+	era       *era // of the revision, and of the running stream
 
 	listing      *holdings     // the entries before "synced"; nil outside a listing
 	listedValues values        // the values of that listing
@@ -153,7 +154,7 @@ func (e *wireEntry) holding() holding {
 }
 
 func (c *Client) newWatcher(query url.Values, handle func(NodeEvent)) *watcher {
-	return &watcher{t: c.t, query: query, handle: handle, names: newHoldings(), values: values{}}
+	return &watcher{t: c.t, query: query, handle: handle, names: newHoldings(), values: values{}, era: c.t.era()}
 }
 
 func (w *watcher) report(ctx context.Context, e Event) {

@@ -33,6 +33,8 @@ var (
 func (w *watcher) run(ctx context.Context) error {
 	var denial error // since a replica last accepted the token
 	denials := 0     // attempts since the first denial
+	leave := w.attend(ctx)
+	defer leave()
 	w.reasons = map[*endpoint]error{}
 	w.search = newSearch(w.t)
 	defer w.search.stop()
@@ -72,6 +74,14 @@ func (w *watcher) run(ctx context.Context) error {
 			w.search.postpone(a.endpoint)
 		}
 	}
+}
+
+// attend lets the client notice a move, both before the first stream and until leave is called.
+func (w *watcher) attend(ctx context.Context) (leave func()) {
+	ctx, cancel := w.t.limit(ctx, 0)
+	defer cancel()
+	w.t.surveyor.catchUp(ctx, leaseClock())
+	return w.t.surveyor.attend(func() {})
 }
 
 func (w *watcher) endpointCount() int { return len(w.t.roster().all) }
@@ -157,6 +167,9 @@ func (w *watcher) awaitHome(ctx context.Context, e *endpoint) bool {
 	r := &request{method: http.MethodGet, path: "/readyz", lane: laneProbe}
 	r.accept = func(a *attempt) bool { return a.status == http.StatusOK }
 	for sleep(ctx, between(returnMin, 3*returnMin)) {
+		if w.t.surveyor.hasForeign.Load() { // the home may be ready in another cluster
+			continue
+		}
 		home := w.t.home.endpoint()
 		if home != e && !w.t.home.isCongested() && w.t.doOnce(ctx, home, r) == nil {
 			return true
@@ -237,6 +250,11 @@ func (w *watcher) follow(ctx context.Context) attempt {
 		method: http.MethodGet, path: "/api/watch", query: w.query, lane: laneStream,
 		header: map[string]string{"Callsign-Ping": "1", "Callsign-Names-Only": "1"},
 	}
+	if w.era.isOver.Load() {
+		w.search.stop() // its attempts have a position of the former cluster
+		w.era = w.t.era()
+		w.resumable = false
+	}
 	w.partial, w.listing = nil, nil
 	if w.resumable {
 		r.header["Last-Event-ID"], r.header["Callsign-Mark"] = decimal(w.revision), w.mark
@@ -259,6 +277,8 @@ func (w *watcher) readStream(ctx context.Context, o *opening) error {
 	e, resp := o.endpoint, o.stream
 	silence := time.AfterFunc(idleMax, o.cancel)
 	defer silence.Stop()
+	stop := afterDone(w.era.replaced, o.cancel)
+	defer stop()
 	body := &timedReader{r: resp.Body, timer: silence, limit: idleMax}
 	if resp.Header.Get("Callsign-Ping") != "" {
 		body.limit = silenceMax
@@ -271,6 +291,9 @@ func (w *watcher) readStream(ctx context.Context, o *opening) error {
 	err := w.readEvents(ctx, e, body)
 	wasSilent := o.ctx.Err() != nil && ctx.Err() == nil
 	homing.stop()
+	if w.era.isOver.Load() {
+		return errMoved
+	}
 	if !isHomeBack && ctx.Err() == nil {
 		resp.Body.(*responseBody).demoteSender()
 	}
@@ -316,9 +339,7 @@ func (w *watcher) readEvents(ctx context.Context, from *endpoint, body io.Reader
 		case field == "id":
 			id = value
 		case lines.Text() == "":
-			if kind == "members" {
-				w.t.members.learn(from, data)
-			} else if err := w.onEvent(ctx, kind, data, id); err != nil {
+			if err := w.dispatch(ctx, from, kind, data, id); err != nil {
 				return err
 			}
 			kind, data, id = "", "", ""
@@ -328,6 +349,22 @@ func (w *watcher) readEvents(ctx context.Context, from *endpoint, body io.Reader
 		return fmt.Errorf("the stream is silent or broken: %w", err)
 	}
 	return errDismissed
+}
+
+// dispatch processes an event or a ping, if it comes from the own cluster.
+func (w *watcher) dispatch(ctx context.Context, from *endpoint, kind, data, id string) error {
+	if w.era.isOver.Load() {
+		return errMoved
+	}
+	if kind != "members" {
+		w.t.surveyor.noteOwn()
+		return w.onEvent(ctx, kind, data, id)
+	}
+	err := w.t.learn(from, data)
+	if err != nil {
+		w.resumable = false // the earlier events were of that cluster too
+	}
+	return err
 }
 
 // timedReader runs a timer during each read, so that a slow handler does not count as silence.
