@@ -151,7 +151,7 @@ void config_help(FILE *out)
         "init and join prepare a replica of a secure cluster: see callsignd init --help.\n"
         "token new creates a token; inspect shows the content of a data directory and\n"
         "its faults; recover makes a replica continue alone if the majority is lost.\n"
-        "With --separate, it makes a cluster with its own identity from a copy of a disk.\n"
+        "With --separate, it gives a copy of a disk an identity of its own.\n"
         "pod runs one of a numbered set of replicas; pod-secret makes their credentials.\n\n",
         out);
     for (int i = 0; i < CONFIG_OPTIONS_N; i++) {
