@@ -22,7 +22,8 @@ use tokio::{
 use crate::{
     callsign::{Answer, Request, PATIENCE},
     hosts::Resolver,
-    members::{is_loopback, Endpoint, Members},
+    members::{is_loopback, Endpoint, Members, OtherCluster},
+    moves::Era,
     route::Route,
     schedule::{Attempt, Schedule, PAUSE_MIN},
 };
@@ -102,8 +103,17 @@ where
 
 pub(crate) struct Attempts {
     pub members: Arc<Members>,
+    /// For all attempts but the first, because the kept connections may all lead to one replica.
+    pub fresh: Arc<FreshClient>,
     state: Mutex<State>,
     pub late_min: Duration,
+}
+
+/// A client that keeps no connections.
+pub(crate) struct FreshClient {
+    members: Arc<Members>,
+    /// With the CA certificates that it was made with.
+    current: Mutex<(Client, Option<Vec<u8>>)>,
 }
 
 struct State {
@@ -113,10 +123,8 @@ struct State {
     kept_address: Option<SocketAddr>,
     /// How long `kept` keeps a connection without use.
     idle: Duration,
-    /// For all attempts but the first. It keeps no connections, which may all lead to one replica.
-    fresh: Client,
-    /// The CA certificates that `fresh` was made with.
-    trusted: Option<Vec<u8>>,
+    /// In which the connections of `kept` were made.
+    era: Era,
     replaced: Instant,
     round_trip: Duration,
     has_warned: bool,
@@ -145,19 +153,38 @@ fn read_trusted() -> Option<Vec<u8>> {
     fs::read(env::var_os("SSL_CERT_FILE")?).ok()
 }
 
+impl FreshClient {
+    fn new(members: Arc<Members>) -> Self {
+        let trusted = read_trusted();
+        let current = Mutex::new((new_client(&members, None), trusted));
+        Self { members, current }
+    }
+
+    /// It trusts the CAs that are in the file now.
+    pub fn get(&self) -> Client {
+        let in_file = read_trusted();
+        let (client, trusted) = &mut *self.current.lock().unwrap();
+        if in_file.is_some() && in_file != *trusted {
+            *client = new_client(&self.members, None);
+            *trusted = in_file;
+        }
+        client.clone()
+    }
+}
+
 impl Attempts {
     pub fn new(members: Arc<Members>) -> Self {
+        let fresh = Arc::new(FreshClient::new(members.clone()));
         let state = State {
-            trusted: read_trusted(),
             kept: new_client(&members, Some(IDLE)),
             kept_address: None,
             idle: IDLE,
-            fresh: new_client(&members, None),
+            era: members.moves.era(),
             replaced: Instant::now(),
             round_trip: Duration::ZERO,
             has_warned: false,
         };
-        Self { members, state: Mutex::new(state), late_min: LATE_MIN }
+        Self { members, fresh, state: Mutex::new(state), late_min: LATE_MIN }
     }
 
     /// Keeps unused connections for at least this time.
@@ -170,7 +197,8 @@ impl Attempts {
         }
     }
 
-    /// The first decision within `patience`.
+    /// The first decision within `patience`. After a move, the request begins again in the new
+    /// cluster, unless the caller drops it.
     pub async fn decide<T, F>(
         &self,
         request: &Request<'_>,
@@ -183,8 +211,8 @@ impl Attempts {
     {
         let deadline = Instant::now() + patience;
         let overdue = Instant::now() + request.wait + PATIENCE;
-        let first = self.members.first(request.return_after);
-        let mut schedule = self.schedule(first.clone(), request.wait);
+        let mut era = self.members.moves.era();
+        let (mut first, mut schedule) = self.schedule(request, era);
         let mut running = JoinSet::new();
         let mut denials = 0;
         let mut error = anyhow!("no time is left");
@@ -202,6 +230,15 @@ impl Attempts {
                 return Err(error);
             }
             let (attempt, answer) = tokio::select! {
+                biased;
+                () = self.members.moves.end_of(era) => {
+                    era = self.members.moves.era();
+                    (first, schedule) = self.schedule(request, era);
+                    running = JoinSet::new();
+                    denials = 0;
+                    error = anyhow!("this node has moved to another cluster");
+                    continue;
+                }
                 Some(ended) = running.join_next() => ended?,
                 () = sleep_until(next), if may_begin => continue,
                 () = new_members, if schedule.is_wide() => continue,
@@ -212,10 +249,6 @@ impl Attempts {
                     self.note_endpoint(request, &first, &attempt.endpoint);
                     return Ok(answer);
                 }
-                // Another cluster may have that address now, and does not know the token.
-                Ok(Ok(Outcome::Denied(_))) if self.members.is_former(&attempt.endpoint) => {
-                    error = anyhow!("a former member refuses the token");
-                }
                 Ok(Ok(Outcome::Denied(answer))) if denials + 1 == DENIALS_MAX => return Ok(answer),
                 Ok(Ok(Outcome::Denied(_))) => {
                     denials += 1;
@@ -225,6 +258,8 @@ impl Attempts {
                     error = why;
                     schedule.hold_back(pause);
                 }
+                // That says more than the silence of the other endpoints.
+                Ok(Err(_)) | Err(_) if error.is::<OtherCluster>() => {}
                 Ok(Err(why)) => error = why,
                 Err(_) => error = anyhow!("no answer in time"),
             }
@@ -236,23 +271,12 @@ impl Attempts {
     }
 
     fn route(&self, attempt: &Attempt) -> Route {
-        let client = if attempt.is_first { self.kept() } else { self.fresh() };
-        let cluster = self.members.required_cluster(&attempt.endpoint);
-        Route { client, endpoint: attempt.endpoint.clone(), cluster, members: self.members.clone() }
+        let client = if attempt.is_first { self.kept() } else { self.fresh.get() };
+        Route::new(client, attempt.endpoint.clone(), self.members.clone())
     }
 
     fn kept(&self) -> Client {
         self.state.lock().unwrap().kept.clone()
-    }
-
-    /// The client of a later attempt, which trusts the CAs that are in the file now.
-    fn fresh(&self) -> Client {
-        let trusted = read_trusted();
-        let mut state = self.state.lock().unwrap();
-        if trusted.is_some() && trusted != state.trusted {
-            (state.fresh, state.trusted) = (new_client(&self.members, None), trusted);
-        }
-        state.fresh.clone()
     }
 
     /// Once for all requests, until one of them is decided.
@@ -264,13 +288,20 @@ impl Attempts {
         }
     }
 
-    /// For a request that a replica may hold for `wait`.
-    fn schedule(&self, first: Arc<Endpoint>, wait: Duration) -> Schedule {
+    /// Also returns the endpoint at which the request begins.
+    fn schedule(&self, request: &Request<'_>, era: Era) -> (Arc<Endpoint>, Schedule) {
+        let first = self.members.first(request.return_after);
+        let wait = request.wait;
         let mut state = self.state.lock().unwrap();
+        if state.era != era {
+            state.era = era;
+            state.kept = new_client(&self.members, Some(state.idle));
+            state.kept_address = None;
+        }
         state.kept_address = state.kept_address.or_else(|| self.members.given.host.first());
         let held = if wait.is_zero() { wait } else { wait + WAIT_SLACK };
         let late = self.late_min.max(state.round_trip * LATE_ROUND_TRIPS);
-        Schedule::new(first, state.kept_address, held, late)
+        (first.clone(), Schedule::new(first, state.kept_address, held, late))
     }
 
     /// Later requests begin at the endpoint that has decided this one.

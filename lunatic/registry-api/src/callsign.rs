@@ -8,21 +8,23 @@
 use std::{
     fmt,
     future::Future,
-    sync::Arc,
+    sync::{Arc, OnceLock},
     time::{Duration, Instant},
 };
 
 use anyhow::{anyhow, bail, Context, Result};
 use reqwest::{header::CONTENT_TYPE, Method, RequestBuilder, Response, StatusCode, Url};
 use serde_json::{json, Value};
-use tokio::{sync::Semaphore, time::sleep};
+use tokio::{sync::Semaphore, task::JoinSet, time::sleep};
 
 use crate::{
     attempts::{detached, Attempts, Outcome},
     members::Members,
     mirror::{Mirrors, Position},
+    moves::{Era, Moves},
     route::Route,
     schedule::connections_max,
+    surveyor::Surveyor,
 };
 
 /// For all attempts together: several elections.
@@ -61,6 +63,7 @@ pub struct Claim {
     env: u64,
     name: String,
     node: u64,
+    era: Era,
 }
 
 /// The error of a registration for a node whose lease has ended.
@@ -81,14 +84,21 @@ pub enum Claimed {
 
 pub struct Callsign {
     pub(crate) attempts: Attempts,
-    token: String,
-    node_name: String,
+    credentials: Credentials,
+    /// Siblings share the task, which ends with the last of them.
+    surveyor: Arc<OnceLock<JoinSet<()>>>,
     /// For what guests ask.
     pub(crate) patience: Duration,
     /// The lease that the node has asked for.
     pub(crate) ttl_max: Duration,
     guest_connections: Semaphore,
     pub(crate) mirrors: Mirrors,
+}
+
+#[derive(Clone)]
+pub(crate) struct Credentials {
+    token: String,
+    node_name: String,
 }
 
 pub(crate) struct Answer {
@@ -119,19 +129,21 @@ impl Callsign {
     /// `None`: as for `api`.
     pub fn new(api_base: &str, token: &str, node_name: &str) -> Option<Self> {
         let api = Self::api(api_base).filter(Url::has_host)?;
-        Some(Self::with_members(Arc::new(Members::new(api)), token, node_name))
+        let credentials = Credentials { token: token.into(), node_name: node_name.into() };
+        Some(Self::with_members(Arc::new(Members::new(api)), credentials))
     }
 
     /// A client with its own connections and the default settings. Both share what they learn.
     pub fn sibling(&self) -> Self {
-        Self::with_members(self.attempts.members.clone(), &self.token, &self.node_name)
+        let sibling = Self::with_members(self.attempts.members.clone(), self.credentials.clone());
+        Self { surveyor: self.surveyor.clone(), ..sibling }
     }
 
-    fn with_members(members: Arc<Members>, token: &str, node_name: &str) -> Self {
+    fn with_members(members: Arc<Members>, credentials: Credentials) -> Self {
         Self {
             attempts: Attempts::new(members),
-            token: token.into(),
-            node_name: node_name.into(),
+            credentials,
+            surveyor: Arc::default(),
             patience: PATIENCE,
             ttl_max: FOREVER,
             guest_connections: Semaphore::new(CALLS_MAX * CALL_CONNECTIONS),
@@ -177,7 +189,8 @@ impl Callsign {
         process: Holder,
     ) -> Result<Option<u64>> {
         let request = Request::put(env, name, process).only("if_revision", revision.into());
-        let answer = self.ask_for_guest(&request).await?;
+        let answer = self.moves().during(self.era(), self.ask_for_guest(&request)).await;
+        let answer = answer.context("the outcome is unknown after a move to another cluster")??;
         if answer.status != StatusCode::PRECONDITION_FAILED {
             return answer.success()?.number("revision").map(Some);
         }
@@ -237,8 +250,13 @@ impl Callsign {
     pub async fn wait_for_end(&self, env: u64, name: &str, process: Holder) -> Result<()> {
         let mut query = about(env, name);
         let mut wait = Duration::ZERO;
+        let mut era = self.era();
         loop {
-            let answer = self.look_up(query.clone(), wait).await?;
+            let answer = self.moves().during(era, self.look_up(query.clone(), wait)).await;
+            let Some(answer) = answer.transpose()? else {
+                (query, wait, era) = (about(env, name), Duration::ZERO, self.era());
+                continue;
+            };
             if answer.status == StatusCode::NOT_MODIFIED {
                 continue;
             }
@@ -307,7 +325,8 @@ impl Callsign {
                 return holder(&answer.body).map(Claimed::Registered);
             }
             let id = answer.body["claim_id"].as_str().context("the answer has no claim_id")?;
-            return Ok(Claimed::Granted(Claim { id: id.into(), env, name: name.into(), node }));
+            let claim = Claim { id: id.into(), env, name: name.into(), node, era: self.era() };
+            return Ok(Claimed::Granted(claim));
         }
     }
 
@@ -320,8 +339,7 @@ impl Callsign {
             ..Request::new(Method::POST, &path, vec![])
         };
         // Not behind the requests of guests, which may all wait for this claim.
-        let answer = self.ask(&request, self.patience).await?;
-        if !answer.is(StatusCode::NOT_FOUND, "claim_not_found") {
+        if let Some(answer) = self.ask_about_claim(claim, &request, self.patience).await? {
             return answer.success()?.number("revision").map(Some);
         }
         // After a long outage, the key of an attempt that took effect is forgotten.
@@ -333,11 +351,42 @@ impl Callsign {
     /// Gives the right to spawn back, so that the next client need not wait for its end.
     pub async fn abort(&self, claim: &Claim) -> Result<()> {
         let path = format!("claims/{}/abort", claim.id);
-        let answer = self.ask(&Request::new(Method::POST, &path, vec![]), PATIENCE).await?;
-        if !answer.is(StatusCode::NOT_FOUND, "claim_not_found") {
+        let request = Request::new(Method::POST, &path, vec![]);
+        if let Some(answer) = self.ask_about_claim(claim, &request, PATIENCE).await? {
             answer.success()?;
         }
         Ok(())
+    }
+
+    /// `None`: the claim has ended, or is from a former cluster.
+    async fn ask_about_claim(
+        &self,
+        claim: &Claim,
+        request: &Request<'_>,
+        patience: Duration,
+    ) -> Result<Option<Answer>> {
+        let answer = self.moves().during(claim.era, self.ask(request, patience)).await;
+        Ok(answer.transpose()?.filter(|found| !found.is(StatusCode::NOT_FOUND, "claim_not_found")))
+    }
+
+    pub(crate) fn moves(&self) -> &Moves {
+        &self.attempts.members.moves
+    }
+
+    pub(crate) fn era(&self) -> Era {
+        self.moves().era()
+    }
+
+    /// Call it before each request: a client may be made outside of a runtime.
+    pub(crate) fn start_surveyor(&self) {
+        self.surveyor.get_or_init(|| {
+            let surveyor = Surveyor {
+                members: self.attempts.members.clone(),
+                client: self.attempts.fresh.clone(),
+                credentials: self.credentials.clone(),
+            };
+            JoinSet::from_iter([surveyor.run()])
+        });
     }
 
     pub(crate) async fn ask_for_guest(&self, request: &Request<'_>) -> Result<Answer> {
@@ -414,6 +463,7 @@ impl Callsign {
         T: Send + 'static,
         F: Future<Output = Result<Outcome<T>>> + Send + 'static,
     {
+        self.start_surveyor();
         self.attempts.decide(request, patience, attempt).await.with_context(|| {
             let api = &self.attempts.members.given.api;
             format!("callsign does not answer at {api}, so the state of the name is unknown")
@@ -421,15 +471,18 @@ impl Callsign {
     }
 
     pub(crate) fn request(&self, route: &Route, request: &Request<'_>) -> RequestBuilder {
-        let builder = route
-            .request(request.method.clone(), request.path)
-            .query(&request.query)
-            .bearer_auth(&self.token)
-            .header("x-lunatic-node-name", &self.node_name);
+        let builder = route.request(request.method.clone(), request.path).query(&request.query);
+        let builder = self.credentials.add_to(builder);
         match &request.body {
             Some(body) => builder.header(CONTENT_TYPE, "application/json").body(body.to_string()),
             None => builder,
         }
+    }
+}
+
+impl Credentials {
+    pub fn add_to(&self, request: RequestBuilder) -> RequestBuilder {
+        request.bearer_auth(&self.token).header("x-lunatic-node-name", &self.node_name)
     }
 }
 

@@ -10,6 +10,7 @@ use crate::{
     attempts::Outcome,
     callsign::{Callsign, Request, PATIENCE},
     members::{Endpoint, Members},
+    moves::Era,
     route::Route,
 };
 
@@ -20,6 +21,7 @@ const SILENCE: Duration = Duration::from_secs(3);
 /// The same for replicas before 0.3.0, which send something every 5 s.
 const SILENCE_WITHOUT_PINGS: Duration = Duration::from_secs(15);
 const PING: &str = "Callsign-Ping";
+const MOVED: &str = "this node has moved to another cluster";
 
 pub struct Events {
     response: Response,
@@ -29,6 +31,15 @@ pub struct Events {
     /// Received text. What is before `read` was returned.
     text: Vec<u8>,
     read: usize,
+    era: Era,
+    last_id: Option<u64>,
+}
+
+/// Where a later stream continues. In another cluster, it begins with the whole state instead.
+#[derive(Clone, Copy)]
+pub struct Bookmark {
+    id: u64,
+    era: Era,
 }
 
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -36,31 +47,48 @@ pub struct Event {
     pub kind: String,
     /// JSON
     pub data: String,
-    /// Where a later stream can continue. Of several changes with one revision, the last one has it.
+    /// The revision. Of several changes with one revision, the last one has it.
     pub id: Option<u64>,
 }
 
 impl Callsign {
     /// When the lease of the node ends, and when it has one again. Without `after`, it begins with
     /// `synced`: what happened before is not known.
-    pub async fn lease_events(&self, node: u64, after: Option<u64>) -> Result<Events> {
+    pub async fn lease_events(&self, node: u64, after: Option<Bookmark>) -> Result<Events> {
         self.holder_events(ENV_WITHOUT_NAMES, node, after).await
     }
 
     /// As `name_events`, for the names that this node holds, gets or loses.
-    pub async fn holder_events(&self, env: u64, node: u64, after: Option<u64>) -> Result<Events> {
+    pub async fn holder_events(
+        &self,
+        env: u64,
+        node: u64,
+        after: Option<Bookmark>,
+    ) -> Result<Events> {
         let only = ("node_id", node.to_string());
-        self.events(env, Some(only), after.map(|id| id.to_string())).await
+        self.resume(env, Some(only), after).await
     }
 
     /// As `lease_events`, for all nodes.
-    pub async fn node_events(&self, after: Option<u64>) -> Result<Events> {
-        self.events(ENV_WITHOUT_NAMES, None, after.map(|id| id.to_string())).await
+    pub async fn node_events(&self, after: Option<Bookmark>) -> Result<Events> {
+        self.resume(ENV_WITHOUT_NAMES, None, after).await
     }
 
     /// Without `after`, it begins with all names, as a linearizable read has them, and `synced`.
     pub(crate) async fn name_events(&self, env: u64, after: Option<String>) -> Result<Events> {
-        self.events(env, None, after).await
+        self.events(env, None, after, self.era()).await
+    }
+
+    async fn resume(
+        &self,
+        env: u64,
+        only: Option<(&'static str, String)>,
+        after: Option<Bookmark>,
+    ) -> Result<Events> {
+        let era = self.era();
+        let last_id = after.filter(|after| after.era == era).map(|after| after.id);
+        let events = self.events(env, only, last_id.map(|id| id.to_string()), era).await?;
+        Ok(Events { last_id, ..events })
     }
 
     async fn events(
@@ -68,6 +96,7 @@ impl Callsign {
         env: u64,
         only: Option<(&'static str, String)>,
         after: Option<String>,
+        era: Era,
     ) -> Result<Events> {
         let mut query = vec![("env_id", env.to_string())];
         query.extend(only);
@@ -80,16 +109,31 @@ impl Callsign {
                 Outcome::of(response, |response| ready(Ok((response, route.endpoint)))).await
             }
         };
-        let (response, endpoint) = self.decide(&request, PATIENCE, attempt).await?;
+        let decision = self.moves().during(era, self.decide(&request, PATIENCE, attempt)).await;
+        let (response, endpoint) = decision.context(MOVED)??;
         ensure!(response.status().is_success(), "the stream is refused: {}", response.status());
         let has_pings = response.headers().contains_key(PING);
         let silence = if has_pings { SILENCE } else { SILENCE_WITHOUT_PINGS };
         let members = self.attempts.members.clone();
-        Ok(Events { response, endpoint, members, silence, text: Vec::new(), read: 0 })
+        Ok(Events {
+            response,
+            endpoint,
+            members,
+            silence,
+            text: Vec::new(),
+            read: 0,
+            era,
+            last_id: None,
+        })
     }
 }
 
 impl Events {
+    /// After the events that were returned.
+    pub fn bookmark(&self) -> Option<Bookmark> {
+        self.last_id.map(|id| Bookmark { id, era: self.era })
+    }
+
     /// An error: the stream has ended.
     pub async fn next(&mut self) -> Result<Event> {
         let mut event = Event::default();
@@ -104,9 +148,11 @@ impl Events {
             } else if line.is_empty() && event.kind == "unavailable" {
                 bail!("the replica has ended the stream: {}", event.data);
             } else if line.is_empty() && event.kind == "members" {
-                self.members.learn(&self.endpoint, event.data.as_bytes());
+                self.members.learn(&self.endpoint, event.data.as_bytes())?;
                 event = Event::default();
             } else if line.is_empty() && event != Event::default() {
+                ensure!(self.members.moves.era() == self.era, MOVED);
+                self.last_id = event.id.or(self.last_id);
                 return Ok(event);
             }
         }
@@ -122,8 +168,9 @@ impl Events {
             }
             self.text.drain(..self.read);
             self.read = 0;
-            let chunk =
-                timeout(self.silence, self.response.chunk()).await.context("no events")??;
+            let chunk = timeout(self.silence, self.response.chunk());
+            let chunk = self.members.moves.during(self.era, chunk).await.context(MOVED)?;
+            let chunk = chunk.context("no events")??;
             self.text.extend(chunk.context("the replica has ended the stream")?);
         }
     }

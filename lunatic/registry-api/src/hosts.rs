@@ -3,6 +3,7 @@
 
 use std::{
     collections::BTreeMap,
+    future::Future,
     io,
     net::{SocketAddr, ToSocketAddrs},
     sync::{Arc, Mutex},
@@ -14,6 +15,10 @@ use reqwest::dns::{Addrs, Resolve, Resolving};
 use tokio::sync::watch;
 
 static HOSTS: Mutex<BTreeMap<String, Arc<Host>>> = Mutex::new(BTreeMap::new());
+
+tokio::task_local! {
+    static ONLY_ADDRESS: SocketAddr;
+}
 
 pub(crate) struct Resolver;
 
@@ -29,10 +34,19 @@ struct State {
     failure: String,
 }
 
+/// Lets the new connection of a request go to this address of its host. reqwest can do that only
+/// with a client for each address, which would load the certificates again.
+pub(crate) async fn with_address<T>(address: SocketAddr, request: impl Future<Output = T>) -> T {
+    ONLY_ADDRESS.scope(address, request).await
+}
+
 impl Resolve for Resolver {
     fn resolve(&self, name: Name) -> Resolving {
         let host = Host::named(name.as_str());
         Box::pin(async move {
+            if let Ok(only) = ONLY_ADDRESS.try_with(|address| [*address]) {
+                return Ok(Box::new(only.into_iter()) as Addrs);
+            }
             host.refresh();
             let addresses: Addrs = Box::new(host.addresses().await?.into_iter());
             Ok(addresses)
@@ -63,6 +77,12 @@ impl Host {
 
     pub fn try_last(&self, address: SocketAddr) {
         self.state.send_modify(|state| state.addresses.sort_by_key(|other| *other == address));
+    }
+
+    /// Refreshes the addresses, and waits for the name server.
+    pub async fn look_up(self: &Arc<Self>) {
+        self.refresh();
+        let _ = self.state.subscribe().wait_for(|state| !state.is_looking_up).await;
     }
 
     async fn addresses(&self) -> io::Result<Vec<SocketAddr>> {

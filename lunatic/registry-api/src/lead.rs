@@ -113,6 +113,14 @@ impl Locks {
     /// Does the work of all candidates. `Callsign::keep_lease` must run too. Never returns.
     pub async fn serve(&self, callsign: &Callsign, tenure: &Tenure) {
         tenure.begun().await;
+        loop {
+            callsign.moves().during(callsign.era(), self.serve_in_cluster(callsign, tenure)).await;
+            self.tickets().on_move();
+            *self.cursor.lock().await = None;
+        }
+    }
+
+    async fn serve_in_cluster(&self, callsign: &Callsign, tenure: &Tenure) {
         // Requests that wait must not delay a proof, and neither must delay a deadline. The proof
         // is first, so that the first acquire finds a heartbeat.
         tokio::join!(
@@ -160,6 +168,9 @@ impl Locks {
         beats.mark_changed();
         while beats.changed().await.is_ok() {
             let Some(beat) = *beats.borrow_and_update() else { continue };
+            if beat.era != callsign.era() {
+                continue;
+            }
             if self.tickets().on_beat(beat) {
                 self.changed.notify_one(); // a new lease needs a poll
                 continue;

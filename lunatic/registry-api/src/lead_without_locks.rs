@@ -24,6 +24,7 @@ use crate::{
     bid::{Bid, Candidate},
     callsign::{about, holder, number, Answer, Callsign, Holder, Request, NAME_WAIT, PATIENCE},
     lease::{is_lease_over, is_node_gone, now, Lease},
+    moves::Era,
     tickets::Loss,
 };
 
@@ -41,6 +42,7 @@ pub struct Leadership {
     /// The fencing token: the revision of the registration. Later leaders have higher ones.
     pub token: u64,
     lease: Lease,
+    era: Era,
 }
 
 impl Callsign {
@@ -78,13 +80,15 @@ impl Callsign {
     ) -> Result<Option<Leadership>> {
         let mut taken = None;
         let mut rivals = Vec::new();
+        let mut era = self.era();
         while is_running() {
-            if let Some(revision) = taken {
+            if let Some(revision) = taken.filter(|_| era == self.era()) {
                 if self.is_unchanged(candidate, revision).await {
                     continue;
                 }
             }
             taken = None;
+            era = self.era();
             let Some(beat) =
                 known(candidate, self.beat(candidate.process.node, ATTEMPT, None).await)
             else {
@@ -94,7 +98,11 @@ impl Callsign {
                 sleep(PAUSE_MAX).await; // the node takes a new one when it polls
                 continue;
             }
-            beat.success()?;
+            let ttl = Lease::new(now(), &beat.success()?, self.ttl_max)?.ttl;
+            if now() < era.doubt_until(ttl) {
+                sleep(PAUSE_MAX).await;
+                continue;
+            }
             // One request until it is decided: one that was given up could still take effect after
             // `resign`.
             let bid = self.bid(candidate, WITHDRAW_PATIENCE).await;
@@ -107,8 +115,8 @@ impl Callsign {
                         }
                         sleep(TICK).await;
                     }
-                    if let Some(lease) = self.begin(candidate, token).await? {
-                        return Ok(Some(Leadership { token, lease }));
+                    if let Some(lease) = self.begin(candidate, token, era).await? {
+                        return Ok(Some(Leadership { token, lease, era }));
                     }
                 }
                 Bid::Taken(rival, revision) => {
@@ -134,7 +142,19 @@ impl Callsign {
         leadership: Leadership,
         is_running: impl Fn() -> bool,
     ) -> Option<Loss> {
-        let Leadership { token, mut lease } = leadership;
+        let era = leadership.era;
+        let held =
+            self.moves().during(era, self.hold_in_cluster(candidate, leadership, is_running));
+        held.await.unwrap_or(Some(Loss::NoProof))
+    }
+
+    async fn hold_in_cluster(
+        &self,
+        candidate: &Candidate,
+        leadership: Leadership,
+        is_running: impl Fn() -> bool,
+    ) -> Option<Loss> {
+        let Leadership { token, mut lease, .. } = leadership;
         while is_running() && now() < lease.stop {
             sleep(TICK.min(lease.stop.saturating_sub(now()))).await;
             if now() < lease.renew {
@@ -176,13 +196,13 @@ impl Callsign {
 
     /// Makes the entry of a leader, and only then confirms its name: a candidate that has won the
     /// name since, and found no entry, is the only one that begins. `None`: it does not lead.
-    async fn begin(&self, candidate: &Candidate, token: u64) -> Result<Option<Lease>> {
+    async fn begin(&self, candidate: &Candidate, token: u64, era: Era) -> Result<Option<Lease>> {
         let process = candidate.process;
         let name = leader_prefix(candidate.env, process) + &token.to_string();
         let entry = Candidate { env: ENV_OF_LEADERS, name, process };
         if let Bid::Won(_) = Bid::new(self.bid(&entry, WITHDRAW_PATIENCE).await?, process)? {
             let lease = self.prolong(candidate, token).await.ok().and_then(Result::ok);
-            if lease.as_ref().is_some_and(|lease| now() < lease.begin) {
+            if era == self.era() && lease.as_ref().is_some_and(|lease| now() < lease.begin) {
                 return Ok(lease);
             }
         }

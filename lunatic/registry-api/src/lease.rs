@@ -16,6 +16,7 @@ use tokio::{
 use crate::{
     attempts::{ATTEMPT, PAUSE_MAX},
     callsign::{Answer, Callsign, Request, NAME_WAIT},
+    moves::Era,
 };
 
 /// Between heartbeats that were not confirmed.
@@ -57,6 +58,7 @@ pub(crate) struct Beat {
     pub tickets: Summary,
     /// Until then, leaders may work that the cluster does not know.
     pub doubt_until: Duration,
+    pub era: Era,
     revision: u64,
 }
 
@@ -76,7 +78,8 @@ pub struct Tenure {
     pub(crate) last_beat: watch::Sender<Option<Beat>>,
     /// When the last heartbeat was sent that has found no lease.
     last_end: watch::Sender<Duration>,
-    /// The last heartbeat that was answered has found the token of the node revoked.
+    /// The last heartbeat that was answered has found the token of the node revoked, or the node is
+    /// stranded.
     is_revoked: watch::Sender<bool>,
     /// When the wait of the last poll is over.
     poll_end: Mutex<Duration>,
@@ -136,15 +139,15 @@ impl Summary {
 }
 
 impl Beat {
-    fn new(lease: Lease, answer: &Answer, last: Option<Beat>) -> Self {
+    fn new(lease: Lease, answer: &Answer, last: Option<Beat>, era: Era) -> Self {
         let tickets = Summary::of(&answer.body["locks"]);
         let revision = answer.position.revision;
-        let mut doubt_until = Duration::ZERO;
+        let mut doubt_until = era.doubt_until(lease.ttl);
         if let Some(last) = last {
             let continues = is_same_history(last.revision, revision);
             doubt_until = if continues { last.doubt_until } else { now() + lease.ttl };
         }
-        Self { lease, tickets, doubt_until, revision }
+        Self { lease, tickets, doubt_until, era, revision }
     }
 
     /// Whether a grant shows a restore after this heartbeat. The next one sets `doubt_until`.
@@ -229,12 +232,21 @@ impl Tenure {
 impl Callsign {
     /// Renews the lease of a lunatic node, and takes it again when it has ended. Never returns.
     pub async fn keep_lease(&self, node: u64, tenure: &Tenure) {
+        loop {
+            let era = self.era();
+            self.moves().during(era, self.send_heartbeats(node, tenure, era)).await;
+            tenure.last_beat.send_replace(None);
+            tenure.set_end(Duration::ZERO);
+        }
+    }
+
+    async fn send_heartbeats(&self, node: u64, tenure: &Tenure, era: Era) {
         let mut has_warned = false;
         loop {
             let sent = now();
             let last = *tenure.last_beat.borrow();
             let patience = last.map_or(ATTEMPT, |beat| beat.lease.patience());
-            let next = match self.renew(node, tenure, patience).await {
+            let next = match self.renew(node, tenure, patience, era).await {
                 Ok(Some(beat)) => {
                     self.attempts.keep_connections(beat.lease.ttl / 4);
                     tenure.last_beat.send_replace(Some(beat));
@@ -255,6 +267,9 @@ impl Callsign {
                     now() + RETRY
                 }
                 Err(error) => {
+                    if self.attempts.members.is_stranded() {
+                        tenure.is_revoked.send_replace(true);
+                    }
                     if !has_warned {
                         has_warned = true;
                         log::warn!("the lease of this node cannot be renewed: {error:#}");
@@ -277,7 +292,13 @@ impl Callsign {
     }
 
     /// `None`: the lease has ended.
-    async fn renew(&self, node: u64, tenure: &Tenure, patience: Duration) -> Result<Option<Beat>> {
+    async fn renew(
+        &self,
+        node: u64,
+        tenure: &Tenure,
+        patience: Duration,
+        era: Era,
+    ) -> Result<Option<Beat>> {
         let sent = now();
         // Only a heartbeat shows that the given endpoint works: others need no cluster, or wait.
         let return_after = tenure.lease().map(|lease| lease.ttl * TTLS_AWAY);
@@ -288,7 +309,7 @@ impl Callsign {
         }
         let beat = beat.success()?;
         let lease = Lease::new(sent, &beat, self.ttl_max)?;
-        Ok(Some(Beat::new(lease, &beat, *tenure.last_beat.borrow())))
+        Ok(Some(Beat::new(lease, &beat, *tenure.last_beat.borrow(), era)))
     }
 
     pub(crate) async fn beat(

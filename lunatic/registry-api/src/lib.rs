@@ -17,10 +17,13 @@ pub mod lease;
 mod member_list;
 mod members;
 mod mirror;
+mod moves;
 mod relay;
 mod route;
 mod schedule;
 pub mod scope;
+mod survey;
+mod surveyor;
 mod tickets;
 
 #[cfg(feature = "runtime")]

@@ -10,6 +10,7 @@ const CLUSTER_DIGITS_MAX: usize = 64;
 const ADDRESS_BYTES_MAX: usize = 260;
 
 /// Addresses are kept as the URL of their API, so that equal ones have one spelling.
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) struct MemberList {
     pub version: String,
     pub cluster: String,

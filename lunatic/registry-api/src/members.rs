@@ -2,7 +2,7 @@
 //! 32 to 36 in docs/internals/clients.md apply.
 
 use std::{
-    env,
+    env, fmt,
     net::{IpAddr, SocketAddr},
     sync::{Arc, Mutex},
     time::Duration,
@@ -17,6 +17,7 @@ use crate::{
     attempts::with_jitter,
     hosts::Host,
     member_list::{api_at, MemberList},
+    moves::Moves,
 };
 
 pub(crate) struct Endpoint {
@@ -30,13 +31,35 @@ pub(crate) struct Members {
     pub given: Arc<Endpoint>,
     /// Notified when the learned endpoints were replaced.
     pub changes: Notify,
+    /// Notified when a response of the given endpoint did not count, so that a survey is due.
+    pub suspicion: Notify,
+    pub moves: Moves,
     state: Mutex<State>,
 }
 
+/// The cluster in which the node works.
+#[derive(Clone)]
+pub(crate) struct Own {
+    /// The last one, even if it came through a proxy.
+    pub list: MemberList,
+    /// The addresses of the given name when it was last known to lead to this cluster. It is empty
+    /// for an IP address, and for a name that an HTTP proxy resolves.
+    pub resolved: Vec<SocketAddr>,
+}
+
+/// The error of an attempt at this API.
+#[derive(Debug)]
+pub(crate) struct OtherCluster(pub Url);
+
 struct State {
     is_fixed: bool,
-    /// The list that `learned` was made from.
-    list: Option<MemberList>,
+    /// `None`: no list has arrived.
+    own: Option<Own>,
+    /// Of the own cluster.
+    last_response: Instant,
+    is_stranded: bool,
+    /// Of the list that `learned` was made from.
+    version: Option<String>,
     /// In a random order, so that the nodes of a failed replica spread over the others.
     learned: Vec<Arc<Endpoint>>,
     role: Role,
@@ -82,15 +105,29 @@ impl Endpoint {
         self.cluster.is_none()
     }
 
-    /// Its own address, and those to which it has resolved, as a list would have them.
-    fn aliases(&self) -> Vec<Url> {
+    /// `path` is relative to the API.
+    pub fn url(&self, path: &str) -> Url {
+        let mut url = self.api.clone();
+        url.set_path(&format!("{}{path}", self.api.path()));
+        url
+    }
+
+    /// Its own address, and those to which it resolves or did so for the own cluster.
+    fn aliases(&self, own: Option<&Own>) -> Vec<Url> {
+        let mut resolved = self.host.known();
+        resolved.extend(own.iter().flat_map(|own| &own.resolved));
         let host = self.api.host_str().unwrap_or_default();
-        let port = self.api.port_or_known_default().unwrap_or_default();
-        let mut addresses = vec![format!("{host}:{port}")];
-        for resolved in self.host.known() {
-            addresses.push(SocketAddr::new(resolved.ip(), port).to_string());
-        }
-        addresses.iter().filter_map(|address| api_at(self.api.scheme(), address)).collect()
+        let named = api_at(self.api.scheme(), &format!("{host}:{}", self.port()));
+        resolved.into_iter().filter_map(|address| self.as_listed(address)).chain(named).collect()
+    }
+
+    /// An address of its host, as a list would have it.
+    fn as_listed(&self, address: SocketAddr) -> Option<Url> {
+        api_at(self.api.scheme(), &SocketAddr::new(address.ip(), self.port()).to_string())
+    }
+
+    fn port(&self) -> u16 {
+        self.api.port_or_known_default().unwrap_or_default()
     }
 }
 
@@ -100,9 +137,17 @@ impl PartialEq for Endpoint {
     }
 }
 
-impl State {
-    fn cluster(&self) -> Option<&String> {
-        self.list.as_ref().map(|list| &list.cluster)
+impl Own {
+    pub fn is_familiar(&self, given: &Endpoint, address: SocketAddr) -> bool {
+        let is_listed =
+            given.as_listed(address).is_some_and(|api| self.list.addresses.contains(&api));
+        is_listed || self.resolved.contains(&address)
+    }
+}
+
+impl fmt::Display for OtherCluster {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} leads to another cluster", self.0)
     }
 }
 
@@ -111,14 +156,23 @@ impl Members {
         let given = Endpoint::new(api, None);
         let state = State {
             is_fixed: is_fixed_by_variable().unwrap_or(true),
-            list: None,
+            own: None,
+            last_response: Instant::now(),
+            is_stranded: false,
+            version: None,
             learned: Vec::new(),
             role: Role::Unknown,
             is_given_former: false,
             current: given.clone(),
             left: Instant::now(),
         };
-        Self { given, changes: Notify::new(), state: Mutex::new(state) }
+        Self {
+            given,
+            changes: Notify::new(),
+            suspicion: Notify::new(),
+            moves: Moves::default(),
+            state: Mutex::new(state),
+        }
     }
 
     /// Keeps to the given endpoint.
@@ -134,20 +188,55 @@ impl Members {
         if state.is_fixed {
             return None;
         }
-        match (&state.role, &state.list) {
+        match (&state.role, &state.version) {
             (Role::Proxy { version }, _) if endpoint.is_given() => Some(version.clone()),
-            (_, Some(list)) => Some(list.version.clone()),
+            (_, Some(version)) => Some(version.clone()),
             (_, None) => Some("0".into()),
         }
     }
 
-    /// The identity that this endpoint must confirm. Another cluster may have got the IP address
-    /// of a former member.
-    pub fn required_cluster(&self, endpoint: &Endpoint) -> Option<String> {
-        if self.is_former(endpoint) && endpoint.api.domain().is_none() {
-            return self.state.lock().unwrap().cluster().cloned();
+    pub fn own(&self) -> Option<Own> {
+        self.state.lock().unwrap().own.clone()
+    }
+
+    pub fn own_cluster(&self) -> Option<String> {
+        self.state.lock().unwrap().own.as_ref().map(|own| own.list.cluster.clone())
+    }
+
+    /// The given name has these addresses, and leads to the own cluster.
+    pub fn set_resolved(&self, addresses: Vec<SocketAddr>) {
+        if let Some(own) = &mut self.state.lock().unwrap().own {
+            own.resolved = addresses;
         }
-        endpoint.cluster.clone()
+    }
+
+    /// The own cluster has responded.
+    pub fn note_response(&self) {
+        let mut state = self.state.lock().unwrap();
+        state.last_response = Instant::now();
+        state.is_stranded = false;
+    }
+
+    pub fn last_response(&self) -> Instant {
+        self.state.lock().unwrap().last_response
+    }
+
+    /// A response of this endpoint did not count.
+    pub fn suspect(&self, endpoint: &Endpoint) {
+        if endpoint.is_given() {
+            self.suspicion.notify_one();
+        }
+    }
+
+    pub fn set_stranded(&self, is_stranded: bool) {
+        self.state.lock().unwrap().is_stranded = is_stranded;
+    }
+
+    /// Whether the own cluster is gone, and its successor refuses the token. A cluster at the
+    /// address of a former member is no successor.
+    pub fn is_stranded(&self) -> bool {
+        let state = self.state.lock().unwrap();
+        state.is_stranded && !state.is_given_former
     }
 
     /// Where a request begins. That is the given endpoint again if it was left for `return_after`.
@@ -199,28 +288,45 @@ impl Members {
         }
     }
 
-    /// Takes a list that this endpoint has sent.
-    pub fn learn(&self, source: &Endpoint, text: &[u8]) {
-        let Some(list) = MemberList::parse(text, self.given.api.scheme()) else { return };
+    /// Takes a list that this endpoint has sent. One of another cluster is an error.
+    pub fn learn(&self, source: &Endpoint, text: &[u8]) -> Result<()> {
+        let Some(list) = MemberList::parse(text, self.given.api.scheme()) else { return Ok(()) };
+        let mut state = self.state.lock().unwrap();
+        if state.is_fixed {
+            return Ok(());
+        }
+        match &mut state.own {
+            Some(own) if own.list.cluster == list.cluster => own.list = list.clone(),
+            Some(_) => {
+                self.suspect(source);
+                bail!(OtherCluster(source.api.clone()));
+            }
+            None => state.own = Some(Own { list: list.clone(), resolved: self.given.host.known() }),
+        }
+        if source.is_given() {
+            self.learn_from_given(&mut state, list);
+        } else {
+            self.adopt(&mut state, list);
+        }
+        self.changes.notify_waiters();
+        Ok(())
+    }
+
+    /// Changes the own cluster to the one that a survey has found at these addresses.
+    pub fn move_to(&self, list: MemberList, resolved: Vec<SocketAddr>) {
         let mut state = self.state.lock().unwrap();
         if state.is_fixed {
             return;
         }
-        match &source.cluster {
-            None => self.learn_from_given(&mut state, list),
-            Some(cluster) if *cluster == list.cluster && state.cluster() == Some(cluster) => {
-                self.adopt(&mut state, list);
-            }
-            Some(_) => return,
-        }
-        self.changes.notify_waiters();
+        // Under the lock, so that no request names the new cluster before the era has ended.
+        self.moves.begin_era();
+        self.forget(&mut state);
+        state.own = Some(Own { list: list.clone(), resolved });
+        self.learn_from_given(&mut state, list);
     }
 
     fn learn_from_given(&self, state: &mut State, list: MemberList) {
-        if state.cluster() != Some(&list.cluster) {
-            self.forget(state);
-        }
-        let aliases = self.given.aliases();
+        let aliases = self.given.aliases(state.own.as_ref());
         let is_direct = list.addresses.iter().chain(&list.local).any(|url| aliases.contains(url));
         // Behind NAT, a replica that was removed has the given address nowhere in its list.
         let was_removed = list.sender.is_none() && matches!(state.role, Role::Replica { .. });
@@ -234,7 +340,8 @@ impl Members {
     }
 
     fn forget(&self, state: &mut State) {
-        state.list = None;
+        state.own = None;
+        state.version = None;
         state.learned.clear();
         state.role = Role::Unknown;
         state.is_given_former = false;
@@ -242,7 +349,7 @@ impl Members {
     }
 
     fn adopt(&self, state: &mut State, list: MemberList) {
-        let aliases = self.given.aliases();
+        let aliases = self.given.aliases(state.own.as_ref());
         // A node always has a token, which must not leave its machine unencrypted by accident.
         let needs_loopback = self.given.api.scheme() == "http" && aliases.iter().any(is_loopback);
         state.learned = (list.addresses.iter())
@@ -256,7 +363,7 @@ impl Members {
             let is_member = aliases.iter().chain(address).any(|url| list.addresses.contains(url));
             state.is_given_former = !is_member && !state.learned.is_empty();
         }
-        state.list = Some(list);
+        state.version = Some(list.version);
 
         if state.learned.contains(&state.current) {
             return;
@@ -293,7 +400,7 @@ mod tests {
     /// Was given `a:1`, and has learned `b:1`.
     fn pair() -> (Members, Arc<Endpoint>) {
         let members = given("http://a:1");
-        members.learn(&members.given, &list("c1", "a:1", "10.0.0.1:1", &["a:1", "b:1"]));
+        members.learn(&members.given, &list("c1", "a:1", "10.0.0.1:1", &["a:1", "b:1"])).unwrap();
         assert_eq!(origins(&members), ["http://a:1", "http://b:1"]);
         let learned = members.all().remove(1);
         (members, learned)
@@ -303,7 +410,7 @@ mod tests {
     fn a_proxy_gets_its_version_and_adds_no_endpoint() {
         let members = given("http://proxy:1");
         assert_eq!(members.version_for(&members.given).unwrap(), "0");
-        members.learn(&members.given, &list("c1", "a:1", "10.0.0.1:1", &["a:1"]));
+        members.learn(&members.given, &list("c1", "a:1", "10.0.0.1:1", &["a:1"])).unwrap();
         assert_eq!(members.version_for(&members.given).unwrap(), VERSION);
         assert_eq!(origins(&members), ["http://proxy:1"]);
     }
@@ -312,7 +419,7 @@ mod tests {
     fn fixed_endpoints_ask_for_no_list_and_take_none() {
         let members = given("http://a:1");
         members.fix();
-        members.learn(&members.given, &list("c1", "a:1", "10.0.0.1:1", &["a:1", "b:1"]));
+        members.learn(&members.given, &list("c1", "a:1", "10.0.0.1:1", &["a:1", "b:1"])).unwrap();
         assert_eq!(members.version_for(&members.given), None);
         assert_eq!(origins(&members), ["http://a:1"]);
     }
@@ -323,7 +430,7 @@ mod tests {
             [("http", "a:1", 0), ("http", "[::1]:1", 1), ("https", "a:1", 1)]
         {
             let members = given(&format!("{scheme}://127.0.0.1:1"));
-            members.learn(&members.given, &list("c1", address, "127.0.0.1:1", &[address]));
+            members.learn(&members.given, &list("c1", address, "127.0.0.1:1", &[address])).unwrap();
             assert_eq!(members.learned_count(), count, "{scheme} {address}");
             assert!(members.all().iter().all(|endpoint| endpoint.api.scheme() == scheme));
             assert!(!members.is_former(&members.given));
@@ -333,32 +440,37 @@ mod tests {
     #[test]
     fn a_former_member_goes_last_until_it_returns() {
         let (members, learned) = pair();
-        members.learn(&members.given, &list("c1", "", "10.0.0.1:1", &["b:1"]));
+        members.learn(&members.given, &list("c1", "", "10.0.0.1:1", &["b:1"])).unwrap();
         assert_eq!(origins(&members), ["http://b:1", "http://a:1"]);
         assert!(members.first(Some(Duration::ZERO)) == learned);
-        members.learn(&learned, &list("c1", "b:1", "10.0.0.2:1", &["a:1", "b:1"]));
+        members.learn(&learned, &list("c1", "b:1", "10.0.0.2:1", &["a:1", "b:1"])).unwrap();
         assert!(members.first(None) == learned);
         assert!(members.first(Some(Duration::ZERO)).is_given());
     }
 
     #[test]
-    fn only_the_given_endpoint_leads_to_another_cluster() {
+    fn only_a_move_leads_to_another_cluster() {
         let (members, learned) = pair();
         let foreign = list("c2", "x:1", "10.0.0.9:1", &["x:1"]);
-        members.learn(&learned, &foreign);
+        for source in [&learned, &members.given] {
+            assert!(members.learn(source, &foreign).unwrap_err().is::<OtherCluster>());
+        }
         assert_eq!(origins(&members), ["http://a:1", "http://b:1"]);
-        members.learn(&members.given, &foreign);
-        members.learn(&learned, &list("c1", "b:1", "10.0.0.2:1", &["a:1", "b:1"]));
+
+        members.move_to(MemberList::parse(&foreign, "http").unwrap(), Vec::new());
+        let late = list("c1", "b:1", "10.0.0.2:1", &["a:1", "b:1"]);
+        assert!(members.learn(&learned, &late).is_err());
+        assert_eq!(members.own_cluster().unwrap(), "c2");
         assert_eq!(origins(&members), ["http://a:1"]);
     }
 
     #[test]
     fn the_host_names_of_dropped_endpoints_are_freed() {
         let (members, learned) = pair();
-        members.learn(&learned, &list("c1", "", "10.0.0.2:1", &["dropped:1"]));
+        members.learn(&learned, &list("c1", "", "10.0.0.2:1", &["dropped:1"])).unwrap();
         let host = Arc::downgrade(&members.all()[0].host);
-        members.learn(&learned, &list("c1", "", "10.0.0.2:1", &["c:1"]));
-        members.learn(&learned, &list("c1", "", "10.0.0.2:1", &["d:1"]));
+        members.learn(&learned, &list("c1", "", "10.0.0.2:1", &["c:1"])).unwrap();
+        members.learn(&learned, &list("c1", "", "10.0.0.2:1", &["d:1"])).unwrap();
         assert!(host.upgrade().is_none());
     }
 }

@@ -36,6 +36,7 @@ use crate::{
     attempts::{with_jitter, PAUSE_MAX},
     callsign::{holder, number, Callsign, Holder, Request, PATIENCE},
     lease::now,
+    moves::Era,
 };
 
 /// Older copies are not used.
@@ -68,6 +69,7 @@ pub(crate) type Mirrors = Mutex<HashMap<u64, Arc<Mirror>>>;
 
 pub(crate) struct Mirror {
     env: u64,
+    era: Era,
     /// Changed only by the task of the mirror.
     copy: watch::Sender<Table>,
     /// The highest revision that this node was answered. Older copies are not used.
@@ -118,7 +120,8 @@ impl fmt::Display for Position {
 impl Callsign {
     /// Looks the name up in the memory of this node. `None`: ask callsign, which may have it.
     pub async fn find(&'static self, env: u64, name: &str) -> Option<Holder> {
-        self.mirror(env)?.find(name).await
+        let mirror = self.mirror(env)?;
+        mirror.find(name).await.filter(|_| mirror.era == self.era())
     }
 
     /// Call it before a guest learns what was answered.
@@ -136,19 +139,24 @@ impl Callsign {
         if mirrors.len() == COPIES_MAX {
             return None;
         }
-        let mirror = Arc::new(Mirror::new(env));
+        let mirror = Arc::new(Mirror::new(env, self.era()));
         mirrors.insert(env, mirror.clone());
         tokio::spawn(self.maintain(mirror.clone()));
         Some(mirror)
     }
 
     async fn maintain(&'static self, mirror: Arc<Mirror>) {
+        self.moves().during(mirror.era, self.copy_while_needed(&mirror)).await;
+        self.mirrors.lock().unwrap().remove(&mirror.env);
+    }
+
+    async fn copy_while_needed(&self, mirror: &Mirror) {
         let mut pause = PAUSE_MAX;
         while mirror.is_needed().await {
             let began = now();
             let ended = tokio::select! {
-                ended = self.follow(&mirror) => ended,
-                ended = self.refresh(&mirror) => ended,
+                ended = self.follow(mirror) => ended,
+                ended = self.refresh(mirror) => ended,
             };
             if let Err(error) = ended {
                 log::warn!("names are looked up without a copy: {error:#}");
@@ -156,7 +164,6 @@ impl Callsign {
                 sleep(with_jitter(pause)).await;
             }
         }
-        self.mirrors.lock().unwrap().remove(&mirror.env);
     }
 
     /// Changes the copy until its stream ends.
@@ -245,9 +252,10 @@ impl Callsign {
 }
 
 impl Mirror {
-    fn new(env: u64) -> Self {
+    fn new(env: u64, era: Era) -> Self {
         Self {
             env,
+            era,
             copy: watch::Sender::default(),
             seen: AtomicU64::new(0),
             used: Notify::new(),

@@ -44,6 +44,7 @@ impl Callsign {
                 Outcome::of(response, |response| ready(Ok(response))).await
             }
         };
+        self.start_surveyor();
         let response = self.attempts.decide(&request, request.wait + PATIENCE, attempt).await;
         let response = response.with_context(|| format!("callsign does not respond to {url}"))?;
         Ok(response.error_for_status()?)

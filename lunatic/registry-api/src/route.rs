@@ -1,31 +1,42 @@
-//! The way of one attempt to one endpoint. Its request and response carry the list of members.
+//! The way of one attempt to one endpoint. Its request and response carry the identity of the
+//! cluster and the list of members.
 
 use std::sync::Arc;
 
-use anyhow::{ensure, Result};
-use reqwest::{Client, Method, RequestBuilder, Response};
+use anyhow::{bail, Result};
+use reqwest::{Client, Method, RequestBuilder, Response, StatusCode};
 
-use crate::members::{Endpoint, Members};
+use crate::members::{Endpoint, Members, OtherCluster};
 
-const MEMBERS: &str = "callsign-members";
-const CLUSTER: &str = "callsign-cluster";
+pub(crate) const MEMBERS: &str = "callsign-members";
+pub(crate) const CLUSTER: &str = "callsign-cluster";
 
 pub(crate) struct Route {
-    pub client: Client,
+    client: Client,
     pub endpoint: Arc<Endpoint>,
-    /// The identity that the endpoint must confirm.
-    pub cluster: Option<String>,
-    pub members: Arc<Members>,
+    /// `None`: the node has no own cluster.
+    cluster: Option<String>,
+    /// The response must repeat `cluster`. The given endpoint may be too old for that.
+    must_confirm: bool,
+    members: Arc<Members>,
 }
 
 impl Route {
+    pub fn new(client: Client, endpoint: Arc<Endpoint>, members: Arc<Members>) -> Self {
+        let cluster = endpoint.cluster.clone().or_else(|| members.own_cluster());
+        let must_confirm = !endpoint.is_given() || members.is_former(&endpoint);
+        Self { client, endpoint, cluster, must_confirm, members }
+    }
+
     /// `path` is relative to the API.
     pub fn request(&self, method: Method, path: &str) -> RequestBuilder {
-        let mut url = self.endpoint.api.clone();
-        url.set_path(&format!("{}{path}", self.endpoint.api.path()));
-        let mut builder = self.client.request(method, url);
+        let mut builder = self.client.request(method, self.endpoint.url(path));
         if let Some(cluster) = &self.cluster {
-            builder = builder.query(&[("cluster", cluster)]);
+            // To learned endpoints too, because lunatic's own routes refuse no parameter.
+            builder = builder.header(CLUSTER, cluster);
+            if self.must_confirm {
+                builder = builder.query(&[("cluster", cluster)]);
+            }
         }
         if let Some(version) = self.members.version_for(&self.endpoint) {
             builder = builder.header(MEMBERS, version);
@@ -36,12 +47,24 @@ impl Route {
     /// A response from outside of the cluster is an error, like a broken connection.
     pub async fn send(&self, request: RequestBuilder) -> Result<Response> {
         let response = request.send().await?;
+        let mut is_confirmed = false;
         if let Some(cluster) = &self.cluster {
-            let is_member = response.headers().get(CLUSTER).is_some_and(|its| its == cluster);
-            ensure!(is_member, "{} does not respond as a member of the cluster", self.endpoint.api);
+            is_confirmed = response.headers().get(CLUSTER).is_some_and(|its| its == cluster);
+            if response.status() == StatusCode::MISDIRECTED_REQUEST {
+                self.members.suspect(&self.endpoint);
+                bail!(OtherCluster(self.endpoint.api.clone()));
+            }
+            if self.must_confirm && !is_confirmed {
+                self.members.suspect(&self.endpoint);
+                bail!("{} does not respond as a member of the cluster", self.endpoint.api);
+            }
         }
         if let Some(list) = response.headers().get(MEMBERS) {
-            self.members.learn(&self.endpoint, list.as_bytes());
+            self.members.learn(&self.endpoint, list.as_bytes())?;
+        }
+        // Any other response may be from a proxy.
+        if is_confirmed || response.status().is_success() {
+            self.members.note_response();
         }
         Ok(response)
     }

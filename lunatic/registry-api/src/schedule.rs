@@ -171,7 +171,7 @@ mod tests {
         let members = Members::new("http://a:1/api/".parse().unwrap());
         let addresses: Vec<String> = (1..=15).map(|port| format!("a:{port}")).collect();
         let list = json!({"version": "0123456789abcdef", "cluster": "c1", "addresses": addresses});
-        members.learn(&members.given, list.to_string().as_bytes());
+        members.learn(&members.given, list.to_string().as_bytes()).unwrap();
 
         let mut schedule = Schedule::new(members.first(None), None, Duration::ZERO, LATE);
         let end = Instant::now() + Duration::from_millis(400);

@@ -347,6 +347,24 @@ impl Tickets {
         self.on_list(&List { requested, is_complete: true, states: HashMap::new() }, None);
     }
 
+    /// The node has moved to another cluster, and dropped its requests. Leaders end, and the other
+    /// candidates ask again.
+    pub fn on_move(&mut self) {
+        self.beat = None;
+        self.passive.clear();
+        self.acquires.clear();
+        self.paused.clear();
+        for candidate in self.candidates(|_| true) {
+            let Some(ticket) = self.all.get_mut(&candidate) else { continue };
+            ticket.proof = None;
+            match ticket.stage {
+                Stage::Leading(token) => ticket.tell(Stage::Lost(token), Turn::Lost(Loss::NoProof)),
+                Stage::Unsent | Stage::Waiting | Stage::Granted(_) => self.pause(&candidate),
+                Stage::Lost(_) | Stage::Refused => {}
+            }
+        }
+    }
+
     /// Repeats the acquires of the waiters, which keep their places or learn why they cannot.
     pub fn repeat_acquires(&mut self) {
         for candidate in self.candidates(|ticket| ticket.stage == Stage::Waiting) {

@@ -8,10 +8,26 @@ mod locks;
 use std::{env, io::stdin, time::Duration};
 
 use anyhow::{bail, Context, Result};
+use log::{Level, LevelFilter, Log, Metadata, Record};
 use lunatic_registry_api::callsign::{Callsign, Holder};
 use tokio::{task::spawn_blocking, time::timeout};
 
 const ENV: u64 = 1;
+
+/// Prints what lunatic logs by default.
+struct Warnings;
+
+impl Log for Warnings {
+    fn enabled(&self, metadata: &Metadata) -> bool {
+        metadata.level() <= Level::Warn
+    }
+
+    fn log(&self, record: &Record) {
+        eprintln!("{}", record.args());
+    }
+
+    fn flush(&self) {}
+}
 
 async fn call(callsign: &Callsign, words: &[&str]) -> Result<String> {
     Ok(match *words {
@@ -45,6 +61,8 @@ async fn look_up_lines(callsign: &Callsign, limit: Duration) -> Result<()> {
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<()> {
+    log::set_logger(&Warnings).ok().context("a logger is set already")?;
+    log::set_max_level(LevelFilter::Warn);
     let endpoints = env::var("CALLSIGN_ENDPOINTS")?;
     let api = format!("{}/api/", endpoints.split(',').next().context("no endpoint")?);
     let callsign = Callsign::new(&api, "token", "node").context("no URL")?.patient();

@@ -13,7 +13,7 @@ use super::{
     peers::{has_left, Response},
     ties,
 };
-use crate::{attempts::PAUSE_MAX, callsign::number, lease::now};
+use crate::{attempts::PAUSE_MAX, callsign::number, events::Bookmark, lease::now};
 
 /// How long a departure waits for the event of a return. After a pause of this node both arrive
 /// together, and the other node may have made new ties already.
@@ -39,7 +39,7 @@ async fn follow_streams(node: &Node) {
     }
 }
 
-async fn follow_stream(node: &Node, after: &mut Option<u64>) -> Result<()> {
+async fn follow_stream(node: &Node, after: &mut Option<Bookmark>) -> Result<()> {
     let mut events = node.callsign.node_events(*after).await?;
     let mut departures: HashMap<u64, JoinHandle<()>> = HashMap::new();
     loop {
@@ -59,7 +59,7 @@ async fn follow_stream(node: &Node, after: &mut Option<u64>) -> Result<()> {
             "synced" => compare_with_list().await,
             _ => {}
         }
-        *after = event.id.or(*after);
+        *after = events.bookmark();
     }
 }
 

@@ -27,6 +27,7 @@ use crate::{
     attempts::PAUSE_MAX,
     bid::{Bid, Candidate},
     callsign::{holder, Holder},
+    events::Bookmark,
     lead::Loss,
     lease::{is_same_history, now},
     scope::as_written,
@@ -35,8 +36,8 @@ use crate::{
 /// What outlasts a stream.
 #[derive(Default)]
 struct Progress {
-    after: Option<u64>,
-    /// As `after`, but a `reset` does not change it.
+    after: Option<Bookmark>,
+    /// That of `after`, but a `reset` or a move does not clear it.
     revision: u64,
     /// Set until all names are registered again.
     has_lost_names: bool,
@@ -82,7 +83,7 @@ async fn follow_stream(node: &'static Node, progress: &mut Progress) -> Result<(
             "synced" => has_lost_all(node).await? || has_lost_one(node).await?,
             _ => false,
         };
-        progress.after = event.id.or(progress.after);
+        progress.after = events.bookmark();
     }
 }
 

@@ -28,6 +28,7 @@ use crate::{
     attempts::PAUSE_MAX,
     bid::Candidate,
     callsign::{holder, number, Holder},
+    events::Bookmark,
     lead::{Loss, Turn},
     lease::{is_same_history, now},
     scope::as_written,
@@ -141,7 +142,7 @@ pub(crate) async fn follow(node: &'static Node, env: u64) {
     }
 }
 
-async fn follow_stream(node: &'static Node, env: u64, after: &mut Option<u64>) -> Result<()> {
+async fn follow_stream(node: &'static Node, env: u64, after: &mut Option<Bookmark>) -> Result<()> {
     let mut events = node.callsign.holder_events(env, node.id, *after).await?;
     loop {
         let event = events.next().await?;
@@ -156,7 +157,7 @@ async fn follow_stream(node: &'static Node, env: u64, after: &mut Option<u64>) -
             }
             _ => {}
         }
-        *after = event.id.or(*after);
+        *after = events.bookmark();
     }
 }
 

@@ -118,6 +118,6 @@ async fn a_node_learns_that_its_lease_was_renewed_too_late() {
     assert_eq!(down.kind, "node_down");
     // It continues where another stream has ended.
     take_lease(&replica, FIRST.node).await;
-    let mut events = callsign.lease_events(FIRST.node, down.id).await.unwrap();
+    let mut events = callsign.lease_events(FIRST.node, events.bookmark()).await.unwrap();
     assert_eq!(kind(&mut events).await.kind, "node_up");
 }

@@ -120,11 +120,11 @@ impl Node {
     }
 }
 
-async fn soon<T>(future: impl Future<Output = T>) -> T {
+pub async fn soon<T>(future: impl Future<Output = T>) -> T {
     timeout(PATIENCE, future).await.expect("in time")
 }
 
-async fn eventually(condition: impl AsyncFn() -> bool) {
+pub async fn eventually(condition: impl AsyncFn() -> bool) {
     soon(async {
         while !condition().await {
             sleep(Duration::from_millis(20)).await;
@@ -286,11 +286,13 @@ async fn a_candidate_waits_for_the_lease_of_its_node() {
 
 #[tokio::test]
 async fn nobody_begins_for_one_lease_in_a_rebuilt_cluster() {
-    let (old, new) = (Replica::start("before"), Replica::start("rebuilt"));
+    let old = Replica::start("before");
     let (one, two) = (Node::start(&old, 3).await, Node::start(&old, 4).await);
     leads(&mut one.enter(1)).await;
     let mut second = two.queue(&old, 2).await;
     two.wait_for_heartbeats(2).await;
+    two.connect(None);
+    let new = old.rebuild("rebuilt");
     take_lease(&new, 4).await;
     let rebuilt = Instant::now();
     two.connect(Some(&new));

@@ -7,5 +7,6 @@ mod lead;
 mod lead_without_locks;
 mod members;
 mod mirror;
+mod moves;
 mod replica;
 mod scope;

@@ -15,6 +15,7 @@ use lunatic_registry_api::callsign::Callsign;
 use serde_json::{json, Value};
 
 pub const LEASE: Duration = Duration::from_secs(5);
+pub const SURVEY: &str = "callsign-cluster: *\r\n";
 
 /// A replica with an empty registry, killed at the end.
 pub struct Replica {
@@ -25,9 +26,19 @@ pub struct Replica {
 
 impl Replica {
     pub fn start(test: &str) -> Self {
+        Self::start_at(test, free_port())
+    }
+
+    /// Replaces it by the replica of a new cluster, at the same address.
+    pub fn rebuild(self, test: &str) -> Self {
+        let port = self.port;
+        drop(self);
+        Self::start_at(test, port)
+    }
+
+    fn start_at(test: &str, port: u16) -> Self {
         let folder = env::temp_dir().join(format!("callsign-crate-{test}-{}", std::process::id()));
         fs::create_dir_all(&folder).unwrap();
-        let port = free_port();
         let daemon = PathBuf::from(env::var_os("CALLSIGN_BUILDDIR").expect("CALLSIGN_BUILDDIR"))
             .join("callsignd");
         let daemon = Command::new(daemon)
@@ -117,7 +128,7 @@ pub fn read_request(stream: &mut TcpStream) -> String {
     request
 }
 
-/// A server that gives one answer to each connection, then closes it.
+/// A server that gives one answer to each connection, then closes it. Surveys get none.
 pub fn answering(answers: Vec<String>) -> (u16, thread::JoinHandle<Vec<String>>) {
     answering_for_port(|_| answers)
 }
@@ -130,11 +141,13 @@ pub fn answering_for_port(
     let port = listener.local_addr().unwrap().port();
     let answers = answers(port);
     let server = thread::spawn(move || {
-        let answer = |answer: String| {
+        let answer = |answer: String| loop {
             let mut stream = listener.accept().unwrap().0;
             let request = read_request(&mut stream);
-            stream.write_all(answer.as_bytes()).unwrap();
-            request
+            if !request.contains(SURVEY) {
+                stream.write_all(answer.as_bytes()).unwrap();
+                return request;
+            }
         };
         answers.into_iter().map(answer).collect()
     });
