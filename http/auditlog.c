@@ -31,7 +31,8 @@
 
 enum {
     PAUSE_MS = 100,
-    STOP_S = 2,
+    STOP_S = 2, /* a stop waits this long for progress */
+    STOP_WAITS_MAX = 5,
     FAILURE_LOG_INTERVAL_MS = 60000,
     WRITE_BYTES = 256 << 10,   /* no further revision is added to a buffer of this size */
     LINES_BYTES_MAX = 2 << 20, /* a revision with more is written in parts */
@@ -43,8 +44,9 @@ struct auditlog {
     pthread_t thread;
     struct wakeup wake;
     atomic_bool reopens, stops;
-    pthread_mutex_t mutex;   /* held while `service` is used */
-    struct service *service; /* NULL once auditlog_stop() has detached the thread */
+    atomic_bool has_progressed; /* lines were written, and further ones were taken */
+    pthread_mutex_t mutex;      /* held while `service` is used */
+    struct service *service;    /* NULL once auditlog_stop() has detached the thread */
 
     /* Only the audit thread uses the following fields. */
     char *path;
@@ -54,9 +56,10 @@ struct auditlog {
     int position_fd;   /* -1 until the position file is opened */
     uint64_t position; /* the revision that is stored in the position file */
     struct history_cursor cursor;
-    uint64_t revision; /* the last complete revision in `lines` or in the log file */
-    uint64_t rest;     /* the place (history.h) of the next part of a revision, or 0 */
-    bool is_compared;  /* `revision` was compared with the cluster's revision */
+    struct history_start start; /* of the changes that the cursor reads */
+    uint64_t revision;          /* the last complete revision in `lines` or in the log file */
+    bool is_partial;            /* `lines` ends within a revision */
+    bool is_compared;           /* `revision` was compared with the cluster's revision */
     struct buf lines;
     size_t written; /* bytes of `lines` that are in the file */
     uint64_t logged_ms;
@@ -141,7 +144,6 @@ static void save_position(struct auditlog *a)
  * and then the next start needs the position. */
 static void sync_position(struct auditlog *a)
 {
-    history_close(&a->cursor); /* an open cursor would pin the history if a sync hangs */
     (void)file_sync(a->fd);
     save_position(a);
     if (a->position_fd >= 0) {
@@ -252,7 +254,7 @@ static bool write_lines(struct auditlog *a)
     if (a->lines.len == 0) {
         return true;
     }
-    if (a->rest != 0) {
+    if (a->is_partial) {
         end--;
     }
     if (is_deleted(a->fd)) {
@@ -274,7 +276,7 @@ static bool write_lines(struct auditlog *a)
         }
         a->written += (size_t)n;
     }
-    if (a->rest != 0) {
+    if (a->is_partial) {
         keep_last_line(a);
         return true;
     }
@@ -298,27 +300,35 @@ static void put_change(struct buf *out, const struct history_change *c)
     out->data[brace] = ',';
 }
 
-/* Opens the cursor, and adds a "gap" line if changes were missed. `is_complete` means that the
- * previous history was read to its end before it was replaced. */
-static void seek(struct auditlog *a, struct history *h, bool is_complete)
+/* Opens the cursor before the oldest change. */
+static void open_cursor(struct auditlog *a, struct history *h)
 {
-    while (!history_seek(h, a->revision, &a->cursor)) {
-        struct history_start start;
+    do {
+        history_get_start(h, &a->start);
+    } while (!history_seek(h, a->start.revision, &a->cursor));
+}
 
-        history_get_start(h, &start);
-        if (!is_complete || !start.is_restore) {
+/* Makes the cursor continue after the log, and adds a "gap" line if it starts too late for that.
+ * `is_complete` means that the previous history was read to its end before it was replaced. */
+static void align_cursor(struct auditlog *a, bool is_complete)
+{
+    const struct history_start *start = &a->start;
+
+    if (start->revision > a->revision) {
+        if (!is_complete || !start->is_restore) {
             buf_printf(&a->lines,
                        "{\"event\":\"gap\",\"after\":%" PRIu64 ",\"revision\":%" PRIu64 "}\n",
-                       a->revision, start.revision);
+                       a->revision, start->revision);
         }
-        if (start.is_restore) {
-            buf_printf(&a->lines, "{\"event\":\"restore\",\"revision\":%" PRIu64, start.revision);
-            change_put_start(&a->lines, &start);
+        if (start->is_restore) {
+            buf_printf(&a->lines, "{\"event\":\"restore\",\"revision\":%" PRIu64, start->revision);
+            change_put_start(&a->lines, start);
             buf_put_string(&a->lines, "}\n");
         }
-        a->revision = start.revision;
-        is_complete = false;
+        a->revision = start->revision;
+        a->is_partial = false;
     }
+    a->cursor.after = a->revision;
 }
 
 /* Adds a "reset" line and restarts at revision 0 if the file is ahead of the cluster. Such a file
@@ -330,37 +340,45 @@ static void compare_revisions(struct auditlog *a, struct history *h)
         buf_put_string(&a->lines, "{\"event\":\"reset\",\"revision\":0}\n");
         history_close(&a->cursor);
         a->revision = 0;
+        a->is_partial = false;
     }
+}
+
+static bool has_room_for_line(const struct auditlog *a)
+{
+    if (a->is_partial) {
+        return a->lines.len <= LINES_BYTES_MAX - TAIL_BYTES;
+    }
+    return a->lines.len < WRITE_BYTES;
 }
 
 /* Appends new changes to a->lines, in whole revisions if they fit. */
 static void read_history(struct auditlog *a, struct history *h)
 {
-    struct history_change c = {.last = true};
-    enum history_next next = HISTORY_CHANGE;
+    struct history_change c;
 
     if (!a->is_compared) {
         compare_revisions(a, h);
     }
     if (a->cursor.chunk == NULL) {
-        seek(a, h, false);
+        open_cursor(a, h);
     }
-    history_skip_to(&a->cursor, a->rest);
-    a->rest = 0;
-    while (next != HISTORY_END && (!c.last || a->lines.len < WRITE_BYTES)) {
-        next = history_next(&a->cursor, &c);
-        if (next == HISTORY_CHANGE) {
-            if (a->lines.len > LINES_BYTES_MAX - TAIL_BYTES) {
-                a->rest = c.place;
-                return;
-            }
+    align_cursor(a, false);
+    while (has_room_for_line(a)) {
+        switch (history_next(&a->cursor, &c)) {
+        case HISTORY_CHANGE:
             put_change(&a->lines, &c);
+            a->is_partial = !c.last;
             if (c.last) {
                 a->revision = c.revision;
             }
-        } else if (next == HISTORY_GONE) {
-            history_close(&a->cursor);
-            seek(a, h, true);
+            break;
+        case HISTORY_GONE:
+            history_pass_restart(&a->cursor, &a->start);
+            align_cursor(a, true);
+            break;
+        case HISTORY_END:
+            return;
         }
     }
 }
@@ -388,7 +406,11 @@ static bool take_lines(struct auditlog *a)
 
     lock_service(a);
     if (a->service != NULL) {
-        read_history(a, service_history(a->service));
+        struct history *h = service_history(a->service);
+
+        history_unpark(h, &a->cursor);
+        read_history(a, h);
+        history_park(h, &a->cursor);
         has_lines = a->lines.len > 0;
     }
     unlock_service(a);
@@ -410,13 +432,23 @@ static void *run(void *data)
         }
         save_position(a); /* a pipe may have been read meanwhile */
         while (write_lines(a) && take_lines(a)) {
-            history_close(&a->cursor); /* an open cursor would pin the history if a write hangs */
+            atomic_store(&a->has_progressed, true);
         }
         (void)poll(&(struct pollfd){.fd = a->wake.fd, .events = POLLIN}, 1, stops ? 0 : PAUSE_MS);
         wakeup_take(&a->wake);
     }
     sync_position(a);
     return NULL;
+}
+
+/* The replica may apply its log before the thread has found the end of the file. */
+static void hold_history(struct auditlog *a, struct history *h)
+{
+    history_unpark(h, &a->cursor);
+    if (a->cursor.chunk == NULL) {
+        open_cursor(a, h);
+    }
+    history_park(h, &a->cursor);
 }
 
 enum err auditlog_start(const struct http_config *config, struct service *service, char *errmsg,
@@ -445,6 +477,7 @@ enum err auditlog_start(const struct http_config *config, struct service *servic
     CHECK(is_open);
     rv = pthread_mutex_init(&a->mutex, NULL);
     CHECK(rv == 0);
+    hold_history(a, service_history(service));
     thread_start(&a->thread, run, a);
     *ret_log = a;
     return ERR_OK;
@@ -458,9 +491,27 @@ void auditlog_reopen(struct auditlog *a)
     }
 }
 
+/* Waits for the thread while it makes progress. Returns false if it still runs. */
+static bool join_writer(struct auditlog *a)
+{
+    for (unsigned i = 0; i < STOP_WAITS_MAX; i++) {
+        struct timespec limit;
+
+        atomic_store(&a->has_progressed, false);
+        (void)clock_gettime(CLOCK_REALTIME, &limit);
+        limit.tv_sec += STOP_S;
+        if (pthread_timedjoin_np(a->thread, NULL, &limit) == 0) {
+            return true;
+        }
+        if (!atomic_load(&a->has_progressed)) {
+            break;
+        }
+    }
+    return false;
+}
+
 void auditlog_stop(struct auditlog *a)
 {
-    struct timespec limit;
     int rv;
 
     if (a == NULL) {
@@ -468,9 +519,7 @@ void auditlog_stop(struct auditlog *a)
     }
     atomic_store(&a->stops, true);
     wakeup_send(&a->wake);
-    (void)clock_gettime(CLOCK_REALTIME, &limit);
-    limit.tv_sec += STOP_S;
-    if (pthread_timedjoin_np(a->thread, NULL, &limit) != 0) {
+    if (!join_writer(a)) {
         /* The thread keeps its memory until the process ends. */
         lock_service(a);
         a->service = NULL;

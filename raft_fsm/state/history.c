@@ -7,6 +7,9 @@
  * chunk, and seeking once.
  *
  * A chunk also holds one reference to each copy of a lease that its changes point to.
+ *
+ * The list continues across a restart. The chunk before it is ended instead of sealed, so a cursor
+ * stops there.
  */
 #include "raft_fsm/state/history.h"
 
@@ -58,7 +61,9 @@ struct history_chunk {
     atomic_size_t holders;
     atomic_size_t published;
     _Atomic(struct history_chunk *) next; /* holds a reference */
-    atomic_bool ended;                    /* no change will follow this chunk */
+    atomic_bool ended;                    /* the history restarts after this chunk */
+    struct history_start restart;         /* if ended: where the next chunk begins */
+    uint64_t weight_before;               /* the weight of the history when the chunk was made */
     uint64_t first_revision;
     uint64_t last_revision;       /* used only by the writer */
     uint64_t last_ms;             /* used only by the writer */
@@ -75,6 +80,7 @@ struct history {
     uint64_t changes_min;
     size_t chunk_bytes;
     uint64_t chunks_made;
+    uint64_t weight; /* the bytes that were ever appended, except for removals */
     atomic_uint_fast64_t revision;
     atomic_uint_fast64_t mark;
     atomic_uint_fast64_t count;
@@ -88,6 +94,9 @@ struct history {
     struct history *departed; /* owned, or NULL */
     uint8_t *ring;     /* under mutex: the last contents of values; NULL before the first one */
     uint64_t ring_end; /* under mutex: the number of bytes that were ever put into the ring */
+
+    struct history_cursor parked; /* under mutex */
+    uint64_t parked_at;           /* under mutex: the number of the newest chunk at that time */
 };
 
 _Static_assert(offsetof(struct item, name) + COMMAND_NAME_MAX + COMMAND_AUTHOR_MAX <=
@@ -110,6 +119,7 @@ static struct history_chunk *make_chunk(struct history *h, uint64_t first_revisi
     atomic_init(&c->published, 0);
     atomic_init(&c->next, NULL);
     atomic_init(&c->ended, false);
+    c->weight_before = h->weight;
     c->first_revision = first_revision;
     c->last_revision = first_revision;
     c->last_ms = 0;
@@ -200,6 +210,7 @@ void history_free(struct history *h)
         return;
     }
     history_free(h->departed);
+    history_close(&h->parked);
     release_chunk(h->oldest);
     rv = pthread_mutex_destroy(&h->mutex);
     CHECK(rv == 0);
@@ -225,6 +236,22 @@ static void trim(struct history *h)
         release_chunk(old);
     }
     atomic_store_explicit(&h->count, count, memory_order_relaxed);
+}
+
+/* Enforces the limits of history_park(). The caller holds the mutex. */
+static void limit_parked(struct history *h)
+{
+    const struct history_chunk *c = h->parked.chunk;
+    bool is_too_slow, has_stalled;
+
+    if (c == NULL || c->number >= h->oldest->number) {
+        return;
+    }
+    is_too_slow = h->weight - c->weight_before > HISTORY_BACKLOG_CHUNKS * h->chunk_bytes;
+    has_stalled = h->newest->number - h->parked_at > HISTORY_STALL_CHUNKS;
+    if (is_too_slow || has_stalled) {
+        history_close(&h->parked);
+    }
 }
 
 static void add_chunk(struct history *h, uint64_t first_revision)
@@ -265,6 +292,9 @@ static void append(struct history *h, const struct item *item, const char *name)
     /* A new incarnation is reported as the cause only for the end of the previous one. */
     if (item->kind == HISTORY_NODE_UP || item->kind == HISTORY_NODE_CHANGED) {
         to->cause = HISTORY_BY_REQUEST;
+    }
+    if (item->kind != HISTORY_REMOVE && item->kind != HISTORY_UNSET) {
+        h->weight += bytes;
     }
     h->open = to;
     c->last_ms = to->time_ms;
@@ -413,6 +443,7 @@ void history_add_node(struct history *h, const struct node_info *node, struct hi
     /* Only this thread changes `oldest`. The copy of a chunk that was dropped may be freed. */
     if (hint->chunk < h->oldest->number) {
         hint->copy = make_copy(node);
+        h->weight += sizeof *hint->copy + node->address_len + node->attributes_len;
     }
     if (hint->chunk != h->newest->number) {
         hold_copy(h->newest, hint->copy);
@@ -483,6 +514,7 @@ void history_commit(struct history *h, uint64_t revision)
             h->unpublished = h->newest;
             lock(h);
             trim(h);
+            limit_parked(h);
             unlock(h);
         }
     }
@@ -492,10 +524,15 @@ void history_commit(struct history *h, uint64_t revision)
 void history_restart(struct history *h, uint64_t revision)
 {
     struct history_chunk *old = h->oldest;
+    struct history_chunk *last = h->newest;
 
-    atomic_store_explicit(&h->newest->ended, true, memory_order_release);
     lock(h);
     begin_at(h, revision);
+    last->restart = h->start;
+    hold(h->oldest);
+    atomic_store_explicit(&last->next, h->oldest, memory_order_release);
+    atomic_store_explicit(&last->ended, true, memory_order_release);
+    limit_parked(h);
     unlock(h);
     release_chunk(old);
     if (h->departed != NULL) {
@@ -601,12 +638,21 @@ static void read_change(const struct item *i, struct history_change *ret_change)
     }
 }
 
+static void enter_next_chunk(struct history_cursor *c)
+{
+    struct history_chunk *next = next_of(c->chunk);
+
+    hold(next);
+    release_chunk(c->chunk);
+    c->chunk = next;
+    c->at = 0;
+}
+
 /* Whether there is a change at the cursor. At the end of a chunk it moves to the next one. */
 static bool advance(struct history_cursor *c)
 {
     for (;;) {
         const size_t published = atomic_load_explicit(&c->chunk->published, memory_order_acquire);
-        struct history_chunk *next;
 
         if (c->at < (published & ~(size_t)CHUNK_SEALED)) {
             return true;
@@ -614,11 +660,7 @@ static bool advance(struct history_cursor *c)
         if ((published & CHUNK_SEALED) == 0) {
             return false;
         }
-        next = next_of(c->chunk);
-        hold(next);
-        release_chunk(c->chunk);
-        c->chunk = next;
-        c->at = 0;
+        enter_next_chunk(c);
     }
 }
 
@@ -657,13 +699,55 @@ enum history_next history_next(struct history_cursor *c, struct history_change *
     }
 }
 
+void history_pass_restart(struct history_cursor *c, struct history_start *ret_start)
+{
+    CHECK(atomic_load(&c->chunk->ended));
+    *ret_start = c->chunk->restart;
+    enter_next_chunk(c);
+}
+
+void history_park(struct history *h, struct history_cursor *c)
+{
+    lock(h);
+    CHECK(h->parked.chunk == NULL);
+    h->parked = *c;
+    h->parked_at = h->newest->number;
+    unlock(h);
+    c->chunk = NULL;
+}
+
+void history_unpark(struct history *h, struct history_cursor *ret_cursor)
+{
+    lock(h);
+    *ret_cursor = h->parked;
+    h->parked.chunk = NULL;
+    unlock(h);
+}
+
+/* The caller holds the mutex. */
+static bool is_in_ring(const struct history *h, const struct history_change *c)
+{
+    return h->ring_end - c->value_at <= ring_bytes(h);
+}
+
+bool history_has_value(struct history *h, const struct history_change *c)
+{
+    bool is_kept;
+
+    CHECK(c->kind == HISTORY_SET);
+    lock(h);
+    is_kept = is_in_ring(h, c);
+    unlock(h);
+    return is_kept;
+}
+
 bool history_copy_value(struct history *h, const struct history_change *c, void *ret_bytes)
 {
     bool is_kept;
 
     CHECK(c->kind == HISTORY_SET);
     lock(h);
-    is_kept = h->ring_end - c->value_at <= ring_bytes(h);
+    is_kept = is_in_ring(h, c);
     if (is_kept) {
         memcpy(ret_bytes, h->ring + c->value_at % ring_bytes(h), c->value_size);
     }

@@ -16,13 +16,15 @@
  *   4. Changes that refer to the same lease share one copy of its address and attributes.
  *   5. The contents of values are in a ring of HISTORY_RING_CHUNKS times the size of a chunk. They
  *      are overwritten regardless of cursors.
+ *   6. The parked cursor keeps the changes that it has not read, within the limits of
+ *      history_park().
  *
  * Threads: one appends, any may read. Memory: 80 bytes, the name and the author for each change, in
  * chunks that are freed as a whole. 100,000 changes take 11 MiB with names of 32 bytes, 112 MiB
  * with the longest texts, plus two chunks; as much again for the departed names. Each lease that
  * these changes refer to adds 100 bytes and its texts: 135 MiB if each change has another lease
  * with the longest texts. A cursor keeps all chunks from its position on, so readers have to move
- * on or close it.
+ * on, park it or close it.
  */
 #ifndef CALLSIGN_RAFT_FSM_HISTORY_H
 #define CALLSIGN_RAFT_FSM_HISTORY_H
@@ -44,6 +46,12 @@ enum {
     HISTORY_AUTHOR_MAX = 64,
     HISTORY_ITEM_MAX =
         80 + 1024 + HISTORY_AUTHOR_MAX, /* bytes of a change with the longest texts */
+};
+
+/* The limits of history_park(), in chunks. */
+enum {
+    HISTORY_BACKLOG_CHUNKS = 256, /* 64 MiB in the daemon */
+    HISTORY_STALL_CHUNKS = 1280,  /* 320 MiB: more than the removal of the most values that fit */
 };
 
 enum history_kind {
@@ -224,6 +232,21 @@ enum history_next {
 
 enum history_next history_next(struct history_cursor *c, struct history_change *ret_change);
 
+/* After HISTORY_GONE, moves the cursor to the changes that followed the restart. `ret_start` tells
+ * where they begin. */
+void history_pass_restart(struct history_cursor *c, struct history_start *ret_start);
+
+/* Takes over the open cursor of a reader that may block. Only one can be parked. It is closed if it
+ * keeps changes that the history has dropped, and
+ *   - the reader is too slow: its unread changes exceed HISTORY_BACKLOG_CHUNKS. Removals of names
+ *     and values do not count. They come in bursts, and what was there to remove limits them; or
+ *   - the reader has stalled: more than HISTORY_STALL_CHUNKS were added since this call. */
+void history_park(struct history *h, struct history_cursor *c);
+/* Gives the parked cursor back. It may be closed. */
+void history_unpark(struct history *h, struct history_cursor *ret_cursor);
+
+/* Whether the bytes of a HISTORY_SET are still kept. */
+bool history_has_value(struct history *h, const struct history_change *c);
 /* Copies the c->value_size bytes of a HISTORY_SET. Returns false if they are no longer kept. */
 bool history_copy_value(struct history *h, const struct history_change *c, void *ret_bytes);
 

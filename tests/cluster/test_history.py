@@ -152,9 +152,9 @@ def test_a_log_that_is_not_read_gets_a_gap_and_delays_no_write(new_cluster, fold
     os.mkfifo(folder / "pipe")
     replica = new_cluster(1, ["--audit-log", str(folder / "pipe")]).start().wait_ready()[1]
     with replica.api() as a:
-        for process_id in range(1, 1001):  # more changes than the history keeps
+        for process_id in range(1, 1001):  # more than the history keeps for the log
             answer = a.request("POST", "/api/batch", {"ops": [
-                {"op": "put", "name": f"n{i}", "node_id": 1, "process_id": process_id}
+                {"op": "put", "name": f"{i:0500}", "node_id": 1, "process_id": process_id}
                 for i in range(128)]})
             assert answer.status == 200, answer
     revision, gaps = 0, 0

@@ -409,6 +409,116 @@ static void test_copies_a_lease_again_after_its_changes_are_dropped(void **state
     history_free(h);
 }
 
+enum { SMALL_CHUNK_BYTES = 16 * 80, SMALL_CHUNK_CHANGES = 16 };
+
+/* Returns a history whose cursor is parked at its beginning. */
+static struct history *new_parked(void)
+{
+    struct history *h = history_new(10, SMALL_CHUNK_BYTES);
+    struct history_cursor c;
+
+    assert_true(history_seek(h, 0, &c));
+    history_park(h, &c);
+    return h;
+}
+
+/* Fills small chunks with removals of names and values, each with a revision of its own. */
+static void fill_with_removals(struct history *h, unsigned chunks)
+{
+    for (unsigned i = 0; i < chunks * SMALL_CHUNK_CHANGES; i++) {
+        const uint64_t revision = history_revision(h) + 1;
+        const struct entry e = {1, "", 0, {2, 3, 1}};
+        const struct value v = {.key = "", .revision = revision};
+
+        if (i % 2 == 0) {
+            history_remove(h, &e, revision);
+        } else {
+            history_change_value(h, HISTORY_UNSET, &v);
+        }
+        history_commit(h, revision);
+    }
+}
+
+static void read_revisions(struct history_cursor *c, uint64_t first, uint64_t last)
+{
+    struct history_change change;
+
+    assert_non_null(c->chunk);
+    for (uint64_t revision = first; revision <= last; revision++) {
+        assert_int_equal(history_next(c, &change), HISTORY_CHANGE);
+        assert_int_equal(change.revision, revision);
+    }
+}
+
+static void test_a_parked_cursor_that_moves_keeps_all_removals(void **state)
+{
+    struct history *h = new_parked();
+    struct history_cursor c;
+
+    (void)state;
+    for (uint64_t revision = 1; revision <= 3; revision++) {
+        fill_with_removals(h, HISTORY_STALL_CHUNKS);
+        history_unpark(h, &c);
+        read_revisions(&c, revision, revision);
+        history_park(h, &c);
+    }
+    assert_false(history_holds(h, 3));
+    history_unpark(h, &c);
+    read_revisions(&c, 4, history_revision(h));
+    history_park(h, &c);
+    history_free(h);
+}
+
+static void test_closes_the_parked_cursor_of_a_stalled_reader(void **state)
+{
+    struct history *h = new_parked();
+    struct history_cursor c;
+
+    (void)state;
+    fill_with_removals(h, HISTORY_STALL_CHUNKS + 2);
+    history_unpark(h, &c);
+    assert_null(c.chunk);
+    history_free(h);
+}
+
+static void test_closes_the_parked_cursor_of_a_slow_reader(void **state)
+{
+    const uint64_t count = (uint64_t)HISTORY_BACKLOG_CHUNKS * SMALL_CHUNK_CHANGES * 2 / 3;
+    struct history *h = new_parked();
+    struct history_cursor c;
+
+    (void)state;
+    fill(h, 1, count);
+    history_unpark(h, &c);
+    read_revisions(&c, 1, 1);
+    history_park(h, &c);
+    fill(h, count + 1, count);
+    history_unpark(h, &c);
+    assert_null(c.chunk);
+    history_free(h);
+}
+
+static void test_a_parked_cursor_keeps_both_sides_of_a_restart(void **state)
+{
+    struct history *h = new_parked();
+    struct history_cursor c;
+    struct history_change change;
+    struct history_start start;
+
+    (void)state;
+    fill(h, 1, 100);
+    history_restart(h, 500);
+    fill(h, 501, 100);
+    history_unpark(h, &c);
+    read_revisions(&c, 1, 100);
+    assert_int_equal(history_next(&c, &change), HISTORY_GONE);
+    history_pass_restart(&c, &start);
+    assert_int_equal(start.revision, 500);
+    read_revisions(&c, 501, 600);
+    history_close(&c);
+    history_free(h);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -423,6 +533,10 @@ int main(void)
         cmocka_unit_test(test_reader_holds_its_place),
         cmocka_unit_test(test_restart_ends_what_was),
         cmocka_unit_test(test_replayed_it_is_the_table),
+        cmocka_unit_test(test_a_parked_cursor_that_moves_keeps_all_removals),
+        cmocka_unit_test(test_closes_the_parked_cursor_of_a_stalled_reader),
+        cmocka_unit_test(test_closes_the_parked_cursor_of_a_slow_reader),
+        cmocka_unit_test(test_a_parked_cursor_keeps_both_sides_of_a_restart),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
