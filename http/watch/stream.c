@@ -208,7 +208,43 @@ static void push_change(struct stream *s, const struct history_change *c, struct
     }
     event_hold(*event);
     push(s, *event, false);
+    if (!s->unsynced) {
+        s->partial_count++;
+    }
     metrics_add(&h->host->metrics.watch_events, 1);
+}
+
+/* Whether the history has the contents that the stream needs from `from` to the end of that
+ * revision. The first ones decide, because older contents are overwritten first. */
+static bool has_later_contents(const struct stream *s, const struct history_change *from)
+{
+    struct history *history = hub_of(s)->history;
+    struct history_cursor cursor;
+    struct history_change c = *from;
+    bool has_contents = true;
+
+    if (!history_seek(history, from->revision - 1, &cursor)) {
+        return false;
+    }
+    history_skip_to(&cursor, from->place);
+    while (!c.last && history_next(&cursor, &c) == HISTORY_CHANGE) {
+        if (c.kind == HISTORY_SET && watchset_accepts(s->watcher.member.filter, &c)) {
+            has_contents = history_has_value(history, &c);
+            break;
+        }
+    }
+    history_close(&cursor);
+    return has_contents;
+}
+
+/* Whether a pause before `c` would send the first part of a revision whose contents are gone. The
+ * stream would then end, and so would each one that resumes it. */
+static bool splits_in_vain(const struct stream *s, const struct history_change *c)
+{
+    const bool is_first_part = s->partial_count > 0 && !s->is_split;
+    const bool needs_old_contents = s->watcher.state == WATCHER_CATCHING && !s->keys_only;
+
+    return is_first_part && needs_old_contents && !has_later_contents(s, c);
 }
 
 static bool on_change(struct watcher *w, const struct history_change *c, struct event_forms *forms)
@@ -221,6 +257,11 @@ static bool on_change(struct watcher *w, const struct history_change *c, struct 
     /* Only unsets can be too many for the queue. The stream pauses before an event, never after
      * one, because the last event of the revision must still be queued to get its id. */
     if (c->kind == HISTORY_UNSET && s->queue.unsent >= SLICE_BYTES) {
+        if (splits_in_vain(s, c)) {
+            s->lacks_value = true;
+            return true;
+        }
+        s->is_split = s->partial_count > 0;
         wake(s);
         return false;
     }
@@ -243,6 +284,8 @@ static void on_revision(struct watcher *w)
         }
         return;
     }
+    s->partial_count = 0;
+    s->is_split = false;
     /* A burst of values would overflow the queue even of a fast client. */
     if (s->with_values && w->state == WATCHER_LIVE && s->queue.unsent >= SLICE_BYTES) {
         watcher_fall_back(w);
@@ -521,8 +564,22 @@ static void push_reset(struct stream *s, uint64_t revision)
     push_place(s, "reset", revision, false);
 }
 
+static void finish(struct stream *s)
+{
+    watcher_end(&s->watcher);
+    drop_view(s);
+    push_retry(s, false);
+    wake(s);
+}
+
 void stream_await_view(struct stream *s)
 {
+    if (s->is_split) {
+        finish(s);
+        return;
+    }
+    stream_queue_retract(&s->queue, s->partial_count);
+    s->partial_count = 0;
     watcher_end(&s->watcher);
     s->watcher.state = WATCHER_WAITING;
     list_push_back(&hub_of(s)->waiting, &s->watcher.todo);
@@ -655,14 +712,6 @@ void stream_attach(struct stream *s, struct MHD_Connection *connection, struct c
     (void)setsockopt(conn->fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &timeout_ms, sizeof(timeout_ms));
     /* If this call fails, a disconnect is noticed when the second bookmark is sent. */
     (void)epoll_ctl(h->gone_fd, EPOLL_CTL_ADD, conn->fd, &event);
-}
-
-static void finish(struct stream *s)
-{
-    watcher_end(&s->watcher);
-    drop_view(s);
-    push_retry(s, false);
-    wake(s);
 }
 
 void stream_finish(struct stream *s)

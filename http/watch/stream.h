@@ -24,6 +24,9 @@
  *      stream reads the history instead of queueing much, and begins again if contents are gone.
  *      With `keys_only`, it needs no contents.
  *   7. A stream can pause within a revision, which may have COMMAND_RANGES_MAX unsets.
+ *   8. After `synced`, no `reset` follows a part of a revision: the Go clients up to release 0.7.0
+ *      take the `id: 0` before it for the end of that revision. If a revision cannot be completed,
+ *      its events are taken back from the queue. If some may have been sent, the stream ends.
  *
  * Threads: the HTTP thread. Memory: 300 bytes for an idle stream; a queue of 16 bytes for each
  * event that waits, which is shared with other streams; the view while it sends entries.
@@ -81,6 +84,9 @@ struct stream {
     bool unsynced;       /* `synced` is sent after the changes up to `synced_at` */
     uint64_t synced_at;
 
+    unsigned partial_count; /* after `synced`: the events so far of an incomplete revision */
+    bool is_split;          /* the stream has paused after some of them */
+
     struct stream_queue queue;
 };
 
@@ -121,7 +127,8 @@ void stream_attach(struct stream *s, struct MHD_Connection *connection, struct c
 
 /* --- For watches.c -------------------------------------------------------------- */
 
-/* Makes the stream wait for a new view, because its history or its view is gone. */
+/* Makes the stream wait for a new view, because its history or its view is gone. Within a
+ * revision, it may end instead (invariant 8). */
 void stream_await_view(struct stream *s);
 /* Gives a waiting stream its view, which the stream then owns. The stream continues where its
  * previous view was released, or begins again. */

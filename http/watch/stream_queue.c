@@ -4,6 +4,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "base/check.h"
 #include "base/mem.h"
 #include "http/watch/event.h"
 
@@ -67,13 +68,22 @@ static void drop_last(struct stream_queue *q)
     event_release(e);
 }
 
-void stream_queue_drop_untouched(struct stream_queue *q)
+static unsigned count_untouched(const struct stream_queue *q)
 {
-    const unsigned partly_sent = q->sent > 0 ? 1 : 0;
+    return q->sent > 0 ? q->count - 1 : q->count;
+}
 
-    while (q->count > partly_sent) {
+void stream_queue_retract(struct stream_queue *q, unsigned count)
+{
+    CHECK(count <= count_untouched(q));
+    for (unsigned i = 0; i < count; i++) {
         drop_last(q);
     }
+}
+
+void stream_queue_drop_untouched(struct stream_queue *q)
+{
+    stream_queue_retract(q, count_untouched(q));
 }
 
 void stream_queue_drop(struct stream_queue *q)

@@ -45,6 +45,8 @@ size_t stream_queue_bytes(const struct stream_queue *q);
 /* Moves up to `room` bytes to `to`; returns their number. */
 size_t stream_queue_take(struct stream_queue *q, char *to, size_t room);
 
+/* Drops the last `count` events, of which nothing may have been sent. */
+void stream_queue_retract(struct stream_queue *q, unsigned count);
 /* Drops all events except a partly sent one. */
 void stream_queue_drop_untouched(struct stream_queue *q);
 /* Drops everything and frees the memory. */

@@ -4,6 +4,7 @@ tests/unit/raft_fsm/test_values_range.c compares their results with a model.
 """
 
 import json
+import os
 import threading
 
 import pytest
@@ -168,6 +169,53 @@ def read_audited_unsets(path):
     clusters.eventually("the audit log is complete", lambda: b"a/last" in path.read_bytes())
     lines = map(json.loads, path.read_text().splitlines()[:-1])
     return [line["key"] for line in lines if line["event"] == "unset"]
+
+
+def remove_more_than_the_history(replica) -> list[str]:
+    """Sets values and removes them. Returns their keys."""
+    keys = [f"a/{number:06}" for number in range(12 * PREFIX_MAX)]
+    fill(replica, keys)
+    for _ in range(3):
+        assert removed(batch(replica, *[unset("a/", limit=PREFIX_MAX)] * 4)) == [PREFIX_MAX] * 4
+    return keys
+
+
+def test_the_audit_log_of_a_follower_may_fall_behind_a_removal_and_a_restore(new_cluster, folder):
+    os.mkfifo(folder / "pipe")
+    cluster = new_cluster(3)
+    cluster[2].flags += ["--audit-log", str(folder / "pipe")]
+    wait_switched(cluster.start().wait_ready())
+    cluster.lead(cluster[1])
+    backup = cluster[1].ask("GET", "/api/snapshot").body
+    keys = remove_more_than_the_history(cluster[1])
+    assert cluster[1].ask("PUT", "/api/snapshot", backup).status == 200
+    write(cluster[1], "a/last", b"x")
+    cluster.wait_same()
+    expected = [(event, key) for event in ("set", "unset") for key in keys]
+    with open(folder / "pipe", encoding="utf-8") as pipe:
+        for change in [*expected, ("restore", None), ("set", "a/last")]:
+            line = json.loads(pipe.readline())
+            assert (line["event"], line.get("key")) == change
+
+
+def test_no_reset_follows_a_part_of_a_revision(new_cluster):
+    replica = start(new_cluster)[1]
+    keys = numbered("a/" + "\x01" * 500, 5000)  # their events are too long for the sockets' buffers
+    before = fill(replica, [*keys, "b/old"])
+
+    def follow(prefix: str) -> watch.Stream:
+        return watch.Stream(replica.http_port, f"prefix={prefix}&values=true", after=before)
+    with follow("a/") as slow:
+        for prefix in ("a/", "b/"):
+            assert batch(replica, unset(prefix), set_op(f"{prefix}new", b"x")).status == 200
+        assert next(slow).kind == "unset"
+        for _ in range(1100):  # the replica forgets the contents of the new values
+            write(replica, "large", FULL)
+        for event in slow:
+            assert (event.kind, event.id) == ("unset", None)
+    for prefix in ("a/", "b/"):
+        with follow(prefix) as resumed:
+            assert [event.kind for event in resumed.until("synced")] == ["reset", "set", "synced"]
 
 
 def test_a_log_entry_has_few_large_operations(new_cluster):
