@@ -116,6 +116,10 @@ static bool print_event(void *data, const struct callsign_event *e)
                      e->entry.node_id, e->entry.process_id, e->entry.revision);
     } else if (e->kind == CALLSIGN_EVENT_REMOVE) {
         (void)printf("remove %s %" PRIu64 "\n", e->entry.name, e->revision);
+    } else if (e->kind == CALLSIGN_EVENT_SET) {
+        (void)printf("set %s %s %" PRIu64 "\n", e->entry.name, e->value, e->revision);
+    } else if (e->kind == CALLSIGN_EVENT_UNSET) {
+        (void)printf("unset %s %" PRIu64 "\n", e->entry.name, e->revision);
     } else if (e->kind == CALLSIGN_EVENT_NODE_DOWN) {
         (void)printf("node_down %" PRIu64 "\n", e->node_id);
     } else if (e->kind == CALLSIGN_EVENT_SYNCED || e->kind == CALLSIGN_EVENT_RESET) {
@@ -140,6 +144,7 @@ static void watch_names(struct callsign *c, const char *prefix, char **options)
     bool prints_outages = has_word(options, "outages");
     struct callsign_answer a;
 
+    watch.with_values = has_word(options, "values");
     if (has_word(options, "exact")) {
         watch.name = prefix;
     } else {

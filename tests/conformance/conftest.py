@@ -4,10 +4,11 @@ driver for each, which reads the usual variables and DRIVER_TIMEOUT_MS:
     put NAME NODE PROCESS [if-absent] | get NAME | remove NAME | list PREFIX
         prints one of: ok NODE PROCESS REVISION (remove: ok; list: ok COUNT), not_found,
         refused CODE, unavailable, unknown. The message of the last two is on standard error
-    watch PREFIX [exact] [outages] [addresses] [session]
+    watch PREFIX [exact] [outages] [addresses] [values] [session]
         prints put NAME NODE PROCESS REVISION, remove NAME REVISION and synced; the C client also
         node_down NODE and reset, which the others turn into removals. outages adds disconnected and
         (not C) reconnected. addresses (not C) adds ADDRESS ZONE to put, with - for none.
+        values adds set KEY TEXT REVISION and unset KEY REVISION.
         session (only Go) opens a session first, whose heartbeats tell the client of a crowd
     node ID
         prints ok ADDRESS ZONE, where ZONE is the attribute "zone", or a failure as above
@@ -52,7 +53,8 @@ The Erlang client registers processes, and has get, put, session, elect, locks a
 ignores the ids, never replaces a holder, and prints ok without them. A session prints no node and
 has no callbacks. Its lines are put NAME, remove NAME and get NAME, with percent-encoded names; get
 prints ok PROCESS, or foreign NODE for the name of another client. settings prints the endpoints as
-SCHEME://HOST:PORT, and the four files. watch has no options, and may print no synced.
+SCHEME://HOST:PORT, and the four files. watch has no options, and may print no synced. For each line
+of input, it prints one line: copy, and NAME NODE for each name of an Erlang node in its mirror.
 """
 
 import contextlib

@@ -1,5 +1,6 @@
 %% The command `watch' of callsign_driver. The client's only watch is the one that feeds its mirror,
-%% so this traces the events that the mirror gets, and its restarts.
+%% so this traces the events that the mirror gets, and its restarts. For each line of input, it
+%% prints the mirror.
 -module(callsign_watch_driver).
 
 -export([start/1]).
@@ -11,7 +12,20 @@ start(Prefix) ->
     1 = erlang:trace_pattern({callsign_mirror, apply_events, 1}, true, []),
     1 = erlang:trace_pattern({callsign_mirror, init, 1}, true, []),
     _ = erlang:trace(new_processes, true, [call, {tracer, Tracer}]),
+    _ = spawn_link(fun print_copies/0),
     ok.
+
+print_copies() ->
+    case io:get_line("") of
+        eof ->
+            ok;
+        _Line ->
+            io:format("copy~ts~n", [[describe(Row) || Row <- ets:tab2list(callsign_mirror)]]),
+            print_copies()
+    end.
+
+describe({Name, Node, _Pid}) ->
+    [" ", Name, " ", integer_to_binary(Node)].
 
 follow(Prefix, Phase) ->
     receive

@@ -75,9 +75,13 @@ def say(line: str) -> None:
 def watch(client: callsign.Client, prefix: str, options: list[str]) -> None:
     addresses = "addresses" in options
     with client.watch(prefix, exact="exact" in options, addresses=addresses,
-                      outages="outages" in options) as events:
+                      outages="outages" in options, values="values" in options) as events:
         for event in events:
-            if event.entry is None:
+            if event.kind == "unset":
+                say(f"unset {event.name} {event.revision}")
+            elif event.value:
+                say(f"set {event.name} {event.value.data.decode()} {event.revision}")
+            elif event.entry is None:
                 say(event.kind)
             elif event.kind == "remove":
                 say(f"remove {event.name} {event.revision}")

@@ -176,12 +176,16 @@ func watchWith(ctx context.Context, c *callsign.Client, prefix string, options [
 			return err
 		}
 	}
-	opts := callsign.WatchOptions{Exact: has["exact"], WithNode: has["addresses"]}
+	opts := callsign.WatchOptions{Exact: has["exact"], WithNode: has["addresses"], WithValues: has["values"]}
 	return c.WatchWith(ctx, prefix, opts, func(e callsign.NodeEvent) {
 		isOutage := e.Kind == callsign.EventDisconnected || e.Kind == callsign.EventReconnected
 		switch {
 		case isOutage && has["outages"]:
 			fmt.Println(e.Kind)
+		case e.Kind == callsign.EventSet:
+			fmt.Println("set", e.Value.Key, string(e.Value.Data), e.Revision)
+		case e.Kind == callsign.EventUnset:
+			fmt.Println("unset", e.Value.Key, e.Revision)
 		case e.Kind == callsign.EventPut && opts.WithNode:
 			fmt.Println("put", e.Name, e.NodeID, e.ProcessID, e.Revision, orDash(e.Address),
 				orDash(e.Attributes["zone"]))

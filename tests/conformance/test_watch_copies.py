@@ -1,0 +1,13 @@
+"""The copy of each watch equals a list. CALLSIGN_CONFORMANCE_ROUNDS is the number of seeds."""
+
+import os
+
+import copy_scene
+import pytest
+
+ROUNDS = int(os.environ.get("CALLSIGN_CONFORMANCE_ROUNDS", "1"))
+
+
+@pytest.mark.parametrize("seed", range(1, ROUNDS + 1))
+def test_each_copy_equals_a_list(run_isolated, folder, seed: int) -> None:
+    run_isolated(copy_scene.__file__, folder, str(seed))
