@@ -9,6 +9,7 @@ mirror_test_() ->
     callsign_fixture:tests(#{}, [
         fun memory_follows_the_cluster/0,
         fun memory_is_not_used_beyond_its_age/0,
+        fun a_broken_listing_is_discarded/0,
         fun foreign_names_do_no_harm/0
     ]).
 
@@ -36,9 +37,7 @@ memory_is_not_used_beyond_its_age() ->
     Peer = peer(#{}),
     Pid = on(Peer, fun() -> holder(a) end),
     await_memory(a, Pid),
-    {_, Group, _, _} = lists:keyfind(mirror, 1, supervisor:which_children(callsign_sup)),
-    {_, Stream, _, _} = lists:keyfind(callsign_stream, 1, supervisor:which_children(Group)),
-    erlang:suspend_process(Stream),
+    suspend_stream(),
     ok = on(peer(#{}), fun() -> callsign:unregister_name(a) end),
     Limit = callsign_clock:now() + callsign_config:get(max_age_ms),
     eventually(fun() ->
@@ -48,6 +47,18 @@ memory_is_not_used_beyond_its_age() ->
         IsTooOld
     end),
     ?assert(on(Peer, fun() -> is_process_alive(Pid) end)).
+
+suspend_stream() ->
+    {_, Group, _, _} = lists:keyfind(mirror, 1, supervisor:which_children(callsign_sup)),
+    {_, Stream, _, _} = lists:keyfind(callsign_stream, 1, supervisor:which_children(Group)),
+    erlang:suspend_process(Stream).
+
+a_broken_listing_is_discarded() ->
+    await_memory(a, on(peer(#{}), fun() -> holder(a) end)),
+    suspend_stream(),
+    callsign_mirror:apply_events([#{<<"id">> => <<"0">>}]),
+    _ = callsign_mirror:filter(),
+    ?assertEqual([], ets:tab2list(callsign_mirror)).
 
 foreign_names_do_no_harm() ->
     Peer = peer(#{}),

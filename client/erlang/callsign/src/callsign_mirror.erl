@@ -62,11 +62,10 @@ decode(Name, Key, External) ->
 apply_events(Events) ->
     gen_server:call(?MODULE, {events, Events}, infinity).
 
-%% The query that selects the changes which the copy lacks.
+%% The query that selects the changes which the copy lacks. An incomplete copy is discarded.
 -spec filter() -> iolist().
 filter() ->
-    {_Epoch, Position} = position(),
-    filter(Position).
+    filter(gen_server:call(?MODULE, resume, infinity)).
 
 filter(Position) ->
     ["env_id=", integer_to_binary(callsign_config:get(env_id)), "&after=", Position].
@@ -83,6 +82,11 @@ init([]) ->
 -spec handle_call(term(), gen_server:from(), #state{}) -> {reply, term(), #state{}}.
 handle_call({events, Events}, _From, State) ->
     {reply, ok, use_proofs(lists:foldl(fun on_event/2, State, Events))};
+%% A part of a listing has no history mark, so a replica with another history may send no reset.
+handle_call(resume, _From, #state{position = <<"0">>} = State) ->
+    {reply, <<"0">>, change(<<"reset">>, #{}, State)};
+handle_call(resume, _From, #state{position = Position} = State) ->
+    {reply, Position, State};
 handle_call(position, _From, #state{epoch = Epoch, position = Position} = State) ->
     {reply, {Epoch, Position}, State}.
 
