@@ -18,6 +18,7 @@
 #include "daemon/replica_copy.h"
 #include "daemon/replica_internal.h"
 #include "peer/peer_tls.h"
+#include "raft_fsm/state/history.h"
 
 /* This marker keeps the term of REPLICA_MARKER_VOTER while the replica is "in doubt": its log may
  * have lost acknowledged writes. */
@@ -497,6 +498,17 @@ static enum err read_used_revision(struct replica *r)
     return replica_read_number(r, REPLICA_MARKER_USED, &found, &r->core.preamble.used_revision);
 }
 
+/* The only voter of a cluster applies its log in core_start(), before the audit log is open. */
+static void hold_history_for_audit(struct replica *r)
+{
+    struct history *history = r->core.consensus.fsm.history;
+    struct history_cursor cursor;
+
+    if (r->config->audit_log[0] != '\0' && history_seek(history, 0, &cursor)) {
+        history_park(history, &cursor);
+    }
+}
+
 int replica_start_core(struct replica *r)
 {
     struct core_env env = {
@@ -557,6 +569,7 @@ int replica_start_core(struct replica *r)
     if (e != ERR_OK) {
         return replica_refuse(r, "data_directory", e, datadir_why(r->datadir));
     }
+    hold_history_for_audit(r);
     e = core_start(&r->core, &config, why, sizeof why);
     if (e != ERR_OK) {
         return replica_refuse(r, "log", e, why);

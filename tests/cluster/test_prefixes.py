@@ -198,6 +198,17 @@ def test_the_audit_log_of_a_follower_may_fall_behind_a_removal_and_a_restore(new
             assert (line["event"], line.get("key")) == change
 
 
+def test_the_audit_log_gets_a_removal_that_a_restart_applies_again(new_cluster, folder):
+    cluster = start(new_cluster)
+    keys = remove_more_than_the_history(cluster[1])
+    cluster[1].kill()
+    cluster[1].flags += ["--audit-log", str(folder / "audit")]
+    cluster.start().wait_ready()
+    write(cluster[1], "a/last", b"x")
+    assert cluster[1].terminate() == 0
+    assert read_audited_unsets(folder / "audit") == keys
+
+
 def test_no_reset_follows_a_part_of_a_revision(new_cluster):
     replica = start(new_cluster)[1]
     keys = numbered("a/" + "\x01" * 500, 5000)  # their events are too long for the sockets' buffers
