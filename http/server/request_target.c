@@ -133,8 +133,8 @@ static bool is_header_value(const char *value, const char *wanted)
     return len == strlen(wanted) && memcmp(value, wanted, len) == 0;
 }
 
-/* Refuses the request and returns false unless Callsign-Cluster admits this cluster. Probes describe
- * the process, so they are never refused. */
+/* Refuses the request and returns false unless Callsign-Cluster admits this cluster. Probes
+ * describe the process, so they are never refused. */
 static bool check_cluster_header(struct exchange *x)
 {
     const char *wanted = x->head.cluster;
