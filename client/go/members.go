@@ -144,7 +144,10 @@ func (m *members) noteFamiliar(s *survey) {
 		}
 		g.familiar = nil
 		for _, f := range findings {
-			g.familiar = append(g.familiar, f.address)
+			// Otherwise a name whose records are replaced one by one would never have moved.
+			if f.isFamiliar || f.standing == addressOwn || f.standing == addressSilent {
+				g.familiar = append(g.familiar, f.address)
+			}
 		}
 	}
 }

@@ -89,18 +89,24 @@ def wait_leads_in(replica: clusters.Replica, candidate: drivers.Running) -> None
     clusters.eventually("the candidate leads in the other cluster", leads, FOLLOW_S)
 
 
-def check_stay(scene: NamedScene, client: str, *addresses: str) -> None:
+def check_stay(scene: NamedScene, client: str, *addresses: str) -> Movers:
     scene.start_other()
     movers = Movers(scene, client, drivers.DEFAULT_TTL_S)
     scene.point_to(*addresses)
     movers.check_stay(RESOLVE_S + GONE_S + 5, {"found"})
     movers.wait_warning(movers.holder)
     movers.programs.check_working()
+    return movers
 
 
 def check_split(scene: NamedScene, client: str) -> None:
-    check_stay(scene, client, NEW, OLD[0])
+    """The programs move only when the last record was replaced."""
+    movers = check_stay(scene, client, NEW, OLD[0])
     check_unused(scene.stranger)
+    mark(scene.stranger)
+    scene.point_to(NEW)
+    movers.wait_lookups_moved()
+    movers.wait_watcher_and_holder_moved()
 
 
 def check_unusable(scene: NamedScene, client: str) -> None:

@@ -103,17 +103,27 @@ impl Surveyor {
         let endpoint = &self.members.given;
         let cluster = &own.list.cluster;
         let mut probes = JoinSet::new();
-        for address in addresses {
-            probes.spawn(with_address(*address, probe(self.request(endpoint), cluster.clone())));
+        for &address in addresses {
+            let finding = with_address(address, probe(self.request(endpoint), cluster.clone()));
+            probes.spawn(async move { (address, finding.await) });
+        }
+        let mut given = Vec::new();
+        let mut familiar = Vec::new();
+        for (address, finding) in probes.join_all().await {
+            // Otherwise a name whose records are replaced one by one would never have moved.
+            let is_foreign = !matches!(finding, Finding::Own | Finding::Silent);
+            if !is_foreign || own.is_familiar(endpoint, address) {
+                familiar.push(address);
+            }
+            given.push(finding);
         }
         if addresses.is_empty() {
-            probes.spawn(probe(self.request(endpoint), cluster.clone()));
+            given.push(probe(self.request(endpoint), cluster.clone()).await);
         }
-        let given = probes.join_all().await;
 
         let mut probes = JoinSet::new();
         if given.contains(&Finding::Own) {
-            self.members.set_resolved(addresses.to_vec());
+            self.members.set_resolved(familiar);
         } else {
             for learned in self.members.all().iter().filter(|one| !one.is_given()) {
                 probes.spawn(probe(self.request(learned), cluster.clone()));

@@ -28,6 +28,7 @@
 
 -record(result, {
     endpoint :: callsign_config:endpoint(),
+    address :: inet:ip_address() | any | none,
     finding = silent :: callsign_evidence:finding(),
     list = <<>> :: binary()
 }).
@@ -101,7 +102,7 @@ survey(State) ->
     Roster = callsign_members:roster(),
     Given = ask_all(lists:flatmap(fun targets/1, maps:to_list(Resolved)), Roster),
     Own = [Endpoint || #result{endpoint = Endpoint, finding = own} <- Given],
-    callsign_members:confirm(maps:with(Own, Resolved)),
+    callsign_members:confirm(maps:from_list([{One, familiar(One, Given, Roster)} || One <- Own])),
     Learned = ask_all([{One, any} || Own =:= [], One <- callsign_roster:learned(Roster)], Roster),
     Now = callsign_clock:now(),
     Survey = #{
@@ -114,6 +115,17 @@ survey(State) ->
     },
     {Decision, Absence} = callsign_evidence:weigh(Survey, State#state.absence),
     act(Decision, Given, State#state{surveyed_at = Now, absence = Absence}).
+
+%% Leaves out new addresses of other clusters. Otherwise a name whose records are replaced one by
+%% one would never have moved.
+familiar(Endpoint, Results, Roster) ->
+    IsKnown = fun(Ip) -> callsign_roster:familiarity(#{Endpoint => [Ip]}, Roster) =:= [true] end,
+    [
+        Ip
+     || #result{endpoint = At, address = Ip, finding = Finding} <- Results,
+        At =:= Endpoint,
+        lists:member(Finding, [own, silent]) orelse IsKnown(Ip)
+    ].
 
 %% A name without an address counts as one silent address.
 targets({Endpoint, []}) -> [{Endpoint, none}];
@@ -140,8 +152,11 @@ act({move, Ground}, Given, State) ->
 ask_all(Targets, Roster) ->
     Own = callsign_roster:cluster(Roster),
     Deadline = callsign_clock:now() + ?WAIT_MS,
-    Askers = [{Endpoint, start_asker(Endpoint, Ip, Deadline)} || {Endpoint, Ip} <- Targets],
-    [classify(await(Pid, Deadline), Own, #result{endpoint = At}) || {At, Pid} <- Askers].
+    Askers = [
+        {#result{endpoint = Endpoint, address = Ip}, start_asker(Endpoint, Ip, Deadline)}
+     || {Endpoint, Ip} <- Targets
+    ],
+    [classify(await(Pid, Deadline), Own, Result) || {Result, Pid} <- Askers].
 
 %% The connection ends with this process.
 start_asker(Endpoint, Address, Deadline) ->

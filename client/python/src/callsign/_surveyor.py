@@ -234,9 +234,13 @@ class Surveyor:
                   f"{self._members.roster.cluster}, and loses its locks: {reason}")
 
     def _note_familiar(self, survey: Survey, kind: Kind) -> None:
-        """Takes all addresses of each endpoint that has one of this kind."""
+        """Takes the addresses of each endpoint that has one of this kind, except new ones of other
+        clusters. Otherwise a name whose records are replaced one by one would never have moved."""
+        roster = self._members.roster
+        kept = [one for one in survey.given
+                if one.kind in (kind, Kind.SILENT) or roster.is_familiar(one.address)]
         for endpoint in {one.endpoint for one in survey.given if one.kind is kind}:
-            addresses = {one.address for one in survey.given if one.endpoint == endpoint}
+            addresses = {one.address for one in kept if one.endpoint == endpoint}
             self._members.note_familiar(endpoint, addresses)
 
 
