@@ -179,6 +179,18 @@ def renumber(old: int, new: int) -> str:
             f"CALLSIGN_ENDPOINTS=${{CALLSIGN_ENDPOINTS/10.0.0.{old}/10.0.0.{new}}}\n")
 
 
+def reuse(host: int) -> str:
+    """An unplugged machine returns with empty disks."""
+    return f"{rebuild(host)}ip address add 10.0.0.{host}/32 dev lo\n"
+
+
+def point_name(*hosts: int) -> str:
+    """The machines have their own /etc/hosts."""
+    addresses = " ".join(f"10.0.0.{n}" for n in hosts)
+    return (f"printf '%s registry.example\\n' {addresses} >/etc/hosts.new\n"
+            "mv /etc/hosts.new /etc/hosts\n")
+
+
 def tell_members(count: int) -> str:
     """Checks how many of the first three replicas send their members to clients."""
     return ("[ $(curl -si --cacert ca.crt -H @admin.header -H 'Callsign-Members: 0' "
@@ -188,6 +200,7 @@ def tell_members(count: int) -> str:
 
 OLD_RELEASE = "0.6.0"  # the last one whose replicas tell no members
 CHECK = "programs check\n"
+MOVE = "Move to another cluster"
 # Packets for an unplugged address get no response.
 SILENT_NETWORK = """
 ip link add void arp off type veth peer name void-end
@@ -196,7 +209,7 @@ ip link set void up
 ip link set void-end up
 """
 # It follows production.md, and then does the planned work of the other pages.
-# Each group of programs loses its only address in another way. All run until the end.
+# Each group of programs loses its only address in another way. All run until the move.
 REHEARSAL = [
     SILENT_NETWORK,
     "Bootstrap the first replica",
@@ -249,9 +262,20 @@ REHEARSAL = [
     *(unplug(n) for n in (4, 5, 9)),
     "[ \"$(callsign member list | cut -f 1 | xargs)\" = '5 6 7' ]\n",
     CHECK,
+    "for n in 6 7 8; do ssh root@10.0.0.$n "
+    "'echo http-name = registry.example >>/etc/callsignd/callsignd.conf'; done\n",
     "Restart the new replicas",
     "programs outlast\n",
     MAILER_MOVED_ONCE,
+    KEPT,
+    "programs stop\n",  # their IP addresses will belong to the second cluster
+    *(f"ssh root@10.0.0.{n} systemctl stop callsign-run@mailer\n" for n in (11, 12)),
+    *(reuse(n) for n in (1, 2, 3)),
+    point_name(6, 7, 8),
+    "sed 's|https://.*|https://registry.example:8101|' shop.env >named.env\n",
+    "programs name named.env\n",
+    MOVE,
+    "programs follow\n",
     KEPT,
 ]
 
@@ -338,7 +362,8 @@ def prepare_rehearsal(folder: pathlib.Path) -> str:
 
 
 def test_programs_keep_working(folder: pathlib.Path) -> None:
-    """No lock is lost, no checkpoint goes back, and no watch misses a change."""
+    """No lock is lost, no checkpoint goes back, and no watch misses a change. In the final move
+    to another cluster, no lock has two holders."""
     if not all(driver.exists() for driver in rehearsal.DRIVERS.values()):
         pytest.skip("the drivers are missing: run tests/conformance/build")
     try:
@@ -351,5 +376,7 @@ def test_programs_keep_working(folder: pathlib.Path) -> None:
     page["Bootstrap the other replicas"] = "".join(others)
     page["Restart the new replicas"] = page["Rolling restart"].replace("1 2 3", "6 7 8")
     page["Rotate the CA"] = rotate_ca_with_services()
+    page[MOVE] = page[MOVE].replace("sleep", f"{point_name(1, 2, 3)}programs rivals\nsleep")
     steps = [script(page, step) for step in REHEARSAL]
-    operations.run(machines_in(folder), [prepare_rehearsal(folder), *steps])
+    operations.run(machines_in(folder), [prepare_rehearsal(folder), *steps],
+                   timeout_s=8 * clusters.LONG_WAIT_S)

@@ -43,12 +43,12 @@ def commands(pages):
     return found
 
 
-def run(folder, scripts):
+def run(folder, scripts, timeout_s=5 * clusters.LONG_WAIT_S):
     """Fails the test at the first command that fails."""
     if os.geteuid() != 0:
         pytest.skip("namespaces are made by root only")
     # The pages wait without a limit.
-    machines = ["timeout", "--signal=KILL", str(5 * clusters.LONG_WAIT_S),
+    machines = ["timeout", "--signal=KILL", str(timeout_s),
                 clusters.TOP / "tests/lib/machines", folder, clusters.BUILD, clusters.TOP]
     done = subprocess.run(machines, input="".join(scripts),
                           text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False)

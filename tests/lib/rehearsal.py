@@ -9,6 +9,10 @@ FOLDER gets the logs of the programs. Each line of input is a request:
     outage              lets requests fail and be retried, until the end of the next check
     crash NODE          lets the watches report the end of that node, which the test will kill
     outlast             checks for one ttl, after which a holder without heartbeats has lost
+    stop                kills the programs of all groups
+    name FILE           starts programs that will have to move to another cluster
+    rivals              starts a rival for each of their locks, which knows only the other cluster
+    follow              waits until all work there, and checks that no lock had two holders
 
 The response is `ok`. After a fault of any program, this prints the faults and exits instead.
 The programs end with the machines.
@@ -22,6 +26,7 @@ import threading
 import time
 
 import cluster as clusters
+import rehearsal_move
 import rehearsal_programs as programs
 
 # The driver of lunatic's client has neither TLS nor tokens.
@@ -29,6 +34,11 @@ DRIVERS = {name: clusters.BUILD / "drivers" / name for name in ("c", "go", "pyth
 DEFAULT_TIMEOUT_MS = 5000
 
 _gateway_ports = itertools.count(8500)
+
+
+def environment(folder: pathlib.Path, settings: dict[str, str]) -> dict[str, str]:
+    return {"PATH": os.environ["PATH"], "HOME": str(folder),
+            "DRIVER_TIMEOUT_MS": str(DEFAULT_TIMEOUT_MS), **settings}
 
 
 class Group:
@@ -39,6 +49,7 @@ class Group:
         self.name = name
         self.settings = settings
         self.faults: list[str] = []
+        self.processes: list[programs.Process] = []
         self.labels: dict[programs.Program, str] = {}
         # Each reader must reach the sum of the progress of its writers.
         self.writers_of: dict[programs.Program, list[programs.Program]] = {}
@@ -47,9 +58,14 @@ class Group:
         self.start_gateway()
 
     def spawn(self, label: str, *words: object) -> programs.Process:
-        env = {"PATH": os.environ["PATH"], "HOME": str(self.folder), "XDG_CACHE_HOME": os.devnull,
-               "DRIVER_TIMEOUT_MS": str(DEFAULT_TIMEOUT_MS), **self.settings}
-        return programs.Process(self.folder / f"{self.name}-{label}.log", env, *words)
+        env = {**environment(self.folder, self.settings), "XDG_CACHE_HOME": os.devnull}
+        process = programs.Process(self.folder / f"{self.name}-{label}.log", env, *words)
+        self.processes.append(process)
+        return process
+
+    def stop(self) -> None:
+        for process in self.processes:
+            process.child.kill()
 
     def start(self, label: str, program: programs.Program) -> programs.Program:
         def run() -> None:
@@ -148,6 +164,16 @@ def main(folder: pathlib.Path) -> None:
                 outlast(groups)
             case ["check"]:
                 check(groups)
+            case ["stop"]:
+                while groups:
+                    groups.pop().stop()
+            case ["name", path]:
+                env = environment(folder, read_settings(path))
+                movers = rehearsal_move.Movers(folder, env, DRIVERS)
+            case ["rivals"]:
+                movers.start_rivals()
+            case ["follow"]:
+                movers.check_followed()
             case _:
                 sys.exit(__doc__)
         print("ok", flush=True)
