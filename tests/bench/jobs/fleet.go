@@ -42,24 +42,6 @@ func startMember(number int) (m member, err error) {
 	return m, nil
 }
 
-// startMembers starts count programs, a few at a time. Each attempt takes its number from started.
-func startMembers(count int, started *atomic.Int64) []member {
-	const starters = 12
-	members := make([]member, count)
-	parallel(starters, func(index int) {
-		for index < count {
-			m, err := startMember(int(started.Add(1)))
-			if err != nil {
-				log.Print(err) // a supervisor would start the program again
-				continue
-			}
-			members[index] = m
-			index += starters
-		}
-	})
-	return members
-}
-
 // runFleet follows the commands of ../fleet.py, and responds to each with a line of figures:
 //
 //	start VALUE  replaces the programs that have lost their lock, and starts the missing ones
@@ -67,7 +49,7 @@ func startMembers(count int, started *atomic.Int64) []member {
 //	count VALUE  does nothing; "current" counts the watches that have seen the value
 func runFleet() figures {
 	var members []member
-	var started atomic.Int64
+	started := 0
 	for {
 		var command string
 		var value int
@@ -76,8 +58,14 @@ func runFleet() figures {
 		}
 		switch command {
 		case "start":
-			members = dropLost(members)
-			members = append(members, startMembers(*programs-len(members), &started)...)
+			for members = dropLost(members); len(members) < *programs; started++ {
+				m, err := startMember(started)
+				if err != nil {
+					log.Print(err) // a supervisor would start the program again
+					continue
+				}
+				members = append(members, m)
+			}
 		case "put":
 			// After a fault, the client of etcd reports some errors instead of retrying.
 			for _, m := range members {
