@@ -209,6 +209,18 @@ bool resolver_get(struct resolver *r, unsigned i, struct sockaddr_storage *ret_a
     return found;
 }
 
+unsigned resolver_get_all(struct resolver *r,
+                          struct sockaddr_storage ret_all[RESOLVER_ADDRESSES_MAX])
+{
+    unsigned count;
+
+    (void)pthread_mutex_lock(&r->lock);
+    count = r->count;
+    memcpy(ret_all, r->at, sizeof r->at);
+    (void)pthread_mutex_unlock(&r->lock);
+    return count;
+}
+
 void resolver_avoid(struct resolver *r, const struct sockaddr_storage *address)
 {
     (void)pthread_mutex_lock(&r->lock);

@@ -35,6 +35,9 @@ void resolver_get_why(struct resolver *r, char ret_why[RESOLVER_WHY_MAX]);
 unsigned resolver_count(struct resolver *r);
 /* Gets address number i, counted from the preferred one. Returns false if i is out of range. */
 bool resolver_get(struct resolver *r, unsigned i, struct sockaddr_storage *ret_address);
+/* Copies the addresses of one lookup, and returns their number. */
+unsigned resolver_get_all(struct resolver *r,
+                          struct sockaddr_storage ret_all[RESOLVER_ADDRESSES_MAX]);
 /* Reports that `address` did not work. If it was preferred, the next address becomes preferred. */
 void resolver_avoid(struct resolver *r, const struct sockaddr_storage *address);
 /* Prefers `address`, if it is known. */

@@ -123,12 +123,16 @@ enum callsign_trouble_source {
     CALLSIGN_TROUBLE_WATCH = 2,
     CALLSIGN_TROUBLE_MIRROR = 3,
     CALLSIGN_TROUBLE_LEAD = 4, /* callsign_lead(), while it waits or leads */
+    /* The endpoints lead to another cluster. The code is "wrong_cluster" if the handle stays in its
+     * own, and "cluster_changed" if it has moved: its locks are lost, and its watches reset. */
+    CALLSIGN_TROUBLE_CLUSTER = 5,
 };
 
 enum callsign_trouble_state {
     CALLSIGN_TROUBLE_FAILING = 1,   /* it cannot work, and keeps trying */
     CALLSIGN_TROUBLE_RECOVERED = 2, /* it works again */
     CALLSIGN_TROUBLE_ENDED = 3,     /* the thread of a watcher has given up */
+    CALLSIGN_TROUBLE_WARNING = 4,   /* of the source CLUSTER; no RECOVERED follows */
 };
 
 /* Valid during the callback. Later versions may add members, sources and states. */

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "base/utf8.h"
+#include "client/c/moves.h"
 #include "consul/agent/services.h"
 #include "consul/agent/upkeep.h"
 #include "consul/catalog/catalog.h"
@@ -119,8 +120,25 @@ void gateway_defer_reloads(void)
 
 void gateway_on_trouble(void *data, const struct callsign_trouble *trouble)
 {
+    enum monitor_event event = MONITOR_WATCH_CHANGED;
+
     (void)data;
-    monitor_note(MONITOR_WATCH_CHANGED, "why=%s", LOG_Q(trouble->message));
+    if (trouble->source == CALLSIGN_TROUBLE_CLUSTER) {
+        const bool has_moved = strcmp(trouble->code, "cluster_changed") == 0;
+
+        event = has_moved ? MONITOR_CLUSTER_CHANGED : MONITOR_WRONG_CLUSTER;
+    }
+    monitor_note(event, "why=%s", LOG_Q(trouble->message));
+}
+
+/* The watch gets a reset, which wakes the blocked reads, and outdates the copies of the catalog. */
+static void on_gateway_move(void *data)
+{
+    struct store *store = data;
+
+    cache_forget_all();
+    store->has_revision = false;
+    store->moves++;
 }
 
 static void tick_until_stopped(struct front_server *front, const sigset_t *signals)
@@ -174,9 +192,11 @@ static void run_parts(struct task *t, struct front_server *front, struct consul_
     /* Blocked reads leave some connections for renewals and writes. */
     const unsigned waiters_max = front->lobby.connections_max / 4 * 3;
     struct store *store = t->store;
+    struct follower_hooks follower = {.on_move = on_gateway_move, .data = store};
     struct upkeep *upkeep;
 
     store_init(store);
+    moves_follow(store->client, &follower);
     store->node_name = config->node_name;
     store->datacenter = config->datacenter;
     store->pairs = cache_new_for_pairs();
@@ -193,6 +213,7 @@ static void run_parts(struct task *t, struct front_server *front, struct consul_
     callsign_cancel(store->client);
     upkeep_stop(upkeep);
     changes_stop(store->changes);
+    moves_unfollow(store->client, &follower);
     convoy_free(store->convoy);
     records_free(store->records);
     cache_free(store->sessions);

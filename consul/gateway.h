@@ -15,7 +15,7 @@ struct consul_config;
 /* Keeps SIGHUP pending until the gateway serves. Call it early, in the main thread. */
 void gateway_defer_reloads(void);
 
-/* The `on_trouble` of `client`: logs that the watch of the cluster fails, or works again. */
+/* The `on_trouble` of `client`: logs the state of the watch, and warnings of another cluster. */
 void gateway_on_trouble(void *data, const struct callsign_trouble *trouble);
 
 /* Serves until SIGTERM or SIGINT, and returns DONE. If it cannot start, prints the reason and

@@ -130,6 +130,7 @@ bool call_begin(struct call *call, struct callsign *c, uint32_t timeout_ms,
         return false;
     }
     *call = (struct call){.c = c, .answer = a, .request.session = c->session};
+    call->request.moves = transport_moves(c->transport);
     call->channel = transport_take(c->transport, &c->session);
     if (call->channel == NULL) {
         (void)call_finish(a, CALLSIGN_FAILED, "no_memory", "out of memory");
@@ -199,6 +200,7 @@ void call_if_match(struct call *call, uint64_t revision)
 {
     (void)snprintf(call->condition, sizeof(call->condition), "If-Match: \"%llu\"",
                    (unsigned long long)revision);
+    call->request.is_bound = true;
     call->request.http.condition = call->condition;
 }
 
@@ -369,6 +371,20 @@ static enum callsign_result give_up(struct call *call, const struct transport_re
     return call_finish(a, CALLSIGN_FAILED, "bad_answer", sent->why);
 }
 
+static void send_in_series(struct call *call, struct transport_result *ret_sent)
+{
+    struct call_series *series = call->series;
+
+    if (series != NULL && series->has_begun) {
+        call->request.is_bound = true;
+        call->request.moves = series->moves;
+    }
+    transport_do(call->c->transport, call->channel, &call->request, ret_sent);
+    if (series != NULL) {
+        *series = (struct call_series){.has_begun = true, .moves = ret_sent->moves};
+    }
+}
+
 enum callsign_result call_send(struct call *call, const char *method, enum transport_kind kind,
                                call_take_cb take, const void *data)
 {
@@ -393,7 +409,7 @@ enum callsign_result call_send(struct call *call, const char *method, enum trans
     if (call->body->len > 0) {
         call->request.http.body = text_string(call->body);
     }
-    transport_do(call->c->transport, call->channel, &call->request, &sent);
+    send_in_series(call, &sent);
     (void)text_copy(a->endpoint, sizeof(a->endpoint), sent.endpoint,
                     strnlen(sent.endpoint, sizeof(a->endpoint) - 1));
     call->has_lost_attempt = sent.has_lost_attempt;

@@ -61,6 +61,12 @@ struct call;
  * missing or do not fit the request. May be called again for another response. */
 typedef bool (*call_take_cb)(struct call *call, const void *data);
 
+/* Calls whose results must come from one cluster, such as the pages of a list. Begins as zero. */
+struct call_series {
+    bool has_begun;
+    unsigned moves;
+};
+
 struct call {
     struct callsign *c;
     struct channel *channel;
@@ -69,12 +75,13 @@ struct call {
     const struct channel_answer *from;
     struct callsign_answer *answer;
     struct transport_request request;
-    call_take_cb take;     /* NULL: every JSON object is accepted */
-    const void *data;      /* for `take` */
-    bool is_raw;           /* a successful response need not be JSON */
-    bool may_wait;         /* 304 is a valid response */
-    bool has_lost_attempt; /* after call_send(): see transport_result */
-    char condition[64];    /* buffer for a header line */
+    struct call_series *series; /* may be NULL */
+    call_take_cb take;          /* NULL: every JSON object is accepted */
+    const void *data;           /* for `take` */
+    bool is_raw;                /* a successful response need not be JSON */
+    bool may_wait;              /* 304 is a valid response */
+    bool has_lost_attempt;      /* after call_send(): see transport_result */
+    char condition[64];         /* buffer for a header line */
 };
 
 /* Clears the response. Returns false, with the response filled in, if the handle is inherited or

@@ -185,6 +185,7 @@ static enum callsign_result open_transport(struct callsign *c, const struct call
         if (c->troubles == NULL) {
             return fail(ret_why, CALLSIGN_FAILED, "out of memory");
         }
+        transport_set_warner(c->transport, trouble_warn_of_cluster, c->troubles);
     }
     return CALLSIGN_DONE;
 }
@@ -286,8 +287,8 @@ void callsign_free(struct callsign *c)
     }
     if (!c->is_branch) {
         leftovers_free(c->leftovers);
-        trouble_queue_free(c->troubles);
         transport_free(c->transport);
+        trouble_queue_free(c->troubles);
         local_free(c->local);
     }
     cancel_fini(c->cancel);

@@ -5,6 +5,7 @@
 #include "client/c/base64.h"
 #include "client/c/call.h"
 #include "client/c/local/local.h"
+#include "client/c/moves.h"
 #include "client/callsign.h"
 
 enum { OP_RESERVED_N = 1, BATCH_RESERVED_N = 3, RANGE_RESERVED_N = 3 };
@@ -324,6 +325,23 @@ static void report_upgrade(const struct call *call)
     }
 }
 
+static bool check_guards(struct call *call, const struct callsign_batch *batch,
+                         size_t *ret_refused_index)
+{
+    for (size_t i = 0; i < batch->ops_count; i++) {
+        const struct callsign_op *op = &batch->ops[i];
+        const struct follower_grant guard = {op->env_id, op->name, op->if_revision};
+
+        if (op->kind == CALLSIGN_OP_GUARD && !moves_check_guard(call->c, &guard, call->answer)) {
+            if (ret_refused_index != NULL) {
+                *ret_refused_index = i;
+            }
+            return false;
+        }
+    }
+    return true;
+}
+
 enum callsign_result callsign_batch(struct callsign *c, const struct callsign_batch *batch,
                                     struct callsign_op_result *ret_results,
                                     size_t *ret_refused_index, struct callsign_answer *ret_answer)
@@ -339,6 +357,9 @@ enum callsign_result callsign_batch(struct callsign *c, const struct callsign_ba
     if (!call_begin(&call, c, batch->timeout_ms, ret_answer)) {
         return ret_answer->result;
     }
+    if (!check_guards(&call, batch, ret_refused_index)) {
+        return call_end(&call);
+    }
     text_put_string(call.target, "/api/batch");
     call_put_incarnation(call.target, batch->incarnation);
     text_put_string(call.body, "{\"ops\":[");
@@ -348,6 +369,7 @@ enum callsign_result callsign_batch(struct callsign *c, const struct callsign_ba
         }
         put_op(call.body, &batch->ops[i]);
         call.request.is_ordered |= batch->ops[i].kind == CALLSIGN_OP_GUARD;
+        call.request.is_bound |= batch->ops[i].has_if_revision;
         call.request.http.is_optional |= is_of_prefix(&batch->ops[i]);
     }
     text_put_string(call.body, "]}");

@@ -130,6 +130,7 @@ static enum callsign_result visit_pages(struct callsign *c, struct place *place,
     const struct callsign_list *list = place->list;
     uint64_t deadline_ms = 0;
     bool more = true;
+    struct call_series pages = {.has_begun = false};
     struct call call;
 
     /* An empty prefix matches all names. */
@@ -150,6 +151,7 @@ static enum callsign_result visit_pages(struct callsign *c, struct place *place,
         if (!call_begin(&call, c, list->timeout_ms, ret_answer)) {
             return ret_answer->result;
         }
+        call.series = &pages;
         if (deadline_ms != 0 && !place->has_items) {
             call.request.deadline_ms = deadline_ms;
         }

@@ -158,6 +158,7 @@ enum callsign_result callsign_value_lookup(struct callsign *c, const struct call
 {
     struct callsign_lookup rest = *lookup;
     bool more = check_lookup(c, lookup, ret_answer);
+    struct call_series pages = {.has_begun = false};
     struct call call;
 
     while (more && rest.names_count > 0) {
@@ -166,6 +167,7 @@ enum callsign_result callsign_value_lookup(struct callsign *c, const struct call
         if (!call_begin(&call, c, lookup->timeout_ms, ret_answer)) {
             break;
         }
+        call.series = &pages;
         put_lookup(&call, "/api/lookup/values", "keys", &asked);
         more = false;
         if (call_send(&call, "POST", TRANSPORT_READ, take_values, &asked) == CALLSIGN_DONE) {

@@ -141,6 +141,7 @@ enum callsign_result callsign_node_list(struct callsign *c, callsign_node_info_c
 {
     struct node_place place = {.begun = false};
     bool more = true;
+    struct call_series pages = {.has_begun = false};
     struct call call;
 
     if (!call_check(c, ret_answer, NULL, 0)) {
@@ -153,6 +154,7 @@ enum callsign_result callsign_node_list(struct callsign *c, callsign_node_info_c
         if (!call_begin(&call, c, 0, ret_answer)) {
             return ret_answer->result;
         }
+        call.series = &pages;
         text_put_string(call.target, "/api/nodes?limit=100");
         if (place.cursor[0] != '\0') {
             call_put_text(call.target, "&cursor=", place.cursor);

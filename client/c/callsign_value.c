@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "client/c/call.h"
+#include "client/c/moves.h"
 #include "client/c/value_doc.h"
 #include "client/callsign.h"
 
@@ -98,6 +99,11 @@ static enum callsign_result change_value(struct callsign *c,
     }
     put_key(call.target, change->key, change->env_id);
     if (change->lock != NULL) {
+        const struct follower_grant guard = {change->env_id, change->lock, change->token};
+
+        if (!moves_check_guard(c, &guard, a)) {
+            return call_end(&call);
+        }
         call_put_text(call.target, "&lock=", change->lock);
         call_put_number(call.target, "&token=", change->token);
         call.request.is_ordered = true;

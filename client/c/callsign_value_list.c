@@ -264,6 +264,7 @@ enum callsign_result callsign_value_list(struct callsign *c, const struct callsi
 {
     struct value_place end = {.cursor = ""};
     struct value_page page = {.list = list, .prefix = "", .limit = PAGE_VALUES, .end = &end};
+    struct call_series pages = {.has_begun = false};
     struct call call;
     bool more;
 
@@ -282,6 +283,7 @@ enum callsign_result callsign_value_list(struct callsign *c, const struct callsi
         if (!call_begin(&call, c, list->timeout_ms, ret_answer)) {
             break;
         }
+        call.series = &pages;
         more = list_page(&call, &page, visit, data);
         (void)call_end(&call);
     } while (more);

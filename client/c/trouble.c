@@ -152,6 +152,20 @@ void trouble_queue_free(struct trouble_queue *q)
 
 /* --- Reports -------------------------------------------------------------------------- */
 
+void trouble_warn_of_cluster(void *data, const char *code, const char *message)
+{
+    struct trouble_report *r = calloc(1, sizeof(*r));
+
+    if (r == NULL) {
+        return;
+    }
+    r->source = CALLSIGN_TROUBLE_CLUSTER;
+    r->state = CALLSIGN_TROUBLE_WARNING;
+    (void)snprintf(r->code, sizeof(r->code), "%s", code);
+    (void)snprintf(r->text, sizeof(r->text), "%s", message);
+    add_report(data, r);
+}
+
 void trouble_init(struct trouble *t, struct trouble_queue *queue,
                   enum callsign_trouble_source source, const char *format, ...)
 {

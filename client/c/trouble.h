@@ -29,6 +29,9 @@ void trouble_queue_free(struct trouble_queue *q);
 /* Writes the report to standard error, unless its reader is stuck. `data` is not used. */
 void trouble_print(void *data, const struct callsign_trouble *report);
 
+/* Reports that the endpoints lead to another cluster. `data` is the queue. */
+void trouble_warn_of_cluster(void *data, const char *code, const char *message);
+
 /* The state of one keeper, watch, mirror or candidate. */
 struct trouble {
     struct trouble_queue *queue; /* NULL: nothing is reported */

@@ -36,6 +36,7 @@
 #include "client/c/local/local.h"
 #include "client/c/mark.h"
 #include "client/c/mirror/mirror.h"
+#include "client/c/moves.h"
 #include "client/c/net/scouts.h"
 #include "client/c/net/sse.h"
 #include "client/c/net/tour.h"
@@ -50,6 +51,8 @@ struct event_stream {
     struct watch *watch;
     struct tour tour;
     size_t index;       /* the endpoint of the last attempt */
+    unsigned moves;     /* those of the handle before `place` */
+    bool is_foreign;    /* this stream has turned out to be of another cluster */
     uint64_t resume_ms; /* the end of the pause before the next attempt */
     uint64_t broken_ms; /* when the last stream ended, or the watch began */
     bool has_bytes;     /* the body of this response has begun */
@@ -299,14 +302,39 @@ static bool is_repeated(struct event_stream *s, bool is_last)
     return repeated;
 }
 
+/* The next stream begins with the whole state, after a reset. */
+static void forget_place(struct event_stream *s)
+{
+    s->told |= s->has_place;
+    s->has_place = false;
+    s->place = 0;
+    s->mark = 0;
+}
+
+/* Takes a list of members, which may be "". Returns false if the stream does not count. */
+static bool admit_stream(struct event_stream *s, const char *members)
+{
+    struct transport *t = s->watch->c->transport;
+
+    s->is_foreign = !transport_admits(t, s->tour.set, members);
+    if (!s->is_foreign) {
+        transport_learn(t, s->tour.set, s->index, members);
+    } else if (s->told) {
+        forget_place(s);
+    }
+    return !s->is_foreign;
+}
+
 static bool on_sse(void *data, const struct sse_event *event)
 {
     struct event_stream *s = data;
     bool continues = true;
 
     if (strcmp(event->type, "members") == 0) {
-        transport_learn(s->watch->c->transport, s->index, event->data);
-        return true;
+        return admit_stream(s, event->data);
+    }
+    if (!admit_stream(s, "")) {
+        return false;
     }
     s->event.kind = kind_of(event->type);
     if (s->event.kind == 0) {
@@ -343,11 +371,11 @@ static bool on_sse(void *data, const struct sse_event *event)
 
 /* --- Connections -------------------------------------------------------------- */
 
-static void learn_from_header(const struct event_stream *s)
+static bool admit_header(struct event_stream *s)
 {
     const struct channel_answer *from = channel_answer(s->watch->channel);
 
-    transport_learn(s->watch->c->transport, s->index, text_string(&from->members));
+    return admit_stream(s, text_string(&from->members));
 }
 
 /* Begins another tour, at the endpoint of the last attempt. Returns false if that was dropped. */
@@ -393,14 +421,16 @@ static bool on_bytes(void *data, const char *bytes, size_t n)
     }
     if (!s->has_bytes) {
         s->has_bytes = true;
-        atomic_store(&s->tour.set->is_doubted, false);
-        learn_from_header(s);
+        if (!admit_header(s)) {
+            return false;
+        }
     }
+    transport_note_heard(s->watch->c->transport, clock_now_ms());
     if (is_dropped(s)) {
         return false;
     }
     if (!sse_feed(&s->sse, bytes, n)) {
-        s->malformed = !s->ended;
+        s->malformed = !s->ended && !s->is_foreign;
         return false;
     }
     /* Only events count against the idle timeout; other bytes do not. */
@@ -520,8 +550,9 @@ static enum channel_attempt follow_one(struct event_stream *s, struct channel *c
     endpoints_address(e, &request);
     take_scouted_connection(s->watch, e);
     attempt = channel_try(ch, e->url, &request, begin_ms, why);
-    if (!s->has_bytes) {
-        learn_from_header(s);
+    if (!s->has_bytes && !admit_header(s)) {
+        channel_reject_answer(ch);
+        return CHANNEL_UNREACHABLE;
     }
     if (attempt == CHANNEL_ANSWERED && !channel_is_type(ch, "text/event-stream") &&
         !channel_answer(ch)->denied) {
@@ -742,13 +773,55 @@ static bool advance_watch(struct event_stream *s, struct channel *ch)
     return try_endpoint(s, ch);
 }
 
+static void on_watch_move(void *data)
+{
+    struct watch *w = data;
+
+    (void)pthread_mutex_lock(&w->lock);
+    channel_interrupt(w->channel);
+    (void)pthread_mutex_unlock(&w->lock);
+}
+
+/* Begins with the present cluster of the handle. */
+static void begin_in_cluster(struct event_stream *s, struct channel *ch)
+{
+    struct watch *w = s->watch;
+
+    endpoints_release(s->tour.set);
+    transport_begin_tour(w->c->transport, &s->tour);
+    if (s->moves != s->tour.set->moves) {
+        s->moves = s->tour.set->moves;
+        forget_place(s);
+    }
+    s->broken_ms = clock_now_ms();
+    s->failures = 0;
+    s->lost = 0;
+    s->denials = 0;
+    (void)pthread_mutex_lock(&w->lock);
+    if (!atomic_load(&w->stopping)) {
+        channel_resume(ch);
+    }
+    (void)pthread_mutex_unlock(&w->lock);
+}
+
 /* Reads one stream after the other until the watch ends. */
 static void follow(struct event_stream *s, struct channel *ch)
 {
-    s->broken_ms = clock_now_ms();
-    transport_begin_tour(s->watch->c->transport, &s->tour);
+    const struct callsign *c = s->watch->c;
+    const uint64_t deadline_ms = clock_now_ms() + c->timeout_ms;
+    struct follower_hooks follower = {.on_move = on_watch_move, .data = s->watch};
+
+    s->moves = moves_count(c);
+    transport_await_recall(c->transport, c->cancel, deadline_ms);
+    transport_catch_up(c->transport, c->cancel, deadline_ms);
+    moves_follow(c, &follower);
+    begin_in_cluster(s, ch);
     while (advance_watch(s, ch)) {
+        if (s->moves != moves_count(c)) {
+            begin_in_cluster(s, ch);
+        }
     }
+    moves_unfollow(c, &follower);
     endpoints_release(s->tour.set);
 }
 

@@ -11,6 +11,7 @@
 #include "client/command/command_job.h"
 #include "client/command/command_notify.h"
 #include "client/command/command_state.h"
+#include "client/command/job_members.h"
 #include "client/command/run_signals.h"
 #include "client/command/shell.h"
 
@@ -27,6 +28,12 @@ static void on_lost(void *data)
 {
     (void)data;
     run_signals_wake();
+}
+
+static void work_in_cluster(void *data, const struct callsign_leadership *leadership)
+{
+    job_members_begin(leadership);
+    command_job_work(data, leadership);
 }
 
 /* Reports why the command was not started. Writes to standard output only with --json. */
@@ -77,7 +84,7 @@ enum callsign_result command_lead(struct command_state *r)
                                  .wait_ms = o->has_wait && o->wait_ms == 0 ? 1 : o->wait_ms,
                                  .address = o->address,
                                  .on_lost = on_lost};
-    struct lead_task task = {.work = command_job_work, .data = &j};
+    struct lead_task task = {.work = work_in_cluster, .data = &j};
     struct callsign candidate = call_detach(r->c, &withdrawal);
     enum callsign_result result;
 

@@ -220,12 +220,11 @@ bool job_variables_export(struct options *o, const char *config_path)
     return export_files(o);
 }
 
-void job_variables_export_members(const char *text)
+void job_variables_export_members(void)
 {
     char path[PATH_MAX] = "";
 
     members_fd = create_in_memory("members", path);
-    job_variables_share_members(text);
     (void)set_prefixed(LOCK, "MEMBERS", path);
 }
 

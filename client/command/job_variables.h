@@ -12,7 +12,7 @@
  * CALLSIGN_OUTER_CONFIG is the path of the configuration file of `run`, which need not exist. It
  * shows whether the job has another one.
  *
- * CALLSIGN_LOCK_MEMBERS is the path of a file in the memory of `run`, with the current members.
+ * CALLSIGN_LOCK_MEMBERS is the path of a file in the memory of `run`, with the lock's cluster.
  * With --fixed-endpoints, the job gets CALLSIGN_FIXED_ENDPOINTS=1 instead.
  *
  * All names in this interface are the X. An empty variable counts as unset.
@@ -32,7 +32,7 @@ struct options;
 bool job_variables_export(struct options *o, const char *config_path);
 
 /* Creates the file of members, before the job starts. If that fails, the job has only the cache. */
-void job_variables_export_members(const char *text);
+void job_variables_export_members(void);
 /* Replaces its content atomically, if this process has created it. Any thread may call it. */
 void job_variables_share_members(const char *text);
 /* In the job: copies its content, or "". */

@@ -6,6 +6,7 @@
 #include "client/c/net/endpoints.h"
 #include "client/c/net/transport.h"
 #include "client/command/command_state.h"
+#include "client/command/job_members.h"
 #include "client/command/job_variables.h"
 #include "client/command/options.h"
 
@@ -26,23 +27,33 @@ static void warn_of_former_members(const struct learning_list *list)
     text_fini(&members);
 }
 
-static void remember_members(struct member_memory *m)
+static void update_cache(struct member_memory *m, const struct learning *l)
 {
-    struct endpoints *set = transport_endpoints(m->transport);
     struct text_buf text;
 
     text_init(&text, LEARNING_SAVED_MAX - 1);
-    learning_save(&set->learning, &text);
+    if (l->list.count > 0) {
+        learning_save(l, &text);
+    }
     if (!text.failed && strcmp(text_string(&text), m->saved) != 0) {
         (void)text_copy(m->saved, sizeof(m->saved), text_string(&text), text.len);
-        job_variables_share_members(m->saved);
         member_cache_store(&m->cache, m->saved);
+    }
+    text_fini(&text);
+}
+
+static void remember_members(struct member_memory *m)
+{
+    struct endpoints *set = transport_endpoints(m->transport);
+
+    job_members_update(m->transport);
+    if (!m->is_job && !transport_is_disputed(m->transport)) {
+        update_cache(m, &set->learning);
     }
     if (m->may_warn && set->counts[ENDPOINT_GIVEN] == 0) {
         m->may_warn = false;
         warn_of_former_members(&set->learning.list);
     }
-    text_fini(&text);
     endpoints_release(set);
 }
 
@@ -85,11 +96,12 @@ static void on_members(void *data)
 static void recall_members(struct member_memory *m)
 {
     job_variables_read_members(m->saved, sizeof(m->saved));
-    if (transport_restore(m->transport, m->saved, true)) {
+    m->is_job = transport_bind(m->transport, m->saved);
+    if (m->is_job) {
         return;
     }
     member_cache_load(&m->cache, m->saved);
-    if (!transport_restore(m->transport, m->saved, false)) {
+    if (!transport_offer_cache(m->transport, m->saved)) {
         m->saved[0] = '\0';
     }
 }
@@ -109,13 +121,18 @@ void member_memory_init(struct member_memory *m, struct transport *t, const stru
 
     set = transport_endpoints(t);
     member_cache_init(&m->cache, &set->learning);
+    for (size_t i = 1; i < set->count; i++) {
+        host_ask_unknown(set->at[i].host); /* the cache needs the addresses of unused names too */
+    }
     endpoints_release(set);
 
     recall_members(m);
     if (o->command == OPTIONS_LEAD) {
-        job_variables_export_members(m->saved);
+        job_variables_export_members();
     }
-    remember_members(m);
+    if (m->is_job) {
+        remember_members(m);
+    }
     transport_observe(t, on_members, m);
 }
 

@@ -1,6 +1,6 @@
 /*
  * member_memory.h - carries the members that a command has learned to later commands: through the
- * cache (member_cache.h), and from `callsign run` to its job (job_variables.h).
+ * cache (member_cache.h), and from `callsign run` to its job (job_members.h).
  *
  * It also warns once if no endpoint of `run` or the gateway is a member any longer.
  *
@@ -22,6 +22,7 @@ struct member_memory {
     struct transport *transport; /* NULL: nothing is remembered */
     struct member_cache cache;
     char saved[LEARNING_SAVED_MAX]; /* what was last loaded or stored */
+    bool is_job; /* it stays in the cluster of its lock, and leaves the cache alone */
     bool may_warn;
     pthread_mutex_t lock; /* protects the members below */
     pthread_cond_t wake;

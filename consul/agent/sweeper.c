@@ -7,6 +7,7 @@
 #include "consul/catalog/catalog_store.h"
 #include "consul/keys/litter.h"
 #include "consul/store/records.h"
+#include "consul/store/store.h"
 #include "consul/task/task.h"
 
 enum {
@@ -46,7 +47,7 @@ static bool keep_office(struct sweeper *s, struct task *t, const struct records_
     return session_renew(t, s->session.id, &renewed) == SESSION_LIVE;
 }
 
-void sweeper_tick(struct sweeper *s, struct task *t)
+static void sweep_if_due(struct sweeper *s, struct task *t)
 {
     const char *name = SWEEPER_NAME;
     const struct records_query query = {.kind = RECORDS_NAMES, .keys = &name, .count = 1};
@@ -80,4 +81,12 @@ void sweeper_tick(struct sweeper *s, struct task *t)
         s->clean_revision = found.last_revision;
     }
     s->next_ms = clock_now_ms() + MIN(pause_ms, PAUSE_MAX_MS);
+}
+
+void sweeper_tick(struct sweeper *s, struct task *t)
+{
+    if (s->moves != t->store->moves) {
+        *s = (struct sweeper){.moves = t->store->moves};
+    }
+    sweep_if_due(s, t);
 }

@@ -30,6 +30,7 @@ struct upkeep {
     struct upkeep_job jobs[JOBS_N];
     bool adopted;            /* only for renew_sessions() */
     uint64_t swept_revision; /* only for sweep_uploads() */
+    unsigned swept_moves;    /* the same: store.moves at that revision */
     struct sweeper sweeper;  /* only for sweep_keys() */
 
     pthread_mutex_t lock; /* for all that follows */
@@ -135,6 +136,10 @@ static void sweep_uploads(struct upkeep *u)
     struct task t;
 
     task_init(&t, u->store);
+    if (u->swept_moves != u->store->moves) {
+        u->swept_moves = u->store->moves;
+        u->swept_revision = 0;
+    }
     parts_sweep(&t, &u->swept_revision);
     task_fini(&t);
 }

@@ -34,7 +34,8 @@ static bool try_consistent(struct task *t, void *data, struct changes_view *view
     return false;
 }
 
-bool changes_stale_read(struct task *t, void *data, struct changes_view *view, changes_read_cb read)
+static bool read_with_fallback(struct task *t, void *data, struct changes_view *view,
+                               changes_read_cb read)
 {
     *view = (struct changes_view){.key = ""};
     t->is_stale = false;
@@ -48,4 +49,25 @@ bool changes_stale_read(struct task *t, void *data, struct changes_view *view, c
     *view = (struct changes_view){.key = ""};
     t->is_stale = true;
     return read(t, data, view);
+}
+
+static bool is_index_of_former_cluster(const struct task *t, const struct changes_view *view)
+{
+    return t->moves > 0 && !t->is_stale && t->after > view->revision;
+}
+
+/* The client's index means nothing after a move to another cluster, so the read does not block. */
+bool changes_stale_read(struct task *t, void *data, struct changes_view *view, changes_read_cb read)
+{
+    if (!t->has_read) {
+        t->has_read = true;
+        t->moves = t->store->moves;
+    }
+    if (!read_with_fallback(t, data, view, read)) {
+        return false;
+    }
+    if (t->store->moves != t->moves || is_index_of_former_cluster(t, view)) {
+        t->after = 0;
+    }
+    return true;
 }

@@ -14,7 +14,8 @@
 
 #include "consul/keys/changes.h"
 
-/* Calls `read` once or twice, each time with an empty view. The response must still be empty. */
+/* Calls `read` once or twice, each time with an empty view. The response must still be empty.
+ * Clears t->after if that index is from a former cluster. */
 bool changes_stale_read(struct task *t, void *data, struct changes_view *view,
                         changes_read_cb read);
 

@@ -2,6 +2,7 @@
 
 #include <gnutls/crypto.h>
 #include <pthread.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -17,6 +18,7 @@ enum {
 struct cache_slot {
     uint8_t key_digest[PAIR_DIGEST_SIZE];
     uint64_t expires_ms;
+    unsigned generation;
 };
 
 struct cache {
@@ -31,6 +33,13 @@ struct cached_pair {
     struct pair pair; /* its pointers are invalid */
     char session[PAIR_SESSION_SIZE];
 };
+
+static atomic_uint generation; /* only its entries count */
+
+void cache_forget_all(void)
+{
+    generation++;
+}
 
 void cache_digest(const void *bytes, size_t size, uint8_t ret_digest[PAIR_DIGEST_SIZE])
 {
@@ -84,7 +93,7 @@ void cache_put(struct cache *c, const char *key, const void *object)
 
 void cache_put_for(struct cache *c, const char *key, const void *object, uint64_t lifetime_ms)
 {
-    struct cache_slot slot = {.expires_ms = clock_now_ms() + lifetime_ms};
+    struct cache_slot slot = {.expires_ms = clock_now_ms() + lifetime_ms, .generation = generation};
     size_t i;
 
     cache_digest(key, strlen(key), slot.key_digest);
@@ -107,7 +116,8 @@ bool cache_get(struct cache *c, const char *key, void *ret_object)
     (void)pthread_mutex_lock(&c->lock);
     i = find_slot(c, digest);
     slot = &c->slots[i];
-    found = now_ms < slot->expires_ms && memcmp(slot->key_digest, digest, sizeof(digest)) == 0;
+    found = slot->generation == generation && now_ms < slot->expires_ms &&
+            memcmp(slot->key_digest, digest, sizeof(digest)) == 0;
     if (found) {
         memcpy(ret_object, c->objects + i * c->object_size, c->object_size);
     }

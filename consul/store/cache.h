@@ -27,6 +27,9 @@ void cache_put(struct cache *c, const char *key, const void *object);
 void cache_put_for(struct cache *c, const char *key, const void *object, uint64_t lifetime_ms);
 bool cache_get(struct cache *c, const char *key, void *ret_object);
 
+/* Ends all entries of all caches in this process. */
+void cache_forget_all(void);
+
 /* A cache for pairs, with their digests instead of their bytes. */
 struct cache *cache_new_for_pairs(void);
 void cache_put_pair(struct cache *c, const struct pair *p);

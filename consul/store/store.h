@@ -50,6 +50,7 @@ struct store {
     struct records *records;
     struct changes *changes;
     struct convoy *convoy;
+    atomic_uint moves;        /* how often the client has moved to another cluster */
     atomic_bool has_revision; /* the cluster is known not to be new */
     atomic_bool is_ready;     /* the last store_check_cluster() has succeeded */
 

@@ -55,6 +55,8 @@ static const struct {
     [MONITOR_REQUEST_DENIED] = {"request_denied", LOG_WARN},
     [MONITOR_CONNECTION_CUT] = {"connection_cut", LOG_INFO},
     [MONITOR_WATCH_CHANGED] = {"watch_changed", LOG_INFO},
+    [MONITOR_WRONG_CLUSTER] = {"wrong_cluster", LOG_WARN},
+    [MONITOR_CLUSTER_CHANGED] = {"cluster_changed", LOG_WARN},
     [MONITOR_RELOADED] = {"reloaded", LOG_INFO},
 };
 

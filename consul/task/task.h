@@ -39,6 +39,8 @@ struct task {
     uint64_t deadline_ms; /* for calls to the replicas, on clock_now_ms() */
     bool vital;           /* it uses reserved connections, as for the renewal of a lease */
     int client_fd;        /* a blocking read ends when this socket is closed; -1: none */
+    bool has_read;        /* a blocking read has had its first result */
+    unsigned moves;       /* store.moves before that */
 
     /* The request. Its strings are UTF-8. */
     const char *literal_path; /* decoded */

@@ -6,6 +6,8 @@
  *     request NAME [COUNT]                 the same later; with COUNT, for NAME0, NAME1, ...
  *     release NAME                         prints "released NAME RESULT"
  *     left NAME                            prints "left NAME MS"
+ *     write NAME                           sets a value under it; prints "RESULT NAME CODE"
+ *     mirror NAME                          looks it up in a mirror; prints "RESULT NAME"
  *     drop                                 releases all without waiting
  *     hammer NAME ROUNDS                   threads take turns; prints "hammered NAME TURNS"
  *     leave                                prints "RESULT leave CODE", and exits
@@ -32,6 +34,7 @@ struct slot {
 
 static struct callsign *handle;
 static struct callsign_keeper *keeper;
+static struct callsign_mirror *mirror;
 static struct slot slots[SLOTS_MAX];
 static size_t slots_count;
 
@@ -183,6 +186,37 @@ static void hammer(const char *name, unsigned rounds)
     (void)printf("hammered %s %u\n", name, atomic_load(&t.count));
 }
 
+static void write_guarded(const char *name)
+{
+    const struct callsign_value_change change = {.env_id = CALLSIGN_ENV_DEFAULT,
+                                                 .key = name,
+                                                 .lock = name,
+                                                 .token =
+                                                     callsign_lock_token(find_slot(name)->lock)};
+    struct callsign_answer a;
+
+    (void)callsign_value_set(handle, &change, &a);
+    (void)printf("%s %s %s\n", callsign_result_name(a.result), name, a.code);
+}
+
+/* Accepts a copy of any age. */
+static void look_up_in_mirror(const char *name)
+{
+    const struct callsign_mirroring all = {.env_id = CALLSIGN_ENV_DEFAULT};
+    struct callsign_found found;
+    enum callsign_result result;
+
+    if (mirror == NULL &&
+        callsign_mirror_start(handle, &all, NULL, NULL, &mirror) != CALLSIGN_DONE) {
+        abort();
+    }
+    result = callsign_mirror_wait(mirror, 0, CALLSIGN_WAIT_MAX_MS);
+    if (result == CALLSIGN_DONE) {
+        result = callsign_mirror_get(mirror, name, UINT32_MAX, &found, NULL);
+    }
+    (void)printf("%s %s\n", callsign_result_name(result), name);
+}
+
 static void carry_out(const char *verb, const char *name, unsigned number)
 {
     struct callsign_answer a;
@@ -200,6 +234,10 @@ static void carry_out(const char *verb, const char *name, unsigned number)
         (void)printf("released %s %s\n", name, callsign_result_name(a.result));
     } else if (strcmp(verb, "left") == 0) {
         (void)printf("left %s %" PRIu64 "\n", name, callsign_lock_left_ms(find_slot(name)->lock));
+    } else if (strcmp(verb, "write") == 0) {
+        write_guarded(name);
+    } else if (strcmp(verb, "mirror") == 0) {
+        look_up_in_mirror(name);
     } else if (strcmp(verb, "drop") == 0) {
         drop_all();
     } else if (strcmp(verb, "hammer") == 0) {
@@ -245,6 +283,7 @@ int main(int argc, char **argv)
 
         carry_out(verb, name, rest != NULL ? (unsigned)strtoul(rest, NULL, 10) : 0);
     }
+    callsign_mirror_stop(mirror);
     callsign_keeper_stop(keeper);
     callsign_free(handle);
     drop_all(); /* locks outlive both */

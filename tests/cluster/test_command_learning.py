@@ -1,25 +1,33 @@
 """The command and the gateway learn the members of their cluster, and remember them."""
 
+import concurrent.futures
 import contextlib
 import json
 import os
 import pathlib
+import shutil
+import signal
 import subprocess
+import sys
+import threading
 from collections.abc import Callable, Iterator
 
 import pytest
 
 import api
+import certs
 import cluster as clusters
 from cluster import Replica, eventually
 from command import DONE, NOT_FOUND, UNAVAILABLE, USAGE, callsign, url, wait_renewed
 from gateways import Gateway
+from links import Link
 from managed import Managed
 from members import Grown, join, remove_member
 
 WARNING = "none of the given endpoints is a member"
 FILES_MAX = 128
 NOBODY = 65534
+SLOW_S = 0.5  # longer than the patience of a request, but far from the time that means "down"
 # Makes a checkpoint for each line of its input, and prints the line with the exit status.
 JOB = """echo ready; while read -r line; do
     "$0" value set --if-held place "$line" >/dev/null; echo "$line $?"; done"""
@@ -254,6 +262,59 @@ def test_the_given_endpoint_decides_the_cluster(
     assert look_up() == UNAVAILABLE
 
 
+def test_a_slow_endpoint_is_not_down(
+        three: Grown, cache: pathlib.Path, new_cluster: Callable[..., clusters.Cluster]) -> None:
+    fill(cache)
+    three[1].kill()
+    other = new_cluster(1, name="other").start().wait_ready()[1]
+    link = Link((api.HOST, three[1].http_port), (api.HOST, other.http_port))
+    with contextlib.closing(link):
+        link.cut()
+        threading.Timer(SLOW_S, link.mend).start()
+        assert callsign("put", "a", 1, 1).returncode == DONE
+    assert (other.state()["names"], three[2].state()["names"]) == (1, 0)
+
+
+def test_a_refused_token_is_not_down(
+        three: Grown, cache: pathlib.Path, new_cluster: Callable[..., clusters.Cluster]) -> None:
+    fill(cache)
+    three[1].kill()
+    other = new_cluster(1, name="other")
+    other[1].http_port = three[1].http_port
+    certs.new_token(clusters.DAEMON, three.folder / "tokens", "other", "admin")
+    other[1].flags += ["--tokens", str(three.folder / "tokens")]
+    other[1].start()
+    other[1].wait_ready()
+    for words in ("put", "a", 1, 1), ("member", "lead", 3), ("watch",), ("run", "a", "--", "true"):
+        assert callsign(*words).returncode == USAGE
+
+
+def test_a_refused_certificate_is_not_down(
+        managed: Managed, cache: pathlib.Path,
+        new_cluster: Callable[..., clusters.Cluster]) -> None:
+    managed.wait_healthy().lead(managed[2])
+    wait_listed(managed[1], 3)
+    fill(cache)
+    managed[1].kill()
+    other = new_cluster(1, name="other").secure()
+    other[1].http_port = managed[1].http_port
+    other.start().wait_ready()
+    assert look_up() == UNAVAILABLE
+
+
+@pytest.mark.parametrize("case", ["forwarded-port", "moved-name"])
+def test_the_cache_needs_endpoints_that_lead_where_they_did(
+        folder: pathlib.Path, monkeypatch: pytest.MonkeyPatch, case: str) -> None:
+    isolated = ["unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"]
+    if clusters.run(*isolated, "true").returncode != 0:
+        pytest.skip("a network and mounts of one's own take root")
+    monkeypatch.setenv("PYTHONPATH", str(clusters.TOP / "tests/lib"))
+    scene = pathlib.Path(__file__).with_name("cache_scene.py")
+    done = clusters.run(*isolated, sys.executable, scene, folder, case,
+                        timeout=2 * clusters.LONG_WAIT_S)
+    assert done.returncode == 0, done.stderr
+
+
 def test_a_cached_address_gets_no_token_outside_loopback(
         three: Grown, cache: pathlib.Path, folder: pathlib.Path) -> None:
     """A name other than localhost may lead anywhere. This one has no address."""
@@ -328,3 +389,58 @@ def test_an_idle_gateway_follows_and_remembers(
     gateway.start()
     assert gateway.put(f"key?acquire={session}", b"2")
     assert gateway.log.count(WARNING) == 1
+
+
+def rebuild(cluster: clusters.Cluster) -> None:
+    cluster[1].kill()
+    shutil.rmtree(cluster[1].data_dir)
+    cluster.start().wait_ready()
+
+
+def test_a_job_stays_in_the_cluster_of_its_lock(
+        new_cluster: Callable[..., clusters.Cluster], start: Start) -> None:
+    cluster = new_cluster(1).start().wait_ready()
+    wait_listed(cluster[1], 1)
+    run = start("run", "job", "--ttl", 600, "--endpoint", url(cluster[1]), "--",
+                "sh", "-c", JOB.replace("--if-held", ""), clusters.COMMAND)
+    run.checkpoint("early")
+    run.process.send_signal(signal.SIGSTOP)  # so the job meets the new cluster first
+    rebuild(cluster)
+    run.checkpoint("late", UNAVAILABLE)
+    run.process.send_signal(signal.SIGCONT)
+    run.expect("moves to another cluster")
+    assert run.process.wait(clusters.WAIT_S) == UNAVAILABLE
+    assert cluster[1].ask("GET", "/api/values/place").status == 404
+
+
+def test_a_restarted_job_works_in_the_new_cluster(
+        new_cluster: Callable[..., clusters.Cluster], start: Start) -> None:
+    cluster = new_cluster(1).start().wait_ready()
+    job = '"$0" value set --if-held place 1 && echo ready; read -r line'
+    start("run", "job", "--restart", "--ttl", 4, "--endpoint", url(cluster[1]), "--",
+          "sh", "-c", job, clusters.COMMAND).expect("ready")
+    rebuild(cluster)
+    eventually("the job writes", lambda: cluster[1].ask("GET", "/api/values/place").status == 200)
+
+
+def test_a_gateway_keeps_nothing_of_a_former_cluster(
+        new_cluster: Callable[..., clusters.Cluster], new_gateway: NewGateway) -> None:
+    cluster = new_cluster(1).start().wait_ready()
+    gateway = new_gateway(cluster)
+    session = gateway.session()
+    for number in range(50):
+        assert gateway.put(f"dir/key?acquire={session}", b"%d" % number)
+    index = gateway.index("kv/dir?recurse")
+    blocking = f"kv/dir?recurse&index={index}"
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        blocked = pool.submit(gateway.ask, "GET", blocking)
+        rebuild(cluster)
+        eventually("the gateway moves", lambda: "cluster_changed" in gateway.log)
+    assert blocked.result().status in (404, 500)
+    assert gateway.ask("GET", blocking).status == 404
+    assert gateway.ask("PUT", f"session/renew/{session}").status == 404
+
+    assert gateway.put("dir/key?cas=0", b"new")
+    new_index = gateway.index("kv/dir?recurse")
+    assert gateway.put("unrelated")
+    assert gateway.index("kv/dir?recurse") == new_index < index

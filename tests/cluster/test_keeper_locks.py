@@ -5,6 +5,8 @@ import itertools
 import os
 import pathlib
 import queue
+import shutil
+import signal
 import subprocess
 import threading
 
@@ -321,3 +323,26 @@ def test_only_a_waiter_has_short_polls_and_it_ends_a_silent_long_one(shared, sta
         program.granted(name)
         eventually("its polls are long again",
                    lambda: way.silenced.get(timeout=clusters.WAIT_S).endswith("wait=30"))
+
+
+def test_nothing_of_a_former_cluster_counts(new_cluster, start) -> None:
+    """The rebuilt cluster gives the same token to another holder."""
+    cluster = new_cluster(1).start().wait_ready()
+    first = start(cluster[1])
+    token = first.lock("a")
+    first.lock("only-before")
+    assert first.ask("write a") == ["done", "a"]
+    assert first.ask("mirror only-before") == ["done", "only-before"]
+    first.process.send_signal(signal.SIGSTOP)
+    cluster.stop()
+    shutil.rmtree(cluster[1].data_dir)
+    cluster.start().wait_ready()
+    assert start(cluster[1]).lock("a") == token
+    first.process.send_signal(signal.SIGCONT)
+    assert [first.next(), first.next()] == [["lost", "a"], ["lost", "only-before"]]
+    assert first.ask("write a") == ["refused", "a", "lock_not_held"]
+    assert first.ask("mirror only-before") == ["not_found", "only-before"]
+    assert first.ask("mirror a") == ["done", "a"]
+    node = f"/api/nodes/{first.node_id}"
+    eventually("the node has a new lease", lambda: cluster[1].ask("GET", node).status == 200)
+    assert first.ask("lock free 500")[0] != "granted", "no work begins for one TTL"

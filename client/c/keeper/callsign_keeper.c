@@ -29,6 +29,7 @@
 #include "base/clock.h"
 #include "base/thread.h"
 #include "client/c/lock/locker.h"
+#include "client/c/moves.h"
 
 enum {
     RETRY_MS = 500,
@@ -180,6 +181,8 @@ static void begin_lease(struct callsign_keeper *k, struct lease_beat beat)
     k->answered_ms = clock_now_ms();
     atomic_store(&k->ttl_ms, beat.ttl_ms);
     atomic_store(&k->end_ms, beat.sent_ms + beat.ttl_ms);
+    atomic_store(&k->renewed_moves, k->asked_moves);
+    beat.moves = k->asked_moves;
     beat.revision = 0;
     if (k->answer.has_revision) {
         beat.revision = k->answer.revision;
@@ -190,9 +193,13 @@ static void begin_lease(struct callsign_keeper *k, struct lease_beat beat)
 
 uint64_t callsign_keeper_left_ms(const struct callsign_keeper *k)
 {
+    const unsigned moves = atomic_load(&k->renewed_moves);
     uint64_t end_ms = atomic_load(&k->end_ms);
     uint64_t now_ms = clock_now_ms();
 
+    if (moves != moves_count(&k->steady)) {
+        return 0;
+    }
     return now_ms < end_ms && !call_is_inherited(&k->steady) ? end_ms - now_ms : 0;
 }
 
@@ -202,10 +209,10 @@ uint64_t callsign_keeper_incarnation(const struct callsign_keeper *k)
 }
 
 /* Compares the revision of the registry with that of the last response about the lease. After a
- * restore, all names may be lost. A name that is still registered is not changed. */
-static void notice_restore(struct callsign_keeper *k)
+ * restore or a move, all names may be lost. A name that is still registered is not changed. */
+static void notice_restore(struct callsign_keeper *k, bool has_moved)
 {
-    if (lease_saw_restore(&k->answer, &k->revision)) {
+    if (lease_saw_restore(&k->answer, &k->revision) || has_moved) {
         k->rolled_back = k->expects_names = true;
         holdings_lose(&k->holdings);
     }
@@ -217,12 +224,13 @@ static uint64_t renew(struct callsign_keeper *k, struct lease_beat beat)
 {
     const uint64_t due_ms = beat.sent_ms + heartbeat_interval_ms(k, beat.ttl_ms);
     const uint64_t now_ms = clock_now_ms();
+    const bool has_moved = k->asked_moves != atomic_load(&k->renewed_moves);
     bool must_report = has_lease(k) && (k->silent || k->refused);
 
     begin_lease(k, beat);
     k->silent = k->expired = k->refused = false;
     report_health(k, NULL);
-    notice_restore(k);
+    notice_restore(k, has_moved);
     if (k->phase == KEEPER_LOST) {
         k->phase = KEEPER_RETURNING;
     }
@@ -428,12 +436,23 @@ static void tend_names(struct callsign_keeper *k)
     }
 }
 
+static void notice_move(struct callsign_keeper *k)
+{
+    const unsigned before = k->asked_moves;
+
+    k->asked_moves = moves_count(&k->steady);
+    if (k->asked_moves != before && k->owner.on_move != NULL) {
+        k->owner.on_move(k->owner.data);
+    }
+}
+
 static void *run(void *data)
 {
     struct callsign_keeper *k = data;
 
     while (pause_keeper(k)) {
         tell_time(k);
+        notice_move(k);
         if (clock_now_ms() >= k->send_ms) {
             uint64_t wait_ms;
 
@@ -460,6 +479,7 @@ static void *run(void *data)
 
 static void free_keeper(struct callsign_keeper *k)
 {
+    moves_unfollow(&k->steady, &k->follower);
     locker_free(k->locker);
     holdings_fini(&k->holdings);
     (void)pthread_cond_destroy(&k->wake);
@@ -528,11 +548,16 @@ static struct callsign_keeper *new_keeper(struct callsign *c, const struct calls
     holdings_init(&k->holdings);
     (void)pthread_mutex_init(&k->lock, NULL);
     thread_cond_init(&k->wake);
+    list_init(&k->follower.link);
     k->locker = keeper_new_locker(k);
     if (k->locker == NULL || !copy_texts(k, node)) {
         free_keeper(k);
         return NULL;
     }
+    k->follower = locker_follower(k->locker);
+    moves_follow(c, &k->follower);
+    k->asked_moves = moves_count(c);
+    locker_keep_quiet(k->locker, moves_quiet_ms(c, node->ttl_ms));
     return k;
 }
 

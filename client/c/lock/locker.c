@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "base/thread.h"
 #include "client/c/mirror/mirror.h"
+#include "client/c/moves.h"
 
 /* Condition variables do not count the time in which the machine is suspended, but deadlines do. So
  * the lease clock and the wall clock are read at this interval. */
@@ -23,6 +24,7 @@ struct callsign_lock {
     _Atomic(uint64_t) token; /* the fencing token, or 0 until the work begins */
     pthread_cond_t *waiter;  /* wakes the call that takes the lock; NULL: it has returned */
     struct list news;        /* link in locker.news */
+    struct list former;      /* link in locker.former */
     char name[];
 };
 
@@ -229,6 +231,7 @@ struct locker *locker_new(const struct callsign *c, const struct callsign_node *
     thread_cond_init(&l->progress);
     tickets_init(&l->tickets, node->ttl_ms, on_ticket_news, l);
     list_init(&l->news);
+    list_init(&l->former);
     list_init(&l->releasing);
     return l;
 }
@@ -236,7 +239,9 @@ struct locker *locker_new(const struct callsign *c, const struct callsign_node *
 void locker_renew(struct locker *l, const struct lease_beat *beat)
 {
     enter_locker(l);
-    tickets_renew(&l->tickets, beat, clock_now_ms());
+    if (beat->moves == moves_count(&l->c)) {
+        tickets_renew(&l->tickets, beat, clock_now_ms());
+    }
     l->renewals++;
     (void)pthread_cond_signal(&l->wakes[LOCKER_LISTENER]);
     leave_locker(l);
@@ -251,6 +256,45 @@ void locker_lose(struct locker *l, const struct callsign_answer *end)
     }
     tickets_lose_lease(&l->tickets);
     leave_locker(l);
+}
+
+static void on_locker_move(void *data)
+{
+    struct locker *l = data;
+    const struct list *all = &l->tickets.all;
+
+    enter_locker(l);
+    tickets_note_move(&l->tickets, clock_now_ms());
+    for (struct list *at = all->next; at != all; at = at->next) {
+        struct callsign_lock *lock = lock_of(LIST_ENTRY(at, struct ticket, link));
+
+        if (lock->ticket.state == TICKET_LOST && !list_linked(&lock->former)) {
+            list_push_back(&l->former, &lock->former);
+        }
+    }
+    leave_locker(l);
+}
+
+static bool has_former_grant(void *data, const struct follower_grant *grant)
+{
+    struct locker *l = data;
+    bool is_found = false;
+
+    enter_locker(l);
+    for (struct list *at = l->former.next; at != &l->former && !is_found; at = at->next) {
+        const struct ticket *t = &LIST_ENTRY(at, struct callsign_lock, former)->ticket;
+
+        is_found = t->token == grant->token && t->item.env_id == grant->env_id &&
+                   strcmp(t->item.name, grant->name) == 0;
+    }
+    leave_locker(l);
+    return is_found;
+}
+
+struct follower_hooks locker_follower(struct locker *l)
+{
+    return (struct follower_hooks){
+        .on_move = on_locker_move, .has_former_grant = has_former_grant, .data = l};
 }
 
 struct tickets_past locker_past(struct locker *l)
@@ -408,6 +452,7 @@ static struct callsign_lock *add_lock(struct locker *l, const struct locker_opti
     lock->on_lost = locking->on_lost;
     lock->data = locking->data;
     list_init(&lock->news);
+    list_init(&lock->former);
     if (!tickets_add(&l->tickets, &lock->ticket)) {
         free(lock);
         (void)call_finish(a, CALLSIGN_FAILED, "no_memory", "out of memory");
@@ -423,6 +468,7 @@ static struct tickets_release *remove_lock(struct locker *l, struct callsign_loc
     struct tickets_release *release = tickets_remove(&l->tickets, &lock->ticket);
 
     list_remove(&lock->news);
+    list_remove(&lock->former);
     free(lock);
     return release;
 }

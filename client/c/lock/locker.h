@@ -53,6 +53,7 @@ struct locker {
 
     struct tickets tickets;
     struct list news;               /* locks for which a callback may be due */
+    struct list former;             /* unreleased locks that a former cluster has granted */
     struct callsign_lock *calling;  /* the lock whose callback is running, or NULL */
     uint64_t notifier_ms;           /* when the notifier wakes up next */
     struct list releasing;          /* releases that are being sent */
@@ -97,6 +98,9 @@ void locker_renew(struct locker *l, const struct lease_beat *beat);
 /* Reports that the lease has ended. `end` is NULL if the keeper will take a new lease, and
  * otherwise the reason why it will not. */
 void locker_lose(struct locker *l, const struct callsign_answer *end);
+
+/* Returns the callbacks for moves_follow(). */
+struct follower_hooks locker_follower(struct locker *l);
 
 /* Whether the listener asks for the heartbeats, so that they use the connection of its polls. The
  * keeper then sends one on its own only after locker_interval_ms(), when a poll is overdue. */

@@ -28,6 +28,7 @@
 #include "base/clock.h"
 #include "client/c/keeper/lease.h"
 #include "client/c/lock/candidate.h"
+#include "client/c/moves.h"
 
 enum {
     BEGIN_POLL_INTERVAL_MS = 50, /* between checks whether the work can begin */
@@ -158,6 +159,11 @@ static void on_node(void *data, enum callsign_node_event event)
     }
 }
 
+static void on_node_move(void *data)
+{
+    candidate_lose(data, CALLSIGN_LOSS_NO_PROOF);
+}
+
 /* The lease of a lost leadership is renewed until `work` has returned: successors wait for it. */
 static bool on_heartbeat(void *data, struct callsign *c)
 {
@@ -253,6 +259,7 @@ static bool await_begin(struct callsign_leadership *l, struct callsign_answer *a
 
     /* Heartbeats that do not see the token were sent before this confirmation. */
     atomic_store(&l->token, a->entry.revision);
+    k->past.quiet_ms = MAX(k->past.quiet_ms, moves_quiet_ms(&k->c, k->lead.ttl_ms));
     do {
         if (!confirmed) {
             confirmed = confirm_name(l, &k->c, &read);
@@ -335,8 +342,10 @@ static struct callsign_watcher *guard(struct callsign_leadership *l)
 
 static bool try_without_lock(struct candidate *k, void *data, struct callsign_answer *a)
 {
-    const struct keeper_owner owner = {
-        .on_event = on_node, .on_heartbeat = on_heartbeat, .expires_early = true};
+    const struct keeper_owner owner = {.on_event = on_node,
+                                       .on_move = on_node_move,
+                                       .on_heartbeat = on_heartbeat,
+                                       .expires_early = true};
     struct lockless_node node = {.rivals = data};
     struct callsign_leadership *l = &node.leadership;
 

@@ -621,7 +621,7 @@ void tickets_renew(struct tickets *s, const struct lease_beat *beat, uint64_t no
     }
 }
 
-void tickets_lose_lease(struct tickets *s)
+static void forget_lease(struct tickets *s, enum callsign_loss loss)
 {
     s->lease_end_ms = 0;
     s->leases++;
@@ -631,9 +631,22 @@ void tickets_lose_lease(struct tickets *s)
         struct ticket *t = ticket_at(at);
 
         if (!is_final(t) && (t->state != TICKET_UNSENT || t->is_single)) {
-            lose_ticket(s, t, CALLSIGN_LOSS_LEASE_ENDED);
+            lose_ticket(s, t, loss);
         }
     }
+}
+
+void tickets_lose_lease(struct tickets *s)
+{
+    forget_lease(s, CALLSIGN_LOSS_LEASE_ENDED);
+}
+
+void tickets_note_move(struct tickets *s, uint64_t now_ms)
+{
+    forget_lease(s, CALLSIGN_LOSS_NO_PROOF);
+    begin_quiet(s, now_ms);
+    s->past.revision = 0;
+    s->needs_heartbeat = true;
 }
 
 uint64_t tickets_begin_list(struct tickets *s)

@@ -180,6 +180,8 @@ void tickets_learn(struct tickets *s, const struct lock_call_report *r, uint64_t
 void tickets_renew(struct tickets *s, const struct lease_beat *beat, uint64_t now_ms);
 /* Records that the lease has ended, and all tickets with it. */
 void tickets_lose_lease(struct tickets *s);
+/* Records that the client has moved to another cluster, in which nothing is proved yet. */
+void tickets_note_move(struct tickets *s, uint64_t now_ms);
 
 /* These functions process a list of all tickets. No acquire may be answered meanwhile.
  * tickets_begin_list() returns the deadline that the list proves. Call tickets_end_list() only if

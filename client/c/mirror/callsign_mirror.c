@@ -29,6 +29,7 @@
 #include "client/c/cancel.h"
 #include "client/c/mirror/mirror.h"
 #include "client/c/mirror/mirror_probe.h"
+#include "client/c/moves.h"
 #include "client/c/watch.h"
 
 enum {
@@ -46,6 +47,8 @@ struct callsign_mirror {
     struct cancel ending;        /* cancels the requests of `inner` */
     struct mirror mirror;        /* changed with `changing` held */
     atomic_bool is_used;         /* there was a lookup since the last probe */
+    struct follower_hooks follower;
+    bool has_moved; /* the watcher began in a former cluster; needs `changing` */
 
     struct callsign_watch watch;
     char *prefix; /* the copy that watch.prefix points to, or NULL */
@@ -88,12 +91,29 @@ static void hurry(struct callsign_mirror *m)
 
 /* --- The watch ------------------------------------------------------------------------ */
 
+static void on_mirror_move(void *data)
+{
+    struct callsign_mirror *m = data;
+
+    (void)pthread_mutex_lock(&m->changing);
+    m->has_moved = true;
+    mirror_drop(&m->mirror);
+    (void)pthread_mutex_lock(&m->lock);
+    hurry(m);
+    (void)pthread_mutex_unlock(&m->lock);
+    (void)pthread_mutex_unlock(&m->changing);
+}
+
 static bool on_event(void *data, const struct callsign_event *event)
 {
     struct callsign_mirror *m = data;
     bool was_filling, continues;
 
     (void)pthread_mutex_lock(&m->changing);
+    if (m->has_moved) {
+        (void)pthread_mutex_unlock(&m->changing);
+        return false;
+    }
     was_filling = mirror_is_filling(&m->mirror);
     continues = mirror_on_event(&m->mirror, event);
     (void)pthread_mutex_lock(&m->lock);
@@ -144,6 +164,7 @@ static void restart_watch(struct callsign_mirror *m)
     (void)callsign_watcher_stop(m->watcher);
     m->watcher = NULL;
     (void)pthread_mutex_lock(&m->changing);
+    m->has_moved = false;
     continues = can_continue(m);
     (void)pthread_mutex_unlock(&m->changing);
     if (!continues) {
@@ -227,7 +248,10 @@ static bool take_answer(struct callsign_mirror *m, const struct mirror_probe *p,
     bool is_usable;
 
     (void)pthread_mutex_lock(&m->changing);
-    is_usable = !is_answered || mirror_end_probe(&m->mirror, p);
+    is_usable = !m->has_moved;
+    if (is_usable && is_answered) {
+        is_usable = mirror_end_probe(&m->mirror, p);
+    }
     (void)pthread_mutex_lock(&m->lock);
     if (m->plain_left > 0) {
         m->plain_left--;
@@ -283,6 +307,7 @@ static void *run(void *data)
 
 static void free_mirror(struct callsign_mirror *m)
 {
+    moves_unfollow(&m->inner, &m->follower);
     mirror_fini(&m->mirror);
     (void)pthread_cond_destroy(&m->moved);
     (void)pthread_cond_destroy(&m->wake);
@@ -329,6 +354,8 @@ static struct callsign_mirror *new_mirror(struct callsign *c,
     (void)pthread_mutex_init(&m->lock, NULL);
     thread_cond_init(&m->wake);
     thread_cond_init(&m->moved);
+    m->follower = (struct follower_hooks){.on_move = on_mirror_move, .data = m};
+    moves_follow(c, &m->follower);
     if (mirroring->prefix != NULL && m->prefix == NULL) {
         free_mirror(m);
         return NULL;

@@ -31,7 +31,7 @@ bool mirror_is_filling(const struct mirror *m)
     return m->store.hidden != NULL;
 }
 
-static void drop(struct mirror *m)
+void mirror_drop(struct mirror *m)
 {
     mirror_store_drop(&m->store);
     m->awaited.sent_ms = 0;
@@ -97,7 +97,7 @@ bool mirror_end_probe(struct mirror *m, const struct mirror_probe *p)
         if (p->revision < p->seen) {
             (void)atomic_compare_exchange_strong(m->seen, &seen, p->revision);
         }
-        drop(m);
+        mirror_drop(m);
         return false;
     }
     if (p->has_copy && p->unchanged && p->generation == m->generation &&
@@ -172,7 +172,7 @@ bool mirror_on_event(struct mirror *m, const struct callsign_event *e)
     }
     if (!is_storable(e) || !apply(m, e)) {
         mirror_raise(m->seen, mirror_store_revision(&m->store));
-        drop(m);
+        mirror_drop(m);
         return false;
     }
     if (mirror_is_filling(m)) {

@@ -71,6 +71,8 @@ void mirror_fini(struct mirror *m);
 /* A new copy begins: all names follow, and then SYNCED. Until then readers see the old one. Returns
  * false if there is no memory. */
 bool mirror_begin(struct mirror *m);
+/* Readers find nothing until mirror_begin() and SYNCED. */
+void mirror_drop(struct mirror *m);
 /* Whether SYNCED is still to come. Any thread may call it. */
 bool mirror_is_filling(const struct mirror *m);
 /* Applies an event. Returns false if out of memory, or for a revision of 2^63 or more. Readers then

@@ -44,6 +44,9 @@ struct channel_config {
     bool fixed_endpoints;            /* no members are learned */
     /* Called before each TLS connection, by any thread, to update `ca_file`; may be NULL. */
     void (*update_ca)(const char *path);
+    /* Called in the thread of an attempt with `reports_foreign`, if its response does not count. */
+    void (*on_foreign)(void *data);
+    void *foreign_data;
 };
 
 /* The result of one attempt. */
@@ -94,6 +97,11 @@ struct channel_request {
     struct host *host;           /* that of the endpoint; NULL: the channel resolves it alone */
     const char *members_version; /* Callsign-Members, or NULL */
     const char *cluster; /* a response counts only if it confirms this identity; may be NULL */
+    /* The replica may be too old to confirm it. `cluster` is then sent in a header, and
+     * a response counts unless it shows another cluster. */
+    bool may_be_older;
+    bool reports_foreign;
+    unsigned moves; /* those of the client; a connection from before the last one is not used */
 };
 
 /* Owned by the channel; valid until its next attempt. */
@@ -104,25 +112,27 @@ struct channel_answer {
     struct json_doc doc;         /* the body; no nodes if it is not JSON */
     char code[CHANNEL_CODE_MAX]; /* the error code, or "" */
     bool has_revision;
-    char type[CHANNEL_TYPE_MAX]; /* Content-Type, "" if there is none */
-    uint64_t revision;           /* Callsign-Revision */
-    uint64_t etag;               /* the number in ETag, or 0 */
-    bool is_encoded;             /* a proxy has compressed the body */
-    uint64_t mark;               /* Callsign-Mark; 0: the header is missing */
-    uint64_t served_by;          /* Callsign-Served-By; 0: the header is missing */
-    uint64_t staleness_ms;       /* Callsign-Staleness-Ms; 0: the header is missing */
-    uint64_t leader;             /* the leader that an error response names, or 0 */
-    uint64_t retry_after_ms;     /* with 429: Retry-After; 0: none */
-    char date[CHANNEL_DATE_MAX]; /* Date, "" if there is none */
-    bool denied;                 /* this replica does not accept the token; others may */
-    bool unauthorized;           /* `denied`, because the token is not valid at all */
-    bool leaderless;             /* the replica knows no leader, and may be cut off */
-    bool resent;                 /* a copy on a connection that broke may have had an effect */
-    bool pings;                  /* Callsign-Ping: the replica promises pings */
-    bool unwanted;               /* the sink ended the transfer */
-    bool stalled;                /* CHANNEL_UNREACHABLE: connected, but no TLS handshake in time */
-    bool unresolved;             /* CHANNEL_UNREACHABLE: the host name has no address */
-    bool untrusted;              /* CHANNEL_UNREACHABLE: TLS failed, or a certificate was refused */
+    char type[CHANNEL_TYPE_MAX];    /* Content-Type, "" if there is none */
+    uint64_t revision;              /* Callsign-Revision */
+    uint64_t etag;                  /* the number in ETag, or 0 */
+    bool is_encoded;                /* a proxy has compressed the body */
+    uint64_t mark;                  /* Callsign-Mark; 0: the header is missing */
+    uint64_t served_by;             /* Callsign-Served-By; 0: the header is missing */
+    uint64_t staleness_ms;          /* Callsign-Staleness-Ms; 0: the header is missing */
+    uint64_t leader;                /* the leader that an error response names, or 0 */
+    uint64_t retry_after_ms;        /* with 429: Retry-After; 0: none */
+    char date[CHANNEL_DATE_MAX];    /* Date, "" if there is none */
+    char cluster[CHANNEL_TYPE_MAX]; /* Callsign-Cluster, "" if there is none */
+    bool is_foreign;                /* there was a response, but not of the request's cluster */
+    bool denied;                    /* this replica does not accept the token; others may */
+    bool unauthorized;              /* `denied`, because the token is not valid at all */
+    bool leaderless;                /* the replica knows no leader, and may be cut off */
+    bool resent;                    /* a copy on a connection that broke may have had an effect */
+    bool pings;                     /* Callsign-Ping: the replica promises pings */
+    bool unwanted;                  /* the sink ended the transfer */
+    bool stalled;    /* CHANNEL_UNREACHABLE: connected, but no TLS handshake in time */
+    bool unresolved; /* CHANNEL_UNREACHABLE: the host name has no address */
+    bool untrusted;  /* CHANNEL_UNREACHABLE: TLS failed, or a certificate was refused */
     bool guarded; /* CHANNEL_UNREACHABLE: the token would have gone over http to another machine */
 };
 
@@ -130,6 +140,9 @@ struct channel_answer {
 #define CHANNEL_GUARDED                                                                            \
     "a token is not sent unencrypted to another machine: use https://, or --insecure-token (in a " \
     "program: insecure_token) in a private network"
+
+/* The reason if a response does not count. */
+#define CHANNEL_FOREIGN "not a replica of this cluster, but probably of another cluster"
 
 /* The end of the reason if a certificate is not valid at the time of this machine. */
 #define CHANNEL_CLOCKS "check the clocks"

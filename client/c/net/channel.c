@@ -148,6 +148,14 @@ void channel_disconnect(struct channel *ch)
     connection_close(ch->connection);
 }
 
+void channel_reject_answer(struct channel *ch)
+{
+    channel_forget_answer(ch);
+    ch->answer.is_foreign = true;
+    connection_avoid(ch->connection);
+    connection_close(ch->connection);
+}
+
 void channel_swap_answers(struct channel *a, struct channel *b)
 {
     const struct channel_answer of_a = a->answer;
@@ -249,11 +257,14 @@ static bool set_out(struct channel *ch, const struct channel_request *request)
     text_put_string(t, request->method);
     text_put(t, " ", 1);
     text_put_string(t, request->target);
-    if (request->cluster != NULL) {
+    if (request->cluster != NULL && !request->may_be_older) {
         text_put_string(t, strchr(request->target, '?') != NULL ? "&cluster=" : "?cluster=");
         text_put_string(t, request->cluster);
     }
     text_put(t, ch->common.data, ch->common.len);
+    if (request->may_be_older) {
+        put_header(t, "Callsign-Cluster: ", request->cluster);
+    }
     put_header(t, "Callsign-Members: ", request->members_version);
     put_header(t, "", request->condition);
     put_header(t, "Idempotency-Key: ", request->key);
@@ -452,6 +463,9 @@ static bool send_request(struct channel *ch, struct roundtrip *x, const char *en
     if (!answered || !x->reusable) {
         connection_close(x->connection);
     }
+    if (x->answer->is_foreign && x->request->reports_foreign) {
+        ch->config->on_foreign(ch->config->foreign_data);
+    }
     return answered;
 }
 
@@ -481,6 +495,10 @@ enum channel_attempt channel_try(struct channel *ch, const char *endpoint,
     bool is_outdated;
     bool sent = false;
 
+    if (ch->connection->moves != request->moves) {
+        ch->connection->moves = request->moves;
+        connection_close(ch->connection);
+    }
     /* A kept connection may turn out to be closed only after the request was sent. */
     do {
         reset_answer(&ch->answer);

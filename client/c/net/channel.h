@@ -58,6 +58,8 @@ void channel_disconnect(struct channel *ch);
 
 const struct channel_answer *channel_answer(const struct channel *ch);
 void channel_forget_answer(struct channel *ch);
+/* Forgets a response of another cluster, and closes its connection. */
+void channel_reject_answer(struct channel *ch);
 void channel_swap_answers(struct channel *a, struct channel *b);
 
 /* Whether the last response has that media type; parameters are ignored. */

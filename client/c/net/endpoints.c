@@ -65,9 +65,6 @@ static void append_endpoint(struct endpoints *set, const struct channel_config *
     if (!config->fixed_endpoints) {
         e->version = learning_version(&set->learning, set->count);
     }
-    if (kind == ENDPOINT_LEARNED) {
-        e->cluster = set->learning.list.cluster;
-    }
     set->count++;
     set->counts[kind]++;
 }
@@ -203,9 +200,6 @@ void endpoints_release(struct endpoints *set)
 
 size_t endpoints_find(const struct endpoints *set, const struct endpoint *e)
 {
-    if (e->cluster != NULL && strcmp(e->cluster, set->learning.list.cluster) != 0) {
-        return ENDPOINTS_NONE;
-    }
     for (size_t i = 0; i < set->count; i++) {
         if (set->at[i].host == e->host) {
             return i;
@@ -224,21 +218,16 @@ bool endpoints_have_hope(const struct endpoints *set, uint64_t since_ms)
     return false;
 }
 
-/* Whether another cluster may have got the IP address of a given endpoint by accident. */
-static bool may_be_reused(const struct endpoint *e)
-{
-    return e->kind == ENDPOINT_FORMER && address_is_numeric(&e->host->address) &&
-           !atomic_load(&e->set->is_doubted);
-}
-
 void endpoints_address(const struct endpoint *e, struct channel_request *request)
 {
+    const char *own = e->set->learning.own.cluster;
+
     request->host = e->host;
+    request->moves = e->set->moves;
     request->members_version = e->version;
-    request->cluster = e->cluster;
-    if (may_be_reused(e)) {
-        request->cluster = e->set->learning.list.cluster;
-    }
+    request->cluster = own[0] != '\0' ? own : NULL;
+    request->may_be_older = e->kind == ENDPOINT_GIVEN;
+    request->reports_foreign = e->kind != ENDPOINT_LEARNED;
 }
 
 void endpoints_note(struct endpoint *e, bool has_succeeded)

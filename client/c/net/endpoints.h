@@ -8,7 +8,7 @@
  *      a random order, which spreads clients over them.
  *   3. A learned endpoint is as secure as the given ones (docs/internals/clients.md).
  *
- * Threads: any; the owner protects `home`. Memory: 20 KiB, until the last reference is released.
+ * Threads: any; the owner protects `home`. Memory: 28 KiB, until the last reference is released.
  */
 #ifndef CALLSIGN_CLIENT_NET_ENDPOINTS_H
 #define CALLSIGN_CLIENT_NET_ENDPOINTS_H
@@ -44,7 +44,6 @@ struct endpoint {
     struct host *host;
     const char *url;
     const char *version;       /* for Callsign-Members; NULL: no list is wanted */
-    const char *cluster;       /* the identity that it must confirm, or NULL */
     _Atomic(uint64_t) replica; /* the last replica that answered; 0: not known */
     atomic_uint measured;      /* ordinary responses that have measured its distance */
     /* The rest is not used with ENDPOINT_GIVEN. */
@@ -58,9 +57,7 @@ struct endpoint {
 struct endpoints {
     atomic_uint references;
     atomic_bool is_replaced; /* there is a newer set */
-    /* The list may be outdated, and no endpoint has answered yet. So a former member may lead to
-     * another cluster, and goes first if all given endpoints are such. */
-    atomic_bool is_doubted;
+    unsigned moves;          /* those of the client before it got this set */
     struct learning learning;
     size_t count;
     size_t counts[ENDPOINT_KINDS_N];

@@ -6,6 +6,7 @@
 #ifndef CALLSIGN_CLIENT_NET_HOST_H
 #define CALLSIGN_CLIENT_NET_HOST_H
 
+#include <netinet/in.h>
 #include <stdatomic.h>
 
 #include "base/address.h"
@@ -18,8 +19,18 @@ struct host {
     char url[];                /* a result of attempt_normalize_url() */
 };
 
+/* IP addresses in ascending order, each once; those of IPv4 as ::ffff:a.b.c.d. */
+struct host_ips {
+    size_t count;
+    struct in6_addr at[RESOLVER_ADDRESSES_MAX];
+};
+
+enum host_place { HOST_UNRESOLVED, HOST_HERE, HOST_ELSEWHERE };
+
 /* Returns a host with one reference, or NULL if out of memory. */
 struct host *host_new(const char *url);
+/* The same, with the URL of the host name `h`, but only one of its addresses. */
+struct host *host_new_at(const struct host *h, const struct in6_addr *ip);
 /* Adds a reference, and returns `h`. */
 struct host *host_retain(struct host *h);
 /* NULL-safe. */
@@ -36,5 +47,19 @@ bool host_has_address(const struct host *h, const struct address *address);
 
 /* Whether the host is known to have an address outside loopback. */
 bool host_is_remote(const struct host *h);
+
+/* Whether a known address of the host belongs to this machine. Sends nothing. */
+enum host_place host_locate(const struct host *h);
+
+/* Copies the known addresses of a host name. An IP address has none. */
+void host_get_ips(const struct host *h, struct host_ips *ret_ips);
+
+/* Converts an IP address to the form of struct host_ips. */
+struct in6_addr host_ip_of(const struct sockaddr_storage *address);
+
+/* Does nothing if the set is full. */
+void host_ips_add(struct host_ips *ips, const struct in6_addr *ip);
+bool host_ips_have(const struct host_ips *ips, const struct in6_addr *ip);
+bool host_ips_equal(const struct host_ips *a, const struct host_ips *b);
 
 #endif

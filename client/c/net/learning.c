@@ -1,5 +1,6 @@
 #include "client/c/net/learning.h"
 
+#include <arpa/inet.h>
 #include <string.h>
 
 #include "client/c/json_doc.h"
@@ -75,7 +76,35 @@ static bool parse_members_header(const char *json, struct learning_report *repor
     return is_valid;
 }
 
+bool learning_parse(const char *json, struct learning_list *ret_list)
+{
+    struct learning_report report;
+
+    if (!parse_members_header(json, &report)) {
+        return false;
+    }
+    *ret_list = report.list;
+    return true;
+}
+
+bool learning_is_foreign(const char *json, const char *own)
+{
+    struct learning_report report;
+
+    return parse_members_header(json, &report) && strcmp(report.list.cluster, own) != 0;
+}
+
 /* --- Lists ------------------------------------------------------------------------------ */
+
+bool learning_is_listed(const struct learning_list *list, const char *address)
+{
+    for (size_t i = 0; i < list->count; i++) {
+        if (strcmp(list->addresses[i], address) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
 
 static bool leads_to(const struct host *host, const char *text)
 {
@@ -123,17 +152,18 @@ static void adopt_list(struct learning *l, const struct learning_list *list)
 static void take_from_given(struct learning *l, struct learning_given *given,
                             const struct learning_report *report)
 {
-    const bool is_same_cluster = strcmp(report->list.cluster, l->list.cluster) == 0;
     /* Behind NAT, only the list showed that the endpoint is direct. */
-    const bool was_removed = given->is_direct && is_same_cluster && report->self[0] == '\0';
+    const bool was_removed = given->is_direct && report->self[0] == '\0';
     const bool is_listed = find_listed(&report->list, given->host) != NULL;
 
     given->is_direct = is_listed || was_removed || leads_to(given->host, report->local);
     memcpy(given->version, report->list.version, sizeof(given->version));
     if (given->is_direct) {
-        memcpy(given->self, report->self, sizeof(given->self));
+        if (!was_removed) {
+            memcpy(given->self, report->self, sizeof(given->self));
+        }
         adopt_list(l, &report->list);
-    } else if (!is_same_cluster || !has_direct(l)) {
+    } else if (!has_direct(l)) {
         memset(&l->list, 0, sizeof(l->list));
     }
 }
@@ -147,20 +177,27 @@ static bool is_same_given(const struct learning_given *a, const struct learning_
 bool learning_take(struct learning *l, size_t from, const char *json)
 {
     struct learning_report report = {.self = ""};
+    const bool is_first = l->own.cluster[0] == '\0' && from < l->given_count;
     struct learning_given before;
-    bool is_same_cluster, is_same_version;
+    bool is_same_version;
 
     if (!parse_members_header(json, &report)) {
         return false;
     }
-    is_same_cluster = strcmp(report.list.cluster, l->list.cluster) == 0;
+    if (!is_first && strcmp(report.list.cluster, l->own.cluster) != 0) {
+        return false;
+    }
+    for (size_t i = 0; is_first && i < l->given_count; i++) {
+        host_get_ips(l->given[i].host, &l->given[i].familiar);
+    }
+    l->own = report.list;
     is_same_version = strcmp(report.list.version, l->list.version) == 0;
     if (from < l->given_count) {
         before = l->given[from];
         take_from_given(l, &l->given[from], &report);
-        return !is_same_cluster || !is_same_version || !is_same_given(&before, &l->given[from]);
+        return !is_same_version || !is_same_given(&before, &l->given[from]);
     }
-    if (!is_same_cluster || is_same_version) {
+    if (is_same_version || !has_direct(l)) {
         return false;
     }
     adopt_list(l, &report.list);
@@ -172,12 +209,7 @@ bool learning_is_former(const struct learning *l, size_t given)
     if (!l->given[given].is_direct || l->list.count == 0) {
         return false;
     }
-    for (size_t i = 0; i < l->list.count; i++) {
-        if (strcmp(l->list.addresses[i], l->given[given].self) == 0) {
-            return false;
-        }
-    }
-    return true;
+    return !learning_is_listed(&l->list, l->given[given].self);
 }
 
 const char *learning_version(const struct learning *l, size_t to)
@@ -192,6 +224,63 @@ const char *learning_version(const struct learning *l, size_t to)
     return version[0] != '\0' ? version : "0";
 }
 
+/* --- Host names ------------------------------------------------------------------------- */
+
+bool learning_has_names(const struct learning *l)
+{
+    for (size_t i = 0; i < l->given_count; i++) {
+        if (l->given[i].host->resolver != NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool is_ip_and_port(const char *text, const struct in6_addr *ip, uint16_t port)
+{
+    struct sockaddr_storage numeric;
+    struct address address;
+    struct in6_addr listed;
+
+    if (!address_parse(text, &address) || !address_to_sockaddr(&address, &numeric)) {
+        return false;
+    }
+    listed = host_ip_of(&numeric);
+    return address.port == port && memcmp(listed.s6_addr, ip->s6_addr, sizeof(ip->s6_addr)) == 0;
+}
+
+bool learning_is_familiar(const struct learning *l, size_t given, const struct in6_addr *ip)
+{
+    const uint16_t port = l->given[given].host->address.port;
+
+    for (size_t i = 0; i < l->given_count; i++) {
+        if (l->given[i].host->address.port == port && host_ips_have(&l->given[i].familiar, ip)) {
+            return true;
+        }
+    }
+    for (size_t i = 0; i < l->own.count; i++) {
+        if (is_ip_and_port(l->own.addresses[i], ip, port)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool learning_has_unfamiliar(const struct learning *l)
+{
+    for (size_t given = 0; given < l->given_count; given++) {
+        struct host_ips ips;
+
+        host_get_ips(l->given[given].host, &ips);
+        for (size_t i = 0; i < ips.count; i++) {
+            if (!learning_is_familiar(l, given, &ips.at[i])) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
 /* --- Saving ----------------------------------------------------------------------------- */
 
 static void save_given(const struct learning_given *given, struct text_buf *out)
@@ -202,24 +291,36 @@ static void save_given(const struct learning_given *given, struct text_buf *out)
         text_put_string(out, ",\"self\":");
         text_put_json(out, given->self);
     }
-    text_put_string(out, "}");
+    text_put_string(out, ",\"familiar\":[");
+    for (size_t i = 0; i < given->familiar.count; i++) {
+        char ip[INET6_ADDRSTRLEN] = "";
+
+        if (i > 0) {
+            text_put_string(out, ",");
+        }
+        (void)inet_ntop(AF_INET6, &given->familiar.at[i], ip, sizeof(ip));
+        text_put_json(out, ip);
+    }
+    text_put_string(out, "]}");
 }
 
 void learning_save(const struct learning *l, struct text_buf *out)
 {
-    if (l->list.count == 0) {
+    const struct learning_list *list = has_direct(l) ? &l->list : &l->own;
+
+    if (list->cluster[0] == '\0') {
         return;
     }
     text_put_string(out, "{\"version\":");
-    text_put_json(out, l->list.version);
+    text_put_json(out, list->version);
     text_put_string(out, ",\"cluster\":");
-    text_put_json(out, l->list.cluster);
+    text_put_json(out, list->cluster);
     text_put_string(out, ",\"addresses\":[");
-    for (size_t i = 0; i < l->list.count; i++) {
+    for (size_t i = 0; i < list->count; i++) {
         if (i > 0) {
             text_put_string(out, ",");
         }
-        text_put_json(out, l->list.addresses[i]);
+        text_put_json(out, list->addresses[i]);
     }
     text_put_string(out, "],\"given\":[");
     for (size_t i = 0; i < l->given_count; i++) {
@@ -229,6 +330,28 @@ void learning_save(const struct learning *l, struct text_buf *out)
         save_given(&l->given[i], out);
     }
     text_put_string(out, "]}\n");
+}
+
+/* Release 0.7.0 has saved none. */
+static void parse_familiar(const struct json_doc *doc, unsigned given, struct host_ips *ips)
+{
+    const unsigned all = json_doc_member(doc, given, "familiar");
+
+    for (unsigned i = json_doc_first(doc, all); i != JSON_DOC_NONE;
+         i = json_doc_after(doc, all, i)) {
+        const struct json_doc_node *node = &doc->nodes[i];
+        char text[INET6_ADDRSTRLEN] = "";
+        struct in6_addr ip;
+        size_t len = 0;
+
+        if (node->type != JSON_TYPE_STRING ||
+            !json_text_copy(&node->text, text, sizeof(text) - 1, &len)) {
+            continue;
+        }
+        if (inet_pton(AF_INET6, text, &ip) == 1) {
+            host_ips_add(ips, &ip);
+        }
+    }
 }
 
 static bool parse_saved(const struct json_doc *doc, struct learning *l)
@@ -247,12 +370,16 @@ static bool parse_saved(const struct json_doc *doc, struct learning *l)
             return false;
         }
         given->is_direct = json_doc_string(doc, at, "self", given->self, sizeof(given->self));
+        parse_familiar(doc, at, &given->familiar);
         at = json_doc_after(doc, all, at);
     }
-    if (at != JSON_DOC_NONE || !has_direct(l)) {
+    if (at != JSON_DOC_NONE || !parse_member_list(doc, &l->own)) {
         return false;
     }
-    return parse_member_list(doc, &l->list);
+    if (has_direct(l)) {
+        l->list = l->own;
+    }
+    return true;
 }
 
 bool learning_restore(struct learning *l, const char *json)

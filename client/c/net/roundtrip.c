@@ -8,9 +8,11 @@
 #include "base/clock.h"
 #include "base/decimal.h"
 #include "client/c/mark.h"
+#include "client/c/net/learning.h"
 #include "client/c/net/response_parser.h"
 
 enum {
+    STATUS_MISDIRECTED = 421,
     RECEIVE_BYTES = 16 << 10,
     SOURCE_BYTES = 16 << 10,
     CONTINUE_MS = 1000,     /* wait for "100 Continue" before the body is sent anyway */
@@ -20,7 +22,7 @@ enum {
     DELAY_MAX_S = 24 * 3600, /* limit for Retry-After; longer than any call */
 };
 
-static const char not_of_cluster[] = "not a replica of this cluster";
+static const char not_of_cluster[] = CHANNEL_FOREIGN;
 
 /* The state of a round trip. */
 struct talk {
@@ -30,7 +32,7 @@ struct talk {
     uint64_t source_ms; /* when the body is sent, if no 100 arrives before */
     bool send_failed;   /* the server does not read any more */
     bool moved;         /* bytes were sent or received since the last check of the time */
-    bool is_foreign;    /* the response has not confirmed the cluster of the request */
+    bool is_foreign;    /* the response is not of the request's cluster, by its headers */
     struct response_parser parser;
 };
 
@@ -49,6 +51,7 @@ static void forget(struct channel_answer *a)
     a->retry_after_ms = 0;
     a->type[0] = '\0';
     a->date[0] = '\0';
+    a->cluster[0] = '\0';
     text_clear(&a->members);
 }
 
@@ -117,8 +120,14 @@ static void on_header(void *data, const char *name, const char *value)
         (void)text_copy(a->type, sizeof(a->type), value, len);
     } else if (strcmp(name, "callsign-members") == 0) {
         text_put_string(&a->members, value);
-    } else if (strcmp(name, "callsign-cluster") == 0 && request->cluster != NULL) {
-        t->is_foreign = strcmp(value, request->cluster) != 0;
+        if (request->cluster != NULL && request->may_be_older) {
+            t->is_foreign = learning_is_foreign(value, request->cluster);
+        }
+    } else if (strcmp(name, "callsign-cluster") == 0) {
+        (void)text_copy(a->cluster, sizeof(a->cluster), value, len);
+        if (request->cluster != NULL && !request->may_be_older) {
+            t->is_foreign = strcmp(value, request->cluster) != 0;
+        }
     }
 }
 
@@ -293,10 +302,14 @@ bool roundtrip_run(struct roundtrip *x)
     t.parser.on_header = on_header;
     t.parser.on_body = on_body;
     t.parser.data = &t;
-    t.is_foreign = x->request->cluster != NULL;
+    t.is_foreign = x->request->cluster != NULL && !x->request->may_be_older;
     is_complete = run(&t);
+    if (x->request->cluster != NULL && t.parser.status == STATUS_MISDIRECTED) {
+        t.is_foreign = true;
+    }
     if (t.is_foreign && (is_complete || x->why == not_of_cluster)) {
         x->why = not_of_cluster;
+        x->answer->is_foreign = true;
         x->declined = t.parser.status >= 400 && t.parser.status < 500;
         is_complete = false;
     }

@@ -4,7 +4,7 @@
  * Invariants
  *   1. It ends at `until_ms`, even if the server reads or writes slowly.
  *   2. A response is accepted even if the request was not sent completely.
- *   3. A response that does not confirm the cluster of the request is none, and reaches no sink.
+ *   3. A response that is not of the cluster of the request is none, and reaches no sink.
  *
  * Threads: one at a time. Memory: 21 KiB of stack. The headers of a response have at most
  * 64 KiB and are not stored.

@@ -100,27 +100,22 @@ static void send_scouts(struct tour *t)
 
 size_t tour_next(struct tour *t)
 {
-    enum endpoint_kind better = ENDPOINT_LEARNED, worse = ENDPOINT_FORMER;
     size_t index = find_due(t);
     bool must_wait;
 
     if (index != ENDPOINTS_NONE) {
         return index;
     }
-    if (atomic_load(&t->set->is_doubted) && t->set->counts[ENDPOINT_GIVEN] == 0) {
-        better = ENDPOINT_FORMER;
-        worse = ENDPOINT_LEARNED;
-    }
-    if (t->scouted_ms == 0 && find_reached(t, better) == ENDPOINTS_NONE) {
+    if (t->scouted_ms == 0 && find_reached(t, ENDPOINT_LEARNED) == ENDPOINTS_NONE) {
         send_scouts(t);
     }
     /* In this order, a scout that succeeds meanwhile is not missed. */
-    must_wait = has_head_start(t, better);
-    index = find_reached(t, better);
+    must_wait = has_head_start(t, ENDPOINT_LEARNED);
+    index = find_reached(t, ENDPOINT_LEARNED);
     if (index != ENDPOINTS_NONE || must_wait) {
         return index;
     }
-    return find_reached(t, worse);
+    return find_reached(t, ENDPOINT_FORMER);
 }
 
 size_t tour_left_after(const struct tour *t, size_t index)

@@ -135,6 +135,11 @@ static void free_config(struct channel_config *config)
     *config = (struct channel_config){.token = NULL};
 }
 
+static void on_foreign(void *data)
+{
+    transport_request_survey(data, false);
+}
+
 bool transport_new(const char *const *endpoints, size_t count, struct channel_config *config,
                    char *ret_why, struct transport **ret_transport)
 {
@@ -149,6 +154,11 @@ bool transport_new(const char *const *endpoints, size_t count, struct channel_co
     t->config = *config;
     *config = (struct channel_config){.token = NULL};
     (void)pthread_mutex_init(&t->lock, NULL);
+    t->config.on_foreign = on_foreign;
+    t->config.foreign_data = t;
+    list_init(&t->followers);
+    list_init(&t->requests);
+    transport_init_surveyor(t);
     scouts_init(&t->scouts, &t->config);
     t->config.credentials = credentials_new(&t->config);
     if (t->config.credentials == NULL) {
@@ -169,10 +179,12 @@ void transport_free(struct transport *t)
     if (t == NULL) {
         return;
     }
+    transport_fini_surveyor(t);
     for (size_t i = 0; i < t->idle_count; i++) {
         channel_free(t->idle[i]);
     }
     scouts_fini(&t->scouts);
+    free(t->cached);
     endpoints_release(t->set);
     free_config(&t->config);
     (void)pthread_mutex_destroy(&t->lock);
@@ -390,14 +402,11 @@ void transport_resolve_ahead(const struct transport *t)
     }
 }
 
-/* With the lock held. Without memory, the old version remains, and brings the list again. */
-static void replace_endpoints(struct transport *t, const struct learning *learning)
+/* With the lock held. Takes the reference to `set`. */
+static void install_endpoints(struct transport *t, struct endpoints *set)
 {
-    struct endpoints *set = endpoints_new(learning, &t->config, t->set);
-
-    if (set == NULL) {
-        return;
-    }
+    set->moves = transport_moves(t);
+    memcpy(t->own, set->learning.own.cluster, sizeof(t->own));
     atomic_store(&t->set->is_replaced, true);
     endpoints_release(t->set);
     t->set = set;
@@ -407,12 +416,60 @@ static void replace_endpoints(struct transport *t, const struct learning *learni
     if (atomic_load(&t->has_session)) {
         transport_resolve_ahead(t);
     }
+    transport_watch_names(t);
     if (t->on_change != NULL) {
         t->on_change(t->change_data);
     }
 }
 
-void transport_learn(struct transport *t, size_t index, const char *json)
+void transport_replace_endpoints(struct transport *t, const struct learning *learning)
+{
+    struct endpoints *set = endpoints_new(learning, &t->config, t->set);
+
+    if (set != NULL) {
+        install_endpoints(t, set);
+    }
+}
+
+/* A short command may end before all its names are resolved. Its cache keeps their addresses. */
+static void keep_cached_ips(const struct transport *t, struct learning *l)
+{
+    if (t->cached == NULL || strcmp(t->cached->own.cluster, l->own.cluster) != 0) {
+        return;
+    }
+    for (size_t i = 0; i < l->given_count; i++) {
+        if (l->given[i].familiar.count == 0) {
+            l->given[i].familiar = t->cached->given[i].familiar;
+        }
+    }
+}
+
+bool transport_admits(struct transport *t, const struct endpoints *set, const char *json)
+{
+    struct learning_list list;
+    bool is_own;
+
+    if (set->moves != transport_moves(t)) {
+        return false;
+    }
+    if (json[0] == '\0' || t->config.fixed_endpoints || !learning_parse(json, &list)) {
+        return true;
+    }
+    (void)pthread_mutex_lock(&t->lock);
+    if (t->own[0] == '\0') {
+        memcpy(t->own, list.cluster, sizeof(t->own));
+        atomic_store(&t->may_recall, false);
+    }
+    is_own = strcmp(t->own, list.cluster) == 0;
+    (void)pthread_mutex_unlock(&t->lock);
+    if (!is_own) {
+        transport_request_survey(t, false);
+    }
+    return is_own;
+}
+
+void transport_learn(struct transport *t, const struct endpoints *set, size_t index,
+                     const char *json)
 {
     struct learning learning;
 
@@ -421,13 +478,38 @@ void transport_learn(struct transport *t, size_t index, const char *json)
     }
     (void)pthread_mutex_lock(&t->lock);
     learning = t->set->learning;
-    if (learning_take(&learning, index, json)) {
-        replace_endpoints(t, &learning);
+    if (set->moves == transport_moves(t) && learning_take(&learning, index, json)) {
+        keep_cached_ips(t, &learning);
+        transport_replace_endpoints(t, &learning);
     }
     (void)pthread_mutex_unlock(&t->lock);
 }
 
-bool transport_restore(struct transport *t, const char *saved, bool is_current)
+void transport_note_heard(struct transport *t, uint64_t now_ms)
+{
+    if (atomic_load_explicit(&t->heard_ms, memory_order_relaxed) < now_ms) {
+        atomic_store_explicit(&t->heard_ms, now_ms, memory_order_relaxed);
+    }
+}
+
+bool transport_offer_cache(struct transport *t, const char *saved)
+{
+    struct learning *cached = malloc(sizeof(*cached));
+
+    if (cached == NULL) {
+        return false;
+    }
+    *cached = t->set->learning;
+    if (!learning_restore(cached, saved) || cached->list.count == 0) {
+        free(cached);
+        return false;
+    }
+    t->cached = cached;
+    atomic_store(&t->may_recall, true);
+    return true;
+}
+
+bool transport_bind(struct transport *t, const char *saved)
 {
     struct learning learning = t->set->learning;
     const struct host *first = learning.given[0].host;
@@ -441,8 +523,8 @@ bool transport_restore(struct transport *t, const char *saved, bool is_current)
         (void)resolver_wait(first->resolver, TRANSPORT_RESOLVE_MS);
     }
     (void)pthread_mutex_lock(&t->lock);
-    replace_endpoints(t, &learning);
-    atomic_store(&t->set->is_doubted, !is_current);
+    t->is_bound = true;
+    transport_replace_endpoints(t, &learning);
     (void)pthread_mutex_unlock(&t->lock);
     return true;
 }
@@ -470,4 +552,87 @@ void transport_note_round_trip(struct transport *t, uint64_t ms)
 
     atomic_store_explicit(&t->slowest_ms, MAX(ms, slowest_ms / 2), memory_order_relaxed);
     atomic_store_explicit(&t->round_trips_ms, sum - sum / SMOOTHING + ms, memory_order_relaxed);
+}
+
+/* --- Moves -------------------------------------------------------------------------------- */
+
+void transport_follow(struct transport *t, struct follower_hooks *f)
+{
+    (void)pthread_mutex_lock(&t->lock);
+    list_push_back(&t->followers, &f->link);
+    transport_watch_names(t);
+    (void)pthread_mutex_unlock(&t->lock);
+}
+
+void transport_unfollow(struct transport *t, struct follower_hooks *f)
+{
+    (void)pthread_mutex_lock(&t->lock);
+    list_remove(&f->link);
+    (void)pthread_mutex_unlock(&t->lock);
+}
+
+void transport_tell_followers(struct list *followers)
+{
+    for (struct list *at = followers->next; at != followers; at = at->next) {
+        const struct follower_hooks *f = LIST_ENTRY(at, struct follower_hooks, link);
+
+        f->on_move(f->data);
+    }
+}
+
+bool transport_move(struct transport *t, const struct learning *learning)
+{
+    struct endpoints *set = endpoints_new(learning, &t->config, NULL);
+
+    if (set == NULL) {
+        return false;
+    }
+    atomic_store(&t->moved_ms, clock_now_ms());
+    atomic_fetch_add(&t->moves, 1);
+    transport_tell_followers(&t->followers);
+    transport_tell_followers(&t->requests);
+    for (size_t i = 0; i < t->idle_count; i++) {
+        channel_disconnect(t->idle[i]);
+    }
+    atomic_store(&t->seen, 0);
+    atomic_store(&t->is_disputed, false);
+    install_endpoints(t, set);
+    return true;
+}
+
+unsigned transport_moves(const struct transport *t)
+{
+    return atomic_load(&t->moves);
+}
+
+uint64_t transport_moved_ms(const struct transport *t)
+{
+    return atomic_load(&t->moved_ms);
+}
+
+bool transport_has_former_grant(struct transport *t, const struct follower_grant *grant)
+{
+    bool is_former = false;
+
+    (void)pthread_mutex_lock(&t->lock);
+    for (struct list *at = t->followers.next; at != &t->followers && !is_former; at = at->next) {
+        const struct follower_hooks *f = LIST_ENTRY(at, struct follower_hooks, link);
+
+        if (f->has_former_grant != NULL) {
+            is_former = f->has_former_grant(f->data, grant);
+        }
+    }
+    (void)pthread_mutex_unlock(&t->lock);
+    return is_former;
+}
+
+bool transport_is_disputed(const struct transport *t)
+{
+    return atomic_load(&t->is_disputed);
+}
+
+void transport_set_warner(struct transport *t, transport_warning_cb on_warning, void *data)
+{
+    t->on_warning = on_warning;
+    t->warning_data = data;
 }

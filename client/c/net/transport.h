@@ -33,6 +33,8 @@
  *   1. A write is sent again only if the first attempt had no effect, or with the
  *      same Idempotency-Key within TRANSPORT_REPEAT_MS, or if it is idempotent.
  *   2. A request ends at its deadline, or when it is cancelled.
+ *   3. Only responses of the own cluster count, and only a survey changes that (survey.h). A write
+ *      that a lock guards, or that may have taken effect, does not follow such a move.
  *
  * Threads: any number. Each call uses its own channel; up to TRANSPORT_IDLE_MAX
  * channels are kept for later calls, but only two of them for more than 5 s without use.
@@ -48,6 +50,7 @@
 #include <stdint.h>
 
 #include "client/c/net/channel.h"
+#include "client/c/net/follower.h"
 
 struct cancel;
 struct endpoints;
@@ -85,6 +88,8 @@ struct transport_session {
 struct transport_request {
     enum transport_kind kind;
     bool is_ordered; /* a TRANSPORT_KEYED that a lock guards: it gets a number (sequence.h) */
+    bool is_bound;   /* it depends on an earlier response, and follows no move either */
+    unsigned moves;  /* transport_moves() when the request was made up */
     struct transport_session session;
     struct channel_request http; /* transport_do() sets `fresh` and, if it is NULL, `key` */
     struct cancel *cancel;       /* may be NULL */
@@ -104,6 +109,7 @@ struct transport_result {
     bool strange;                     /* the last response was not from callsign */
     bool guarded;                     /* the token may not be sent to any endpoint (channel.h) */
     bool has_lost_attempt;            /* an attempt without a response may still arrive */
+    unsigned moves;                   /* transport_moves() before the last attempt */
     char why[CHANNEL_WHY_MAX];        /* why the attempts failed; "" with ANSWERED */
 };
 
@@ -149,12 +155,44 @@ bool transport_learns(const struct transport *t);
 /* Returns the current endpoints, which the caller releases. */
 struct endpoints *transport_endpoints(struct transport *t);
 
-/* Takes a list of members, which may be "", from endpoint `index` of any set. */
-void transport_learn(struct transport *t, size_t index, const char *json);
+/* Whether a response from an endpoint of `set` counts. `json` is its list of members, or "". The
+ * first list decides the own cluster, and must be passed on to transport_learn(). */
+bool transport_admits(struct transport *t, const struct endpoints *set, const char *json);
 
-/* Takes a result of learning_save(), before the first request. Returns false if it is not valid for
- * these endpoints. Unless it `is_current`, former members get the first request if they respond. */
-bool transport_restore(struct transport *t, const char *saved, bool is_current);
+/* Takes the list of a response that counts, from endpoint `index`. */
+void transport_learn(struct transport *t, const struct endpoints *set, size_t index,
+                     const char *json);
+
+/* Records a response of the own cluster. */
+void transport_note_heard(struct transport *t, uint64_t now_ms);
+
+/* These take a result of learning_save(), before the first request, and return false if it is not
+ * valid for these endpoints. With the first, the client stays in that cluster forever. With the
+ * second, it uses those members only as recall.h allows. */
+bool transport_bind(struct transport *t, const char *saved);
+bool transport_offer_cache(struct transport *t, const char *saved);
+
+/* Waits until it is decided whether the cache is used. */
+void transport_await_recall(struct transport *t, struct cancel *cancel, uint64_t deadline_ms);
+
+/* Has the given names checked if that is due. If it is long overdue, waits for the result, for up
+ * to half of the time until the deadline. */
+void transport_catch_up(struct transport *t, struct cancel *cancel, uint64_t deadline_ms);
+
+/* See moves.h. */
+void transport_follow(struct transport *t, struct follower_hooks *f);
+void transport_unfollow(struct transport *t, struct follower_hooks *f);
+unsigned transport_moves(const struct transport *t);
+uint64_t transport_moved_ms(const struct transport *t);
+bool transport_has_former_grant(struct transport *t, const struct follower_grant *grant);
+
+/* Whether a given endpoint has led to another cluster in the last survey. */
+bool transport_is_disputed(const struct transport *t);
+
+/* Sets the function that warns of another cluster, before the first request. It must neither block
+ * nor use the transport. */
+typedef void (*transport_warning_cb)(void *data, const char *code, const char *message);
+void transport_set_warner(struct transport *t, transport_warning_cb on_warning, void *data);
 
 /* Sets the function that is called when the endpoints may have changed, or none with NULL. It runs
  * in the thread of a request, and must neither block nor use the transport. */

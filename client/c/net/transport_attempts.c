@@ -21,6 +21,7 @@ enum {
     /* Two attempts to connect leave time for an endpoint that a scout has reached meanwhile. */
     HURRIED_CONNECT_PARTS = 5,
     HURRIED_CONNECT_MAX_MS = SCOUTS_VALID_MS / 2,
+    DOWN_VALID_MS = 2000,        /* given endpoints that were found down are left out this long */
     TARGET_BYTES_MAX = 16 << 10, /* a name takes 3 KiB */
 };
 
@@ -44,6 +45,11 @@ struct attempts {
     struct channel *denial;            /* has the last 401 or 403; NULL: there was none */
     char denied_by[TRANSPORT_URL_MAX]; /* the endpoint that sent `denial` */
     unsigned denials[ENDPOINTS_MAX];
+    unsigned foreign[LEARNING_GIVEN_MAX]; /* responses that did not count */
+    bool met_foreign;                     /* in this round, at a given endpoint */
+    unsigned moves;                       /* those of the client before the last round */
+    unsigned passes;                      /* those of the surveyor before the first round */
+    bool skips_given;                     /* this round leaves the given endpoints out */
     bool was_hurried; /* an attempt of this round has run out of a shortened time to connect */
     bool admitted;    /* a replica has accepted the token */
 };
@@ -147,7 +153,7 @@ static bool may_repeat(const struct attempts *j, uint64_t now)
 /* Classifies a response. One that is not from callsign is CHANNEL_LOST, because a replica may have
  * got the request. For a read, or a status from 400, it is CHANNEL_UNREACHABLE: no effect. */
 static enum channel_attempt accept_answer(struct attempts *j, const struct hedge_result *r,
-                                          char *why)
+                                          bool counts, char *why)
 {
     const struct transport_request *wanted = j->wanted;
     const struct channel_answer *a = channel_answer(j->channel);
@@ -158,6 +164,14 @@ static enum channel_attempt accept_answer(struct attempts *j, const struct hedge
     }
     (void)text_copy(j->result->endpoint, TRANSPORT_URL_MAX, url,
                     strnlen(url, TRANSPORT_URL_MAX - 1));
+    if (!counts && a->status != 0) {
+        const bool was_refused = a->status >= 400 && a->status < 500 && !a->resent;
+
+        j->result->strange = false;
+        channel_explain(why, url, CHANNEL_FOREIGN, 0);
+        channel_reject_answer(j->channel);
+        return was_refused ? CHANNEL_UNREACHABLE : CHANNEL_LOST;
+    }
     j->result->strange = r->attempt == CHANNEL_ANSWERED && !a->denied && wanted->accept != NULL &&
                          !wanted->accept(wanted->accept_data);
     if (!j->result->strange) {
@@ -202,7 +216,6 @@ static void note_success(struct attempts *j, const struct hedge_result *r)
     const bool is_heartbeat = session->renewed_ms != 0;
     const bool has_moved = r->index != j->tour.first;
 
-    atomic_store_explicit(&set->is_doubted, false, memory_order_relaxed);
     if (session->ttl_ms == 0 || j->tour.first == atomic_load(&set->current)) {
         atomic_store_explicit(&set->current, r->index, memory_order_relaxed);
     }
@@ -242,7 +255,26 @@ static void note_answer(struct attempts *j, const struct hedge_result *r,
     if (has_succeeded) {
         note_success(j, r);
     }
-    transport_learn(j->transport, r->index, text_string(&a->members));
+    if (has_succeeded || a->cluster[0] != '\0') {
+        transport_note_heard(j->transport, r->begun_ms + r->took_ms);
+    }
+    if (a->denied && atomic_load(&j->transport->may_recall)) {
+        atomic_store(&j->transport->may_recall, false);
+    }
+    transport_learn(j->transport, j->tour.set, r->index, text_string(&a->members));
+}
+
+/* Records a response that did not count. Returns whether the endpoint has more addresses. */
+static bool note_foreign_answer(struct attempts *j, size_t index)
+{
+    const struct endpoint *e = &j->tour.set->at[index];
+
+    if (e->kind == ENDPOINT_LEARNED) {
+        return false;
+    }
+    j->met_foreign = true;
+    j->foreign[index]++;
+    return j->foreign[index] < host_addresses(e->host);
 }
 
 /* What one attempt means for the round. */
@@ -250,7 +282,8 @@ static enum round judge_attempt(struct attempts *j, const struct hedge_result *r
 {
     struct transport *t = j->transport;
     const struct channel_answer *a = channel_answer(j->channel);
-    const enum channel_attempt attempt = accept_answer(j, r, why);
+    const bool counts = transport_admits(t, j->tour.set, text_string(&a->members));
+    const enum channel_attempt attempt = accept_answer(j, r, counts, why);
     const bool is_changing = transport_awaits_files(t, j->channel);
     const bool is_lost =
         attempt == CHANNEL_LOST || (a->resent && j->wanted->kind == TRANSPORT_KEYED);
@@ -277,6 +310,9 @@ static enum round judge_attempt(struct attempts *j, const struct hedge_result *r
         return ROUND_OVER;
     }
     transport_note_leader(t, a->leader);
+    if (a->is_foreign && note_foreign_answer(j, r->index)) {
+        return ROUND_REFUSED;
+    }
     return attempt != CHANNEL_UNREACHABLE || is_changing ? ROUND_REFUSED : ROUND_NO_REPLICA;
 }
 
@@ -325,6 +361,17 @@ static size_t await_endpoint(struct attempts *j, enum round round)
     return index;
 }
 
+/* Whether the client has moved, or has got its first cluster, since the round began. */
+static bool is_round_outdated(const struct attempts *j)
+{
+    const struct endpoints *set = j->tour.set;
+
+    if (set->learning.own.cluster[0] == '\0') {
+        return atomic_load(&set->is_replaced);
+    }
+    return set->moves != transport_moves(j->transport);
+}
+
 /* Gets the result of the next attempt of the round. Returns false if there is none. */
 static bool next_attempt(struct attempts *j, enum round round, char *why, struct hedge_result *ret)
 {
@@ -334,7 +381,7 @@ static bool next_attempt(struct attempts *j, enum round round, char *why, struct
     if (hedge_collect(&j->hedge, why, ret)) {
         return true;
     }
-    if (cancel_is_set(j->wanted->cancel)) {
+    if (cancel_is_set(j->wanted->cancel) || is_round_outdated(j)) {
         return false;
     }
     index = await_endpoint(j, round);
@@ -353,6 +400,21 @@ static bool next_attempt(struct attempts *j, enum round round, char *why, struct
     }
     make_attempt(j, index, why, ret);
     return true;
+}
+
+/* A command that has just turned to its cache does not wait for its given endpoints again. */
+static void skip_down_endpoints(struct attempts *j)
+{
+    const uint64_t down_ms = atomic_load(&j->transport->down_ms);
+    const bool is_recent = down_ms != 0 && clock_now_ms() < down_ms + DOWN_VALID_MS;
+    const struct endpoints *set = j->tour.set;
+
+    j->skips_given = is_recent && endpoints_have_hope(set, down_ms);
+    for (size_t i = 0; j->skips_given && i < set->count; i++) {
+        if (set->at[i].kind == ENDPOINT_GIVEN) {
+            tour_visit(&j->tour, i);
+        }
+    }
 }
 
 /* Begins the tour of a round, with the current endpoints. */
@@ -383,6 +445,7 @@ static void plan_tour(struct attempts *j)
     if (home != j->tour.first && home != last) {
         scouts_send(&t->scouts, set, home);
     }
+    skip_down_endpoints(j);
 }
 
 static enum round try_round(struct attempts *j)
@@ -393,6 +456,7 @@ static enum round try_round(struct attempts *j)
     uint64_t lost_ms;
 
     j->guarded = 0;
+    j->met_foreign = false;
     j->was_hurried = false;
     j->limited_ms = UINT64_MAX;
     why[0] = '\0'; /* clearing the whole buffer would slow down each call */
@@ -428,7 +492,44 @@ static bool has_hope(const struct attempts *j)
             return false;
         }
     }
-    return j->was_hurried || endpoints_have_hope(set, j->begun_ms);
+    return j->was_hurried || j->skips_given || endpoints_have_hope(set, j->begun_ms);
+}
+
+/* After a round that has failed: has the cache checked, or a survey made. If the request would end
+ * otherwise, waits for the result. */
+static void consult_surveyor(struct attempts *j, bool is_final)
+{
+    const struct transport_request *wanted = j->wanted;
+    struct transport *t = j->transport;
+
+    if (is_final) {
+        transport_await_recall(t, wanted->cancel, wanted->deadline_ms);
+    }
+    if (!j->met_foreign || is_round_outdated(j)) {
+        return;
+    }
+    transport_request_survey(t, true);
+    if (is_final && wanted->session.ttl_ms == 0) {
+        transport_await_pass(t, j->passes, wanted->cancel, wanted->deadline_ms);
+    }
+}
+
+/* Prepares the request for the cluster of its tour. Returns false if it must not be sent there. */
+static bool enter_cluster(struct attempts *j)
+{
+    const struct transport_request *wanted = j->wanted;
+    const bool may_have_effect = j->lost_since_ms != 0 && wanted->kind != TRANSPORT_READ;
+
+    if (j->moves == j->tour.set->moves) {
+        return true;
+    }
+    j->moves = j->tour.set->moves;
+    if (wanted->is_ordered || wanted->is_bound || may_have_effect) {
+        channel_explain(j->result->why, "cluster_changed",
+                        "this program has moved to another cluster", 0);
+        return false;
+    }
+    return true;
 }
 
 static void try_rounds(struct attempts *j)
@@ -436,15 +537,27 @@ static void try_rounds(struct attempts *j)
     const struct transport_request *wanted = j->wanted;
     const uint64_t spare_ms = wanted->kind == TRANSPORT_READ ? 0 : WRITE_AGAIN_MIN_MS;
 
-    for (;; j->rounds++) {
+    for (; enter_cluster(j); j->rounds++) {
         const enum round round = try_round(j);
+        const bool is_final = is_last_round(j, round) && !has_hope(j);
         uint64_t wait_ms, now_ms;
 
         j->result->guarded = j->guarded >= j->tour.set->learning.given_count;
-        if (round == ROUND_OVER || (is_last_round(j, round) && !has_hope(j))) {
+        if (round == ROUND_OVER) {
             return;
         }
+        consult_surveyor(j, is_final);
         now_ms = clock_now_ms();
+        if (is_round_outdated(j)) {
+            if (now_ms >= wanted->deadline_ms && j->result->why[0] != '\0') {
+                return;
+            }
+            plan_tour(j);
+            continue;
+        }
+        if (is_final) {
+            return;
+        }
         if (j->resume_ms != 0) {
             wait_ms = j->resume_ms - MIN(now_ms, j->resume_ms);
         } else {
@@ -456,6 +569,28 @@ static void try_rounds(struct attempts *j)
         }
         plan_tour(j);
     }
+}
+
+/* A move ends the round of a request that a replica may hold. So does the use of the cache, but
+ * not during a download. */
+static bool is_interruptible(const struct attempts *j)
+{
+    if (j->wanted->hold_ms != 0) {
+        return true;
+    }
+    return j->wanted->http.sink == NULL && atomic_load(&j->transport->may_recall);
+}
+
+static void try_interruptible_rounds(struct attempts *j)
+{
+    struct follower_hooks follower = {.on_move = hedge_interrupt, .data = &j->hedge};
+    struct transport *t = j->transport;
+
+    (void)pthread_mutex_lock(&t->lock);
+    list_push_back(&t->requests, &follower.link);
+    (void)pthread_mutex_unlock(&t->lock);
+    try_rounds(j);
+    transport_unfollow(t, &follower);
 }
 
 /* Sets the outcome if no replica has decided. */
@@ -527,6 +662,8 @@ static void make_attempts(struct transport *t, struct channel *ch,
                          .wanted = request,
                          .result = ret_result,
                          .begun_ms = clock_now_ms(),
+                         .moves = request->moves,
+                         .passes = atomic_load(&t->surveyor.passes),
                          .hold_ms = request->hold_ms,
                          .hedge = {.kind = choose_hedge(request),
                                    .channel = ch,
@@ -553,7 +690,11 @@ static void make_attempts(struct transport *t, struct channel *ch,
     plan_hedge(&j);
     hedge_init(&j.hedge);
     cancel_enter(request->cancel, &waiter, hedge_interrupt, &j.hedge);
-    try_rounds(&j);
+    if (is_interruptible(&j)) {
+        try_interruptible_rounds(&j);
+    } else {
+        try_rounds(&j);
+    }
     cancel_leave(&waiter);
     if (ret_result->outcome != TRANSPORT_ANSWERED) {
         conclude(&j);
@@ -565,6 +706,7 @@ static void make_attempts(struct transport *t, struct channel *ch,
     endpoints_release(j.tour.set);
     channel_free(j.denial);
     text_fini(&j.target);
+    ret_result->moves = j.moves;
     ret_result->has_lost_attempt = j.lost_since_ms != 0;
 }
 
@@ -623,6 +765,16 @@ static void send_ordered(struct transport *t, struct channel *ch,
     explain_overtaking(ret_result);
 }
 
+/* A request that cannot be sent twice must not go to an endpoint that turns out to be frozen. */
+static void prepare_recall(struct transport *t, const struct transport_request *request)
+{
+    if (choose_hedge(request) == HEDGE_NONE) {
+        transport_await_recall(t, request->cancel, request->deadline_ms);
+    } else {
+        transport_plan_recall(t, clock_now_ms() + transport_patience_ms(t));
+    }
+}
+
 void transport_do(struct transport *t, struct channel *ch, const struct transport_request *request,
                   struct transport_result *ret_result)
 {
@@ -630,6 +782,12 @@ void transport_do(struct transport *t, struct channel *ch, const struct transpor
         (void)pthread_mutex_lock(&t->lock);
         transport_resolve_ahead(t);
         (void)pthread_mutex_unlock(&t->lock);
+    }
+    if (atomic_load(&t->may_recall)) {
+        prepare_recall(t, request);
+    }
+    if (request->session.ttl_ms == 0) {
+        transport_catch_up(t, request->cancel, request->deadline_ms);
     }
     if (request->is_ordered) {
         send_ordered(t, ch, request, ret_result);

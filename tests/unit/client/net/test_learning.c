@@ -117,16 +117,16 @@ static void an_unused_endpoint_leaves_and_returns(void **state)
     assert_false(learning_is_former(&l, 1));
 }
 
-static void only_a_given_endpoint_changes_the_cluster(void **state)
+static void no_list_changes_the_cluster(void **state)
 {
     (void)state;
     give("http://" A);
     give("http://10.0.0.9");
     assert_true(learning_take(&l, 0, list(OURS, 1, Q(A) "," Q(B), A, A)));
     assert_false(learning_take(&l, LEARNED, list(THEIRS, 2, Q(B), B, B)));
-    assert_true(learning_take(&l, 1, list(THEIRS, 2, Q(C), C, C)));
-    assert_false(learning_take(&l, LEARNED, list(OURS, 3, Q(B), B, B)));
-    assert_int_equal(l.list.count, 0);
+    assert_false(learning_take(&l, 1, list(THEIRS, 2, Q(C), C, C)));
+    assert_true(learning_is_foreign(list(THEIRS, 2, Q(C), C, C), l.own.cluster));
+    assert_int_equal(l.list.count, 2);
 }
 
 static void malformed_lists_change_nothing(void **state)
@@ -179,7 +179,7 @@ int main(void)
         cmocka_unit_test_teardown(a_name_is_direct_by_its_address, forget_all),
         cmocka_unit_test_teardown(a_member_behind_nat_reports_its_removal, forget_all),
         cmocka_unit_test_teardown(an_unused_endpoint_leaves_and_returns, forget_all),
-        cmocka_unit_test_teardown(only_a_given_endpoint_changes_the_cluster, forget_all),
+        cmocka_unit_test_teardown(no_list_changes_the_cluster, forget_all),
         cmocka_unit_test_teardown(malformed_lists_change_nothing, forget_all),
         cmocka_unit_test_teardown(the_state_is_restored_only_for_its_endpoints, forget_all),
     };

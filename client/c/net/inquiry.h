@@ -1,0 +1,47 @@
+/*
+ * inquiry.h - sends a request to each address of some endpoints, concurrently, on new connections.
+ *
+ * Threads: one at a time; functions block. Memory: a thread and a channel for each address.
+ */
+#ifndef CALLSIGN_CLIENT_NET_INQUIRY_H
+#define CALLSIGN_CLIENT_NET_INQUIRY_H
+
+#include <pthread.h>
+
+#include "client/c/net/channel.h"
+#include "client/c/net/endpoints.h"
+
+struct cancel;
+
+struct inquiry_target {
+    struct inquiry_target *next;
+    const struct inquiry *inquiry;
+    size_t index; /* of its endpoint */
+    bool has_ip;  /* the endpoint is a host name, and this is one of its addresses */
+    struct in6_addr ip;
+    struct host *host;
+    struct channel *channel; /* has the response */
+    enum channel_attempt attempt;
+    bool has_timed_out;
+    pthread_t thread;
+};
+
+struct inquiry {
+    /* Set by the caller, and borrowed; the rest is zero. */
+    const struct channel_config *config;
+    struct cancel *cancel;
+    struct channel_request request;
+    uint64_t timeout_ms;
+
+    struct inquiry_target *targets;
+};
+
+/* Resolves the given host names again. Waits for the name server for up to a second. */
+void inquiry_resolve(const struct learning *l, struct cancel *cancel);
+
+/* Asks the endpoints from `first` to before `end`. A name without addresses is one target. Returns
+ * false if it was cancelled, or lacked memory or a thread. Call inquiry_fini() in any case. */
+bool inquiry_run(struct inquiry *q, const struct endpoints *set, size_t first, size_t end);
+void inquiry_fini(struct inquiry *q);
+
+#endif

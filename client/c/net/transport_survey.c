@@ -1,0 +1,215 @@
+/* One survey, and the move that may follow it. The surveyor's thread runs this without the lock. */
+#include <stdio.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "client/c/net/host.h"
+#include "client/c/net/inquiry.h"
+#include "client/c/net/transport_state.h"
+
+enum { SURVEY_TIMEOUT_MS = 3000 };
+
+struct survey_run {
+    struct transport *transport;
+    const struct endpoints *set;
+    struct inquiry given;
+    struct survey survey;
+    const char *stranger; /* a given endpoint with an address that is other or unusable */
+    bool leads_to_own[LEARNING_GIVEN_MAX];
+    struct host_ips familiar[LEARNING_GIVEN_MAX]; /* the next ones, with `leads_to_own` */
+};
+
+static struct inquiry plan_inquiry(struct transport *t)
+{
+    return (struct inquiry){.config = &t->config,
+                            .cancel = &t->surveyor.cancel,
+                            .request = {.method = "GET",
+                                        .target = "/api/registry?limit=1",
+                                        .condition = "Callsign-Cluster: *",
+                                        .members_version = "0"},
+                            .timeout_ms = SURVEY_TIMEOUT_MS};
+}
+
+static enum survey_finding classify_target(const struct survey_run *run,
+                                           const struct inquiry_target *target,
+                                           struct learning_list *list)
+{
+    const struct channel_answer *a = channel_answer(target->channel);
+    const char *own = run->set->learning.own.cluster;
+
+    if (strcmp(a->cluster, own) == 0) {
+        return SURVEY_OWN;
+    }
+    if (learning_parse(text_string(&a->members), list)) {
+        return strcmp(list->cluster, own) == 0 ? SURVEY_OWN : SURVEY_OTHER;
+    }
+    if (a->cluster[0] != '\0' || a->untrusted) {
+        return SURVEY_UNUSABLE;
+    }
+    return SURVEY_SILENT;
+}
+
+static void count_given(struct survey_run *run, const struct inquiry_target *target)
+{
+    struct learning_list list;
+    const enum survey_finding finding = classify_target(run, target, &list);
+    const bool is_stranger = finding == SURVEY_OTHER || finding == SURVEY_UNUSABLE;
+    bool is_familiar = target->host->resolver == NULL;
+
+    if (target->has_ip) {
+        is_familiar = learning_is_familiar(&run->set->learning, target->index, &target->ip);
+    }
+    survey_count(&run->survey, finding, &list);
+    run->survey.has_familiar |= is_familiar;
+    run->leads_to_own[target->index] |= finding == SURVEY_OWN;
+    if (is_stranger) {
+        run->stranger = target->host->url;
+    }
+    /* Otherwise a name whose records are replaced one by one would never have moved. */
+    if (target->has_ip && (is_familiar || !is_stranger)) {
+        host_ips_add(&run->familiar[target->index], &target->ip);
+    }
+}
+
+/* These two functions return false if the survey is incomplete. */
+static bool ask_learned(struct survey_run *run)
+{
+    const struct endpoints *set = run->set;
+    struct inquiry q = plan_inquiry(run->transport);
+    const bool is_complete = inquiry_run(&q, set, set->learning.given_count, set->count);
+
+    for (const struct inquiry_target *at = q.targets; at != NULL; at = at->next) {
+        struct learning_list list;
+
+        if (classify_target(run, at, &list) == SURVEY_OWN) {
+            run->survey.has_own_learned = true;
+        }
+    }
+    inquiry_fini(&q);
+    return is_complete;
+}
+
+static bool gather_findings(struct survey_run *run)
+{
+    if (!inquiry_run(&run->given, run->set, 0, run->set->learning.given_count)) {
+        return false;
+    }
+    for (const struct inquiry_target *at = run->given.targets; at != NULL; at = at->next) {
+        count_given(run, at);
+    }
+    if (survey_needs_learned(&run->survey) && !ask_learned(run)) {
+        return false;
+    }
+    run->survey.now_ms = clock_now_ms();
+    if (run->survey.found[SURVEY_OWN] > 0 || run->survey.has_own_learned) {
+        transport_note_heard(run->transport, run->survey.now_ms);
+    }
+    run->survey.heard_ms = atomic_load(&run->transport->heard_ms);
+    return true;
+}
+
+/* --- The consequences: these functions need the lock ------------------------------------- */
+
+static void warn_program(const struct transport *t, const char *code, const char *message)
+{
+    if (t->on_warning != NULL) {
+        t->on_warning(t->warning_data, code, message);
+    }
+}
+
+static void update_familiar(const struct survey_run *run)
+{
+    struct learning learning = run->transport->set->learning;
+    bool has_changed = false;
+
+    for (size_t i = 0; i < learning.given_count; i++) {
+        struct host_ips *familiar = &learning.given[i].familiar;
+
+        if (run->leads_to_own[i] && !host_ips_equal(familiar, &run->familiar[i])) {
+            *familiar = run->familiar[i];
+            has_changed = true;
+        }
+    }
+    if (has_changed) {
+        transport_replace_endpoints(run->transport, &learning);
+    }
+}
+
+static void stay_in_cluster(const struct survey_run *run, bool is_disputed)
+{
+    const bool was_disputed = atomic_exchange(&run->transport->is_disputed, is_disputed);
+    const bool is_usable = run->survey.found[SURVEY_UNUSABLE] == 0;
+    char message[CHANNEL_WHY_MAX];
+
+    update_familiar(run);
+    if (is_disputed && !was_disputed) {
+        (void)snprintf(message, sizeof(message),
+                       "%s leads to another cluster%s; this program stays in cluster %s for now. "
+                       "Check its endpoints",
+                       run->stranger, is_usable ? "" : " that it cannot use, or TLS has failed",
+                       run->set->learning.own.cluster);
+        warn_program(run->transport, "wrong_cluster", message);
+    }
+}
+
+static void move_to_other(const struct survey_run *run, const char *reason)
+{
+    const struct learning *former = &run->set->learning;
+    struct learning learning = {.given_count = former->given_count};
+    struct transport *t = run->transport;
+    char message[CHANNEL_WHY_MAX];
+
+    for (size_t i = 0; i < former->given_count; i++) {
+        learning.given[i].host = former->given[i].host;
+    }
+    for (const struct inquiry_target *at = run->given.targets; at != NULL; at = at->next) {
+        const struct channel_answer *a = channel_answer(at->channel);
+
+        (void)learning_take(&learning, at->index, text_string(&a->members));
+    }
+    if (!transport_move(t, &learning)) {
+        t->surveyor.is_due = true;
+        return;
+    }
+    memset(&t->surveyor.streak, 0, sizeof(t->surveyor.streak));
+    (void)snprintf(message, sizeof(message),
+                   "this program moves to another cluster, from %s to %s, because %s; any locks "
+                   "that it held are lost",
+                   former->own.cluster, learning.own.cluster, reason);
+    warn_program(t, "cluster_changed", message);
+}
+
+static void act_on_findings(const struct survey_run *run)
+{
+    struct transport *t = run->transport;
+
+    switch (survey_decide(&run->survey, &t->set->learning.own, &t->surveyor.streak)) {
+    case SURVEY_STAY:
+        stay_in_cluster(run, false);
+        break;
+    case SURVEY_STAY_AND_WARN:
+        stay_in_cluster(run, true);
+        break;
+    case SURVEY_NAMES_MOVED:
+        move_to_other(run, "its host names lead there now");
+        break;
+    case SURVEY_CLUSTER_REPLACED:
+        move_to_other(run, "that has the addresses of all former members");
+        break;
+    case SURVEY_CLUSTER_GONE:
+        move_to_other(run, "its endpoints lead there, and the former one is gone");
+        break;
+    }
+}
+
+void transport_survey(struct transport *t, const struct endpoints *set)
+{
+    struct survey_run run = {.transport = t, .set = set, .given = plan_inquiry(t)};
+
+    if (gather_findings(&run)) {
+        (void)pthread_mutex_lock(&t->lock);
+        act_on_findings(&run);
+        (void)pthread_mutex_unlock(&t->lock);
+    }
+    inquiry_fini(&run.given);
+}
