@@ -189,12 +189,11 @@ def test_client_that_began_at_an_outdated_address_follows(scene):
     scene.run(check)
 
 
-def test_error_names_another_cluster(scene, caplog):
+def test_error_names_another_cluster(scene):
     async def check():
+        scene.hosts = [OLD, NEW]  # so both are familiar, and the name will not count as moved
         async with scene.client(timeout=3) as client, client.watch() as watch:
             await watch.next()
-            scene.hosts = [OLD, NEW]
-            await until(lambda: warnings_of(caplog, "stays"))
             scene.hosts = [NEW]  # only the connection of the watch still leads to the own cluster
             await until(lambda: client._target.members.roster.given[0].host.addresses == [NEW])
             with pytest.raises(Unavailable, match=WARNING):
