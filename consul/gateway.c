@@ -138,6 +138,7 @@ static void on_gateway_move(void *data)
 
     cache_forget_all();
     store->has_revision = false;
+    store->revision = 0;
     store->moves++;
 }
 

@@ -4,7 +4,6 @@
 
 #include "base/check.h"
 #include "consul/store/pair.h"
-#include "consul/store/records.h"
 #include "consul/store/store.h"
 #include "consul/task/fields.h"
 #include "consul/task/task.h"
@@ -154,7 +153,7 @@ enum plan_result plan_send(struct plan_batch *p)
         (void)store_fail(t, &answer);
         return PLAN_FAILED;
     }
-    records_note_revision(t->store->records, answer.revision);
+    store_note_revision(t->store, answer.revision);
     p->revision = answer.revision;
     p->removed = answer.removed;
     return PLAN_APPLIED;

@@ -49,7 +49,6 @@ struct records {
     pthread_cond_t landed; /* signalled whenever a flight is done */
     struct list flights;
     atomic_bool lacks_majority;
-    _Atomic uint64_t revision; /* of the last result */
 };
 
 struct records *records_new(void)
@@ -193,12 +192,12 @@ static bool seek_newer_list(struct records_flight *f, uint64_t wanted)
 
 static void call_replicas(struct records_flight *f)
 {
-    struct records *r = f->task.store->records;
+    struct store *s = f->task.store;
     const struct records_call call = {
         .consistency = f->task.is_stale ? CALLSIGN_STALE : CALLSIGN_LINEARIZABLE,
         .timeout_ms = store_enter(&f->task),
     };
-    uint64_t known = r->revision;
+    uint64_t known = s->revision;
     struct callsign_answer answer;
     bool is_newest = true;
 
@@ -207,7 +206,7 @@ static void call_replicas(struct records_flight *f)
     }
     fetch_list(f, call, &answer);
     if (!f->task.is_stale) {
-        r->lacks_majority = answer.result == CALLSIGN_UNAVAILABLE;
+        s->records->lacks_majority = answer.result == CALLSIGN_UNAVAILABLE;
     } else if (answer.result == CALLSIGN_DONE) {
         is_newest = seek_newer_list(f, known);
     }
@@ -218,7 +217,7 @@ static void call_replicas(struct records_flight *f)
     }
     /* The known revision is on lost replicas, or of another history. Do not seek it again. */
     if (is_newest && f->list.last_revision < known) {
-        (void)atomic_compare_exchange_strong(&r->revision, &known, f->list.last_revision);
+        (void)atomic_compare_exchange_strong(&s->revision, &known, f->list.last_revision);
     }
     f->task.stale_ms = answer.staleness_ms; /* a newer list is at most this old */
     sort_items(&f->list);
@@ -316,7 +315,7 @@ static struct records_flight *lead_flight(struct records *r, const struct task *
         call_replicas(f);
     }
     if (!f->task.failed) {
-        records_note_revision(r, f->list.last_revision);
+        store_note_revision(f->task.store, f->list.last_revision);
     }
     (void)pthread_mutex_lock(&r->lock);
     f->done = true;
@@ -455,14 +454,6 @@ bool records_probe(struct task *t)
     struct records_list list;
 
     return records_read(t, &query, &list);
-}
-
-void records_note_revision(struct records *r, uint64_t revision)
-{
-    uint64_t known = r->revision;
-
-    while (known < revision && !atomic_compare_exchange_weak(&r->revision, &known, revision)) {
-    }
 }
 
 bool records_lack_majority(const struct records *r)

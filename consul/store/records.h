@@ -78,9 +78,6 @@ const struct records_item *records_find(const struct records_list *list, const c
 /* Succeeds if a majority of the replicas works; for a stale task, if any replica does. */
 bool records_probe(struct task *t);
 
-/* Notes the revision of a result, such as that of a write, for later stale reads. */
-void records_note_revision(struct records *r, uint64_t revision);
-
 /* Whether the last linearizable request has found the cluster unavailable. */
 bool records_lack_majority(const struct records *r);
 

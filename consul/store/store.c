@@ -225,3 +225,11 @@ uint64_t store_random_id(void)
     CHECK(n == (ssize_t)sizeof(bits));
     return bits >> 2 | UINT64_C(1) << 62;
 }
+
+void store_note_revision(struct store *s, uint64_t revision)
+{
+    uint64_t known = s->revision;
+
+    while (known < revision && !atomic_compare_exchange_weak(&s->revision, &known, revision)) {
+    }
+}

@@ -50,9 +50,10 @@ struct store {
     struct records *records;
     struct changes *changes;
     struct convoy *convoy;
-    atomic_uint moves;        /* how often the client has moved to another cluster */
-    atomic_bool has_revision; /* the cluster is known not to be new */
-    atomic_bool is_ready;     /* the last store_check_cluster() has succeeded */
+    _Atomic uint64_t revision; /* of the last result */
+    atomic_uint moves;         /* how often the client has moved to another cluster */
+    atomic_bool has_revision;  /* the cluster is known not to be new */
+    atomic_bool is_ready;      /* the last store_check_cluster() has succeeded */
 
     struct store_gate calls;
     struct store_gate vital_calls;
@@ -62,6 +63,9 @@ struct store {
 
 /* Initializes the gates. */
 void store_init(struct store *s);
+
+/* Notes the revision of a result, such as that of a write, for later stale reads. */
+void store_note_revision(struct store *s, uint64_t revision);
 
 /* Waits until the task may call the replicas. Returns the timeout for that call in milliseconds,
  * or 0 if the task has failed. */
