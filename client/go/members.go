@@ -114,7 +114,10 @@ func (m *members) planSurvey() *survey {
 	s := &survey{hasOnlyNames: len(names) == len(m.given), ownAddresses: m.lastOwn.Addresses}
 	familiar := append([]string{}, s.ownAddresses...)
 	for _, g := range names {
-		familiar = append(familiar, g.familiar...)
+		// An address that the name has lost may have been the only one of the own cluster.
+		if _, lost := partition(g.familiar, isOneOf(g.resolved()...)); len(lost) == 0 {
+			familiar = append(familiar, g.familiar...)
+		}
 	}
 	for _, g := range m.given {
 		ips := g.book.known()

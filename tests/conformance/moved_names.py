@@ -78,6 +78,17 @@ def check_moved(scene: NamedScene, client: str) -> None:
     assert movers.lookups.look_up(movers.only_here) == "failed"
 
 
+def check_overlap(scene: NamedScene, client: str) -> None:
+    """The name has the new address too when the programs start, and then loses the old ones."""
+    scene.point_to(*OLD, NEW)
+    movers = Movers(scene, client, LONG_TTL_S)
+    scene.start_other()
+    mark(scene.stranger)
+    scene.point_to(NEW)
+    movers.wait_watcher_and_holder_moved()
+    movers.wait_lookups_moved()
+
+
 def wait_leads_in(replica: clusters.Replica, candidate: drivers.Running) -> None:
     began_ns = time.monotonic_ns()
 
@@ -116,7 +127,8 @@ def check_unusable(scene: NamedScene, client: str) -> None:
     check_stay(scene, client, NEW)
 
 
-CASES = {"moved": check_moved, "split": check_split, "unusable": check_unusable}
+CASES = {"moved": check_moved, "overlap": check_overlap, "split": check_split,
+         "unusable": check_unusable}
 
 
 def main(folder: str, client: str, case: str) -> None:

@@ -91,8 +91,9 @@ def test_programs_follow_a_rebuilt_cluster_at_once(scene, client):
 
 
 @each_client
-def test_programs_follow_their_host_name(folder, run_isolated, client):
-    run_isolated(moved_names.__file__, folder, client, "moved")
+@pytest.mark.parametrize("case", ["moved", "overlap"])
+def test_programs_follow_their_host_name(folder, run_isolated, client, case):
+    run_isolated(moved_names.__file__, folder, client, case)
 
 
 @each_client

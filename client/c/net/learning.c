@@ -249,12 +249,29 @@ static bool is_ip_and_port(const char *text, const struct in6_addr *ip, uint16_t
     return address.port == port && memcmp(listed.s6_addr, ip->s6_addr, sizeof(ip->s6_addr)) == 0;
 }
 
+/* The address that it has lost may have been the only one of the own cluster. */
+static bool has_lost_address(const struct learning_given *given)
+{
+    struct host_ips present;
+
+    host_get_ips(given->host, &present);
+    for (size_t i = 0; i < given->familiar.count; i++) {
+        if (!host_ips_have(&present, &given->familiar.at[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool learning_is_familiar(const struct learning *l, size_t given, const struct in6_addr *ip)
 {
     const uint16_t port = l->given[given].host->address.port;
 
     for (size_t i = 0; i < l->given_count; i++) {
-        if (l->given[i].host->address.port == port && host_ips_have(&l->given[i].familiar, ip)) {
+        const struct learning_given *name = &l->given[i];
+        const bool had_ip = name->host->address.port == port && host_ips_have(&name->familiar, ip);
+
+        if (had_ip && !has_lost_address(name)) {
             return true;
         }
     }

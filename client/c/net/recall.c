@@ -59,6 +59,9 @@ static bool leads_where_it_did(const struct learning *cached, const struct inqui
     if (given->host->resolver != NULL && !resolves_as_before) {
         return false;
     }
+    if (target->has_ip && !learning_is_familiar(cached, target->index, &target->ip)) {
+        return false;
+    }
     return host_is_remote(target->host) || ran_here(given->self, &cached->list);
 }
 

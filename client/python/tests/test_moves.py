@@ -28,6 +28,7 @@ class Scene:
     def __init__(self, old: Sandbox, new: Sandbox) -> None:
         self.old, self.new = old, new
         self.hosts = [OLD]
+        self.targets = {OLD: old, NEW: new}  # for new connections
         self.mute: str | None = None  # the proxy that drops responses
         self.dropped = asyncio.Event()
         self.settings = old.settings
@@ -47,15 +48,16 @@ class Scene:
         errors = []
         asyncio.get_running_loop().set_exception_handler(lambda _, error: errors.append(error))
         async with asyncio.timeout(LIMIT), contextlib.AsyncExitStack() as stack:
-            for host, sandbox in (OLD, self.old), (NEW, self.new):
-                serve = functools.partial(self._forward, host, port_of(sandbox))
+            for host in self.targets:
+                serve = functools.partial(self._forward, host)
                 server = await asyncio.start_server(serve, host, port_of(self.old))
                 stack.callback(server.close)
             await check()
             await until(lambda: len(asyncio.all_tasks()) == 1)
         assert not errors
 
-    async def _forward(self, host: str, port: int, reader, writer) -> None:
+    async def _forward(self, host: str, reader, writer) -> None:
+        port = port_of(self.targets[host])
         responses, requests = await asyncio.open_connection("127.0.0.1", port)
         await asyncio.gather(self._copy("", reader, requests), self._copy(host, responses, writer))
 
@@ -191,11 +193,9 @@ def test_client_that_began_at_an_outdated_address_follows(scene):
 
 def test_error_names_another_cluster(scene):
     async def check():
-        scene.hosts = [OLD, NEW]  # so both are familiar, and the name will not count as moved
         async with scene.client(timeout=3) as client, client.watch() as watch:
             await watch.next()
-            scene.hosts = [NEW]  # only the connection of the watch still leads to the own cluster
-            await until(lambda: client._target.members.roster.given[0].host.addresses == [NEW])
+            scene.targets[OLD] = scene.new  # only the watch still reaches the own cluster
             with pytest.raises(Unavailable, match=WARNING):
                 await client.put("a", 1, 1)
 

@@ -56,7 +56,8 @@ def find(endpoint: Endpoint, first: Address, responses: str) -> list[Finding]:
     ([NUMBER], LISTED, "other", "silent", 19, None),
     ([NUMBER], LISTED, "other", "silent", 20, Move.GONE),
 ])
-def test_decision(urls, first, given, learned, agreed_for, move):
+def test_decision(monkeypatch, urls, first, given, learned, agreed_for, move):
+    monkeypatch.setattr(Endpoint, "resolved", lambda _: {first})
     endpoints = tuple(Endpoint(number, url) for number, url in enumerate(urls))
     roster = Roster(endpoints, cluster="a", listed=(LISTED, ALSO_LISTED),
                     familiar={endpoints[0]: {FAMILIAR}})

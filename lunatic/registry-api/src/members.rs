@@ -141,7 +141,10 @@ impl Own {
     pub fn is_familiar(&self, given: &Endpoint, address: SocketAddr) -> bool {
         let is_listed =
             given.as_listed(address).is_some_and(|api| self.list.addresses.contains(&api));
-        is_listed || self.resolved.contains(&address)
+        // An address that the name has lost may have been the only one of the own cluster.
+        let present = given.host.known();
+        let is_intact = self.resolved.iter().all(|former| present.contains(former));
+        is_listed || (is_intact && self.resolved.contains(&address))
     }
 }
 

@@ -82,7 +82,10 @@ confirm(Resolved, #roster{familiar = Familiar} = Roster) ->
 %% Says for each address whether it is familiar. One that is given as an IP address always is.
 -spec familiarity(resolved(), roster()) -> [boolean()].
 familiarity(Resolved, #roster{given = Given, last_listed = Listed, familiar = Familiar}) ->
-    Known = Listed ++ [Address || One <- Given, Address <- addresses(One, Familiar)],
+    %% An address that a name has lost may have been the only one of the own cluster.
+    IsIntact = fun(Name, Ips) -> Ips -- maps:get(Name, Resolved, Ips) =:= [] end,
+    Intact = maps:filter(IsIntact, Familiar),
+    Known = Listed ++ [Address || One <- Given, Address <- addresses(One, Intact)],
     Present = [{Ip, Port} || {#{port := Port}, Ips} <- maps:to_list(Resolved), Ip <- Ips],
     [lists:member(Address, Known) || Address <- Present].
 

@@ -119,12 +119,13 @@ survey(State) ->
 %% Leaves out new addresses of other clusters. Otherwise a name whose records are replaced one by
 %% one would never have moved.
 familiar(Endpoint, Results, Roster) ->
-    IsKnown = fun(Ip) -> callsign_roster:familiarity(#{Endpoint => [Ip]}, Roster) =:= [true] end,
+    Asked = [Result || #result{endpoint = At} = Result <- Results, At =:= Endpoint],
+    Resolved = #{Endpoint => [Result#result.address || Result <- Asked]},
+    Judged = lists:zip(Asked, callsign_roster:familiarity(Resolved, Roster)),
     [
         Ip
-     || #result{endpoint = At, address = Ip, finding = Finding} <- Results,
-        At =:= Endpoint,
-        lists:member(Finding, [own, silent]) orelse IsKnown(Ip)
+     || {#result{address = Ip, finding = Finding}, IsFamiliar} <- Judged,
+        IsFamiliar orelse lists:member(Finding, [own, silent])
     ].
 
 %% A name without an address counts as one silent address.

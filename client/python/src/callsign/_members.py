@@ -189,7 +189,9 @@ class Roster:
         return self.cluster if endpoint in self.former else endpoint.cluster
 
     def is_familiar(self, address: Address) -> bool:
-        return address in self.listed or any(address in known for known in self.familiar.values())
+        # An address that a name has lost may have been the only one of the own cluster.
+        intact = (known for name, known in self.familiar.items() if name.aliases() >= set(known))
+        return address in self.listed or any(address in known for known in intact)
 
     def has_unfamiliar(self) -> bool:
         """Whether a given name may have left the own cluster."""
