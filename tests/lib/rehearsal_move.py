@@ -39,10 +39,6 @@ class Recorded:
     def last_token(self) -> int:
         return max((token for _, token in self.work()), default=0)
 
-    def stop(self) -> None:
-        self.child.terminate()
-        self.child.wait(clusters.WAIT_S)
-
 
 class Movers:
     """A candidate and a watcher of each client, a job and a gateway. The commands share a cache."""
@@ -97,10 +93,10 @@ class Movers:
         clusters.eventually(f"{holder.path.name} or its rival works again",
                             lambda: max(holder.last_token(), rival.last_token()) > self.old_token,
                             FOLLOW_S)
-        rival.stop()
-        before = max(self.old_token, rival.last_token())
+        rival.child.terminate()  # the driver in C exits only when it leads
         clusters.eventually(f"{holder.path.name} works in the new cluster",
-                            lambda: holder.last_token() > before, FOLLOW_S)
+                            lambda: holder.last_token() > max(self.old_token, rival.last_token()),
+                            FOLLOW_S)
         tokens = [token for _, token in sorted(holder.work() + rival.work())]
         assert tokens == sorted(tokens), f"{holder.path.name} has worked beside its rival"
 
