@@ -71,12 +71,19 @@ another_cluster_at_a_given_endpoint_decides_nothing() ->
     List = binary_to_list(other_list(<<"127.0.0.1:1">>)),
     [
         begin
-            start(#{}, serve(Head), []),
+            start(#{}, serve(only_for_test(Head)), []),
             {error, {Kind, Cause}} = send((change())#{expect := any, pause_ms => 30000}),
             ?assertNotEqual(nomatch, string:find(Cause, "another cluster"))
         end
      || {Head, Kind} <- [{"421 No", unavailable}, {"200 OK\r\nCallsign-Members: " ++ List, unknown}]
     ].
+
+%% A list in the response to the node's watch could be the first one, and so name the own cluster.
+only_for_test(Head) ->
+    fun
+        (<<"GET /test", _/binary>>) -> Head;
+        (_Watch) -> "503 No"
+    end.
 
 a_late_response_of_the_former_cluster_does_not_count() ->
     ?assertMatch({error, {refused, <<"value_exists">>, _}}, send_during_move(?GET)).
