@@ -37,6 +37,7 @@ include raft_fsm/local.am
 include http/local.am
 include client/local.am
 include consul/local.am
+include command/local.am
 include tests/local.am
 include tools/local.am
 include docs/local.am

@@ -56,8 +56,8 @@ peer_formats="src/consensus/raftio_wire.* src/peer/frame.* src/peer/greeting.*
 upgrade_files="raft_fsm/feature.* tests/lib/release.py $stored_formats $peer_formats"
 # Without the registry for local mode, which the gateway does not use.
 libcallsign_files="base/* client/callsign.h client/guest.h client/c/* client/local.am"
-gateway_files="consul/* web/* $libcallsign_files client/command/command.* client/command/main.c
-    client/command/options*"
+gateway_files="consul/* web/* $libcallsign_files command/command.* command/main.c
+    command/options*"
 setup_files="quickstart tools/dependencies tools/get-libraft tools/install-deps tests/systems/*"
 lunatic_routes="http/routes.def http/control/* http/watch/* src/modules/* src/roster.*
     src/core/core_runtimes.* raft_fsm/*control.* raft_fsm/control/*
@@ -83,7 +83,7 @@ declare -A own_files=(
     [consul]="$gateway_files docs/consul/recipes.md tests/bench/consul/* tests/consul/*
         tools/get-consul"
     [kubernetes]="deploy/helm/* deploy/kubernetes/* tests/kubernetes/* tools/get-kubernetes
-        client/command/kubernetes/* src/setup/pod*"
+        command/kubernetes/* src/setup/pod*"
     [packages]="deploy/build-deb deploy/container/* deploy/debian/* deploy/systemd/*
         tests/lib/packages.py tests/packages/*"
     [systemd]="deploy/debian/* deploy/systemd/* docs/operations/services.md tests/systemd/*

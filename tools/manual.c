@@ -3,7 +3,7 @@
 #include <stdbool.h>
 #include <string.h>
 
-#include "client/command/options.h"
+#include "command/options.h"
 
 /* --- The page -------------------------------------------------------------------- */
 

@@ -2,7 +2,7 @@
  * settings - prints the settings that the command would use, as conftest.py describes. It does not
  * connect, so a mistake in them cannot send a request to an address that the test does not own.
  */
-#include "client/command/settings.h"
+#include "command/settings.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,0 +1,17 @@
+/*
+ * command.h - runs the commands of callsign.
+ *
+ * Threads: one, and those of the library. Memory: a few answers.
+ */
+#ifndef CALLSIGN_CLIENT_COMMAND_H
+#define CALLSIGN_CLIENT_COMMAND_H
+
+#include "client/callsign.h"
+#include "command/options.h"
+#include "command/print.h"
+
+/* Runs the command, prints its result and returns the exit status. `c` was made from `config`. */
+enum callsign_result command_run(struct callsign *c, const struct callsign_config *config,
+                                 const struct options *o, enum print_form form);
+
+#endif

@@ -1,0 +1,84 @@
+/* Requests whose JSON response a command reads itself, including paged lists. */
+#include <string.h>
+
+#include "client/c/call.h"
+#include "command/command_state.h"
+
+enum {
+    CURSOR_MAX = 2 * CALLSIGN_NAME_MAX + 8, /* a cursor is a name and some numbers in base64 */
+    TARGET_BYTES_MAX = 16 << 10,            /* enough for a percent-encoded prefix and cursor */
+};
+
+/* The response is buffered, not streamed, so that the client can switch to another endpoint if one
+ * stops responding. */
+bool command_change(struct command_state *r, const char *method, const char *path, const char *json,
+                    struct command_body *ret_body)
+{
+    const enum transport_kind kind = strcmp(method, "GET") == 0 ? TRANSPORT_READ : TRANSPORT_ONCE;
+    struct call call;
+
+    text_init(&ret_body->text, CHANNEL_BODY_MAX);
+    ret_body->doc = (struct json_doc){.count = 0};
+    if (!call_check(r->c, &r->answer, NULL, 0) || !call_begin(&call, r->c, 0, &r->answer)) {
+        return false;
+    }
+    text_put_string(call.target, path);
+    if (json[0] != '\0') {
+        text_put_string(call.body, json);
+    }
+    if (call_send(&call, method, kind, NULL, NULL) == CALLSIGN_DONE) {
+        text_put_string(&ret_body->text, text_string(&call.from->body));
+        (void)json_doc_read(&ret_body->doc, text_string(&ret_body->text), ret_body->text.len);
+    }
+    return call_end(&call) == CALLSIGN_DONE;
+}
+
+bool command_fetch(struct command_state *r, const char *path, struct command_body *ret_body)
+{
+    return command_change(r, "GET", path, "", ret_body);
+}
+
+void command_free_body(struct command_body *body)
+{
+    json_doc_fini(&body->doc);
+    text_fini(&body->text);
+}
+
+enum callsign_result command_fetch_list(struct command_state *r, const char *path, const char *name,
+                                        command_page_cb take)
+{
+    char cursor[CURSOR_MAX] = "";
+    struct text_buf target;
+    bool more = true;
+
+    text_init(&target, TARGET_BYTES_MAX);
+    while (more) {
+        const bool first = cursor[0] == '\0';
+        struct command_body body;
+
+        text_clear(&target);
+        text_put_string(&target, path);
+        if (!first) {
+            call_put_text(&target, "&cursor=", cursor);
+        }
+        more = false;
+        if (command_fetch(r, text_string(&target), &body)) {
+            if (json_doc_member(&body.doc, 0, name) == JSON_DOC_NONE) {
+                command_refuse_body(r);
+            } else {
+                take(r, &body, first);
+                more = json_doc_string(&body.doc, 0, "next", cursor, sizeof(cursor)) &&
+                       r->answer.result == CALLSIGN_DONE;
+            }
+        }
+        command_free_body(&body);
+    }
+    text_fini(&target);
+    return r->answer.result;
+}
+
+void command_refuse_body(struct command_state *r)
+{
+    (void)call_finish(&r->answer, CALLSIGN_FAILED, "bad_answer",
+                      "the response is not from callsign, or is from another version");
+}

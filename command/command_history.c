@@ -1,0 +1,379 @@
+/* callsign history: who changed a name or a value, when and why. */
+#include <inttypes.h>
+#include <string.h>
+
+#include "client/c/call.h"
+#include "command/command_lease.h"
+#include "command/command_state.h"
+#include "command/print_table.h"
+#include "consul/keys/whole.h"
+
+enum { PATH_BYTES_MAX = 8192 };
+
+static void set_text(struct print_table *t, unsigned column, const struct json_doc *doc,
+                     unsigned object, const char *name)
+{
+    char text[PRINT_TABLE_CELL_MAX] = "";
+
+    (void)json_doc_string(doc, object, name, text, sizeof(text));
+    print_table_text(t, column, text);
+}
+
+static void set_number(struct print_table *t, unsigned column, const struct json_doc *doc,
+                       unsigned object, const char *name)
+{
+    uint64_t number = 0;
+    const bool is_known = json_doc_u64(doc, object, name, &number);
+
+    print_table_number(t, column, is_known, number);
+}
+
+/* Prints how far back the history reaches. If the output is for scripts, uses standard error. */
+static void print_reach(const struct command_state *r, const struct json_doc *doc)
+{
+    const unsigned since = json_doc_member(doc, 0, "since");
+    FILE *out = r->form == PRINT_TABLE ? stdout : stderr;
+    char time[PRINT_TABLE_CELL_MAX] = "", by[PRINT_TABLE_CELL_MAX] = "";
+    uint64_t revision = 0, omitted = 0;
+
+    (void)json_doc_u64(doc, since, "revision", &revision);
+    (void)json_doc_string(doc, since, "time", time, sizeof(time));
+    (void)json_doc_string(doc, since, "by", by, sizeof(by));
+    (void)fflush(stdout);
+    if (json_doc_u64(doc, 0, "omitted", &omitted) && omitted > 0) {
+        (void)fprintf(out, "%" PRIu64 " earlier changes are not shown; ", omitted);
+    }
+    if (revision == 0) {
+        (void)fprintf(out, "the history reaches back to the start of the cluster\n");
+        return;
+    }
+    (void)fputs("the history reaches back to ", out);
+    if (json_doc_member(doc, since, "cause") != JSON_DOC_NONE) {
+        (void)fputs("the restore at ", out);
+    }
+    (void)fprintf(out, "revision %" PRIu64, revision);
+    if (time[0] != '\0') {
+        (void)fputs(", ", out);
+        print_visible(out, time);
+    }
+    if (by[0] != '\0') {
+        (void)fputs(", by ", out);
+        print_visible(out, by);
+    }
+    (void)fputc('\n', out);
+}
+
+static bool has_origins(const struct json_doc *doc, unsigned list)
+{
+    for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE;
+         i = json_doc_after(doc, list, i)) {
+        if (json_doc_member(doc, i, "host") != JSON_DOC_NONE ||
+            json_doc_member(doc, i, "pid") != JSON_DOC_NONE) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A column of the table, and the member of a change that it shows. */
+struct history_column {
+    const char *heading;
+    const char *member;
+    void (*set)(struct print_table *t, unsigned column, const struct json_doc *doc, unsigned object,
+                const char *name);
+};
+
+enum { NAME_COLUMNS_N = 9, ORIGIN_COLUMNS_N = 2, VALUE_COLUMNS_N = 6 };
+
+static const struct history_column name_columns[NAME_COLUMNS_N] = {
+    {"TIME", "time", set_text},
+    {"REVISION", "revision", set_number},
+    {"EVENT", "event", set_text},
+    {"NODE", "node_id", set_number},
+    {"PROCESS", "process_id", set_number},
+    {"CAUSE", "cause", set_text},
+    {"BY", "by", set_text},
+    {"HOST", "host", set_text},
+    {"PID", "pid", set_text},
+};
+
+static const struct history_column value_columns[VALUE_COLUMNS_N] = {
+    {"TIME", "time", set_text},   {"REVISION", "revision", set_number},
+    {"EVENT", "event", set_text}, {"SIZE", "size", set_number},
+    {"CAUSE", "cause", set_text}, {"BY", "by", set_text},
+};
+
+/* Returns the list of changes, or JSON_DOC_NONE on failure. Always free the body afterwards. */
+static unsigned fetch_changes(struct command_state *r, const char *name, bool of_value,
+                              struct command_body *ret_body)
+{
+    unsigned list = JSON_DOC_NONE;
+    struct text_buf path;
+
+    text_init(&path, PATH_BYTES_MAX);
+    /* Two responses, for a value and its note, must fit into a print_table. */
+    call_put_text(&path, "/api/history?limit=100&name=", name);
+    if (of_value) {
+        text_put_string(&path, "&values=true");
+        call_put_number(&path, "&env_id=", r->o->values_env_id);
+    } else {
+        call_put_number(&path, "&env_id=", r->o->env_id);
+    }
+    call_put_consistency(&path, r->o->consistency, r->o->at_least);
+    if (command_fetch(r, text_string(&path), ret_body)) {
+        list = json_doc_member(&ret_body->doc, 0, "changes");
+        if (list == JSON_DOC_NONE) {
+            command_refuse_body(r);
+        }
+    } else if (of_value && strcmp(r->answer.code, "bad_query") == 0) {
+        (void)call_finish(&r->answer, CALLSIGN_UNAVAILABLE, "upgrade_in_progress",
+                          "the history of values needs a replica newer than release 0.5.0");
+    }
+    text_fini(&path);
+    return list;
+}
+
+/* --- The table ---------------------------------------------------------------------------- */
+
+struct history_table {
+    const struct command_state *r;
+    const struct history_column *columns;
+    const struct json_doc *doc;
+    unsigned list;
+    unsigned next; /* the first change in `list` that has no row yet */
+    struct print_table *rows;
+};
+
+static uint64_t revision_of_change(const struct json_doc *doc, unsigned change)
+{
+    uint64_t revision = UINT64_MAX;
+
+    if (change != JSON_DOC_NONE) {
+        (void)json_doc_u64(doc, change, "revision", &revision);
+    }
+    return revision;
+}
+
+/* Adds the rows of the changes before a revision. */
+static void add_changes(struct history_table *h, uint64_t end)
+{
+    while (revision_of_change(h->doc, h->next) < end && !print_table_is_full(h->rows)) {
+        struct command_lease lease;
+        uint64_t node_id = 0;
+
+        for (unsigned k = 0; k < h->rows->columns; k++) {
+            h->columns[k].set(h->rows, k, h->doc, h->next, h->columns[k].member);
+        }
+        (void)json_doc_u64(h->doc, h->next, "node_id", &node_id);
+        if (command_lease_find(h->r, node_id, &lease)) {
+            print_table_text(h->rows, 3, lease.host);
+            print_table_text(h->rows, 4, "session");
+        }
+        print_table_row(h->rows);
+        h->next = json_doc_after(h->doc, h->list, h->next);
+    }
+}
+
+/* A gateway stores more than 32 KiB in parts, and names their upload in a further value, the note.
+ * The history has no contents, so a watch replays the notes to find the writes of such a key. */
+struct history_replay {
+    struct history_table *table;
+    struct command_state aside;
+    struct task task;
+    uint64_t upload; /* that of the previous note; 0: none */
+    uint64_t last;   /* the revision of the note's last change; 0: it was replayed */
+};
+
+/* Returns 0 if the history lacks the last part. All other parts are full. */
+static uint64_t fetch_large_size(struct history_replay *replay, const struct pair *p)
+{
+    const char *key = pair_part_key(&replay->task, p, p->parts - 1);
+    struct command_body body;
+    const unsigned list = fetch_changes(&replay->aside, key, true, &body);
+    uint64_t size = 0;
+
+    if (json_doc_u64(&body.doc, json_doc_first(&body.doc, list), "size", &size)) {
+        size += (p->parts - 1) * CALLSIGN_VALUE_MAX;
+    }
+    command_free_body(&body);
+    return size;
+}
+
+static void add_large_change(struct history_replay *replay, const struct callsign_event *e,
+                             const struct pair *p)
+{
+    struct history_table *h = replay->table;
+    const bool is_set = p->parts > 0;
+    const uint64_t size = is_set ? fetch_large_size(replay, p) : 0;
+
+    add_changes(h, e->revision);
+    if (revision_of_change(h->doc, h->next) == e->revision) {
+        if (!is_set) {
+            return; /* a small value has replaced the parts */
+        }
+        h->next = json_doc_after(h->doc, h->list, h->next); /* the small value's "unset" */
+    }
+    if (print_table_is_full(h->rows)) {
+        return;
+    }
+    print_table_text(h->rows, 0, e->time);
+    print_table_number(h->rows, 1, true, e->revision);
+    print_table_text(h->rows, 2, is_set ? "set" : "unset");
+    print_table_number(h->rows, 3, size > 0, size);
+    print_table_text(h->rows, 4, e->cause);
+    print_table_text(h->rows, 5, e->by);
+    print_table_row(h->rows);
+}
+
+static bool on_replayed_note(void *data, const struct callsign_event *e)
+{
+    struct history_replay *replay = data;
+    struct pair p = pair_absent(replay->aside.o->name);
+
+    if (e->kind != CALLSIGN_EVENT_SET && e->kind != CALLSIGN_EVENT_UNSET) {
+        return e->kind == CALLSIGN_EVENT_NODE_DOWN; /* all watches get that event */
+    }
+    if (e->kind == CALLSIGN_EVENT_SET) {
+        (void)pair_read_note(&replay->task, &p, e->value, e->value_size);
+    }
+    if (p.upload != replay->upload) {
+        add_large_change(replay, e, &p);
+        replay->upload = p.upload;
+    }
+    if (e->revision >= replay->last) {
+        replay->last = 0;
+    }
+    return replay->last != 0;
+}
+
+static void add_large_changes(struct history_table *h)
+{
+    struct history_replay replay = {.table = h, .aside = *h->r};
+    struct callsign_watch watch = {
+        .env_id = h->r->o->values_env_id, .has_after = true, .with_values = true};
+    struct callsign_answer ignored;
+    struct command_body body;
+    uint64_t omitted = 0;
+    unsigned list, first;
+
+    task_init(&replay.task, NULL);
+    watch.name = pair_note_key(&replay.task, h->r->o->name);
+    list = fetch_changes(&replay.aside, watch.name, true, &body);
+    first = json_doc_first(&body.doc, list);
+    for (unsigned i = first; i != JSON_DOC_NONE; i = json_doc_after(&body.doc, list, i)) {
+        replay.last = revision_of_change(&body.doc, i);
+    }
+    /* A watch needs a majority. */
+    if (replay.last != 0 && h->r->o->consistency != CALLSIGN_STALE) {
+        watch.after = revision_of_change(&body.doc, first) - 1;
+        (void)callsign_watch(h->r->c, &watch, on_replayed_note, &replay, &ignored);
+    }
+    (void)json_doc_u64(&body.doc, 0, "omitted", &omitted);
+    if (list == JSON_DOC_NONE || replay.last != 0 || omitted > 0) {
+        command_warn("writes of more than 32 KiB to this key may be missing", "");
+    }
+    command_free_body(&body);
+    task_fini(&replay.task);
+}
+
+/* The table is valid until the next call. */
+static const struct print_table *tabulate_changes(const struct command_state *r,
+                                                  const struct json_doc *doc, unsigned list,
+                                                  bool of_value)
+{
+    static struct print_table t;
+    struct history_table h = {r, name_columns, doc, list, json_doc_first(doc, list), &t};
+    const char *headings[NAME_COLUMNS_N + 1] = {NULL};
+    unsigned count = NAME_COLUMNS_N;
+
+    if (of_value) {
+        h.columns = value_columns;
+        count = VALUE_COLUMNS_N;
+    } else if (r->form != PRINT_TABLE || !has_origins(doc, list)) {
+        /* Only a terminal gets extra columns, because scripts rely on the number of columns. */
+        count -= ORIGIN_COLUMNS_N;
+    }
+    for (unsigned k = 0; k < count; k++) {
+        headings[k] = h.columns[k].heading;
+    }
+    print_table_begin(&t, headings);
+    if (of_value && r->form == PRINT_TABLE && whole_may_have_note(r->o->name)) {
+        add_large_changes(&h);
+    }
+    add_changes(&h, UINT64_MAX);
+    return &t;
+}
+
+/* --- The command -------------------------------------------------------------------------- */
+
+static void print_changes(const struct command_state *r, const struct json_doc *doc, unsigned list,
+                          bool of_value)
+{
+    const struct print_table *t = tabulate_changes(r, doc, list, of_value);
+
+    if (r->form == PRINT_TABLE && t->rows == 1) {
+        (void)printf("no changes of this %s\n", of_value ? "value" : "name");
+    } else {
+        print_rows_of(stdout, r->form, t);
+    }
+}
+
+/* Adds the changes of the value whose key is the name. Scripts expect only those of the name, so
+ * they get a hint. A failure does not change the result of the command. */
+static void mention_value(const struct command_state *r)
+{
+    struct command_state aside = *r;
+    struct command_body body;
+    const unsigned list = fetch_changes(&aside, r->o->name, true, &body);
+
+    if (list == JSON_DOC_NONE) {
+        command_warn("a value with this key may have changes", aside.answer.message);
+    } else if (r->form == PRINT_TABLE) {
+        const struct print_table *t = tabulate_changes(r, &body.doc, list, true);
+
+        if (t->rows > 1) {
+            (void)printf("\nthe value with this key:\n");
+            print_rows_of(stdout, r->form, t);
+            print_reach(r, &body.doc);
+        }
+    } else if (json_doc_first(&body.doc, list) != JSON_DOC_NONE) {
+        command_warn("a value with this key has changes", "--values shows them");
+    }
+    command_free_body(&body);
+}
+
+static void print_history(const struct command_state *r, const struct command_body *body,
+                          unsigned list)
+{
+    const bool is_empty = json_doc_first(&body->doc, list) == JSON_DOC_NONE;
+
+    if (r->form == PRINT_JSON) {
+        print_foreign_json(stdout, text_string(&body->text));
+    } else if (r->o->with_values) {
+        print_changes(r, &body->doc, list, true);
+        print_reach(r, &body->doc);
+    } else {
+        print_changes(r, &body->doc, list, false);
+        print_reach(r, &body->doc);
+        command_holder_explain(r, NULL);
+    }
+    if (!r->o->with_values && (is_empty || r->form == PRINT_TABLE)) {
+        mention_value(r);
+    }
+}
+
+enum callsign_result command_history(struct command_state *r)
+{
+    struct command_body body;
+    unsigned list;
+
+    if (!call_check_name(&r->answer, r->o->name)) {
+        return command_fail(r);
+    }
+    list = fetch_changes(r, r->o->name, r->o->with_values, &body);
+    if (list != JSON_DOC_NONE) {
+        print_history(r, &body, list);
+    }
+    command_free_body(&body);
+    return command_finish_quietly(r);
+}

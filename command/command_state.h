@@ -1,0 +1,166 @@
+/*
+ * command_state.h - shared by the files of the commands: the current command, and functions to
+ * finish it.
+ *
+ * Threads: one. Memory: up to 4 MiB for the body of an answer.
+ */
+#ifndef CALLSIGN_CLIENT_COMMAND_STATE_H
+#define CALLSIGN_CLIENT_COMMAND_STATE_H
+
+#include "client/c/json_doc.h"
+#include "client/c/text.h"
+#include "client/callsign.h"
+#include "command/options.h"
+#include "command/print.h"
+#include "command/progress.h"
+
+struct whole;
+
+struct command_state {
+    struct callsign *c;
+    const struct callsign_config *config; /* the configuration that `c` was created from */
+    const struct options *o;
+    enum print_form form;
+    struct progress progress;
+    struct print_rows rows;
+    struct callsign_answer answer;
+    uint64_t values_removed; /* so far, by a command that needs several requests */
+    uint64_t hidden;         /* records of gateways that a list on a terminal has left out */
+};
+
+/* Prints the failure in the chosen form, and returns the result. */
+enum callsign_result command_fail(const struct command_state *r);
+/* The same for a local failure, such as a file that cannot be written. */
+enum callsign_result command_fail_here(struct command_state *r, const char *what, const char *why);
+/* Prints the failure, if there is one, and returns the result. */
+enum callsign_result command_finish_quietly(const struct command_state *r);
+/* Prints a warning; `why` may be empty. The warning is dropped if standard error would block,
+ * because waiting could let a lease expire. */
+void command_warn(const char *what, const char *why);
+/* Prints the entry, or the failure. A terminal shows `done` below the entry, unless it is NULL. */
+enum callsign_result command_finish_entry(struct command_state *r, const char *done);
+/* Ends a list with r->hidden, unless that is 0. `what` is a plural, such as "names". */
+void command_mention_hidden(const struct command_state *r, const char *what);
+/* Prints how many names and values were removed, or the failure. */
+enum callsign_result command_finish_removed(const struct command_state *r, uint64_t removed);
+/* Finishes a command without a result to print. On a terminal, prints `done` to say that it has
+ * succeeded. Returns the result. */
+enum callsign_result command_finish(const struct command_state *r, const char *done, ...)
+    __attribute__((format(printf, 2, 3)));
+
+/* The body of a response, both as text and parsed. */
+struct command_body {
+    struct text_buf text;
+    struct json_doc doc;
+};
+
+/* Sends a GET request. Returns false if it fails. Always call command_free_body() afterwards. */
+bool command_fetch(struct command_state *r, const char *path, struct command_body *ret_body);
+/* Like command_fetch(), but for a write, which is sent only once. `json` is its body, or "". */
+bool command_change(struct command_state *r, const char *method, const char *path, const char *json,
+                    struct command_body *ret_body);
+void command_free_body(struct command_body *body);
+/* Prints the member "warning" of the response, if it has one, on standard error. */
+void command_pass_warning(const struct command_body *body);
+/* Sets r->answer to a failure, for a malformed response. */
+void command_refuse_body(struct command_state *r);
+
+/* Handles one page of a list. It may set r->answer to a failure; then no more pages are read. */
+typedef void (*command_page_cb)(struct command_state *r, const struct command_body *page,
+                                bool first);
+/* Reads all pages of a list, which is the member `name` of each response. `path` must already
+ * contain a query string. Does not print failures. */
+enum callsign_result command_fetch_list(struct command_state *r, const char *path, const char *name,
+                                        command_page_cb take);
+
+/* On a terminal, says who holds the lock on r->o->name, who waits for it, and what delays the next
+ * grant. If the name is no lock, says where the node of `entry` runs; `entry` may be NULL. Leaves
+ * out what the replicas do not support or the token may not read, and never fails. */
+void command_holder_explain(const struct command_state *r, const struct callsign_entry *entry);
+
+enum callsign_result command_list(struct command_state *r);
+enum callsign_result command_watch(struct command_state *r);
+enum callsign_result command_history(struct command_state *r);
+
+enum callsign_result command_batch(struct command_state *r);
+enum callsign_result command_remove_names(struct command_state *r);
+
+enum callsign_result command_lead(struct command_state *r);
+
+/* Puts the lock of `callsign run` into the environment of its command. Returns false and sets errno
+ * if that fails. */
+bool command_export_lock(const struct options *o);
+/* Finds that lock for --if-held. Returns false and sets r->answer if there is none. */
+bool command_find_guard(struct command_state *r, struct callsign_op *ret_guard);
+
+/* Call these if a job lacks a value, or all values with a prefix (NULL for any). They warn if
+ * r->o->other_env_id has one, and leave r->answer unchanged. */
+void command_warn_of_hidden_value(const struct command_state *r, const char *key);
+void command_warn_of_hidden_prefix(const struct command_state *r, const char *prefix);
+
+/* Prepares access to whole keys with a prefix (NULL for any). Call whole_fini() afterwards. */
+void command_init_whole(struct command_state *r, const char *prefix, struct whole *ret_whole);
+
+enum callsign_result command_value_get(struct command_state *r);
+enum callsign_result command_value_set(struct command_state *r);
+enum callsign_result command_value_remove(struct command_state *r);
+enum callsign_result command_value_list(struct command_state *r);
+enum callsign_result command_value_export(struct command_state *r);
+enum callsign_result command_value_import(struct command_state *r);
+/* Prints a number of values as the result of a command. `what` is a word such as "removed". */
+void command_print_value_count(const struct command_state *r, const char *what, uint64_t count);
+
+enum callsign_result command_service_list(struct command_state *r);
+
+enum callsign_result command_group_join(struct command_state *r);
+enum callsign_result command_group_leave(struct command_state *r);
+enum callsign_result command_group_list(struct command_state *r);
+enum callsign_result command_group_watch(struct command_state *r);
+
+enum callsign_result command_env_list(struct command_state *r);
+enum callsign_result command_env_remove(struct command_state *r);
+enum callsign_result command_list_unleased(struct command_state *r);
+
+enum callsign_result command_node_list(struct command_state *r);
+enum callsign_result command_node_up(struct command_state *r);
+enum callsign_result command_node_keep(struct command_state *r);
+enum callsign_result command_node_down(struct command_state *r);
+
+enum callsign_result command_status(struct command_state *r);
+enum callsign_result command_health(struct command_state *r);
+enum callsign_result command_doctor(struct command_state *r);
+enum callsign_result command_version(struct command_state *r);
+enum callsign_result command_member_list(struct command_state *r);
+enum callsign_result command_member_add(struct command_state *r);
+enum callsign_result command_member_remove(struct command_state *r);
+enum callsign_result command_member_lead(struct command_state *r);
+enum callsign_result command_member_invite(struct command_state *r);
+enum callsign_result command_invitation_list(struct command_state *r);
+enum callsign_result command_invitation_revoke(struct command_state *r);
+enum callsign_result command_token_create(struct command_state *r);
+enum callsign_result command_token_list(struct command_state *r);
+enum callsign_result command_token_revoke(struct command_state *r);
+enum callsign_result command_ca_status(struct command_state *r);
+enum callsign_result command_ca_rotate(struct command_state *r);
+enum callsign_result command_ca_update(struct command_state *r);
+enum callsign_result command_snapshot_save(struct command_state *r);
+enum callsign_result command_snapshot_restore(struct command_state *r);
+enum callsign_result command_snapshot_inspect(struct command_state *r);
+
+struct restore_terms {
+    const char *path; /* a backup, or a directory with some */
+    bool replace;
+    const char *key;              /* the idempotency key; NULL: a new one */
+    bool (*may_send)(void *data); /* asked before each attempt; may be NULL */
+    void *data;
+};
+
+/* Restores a backup, and prints the result. */
+enum callsign_result command_restore_file(struct command_state *r, const struct restore_terms *how);
+
+enum callsign_result command_kubernetes_prepare(struct command_state *r);
+enum callsign_result command_kubernetes_publish(struct command_state *r);
+enum callsign_result command_kubernetes_shrink(struct command_state *r);
+enum callsign_result command_kubernetes_restore(struct command_state *r);
+
+#endif

@@ -1,0 +1,212 @@
+#include "command/descendants.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+enum {
+    PROCESSES_MIN = 256,
+    STAT_BYTES = 1024,
+    /* Fields of /proc/PID/stat, numbered as in proc(5). */
+    FIELD_NAME = 2,
+    FIELD_PARENT = 4,
+    FIELD_CAUGHT = 34,
+};
+
+/* The ids are those in /proc, which may belong to an outer PID namespace. */
+struct process {
+    pid_t pid;
+    pid_t parent;
+    bool is_reaper;
+    bool catches_sigterm;
+    bool descends;
+};
+
+struct process_table {
+    DIR *proc;
+    pid_t self;
+    struct process *at; /* sorted by ascending process id */
+    size_t count, capacity;
+};
+
+/* Returns a numeric field that follows the program name, or 0 if it is missing. */
+static unsigned long parse_field(const char *name_end, int field)
+{
+    const char *at = name_end;
+
+    for (int i = FIELD_NAME; i < field; i++) {
+        at = strchr(at + 1, ' ');
+        if (at == NULL) {
+            return 0;
+        }
+    }
+    return strtoul(at, NULL, 10);
+}
+
+/* Reads a file /proc/PID/stat, in which the program name may contain any character. The parent is 0
+ * if the process has exited. */
+static struct process read_process(int dir_fd, const char *path, pid_t pid)
+{
+    const int fd = openat(dir_fd, path, O_RDONLY | O_CLOEXEC);
+    struct process p = {.pid = pid};
+    char text[STAT_BYTES];
+    const char *name_end;
+    ssize_t n;
+
+    if (fd < 0) {
+        return p;
+    }
+    n = read(fd, text, sizeof(text) - 1);
+    (void)close(fd);
+    text[MAX(n, 0)] = '\0';
+    name_end = strrchr(text, ')');
+    if (name_end == NULL) {
+        return p;
+    }
+    p.parent = (pid_t)parse_field(name_end, FIELD_PARENT);
+    p.is_reaper = strstr(text, " (" DESCENDANTS_REAPER_NAME ") ") != NULL;
+    p.catches_sigterm = (parse_field(name_end, FIELD_CAUGHT) & (1UL << (SIGTERM - 1))) != 0;
+    return p;
+}
+
+static bool add_process(struct process_table *t, pid_t pid)
+{
+    char path[32];
+
+    if (t->count == t->capacity) {
+        const size_t capacity = t->capacity > 0 ? 2 * t->capacity : PROCESSES_MIN;
+        struct process *at = realloc(t->at, capacity * sizeof(*at));
+
+        if (at == NULL) {
+            return false;
+        }
+        t->at = at;
+        t->capacity = capacity;
+    }
+    (void)snprintf(path, sizeof(path), "%d/stat", (int)pid);
+    t->at[t->count++] = read_process(dirfd(t->proc), path, pid);
+    return true;
+}
+
+static int compare_ids(const void *a, const void *b)
+{
+    return ((const struct process *)a)->pid - ((const struct process *)b)->pid;
+}
+
+static bool read_table(struct process_table *t)
+{
+    char self[16] = "";
+    const struct dirent *entry;
+
+    if (readlinkat(dirfd(t->proc), "self", self, sizeof(self) - 1) <= 0) {
+        return false;
+    }
+    t->self = (pid_t)strtol(self, NULL, 10);
+    while ((entry = readdir(t->proc)) != NULL) {
+        const pid_t pid = (pid_t)strtol(entry->d_name, NULL, 10);
+
+        if (pid > 0 && !add_process(t, pid)) {
+            return false;
+        }
+    }
+    if (t->count > 0) {
+        qsort(t->at, t->count, sizeof(t->at[0]), compare_ids);
+    }
+    return t->count > 0;
+}
+
+static const struct process *find_process(const struct process_table *t, pid_t pid)
+{
+    const struct process key = {.pid = pid};
+
+    return bsearch(&key, t->at, t->count, sizeof(key), compare_ids);
+}
+
+/* Whether `p` is the reaper of a nested `callsign run` that forwards SIGTERM. A child of this
+ * process is none: the command has the name of its reaper until it is executed. */
+static bool is_nested_reaper(const struct process_table *t, const struct process *p)
+{
+    const struct process *owner;
+
+    if (!p->is_reaper || p->parent == t->self) {
+        return false;
+    }
+    owner = find_process(t, p->parent);
+    return owner != NULL && owner->catches_sigterm;
+}
+
+/* Whether `pid` is this process, or one of the descendants found so far. */
+static bool is_in_family(const struct process_table *t, pid_t pid)
+{
+    const struct process *p = find_process(t, pid);
+
+    return pid == t->self || (p != NULL && p->descends);
+}
+
+/* Children mostly have higher ids than their parents, so this takes few passes. */
+static void mark_descendants(struct process_table *t, bool skips_nested)
+{
+    for (bool found = true; found;) {
+        found = false;
+        for (struct process *p = t->at; p < t->at + t->count; p++) {
+            if (skips_nested && is_nested_reaper(t, p)) {
+                continue;
+            }
+            if (!p->descends && p->pid != t->self && is_in_family(t, p->parent)) {
+                p->descends = found = true;
+            }
+        }
+    }
+}
+
+/* Signals through /proc/PID, which is safe even if the pid is reused. Returns false if permission
+ * is denied. */
+static bool signal_one(const struct process_table *t, pid_t pid, int number)
+{
+    char name[16];
+    bool denied = false;
+    int dir_fd;
+
+    (void)snprintf(name, sizeof(name), "%d", (int)pid);
+    dir_fd = openat(dirfd(t->proc), name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (dir_fd < 0) {
+        return true;
+    }
+    /* Linux before 5.1, and some filters of system calls, permit only kill(). */
+    if (is_in_family(t, read_process(dir_fd, "stat", pid).parent) &&
+        syscall(SYS_pidfd_send_signal, dir_fd, number, NULL, 0) != 0 && errno != ESRCH) {
+        denied = t->self != getpid() || (kill(pid, number) != 0 && errno == EPERM);
+    }
+    (void)close(dir_fd);
+    return !denied;
+}
+
+enum descendants_result descendants_signal(int number)
+{
+    struct process_table t = {.proc = opendir("/proc")};
+    enum descendants_result result = DESCENDANTS_HIDDEN;
+
+    if (t.proc == NULL) {
+        return result;
+    }
+    if (read_table(&t)) {
+        result = DESCENDANTS_SIGNALLED;
+        mark_descendants(&t, number == SIGTERM);
+        for (const struct process *p = t.at; p < t.at + t.count; p++) {
+            if (p->descends && !signal_one(&t, p->pid, number)) {
+                result = DESCENDANTS_DENIED;
+            }
+        }
+    }
+    free(t.at);
+    (void)closedir(t.proc);
+    return result;
+}

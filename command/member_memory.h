@@ -1,0 +1,41 @@
+/*
+ * member_memory.h - carries the members that a command has learned to later commands: through the
+ * cache (member_cache.h), and from `callsign run` to its job (job_members.h).
+ *
+ * It also warns once if no endpoint of `run` or the gateway is a member any longer.
+ *
+ * Threads: one for these functions. The first change starts another one, so that a slow disk delays
+ * no heartbeat. Memory: only the struct.
+ */
+#ifndef CALLSIGN_CLIENT_MEMBER_MEMORY_H
+#define CALLSIGN_CLIENT_MEMBER_MEMORY_H
+
+#include <pthread.h>
+#include <stdbool.h>
+
+#include "command/member_cache.h"
+
+struct options;
+struct transport;
+
+struct member_memory {
+    struct transport *transport; /* NULL: nothing is remembered */
+    struct member_cache cache;
+    char saved[LEARNING_SAVED_MAX]; /* what was last loaded or stored */
+    bool is_job; /* it stays in the cluster of its lock, and leaves the cache alone */
+    bool may_warn;
+    pthread_mutex_t lock; /* protects the members below */
+    pthread_cond_t wake;
+    pthread_t thread;
+    bool has_thread;
+    bool has_changed;
+    bool is_stopped;
+};
+
+/* Gives the transport what earlier commands have learned, and begins to save its changes. Call it
+ * before the first request. `t` is borrowed, and may be NULL. */
+void member_memory_init(struct member_memory *m, struct transport *t, const struct options *o);
+/* Saves the last change. */
+void member_memory_fini(struct member_memory *m);
+
+#endif

@@ -1,0 +1,774 @@
+#include "command/options.h"
+
+#include <getopt.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/decimal.h"
+#include "base/redact.h"
+#include "client/c/text.h"
+#include "command/options_run.h"
+#include "command/options_suggest.h"
+
+enum {
+    TIMEOUT_DEFAULT_MS = 5000,
+    SAVE_TIMEOUT_DEFAULT_MS = 600000, /* enough for millions of names over a slow network */
+    TTL_DEFAULT_MS = 10000,
+    OPTION_FIRST = 256, /* the first value for long options in getopt_long(), above all letters */
+    NO_OPTION = 1,      /* what getopt_long() returns for another word */
+};
+
+/* With "-", getopt_long() returns all words in their order, whatever POSIXLY_CORRECT says. */
+#define LETTERS   "-:hV"
+#define DASH_HINT "write -- before a name that begins with -"
+#define RUN_HINT  "write 'callsign run [OPTION]... NAME -- PROGRAM [ARGUMENT]...'"
+
+/* Bits of the commands that take an option. */
+#define ON(command) OPTIONS_BIT(OPTIONS_##command)
+
+/* Abbreviations that were unambiguous in an earlier release, and must keep their meaning. */
+static const struct {
+    const char *name;
+    const char *meant;
+} shortened[] = {{"h", "help"},
+                 {"he", "help"},
+                 {"p", "prefix"},
+                 {"pr", "prefix"},
+                 {"v", "version"},
+                 {"w", "wait"},
+                 {"at", "at-least"},
+                 {"f", "fresh"},
+                 {"ins", "insecure-token"},
+                 {"inse", "insecure-token"},
+                 {"insec", "insecure-token"},
+                 {"insecu", "insecure-token"},
+                 {"insecur", "insecure-token"},
+                 {"k", "key"},
+                 {"ke", "key"},
+                 {"r", "replace"},
+                 {"re", "replace"},
+                 {"wi", "without-authority"},
+                 {"wit", "without-authority"},
+                 {"with", "without-authority"}};
+
+enum { SHORTENED_N = sizeof(shortened) / sizeof(shortened[0]) };
+
+static void fill_long_options(struct option *longs)
+{
+    struct option *next = longs + options_specs_count;
+
+    for (int i = 0; i < (int)options_specs_count; i++) {
+        longs[i] = (struct option){
+            .name = options_specs[i].name,
+            .has_arg = options_specs[i].argument != NULL ? required_argument : no_argument,
+            .val = OPTION_FIRST + i,
+        };
+        for (int s = 0; s < SHORTENED_N; s++) {
+            if (strcmp(shortened[s].meant, options_specs[i].name) == 0) {
+                *next = longs[i];
+                next->name = shortened[s].name;
+                next++;
+            }
+        }
+    }
+    *next = (struct option){.name = NULL};
+}
+
+/* Returns the number of words in the name of the command, or 0 if there is no such command. */
+static int find_command(int count, char **words, enum options_command *ret)
+{
+    for (int i = 0; count > 0 && i < OPTIONS_COMMANDS_N; i++) {
+        const struct options_command_spec *spec = &options_commands[i];
+
+        if (strcmp(words[0], spec->name) == 0 &&
+            (spec->sub == NULL || (count > 1 && strcmp(words[1], spec->sub) == 0))) {
+            *ret = (enum options_command)i;
+            return spec->sub == NULL ? 1 : 2;
+        }
+    }
+    return 0;
+}
+
+/* Lists the first words of all commands or, if `name` is given, the words that may follow it. */
+static void list_words(const char *name, char *ret_list, size_t size)
+{
+    const char *last = "";
+    size_t len = 0;
+
+    ret_list[0] = '\0';
+    for (int i = 0; i < OPTIONS_COMMANDS_N; i++) {
+        const struct options_command_spec *spec = &options_commands[i];
+        const char *word = name == NULL ? spec->name : spec->sub;
+
+        if ((name == NULL || strcmp(spec->name, name) == 0) && word != NULL &&
+            strcmp(word, last) != 0 && len < size) {
+            len += (size_t)snprintf(ret_list + len, size - len, "%s%s", len > 0 ? ", " : "", word);
+            last = word;
+        }
+    }
+}
+
+static bool has_sub(const char *name)
+{
+    char list[OPTIONS_WHY_MAX];
+
+    list_words(name, list, sizeof(list));
+    return list[0] != '\0';
+}
+
+__attribute__((format(printf, 2, 3))) static enum options_action wrong(char *ret_why,
+                                                                       const char *format, ...)
+{
+    va_list args;
+
+    va_start(args, format);
+    (void)vsnprintf(ret_why, OPTIONS_WHY_MAX, format, args);
+    va_end(args);
+    for (char *c = ret_why; *c != '\0'; c++) {
+        if (*c == '\n') {
+            *c = ' '; /* quoted help texts have line breaks */
+        }
+    }
+    redact_tokens(ret_why);
+    return OPTIONS_USAGE;
+}
+
+/* Adds to the warning. It is for lines that earlier releases accept, and may be intended. */
+__attribute__((format(printf, 2, 3))) static void add_warning(struct options *o, const char *format,
+                                                              ...)
+{
+    size_t len = strlen(o->warning);
+    va_list args;
+
+    if (len > 0) {
+        (void)snprintf(o->warning + len, sizeof(o->warning) - len, "; ");
+        len = strlen(o->warning);
+    }
+    va_start(args, format);
+    (void)vsnprintf(o->warning + len, sizeof(o->warning) - len, format, args);
+    va_end(args);
+}
+
+/* Reports a missing or unknown command, and what could be meant. */
+static enum options_action no_command(int count, char **words, char *ret_why)
+{
+    char list[OPTIONS_WHY_MAX / 2];
+    char shown[REDACT_URL_MAX];
+    const char *similar;
+
+    list_words(NULL, list, sizeof(list));
+    if (count == 0) {
+        return wrong(ret_why, "a command is missing: %s", list);
+    }
+    if (has_sub(words[0])) {
+        list_words(words[0], list, sizeof(list));
+        return wrong(ret_why, "%s needs one of these words: %s", words[0], list);
+    }
+    similar = suggest_command(words[0]);
+    return wrong(ret_why, "'%.100s' is no command: %s", redact_url(words[0], shown, sizeof(shown)),
+                 similar != NULL ? similar : list);
+}
+
+/* Parses the arguments that are numbers. */
+static enum options_action parse_numbers(char **words, struct options *o, char *ret_why)
+{
+    static const struct {
+        uint64_t commands;
+        int index;
+        const char *what;
+        size_t offset;
+    } numbers[] = {
+        {ON(PUT) | ON(CLAIM) | ON(GROUP_JOIN) | ON(GROUP_LEAVE), 1, "NODE_ID",
+         offsetof(struct options, node_id)},
+        {ON(PUT) | ON(GROUP_JOIN) | ON(GROUP_LEAVE), 2, "PROCESS_ID",
+         offsetof(struct options, process_id)},
+        {ON(ENV_REMOVE), 0, "ENV_ID", offsetof(struct options, env_id)},
+        {ON(CLAIM_CONFIRM), 1, "PROCESS_ID", offsetof(struct options, process_id)},
+        {ON(NODE_UP) | ON(NODE_KEEP) | ON(NODE_DOWN), 0, "NODE_ID",
+         offsetof(struct options, node_id)},
+        {ON(MEMBER_INVITE) | ON(MEMBER_ADD) | ON(MEMBER_REMOVE) | ON(MEMBER_LEAD) |
+             ON(INVITATION_REVOKE),
+         0, "ID", offsetof(struct options, node_id)},
+    };
+
+    for (size_t i = 0; i < sizeof(numbers) / sizeof(numbers[0]); i++) {
+        const char *word;
+
+        if ((numbers[i].commands & OPTIONS_BIT(o->command)) == 0 ||
+            numbers[i].index >= o->names_count) {
+            continue;
+        }
+        word = words[numbers[i].index];
+        if (!decimal_parse(word, strlen(word), (uint64_t *)((char *)o + numbers[i].offset))) {
+            return wrong(ret_why, "%s '%.200s' is not an integer from 0 to 18446744073709551615",
+                         numbers[i].what, word);
+        }
+    }
+    return OPTIONS_RUN;
+}
+
+static enum options_action wrong_argument_count(const struct options_command_spec *spec,
+                                                char *ret_why)
+{
+    const char *takes = "these arguments: ";
+
+    if (spec->count_max == 0) {
+        takes = "no arguments";
+    } else if (spec->count_max == spec->count_min) {
+        takes = "exactly these arguments: ";
+    }
+    if (spec->sub == NULL) {
+        return wrong(ret_why, "%s takes %s%s", spec->name, takes, spec->arguments);
+    }
+    return wrong(ret_why, "%s %s takes %s%s", spec->name, spec->sub, takes, spec->arguments);
+}
+
+/* Parses the command and its arguments. */
+static enum options_action parse_words(int count, char **words, struct options *o, char *ret_why)
+{
+    const struct options_command_spec *spec;
+    int used = find_command(count, words, &o->command);
+
+    if (used == 0) {
+        return no_command(count, words, ret_why);
+    }
+    spec = &options_commands[o->command];
+    count -= used;
+    words += used;
+    if (count < spec->count_min || count > spec->count_max) {
+        return wrong_argument_count(spec, ret_why);
+    }
+    o->names = words;
+    o->names_count = count;
+    o->name = count > 0 ? words[0] : NULL;
+    if (o->command == OPTIONS_MEMBER_ADD) {
+        o->peer_address = words[1];
+        o->http_address = words[2];
+    }
+    return parse_numbers(words, o, ret_why);
+}
+
+/* Checks that the value of --incarnation fits the command. */
+static enum options_action check_incarnation(const struct options *o, char *ret_why)
+{
+    const bool begins = o->incarnation == CALLSIGN_INCARNATION_NEW;
+
+    if (begins && o->command != OPTIONS_NODE_UP && o->command != OPTIONS_NODE_KEEP) {
+        return wrong(ret_why, "only node up and node keep begin an incarnation");
+    }
+    if (!begins && o->incarnation != 0 && o->command == OPTIONS_NODE_KEEP) {
+        return wrong(ret_why, "node keep takes --incarnation new, because it begins another one "
+                              "if the lease is lost");
+    }
+    if (o->incarnation != 0 && o->command == OPTIONS_REMOVE && !o->has_if_owner) {
+        return wrong(ret_why, "--incarnation needs --if-owner, which names the node");
+    }
+    return OPTIONS_RUN;
+}
+
+static enum options_action check_value_remove(const struct options *o, char *ret_why)
+{
+    if ((o->name == NULL) == (o->prefix == NULL)) {
+        return wrong(ret_why, "value remove takes either KEY or --prefix");
+    }
+    if (o->prefix == NULL) {
+        return OPTIONS_RUN;
+    }
+    /* An unset variable in a script must not remove everything. */
+    if (o->prefix[0] == '\0' || strlen(o->prefix) > CALLSIGN_NAME_MAX) {
+        return wrong(ret_why, "the prefix to remove must be 1 to 1024 bytes long");
+    }
+    if (o->has_if_revision) {
+        return wrong(ret_why, "--prefix and --if-revision exclude each other");
+    }
+    return OPTIONS_RUN;
+}
+
+/* Checks the combination of options. */
+static enum options_action check(struct options *o, uint64_t used, char *ret_why)
+{
+    for (unsigned i = 0; i < options_specs_count; i++) {
+        if ((used & OPTIONS_BIT(i)) != 0 &&
+            (options_specs[i].commands & OPTIONS_BIT(o->command)) == 0) {
+            return wrong(ret_why, "%s does not take --%s", options_commands[o->command].name,
+                         options_specs[i].name);
+        }
+    }
+    if (o->if_absent && o->has_if_revision) {
+        return wrong(ret_why, "--if-absent and --if-revision exclude each other");
+    }
+    if (o->has_consistency && o->has_at_least) {
+        return wrong(ret_why, "--consistency and --at-least exclude each other");
+    }
+    if (o->wait_ms > CALLSIGN_WAIT_MAX_MS && (o->has_after || o->command == OPTIONS_CLAIM)) {
+        return wrong(ret_why, "--wait takes up to 30 seconds %s",
+                     o->has_after ? "with --after" : "for a claim");
+    }
+    if (o->command == OPTIONS_GET && o->has_after && o->consistency != CALLSIGN_LINEARIZABLE) {
+        return wrong(ret_why, "--after excludes --consistency and --at-least");
+    }
+    if (o->command == OPTIONS_GET && o->has_after && o->names_count > 1) {
+        return wrong(ret_why, "--after takes one name");
+    }
+    if (o->command == OPTIONS_WATCH && o->name != NULL && o->prefix != NULL) {
+        return wrong(ret_why, "a watch takes a name or a prefix, not both");
+    }
+    if (o->command == OPTIONS_LIST && o->name != NULL && o->prefix != NULL) {
+        return wrong(ret_why, "list takes PREFIX or --prefix, not both");
+    }
+    if (o->command == OPTIONS_MEMBER_INVITE && o->replace != (o->name != NULL)) {
+        return wrong(ret_why, "member invite takes no arguments, or --replace ID");
+    }
+    if (o->restart && (o->has_wait || o->has_skip_status || o->hold_ms != 0)) {
+        return wrong(ret_why, "--restart cannot be combined with --wait, --skip-status or --hold");
+    }
+    if (o->has_skip_status && !o->has_wait) {
+        return wrong(ret_why, "--skip-status needs --wait, such as --wait 0");
+    }
+    if (o->command == OPTIONS_LIST && o->name != NULL) {
+        o->prefix = o->name;
+    }
+    if (o->command == OPTIONS_VALUE_IMPORT) {
+        o->chunk = true;
+    }
+    if (o->command == OPTIONS_VALUE_REMOVE) {
+        return check_value_remove(o, ret_why);
+    }
+    return check_incarnation(o, ret_why);
+}
+
+static void *member_of(struct options *o, const struct options_spec *spec)
+{
+    return (char *)o + spec->offset;
+}
+
+static bool set_option(struct options *o, const struct options_spec *spec, char *value)
+{
+    void *member = member_of(o, spec);
+
+    if (spec->set != NULL) {
+        return spec->set(o, value);
+    }
+    if (spec->argument == NULL) {
+        *(bool *)member = true;
+        return true;
+    }
+    *(const char **)member = value;
+    return value[0] != '\0' || strcmp(spec->argument, "FILE") != 0;
+}
+
+/* Reports what getopt_long() returned '?' for. */
+static enum options_action no_option(char **argv, char *ret_why)
+{
+    const char *word = argv[optind - 1];
+    const char *similar;
+
+    if (optopt >= OPTION_FIRST) {
+        return wrong(ret_why, "--%s takes no value", options_specs[optopt - OPTION_FIRST].name);
+    }
+    if (optopt != 0) {
+        return wrong(ret_why, "'-%c' is not an option: " DASH_HINT, optopt);
+    }
+    similar = suggest_option(word);
+    return wrong(ret_why, "'%.*s' is not an option: %s", (int)strcspn(word, "="), word,
+                 similar != NULL ? similar : DASH_HINT);
+}
+
+/* Whether the word is the full name of an option, perhaps with a value. */
+static bool is_option(const char *word)
+{
+    size_t len;
+
+    if (strncmp(word, "--", 2) != 0) {
+        return false;
+    }
+    word += 2;
+    len = strcspn(word, "=");
+    for (unsigned i = 0; i < options_specs_count; i++) {
+        if (strlen(options_specs[i].name) == len &&
+            strncmp(options_specs[i].name, word, len) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Whether a user may expect that a repeated option selects more. */
+static bool is_selection(const struct options_spec *spec)
+{
+    return strcmp(spec->name, "prefix") == 0 || strcmp(spec->name, "node") == 0 ||
+           strcmp(spec->name, "listen") == 0 || strcmp(spec->name, "allow-checks-to") == 0 ||
+           strcmp(spec->name, "http-name") == 0;
+}
+
+/* Applies the long option that getopt_long() has returned, and sets its bit in o->given. */
+static enum options_action take_option(char **argv, int index, struct options *o, char *ret_why)
+{
+    const struct options_spec *spec = &options_specs[index];
+    const bool is_repeated = (o->given & OPTIONS_BIT(index)) != 0;
+    const bool took_next_word = spec->argument != NULL && optarg == argv[optind - 1];
+    char shown[REDACT_URL_MAX];
+
+    if (spec->set == NULL && spec->offset == 0) {
+        return strcmp(spec->name, "help") == 0 ? OPTIONS_HELP : OPTIONS_VERSION;
+    }
+    /* Other options may be repeated: the last value is used. */
+    if (is_repeated && strncmp(spec->name, "if-", 3) == 0) {
+        return wrong(ret_why, "--%s is given twice", spec->name);
+    }
+    if (is_repeated && is_selection(spec)) {
+        add_warning(o, "only the last --%s is used", spec->name);
+    }
+    /* An empty variable in a script leaves an option without its value. */
+    if (took_next_word && is_option(optarg)) {
+        return wrong(
+            ret_why,
+            "--%s needs a value, but an option follows: if that is the value, write --%s=VALUE",
+            spec->name, spec->name);
+    }
+    if (took_next_word && strcmp(optarg, "--") == 0) {
+        add_warning(o, "-- is taken as the value of --%s", spec->name);
+    }
+    o->given |= OPTIONS_BIT(index);
+    if (!set_option(o, spec, optarg)) {
+        return wrong(ret_why, "--%s takes %s, not '%.200s': %s", spec->name, spec->argument,
+                     redact_url(optarg, shown, sizeof(shown)), spec->help);
+    }
+    return OPTIONS_RUN;
+}
+
+static uint64_t bit_of_option(const char *name)
+{
+    for (unsigned i = 0; i < options_specs_count; i++) {
+        if (strcmp(options_specs[i].name, name) == 0) {
+            return OPTIONS_BIT(i);
+        }
+    }
+    return 0;
+}
+
+/* Until release 0.6.0, --insecure was short for --insecure-token. It keeps that effect. */
+static void expand_insecure(struct options *o)
+{
+    if (o->gateway.insecure) {
+        o->insecure_token = true;
+        o->given &= ~bit_of_option("insecure");
+        o->given |= bit_of_option("insecure-token");
+    }
+}
+
+/* Reads a word that begins with -h or -V. A text such as "-high" is no request for help. */
+static enum options_action take_letter(const char *word, char *ret_why)
+{
+    if (strcmp(word, "-h") == 0 || strcmp(word, "-help") == 0) {
+        return OPTIONS_HELP;
+    }
+    if (strcmp(word, "-V") == 0) {
+        return OPTIONS_VERSION;
+    }
+    return wrong(ret_why, "'%.200s' is not an option: " DASH_HINT, word);
+}
+
+/* The words of a command line that are no options. */
+struct options_words {
+    char **at;
+    int count;
+    bool has_separator;
+    int before_separator; /* the number of words before "--" */
+};
+
+/* Whether the words are "run NAME PROGRAM", or more. Earlier releases took an option after these
+ * for their own, so passing it on could silently move the lock. */
+static bool has_program(const struct options_words *words)
+{
+    return words->count >= 3 && strcmp(words->at[0], "run") == 0;
+}
+
+/* Reads all options, and collects the other words in argv. With OPTIONS_RUN, these end where argv
+ * does. Otherwise they are those before the option that has ended the parsing. */
+static enum options_action parse_options(int argc, char **argv, struct options *o,
+                                         struct options_words *words, char *ret_why)
+{
+    struct option longs[OPTIONS_SPECS_MAX + SHORTENED_N + 1];
+    int next = 1; /* the word that getopt_long() reads */
+    int at;
+
+    *words = (struct options_words){.at = argv + 1};
+    fill_long_options(longs);
+    opterr = 0;
+    optind = 0; /* makes glibc reset its state, so that it can parse another command line */
+    while ((at = getopt_long(argc, argv, LETTERS, longs, NULL)) != -1) {
+        enum options_action action = OPTIONS_RUN;
+
+        if (at == NO_OPTION) {
+            words->at[words->count++] = optarg;
+        } else if (has_program(words)) {
+            action = wrong(ret_why, "an option after the program is ambiguous: " RUN_HINT);
+        } else if (at == '?') {
+            action = no_option(argv, ret_why);
+        } else if (at == ':') {
+            action = wrong(ret_why, "'%.200s' needs a value", argv[next]);
+        } else if (at < OPTION_FIRST) {
+            action = take_letter(argv[next], ret_why);
+        } else {
+            action = take_option(argv, at - OPTION_FIRST, o, ret_why);
+        }
+        if (action != OPTIONS_RUN) {
+            return action;
+        }
+        next = optind;
+    }
+    /* Join the words with those after "--". */
+    words->has_separator = next < argc;
+    words->before_separator = words->count;
+    words->at = argv + optind - words->count;
+    memmove(words->at, argv + 1, (size_t)words->count * sizeof(argv[0]));
+    words->count += argc - optind;
+    return OPTIONS_RUN;
+}
+
+/* Whether an operation in a batch accepts the option. It accepts the options of put or remove, but
+ * not the global ones. A get in a batch accepts the conditions of a remove, and a value get those
+ * of a value set. */
+static bool is_of_op(const struct options_spec *spec, enum options_command command)
+{
+    uint64_t commands = OPTIONS_BIT(command);
+
+    if (command == OPTIONS_GET) {
+        commands |= ON(REMOVE);
+    } else if (command == OPTIONS_VALUE_GET) {
+        commands |= ON(VALUE_SET);
+    }
+    return spec->commands != OPTIONS_COMMANDS_ALL &&
+           (spec->commands & (ON(PUT) | ON(REMOVE))) != 0 && (spec->commands & commands) != 0;
+}
+
+enum options_action options_parse_op(int argc, char **argv, uint64_t env_id,
+                                     struct options *ret_options, char *ret_why)
+{
+    struct options *o = ret_options;
+    enum options_action action;
+    struct options_words words;
+
+    *o = (struct options){.env_id = env_id, .color = "auto"};
+    action = parse_options(argc, argv, o, &words, ret_why);
+    if (action == OPTIONS_RUN) {
+        action = parse_words(words.count, words.at, o, ret_why);
+    }
+    if (action == OPTIONS_USAGE) {
+        return action;
+    }
+    if (action != OPTIONS_RUN ||
+        (OPTIONS_BIT(o->command) & (ON(PUT) | ON(GET) | ON(REMOVE) | ON(VALUE_SET) | ON(VALUE_GET) |
+                                    ON(VALUE_REMOVE))) == 0) {
+        return wrong(ret_why,
+                     "a batch takes only put, get and remove, and value set, get and remove");
+    }
+    if (o->names_count > 1 && o->command != OPTIONS_PUT && o->command != OPTIONS_VALUE_SET) {
+        return wrong(ret_why, "%s in a batch takes one name", options_commands[o->command].name);
+    }
+    if (o->incarnation != 0) {
+        return wrong(ret_why, "--incarnation is for the whole batch");
+    }
+    for (unsigned i = 0; i < options_specs_count; i++) {
+        if ((o->given & OPTIONS_BIT(i)) != 0 && !is_of_op(&options_specs[i], o->command)) {
+            return wrong(ret_why, "%s in a batch does not take --%s",
+                         options_commands[o->command].name, options_specs[i].name);
+        }
+    }
+    return check(o, 0, ret_why);
+}
+
+/* Returns the set of the commands that the words name, or 0 if they name none. */
+static uint64_t find_named(int count, char **words)
+{
+    uint64_t first = 0;
+    uint64_t both = 0;
+
+    for (int i = 0; count > 0 && i < OPTIONS_COMMANDS_N; i++) {
+        const struct options_command_spec *spec = &options_commands[i];
+
+        if (strcmp(words[0], spec->name) == 0) {
+            first |= OPTIONS_BIT(i);
+            if (count > 1 && spec->sub != NULL && strcmp(words[1], spec->sub) == 0) {
+                both |= OPTIONS_BIT(i);
+            }
+        }
+    }
+    return both != 0 ? both : first;
+}
+
+/* Sets which commands the help is about: those in the arguments of "help" or, with --help, the
+ * first one on the command line. */
+static enum options_action parse_help(int argc, char **argv, struct options *o, char *ret_why)
+{
+    bool by_option = o->command != OPTIONS_HELP_COMMAND;
+    int count = o->names_count;
+    char **words = o->names;
+
+    if (by_option) {
+        count = argc - 1;
+        words = argv + 1;
+    }
+    o->shown = find_named(count, words);
+    if (!by_option && count > 0 && o->shown == 0) {
+        return no_command(count, words, ret_why);
+    }
+    for (; o->shown == 0 && count > 0; count--) {
+        o->shown = find_named(count, words++);
+    }
+    if (o->shown == 0) {
+        o->shown = OPTIONS_COMMANDS_ALL;
+    }
+    return OPTIONS_HELP;
+}
+
+static uint32_t default_timeout(enum options_command command)
+{
+    if (command == OPTIONS_SNAPSHOT_SAVE || command == OPTIONS_SNAPSHOT_RESTORE) {
+        return SAVE_TIMEOUT_DEFAULT_MS;
+    }
+    return TIMEOUT_DEFAULT_MS;
+}
+
+static enum options_action check_separator(const struct options_words *words, struct options *o,
+                                           char *ret_why)
+{
+    struct options_run_doubt doubt;
+
+    if (o->command != OPTIONS_LEAD || !words->has_separator) {
+        return OPTIONS_RUN;
+    }
+    doubt = options_run_check_separator(o->names, words->before_separator - 1);
+    if (doubt.is_refused) {
+        return wrong(ret_why, "%s: " RUN_HINT, doubt.why);
+    }
+    if (doubt.why != NULL) {
+        add_warning(o, "%s: " RUN_HINT, doubt.why);
+    }
+    return OPTIONS_RUN;
+}
+
+/* "value set KEY -V" exits with status 0, and stores nothing. */
+static void warn_of_skipped_command(const struct options_words *words, struct options *o)
+{
+    enum options_command command;
+    const int used = find_command(words->count, words->at, &command);
+
+    if (used > 0 && words->count > used) {
+        add_warning(o, "an option asks for the help or the version, so the command was not run");
+    }
+}
+
+bool options_is_of_values(const struct options *o)
+{
+    return o->with_values || strcmp(options_commands[o->command].name, "value") == 0;
+}
+
+enum options_action options_parse(int argc, char **argv, struct options *ret_options, char *ret_why)
+{
+    struct options *o = ret_options;
+    enum options_action action;
+    struct options_words words;
+
+    *o =
+        (struct options){.env_id = CALLSIGN_ENV_DEFAULT, .ttl_ms = TTL_DEFAULT_MS, .color = "auto"};
+    action = parse_options(argc, argv, o, &words, ret_why);
+    if (action == OPTIONS_HELP || action == OPTIONS_VERSION) {
+        warn_of_skipped_command(&words, o);
+    }
+    if (action == OPTIONS_RUN) {
+        action = parse_words(words.count, words.at, o, ret_why);
+    }
+    if (action == OPTIONS_RUN) {
+        expand_insecure(o);
+        action = check(o, o->given, ret_why);
+    }
+    if (action == OPTIONS_RUN) {
+        action = check_separator(&words, o, ret_why);
+    }
+    if (action == OPTIONS_HELP || (action == OPTIONS_RUN && o->command == OPTIONS_HELP_COMMAND)) {
+        return parse_help(argc, argv, o, ret_why);
+    }
+    if (o->command == OPTIONS_GATEWAY && o->timeout_ms != 0) {
+        add_warning(o, "--timeout has no effect on the gateway");
+    }
+    if (o->timeout_ms == 0) {
+        o->timeout_ms = default_timeout(o->command);
+    }
+    return action;
+}
+
+/* Parses a boolean setting, such as yes or no. */
+static bool read_switch(const char *value, bool *ret_on)
+{
+    static const struct {
+        const char *word;
+        bool on;
+    } words[] = {{"yes", true}, {"true", true},   {"on", true},   {"1", true},
+                 {"no", false}, {"false", false}, {"off", false}, {"0", false}};
+
+    for (size_t i = 0; i < sizeof(words) / sizeof(words[0]); i++) {
+        if (strcasecmp(value, words[i].word) == 0) {
+            *ret_on = words[i].on;
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Whether a configuration file may have the option: it is for every command, and does not change
+ * what scripts read. */
+static bool is_setting(const struct options_spec *spec)
+{
+    return spec->commands == OPTIONS_COMMANDS_ALL && strcmp(spec->name, "profile") != 0 &&
+           (spec->argument != NULL || strcmp(spec->name, "insecure-token") == 0);
+}
+
+bool options_configure(struct options *o, const char *name, char *value, char *ret_why)
+{
+    const struct options_spec *spec = options_specs;
+    const struct options_spec *end = options_specs + options_specs_count;
+    const char *similar = suggest_option(name);
+
+    while (spec < end && strcmp(spec->name, name) != 0) {
+        spec++;
+    }
+    if (spec == end || !is_setting(spec)) {
+        const char *hint = "callsign(1) lists them";
+
+        if (spec < end) {
+            hint = "it is only for the command line";
+        } else if (similar != NULL) {
+            hint = similar;
+        }
+        (void)wrong(ret_why, "there is no setting '%.200s': %s", name, hint);
+        return false;
+    }
+    if (strcmp(name, "timeout") == 0) {
+        o->profile_timeout = value;
+    } else if (strcmp(name, "color") == 0) {
+        o->profile_color = value;
+    }
+    if ((o->given & OPTIONS_BIT(spec - options_specs)) != 0) {
+        return true;
+    }
+    if (spec->argument == NULL) {
+        if (!read_switch(value, (bool *)member_of(o, spec))) {
+            (void)wrong(ret_why, "%s must be yes or no, not '%.200s'", name, value);
+            return false;
+        }
+        return true;
+    }
+    if (value[0] == '\0' && strcmp(spec->argument, "FILE") == 0) {
+        *(const char **)member_of(o, spec) = NULL;
+        return true;
+    }
+    if (!set_option(o, spec, value)) {
+        (void)wrong(ret_why, "%s needs %s: %s", name, spec->argument, spec->help);
+        return false;
+    }
+    return true;
+}

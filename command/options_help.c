@@ -1,0 +1,232 @@
+#include <stdbool.h>
+#include <string.h>
+
+#include "command/options.h"
+
+enum { HELP_COLUMN = 32 };
+
+#define NODE_RUNS (OPTIONS_BIT(OPTIONS_NODE_UP) | OPTIONS_BIT(OPTIONS_NODE_KEEP))
+
+/* Help texts for specific commands. They replace the general text in options_specs when the help
+ * covers only these commands. */
+static const struct own_help {
+    uint64_t commands;
+    const char *option;
+    const char *help;
+} own_helps[] = {
+    {OPTIONS_BIT(OPTIONS_GET), "after",
+     "wait for a change after that revision. With the\nhistory MARK that watch --json prints, a "
+     "rebuilt\ncluster is detected"},
+    {OPTIONS_BIT(OPTIONS_GET), "wait",
+     "how long to wait until the names are registered;\nwith --after: for a change (up to 30)"},
+    {OPTIONS_BIT(OPTIONS_CLAIM), "wait",
+     "how long to wait for the claim of another client to\nend (up to 30)"},
+    {OPTIONS_BIT(OPTIONS_LEAD), "wait",
+     "how long to wait for the name (default: without a\nlimit); 0 tries once"},
+    {~NODE_RUNS, "incarnation", "only if this is the node's current incarnation"},
+};
+
+static const char *help_of(const struct options_spec *spec, uint64_t commands)
+{
+    for (size_t i = 0; i < sizeof(own_helps) / sizeof(own_helps[0]); i++) {
+        if ((spec->commands & commands & ~own_helps[i].commands) == 0 &&
+            strcmp(spec->name, own_helps[i].option) == 0) {
+            return own_helps[i].help;
+        }
+    }
+    return spec->help;
+}
+
+/* Prints the help of one option, as far as it concerns these commands. Its lines are aligned. */
+static void print_spec(FILE *out, const struct options_spec *spec, uint64_t commands)
+{
+    const char *line = help_of(spec, commands);
+    int column = fprintf(out, "  --%s", spec->name);
+
+    if (spec->argument != NULL) {
+        column += fprintf(out, " %s", spec->argument);
+    }
+    while (line != NULL) {
+        const int len = (int)strcspn(line, "\n");
+
+        (void)fprintf(out, "%*s%.*s\n", HELP_COLUMN - column, "", len, line);
+        if (line[len] == '\0') {
+            break;
+        }
+        line += len + 1;
+        column = 0;
+    }
+}
+
+/* Returns the number of columns printed. */
+static int print_command_name(FILE *out, const struct options_command_spec *spec)
+{
+    if (spec->sub == NULL) {
+        return fprintf(out, "%s", spec->name);
+    }
+    return fprintf(out, "%s %s", spec->name, spec->sub);
+}
+
+/* Prints "Options of put, node up:", or "Options of every command:". */
+static void print_heading(FILE *out, uint64_t commands)
+{
+    const char *comma = "";
+
+    (void)fprintf(out, "\nOptions of ");
+    if (commands == OPTIONS_COMMANDS_ALL) {
+        (void)fprintf(out, "every command");
+    }
+    for (int i = 0; commands != OPTIONS_COMMANDS_ALL && i < OPTIONS_COMMANDS_N; i++) {
+        if ((commands & OPTIONS_BIT(i)) != 0) {
+            (void)fputs(comma, out);
+            (void)print_command_name(out, &options_commands[i]);
+            comma = ", ";
+        }
+    }
+    (void)fprintf(out, ":\n");
+}
+
+/* Prints one line for each first word: the command, or the words that may follow. */
+static void print_commands(FILE *out)
+{
+    const char *last = "";
+
+    for (int i = 0; i < OPTIONS_COMMANDS_N; i++) {
+        const struct options_command_spec *spec = &options_commands[i];
+
+        if (strcmp(spec->name, last) == 0) {
+            (void)fprintf(out, " | %s", spec->sub);
+        } else if (spec->sub != NULL) {
+            (void)fprintf(out, "\n  %s %s", spec->name, spec->sub);
+        } else {
+            const int column = fprintf(out, "\n  %s %s", spec->name, spec->arguments) - 1;
+
+            (void)fprintf(out, "%*s%s", HELP_COLUMN - column, "", spec->help);
+        }
+        last = spec->name;
+    }
+    (void)fputc('\n', out);
+}
+
+/* Prints how to write some of the commands, and what they do. */
+static void print_usage(FILE *out, uint64_t commands)
+{
+    const char *before = "Usage:";
+
+    for (int i = 0; i < OPTIONS_COMMANDS_N; i++) {
+        const struct options_command_spec *spec = &options_commands[i];
+
+        if ((commands & OPTIONS_BIT(i)) != 0) {
+            (void)fprintf(out, "%6s callsign ", before);
+            (void)print_command_name(out, spec);
+            (void)fprintf(out, " [OPTION]...%s%s\n           %s\n",
+                          spec->arguments[0] != '\0' ? " " : "", spec->arguments, spec->help);
+            before = "";
+        }
+    }
+}
+
+/* Prints the options of `commands`, grouped by the commands that accept them. The overview has only
+ * the global options, and no other help has them. */
+static void print_options(FILE *out, uint64_t commands)
+{
+    const uint64_t all = OPTIONS_COMMANDS_ALL;
+    uint64_t heading = 0;
+
+    for (unsigned i = 0; i < options_specs_count; i++) {
+        const bool is_global = options_specs[i].commands == all;
+        uint64_t takes = options_specs[i].commands & commands;
+
+        if (takes == 0 || is_global != (commands == all)) {
+            continue;
+        }
+        if (takes != heading) {
+            heading = takes;
+            print_heading(out, heading);
+        }
+        print_spec(out, &options_specs[i], commands);
+    }
+}
+
+static void print_examples(FILE *out, uint64_t commands)
+{
+    const char *heading = "\nExamples:\n";
+
+    for (int i = 0; i < OPTIONS_COMMANDS_N; i++) {
+        if ((commands & OPTIONS_BIT(i)) != 0 && options_examples[i] != NULL) {
+            (void)fputs(heading, out);
+            (void)fputs(options_examples[i], out);
+            heading = "";
+        }
+    }
+}
+
+static void print_notes(FILE *out, uint64_t commands)
+{
+    if ((commands & OPTIONS_BIT(OPTIONS_LEAD)) != 0) {
+        (void)fputs(
+            "\nInside the command, callsign uses the cluster and the credentials of the lock,\n"
+            "unless it is given others, or has another HOME with a profile. Values are in\n"
+            "the environment of the lock, and names in environment 1.\n",
+            out);
+    }
+    if ((commands & OPTIONS_BIT(OPTIONS_GATEWAY)) != 0) {
+        (void)fputs(
+            "\nThe gateway runs until SIGTERM or SIGINT, also while the cluster is unavailable.\n"
+            "SIGHUP reads its secret and certificate again. It ignores --timeout.\n",
+            out);
+    }
+    if ((commands & OPTIONS_BIT(OPTIONS_NODE_DOWN)) != 0) {
+        (void)fputs(
+            "\nnode down counts as a release: whoever sends it states that the work of the\n"
+            "node has stopped, and the next holders of its locks begin immediately. To stop\n"
+            "a holder that may still work, remove its name instead.\n",
+            out);
+    }
+}
+
+static void print_statuses(FILE *out, uint64_t commands)
+{
+    const uint64_t doctor = OPTIONS_BIT(OPTIONS_DOCTOR);
+
+    (void)fputs(commands != doctor ? "\nExit status:\n" : "\n", out);
+    for (unsigned i = 0; i < options_statuses_count; i++) {
+        const struct options_status *status = &options_statuses[i];
+        const char *rest = strchr(status->help, '\n');
+
+        if ((status->commands & commands) != 0) {
+            (void)fprintf(out, "  %d  %.*s\n", status->status, (int)strcspn(status->help, "\n"),
+                          status->help);
+            if (rest != NULL) {
+                (void)fprintf(out, "     %s\n", rest + 1);
+            }
+        }
+    }
+    if ((commands & doctor) != 0) {
+        (void)fprintf(out, "Exit status of doctor: %s\n", options_doctor_statuses);
+    }
+    if ((commands & OPTIONS_BIT(OPTIONS_LEAD)) != 0) {
+        (void)fprintf(out, "Exit status of run: %s\n", options_run_statuses);
+    }
+}
+
+void options_help(FILE *out, uint64_t commands)
+{
+    if (commands == OPTIONS_COMMANDS_ALL) {
+        (void)fputs(
+            "Usage: callsign COMMAND [ARGUMENT]... [OPTION]...\n"
+            "Client for callsign, the fault-tolerant registry of process names.\n"
+            "'callsign help COMMAND' shows the arguments, options and examples of a command.\n",
+            out);
+        print_commands(out);
+        print_options(out, commands);
+    } else {
+        print_usage(out, commands);
+        print_notes(out, commands);
+        print_options(out, commands);
+        print_examples(out, commands);
+        (void)fputs("\n'callsign help' has the options of every command, such as --endpoint.\n",
+                    out);
+    }
+    print_statuses(out, commands);
+}

@@ -1,0 +1,514 @@
+#include <stddef.h>
+#include <string.h>
+#include <strings.h>
+
+#include "base/decimal.h"
+#include "client/c/mark.h"
+#include "client/c/text.h"
+#include "command/options.h"
+
+enum { TIMEOUT_MAX_MS = 3600000 };
+
+/* Bits of the commands that take an option. */
+#define ON(command)    OPTIONS_BIT(OPTIONS_##command)
+#define ON_ALL         OPTIONS_COMMANDS_ALL
+#define ON_GROUP       (ON(GROUP_JOIN) | ON(GROUP_LEAVE) | ON(GROUP_LIST) | ON(GROUP_WATCH))
+#define ON_VALUE_READ  (ON(VALUE_GET) | ON(VALUE_LIST))
+#define ON_VALUE_WRITE (ON(VALUE_SET) | ON(VALUE_REMOVE))
+#define ON_ENV                                                                                     \
+    (ON(PUT) | ON(GET) | ON(REMOVE) | ON(LIST) | ON(BATCH) | ON(WATCH) | ON(CLAIM) | ON(LEAD) |    \
+     ON(HISTORY) | ON_GROUP | ON_VALUE_READ | ON_VALUE_WRITE | ON(VALUE_EXPORT) |                  \
+     ON(VALUE_IMPORT) | ON(GATEWAY) | ON(SERVICE_LIST))
+#define ON_READ                                                                                    \
+    (ON(GET) | ON(LIST) | ON(GROUP_LIST) | ON(HISTORY) | ON_VALUE_READ | ON(SERVICE_LIST))
+#define ON_WATCH (ON(WATCH) | ON(GROUP_WATCH))
+
+const struct options_command_spec options_commands[OPTIONS_COMMANDS_N] = {
+    [OPTIONS_PUT] = {"put", NULL, "NAME NODE_ID PROCESS_ID", 3, 3,
+                     "register a process, or replace it"},
+    [OPTIONS_GET] = {"get", NULL, "NAME...", 1, OPTIONS_ARGUMENTS_ANY,
+                     "show the process with that name"},
+    [OPTIONS_REMOVE] = {"remove", NULL, "NAME...", 1, CALLSIGN_BATCH_MAX,
+                        "unregister; several names in one step"},
+    [OPTIONS_LIST] = {"list", NULL, "[PREFIX]", 0, 1,
+                      "list names and their processes, sorted by name"},
+    [OPTIONS_BATCH] = {"batch", NULL, "[FILE]", 0, 1,
+                       "run lines such as 'put NAME 3 42', all or none"},
+    [OPTIONS_WATCH] = {"watch", NULL, "[NAME]", 0, 1, "print every change until interrupted"},
+    [OPTIONS_HISTORY] = {"history", NULL, "NAME", 1, 1,
+                         "show who changed a name or value, when and why"},
+    [OPTIONS_CLAIM] = {"claim", "take", "NAME NODE_ID", 2, 2,
+                       "show the process, or get the right to start it"},
+    [OPTIONS_CLAIM_CONFIRM] = {"claim", "confirm", "CLAIM_ID PROCESS_ID", 2, 2,
+                               "register the process that was started"},
+    [OPTIONS_CLAIM_ABORT] = {"claim", "abort", "CLAIM_ID", 1, 1,
+                             "give up the claim; the next client gets it"},
+    [OPTIONS_LEAD] = {"run", NULL, "NAME -- COMMAND...", 2, OPTIONS_ARGUMENTS_ANY,
+                      "wait for the name, and run a command that holds it"},
+    [OPTIONS_VALUE_GET] = {"value", "get", "KEY", 1, 1, "print the bytes of a value"},
+    [OPTIONS_VALUE_SET] = {"value", "set", "KEY TEXT", 2, 2,
+                           "store up to 32 KiB; - is standard input"},
+    [OPTIONS_VALUE_REMOVE] = {"value", "remove", "KEY | --prefix TEXT", 0, 1,
+                              "remove a value, or all with a prefix"},
+    [OPTIONS_VALUE_LIST] = {"value", "list", "[PREFIX]", 0, 1,
+                            "list keys and sizes; with --json, also contents"},
+    [OPTIONS_VALUE_EXPORT] = {"value", "export", "PREFIX FILE", 2, 2,
+                              "save values at one revision; - is standard output"},
+    [OPTIONS_VALUE_IMPORT] = {"value", "import", "FILE", 1, 1,
+                              "set the values of an export; - is standard input"},
+    [OPTIONS_GROUP_JOIN] = {"group", "join", "GROUP NODE_ID PROCESS_ID", 3, 3,
+                            "add a process to a group"},
+    [OPTIONS_GROUP_LEAVE] = {"group", "leave", "GROUP NODE_ID PROCESS_ID", 3, 3,
+                             "remove a process from a group"},
+    [OPTIONS_GROUP_LIST] = {"group", "list", "GROUP", 1, 1, "list the processes of a group"},
+    [OPTIONS_GROUP_WATCH] = {"group", "watch", "GROUP", 1, 1,
+                             "print every change of a group until interrupted"},
+    [OPTIONS_NODE_LIST] = {"node", "list", "", 0, 0, "list the nodes that have or had a lease"},
+    [OPTIONS_NODE_UP] = {"node", "up", "NODE_ID", 1, 1, "take or renew the lease of a node"},
+    [OPTIONS_NODE_KEEP] = {"node", "keep", "NODE_ID", 1, 1,
+                           "take a lease, and renew it until interrupted"},
+    [OPTIONS_NODE_DOWN] = {"node", "down", "NODE_ID", 1, 1,
+                           "revoke a lease: remove names, release locks"},
+    [OPTIONS_ENV_LIST] = {"env", "list", "", 0, 0,
+                          "count the names and values of each environment"},
+    [OPTIONS_ENV_REMOVE] = {"env", "remove", "ENV_ID", 1, 1,
+                            "remove all names and values of an environment"},
+    [OPTIONS_MEMBER_LIST] = {"member", "list", "", 0, 0, "list the replicas of the cluster"},
+    [OPTIONS_MEMBER_INVITE] = {"member", "invite", "[--replace ID]", 0, 1,
+                               "print the command with which a host joins"},
+    [OPTIONS_MEMBER_ADD] = {"member", "add", "ID PEER_ADDRESS HTTP_ADDRESS", 3, 3,
+                            "add a replica; it votes once it has caught up"},
+    [OPTIONS_MEMBER_REMOVE] = {"member", "remove", "ID", 1, 1, "remove a replica"},
+    [OPTIONS_MEMBER_LEAD] = {"member", "lead", "ID", 1, 1, "make a replica the leader"},
+    [OPTIONS_INVITATION_LIST] = {"invitation", "list", "", 0, 0,
+                                 "list the invitations, and their state"},
+    [OPTIONS_INVITATION_REVOKE] = {"invitation", "revoke", "ID", 1, 1,
+                                   "revoke the invitation for the replica ID"},
+    [OPTIONS_TOKEN_CREATE] = {"token", "create", "NAME ROLE [BINDING...]", 2, 7,
+                              "print a new token for the whole cluster"},
+    [OPTIONS_TOKEN_LIST] = {"token", "list", "", 0, 0, "list the tokens of the cluster"},
+    [OPTIONS_TOKEN_REVOKE] = {"token", "revoke", "NAME|FINGERPRINT", 1, 1,
+                              "revoke a token on all replicas"},
+    [OPTIONS_CA_STATUS] = {"ca", "status", "", 0, 0, "show how far a rotation of the CA has come"},
+    [OPTIONS_CA_ROTATE] = {"ca", "rotate", "", 0, 0, "replace the CA of the cluster, in steps"},
+    [OPTIONS_CA_UPDATE] = {"ca", "update", "", 0, 0, "write the cluster's CAs to the file of --ca"},
+    [OPTIONS_SNAPSHOT_SAVE] = {"snapshot", "save", "FILE", 1, 1,
+                               "write a backup to a file; - is standard output"},
+    [OPTIONS_SNAPSHOT_RESTORE] = {"snapshot", "restore", "FILE", 1, 1,
+                                  "replace all names and values by those of a backup"},
+    [OPTIONS_SNAPSHOT_INSPECT] = {"snapshot", "inspect", "FILE", 1, 1,
+                                  "check a backup file and show its contents"},
+    [OPTIONS_STATUS] = {"status", NULL, "", 0, 0, "show the cluster, as seen by one replica"},
+    [OPTIONS_HEALTH] = {"health", NULL, "", 0, 0, "print the health, and return it as exit status"},
+    [OPTIONS_DOCTOR] = {"doctor", NULL, "", 0, 0, "find problems, and show how to fix them"},
+    [OPTIONS_GATEWAY] = {"gateway", NULL, "", 0, 0, "serve Consul's keys, sessions and services"},
+    [OPTIONS_SERVICE_LIST] = {"service", "list", "[SERVICE]", 0, 1,
+                              "list the gateways' instances, and their health"},
+    [OPTIONS_KUBERNETES_PREPARE] = {"kubernetes", "prepare", "NAME DIR [KIND=ID...]", 2, 4,
+                                    "chart 0.5.0: store credentials, permit a bootstrap"},
+    [OPTIONS_KUBERNETES_PUBLISH] = {"kubernetes", "publish", "NAME DIR ENDPOINTS", 3, 3,
+                                    "Helm chart: keep the Secrets and members current"},
+    [OPTIONS_KUBERNETES_SHRINK] = {"kubernetes", "shrink", "NAME COUNT", 2, 2,
+                                   "chart 0.5.0: remove members before their pods"},
+    [OPTIONS_KUBERNETES_RESTORE] = {"kubernetes", "restore", "NAME FILE ID", 3, 3,
+                                    "Helm chart: restore a backup, once for each ID"},
+    [OPTIONS_SANDBOX] = {"sandbox", NULL, "COMMAND...", 0, OPTIONS_ARGUMENTS_ANY,
+                         "a test cluster with faults: see sandbox --help"},
+    [OPTIONS_VERSION_COMMAND] = {"version", NULL, "", 0, 0,
+                                 "show the versions of this program and a replica"},
+    [OPTIONS_HELP_COMMAND] = {"help", NULL, "[COMMAND]", 0, 2, "show the help of a command"},
+};
+
+/* --- Values ---------------------------------------------------------------------------------- */
+
+static bool to_u64(const char *value, uint64_t *ret)
+{
+    return decimal_parse(value, strlen(value), ret);
+}
+
+static bool set_env(struct options *o, char *value)
+{
+    o->has_env = true;
+    return to_u64(value, &o->env_id);
+}
+
+static bool set_if_revision(struct options *o, char *value)
+{
+    o->has_if_revision = true;
+    return to_u64(value, &o->if_revision);
+}
+
+static bool set_if_owner(struct options *o, char *value)
+{
+    const char *colon = strchr(value, ':');
+
+    o->has_if_owner = true;
+    return colon != NULL && decimal_parse(value, (size_t)(colon - value), &o->if_node_id) &&
+           to_u64(colon + 1, &o->if_process_id);
+}
+
+static bool set_node(struct options *o, char *value)
+{
+    o->has_node = true;
+    return to_u64(value, &o->node_id);
+}
+
+static bool set_incarnation(struct options *o, char *value)
+{
+    if (strcmp(value, "new") == 0) {
+        o->incarnation = CALLSIGN_INCARNATION_NEW;
+        return true;
+    }
+    return to_u64(value, &o->incarnation) && o->incarnation != 0 &&
+           o->incarnation != CALLSIGN_INCARNATION_NEW;
+}
+
+static bool set_attribute(struct options *o, char *value)
+{
+    char *equals = strchr(value, '=');
+    unsigned i = 0;
+
+    if (equals == NULL || equals == value) {
+        return false;
+    }
+    *equals = '\0';
+    /* If an attribute is given several times, the last value is used, as with other options. */
+    while (i < o->attributes_count && strcmp(o->attributes[2 * i], value) != 0) {
+        i++;
+    }
+    if (i == OPTIONS_ATTRIBUTES_MAX) {
+        *equals = '=';
+        return false;
+    }
+    o->attributes[2 * i] = value;
+    o->attributes[2 * i + 1] = equals + 1;
+    if (i == o->attributes_count) {
+        o->attributes_count++;
+    }
+    return true;
+}
+
+static bool set_consistency(struct options *o, char *value)
+{
+    o->has_consistency = true;
+    if (strcasecmp(value, "stale") == 0) {
+        o->consistency = CALLSIGN_STALE;
+        return true;
+    }
+    o->consistency = CALLSIGN_LINEARIZABLE;
+    return strcasecmp(value, "linearizable") == 0;
+}
+
+static bool set_at_least(struct options *o, char *value)
+{
+    o->has_at_least = true;
+    o->consistency = CALLSIGN_AT_LEAST;
+    return to_u64(value, &o->at_least);
+}
+
+/* Parses endpoints separated by commas or blanks. A port alone is refused, because 8101 would mean
+ * the address 0.0.31.165. */
+static bool set_endpoint(struct options *o, char *value)
+{
+    size_t before = o->endpoints_count;
+    char *save = NULL;
+
+    for (char *at = strtok_r(value, ", \t", &save); at != NULL;
+         at = strtok_r(NULL, ", \t", &save)) {
+        if (o->endpoints_count == CALLSIGN_ENDPOINTS_MAX || at[strspn(at, "0123456789")] == '\0') {
+            return false;
+        }
+        o->endpoints[o->endpoints_count++] = at;
+    }
+    return o->endpoints_count > before;
+}
+
+/* Returns the length of the unit in milliseconds, or 0 if there is no such unit. */
+static uint64_t ms_of_unit(const char *unit)
+{
+    static const struct {
+        const char *name;
+        uint64_t ms;
+    } units[] = {{"", 1000}, {"s", 1000}, {"ms", 1}, {"m", 60000}, {"min", 60000}, {"h", 3600000}};
+
+    for (size_t i = 0; i < sizeof(units) / sizeof(units[0]); i++) {
+        if (strcmp(unit, units[i].name) == 0) {
+            return units[i].ms;
+        }
+    }
+    return 0;
+}
+
+/* Parses seconds with up to three decimals, or another unit: "5", "0.25", "10s", "500ms", "2m". */
+static bool to_ms(const char *value, uint32_t *ret_ms)
+{
+    const char *unit = value + strspn(value, "0123456789.");
+    size_t whole = strcspn(value, ".");
+    size_t decimals = 0;
+    uint64_t thousandths = 0;
+
+    if (whole < (size_t)(unit - value)) {
+        decimals = (size_t)(unit - value) - whole - 1;
+    } else {
+        whole = (size_t)(unit - value);
+    }
+    if (!decimal_parse(value, whole, &thousandths) || thousandths > TIMEOUT_MAX_MS ||
+        (unit > value && unit[-1] == '.') || decimals > 3) {
+        return false;
+    }
+    for (size_t i = 0; i < 3; i++) {
+        char digit = i < decimals ? value[whole + 1 + i] : '0';
+
+        if (digit == '.') {
+            return false;
+        }
+        thousandths = thousandths * 10 + (uint64_t)(digit - '0');
+    }
+    thousandths = thousandths * ms_of_unit(unit) / 1000;
+    if (thousandths == 0 || thousandths > TIMEOUT_MAX_MS) {
+        return false;
+    }
+    *ret_ms = (uint32_t)thousandths;
+    return true;
+}
+
+static bool set_timeout(struct options *o, char *value)
+{
+    return to_ms(value, &o->timeout_ms);
+}
+
+static bool set_wait(struct options *o, char *value)
+{
+    o->has_wait = true;
+    o->wait_ms = 0;
+    return strcmp(value, "0") == 0 || strcmp(value, "0s") == 0 || to_ms(value, &o->wait_ms);
+}
+
+static bool set_ttl(struct options *o, char *value)
+{
+    return to_ms(value, &o->ttl_ms) && o->ttl_ms >= CALLSIGN_TTL_MIN_MS &&
+           o->ttl_ms <= CALLSIGN_TTL_MAX_MS;
+}
+
+/* Parses whole seconds, or a number with another unit: "90", "30m", "12h", "7d". */
+static bool to_s(const char *value, uint64_t *ret_s)
+{
+    const size_t len = strspn(value, "0123456789");
+    uint64_t unit_s = ms_of_unit(value + len) / 1000;
+    uint64_t count;
+
+    if (strcmp(value + len, "d") == 0) {
+        unit_s = 86400;
+    }
+    if (!decimal_parse(value, len, &count) || count > UINT32_MAX || unit_s == 0) {
+        return false;
+    }
+    *ret_s = count * unit_s;
+    return true;
+}
+
+static bool set_expires(struct options *o, char *value)
+{
+    return to_s(value, &o->expires_s) && o->expires_s > 0;
+}
+
+static bool set_grace(struct options *o, char *value)
+{
+    o->has_grace = true;
+    return to_s(value, &o->grace_s);
+}
+
+static bool set_hold(struct options *o, char *value)
+{
+    uint64_t hold_s;
+    uint32_t hold_ms;
+
+    if (to_ms(value, &hold_ms)) {
+        o->hold_ms = hold_ms;
+        return true;
+    }
+    if (!to_s(value, &hold_s)) {
+        return false;
+    }
+    o->hold_ms = hold_s * 1000;
+    return true;
+}
+
+static bool set_skip_status(struct options *o, char *value)
+{
+    o->has_skip_status = true;
+    return to_u64(value, &o->skip_status) && o->skip_status <= UINT8_MAX;
+}
+
+static bool set_keep(struct options *o, char *value)
+{
+    return to_u64(value, &o->keep) && o->keep > 0;
+}
+
+static bool set_above(struct options *o, char *value)
+{
+    return to_u64(value, &o->above);
+}
+
+static bool set_after(struct options *o, char *value)
+{
+    o->has_after = true;
+    return mark_parse_position(value, &o->after, &o->mark);
+}
+
+static bool set_color(struct options *o, char *value)
+{
+    static const char *const colors[] = {"auto", "always", "never"};
+
+    for (size_t i = 0; i < sizeof(colors) / sizeof(colors[0]); i++) {
+        if (strcasecmp(value, colors[i]) == 0) {
+            o->color = colors[i];
+            return true;
+        }
+    }
+    return false;
+}
+
+/* --- The options ------------------------------------------------------------------------------ */
+
+#define TO(member) offsetof(struct options, member)
+
+const struct options_spec options_specs[] = {
+    {"env", "N", ON_ENV, set_env, 0,
+     "the environment (1; for values inside 'callsign\nrun': that of the lock)"},
+    {"if-absent", NULL, ON(PUT) | ON(VALUE_SET), NULL, TO(if_absent),
+     "only if the name is free, or the key has no value"},
+    {"if-held", NULL, ON_VALUE_WRITE | ON(BATCH) | ON(VALUE_IMPORT), NULL, TO(if_held),
+     "inside 'callsign run': only if its lock is still\nheld"},
+    {"values", NULL, ON(WATCH) | ON(HISTORY), NULL, TO(with_values),
+     "watch: also the values whose keys match; with\n--json, their contents in base64. history: "
+     "the\nvalue with that key instead of the name"},
+    {"keys-only", NULL, ON(VALUE_LIST), NULL, TO(keys_only),
+     "leave out the contents, also with --json"},
+    {"separator", "TEXT", ON(VALUE_LIST), NULL, TO(separator),
+     "show keys that have TEXT after the prefix only up\nto it, as one row for each folder"},
+    {"replace", NULL, ON(SNAPSHOT_RESTORE) | ON(MEMBER_INVITE), NULL, TO(replace),
+     "restore: also if names or values exist; they are\nremoved. invite: the host takes the place "
+     "of a\ndead replica"},
+    {"above", "REVISION", ON(SNAPSHOT_RESTORE) | ON(KUBERNETES_RESTORE), set_above, 0,
+     "the highest revision that may have been used; the\nnew one is higher, whatever the clocks "
+     "show"},
+    {"with-config-map", NULL, ON(KUBERNETES_PUBLISH) | ON(KUBERNETES_RESTORE), NULL,
+     TO(with_config_map), "follow the orders in the ConfigMap NAME"},
+    {"expires", "DURATION", ON(MEMBER_INVITE) | ON(TOKEN_CREATE), set_expires, 0,
+     "how long it is valid, as in 30m, 12h or 90d\n(an invitation: 1h; a token: without a limit)"},
+    {"fresh", NULL, ON(CA_ROTATE), NULL, TO(fresh), "make a new CA even if a rotation has begun"},
+    {"grace", "DURATION", ON(CA_ROTATE), set_grace, 0,
+     "time for the clients to get the new CA before the\nreplicas use it (7d)"},
+    {"keep", "N", ON(SNAPSHOT_SAVE), set_keep, 0,
+     "FILE is a directory: add a backup with the time in\nits name, and keep only the newest N"},
+    {"without-authority", NULL, ON(SNAPSHOT_SAVE), NULL, TO(without_authority),
+     "leave out lunatic nodes, and the secrets that let\na reader of the backup add nodes"},
+    {"with-credentials", NULL, ON(SNAPSHOT_SAVE), NULL, TO(with_credentials),
+     "add the tokens and the key of the CA, for callsignd\ninit --from-backup; a reader can pose "
+     "as a replica"},
+    {"if-revision", "N", ON(PUT) | ON(REMOVE) | ON_VALUE_WRITE, set_if_revision, 0,
+     "only if the entry or value has that revision"},
+    {"if-owner", "NODE:PROCESS", ON(REMOVE), set_if_owner, 0, "only if that process has the name"},
+    {"prefix", "TEXT", ON(LIST) | ON(WATCH) | ON(VALUE_REMOVE), NULL, TO(prefix),
+     "only names or keys that begin with TEXT"},
+    {"unleased", NULL, ON(LIST), NULL, TO(unleased),
+     "only names without a lease, which stay when their\nnode dies; in all environments, or that "
+     "of "
+     "--env"},
+    {"node", "NODE_ID", ON(LIST) | ON(GROUP_LIST) | ON_WATCH, set_node, 0,
+     "only names of that node"},
+    {"consistency", "LEVEL", ON_READ, set_consistency, 0,
+     "linearizable (default), or stale: served\nimmediately, even without a quorum"},
+    {"at-least", "REVISION", ON_READ, set_at_least, 0, "read at that revision or a later one"},
+    {"after", "REVISION[-MARK]", ON(GET) | ON_WATCH, set_after, 0,
+     "get: wait for a change after that revision;\nwatch: begin after it. With the history MARK "
+     "that\nwatch --json prints, a rebuilt cluster is detected"},
+    {"wait", "SECONDS", ON(GET) | ON(CLAIM) | ON(LEAD), set_wait, 0,
+     "how long to wait until the names are registered;\nwith --after: for a change (up to 30); "
+     "claim: for\nthe claim of another client to end (up to 30);\nrun: for the name (default: "
+     "without a limit);\n0 tries once"},
+    {"ttl", "SECONDS", ON(CLAIM) | ON(LEAD) | ON(NODE_UP) | ON(NODE_KEEP), set_ttl, 0,
+     "how long a claim or a lease lasts (10); 1 to 600.\nOther units: 1500ms, 2m"},
+    {"restart", NULL, ON(LEAD), NULL, TO(restart),
+     "for services: after the name was lost, wait for it\nand start the command again"},
+    {"hold", "DURATION", ON(LEAD), set_hold, 0,
+     "keep the name for at least this long, as in 90 or\n5m, also if the command exits earlier or "
+     "fails"},
+    {"skip-status", "N", ON(LEAD), set_skip_status, 0,
+     "if the name is still taken after --wait, exit with\nN (0 to 255) and print no message"},
+    {"chunk", NULL, ON(BATCH), NULL, TO(chunk),
+     "for long files: apply the operations in groups\nthat fit into a request, each of them all or "
+     "none"},
+    {"address", "TEXT", ON(LEAD) | ON(NODE_UP) | ON(NODE_KEEP), NULL, TO(address),
+     "address of the node, shown to other clients"},
+    {"attribute", "NAME=TEXT", ON(NODE_UP) | ON(NODE_KEEP), set_attribute, 0,
+     "shown with the address; may be repeated, up to 16\ntimes"},
+    {"incarnation", "N",
+     ON(PUT) | ON(REMOVE) | ON(BATCH) | ON(CLAIM) | ON(GROUP_JOIN) | ON(GROUP_LEAVE) | ON(NODE_UP) |
+         ON(NODE_KEEP) | ON(NODE_DOWN),
+     set_incarnation, 0,
+     "only if this is the node's current incarnation.\nWith node up and node keep, \"new\" begins "
+     "one and\nprints its number: all names of the last run are\nremoved, and its late requests "
+     "are refused"},
+    {"locate", NULL, ON(GET), NULL, TO(locate),
+     "also print the address and the attributes of the\nnode"},
+    {"listen", "HOST:PORT", ON(GATEWAY), NULL, TO(gateway.listen),
+     "its address (127.0.0.1:8500). Beyond loopback it\nneeds --http-cert and --secret-file, or "
+     "--insecure"},
+    {"http-cert", "FILE", ON(GATEWAY), NULL, TO(gateway.http_cert),
+     "PEM, serve HTTPS with this certificate"},
+    {"http-key", "FILE", ON(GATEWAY), NULL, TO(gateway.http_key),
+     "PEM, its key (default: in the same file)"},
+    {"http-name", "NAMES", ON(GATEWAY), NULL, TO(gateway.http_names),
+     "host names that clients may use, with commas, in\naddition to localhost and that of the "
+     "machine"},
+    {"insecure", NULL, ON(GATEWAY), NULL, TO(gateway.insecure),
+     "listen beyond loopback without TLS or a secret;\nincludes --insecure-token"},
+    {"datacenter", "NAME", ON(GATEWAY), NULL, TO(gateway.datacenter),
+     "the name of the data center (dc1)"},
+    {"node-name", "NAME", ON(GATEWAY), NULL, TO(gateway.node_name),
+     "the node of its sessions and services; unique for\neach gateway (default: the host name)"},
+    {"advertise", "ADDRESS", ON(GATEWAY), NULL, TO(gateway.advertise),
+     "the address of that node (default: the first IPv4\naddress of the host)"},
+    {"secret-file", "FILE", ON(GATEWAY), NULL, TO(gateway.secret_file),
+     "clients must send this secret as their token"},
+    {"services-file", "FILE", ON(GATEWAY), NULL, TO(gateway.services_file),
+     "keeps the registered services across restarts"},
+    {"allow-checks-to", "CIDRS", ON(GATEWAY), NULL, TO(gateway.allow_checks_to),
+     "networks that checks may connect to, with commas\n(default: only the addresses of this "
+     "host)"},
+    {"endpoint", "URL", ON_ALL, set_endpoint, 0,
+     "address of a replica. Several with commas, or by\nrepeating it: if one fails, the next is "
+     "tried\n(default: CALLSIGN_ENDPOINTS, or\n" OPTIONS_ENDPOINT_DEFAULT ")"},
+    {"fixed-endpoints", NULL, ON_ALL, NULL, TO(fixed_endpoints),
+     "do not learn the other members of the cluster\n(CALLSIGN_FIXED_ENDPOINTS=1)"},
+    {"profile", "NAME", ON_ALL, NULL, TO(profile),
+     "section of ~/.config/callsign/config, which has\nthese options (default: CALLSIGN_PROFILE, "
+     "or "
+     "the\nsection [default]); see callsign(1)"},
+    {"timeout", "SECONDS", ON_ALL, set_timeout, 0,
+     "for the command, over all endpoints (5; 600 to\nsave or restore); doctor: for each "
+     "request;\nthe gateway ignores it"},
+    {"token-file", "FILE", ON_ALL, NULL, TO(token_file),
+     "file with the bearer token (CALLSIGN_TOKEN_FILE)"},
+    {"insecure-token", NULL, ON_ALL, NULL, TO(insecure_token),
+     "also send the token over http to other machines\n(CALLSIGN_INSECURE_TOKEN=yes)"},
+    {"ca", "FILE", ON_ALL, NULL, TO(ca_file),
+     "PEM, CA certificates to trust (default:\nCALLSIGN_CA, or those of the system); makes "
+     "https\nthe default scheme"},
+    {"cert", "FILE", ON_ALL, NULL, TO(cert_file),
+     "PEM, certificate of this client (CALLSIGN_CERT)"},
+    {"key", "FILE", ON_ALL, NULL, TO(key_file),
+     "PEM, its key (default: CALLSIGN_KEY, or in the\nsame file)"},
+    {"color", "WHEN", ON_ALL, set_color, 0, "auto (default): on a terminal; always; never"},
+    {"headers", NULL, ON_ALL, NULL, TO(headers),
+     "print headings even if output is not a terminal;\nstatus: everything that a terminal shows"},
+    {"json", NULL, ON_ALL, NULL, TO(json), "print JSON, also on failure"},
+    {"help", NULL, ON_ALL, NULL, 0, "print this help and exit; also -h"},
+    {"version", NULL, ON_ALL, NULL, 0, "print the version and exit; also -V"},
+};
+
+const unsigned options_specs_count = sizeof(options_specs) / sizeof(options_specs[0]);
+_Static_assert(sizeof(options_specs) / sizeof(options_specs[0]) <= OPTIONS_SPECS_MAX,
+               "OPTIONS_BIT has no bit for the last options");

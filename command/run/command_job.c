@@ -1,0 +1,382 @@
+#include "command/run/command_job.h"
+
+#include <fcntl.h>
+#include <poll.h>
+#include <signal.h>
+#include <sys/param.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "client/c/lock/candidate.h"
+#include "command/command_state.h"
+#include "command/run/command_notify.h"
+#include "command/run/run_signals.h"
+
+enum {
+    ASK_AT = 3,              /* SIGTERM when a third of the lease is left */
+    KILL_AT = LEASE_STOP_AT, /* SIGKILL when a tenth of the lease is left */
+    /* The timeout of poll() pauses while the machine is suspended, but the lease does not. So the
+     * remaining time of the lease is checked at this interval. */
+    POLL_INTERVAL_MS = 500,
+};
+
+/* --- Signals --------------------------------------------------------------------------------- */
+
+/* Also sends SIGCONT, because a stopped process would not handle SIGTERM. */
+static void terminate_all(struct command_job *j)
+{
+    j->has_terminated = true;
+    reaper_send(&j->reaper, REAPER_SIGNAL, SIGTERM);
+    reaper_send(&j->reaper, REAPER_SIGNAL, SIGCONT);
+    command_notify_set(COMMAND_NOTIFY_STOPS);
+}
+
+/* Many services give up their clean stop at a second SIGTERM. So a stop, the end of the lease and
+ * the exit of the command share one. */
+static void terminate_once(struct command_job *j)
+{
+    if (!j->has_terminated) {
+        terminate_all(j);
+    }
+}
+
+/* SIGTERM goes to all descendants, as with systemd. The signals of a terminal go to the process
+ * group. Other signals go only to the command, because they would kill its children. */
+static void forward_signal(struct command_job *j, int number)
+{
+    const bool of_terminal =
+        number == SIGHUP || number == SIGINT || number == SIGQUIT || number == SIGTSTP;
+
+    if (number == SIGTERM || (of_terminal && number != SIGTSTP)) {
+        j->is_interrupted = true;
+    }
+    if (number == SIGTERM || number == SIGINT || number == SIGQUIT) {
+        j->is_last = true;
+    }
+    if (number == SIGTERM && j->got_sigterm) {
+        terminate_all(j); /* the sender has repeated it */
+    } else if (number == SIGTERM) {
+        j->got_sigterm = true;
+        terminate_once(j);
+    } else if (!j->has_ended) {
+        (void)kill(of_terminal ? -j->pid : j->pid, number);
+    }
+}
+
+/* Waits up to `most_ms` or POLL_INTERVAL_MS for signals and reports, and forwards signals. */
+static void await_events(struct command_job *j, uint64_t most_ms)
+{
+    struct pollfd in[] = {{.fd = run_signals_fd(), .events = POLLIN},
+                          {.fd = j->reaper.fd, .events = POLLIN}};
+
+    (void)poll(in, 2, (int)MIN(most_ms, (uint64_t)POLL_INTERVAL_MS));
+    for (int number = run_signals_take(); number != 0; number = run_signals_take()) {
+        if (number == SIGCONT) {
+            j->continues = true;
+        } else if (number != SIGCHLD) {
+            forward_signal(j, number);
+        }
+    }
+}
+
+/* --- The terminal ---------------------------------------------------------------------------- */
+
+/* If this program has the terminal, gives it to the command. */
+static void lend_terminal(struct command_job *j)
+{
+    if (j->wants_terminal && tcgetpgrp(j->terminal) == getpgrp()) {
+        j->has_terminal = true;
+        (void)tcsetpgrp(j->terminal, j->pid);
+    }
+}
+
+/* Whether only the command needs the terminal. If it ignores SIGTTIN, as in $(...) of bash, it
+ * would not be stopped when it tries to use the terminal, so it counts as alone. */
+static bool is_alone(void)
+{
+    struct sigaction action;
+
+    return (isatty(STDIN_FILENO) && isatty(STDOUT_FILENO)) ||
+           (sigaction(SIGTTIN, NULL, &action) == 0 && action.sa_handler == SIG_IGN);
+}
+
+static void take_terminal(struct command_job *j)
+{
+    if (j->has_terminal) {
+        j->has_terminal = false;
+        (void)tcsetpgrp(j->terminal, getpgrp());
+    }
+}
+
+/* The command was stopped by Ctrl-Z, or because it has used the terminal without having it. After a
+ * SIGSTOP, the program that has sent it continues the command.
+ *
+ * This program does not stop if it was continued meanwhile. It cannot stop if there is no shell to
+ * continue it, as with "ssh -t HOST callsign run" or in a container: there Ctrl-Z has no effect. */
+static void on_stop(struct command_job *j, int number)
+{
+    if ((number == SIGTTIN || number == SIGTTOU) && !j->has_terminal) {
+        j->wants_terminal = true;
+        lend_terminal(j);
+        if (j->has_terminal) {
+            (void)kill(-j->pid, SIGCONT);
+            return;
+        }
+    }
+    if (number == SIGSTOP) {
+        return;
+    }
+    take_terminal(j);
+    (void)signal(SIGTSTP, SIG_DFL);
+    await_events(j, 0);
+    if (!j->continues) {
+        (void)kill(0, SIGTSTP);
+        j->continues = number == SIGTSTP;
+    }
+}
+
+/* The shell has continued this program. The command continues if it has time left. */
+static void resume(struct command_job *j)
+{
+    j->continues = false;
+    run_signals_catch(SIGTSTP);
+    /* After a SIGSTOP, the shell has the terminal again. */
+    j->has_terminal = j->has_terminal && tcgetpgrp(j->terminal) == j->pid;
+    if (!j->has_killed && !j->has_ended) {
+        lend_terminal(j);
+        (void)kill(-j->pid, SIGCONT);
+    }
+}
+
+/* --- The command ----------------------------------------------------------------------------- */
+
+static const char *describe_loss(enum callsign_loss loss)
+{
+    switch (loss) {
+    case CALLSIGN_LOSS_REMOVED:
+        return "the entry was removed or replaced, so others may get the name";
+    case CALLSIGN_LOSS_LEASE_ENDED:
+        return "the lease has ended, so others may get the name";
+    case CALLSIGN_LOSS_NONE:
+    case CALLSIGN_LOSS_NO_PROOF:
+    case CALLSIGN_LOSS_STOPPED:
+        break;
+    }
+    return "the lock was not confirmed in time, so others may get the name";
+}
+
+static void kill_all(struct command_job *j, const char *why)
+{
+    if (!j->has_killed) {
+        j->has_killed = true;
+        if (!j->has_ended) {
+            j->is_lost = true;
+        }
+        reaper_send(&j->reaper, REAPER_SIGNAL, SIGKILL);
+        command_warn(why, j->has_ended ? "what the command left running was killed"
+                                       : "the command was killed");
+    }
+}
+
+/* Ends the command in time. Returns after how many milliseconds to call this again. */
+static uint64_t enforce(struct command_job *j, const struct callsign_leadership *l)
+{
+    const uint64_t now_ms = clock_now_ms(); /* read first, so that the deadline is not late */
+    const uint64_t left_ms = callsign_lead_left_ms(l);
+    const uint32_t ttl_ms = keeper_ttl_ms(l->keeper);
+    uint64_t ask_ms, kill_ms, rest_ms;
+
+    j->ttl_ms = MIN(j->ttl_ms, ttl_ms);
+    ask_ms = j->ttl_ms / ASK_AT;
+    kill_ms = j->ttl_ms / KILL_AT;
+    if (left_ms <= kill_ms) {
+        kill_all(j, describe_loss(callsign_lead_loss(l)));
+        return UINT64_MAX;
+    }
+    reaper_send(&j->reaper, REAPER_DEADLINE, now_ms + left_ms - kill_ms);
+    if (left_ms <= ask_ms && !j->has_asked && !j->has_ended) {
+        j->has_asked = j->is_lost = true;
+        terminate_once(j);
+        command_warn("the lease cannot be renewed", "the command must exit");
+    }
+    /* Wake up early enough to extend the reaper's deadline before it passes. */
+    if (left_ms > ask_ms) {
+        rest_ms = left_ms - ask_ms;
+    } else {
+        rest_ms = (left_ms - kill_ms + 1) / 2;
+    }
+    if (!j->has_ended) {
+        return rest_ms;
+    }
+    if (now_ms >= j->grace_end_ms) {
+        kill_all(j, "the grace period is over");
+        return UINT64_MAX;
+    }
+    return MIN(j->grace_end_ms - now_ms, rest_ms);
+}
+
+static void on_status(struct command_job *j, int status)
+{
+    if (WIFSTOPPED(status)) {
+        on_stop(j, WSTOPSIG(status));
+        return;
+    }
+    j->status = status;
+    j->has_ended = true;
+    j->grace_end_ms = clock_now_ms() + j->o->ttl_ms / ASK_AT - j->o->ttl_ms / KILL_AT;
+    take_terminal(j);
+    terminate_once(j);
+}
+
+/* Reaps the orphans that this program inherits as process 1 of a container, and continues the
+ * reaper if it was stopped. The reaper itself is reaped by reaper_finish(). */
+static void tend_children(const struct command_job *j)
+{
+    siginfo_t child = {.si_pid = 0};
+
+    while (waitid(P_ALL, 0, &child, WEXITED | WNOHANG | WNOWAIT) == 0 && child.si_pid != 0 &&
+           child.si_pid != j->reaper.pid) {
+        (void)waitpid(child.si_pid, NULL, 0);
+        child.si_pid = 0;
+    }
+    child.si_pid = 0;
+    if (waitid(P_PID, (id_t)j->reaper.pid, &child, WSTOPPED | WNOHANG) == 0 && child.si_pid != 0) {
+        (void)kill(j->reaper.pid, SIGCONT);
+    }
+}
+
+/* Handles the reports of the reaper. Returns false if it has no descendants, or has exited. */
+static bool take_reports(struct command_job *j)
+{
+    struct reaper_message m;
+
+    while (reaper_receive(&j->reaper, false, &m)) {
+        if (m.word == REAPER_EMPTY) {
+            return false;
+        }
+        if (m.word == REAPER_STATUS) {
+            on_status(j, (int)m.value);
+        } else if (m.word == REAPER_EXPIRED) {
+            kill_all(j, describe_loss(CALLSIGN_LOSS_NO_PROOF));
+        } else {
+            command_warn("a process of the command belongs to another user and cannot be killed",
+                         "waiting for it to exit");
+        }
+    }
+    return j->reaper.fd >= 0;
+}
+
+/* Tells the reaper to fork the command, which then waits until the next resume(). */
+static bool start(struct command_job *j, const struct callsign_leadership *l)
+{
+    struct reaper_message m;
+
+    (void)enforce(j, l);
+    j->has_asked = j->has_terminated = false; /* there was no process to get a SIGTERM */
+    reaper_send(&j->reaper, REAPER_START, callsign_lead_token(l));
+    if (!reaper_receive(&j->reaper, true, &m)) {
+        return false;
+    }
+    if (!run_signals_begin_job()) {
+        return false;
+    }
+    command_notify_set(COMMAND_NOTIFY_HOLDS);
+    j->pid = (pid_t)m.value;
+    (void)signal(SIGTTOU, SIG_IGN);
+    j->terminal = open("/dev/tty", O_RDWR | O_CLOEXEC);
+    j->wants_terminal = is_alone();
+    j->continues = true;
+    return true;
+}
+
+/* Releases standard input and output, so that the other programs of a pipeline do not wait for the
+ * end of --hold. */
+static void leave_pipeline(void)
+{
+    const int null = open("/dev/null", O_RDWR | O_CLOEXEC);
+
+    if (null >= 0) {
+        (void)dup2(null, STDIN_FILENO);
+        (void)dup2(null, STDOUT_FILENO);
+        (void)close(null);
+    }
+}
+
+/* Keeps the name until `until_ms` (--hold), after the command and its descendants have exited. */
+static void hold_name(struct command_job *j, const struct callsign_leadership *l, uint64_t until_ms)
+{
+    uint64_t now_ms = clock_now_ms();
+
+    if (now_ms >= until_ms || j->is_lost) {
+        return;
+    }
+    /* Stop sending signals to the command's process id, even if the reaper was killed before it
+     * could report the exit. */
+    j->has_ended = true;
+    leave_pipeline();
+    if (!j->is_interrupted) {
+        command_notify_set(COMMAND_NOTIFY_HOLDS);
+    }
+    for (; now_ms < until_ms && !j->is_interrupted; now_ms = clock_now_ms()) {
+        if (callsign_lead_left_ms(l) == 0) {
+            command_warn("the name was lost before the end of --hold", "");
+            return;
+        }
+        await_events(j, until_ms - now_ms);
+    }
+}
+
+static bool wants_restart(const struct command_job *j)
+{
+    return j->o->restart && j->is_lost && !j->is_last && j->reaper.fd >= 0;
+}
+
+void command_job_work(void *data, const struct callsign_leadership *l)
+{
+    struct command_job *j = data;
+    const uint64_t hold_end_ms = clock_now_ms() + j->o->hold_ms;
+
+    if (!start(j, l)) {
+        return;
+    }
+    while (take_reports(j)) {
+        const uint64_t rest_ms = enforce(j, l);
+
+        if (j->continues) {
+            resume(j);
+        }
+        tend_children(j);
+        await_events(j, rest_ms);
+    }
+    if (wants_restart(j)) {
+        command_notify_set(COMMAND_NOTIFY_WAITS); /* the release is slow during an outage */
+        return;
+    }
+    if (!reaper_finish(&j->reaper) && !j->has_ended) {
+        j->status = SIGKILL;
+        command_warn("the process run-reaper was killed", "the command was killed as well");
+    }
+    take_terminal(j);
+    hold_name(j, l, hold_end_ms);
+}
+
+bool command_job_prepare_restart(struct command_job *j)
+{
+    if (j->pid == 0 || !wants_restart(j)) {
+        return false;
+    }
+    run_signals_end_job();
+    await_events(j, 0); /* a signal may have arrived during the release */
+    if (j->is_last) {
+        (void)reaper_finish(&j->reaper);
+        return false;
+    }
+    if (j->terminal >= 0) {
+        (void)close(j->terminal);
+    }
+    reaper_send(&j->reaper, REAPER_RESET, 0);
+    *j = (struct command_job){.o = j->o, .reaper = j->reaper, .ttl_ms = j->o->ttl_ms};
+    command_warn("the name was lost", "waiting for it to start the command again");
+    return true;
+}

@@ -1,0 +1,65 @@
+/*
+ * command_job.h - supervises the command of `callsign run` while the lock is held.
+ *
+ * The command and all its descendants get SIGTERM when a third of the lease is left, and SIGKILL
+ * when a tenth is: the rest is for the kernel to end them. Descendants that outlive the command get
+ * the same grace period. The name is released when the last one has ended. They are children of the
+ * reaper (reaper.h), which kills them if this program cannot.
+ *
+ * With --hold, this program then keeps the name for the rest of that time, unless it has got a
+ * signal that asks it to end.
+ *
+ * With --restart, a command that was ended because of the lease is started again with the next
+ * grant. Each start is a new job, with a new node.
+ *
+ * If the terminal stops the command, this program stops as well. So the shell notices it, and
+ * others get the name if the shell does not continue both before the end of the lease.
+ *
+ * The terminal belongs to one process group. In a pipeline, as in "callsign run NAME -- COMMAND |
+ * less", another program may need it, so the command gets it only when it tries to use it.
+ *
+ * Threads: the main thread. Memory: that of the caller.
+ */
+#ifndef CALLSIGN_CLIENT_COMMAND_JOB_H
+#define CALLSIGN_CLIENT_COMMAND_JOB_H
+
+#include <stdbool.h>
+#include <stdint.h>
+#include <sys/types.h>
+
+#include "command/run/reaper.h"
+
+struct callsign_leadership;
+struct options;
+
+/* The caller sets the first three members, and clears the others. */
+struct command_job {
+    const struct options *o;
+    struct reaper reaper;
+    uint32_t ttl_ms;       /* the shortest TTL that the lease has had */
+    pid_t pid;             /* the command's process id, or 0 if it was not started */
+    int status;            /* the command's status from waitpid() */
+    bool has_ended;        /* the command has exited; descendants may be left */
+    uint64_t grace_end_ms; /* when the remaining descendants are killed */
+    bool has_terminated;   /* SIGTERM was sent to all descendants */
+    bool has_asked;        /* the command must exit because the lease is about to expire */
+    bool has_killed;
+    bool got_sigterm;    /* this program has got SIGTERM */
+    bool is_interrupted; /* this program has got a signal that asks it to end */
+    bool is_last;        /* the same, except for SIGHUP, which makes many services reload */
+    bool is_lost;        /* the command was ended because of the lease */
+    int terminal;        /* a descriptor of /dev/tty, or -1 without a terminal */
+    bool wants_terminal;
+    bool has_terminal;
+    bool continues; /* this program was resumed, and has to resume the command */
+};
+
+/* The callsign_work_cb for the job in `data`. Returns when no descendant is left and --hold is
+ * over. If the command is not started, `pid` stays 0, and the caller must finish the reaper. */
+void command_job_work(void *data, const struct callsign_leadership *l);
+
+/* Makes `j` the next job, and returns whether there is one. Signals then act as they did during the
+ * first wait. */
+bool command_job_prepare_restart(struct command_job *j);
+
+#endif

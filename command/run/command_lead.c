@@ -1,0 +1,120 @@
+/* callsign run: waits for a lock, and runs a job (command_job.h) with each grant. */
+#include <inttypes.h>
+#include <string.h>
+
+#include "client/c/call.h"
+#include "client/c/cancel.h"
+#include "client/c/keeper/lease.h"
+#include "client/c/lock/lead.h"
+#include "client/c/lock/leftovers.h"
+#include "command/command.h"
+#include "command/command_state.h"
+#include "command/run/command_job.h"
+#include "command/run/command_notify.h"
+#include "command/run/job_members.h"
+#include "command/run/run_signals.h"
+#include "command/shell.h"
+
+/* Ends the wait. It is static because a signal may arrive until the process exits. */
+static struct cancel withdrawal;
+
+static void on_withdraw(void)
+{
+    command_notify_set(COMMAND_NOTIFY_STOPS);
+    cancel_set(&withdrawal);
+}
+
+static void on_lost(void *data)
+{
+    (void)data;
+    run_signals_wake();
+}
+
+static void work_in_cluster(void *data, const struct callsign_leadership *leadership)
+{
+    job_members_begin(leadership);
+    command_job_work(data, leadership);
+}
+
+/* Reports why the command was not started. Writes to standard output only with --json. */
+static enum callsign_result report_no_run(struct command_state *r)
+{
+    struct callsign_answer *a = &r->answer;
+    const bool is_taken =
+        strcmp(a->code, "name_taken") == 0 || strcmp(a->code, "name_claimed") == 0;
+    const bool is_skipped = is_taken && r->o->has_skip_status;
+
+    if (r->form != PRINT_JSON && a->has_entry) {
+        const size_t len = strlen(a->message);
+
+        (void)snprintf(a->message + len, sizeof(a->message) - len,
+                       " (node %" PRIu64 ", revision %" PRIu64 ")", a->entry.node_id,
+                       a->entry.revision);
+        a->has_entry = false;
+    }
+    if (r->form == PRINT_JSON || !is_skipped) {
+        (void)command_fail(r);
+    }
+    if (is_skipped) {
+        return (enum callsign_result)r->o->skip_status;
+    }
+    return a->result;
+}
+
+/* Removes the nodes that the cancelled wait has left, and ends the process. run_signals limits the
+ * time for this. */
+static _Noreturn void withdraw(struct command_state *r, const struct lead_task *task)
+{
+    uint64_t removed;
+
+    (void)leftovers_flush(r->c->leftovers, r->c);
+    if (task->unanswered_node_id != 0) {
+        (void)lease_drop(r->c, task->unanswered_node_id, 0, &removed, &r->answer);
+    }
+    run_signals_exit();
+}
+
+enum callsign_result command_lead(struct command_state *r)
+{
+    const struct options *o = r->o;
+    struct command_job j = {.o = o, .ttl_ms = o->ttl_ms};
+    struct callsign_lead lead = {.env_id = o->env_id,
+                                 .name = o->name,
+                                 .ttl_ms = o->ttl_ms,
+                                 .wait_ms = o->has_wait && o->wait_ms == 0 ? 1 : o->wait_ms,
+                                 .address = o->address,
+                                 .on_lost = on_lost};
+    struct lead_task task = {.work = work_in_cluster, .data = &j};
+    struct callsign candidate = call_detach(r->c, &withdrawal);
+    enum callsign_result result;
+
+    cancel_init(&withdrawal, NULL);
+    if (!command_export_lock(o) || !reaper_start(&j.reaper, o->names + 1) ||
+        !run_signals_start(on_withdraw)) {
+        perror("callsign: the command cannot be started");
+        return CALLSIGN_FAILED;
+    }
+    command_notify_start(r, &candidate);
+    do {
+        result = lead_run(&candidate, &lead, &task, &r->answer);
+    } while (result == CALLSIGN_DONE && command_job_prepare_restart(&j));
+    command_notify_set(COMMAND_NOTIFY_STOPS);
+    command_notify_stop();
+    if (j.pid == 0) {
+        (void)reaper_finish(&j.reaper);
+    }
+    if (run_signals_is_withdrawing()) {
+        withdraw(r, &task);
+    }
+    if (result != CALLSIGN_DONE) {
+        return report_no_run(r);
+    }
+    if (j.pid == 0) {
+        command_warn("the command was not started", "the process run-reaper has exited");
+        return CALLSIGN_FAILED;
+    }
+    if (j.is_lost) {
+        return CALLSIGN_UNAVAILABLE;
+    }
+    return (enum callsign_result)shell_status(j.status);
+}

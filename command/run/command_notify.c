@@ -1,0 +1,224 @@
+#include "command/run/command_notify.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/notify.h"
+#include "base/thread.h"
+#include "client/c/call.h"
+#include "client/c/cancel.h"
+#include "client/c/trouble.h"
+#include "command/command_state.h"
+
+enum {
+    LINE_BYTES = 500, /* fits into NOTIFY_STATUS_MAX even if each byte is escaped */
+    HOLDER_BYTES = 200,
+    CAUSE_BYTES = 400,
+    POLL_MS = 5000,  /* a silent outage is noticed after this time and the timeout */
+    RETRY_MS = 1000, /* the pause after a failure */
+    SETTLE_MS = 100, /* limits the requests for a name that changes constantly */
+};
+
+static struct {
+    const struct command_state *command;
+    struct cancel cancel; /* ends the thread */
+    struct trouble_queue *troubles;
+    pthread_t thread;
+    bool has_thread;
+    pthread_mutex_t mutex; /* protects the following members */
+    struct notify notify;
+    enum command_notify_phase phase;
+    char holder[HOLDER_BYTES]; /* the end of a waiter's line, or "" */
+    char cause[CAUSE_BYTES];   /* why the cluster cannot be used, or "" */
+    char sent[LINE_BYTES];
+} shown = {.mutex = PTHREAD_MUTEX_INITIALIZER, .notify.fd = -1};
+
+static void format_status(char *ret_line)
+{
+    const char *name = shown.command->o->name;
+
+    if (shown.phase == COMMAND_NOTIFY_STOPS) {
+        (void)snprintf(ret_line, LINE_BYTES, "Stopping");
+    } else if (shown.cause[0] != '\0') {
+        (void)snprintf(ret_line, LINE_BYTES, "Cannot reach the cluster: %s", shown.cause);
+    } else if (shown.phase == COMMAND_NOTIFY_HOLDS) {
+        (void)snprintf(ret_line, LINE_BYTES, "Holds the lock %.255s", name);
+    } else {
+        (void)snprintf(ret_line, LINE_BYTES, "Waits for the lock %.255s%s", name, shown.holder);
+    }
+}
+
+/* Needs the mutex. */
+static void publish_status(void)
+{
+    char line[LINE_BYTES];
+    struct text_buf visible;
+
+    if (shown.notify.fd < 0) {
+        return;
+    }
+    format_status(line);
+    if (strcmp(line, shown.sent) == 0) {
+        notify_beat(&shown.notify, 0); /* a busy manager may have refused the line */
+        return;
+    }
+    /* A newline in another node's attribute would begin an order to the service manager. */
+    text_init(&visible, NOTIFY_STATUS_MAX);
+    text_put_visible(&visible, line);
+    if (!visible.failed) {
+        notify_status(&shown.notify, text_string(&visible));
+        (void)snprintf(shown.sent, sizeof(shown.sent), "%s", line);
+    }
+    text_fini(&visible);
+}
+
+/* A `holder` of NULL keeps the last one. */
+static void note_cluster(const char *holder, const char *cause)
+{
+    (void)pthread_mutex_lock(&shown.mutex);
+    if (holder != NULL) {
+        (void)snprintf(shown.holder, sizeof(shown.holder), "%s", holder);
+    }
+    (void)snprintf(shown.cause, sizeof(shown.cause), "%.*s", CAUSE_BYTES - 1, cause);
+    publish_status();
+    (void)pthread_mutex_unlock(&shown.mutex);
+}
+
+/* With a short lease, the candidate notices an outage before the long poll does. */
+static void on_candidate_trouble(void *data, const struct callsign_trouble *trouble)
+{
+    shown.command->config->on_trouble(data, trouble);
+    if (trouble->source != CALLSIGN_TROUBLE_LEAD) {
+        return;
+    }
+    if (trouble->state == CALLSIGN_TROUBLE_RECOVERED) {
+        note_cluster(NULL, "");
+    } else {
+        note_cluster(NULL, trouble->message);
+    }
+}
+
+static void note_holder(const struct callsign_node_info *node)
+{
+    const char *host = callsign_node_attribute(node, "callsign.host");
+    const char *pid = callsign_node_attribute(node, "callsign.pid");
+    char holder[HOLDER_BYTES];
+
+    if (host != NULL && pid != NULL) {
+        (void)snprintf(holder, sizeof(holder), ", held by host %.128s, pid %.20s", host, pid);
+    } else {
+        (void)snprintf(holder, sizeof(holder), ", held by node %" PRIu64, node->node_id);
+    }
+    note_cluster(holder, "");
+}
+
+/* Shows the holder, and waits until it changes or POLL_MS have passed. Each round looks it up
+ * again, because a node may get its attributes after its lock. Returns false after a failure. */
+static bool follow_once(struct callsign *c, struct callsign_answer *a)
+{
+    const struct options *o = shown.command->o;
+    struct callsign_get get = {.env_id = o->env_id, .name = o->name};
+    struct callsign_node_info node;
+
+    if (callsign_locate(c, &get, &node, a) == CALLSIGN_DONE) {
+        note_holder(&node);
+        get.has_after = true;
+        get.after = a->revision;
+    } else if (a->result == CALLSIGN_NOT_FOUND) {
+        note_cluster("", "");
+        get.until_registered = true;
+    } else {
+        return false;
+    }
+    get.wait_ms = POLL_MS;
+    (void)callsign_get(c, &get, a);
+    return a->result == CALLSIGN_DONE || a->result == CALLSIGN_NOT_FOUND ||
+           a->result == CALLSIGN_UNCHANGED;
+}
+
+/* A replica may refuse the lookup although the lock works, for example during an upgrade. */
+static void note_failed_lookup(const struct callsign_answer *a)
+{
+    const bool is_refused = strcmp(a->code, "forbidden") == 0 ||
+                            strcmp(a->code, "bad_request") == 0 ||
+                            strcmp(a->code, "upgrade_in_progress") == 0;
+
+    if (is_refused) {
+        note_cluster("", "");
+    } else {
+        note_cluster("", a->message);
+    }
+}
+
+static void *follow_holder(void *data)
+{
+    struct callsign c = call_detach(shown.command->c, &shown.cancel);
+    struct callsign_answer a;
+    uint64_t pause_ms = 0;
+
+    (void)data;
+    c.is_inner = true;
+    while (cancel_sleep(&shown.cancel, pause_ms)) {
+        if (follow_once(&c, &a)) {
+            pause_ms = SETTLE_MS;
+        } else if (!cancel_is_set(&shown.cancel)) {
+            note_failed_lookup(&a);
+            pause_ms = RETRY_MS;
+        }
+    }
+    return NULL;
+}
+
+void command_notify_start(const struct command_state *r, struct callsign *candidate)
+{
+    struct notify notify;
+
+    notify_init(&notify, getenv, (int)getpid());
+    if (notify.fd < 0) {
+        return;
+    }
+    notify.watchdog_ms = 0;
+    (void)pthread_mutex_lock(&shown.mutex);
+    shown.command = r;
+    shown.notify = notify;
+    publish_status();
+    (void)pthread_mutex_unlock(&shown.mutex);
+
+    shown.troubles = trouble_queue_new(on_candidate_trouble, NULL);
+    if (shown.troubles != NULL) {
+        candidate->troubles = shown.troubles;
+    }
+    cancel_init(&shown.cancel, NULL);
+    shown.has_thread = thread_create(&shown.thread, NULL, follow_holder, NULL) == 0;
+}
+
+void command_notify_set(enum command_notify_phase phase)
+{
+    (void)pthread_mutex_lock(&shown.mutex);
+    shown.phase = phase;
+    if (phase == COMMAND_NOTIFY_HOLDS) {
+        shown.cause[0] = '\0'; /* the grant has come from the cluster */
+    }
+    publish_status();
+    (void)pthread_mutex_unlock(&shown.mutex);
+}
+
+void command_notify_stop(void)
+{
+    if (shown.command == NULL) {
+        return;
+    }
+    cancel_set(&shown.cancel);
+    if (shown.has_thread) {
+        (void)pthread_join(shown.thread, NULL);
+    }
+    cancel_fini(&shown.cancel);
+    trouble_queue_free(shown.troubles);
+    (void)pthread_mutex_lock(&shown.mutex);
+    notify_fini(&shown.notify);
+    shown.command = NULL;
+    (void)pthread_mutex_unlock(&shown.mutex);
+}

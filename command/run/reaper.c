@@ -1,0 +1,315 @@
+#include "command/run/reaper.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <sys/prctl.h>
+#include <sys/signalfd.h>
+#include <sys/socket.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "command/descendants.h"
+#include "command/shell.h"
+
+enum {
+    /* The timeout of poll() pauses while the machine is suspended, but the deadline does not. So
+     * the clock is read at this interval. */
+    POLL_INTERVAL_MS = 100,
+    /* The pause before SIGKILL is sent again. It doubles up to KILL_AGAIN_MAX_MS while descendants
+     * are left. */
+    KILL_AGAIN_MS = 10,
+    KILL_AGAIN_MAX_MS = 1000,
+};
+
+/* The state of the reaper itself. */
+struct reaping {
+    struct reaper owner; /* the process `callsign run`, and the socket to it */
+    char **words;
+    sigset_t mask; /* the signals that the command blocks */
+    int signals;   /* a signalfd */
+    pid_t command; /* 0 until the command is started */
+    uint64_t deadline_ms;
+    int kill_again_ms; /* the pause before the next SIGKILL, or 0 until killing begins */
+    bool denied;
+};
+
+void reaper_send(const struct reaper *r, enum reaper_word word, uint64_t value)
+{
+    const struct reaper_message m = {.word = word, .value = value};
+
+    /* Never block, because the receiving process may be stopped. */
+    (void)send(r->fd, &m, sizeof(m), MSG_NOSIGNAL | MSG_DONTWAIT);
+}
+
+bool reaper_receive(struct reaper *r, bool waits, struct reaper_message *ret)
+{
+    ssize_t n;
+
+    if (r->fd < 0) {
+        return false;
+    }
+    /* ECONNRESET means that the other side exited with unread messages. The next recv() still
+     * returns the messages that it sent. */
+    do {
+        n = recv(r->fd, ret, sizeof(*ret), waits ? 0 : MSG_DONTWAIT);
+    } while (n < 0 && (errno == EINTR || errno == ECONNRESET));
+    if (n == 0 || (n < 0 && errno != EAGAIN)) {
+        (void)close(r->fd);
+        r->fd = -1;
+    }
+    return n == sizeof(*ret);
+}
+
+/* --- In the command ------------------------------------------------------------------ */
+
+/* Waits for SIGCONT, and executes the command. All signals must be blocked. `callsign run` sends
+ * SIGCONT after it has handed over the terminal, if the lease is still valid. */
+static _Noreturn void exec_command(const struct reaping *r, pid_t parent)
+{
+    sigset_t begin;
+    int number;
+
+    (void)setpgid(0, 0);
+    (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
+    if (getppid() != parent) { /* the parent died before prctl() */
+        _exit(SHELL_NOT_FOUND);
+    }
+    (void)sigemptyset(&begin);
+    (void)sigaddset(&begin, SIGCONT);
+    (void)sigaddset(&begin, SIGTSTP); /* because SIGTSTP discards a pending SIGCONT */
+    (void)sigwait(&begin, &number);
+    if (number == SIGTSTP) {
+        (void)raise(SIGTSTP); /* takes effect when it is no longer blocked */
+    }
+    (void)signal(SIGPIPE, SIG_DFL);
+    (void)sigprocmask(SIG_SETMASK, &r->mask, NULL);
+    (void)execvp(r->words[0], r->words);
+    (void)fprintf(stderr, "callsign: %s: %s\n", r->words[0], strerror(errno));
+    _exit(SHELL_NOT_FOUND);
+}
+
+/* --- In the reaper ------------------------------------------------------------------- */
+
+static void start_command(struct reaping *r, uint64_t token)
+{
+    const pid_t self = getpid();
+    char text[sizeof("18446744073709551615")];
+
+    (void)snprintf(text, sizeof(text), "%" PRIu64, token);
+    r->command = -1;
+    if (setenv("CALLSIGN_REVISION", text, 1) == 0) {
+        r->command = fork();
+    }
+    if (r->command < 0) {
+        perror("callsign: the command cannot be started");
+        _exit(EXIT_SUCCESS);
+    }
+    if (r->command == 0) {
+        exec_command(r, self);
+    }
+    /* The child sets its process group too, because either process may run first. */
+    (void)setpgid(r->command, r->command);
+    reaper_send(&r->owner, REAPER_STARTED, (uint64_t)r->command);
+}
+
+static void signal_all(struct reaping *r, int number)
+{
+    const enum descendants_result result = descendants_signal(number);
+
+    if (result == DESCENDANTS_HIDDEN) {
+        (void)kill(-r->command, number);
+    }
+    if (result == DESCENDANTS_DENIED && number == SIGKILL && !r->denied) {
+        r->denied = true;
+        reaper_send(&r->owner, REAPER_DENIED, 0);
+    }
+}
+
+static void take_orders(struct reaping *r)
+{
+    struct reaper_message m;
+
+    while (reaper_receive(&r->owner, false, &m)) {
+        if (m.word == REAPER_DEADLINE) {
+            r->deadline_ms = m.value;
+        } else if (m.word == REAPER_START) {
+            start_command(r, m.value);
+        } else if (m.value == SIGKILL) {
+            r->kill_again_ms = KILL_AGAIN_MS;
+        } else {
+            signal_all(r, (int)m.value);
+        }
+    }
+}
+
+/* Forwards signals that the command sends to its parent to `callsign run`. Other senders, such as
+ * systemd, signal both processes anyway. */
+static void take_signals(const struct reaping *r)
+{
+    struct signalfd_siginfo info;
+
+    while (read(r->signals, &info, sizeof(info)) == sizeof(info)) {
+        if (info.ssi_code == SI_USER && info.ssi_pid != 0 && r->command != 0 &&
+            getpgid((pid_t)info.ssi_pid) == r->command && getppid() == r->owner.pid) {
+            (void)kill(r->owner.pid, (int)info.ssi_signo);
+        }
+    }
+}
+
+/* Reaps children, and reports the command's status. Returns false if no descendant is left. */
+static bool reap(const struct reaping *r)
+{
+    int status;
+    pid_t pid;
+
+    while ((pid = waitpid(-1, &status, WNOHANG | WUNTRACED)) > 0) {
+        if (pid == r->command) {
+            reaper_send(&r->owner, REAPER_STATUS, (uint64_t)status);
+        }
+    }
+    return pid == 0;
+}
+
+/* Kills all descendants if it is time. Returns after how many milliseconds to call this again. */
+static int enforce_deadline(struct reaping *r)
+{
+    const uint64_t now_ms = clock_now_ms();
+
+    if (r->kill_again_ms == 0 && r->owner.fd >= 0 && now_ms < r->deadline_ms) {
+        return (int)MIN(r->deadline_ms - now_ms, (uint64_t)POLL_INTERVAL_MS);
+    }
+    if (r->kill_again_ms == 0) {
+        reaper_send(&r->owner, REAPER_EXPIRED, 0);
+        r->kill_again_ms = KILL_AGAIN_MS;
+    }
+    (void)kill(-r->command, SIGKILL); /* reaches most descendants faster than a scan of /proc */
+    signal_all(r, SIGKILL);
+    if (r->kill_again_ms < KILL_AGAIN_MAX_MS) {
+        r->kill_again_ms *= 2;
+    }
+    return r->kill_again_ms;
+}
+
+/* Reports the end of all descendants, and discards the orders that were meant for them. Returns
+ * false if the owner needs no other start. */
+static bool await_reset(struct reaping *r)
+{
+    const struct reaper_message empty = {.word = REAPER_EMPTY};
+    struct reaper_message m;
+
+    /* This report must not be dropped, and there is no deadline to enforce while it blocks. */
+    if (r->owner.fd < 0 || send(r->owner.fd, &empty, sizeof(empty), MSG_NOSIGNAL) < 0) {
+        return false;
+    }
+    while (reaper_receive(&r->owner, true, &m)) {
+        if (m.word == REAPER_RESET) {
+            r->command = 0;
+            r->deadline_ms = 0;
+            r->kill_again_ms = 0;
+            r->denied = false;
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Reaps children. Returns false if there is no descendant, and the owner has closed its socket. */
+static bool keep_serving(struct reaping *r)
+{
+    if (r->command == 0) {
+        return r->owner.fd >= 0;
+    }
+    if (reap(r)) {
+        return true;
+    }
+    return await_reset(r);
+}
+
+/* The main loop of the reaper. All signals are blocked. */
+static _Noreturn void serve_owner(struct reaping *r, const sigset_t *all)
+{
+    (void)setpgid(0, 0);
+    (void)prctl(PR_SET_NAME, DESCENDANTS_REAPER_NAME);
+    (void)signal(SIGCHLD, SIG_DFL); /* if SIGCHLD is ignored, waitpid() gets no status */
+    r->signals = signalfd(-1, all, SFD_NONBLOCK | SFD_CLOEXEC);
+    if (r->signals < 0 || prctl(PR_SET_CHILD_SUBREAPER, 1) != 0) {
+        perror("callsign: the command cannot be supervised");
+        _exit(EXIT_SUCCESS);
+    }
+    while (keep_serving(r)) {
+        struct pollfd in[] = {{.fd = r->owner.fd, .events = POLLIN},
+                              {.fd = r->signals, .events = POLLIN}};
+        int wait_ms = -1;
+
+        if (r->command != 0) {
+            wait_ms = enforce_deadline(r);
+        }
+        (void)poll(in, 2, wait_ms);
+        take_orders(r);
+        take_signals(r);
+    }
+    _exit(EXIT_SUCCESS);
+}
+
+/* --- In callsign run ------------------------------------------------------------------- */
+
+bool reaper_start(struct reaper *r, char **words)
+{
+    struct reaping own = {.owner.pid = getpid(), .words = words};
+    sigset_t all;
+    int fds[2], error;
+
+    if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, fds) != 0) {
+        return false;
+    }
+    (void)prctl(PR_SET_CHILD_SUBREAPER, 1); /* reaper_finish() must be able to find orphans */
+    (void)fflush(stdout);
+    (void)sigfillset(&all);
+    (void)sigprocmask(SIG_SETMASK, &all, &own.mask);
+    r->pid = fork();
+    error = errno;
+    if (r->pid == 0) {
+        (void)close(fds[0]);
+        own.owner.fd = fds[1];
+        serve_owner(&own, &all);
+    }
+    (void)sigprocmask(SIG_SETMASK, &own.mask, NULL);
+    (void)close(fds[1]);
+    r->fd = fds[0];
+    if (r->pid < 0) {
+        (void)close(r->fd);
+    }
+    errno = error;
+    return r->pid > 0;
+}
+
+bool reaper_finish(struct reaper *r)
+{
+    int status = 0;
+
+    if (r->fd >= 0) {
+        (void)close(r->fd);
+        r->fd = -1;
+        (void)kill(r->pid, SIGCONT);
+    }
+    while (waitpid(r->pid, &status, 0) < 0 && errno == EINTR) {
+    }
+    while (status != 0 && descendants_signal(SIGKILL) != DESCENDANTS_HIDDEN) {
+        pid_t pid;
+
+        while ((pid = waitpid(-1, NULL, WNOHANG)) > 0) {
+        }
+        if (pid < 0) {
+            break;
+        }
+        (void)poll(NULL, 0, KILL_AGAIN_MS);
+    }
+    return status == 0;
+}

@@ -1,0 +1,252 @@
+/*
+ * The command line of `callsign sandbox`. It has its own option table, because users may abbreviate
+ * the options of the other commands, and new options would make such abbreviations ambiguous.
+ */
+#include "command/sandbox/sandbox.h"
+
+#include <getopt.h>
+#include <stdarg.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "base/clock.h"
+#include "base/decimal.h"
+#include "client/c/text.h"
+#include "command/sandbox/sandbox_internal.h"
+
+enum { REPLICAS_DEFAULT = 3, TIMEOUT_DEFAULT_S = 30, TIMEOUT_MAX_S = 99999, SEEDS = 1000000 };
+
+static const struct option longs[] = {
+    {"daemon", required_argument, NULL, 'b'},
+    {"detach", no_argument, NULL, 'D'},
+    {"dir", required_argument, NULL, 'd'},
+    {"faults", required_argument, NULL, 'f'},
+    {"help", no_argument, NULL, 'h'},
+    {"json", no_argument, NULL, 'j'},
+    {"one-way", no_argument, NULL, 'o'},
+    {"replicas", required_argument, NULL, 'r'},
+    {"secure", no_argument, NULL, 'S'},
+    {"seed", required_argument, NULL, 's'},
+    {"timeout", required_argument, NULL, 't'},
+    {"until-eof", no_argument, NULL, 'u'},
+    {NULL, 0, NULL, 0},
+};
+
+/* The options that each kind of command takes. */
+#define OF_START "bDdjrStu"
+#define OF_RUN   "bdfrSst"
+#define OF_CUT   "do"
+#define OF_OTHER "dt"
+
+void sandbox_help(FILE *out)
+{
+    (void)fputs("Usage: callsign sandbox start [OPTION]... [-- DAEMON-OPTION...]\n"
+                "       callsign sandbox run [OPTION]... -- COMMAND...\n"
+                "       callsign sandbox FAULT [ARGUMENT]... [--dir DIR]\n\n"
+                "A cluster of real replicas on free loopback ports, for tests.\n"
+                "start prints the variables for its clients, and runs until a signal or stop.\n"
+                "run runs COMMAND with these variables, prints a timeline, and exits with the\n"
+                "status of COMMAND, or with 125 if the sandbox fails.\n\n"
+                "  --replicas N       1 to 15 (3)\n"
+                "  --secure           with TLS and tokens\n"
+                "  --dir DIR          keep data and logs there (default: temporary)\n"
+                "  --daemon PATH      callsignd (default: of this installation, or on PATH)\n"
+                "  --timeout SECONDS  for each wait of the sandbox (30)\n"
+                "  --json             start: print one line of JSON instead\n"
+                "  --detach           start: return when it is ready, and leave it running\n"
+                "  --until-eof        start: also end when standard input is closed\n"
+                "  --faults LIST      run: all, or faults with commas between them\n"
+                "  --seed N           run: repeat the faults of this seed (default: random)\n\n"
+                "These return when they have taken effect. REPLICA is an id, leader or follower;\n"
+                "its id is printed. The default of --dir is CALLSIGN_SANDBOX.\n\n",
+                out);
+    for (const struct sandbox_command *c = sandbox_commands; c->name != NULL; c++) {
+        (void)fprintf(out, "  %s %-*s %s\n", c->name, 24 - (int)strlen(c->name), c->arguments,
+                      c->help);
+    }
+}
+
+__attribute__((format(printf, 1, 2))) static int refuse_usage(const char *format, ...)
+{
+    va_list args;
+
+    (void)fputs("callsign: ", stderr);
+    va_start(args, format);
+    (void)vfprintf(stderr, format, args);
+    va_end(args);
+    (void)fputs("\nTry 'callsign sandbox --help'.\n", stderr);
+    return SANDBOX_USAGE;
+}
+
+static bool read_within(const char *word, uint64_t max, uint64_t *ret)
+{
+    return decimal_parse(word, strlen(word), ret) && *ret >= 1 && *ret <= max;
+}
+
+/* Returns false if the value is wrong. */
+static bool set_option(struct sandbox_options *o, int letter, const char *value)
+{
+    switch (letter) {
+    case 'D':
+        o->detach = true;
+        break;
+    case 'j':
+        o->json = true;
+        break;
+    case 'o':
+        o->one_way = true;
+        break;
+    case 'S':
+        o->secure = true;
+        break;
+    case 'u':
+        o->until_eof = true;
+        break;
+    case 'b':
+        o->daemon = value;
+        break;
+    case 'd':
+        o->dir = value;
+        break;
+    case 'f':
+        if (o->faults != NULL) {
+            (void)fputs("callsign: warning: only the last --faults is used\n", stderr);
+        }
+        o->faults = value;
+        break;
+    case 'r':
+        return read_within(value, SANDBOX_REPLICAS_MAX, &o->replicas);
+    case 't':
+        return read_within(value, TIMEOUT_MAX_S, &o->timeout_s);
+    case 's':
+        o->has_seed = true;
+        return decimal_parse(value, strlen(value), &o->seed);
+    default:
+        break;
+    }
+    return value == NULL || value[0] != '\0';
+}
+
+/* Sends a command to a running sandbox. */
+static int send_command(const struct sandbox_options *o, const char *given, int count, char **words)
+{
+    const struct sandbox_command *c = sandbox_find_command(words[0]);
+    const char *dir = o->dir;
+    struct text_buf line;
+    int status;
+
+    if (c == NULL) {
+        return refuse_usage("'%.100s' is not a command of the sandbox", words[0]);
+    }
+    if (count - 1 < c->count_min || count - 1 + o->one_way > c->count_max || o->rest[0] != NULL) {
+        return refuse_usage("sandbox %s takes %s", c->name,
+                            c->count_max > 0 ? c->arguments : "no arguments");
+    }
+    if (dir == NULL) {
+        dir = getenv("CALLSIGN_SANDBOX");
+    }
+    if (dir == NULL || dir[0] == '\0') {
+        return refuse_usage("--dir or CALLSIGN_SANDBOX must name the directory of a sandbox");
+    }
+    if (strchr(given, 't') != NULL && !sandbox_is_local(dir)) {
+        return refuse_usage("a sandbox keeps the --timeout that it was started with");
+    }
+    text_init(&line, SANDBOX_TEXT_MAX);
+    for (int i = 0; i < count; i++) {
+        if (i > 0) {
+            text_put_string(&line, " ");
+        }
+        text_put_string(&line, words[i]);
+    }
+    if (o->one_way) {
+        text_put_string(&line, " --one-way");
+    }
+    if (sandbox_is_local(dir)) {
+        status = sandbox_local_request(dir, o->timeout_s, text_string(&line));
+    } else {
+        status = sandbox_request(dir, text_string(&line));
+    }
+    text_fini(&line);
+    return status;
+}
+
+/* Checks the options, and runs the command. `given` has the letter of each option that was
+ * given. */
+static int dispatch(struct sandbox_options *o, const char *given, int count, char **words)
+{
+    const bool starts = strcmp(words[0], "start") == 0;
+    const char *taken = OF_OTHER;
+
+    o->runs = strcmp(words[0], "run") == 0;
+    if (starts) {
+        taken = OF_START;
+    } else if (o->runs) {
+        taken = OF_RUN;
+    } else if (strcmp(words[0], "cut") == 0) {
+        taken = OF_CUT;
+    }
+    for (const struct option *l = longs; l->name != NULL; l++) {
+        if (strchr(given, l->val) != NULL && strchr(taken, l->val) == NULL) {
+            return refuse_usage("sandbox %.100s does not take --%s", words[0], l->name);
+        }
+    }
+    if (!starts && !o->runs) {
+        return send_command(o, given, count, words);
+    }
+    if (count > 1 || (o->runs && o->rest[0] == NULL)) {
+        return refuse_usage("sandbox %s takes %s after --", words[0],
+                            o->runs ? "its command" : "options for the daemon");
+    }
+    if (o->detach && o->until_eof) {
+        return refuse_usage("--detach and --until-eof exclude each other");
+    }
+    if (o->has_seed && o->faults == NULL) {
+        (void)fputs("callsign: warning: --seed has no effect without --faults\n", stderr);
+    }
+    if (!o->has_seed) {
+        o->seed = clock_now_ms() % SEEDS;
+    }
+    return sandbox_supervise(o);
+}
+
+int sandbox_main(int argc, char **argv)
+{
+    struct sandbox_options o = {.replicas = REPLICAS_DEFAULT, .timeout_s = TIMEOUT_DEFAULT_S};
+    char given[sizeof(longs) / sizeof(longs[0])] = "";
+    char **words = argv + 1;
+    int own = 0, count = 0, letter, index = 0;
+
+    while (own < argc && strcmp(argv[own], "--") != 0) {
+        own++;
+    }
+    o.rest = argv + MIN(own + 1, argc);
+    opterr = 0;
+    /* With "-", getopt_long() returns 1 for other words, whatever POSIXLY_CORRECT says. */
+    while ((letter = getopt_long(own, argv, "-:h", longs, &index)) != -1) {
+        if (letter == 1) {
+            words[count++] = optarg;
+            continue;
+        }
+        if (letter == 'h') {
+            sandbox_help(stdout);
+            return SANDBOX_DONE;
+        }
+        if (letter == '?') {
+            return refuse_usage("'%.100s' is not an option", argv[optind - 1]);
+        }
+        if (letter == ':') {
+            return refuse_usage("'%.100s' needs a value", argv[optind - 1]);
+        }
+        if (!set_option(&o, letter, optarg)) {
+            return refuse_usage("--%s cannot be '%.100s'", longs[index].name, optarg);
+        }
+        if (strchr(given, letter) == NULL) {
+            given[strlen(given)] = (char)letter;
+        }
+    }
+    if (count == 0) {
+        return refuse_usage("sandbox needs a command: start, run, or a fault");
+    }
+    return dispatch(&o, given, count, words);
+}

@@ -1,0 +1,42 @@
+/*
+ * settings.h - how to reach the cluster: from options, the environment or a file.
+ *
+ * The file is ~/.config/callsign/config, or $XDG_CONFIG_HOME/callsign/config. It has a section for
+ * each cluster, a profile:
+ *
+ *     [prod]
+ *     endpoint = https://10.0.0.1:8101, https://10.0.0.2:8101
+ *     token-file = prod.token    # relative to the directory of this file
+ *     ca = prod-ca.crt
+ *
+ * Its settings are the options that every command takes, without dashes. Lines before the first
+ * section belong to [default]. Quotes and comments are those of callsignd.conf.
+ *
+ * Invariants
+ *   1. Options have precedence over the environment and the file.
+ *   2. The variables CALLSIGN_* and a profile are never mixed: a token, or a write, must not reach
+ *      the endpoints of another cluster.
+ *   3. [default] applies only if there is neither --endpoint nor one of the variables, so commands
+ *      that worked without the file still do the same.
+ *   4. A file that exists and cannot be understood is an error, never the default endpoint.
+ *   5. A job of `callsign run` that names no cluster uses that of its lock (job_variables.h),
+ *      unless it has another file with the profile that it would use outside of `run`.
+ *   6. A single request with --endpoint or CALLSIGN_ENDPOINTS asks only those endpoints.
+ *
+ * Threads: one. Memory: static, which the options refer to.
+ */
+#ifndef CALLSIGN_CLIENT_SETTINGS_H
+#define CALLSIGN_CLIENT_SETTINGS_H
+
+#include <stdbool.h>
+
+#include "command/options.h"
+
+/* Completes the options of a command, and checks its CA file. On failure, returns false, and
+ * `ret_why` (OPTIONS_WHY_MAX bytes) has the reason. */
+bool settings_complete(struct options *o, char *ret_why);
+
+/* Returns the path of the file, in static memory. The file need not exist. */
+const char *settings_path(void);
+
+#endif
