@@ -75,6 +75,9 @@ class Script(http.server.ThreadingHTTPServer):
         self.responses, self.requests, self.lock = responses, [], threading.Lock()
         threading.Thread(target=self.serve_forever, args=[0.02], daemon=True).start()
 
+    def next_response(self):
+        return self.responses[min(len(self.requests), len(self.responses) - 1)]
+
     def call(self, *arguments, **options):
         return self.run(*arguments, **options).stdout.strip()
 
@@ -98,7 +101,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.rfile.read(int(self.headers.get("Content-Length", 0)))
         script = self.server
         with script.lock:
-            response = script.responses[min(len(script.requests), len(script.responses) - 1)]
+            response = script.next_response()
             script.requests.append((time.monotonic(), self.path, self.headers["Idempotency-Key"]))
         self.close_connection = True
         if response is SILENCE:
@@ -140,8 +143,25 @@ def test_responses_to_erlang(folder, case):
     test_responses(folder, "erlang", case)
 
 
+class RateLimit(Script):
+    """Refuses all requests for 2 s after the first one."""
+
+    def __init__(self):
+        super().__init__([])
+        self.refusals = 0
+
+    def next_response(self):
+        if self.requests and time.monotonic() - self.requests[0][0] >= 1.9:
+            return entry()
+        self.refusals += 1
+        return page(429, Retry_After="2")
+
+
 @pytest.mark.parametrize("client", [*drivers.ALL, "erlang"])
 def test_retry_after_is_honoured(folder, client):
-    script = Script([page(429, Retry_After="2"), entry()])
+    script = RateLimit()
     assert script.call(client, folder, GET).startswith("ok 3 42")
     assert script.requests[-1][0] - script.requests[0][0] >= 1.9
+    # Two further attempts may begin before the first response arrives. Without the header, each
+    # client makes at least six.
+    assert script.refusals <= 4

@@ -106,14 +106,14 @@ void httpfixture_expect(const struct httpfixture *f, const struct rawhttp_call *
 
     rawhttp_call(f->port, call, ret_answer);
     if (ret_answer->status != status) {
-        fail_msg("%s %s [%s] %s: status %d, wanted %d: %s", call->method, call->target,
+        fail_msg("%s %s [%s] %.200s: status %d, wanted %d: %s", call->method, call->target,
                  call->headers, call->body != NULL ? call->body : "", ret_answer->status, status,
                  ret_answer->body);
     }
     if (code != NULL && strcmp(call->method, "HEAD") != 0) {
         snprintf(wanted, sizeof(wanted), "\"code\":\"%s\"", code);
         if (strstr(ret_answer->body, wanted) == NULL) {
-            fail_msg("%s %s [%s] %s: no %s in %s", call->method, call->target, call->headers,
+            fail_msg("%s %s [%s] %.200s: no %s in %s", call->method, call->target, call->headers,
                      call->body != NULL ? call->body : "", wanted, ret_answer->body);
         }
     }

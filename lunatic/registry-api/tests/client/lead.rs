@@ -154,6 +154,19 @@ async fn tickets(replica: &Replica) -> Vec<Value> {
     serde_json::from_slice::<Value>(&body).unwrap()["locks"].as_array().unwrap().clone()
 }
 
+async fn count_waiting(replica: &Replica, node: u64) -> u64 {
+    let route = format!("http://127.0.0.1:{}/api/nodes/{node}/locks", replica.port);
+    let mut url = route.clone();
+    loop {
+        let body = reqwest::get(url).await.unwrap().bytes().await.unwrap();
+        let page: Value = serde_json::from_slice(&body).unwrap();
+        if page["more"] != true {
+            return page["summary"]["waiting"].as_u64().unwrap();
+        }
+        url = format!("{route}?after={}", page["after"]);
+    }
+}
+
 async fn wait_for_ticket(replica: &Replica, node: u64, process: u64, state: &str) {
     let fits = |ticket: &Value| {
         ticket["node_id"] == node && ticket["process_id"] == process && ticket["state"] == state
@@ -346,6 +359,8 @@ async fn idle_leaders_and_candidates_share_their_requests() {
     for entrant in &mut entrants[..700] {
         leads(entrant).await;
     }
+    // The acquires of the candidates follow those of the leaders.
+    eventually(async || count_waiting(&replica, 3).await == 700).await;
     node.wait_for_heartbeats(2).await;
     let began = Instant::now();
     node.gateway.lock().unwrap().requests.clear();

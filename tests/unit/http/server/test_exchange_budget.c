@@ -262,7 +262,7 @@ static void a_batch_without_room_changes_nothing(void **state)
     struct buf body;
 
     (void)state;
-    start(&f, 200);
+    start(&f, 6000); /* this also limits the time for sending the body, and for the list */
     buf_init(&body, 1024 * 1024);
     buf_put_string(&body, "{\"ops\":[");
     for (unsigned i = 0; i < COMMAND_OPS_MAX; i++) {
@@ -273,7 +273,9 @@ static void a_batch_without_room_changes_nothing(void **state)
     }
     buf_put_string(&body, "]}");
     send(&f, "POST", "/api/batch", &body, 503);
-    assert_non_null(strstr(answer.body, NO_ROOM));
+    if (strstr(answer.body, NO_ROOM) == NULL) {
+        fail_msg("refused for another reason: %s", answer.body);
+    }
     httpfixture_expect(&f, &list, 200, NULL, &answer);
     assert_string_equal(answer.body, "{\"entries\":[],\"revision\":0}\n");
     buf_fini(&body);
