@@ -10,8 +10,8 @@ import re
 import signal
 import socket
 import subprocess
-import tempfile
 import time
+import typing
 
 import api
 import certs
@@ -31,14 +31,25 @@ CALM = ["--election-timeout-ms", "1500", "--heartbeat-ms", "100"]
 # Must not appear in the log of any test.
 FATAL = re.compile(r"Sanitizer|runtime error:|[Aa]ssertion|CHECK failed|event=check_failed")
 
+# For all tests on the machine, whatever their TMPDIR.
+PORT_LOCKS = pathlib.Path("/tmp/callsign-test-ports")
+
 _port_locks = []  # held until this process ends
+
+
+def _open_port_lock(port: int) -> typing.TextIO:
+    PORT_LOCKS.mkdir(exist_ok=True)
+    if PORT_LOCKS.stat().st_uid == os.geteuid():
+        PORT_LOCKS.chmod(0o1777)
+    path = PORT_LOCKS / str(port)
+    if not path.exists():  # it may belong to another user
+        path.touch()
+    return open(path)
 
 
 def take_port(port, locks=None):
     """Locks the port for this test while the list `locks` exists. False if it is in use."""
-    folder = pathlib.Path(tempfile.gettempdir()) / "callsign-test-ports"
-    folder.mkdir(exist_ok=True)
-    lock = open(folder / str(port), "w")
+    lock = _open_port_lock(port)
     try:
         fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         with socket.socket() as probe:
