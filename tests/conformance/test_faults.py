@@ -11,6 +11,7 @@ import drivers
 import pytest
 
 import cluster as clusters
+import fixtures
 import sandboxes
 
 ROUNDS = int(os.environ.get("CALLSIGN_CONFORMANCE_ROUNDS", "3"))
@@ -209,7 +210,7 @@ class Changes:
         return seen
 
 
-@pytest.mark.parametrize("seed", range(1, ROUNDS + 1))
+@pytest.mark.parametrize("seed", fixtures.seeds(ROUNDS))
 def test_no_overlap_and_no_missed_change(folder, seed):
     with scheduled_faults(folder, seed) as env, contextlib.ExitStack() as stack:
         watchers = [stack.enter_context(drivers.Running(c, env, folder / c, "watch", "w/"))

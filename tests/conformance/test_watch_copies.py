@@ -5,9 +5,11 @@ import os
 import copy_scene
 import pytest
 
+import fixtures
+
 ROUNDS = int(os.environ.get("CALLSIGN_CONFORMANCE_ROUNDS", "1"))
 
 
-@pytest.mark.parametrize("seed", range(1, ROUNDS + 1))
+@pytest.mark.parametrize("seed", fixtures.seeds(ROUNDS))
 def test_each_copy_equals_a_list(run_isolated, folder, seed: int) -> None:
     run_isolated(copy_scene.__file__, folder, str(seed))

@@ -11,7 +11,7 @@ import pathlib
 import random
 import shutil
 import tempfile
-import time
+import zlib
 
 import pytest
 
@@ -20,8 +20,8 @@ import release
 from gateways import Gateway
 from managed import Managed
 
-# In the environment, because the processes of pytest-xdist must have the same seed.
-SEED = os.environ.setdefault("CALLSIGN_SEED", str(time.time_ns() % 2**32))
+# ./check soak draws other seeds. It is in the environment for the programs that tests start.
+SEED = os.environ.setdefault("CALLSIGN_SEED", "1")
 
 # Files with long tests, or with a long series on one cluster. They run first, so that all processes
 # of pytest-xdist finish at about the same time.
@@ -29,6 +29,12 @@ FIRST = ("test_console", "test_hostile", "test_lunatic", "test_openapi", "test_s
          "test_strangers", "test_tutorial", "test_upgrade", "test_watch")
 
 _name_numbers = itertools.count()
+
+
+def seeds(count: int) -> range:
+    """Numbers for the rounds of a test. They begin with CALLSIGN_SEED, which may be any text."""
+    first = int(SEED) if SEED.isdecimal() else zlib.crc32(SEED.encode())
+    return range(first, first + count)
 
 
 def pytest_report_header():
@@ -70,7 +76,8 @@ def pytest_configure(config):
     config.addinivalue_line("markers", "before_release(version): about what earlier releases lack; "
                                        "runs only if CALLSIGN_RELEASE selects one of them")
     config.addinivalue_line("markers", "until_release(version): about what later releases have "
-                                       "added; uses that release instead of a later one")
+                                       "added; uses that release instead of the last one, and "
+                                       "otherwise runs only with earlier ones")
     for program in (clusters.DAEMON, clusters.COMMAND):
         if not os.access(program, os.X_OK):
             pytest.exit(f"{program} is missing: build it, or set CALLSIGN_BUILDDIR", 2)
@@ -83,6 +90,10 @@ def _fits_release(item):
     before = item.get_closest_marker("before_release")
     if before is not None:
         return release.is_before(before.args[0])
+    until = item.get_closest_marker("until_release")
+    if until is not None and release.VERSION != release.LAST:
+        if not release.is_before(until.args[0]):
+            return False  # the run with the last release uses the same programs
     return not any(release.is_before(since.args[0]) for since in item.iter_markers("since_release"))
 
 

@@ -13,13 +13,15 @@ import shutil
 import subprocess
 import sys
 
+# One on each line: ./check reads them too.
 COMMITS = {"0.1.0": "7c9d336798976a2467054ec3695a43d8c972ca32",
            "0.2.0": "71e0c16215e9e474b5554fcedbb6e407d55e29e9",
            "0.3.0": "099deb9e70adf63efe0479f70b566dc48ab4da75",
            "0.4.0": "a3f50015a4652ca0950ba881ea42c95a7e68c35e",
            "0.5.0": "4115e458977056a184ecf361e73b2897d238d5b7",
            "0.6.0": "3c0902d1354c121443d481bc5d29b07529dd161b"}
-VERSION = os.environ.get("CALLSIGN_RELEASE", list(COMMITS)[-1])
+LAST = list(COMMITS)[-1]
+VERSION = os.environ.get("CALLSIGN_RELEASE", LAST)
 COMMIT = COMMITS[VERSION]
 # The highest feature level of each.
 LEVELS = {"0.1.0": 1, "0.2.0": 6, "0.3.0": 7, "0.4.0": 9, "0.5.0": 11, "0.6.0": 13}
