@@ -2,6 +2,7 @@
 # Runs the steps of ./check, and reports their failures, skips and totals.
 #
 # Each step has a log. If the caller has an array `wrapper`, the commands run under it.
+# A step whose name ends with "-get" is a download: its failure says nothing about this tree.
 
 step_limit_s=5400 # ends a step that hangs; no step needs half of it on a busy machine
 log_tail_lines=40
@@ -11,6 +12,7 @@ low_priority=(nice -n 19 sh -c 'echo 15 2>/dev/null >/proc/self/autogroup; exec 
 
 wrapper=()
 postponed=() # the stages that the caller has left for a later run
+times=()     # "NAME SECONDS CPU-SECONDS" for each call of timed
 declare -A once_status=() background_pids=()
 
 reset_totals() {
@@ -19,6 +21,54 @@ reset_totals() {
     skipped=0
     unexpected_skips=0
     failed_steps=()
+}
+
+# Two runs would starve each other until their tests time out. A nested run inherits the lock by a
+# variable. Steps do not get its descriptor, or a daemon that one leaves behind would keep it.
+lock_machine() { # DIRECTORY
+    [ -z "${CHECK_HAS_LOCK-}" ] || return 0
+    [ -d "$1" ] || install -d -m 755 "$1"
+    exec 8<"$1" || return
+    if ! flock --nonblock 8; then
+        echo "== waiting: another ./check runs on this machine, and has locked $1"
+        flock 8 & # a command in the foreground would delay the trap for signals
+        wait $! || return
+        SECONDS=0
+    fi
+    export CHECK_HAS_LOCK=yes
+}
+
+# Of the whole machine, because many daemons of the tests are no children of this shell.
+cpu_seconds() {
+    local user nice system irq softirq
+    read -r _ user nice system _ _ irq softirq _ </proc/stat
+    echo $(((user + nice + system + irq + softirq) / 100))
+}
+
+# Runs COMMAND, and adds a row to the table of times. That includes any work in the background.
+timed() { # NAME COMMAND...
+    local began=$SECONDS cpu_began
+    cpu_began=$(cpu_seconds)
+    "${@:2}"
+    times+=("$1 $((SECONDS - began)) $(($(cpu_seconds) - cpu_began))")
+}
+
+report_times() {
+    [ "${#times[@]}" -ne 0 ] || return 0
+    printf '%s\n' "${times[@]}" | awk '
+        function row(name, elapsed, cpu) {
+            printf "   %-14s %7.1f %7.1f\n", name, elapsed / 60, cpu / 60
+        }
+        BEGIN { printf "== %-14s %7s %7s\n", "minutes", "elapsed", "CPU" }
+        { row($1, $2, $3); all_elapsed += $2; all_cpu += $3 }
+        END { row("total", all_elapsed, all_cpu) }'
+}
+
+are_downloads() { # NAME...
+    local name
+    for name; do
+        [[ $name = *-get ]] || return
+    done
 }
 
 begin_steps() { # LOG-DIRECTORY
@@ -134,7 +184,7 @@ step() { # NAME WHAT COMMAND...
     local name=$1 log=$logs/$1.log status began=$SECONDS
     echo "== $name: $2"
     shift 2
-    timeout --kill-after=10 "$step_limit_s" "${wrapper[@]}" "$@" >"$log" 2>&1 </dev/null &
+    timeout --kill-after=10 "$step_limit_s" "${wrapper[@]}" "$@" >"$log" 2>&1 </dev/null 8<&- &
     wait $!
     status=$?
     case $status in
@@ -215,7 +265,7 @@ step_pytest() { # NAME WHAT BUILD-DIRECTORY ARGUMENT...
     return "$status"
 }
 
-# Prints the totals, and exits with 1 if a step has failed.
+# Prints the totals, and exits with 1 if a step has failed, or with 3 if only downloads have.
 end_steps() {
     local name ending=
     if [ "${#postponed[@]}" -ne 0 ]; then
@@ -224,8 +274,13 @@ end_steps() {
     for name in "${!background_pids[@]}"; do
         once "$name"
     done
+    report_times
     echo "== $passed passed, $failed failed, $skipped skipped in $SECONDS s"
     if [ "${#failed_steps[@]}" -ne 0 ]; then
+        if are_downloads "${failed_steps[@]}"; then
+            echo "== no test has failed, but DOWNLOADS have: ${failed_steps[*]}; logs: $logs$ending"
+            exit 3
+        fi
         # Again, because CI and an outer ./check show only the end of the output.
         for name in "${failed_steps[@]}"; do
             grep -E '^ *((FAIL|ERROR|XPASS): |(FAILED|ERROR) tests/|E  )' "$logs/$name.log" |

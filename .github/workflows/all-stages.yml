@@ -1,5 +1,5 @@
-# Runs every stage, whatever .ci/passed says: weekly, and before release.yml packages a tag.
-# Each stage has its own job, because together they come close to the six hours that a job may take.
+# Runs ./check full, whatever .ci/passed says: weekly, and before release.yml packages a tag.
+# Each stage has its own job, because together they take hours on a new machine.
 name: all-stages
 
 on:

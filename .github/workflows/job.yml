@@ -5,7 +5,7 @@ on:
   workflow_call:
     inputs:
       stage:
-        description: A stage of ./check. Without one, .ci/run chooses the stages.
+        description: A stage of ./check, or "soak MINUTES". Without one, .ci/run chooses the stages.
         type: string
       minutes:
         description: The time limit.
@@ -47,7 +47,7 @@ jobs:
             CALLSIGN_RELEASE=$version python3 tests/lib/release.py
           done
       - if: inputs.stage
-        run: ./check "$STAGE"
+        run: ./check $STAGE
         env:
           STAGE: ${{ inputs.stage }}
       - if: failure()

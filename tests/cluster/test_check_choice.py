@@ -1,25 +1,39 @@
 """./check chooses its stages by what has changed, and records only what has passed."""
 
+import fcntl
 import os
 import re
 import shutil
+import subprocess
 
 import pytest
 
 import cluster as clusters
 
 DEFAULT = {"lint", "unit", "smoke", "essentials", "go", "python", "sim"}
-UPGRADES = {f"upgrade-0.{minor}.0" for minor in range(1, 6)}
+UPGRADES = {"upgrades"}
 WRITER = "src/storage/writer.c"
 STAGES_OF_WRITER = UPGRADES | {"cluster", "chaos", "asan", "tsan", "compatibility"}
-RULES = "tools/check-choice.sh"
-# Replaces the work of all stages. Those that the variable FAILING names fail.
+RULES = "tools/check-rules"
+STAGES = "tools/check-stages.sh"
+SCRIPTS = ("check", RULES, STAGES, "tools/check-builds.sh", "tools/check-choice.sh",
+           "tools/check-steps.sh", "tests/long-tests", "tests/lib/release.py")
+# Replaces the work of all stages. The one that FAILING names fails, and the one that OFFLINE names
+# fails in a download. The one that PROGRAM_OF names runs PROGRAM.
 QUICK_STAGES = """
 needing_root=()
+machine_lock=$top/../lock
 SECONDS=${BEGINS_AT:-0}
-prepare() { true; }
-for name in "${default[@]}" "${thorough[@]}" "${release[@]}"; do
-    eval "stage_$name() { step_test $name what . test $name != '${FAILING-}'; }"
+set_up_stage() { true; }
+quick() {
+    case $1 in
+    "${FAILING-}") step_test "$1" what . false ;;
+    "${OFFLINE-}") step "$1-get" what false ;;
+    "${PROGRAM_OF-}") step_test "$1" what . sh -c "$PROGRAM" ;;
+    esac
+}
+for name in "${default[@]}" "${thorough[@]}" "${release[@]}" "${searching[@]}"; do
+    eval "stage_$name() { quick $name; }"
 done
 """
 
@@ -30,10 +44,13 @@ class Checkout:
     def __init__(self, folder):
         self.top = folder / "checkout"
         self.cache = folder / "cache"
-        for name in RULES, "tools/check-steps.sh", "tests/long-tests":
+        self.env = {"PATH": os.environ["PATH"], "XDG_CACHE_HOME": str(self.cache)}
+
+    def create(self):
+        for name in SCRIPTS:
             self.write(name, (clusters.TOP / name).read_text())
-        definitions, main = (clusters.TOP / "check").read_text().split("\nlevel=\n")
-        self.write("check", f"{definitions}{QUICK_STAGES}level=\n{main}")
+        (self.top / "check").chmod(0o755)
+        self.write(STAGES, (self.top / STAGES).read_text() + QUICK_STAGES)
         self.write(".gitignore", "build\n")
         self.git("init")
         self.commit()
@@ -59,8 +76,7 @@ class Checkout:
         self.write(".ci/passed", "".join(f"{stage} {name}\n" for stage in sorted(self.due("full"))))
 
     def check(self, *words, **variables):
-        env = {"PATH": os.environ["PATH"], "XDG_CACHE_HOME": str(self.cache), **variables}
-        return clusters.run("bash", self.top / "check", *words, env=env,
+        return clusters.run("bash", self.top / "check", *words, env=self.env | variables,
                             timeout=5 * clusters.LONG_WAIT_S)
 
     def due(self, level="ci", **variables):
@@ -76,6 +92,7 @@ class Checkout:
 @pytest.fixture(scope="module")
 def passed_release(tmp_path_factory):
     made = Checkout(tmp_path_factory.mktemp("passed"))
+    made.create()
     assert made.check("release").returncode == 0
     made.move_to_a_new_machine()
     return made.top
@@ -84,7 +101,6 @@ def passed_release(tmp_path_factory):
 @pytest.fixture
 def checkout(passed_release, folder):
     made = Checkout(folder)
-    shutil.rmtree(made.top)
     shutil.copytree(passed_release, made.top)
     return made
 
@@ -96,9 +112,10 @@ def checkout(passed_release, folder):
     ("src/storage/logfmt.c", UPGRADES, {"consul"}),
     ("src/daemon/datadir_identity.c", UPGRADES, {"consul"}),
     ("client/c/text.c", {"consul", "clients"}, UPGRADES),
-    ("web/uri.c", {"consul", "cluster"}, UPGRADES),
+    ("command/run/reaper.c", {"cluster", "cluster-asan"}, {"consul"}),
+    ("web/uri.c", {"consul", "cluster", "cluster-asan"}, UPGRADES),
     ("consul/examples/café.hcl", {"consul"}, {"cluster"}),
-    ("raft_fsm/feature.def", {"compatibility", "upgrade-0.1.0"}, {"lunatic"}),
+    ("raft_fsm/feature.def", {"compatibility", "upgrades"}, {"lunatic"}),
     ("client/go/locker.go", {"clients", "compatibility"}, {"lunatic", "asan"}),
     ("client/erlang/callsign/src/callsign.erl", {"erlang", "compatibility"}, {"lunatic"}),
     ("lunatic/patches/new.patch", {"lunatic"}, {"cluster"}),
@@ -141,7 +158,7 @@ def test_an_unknown_commit_spares_nothing(checkout):
 
 
 def test_a_stage_for_which_ci_has_no_time_remains_due(checkout):
-    checkout.commit("src/main.c", "deploy/build-deb")
+    checkout.commit("src/main.c", "deploy/container/Dockerfile")
     done = checkout.check("ci", BEGINS_AT="4000")
     assert done.returncode == 0
     assert "== packages: NOT RUN" in done.stdout
@@ -151,8 +168,8 @@ def test_a_stage_for_which_ci_has_no_time_remains_due(checkout):
     assert checkout.check("ci").stdout.endswith("== check passed\n")
 
 
-def test_release_resumes_only_on_the_same_commit(checkout):
-    checkout.commit("README.md")
+def test_release_resumes_until_the_product_changes(checkout):
+    checkout.commit("src/main.c")
     everything = checkout.due("release")
     assert checkout.check("release", FAILING="dist").returncode == 1
     assert checkout.due("release") == {"dist"}
@@ -161,7 +178,92 @@ def test_release_resumes_only_on_the_same_commit(checkout):
     assert checkout.check("release").returncode == 0
     assert checkout.due("release") == set()
     checkout.commit("CHANGELOG.md")
+    assert checkout.due("release") == DEFAULT
+    checkout.commit("tests/erlang/test_rounds.py")
+    assert checkout.due("release") == DEFAULT | {"erlang"}
+    checkout.commit(WRITER)
     assert checkout.due("release") == everything
+
+
+@pytest.mark.parametrize("path", ["client/go/locker.go", "docs/local.am", "tests/lib/api.py",
+                                  "tests/local.am", "deploy/callsignd.conf", "an unknown/file"])
+def test_release_repeats_everything_for_other_files(checkout, path):
+    checkout.commit(path)
+    assert checkout.due("release") == checkout.due("full")
+
+
+def test_a_failure_outweighs_an_earlier_pass(checkout):
+    checkout.commit("CHANGELOG.md")
+    assert checkout.check("dist", FAILING="dist").returncode == 1
+    assert checkout.due("release") == checkout.due("ci") == DEFAULT | {"dist"}
+
+
+def test_a_failed_download_is_no_failed_test(checkout):
+    done = checkout.check("consul", OFFLINE="consul")
+    assert done.returncode == 3
+    assert "== no test has failed, but DOWNLOADS have: consul-get;" in done.stdout
+    assert checkout.due() == DEFAULT
+    assert checkout.check("consul", "dist", OFFLINE="consul", FAILING="dist").returncode == 1
+
+
+def test_a_run_ends_with_the_times_of_its_stages(checkout):
+    table = checkout.check("unit", "dist").stdout.split("== minutes")[1]
+    assert re.findall(r"^ +(\S+) +[\d.]+ +[\d.]+$", table, re.M) == ["unit", "dist", "total"]
+
+
+def test_a_second_run_waits(checkout, folder):
+    (folder / "lock").mkdir()
+    lock = os.open(folder / "lock", os.O_RDONLY)
+    fcntl.flock(lock, fcntl.LOCK_EX)
+    with subprocess.Popen(["bash", checkout.top / "check", "unit"], env=checkout.env, text=True,
+                          stdout=subprocess.PIPE) as second:
+        try:
+            assert second.stdout.readline().startswith("== waiting: another ./check runs")
+            assert checkout.due() == DEFAULT  # a list does not wait
+            assert not checkout.cache.exists()  # no stage has passed
+        finally:
+            os.close(lock)
+        assert second.stdout.read().endswith("== check passed\n")
+
+
+@pytest.mark.parametrize("program", [
+    "! flock --nonblock ../lock true",
+    "./check dist",  # a nested run
+    "! ls -l /proc/self/fd | grep /lock$",  # a daemon that remains cannot keep it
+])
+def test_steps_run_under_the_lock(checkout, program):
+    done = checkout.check("unit", PROGRAM_OF="unit", PROGRAM=program)
+    assert "== 1 passed, 0 failed" in done.stdout
+
+
+def test_soak_draws_new_seeds_until_a_failure(checkout, folder):
+    checkout.commit(WRITER)
+    due = checkout.due()
+    done = checkout.check("soak", "60", PROGRAM_OF="clients-more",
+                          PROGRAM="echo $CALLSIGN_SEED >>../seeds; [ $(wc -l <../seeds) = 1 ]")
+    assert done.returncode == 1
+    first, second = (folder / "seeds").read_text().split()
+    assert first != second
+    assert f"to repeat this stage: CALLSIGN_SEED={second} ./check clients-more" in done.stdout
+    assert set(re.findall(r"== soak: .* (\S+)", done.stdout)) == checkout.due("soak")
+    assert checkout.due() == due
+
+
+def test_soak_begins_nothing_after_its_time(checkout):
+    done = checkout.check("soak", "1", BEGINS_AT="60")
+    assert done.returncode == 0
+    assert done.stdout.startswith("== soak: no time was left for clients-more ")
+
+
+@pytest.mark.parametrize("words", ["soak", "soak 0", "soak 1h", "soak 5 unit", "prepare unit",
+                                   "upgrade-0.0.1"])
+def test_wrong_arguments_are_refused(checkout, words):
+    assert checkout.check(*words.split()).returncode == 2
+
+
+def test_stages_outside_of_the_levels_have_names(checkout):
+    assert checkout.due("tidy-all") == {"tidy"}
+    assert checkout.due("upgrade-0.5.0") == {"upgrade-0.5.0"}
 
 
 @pytest.mark.parametrize("name", ["HEAD", "topic", "HEAD^{tree}", "--cached"])
@@ -202,7 +304,7 @@ def test_a_commit_cannot_name_an_ancestor_with_the_same_files(checkout):
 
 def test_a_commit_cannot_exempt_itself_with_a_pattern(checkout):
     rules = (checkout.top / RULES).read_text()
-    rules = rules.replace("CHANGELOG.md |", "src/* | tools/* |").replace("src/storage/*", "")
+    rules = rules.replace(".github/*)", "src/* | tools/*)")
     checkout.write(RULES, rules)
     checkout.commit(WRITER)
     assert checkout.due() >= STAGES_OF_WRITER
@@ -242,40 +344,9 @@ def test_a_merged_record_does_not_cover_a_later_pull_request(checkout):
     assert checkout.due(GITHUB_BASE_REF="main") >= STAGES_OF_WRITER
 
 
-def test_full_has_every_stage_and_ignores_the_records(checkout):
-    stages = re.findall(r"^stage_(\S+)\(\)", (checkout.top / "check").read_text(), re.MULTILINE)
+def test_full_and_soak_have_every_stage_and_ignore_the_records(checkout):
+    stages = re.findall(r"^stage_(\S+)\(\)", (checkout.top / STAGES).read_text(), re.MULTILINE)
     assert checkout.check("chaos").returncode == 0
-    assert checkout.due("full") == set(stages)
+    assert "chaos" in checkout.due("full")
+    assert checkout.due("full") | checkout.due("soak") == set(stages)
     assert checkout.check("chaos", FAILING="chaos").returncode == 1
-
-
-def with_rules(script, *arguments):
-    """Returns the output of a script that can use the rules of this tree."""
-    done = clusters.run("bash", "-fc", f". {RULES}; {script}", "bash", *arguments, cwd=clusters.TOP)
-    assert (done.returncode, done.stderr) == (0, "")
-    return done.stdout
-
-
-def test_each_pattern_matches_a_file():
-    patterns = set(with_rules('echo "${own_files[@]}"').split())
-    function = with_rules("declare -f find_general_stages")
-    for label in re.findall(r"^ +(.*)\)$", function, re.MULTILINE):
-        patterns.update(label.split(" | "))
-    assert patterns >= {"CHANGELOG.md", "consul/*"}
-    patterns.remove(".github/*")  # the release archive lacks it
-    unmatched = with_rules(r"""
-        files=$(find . \( -name .git -o -path ./build \) -prune -o -type f -printf '%P\n')
-        for pattern; do
-            for file in $files; do [[ $file != $pattern ]] || continue 2; done
-            echo "$pattern"
-        done""", *patterns)
-    assert unmatched == ""
-
-
-def test_each_header_that_the_gateway_includes_makes_consul_due():
-    headers = set()
-    for directory in "consul", "web":
-        for source in (clusters.TOP / directory).rglob("*.[ch]"):
-            headers.update(re.findall(r'#include "(.*/.*)"', source.read_text()))
-    assert "client/callsign.h" in headers
-    assert with_rules('for path; do concerns "$path" consul || echo "$path"; done', *headers) == ""

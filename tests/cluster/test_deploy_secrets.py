@@ -23,6 +23,7 @@ exec {program} "$@"
 """
 
 
+@pytest.mark.essential
 def test_commands_have_no_token_as_an_argument():
     for path in SHOWN:
         text = path.read_text(errors="replace")
@@ -30,6 +31,7 @@ def test_commands_have_no_token_as_an_argument():
         assert found is None, f"{path}: {found[0]}"
 
 
+@pytest.mark.essential
 def test_tokens_are_made_for_their_owner_alone():
     for path in SHOWN:
         text = path.read_text(errors="replace")

@@ -1,4 +1,4 @@
-"""Builds the Debian packages of this tree and of the releases."""
+"""The Debian packages of this tree and of the releases."""
 
 import os
 import pathlib
@@ -30,13 +30,11 @@ override_dh_builddeb:
 """
 
 
-def of_tree(folder: pathlib.Path) -> dict[str, pathlib.Path]:
-    """Returns the packages by their names, and the .changes file."""
-    shutil.rmtree(folder, ignore_errors=True)
-    built = subprocess.run([release.TOP / "deploy/build-deb", folder], capture_output=True,
-                           text=True, stdin=subprocess.DEVNULL, check=False)
-    assert built.returncode == 0, (built.stdout + built.stderr)[-3000:]
+def of_tree() -> dict[str, pathlib.Path]:
+    """Returns the packages that ./check has built, by their names, and the .changes file."""
+    folder = release.TOP / "build/check-debs"
     found = {p.name.split("_")[0]: p for p in folder.glob("*.deb")}
+    assert found, "build the packages first: deploy/build-deb build/check-debs"
     found["changes"] = next(folder.glob("*.changes"))
     return found
 

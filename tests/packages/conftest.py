@@ -53,7 +53,7 @@ def stages():
 @pytest.fixture(scope="session")
 def debs():
     """The Debian packages of this tree: {name: path}, and the .changes file."""
-    return packages.of_tree(WORK / "debs")
+    return packages.of_tree()
 
 
 @pytest.fixture(scope="session", params=release.COMMITS)

@@ -33,7 +33,7 @@ def operator_files() -> dict[str, pathlib.Path]:
         files[path] = TOP / path
     for package in packages.of_release(OLD_RELEASE):
         files[f"released/{package.name}"] = package
-    new = packages.of_tree(WORK / "debs")
+    new = packages.of_tree()
     for package in new["callsign"], new["callsignd"]:
         files[f"build/deb/{package.name}"] = package
     return {f"home/operator/{path}": source for path, source in files.items()}

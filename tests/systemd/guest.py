@@ -1,5 +1,8 @@
 """A virtual machine with Debian and systemd. It needs no KVM, and its network card leads nowhere.
-Commands reach it through a virtual serial port, behind which the script `agent` runs."""
+Commands reach it through a virtual serial port, behind which the script `agent` runs.
+
+As a program, this only downloads the guest's system into the cache.
+"""
 
 import base64
 import pathlib
@@ -36,9 +39,13 @@ KERNEL_OPTIONS = ("root=/dev/nvme0n1 rootwait rw console=ttyS0 quiet net.ifnames
                   "systemd.mask=e2scrub_reap.service systemd.mask=getty.target")
 
 
+def system_archive() -> pathlib.Path:
+    return roots.bare("bookworm", PACKAGES)
+
+
 def make_disk(folder: pathlib.Path, files: dict[str, pathlib.Path]) -> None:
     """Writes `disk` and `kernel`. `files` has the sources of further paths in the guest."""
-    root = roots.Root(folder / "root", roots.bare("bookworm", PACKAGES))
+    root = roots.Root(folder / "root", system_archive())
     (root.path / "usr/sbin/policy-rc.d").unlink()
     for path, text in SETTINGS.items():
         (root.path / path).write_text(text)
@@ -121,3 +128,7 @@ class Guest:
         self._qemu.kill()
         self._qemu.wait()
         self._port.close()
+
+
+if __name__ == "__main__":
+    print(system_archive())
