@@ -10,6 +10,10 @@
 #include "command/options.h"
 #include "command/print.h"
 
+/* For `callsign run`, before command_run(): completes the environment of the job, and forks its
+ * reaper. The process must have only one thread. On failure, returns false and sets errno. */
+bool command_lead_prepare(const struct options *o);
+
 /* Runs the command, prints its result and returns the exit status. `c` was made from `config`. */
 enum callsign_result command_run(struct callsign *c, const struct callsign_config *config,
                                  const struct options *o, enum print_form form);

@@ -99,9 +99,34 @@ static enum print_form choose_form(const struct options *o)
     return PRINT_PLAIN;
 }
 
-static int run(const struct options *o)
+static enum callsign_result
+run_with_handle(struct callsign *c, const struct callsign_config *config, const struct options *o)
 {
     const enum print_form form = choose_form(o);
+    static struct member_memory members;
+    enum callsign_result result;
+
+    member_memory_init(&members, c->transport, o);
+    if (o->command == OPTIONS_LEAD && !command_lead_prepare(o)) {
+        perror("callsign: the command cannot be started");
+        member_memory_fini(&members);
+        return CALLSIGN_FAILED;
+    }
+    /* From here on, other threads read the environment, and setenv() could crash them. */
+    member_memory_start(&members);
+    print_use_colors(form != PRINT_JSON && wants_colors(o));
+    print_use_headers(o->headers);
+    if (o->command == OPTIONS_GATEWAY) {
+        result = gateway_run(c, o->env_id, &o->gateway);
+    } else {
+        result = command_run(c, config, o, form);
+    }
+    member_memory_fini(&members);
+    return result;
+}
+
+static int run(const struct options *o)
+{
     struct callsign_config config = {.size = sizeof(config),
                                      .endpoints = o->endpoints,
                                      .endpoints_count = o->endpoints_count,
@@ -114,7 +139,6 @@ static int run(const struct options *o)
                                      .fixed_endpoints = o->fixed_endpoints};
     static char why[CALLSIGN_MESSAGE_MAX];
     static char token[TOKEN_FILE_MAX];
-    static struct member_memory members;
     struct callsign *c = NULL;
     enum callsign_result result;
 
@@ -149,15 +173,7 @@ static int run(const struct options *o)
     if (o->key_file != NULL && o->cert_file == NULL) {
         (void)fputs("callsign: warning: the key is not used without --cert\n", stderr);
     }
-    member_memory_init(&members, c->transport, o);
-    print_use_colors(form != PRINT_JSON && wants_colors(o));
-    print_use_headers(o->headers);
-    if (o->command == OPTIONS_GATEWAY) {
-        result = gateway_run(c, o->env_id, &o->gateway);
-    } else {
-        result = command_run(c, &config, o, form);
-    }
-    member_memory_fini(&members);
+    result = run_with_handle(c, &config, o);
     callsign_free(c);
     return (int)result;
 }

@@ -95,7 +95,6 @@ static void on_members(void *data)
 
 static void recall_members(struct member_memory *m)
 {
-    job_variables_read_members(m->saved, sizeof(m->saved));
     m->is_job = transport_bind(m->transport, m->saved);
     if (m->is_job) {
         return;
@@ -108,8 +107,6 @@ static void recall_members(struct member_memory *m)
 
 void member_memory_init(struct member_memory *m, struct transport *t, const struct options *o)
 {
-    struct endpoints *set;
-
     memset(m, 0, sizeof(*m));
     if (t == NULL || !transport_learns(t)) {
         return;
@@ -119,6 +116,20 @@ void member_memory_init(struct member_memory *m, struct transport *t, const stru
     (void)pthread_mutex_init(&m->lock, NULL);
     thread_cond_init(&m->wake);
 
+    job_variables_read_members(m->saved, sizeof(m->saved));
+    if (o->command == OPTIONS_LEAD) {
+        job_variables_export_members();
+    }
+}
+
+void member_memory_start(struct member_memory *m)
+{
+    struct transport *t = m->transport;
+    struct endpoints *set;
+
+    if (t == NULL) {
+        return;
+    }
     set = transport_endpoints(t);
     member_cache_init(&m->cache, &set->learning);
     for (size_t i = 1; i < set->count; i++) {
@@ -127,9 +138,6 @@ void member_memory_init(struct member_memory *m, struct transport *t, const stru
     endpoints_release(set);
 
     recall_members(m);
-    if (o->command == OPTIONS_LEAD) {
-        job_variables_export_members();
-    }
     if (m->is_job) {
         remember_members(m);
     }

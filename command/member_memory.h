@@ -32,9 +32,12 @@ struct member_memory {
     bool is_stopped;
 };
 
-/* Gives the transport what earlier commands have learned, and begins to save its changes. Call it
- * before the first request. `t` is borrowed, and may be NULL. */
+/* `t` is borrowed, and may be NULL. For `callsign run`, this changes the environment, so the
+ * process must have only one thread. */
 void member_memory_init(struct member_memory *m, struct transport *t, const struct options *o);
+/* Gives the transport what earlier commands have learned, and begins to save its changes. Call it
+ * before the first request. It starts threads that resolve host names. */
+void member_memory_start(struct member_memory *m);
 /* Saves the last change. */
 void member_memory_fini(struct member_memory *m);
 

@@ -17,6 +17,7 @@
 
 /* Ends the wait. It is static because a signal may arrive until the process exits. */
 static struct cancel withdrawal;
+static struct reaper prepared_reaper; /* until the job takes it */
 
 static void on_withdraw(void)
 {
@@ -74,10 +75,18 @@ static _Noreturn void withdraw(struct command_state *r, const struct lead_task *
     run_signals_exit();
 }
 
+bool command_lead_prepare(const struct options *o)
+{
+    if (!command_export_lock(o)) {
+        return false;
+    }
+    return reaper_start(&prepared_reaper, o->names + 1);
+}
+
 enum callsign_result command_lead(struct command_state *r)
 {
     const struct options *o = r->o;
-    struct command_job j = {.o = o, .ttl_ms = o->ttl_ms};
+    struct command_job j = {.o = o, .ttl_ms = o->ttl_ms, .reaper = prepared_reaper};
     struct callsign_lead lead = {.env_id = o->env_id,
                                  .name = o->name,
                                  .ttl_ms = o->ttl_ms,
@@ -89,8 +98,7 @@ enum callsign_result command_lead(struct command_state *r)
     enum callsign_result result;
 
     cancel_init(&withdrawal, NULL);
-    if (!command_export_lock(o) || !reaper_start(&j.reaper, o->names + 1) ||
-        !run_signals_start(on_withdraw)) {
+    if (!run_signals_start(on_withdraw)) {
         perror("callsign: the command cannot be started");
         return CALLSIGN_FAILED;
     }

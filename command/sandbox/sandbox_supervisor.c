@@ -288,14 +288,13 @@ static bool set_variable(const char *name, const char *value)
     return setenv(name, value, 1) == 0;
 }
 
-/* Prints the variables for clients, or with `run` sets them. */
-static bool announce(struct sandbox *s)
+/* Appends the variables for clients to `out`. If that is NULL, sets them, which can fail. */
+static bool pass_variables(const struct sandbox *s, struct text_buf *out)
 {
-    struct text_buf endpoints, out;
+    struct text_buf endpoints;
     bool is_done = true;
 
     text_init(&endpoints, SANDBOX_TEXT_MAX);
-    text_init(&out, (size_t)8 * SANDBOX_TEXT_MAX);
     put_endpoints(s, &endpoints, "");
     const char *const variables[][2] = {{"CALLSIGN_ENDPOINTS", text_string(&endpoints)},
                                         {"CALLSIGN_SANDBOX", s->dir},
@@ -306,24 +305,34 @@ static bool announce(struct sandbox *s)
     for (size_t i = 0; i < sizeof(variables) / sizeof(variables[0]); i++) {
         const char *name = variables[i][0], *value = variables[i][1];
 
-        if (s->o->runs) {
-            if (!set_variable(name, value)) {
-                is_done = false;
-            }
-        } else if (!s->o->json) {
-            put_variable(&out, name, value);
+        if (out != NULL) {
+            put_variable(out, name, value);
+        } else if (!set_variable(name, value)) {
+            is_done = false;
         }
     }
+    text_fini(&endpoints);
+    return is_done;
+}
+
+/* Prints how clients reach the cluster. The command of `run` gets variables instead. */
+static bool announce(struct sandbox *s)
+{
+    struct text_buf out;
+    bool is_done = true;
+
+    text_init(&out, (size_t)8 * SANDBOX_TEXT_MAX);
     if (s->o->json) {
         put_json(s, &out);
+    } else if (!s->o->runs) {
+        (void)pass_variables(s, &out);
     }
     if (fputs(text_string(&out), stdout) < 0 || fflush(stdout) != 0) {
         is_done = false;
     }
     text_fini(&out);
-    text_fini(&endpoints);
     if (!is_done) {
-        return sandbox_fail(s, "cannot print or export the endpoints: %s", strerror(errno));
+        return sandbox_fail(s, "cannot print the endpoints: %s", strerror(errno));
     }
     return true;
 }
@@ -357,6 +366,11 @@ static bool start_command(struct sandbox *s, pid_t group, const sigset_t *mask)
 
     if (pid == 0) {
         if (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0 || getppid() != supervisor) {
+            _exit(SANDBOX_RUN_FAILED);
+        }
+        /* Not in the supervisor, whose other threads may read the environment. */
+        if (!pass_variables(s, NULL)) {
+            (void)dprintf(STDERR_FILENO, "callsign: cannot export the endpoints\n");
             _exit(SANDBOX_RUN_FAILED);
         }
         close_own_descriptors(s);
