@@ -254,10 +254,7 @@ def check_answer(operation_id, target, answer):
 
 @pytest.mark.parametrize("operation_id", OPERATIONS)
 def test_answers_are_in_the_document(three, operation_id):
-    # CALLSIGN_SEED can be any text, but a number is needed here.
-    number = int.from_bytes(fixtures.SEED.encode(), "big")
-
-    @hypothesis.seed(number)
+    @hypothesis.seed(fixtures.seeds(1).start)
     @hypothesis.settings(max_examples=EXAMPLES, deadline=None, database=None,
                          suppress_health_check=list(hypothesis.HealthCheck))
     @hypothesis.given(requests(operation_id), st.integers(1, 3), st.booleans())
