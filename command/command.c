@@ -22,7 +22,7 @@
 static const char *advise(const struct options *o, const struct callsign_answer *a)
 {
     if (a->result == CALLSIGN_UNAVAILABLE) {
-        if (o->given != 0) {
+        if (o->has_options) {
             return "; run 'callsign doctor' with the same endpoints to find the reason";
         }
         return "; run 'callsign doctor' to find the reason";

@@ -286,16 +286,21 @@ static enum options_action check_value_remove(const struct options *o, char *ret
     return OPTIONS_RUN;
 }
 
-/* Checks the combination of options. */
-static enum options_action check(struct options *o, uint64_t used, char *ret_why)
+/* Checks that the command takes each of the options. */
+static enum options_action check_given(const struct options *o, char *ret_why)
 {
     for (unsigned i = 0; i < options_specs_count; i++) {
-        if ((used & OPTIONS_BIT(i)) != 0 &&
-            (options_specs[i].commands & OPTIONS_BIT(o->command)) == 0) {
+        if (o->given[i] && (options_specs[i].commands & OPTIONS_BIT(o->command)) == 0) {
             return wrong(ret_why, "%s does not take --%s", options_commands[o->command].name,
                          options_specs[i].name);
         }
     }
+    return OPTIONS_RUN;
+}
+
+/* Checks the combination of options. */
+static enum options_action check(struct options *o, char *ret_why)
+{
     if (o->if_absent && o->has_if_revision) {
         return wrong(ret_why, "--if-absent and --if-revision exclude each other");
     }
@@ -403,11 +408,11 @@ static bool is_selection(const struct options_spec *spec)
            strcmp(spec->name, "http-name") == 0;
 }
 
-/* Applies the long option that getopt_long() has returned, and sets its bit in o->given. */
+/* Applies the long option that getopt_long() has returned, and records it in o->given. */
 static enum options_action take_option(char **argv, int index, struct options *o, char *ret_why)
 {
     const struct options_spec *spec = &options_specs[index];
-    const bool is_repeated = (o->given & OPTIONS_BIT(index)) != 0;
+    const bool is_repeated = o->given[index];
     const bool took_next_word = spec->argument != NULL && optarg == argv[optind - 1];
     char shown[REDACT_URL_MAX];
 
@@ -431,7 +436,8 @@ static enum options_action take_option(char **argv, int index, struct options *o
     if (took_next_word && strcmp(optarg, "--") == 0) {
         add_warning(o, "-- is taken as the value of --%s", spec->name);
     }
-    o->given |= OPTIONS_BIT(index);
+    o->given[index] = true;
+    o->has_options = true;
     if (!set_option(o, spec, optarg)) {
         return wrong(ret_why, "--%s takes %s, not '%.200s': %s", spec->name, spec->argument,
                      redact_url(optarg, shown, sizeof(shown)), spec->help);
@@ -439,14 +445,13 @@ static enum options_action take_option(char **argv, int index, struct options *o
     return OPTIONS_RUN;
 }
 
-static uint64_t bit_of_option(const char *name)
+static void set_given(struct options *o, const char *name, bool is_given)
 {
     for (unsigned i = 0; i < options_specs_count; i++) {
         if (strcmp(options_specs[i].name, name) == 0) {
-            return OPTIONS_BIT(i);
+            o->given[i] = is_given;
         }
     }
-    return 0;
 }
 
 /* Until release 0.6.0, --insecure was short for --insecure-token. It keeps that effect. */
@@ -454,8 +459,8 @@ static void expand_insecure(struct options *o)
 {
     if (o->gateway.insecure) {
         o->insecure_token = true;
-        o->given &= ~bit_of_option("insecure");
-        o->given |= bit_of_option("insecure-token");
+        set_given(o, "insecure", false);
+        set_given(o, "insecure-token", true);
     }
 }
 
@@ -573,12 +578,12 @@ enum options_action options_parse_op(int argc, char **argv, uint64_t env_id,
         return wrong(ret_why, "--incarnation is for the whole batch");
     }
     for (unsigned i = 0; i < options_specs_count; i++) {
-        if ((o->given & OPTIONS_BIT(i)) != 0 && !is_of_op(&options_specs[i], o->command)) {
+        if (o->given[i] && !is_of_op(&options_specs[i], o->command)) {
             return wrong(ret_why, "%s in a batch does not take --%s",
                          options_commands[o->command].name, options_specs[i].name);
         }
     }
-    return check(o, 0, ret_why);
+    return check(o, ret_why);
 }
 
 /* Returns the set of the commands that the words name, or 0 if they name none. */
@@ -684,7 +689,10 @@ enum options_action options_parse(int argc, char **argv, struct options *ret_opt
     }
     if (action == OPTIONS_RUN) {
         expand_insecure(o);
-        action = check(o, o->given, ret_why);
+        action = check_given(o, ret_why);
+    }
+    if (action == OPTIONS_RUN) {
+        action = check(o, ret_why);
     }
     if (action == OPTIONS_RUN) {
         action = check_separator(&words, o, ret_why);
@@ -752,7 +760,7 @@ bool options_configure(struct options *o, const char *name, char *value, char *r
     } else if (strcmp(name, "color") == 0) {
         o->profile_color = value;
     }
-    if ((o->given & OPTIONS_BIT(spec - options_specs)) != 0) {
+    if (o->given[spec - options_specs]) {
         return true;
     }
     if (spec->argument == NULL) {

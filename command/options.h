@@ -80,8 +80,7 @@ enum options_command {
     OPTIONS_COMMANDS_N,
 };
 
-/* A set of commands, or of options by their place in the table, is a uint64_t with a bit for
- * each. */
+/* A set of commands is a uint64_t with a bit for each. */
 #define OPTIONS_BIT(index)   (UINT64_C(1) << (index))
 #define OPTIONS_COMMANDS_ALL (OPTIONS_BIT(OPTIONS_COMMANDS_N) - 1)
 _Static_assert(OPTIONS_COMMANDS_N < 64, "OPTIONS_BIT has no bit for the last commands");
@@ -131,7 +130,7 @@ extern const char options_run_statuses[];
 /* Whether the command changes something in the cluster. */
 bool options_writes(enum options_command command);
 
-enum { OPTIONS_SPECS_MAX = 64 }; /* a set of options must fit into a uint64_t */
+enum { OPTIONS_SPECS_MAX = 96 };
 
 enum options_action {
     OPTIONS_RUN,
@@ -209,13 +208,14 @@ struct options {
     const char *endpoints[CALLSIGN_ENDPOINTS_MAX];
     size_t endpoints_count;
     const char *profile;    /* NULL without --profile */
-    uint64_t given;         /* bits of the options on the command line */
     const char *token_file; /* NULL if no token is used */
     const char *ca_file;
     const char *cert_file;
     const char *key_file;
     bool insecure_token;
     bool fixed_endpoints;
+    bool given[OPTIONS_SPECS_MAX]; /* which rows of options_specs are on the command line */
+    bool has_options;
     /* These settings as the profile has them, for the job of `callsign run`, or NULL. */
     const char *profile_timeout;
     const char *profile_color;

@@ -511,4 +511,4 @@ const struct options_spec options_specs[] = {
 
 const unsigned options_specs_count = sizeof(options_specs) / sizeof(options_specs[0]);
 _Static_assert(sizeof(options_specs) / sizeof(options_specs[0]) <= OPTIONS_SPECS_MAX,
-               "OPTIONS_BIT has no bit for the last options");
+               "OPTIONS_SPECS_MAX is too small");
