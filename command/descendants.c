@@ -3,6 +3,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <poll.h>
 #include <signal.h>
 #include <stdbool.h>
 #include <stdio.h>
@@ -10,11 +11,15 @@
 #include <string.h>
 #include <sys/param.h>
 #include <sys/syscall.h>
+#include <sys/wait.h>
 #include <unistd.h>
+
+#include "base/clock.h"
 
 enum {
     PROCESSES_MIN = 256,
     STAT_BYTES = 1024,
+    KILL_AGAIN_MS = 10,
     /* Fields of /proc/PID/stat, numbered as in proc(5). */
     FIELD_NAME = 2,
     FIELD_PARENT = 4,
@@ -209,4 +214,30 @@ enum descendants_result descendants_signal(int number)
     free(t.at);
     (void)closedir(t.proc);
     return result;
+}
+
+/* Returns false if no child is left. */
+static bool reap_children(void)
+{
+    pid_t pid;
+
+    do {
+        pid = waitpid(-1, NULL, WNOHANG);
+    } while (pid > 0);
+    return pid == 0;
+}
+
+void descendants_kill(uint64_t most_ms)
+{
+    const uint64_t begin_ms = clock_now_ms();
+
+    while (reap_children()) {
+        if (descendants_signal(SIGKILL) == DESCENDANTS_HIDDEN) {
+            return;
+        }
+        if (clock_now_ms() - begin_ms >= most_ms) {
+            return;
+        }
+        (void)poll(NULL, 0, KILL_AGAIN_MS);
+    }
 }

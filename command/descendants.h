@@ -10,6 +10,8 @@
 #ifndef CALLSIGN_CLIENT_DESCENDANTS_H
 #define CALLSIGN_CLIENT_DESCENDANTS_H
 
+#include <stdint.h>
+
 #define DESCENDANTS_REAPER_NAME "run-reaper" /* the process name of a reaper (reaper.h) */
 
 enum descendants_result {
@@ -19,8 +21,11 @@ enum descendants_result {
     DESCENDANTS_HIDDEN, /* /proc cannot be read; no signal was sent */
 };
 
-/* A process that begins during the call may be missed. To kill all, repeat it until wait() finds
- * no child. SIGTERM leaves out the job of a nested `callsign run`, which forwards it. */
+/* A process that begins during the call may be missed. SIGTERM leaves out the job of a nested
+ * `callsign run`, which forwards it. */
 enum descendants_result descendants_signal(int number);
+
+/* Kills and reaps until no descendant is left. Gives up after `most_ms`, or if they are hidden. */
+void descendants_kill(uint64_t most_ms);
 
 #endif

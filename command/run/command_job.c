@@ -11,6 +11,7 @@
 #include "client/c/lock/candidate.h"
 #include "command/command_state.h"
 #include "command/run/command_notify.h"
+#include "command/run/helper.h"
 #include "command/run/run_signals.h"
 
 enum {
@@ -240,10 +241,7 @@ static void tend_children(const struct command_job *j)
         (void)waitpid(child.si_pid, NULL, 0);
         child.si_pid = 0;
     }
-    child.si_pid = 0;
-    if (waitid(P_PID, (id_t)j->reaper.pid, &child, WSTOPPED | WNOHANG) == 0 && child.si_pid != 0) {
-        (void)kill(j->reaper.pid, SIGCONT);
-    }
+    helper_continue(j->reaper.pid);
 }
 
 /* Handles the reports of the reaper. Returns false if it has no descendants, or has exited. */

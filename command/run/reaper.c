@@ -16,6 +16,7 @@
 
 #include "base/clock.h"
 #include "command/descendants.h"
+#include "command/run/helper.h"
 #include "command/shell.h"
 
 enum {
@@ -50,21 +51,7 @@ void reaper_send(const struct reaper *r, enum reaper_word word, uint64_t value)
 
 bool reaper_receive(struct reaper *r, bool waits, struct reaper_message *ret)
 {
-    ssize_t n;
-
-    if (r->fd < 0) {
-        return false;
-    }
-    /* ECONNRESET means that the other side exited with unread messages. The next recv() still
-     * returns the messages that it sent. */
-    do {
-        n = recv(r->fd, ret, sizeof(*ret), waits ? 0 : MSG_DONTWAIT);
-    } while (n < 0 && (errno == EINTR || errno == ECONNRESET));
-    if (n == 0 || (n < 0 && errno != EAGAIN)) {
-        (void)close(r->fd);
-        r->fd = -1;
-    }
-    return n == sizeof(*ret);
+    return helper_receive(&r->fd, waits, ret, sizeof(*ret));
 }
 
 /* --- In the command ------------------------------------------------------------------ */
@@ -233,12 +220,15 @@ static bool keep_serving(struct reaping *r)
 }
 
 /* The main loop of the reaper. All signals are blocked. */
-static _Noreturn void serve_owner(struct reaping *r, const sigset_t *all)
+static _Noreturn void serve_owner(struct reaping *r)
 {
+    sigset_t all;
+
     (void)setpgid(0, 0);
     (void)prctl(PR_SET_NAME, DESCENDANTS_REAPER_NAME);
     (void)signal(SIGCHLD, SIG_DFL); /* if SIGCHLD is ignored, waitpid() gets no status */
-    r->signals = signalfd(-1, all, SFD_NONBLOCK | SFD_CLOEXEC);
+    (void)sigfillset(&all);
+    r->signals = signalfd(-1, &all, SFD_NONBLOCK | SFD_CLOEXEC);
     if (r->signals < 0 || prctl(PR_SET_CHILD_SUBREAPER, 1) != 0) {
         perror("callsign: the command cannot be supervised");
         _exit(EXIT_SUCCESS);
@@ -263,53 +253,20 @@ static _Noreturn void serve_owner(struct reaping *r, const sigset_t *all)
 bool reaper_start(struct reaper *r, char **words)
 {
     struct reaping own = {.owner.pid = getpid(), .words = words};
-    sigset_t all;
-    int fds[2], error;
 
-    if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, fds) != 0) {
-        return false;
-    }
-    (void)prctl(PR_SET_CHILD_SUBREAPER, 1); /* reaper_finish() must be able to find orphans */
-    (void)fflush(stdout);
-    (void)sigfillset(&all);
-    (void)sigprocmask(SIG_SETMASK, &all, &own.mask);
-    r->pid = fork();
-    error = errno;
+    r->pid = helper_fork(&r->fd, &own.mask);
     if (r->pid == 0) {
-        (void)close(fds[0]);
-        own.owner.fd = fds[1];
-        serve_owner(&own, &all);
+        own.owner.fd = r->fd;
+        serve_owner(&own);
     }
-    (void)sigprocmask(SIG_SETMASK, &own.mask, NULL);
-    (void)close(fds[1]);
-    r->fd = fds[0];
-    if (r->pid < 0) {
-        (void)close(r->fd);
-    }
-    errno = error;
     return r->pid > 0;
 }
 
 bool reaper_finish(struct reaper *r)
 {
-    int status = 0;
-
-    if (r->fd >= 0) {
-        (void)close(r->fd);
-        r->fd = -1;
-        (void)kill(r->pid, SIGCONT);
+    if (helper_finish(r->pid, &r->fd)) {
+        return true;
     }
-    while (waitpid(r->pid, &status, 0) < 0 && errno == EINTR) {
-    }
-    while (status != 0 && descendants_signal(SIGKILL) != DESCENDANTS_HIDDEN) {
-        pid_t pid;
-
-        while ((pid = waitpid(-1, NULL, WNOHANG)) > 0) {
-        }
-        if (pid < 0) {
-            break;
-        }
-        (void)poll(NULL, 0, KILL_AGAIN_MS);
-    }
-    return status == 0;
+    descendants_kill(UINT64_MAX);
+    return false;
 }

@@ -1,0 +1,29 @@
+/*
+ * helper.h - a child process of `callsign run` that takes orders from a socket, and ends when that
+ * is closed: the reaper (reaper.h) or the checker (checker.h).
+ *
+ * Threads: one. Memory: none.
+ */
+#ifndef CALLSIGN_CLIENT_HELPER_H
+#define CALLSIGN_CLIENT_HELPER_H
+
+#include <signal.h>
+#include <stdbool.h>
+#include <sys/types.h>
+
+/* Like fork(), and gives each side a socket to the other. The helper has all signals blocked, and
+ * `ret_mask` has those that were blocked before. The calling process must have only one thread. It
+ * becomes a subreaper, so that it finds the descendants of a helper that was killed. */
+pid_t helper_fork(int *ret_fd, sigset_t *ret_mask);
+
+/* Takes the next message; with `waits`, waits for it. Returns false if there is none. If the other
+ * side has ended, closes *fd and sets it to -1. */
+bool helper_receive(int *fd, bool waits, void *ret_message, size_t size);
+
+/* Continues the helper if it was stopped. */
+void helper_continue(pid_t pid);
+
+/* Closes *fd, and waits for the end of the helper. Returns false if it was killed. */
+bool helper_finish(pid_t pid, int *fd);
+
+#endif
