@@ -241,6 +241,22 @@ static bool read_value(const struct param *p, char *value, size_t len, struct qu
     }
 }
 
+/* Moves the decoded name= to the earlier ones. That overwrites the parameters between them, so the
+ * route must take no other string. */
+static void collect_name(char *name, struct query *q)
+{
+    if (q->names_count == 0) {
+        q->names = name;
+    } else {
+        q->names[q->names_len++] = '\0';
+    }
+    memmove(q->names + q->names_len, name, q->name_len);
+    q->names_len += q->name_len;
+    q->names_count++;
+    q->name = NULL;
+    q->name_len = 0;
+}
+
 static enum err read_pair(struct uri_pair *pair, uint64_t taken, struct query *q,
                           const char **ret_why)
 {
@@ -268,7 +284,11 @@ static enum err read_pair(struct uri_pair *pair, uint64_t taken, struct query *q
         *ret_why = p->why;
         return p->err;
     }
-    q->seen |= p->bit;
+    if (p->bit == QUERY_NAME && (taken & QUERY_NAMES) != 0) {
+        collect_name(pair->value, q);
+    } else {
+        q->seen |= p->bit;
+    }
     return ERR_OK;
 }
 

@@ -60,6 +60,7 @@ enum {
 /* These do not fit into an enum. */
 #define QUERY_SEPARATOR (UINT64_C(1) << 32)
 #define QUERY_LINKED    (UINT64_C(1) << 33)
+#define QUERY_NAMES     (UINT64_C(1) << 34) /* with QUERY_NAME: it may be repeated */
 
 enum { QUERY_WAIT_MAX = 30 };
 
@@ -67,6 +68,9 @@ struct query {
     uint64_t seen; /* the QUERY_* flags of the parameters that are present */
     const char *name;
     size_t name_len;
+    char *names; /* QUERY_NAMES: instead of `name`, all of them, with NUL between two */
+    size_t names_len;
+    unsigned names_count;
     uint64_t env_id;
     uint64_t node_id;
     uint64_t process_id;

@@ -60,6 +60,7 @@ enum service_op {
     SERVICE_MEMBERS,    /* add or remove a member, or change the leader, as `members` says */
     SERVICE_LAST,       /* as READ, but also finds the name of a dead node (registry_find_last()) */
     SERVICE_CATCH_UP,   /* reads nothing; afterwards service_vault() is as new as a read would be */
+    SERVICE_CENSUS,     /* the holder and the standbys of each lock in `census` */
     SERVICE_LOCKS,      /* a page of tickets: those on command.name, or without a name those of
                         * command.node_id after locks_after */
     SERVICE_LOCKS_WAIT, /* waits up to wait_ms until the ticket of that name, node and process
@@ -72,7 +73,8 @@ static inline bool service_op_reads(enum service_op op)
 {
     return op == SERVICE_READ || op == SERVICE_LIST || op == SERVICE_WATCH || op == SERVICE_NODES ||
            op == SERVICE_ENVS || op == SERVICE_LAST || op == SERVICE_CATCH_UP ||
-           op == SERVICE_LOCKS || op == SERVICE_LOCKS_WAIT || op == SERVICE_VALUES;
+           op == SERVICE_LOCKS || op == SERVICE_LOCKS_WAIT || op == SERVICE_VALUES ||
+           op == SERVICE_CENSUS;
 }
 
 /* Whether the request is about this replica itself. Such a request has no deadline, and is answered
@@ -89,7 +91,7 @@ enum core_lane {
     CORE_LANE_NEW,    /* any other request that is not begun yet */
     CORE_LANE_LOOKUP, /* the names of a lookup, or one node */
     CORE_LANE_PAGE,   /* a page of names or nodes, or a view for a watch */
-    CORE_LANE_SCAN,   /* a filtered page of names; examines up to SERVICE_PAGE_SCAN_MAX entries */
+    CORE_LANE_SCAN,   /* a census, or a filtered page of up to SERVICE_PAGE_SCAN_MAX entries */
     CORE_LANES,
 };
 
@@ -289,6 +291,21 @@ struct service_locks {
     struct lock_info at[];
 };
 
+/* The caller sets the name and clears the rest, which the core fills in. */
+struct service_lock_count {
+    struct entry name;
+    bool is_held;
+    bool is_plain;     /* the holder has registered the name without a lock */
+    uint64_t holder;   /* changes with the holder; below 2^53 */
+    unsigned standbys; /* waiters that are connected */
+};
+
+/* Up to SERVICE_LOOKUP_MAX locks to examine together. */
+struct service_census {
+    unsigned count;
+    struct service_lock_count at[];
+};
+
 enum service_health { SERVICE_OK, SERVICE_DEGRADED, SERVICE_NO_QUORUM };
 
 /* The kind of a problem, for programs; http/api/api_cluster.c has the stable names. */
@@ -446,6 +463,7 @@ struct service_request {
     struct service_list list;
     enum service_consistency consistency; /* READ, LIST, WATCH, NODES */
     struct service_lookup *lookup;        /* READ: NULL for one name; owned by the caller */
+    struct service_census *census;        /* CENSUS; owned by the caller */
     struct service_members *members;      /* MEMBERS; owned by the caller */
     uint64_t at_least;    /* the response reflects at least this revision; not with SERVICE_STALE */
     bool fresh;           /* WATCH: the view includes everything that is committed now, like a

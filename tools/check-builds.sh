@@ -174,7 +174,7 @@ build_archives() {
 fill_caches() {
     install_deps release || return
     get_linters
-    get_tool promtool
+    get_tool prometheus
     get_tool kubernetes
     get_porcupine
     get_system bookworm

@@ -20,6 +20,8 @@ enum {
     ENVIRONMENT_BYTES = 96,
     CHANGE_BYTES = 500, /* one change in a name's history, with its author, host and pid */
     TICKET_BYTES = 200, /* one lock ticket in a list */
+    SAMPLE_BYTES = 96,  /* one line of the metrics of a lock */
+    LOCK_GAUGES_N = 3,
     FRAME_BYTES = 1024,
     HOLDER_BYTES = 64,
     METRICS_BYTES = 64 * 1024, /* twice the usual size of the metrics page */
@@ -165,6 +167,15 @@ static size_t locks_bytes(void)
            escaped(SERVICE_LOCKS_NAMES_MAX) + FRAME_BYTES;
 }
 
+/* An escape in a label has two bytes. */
+static size_t census_bytes(const struct query *q)
+{
+    const size_t gauge_bytes = q->names_count * (size_t)SAMPLE_BYTES + 2 * q->names_len;
+
+    return q->names_count * sizeof(struct service_lock_count) + LOCK_GAUGES_N * gauge_bytes +
+           FRAME_BYTES;
+}
+
 static size_t cluster_bytes(void)
 {
     return sizeof(struct service_cluster) + escaped(SERVICE_WHY_MAX) + FRAME_BYTES +
@@ -192,6 +203,8 @@ static size_t answer_bytes(const struct exchange *x)
         break;
     case SERVICE_LOCKS:
         return locks_bytes();
+    case SERVICE_CENSUS:
+        return census_bytes(&x->query);
     case SERVICE_CLUSTER:
         if (x->route != ROUTE_READYZ) {
             return cluster_bytes();

@@ -42,8 +42,8 @@ static bool serves_lease(const struct exchange *x)
  * which report that. */
 static bool is_surplus(const struct exchange *x)
 {
-    const bool monitors =
-        x->route == ROUTE_LIVEZ || x->route == ROUTE_READYZ || x->route == ROUTE_METRICS;
+    const bool monitors = x->route == ROUTE_LIVEZ || x->route == ROUTE_READYZ ||
+                          x->route == ROUTE_METRICS || x->route == ROUTE_LOCK_METRICS;
 
     return x->conn->surplus && !monitors;
 }

@@ -23,6 +23,7 @@
 
 struct core;
 struct registry;
+struct service_census;
 struct service_locks;
 struct service_request;
 
@@ -54,5 +55,8 @@ void core_locks_turn(struct core *c);
 /* Allocates and returns the page of tickets for the request (core_locks_page.c). */
 struct service_locks *core_locks_page(const struct registry *registry,
                                       const struct service_request *r);
+
+/* Fills in the result of a SERVICE_CENSUS (core_locks_census.c). */
+void core_locks_census(const struct registry *registry, struct service_census *census);
 
 #endif

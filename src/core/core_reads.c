@@ -64,6 +64,8 @@ static void look_up(struct core *c, struct service_request *r)
     } else if (r->op == SERVICE_ENVS) {
         r->environments = mem_alloc(sizeof *r->environments);
         registry_environments_list(registry(c), k->env_id, r->list.limit, r->environments);
+    } else if (r->op == SERVICE_CENSUS) {
+        core_locks_census(registry(c), r->census);
     } else if (r->op == SERVICE_LAST) {
         const struct entry name = {.env_id = k->env_id, .name = k->name, .name_len = k->name_len};
 
@@ -124,9 +126,10 @@ static void serve(struct core *c, struct service_request *r)
 
 void core_reads_open(struct core *c, struct service_request *r)
 {
+    const bool is_filtered = r->op == SERVICE_LIST && (r->list.by_node || r->list.unleased);
     enum core_lane lane = CORE_LANE_LOOKUP;
 
-    if (r->op == SERVICE_LIST && (r->list.by_node || r->list.unleased)) {
+    if (is_filtered || r->op == SERVICE_CENSUS) {
         lane = CORE_LANE_SCAN;
     } else if (r->op == SERVICE_LIST || r->op == SERVICE_WATCH || r->op == SERVICE_ENVS ||
                r->op == SERVICE_LOCKS || (r->op == SERVICE_NODES && !r->list.by_node) ||

@@ -254,7 +254,16 @@ def exposed(shared):
     """A metrics page on which the counters are not 0."""
     with shared[1].api() as a:
         assert a.put("metrics", 1, 1).status in (200, 201)
-        return a.request("GET", "/metrics").body.decode()
+        return read_all_metrics(a)
+
+
+def read_all_metrics(connection):
+    """Those of the replica, and those of a lock that is held."""
+    assert connection.request("PUT", "/api/nodes/4711", {"ttl_ms": 600_000}).status == 200
+    acquire = {"node_id": 4711, "acquire": [{"name": "watched", "process_id": 1}]}
+    assert connection.request("POST", "/api/locks", acquire).status == 200
+    return "".join(connection.request("GET", path).body.decode()
+                   for path in ("/metrics", "/metrics/locks?name=watched"))
 
 
 def names_in(text):

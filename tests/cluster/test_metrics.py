@@ -10,7 +10,7 @@ import yaml
 import api
 import cluster as clusters
 import lunatic
-from test_deploy import DEPLOY, names_exposed, names_in, needs
+from test_deploy import DEPLOY, names_exposed, names_in, needs, read_all_metrics
 from test_upgrade import wait_switched
 
 # The metrics for finding the cause of a slow request, in the order of its way.
@@ -207,7 +207,7 @@ def test_each_other_alert_has_an_action_on_the_page_of_the_gateway() -> None:
 
 def test_the_examples_show_what_a_replica_serves(shared: clusters.Cluster) -> None:
     with shared[1].api() as a:
-        page = a.request("GET", "/metrics").body.decode()
+        page = read_all_metrics(a)
     served = names_exposed(page) | set(re.findall(r"^# TYPE (\S+) ", page, re.M))
     assert names_in(MONITORING + ALERTS) - served == set()
     [example] = blocks("console", MONITORING)
@@ -218,7 +218,7 @@ def test_the_examples_show_what_a_replica_serves(shared: clusters.Cluster) -> No
 
 
 def test_promtool_accepts_the_configuration_and_the_queries(folder: pathlib.Path) -> None:
-    [configuration] = blocks("yaml", ALERTS)
+    configuration = "".join(blocks("yaml", ALERTS))
     (folder / "prometheus.yml").write_text(configuration)
     (folder / "prometheus.token").touch()
     shutil.copy(RULES, folder)

@@ -116,8 +116,11 @@ def requests(draw, operation_id):
         if not p.get("required") and draw(st.integers(0, 2)) > 0:
             continue
         # A request that waits for a claim or a change here would wait for its whole time.
-        value = "0" if p["name"] == "wait" else str(value_of(p["schema"]))
-        if p["in"] == "path":
+        drawn = "0" if p["name"] == "wait" else value_of(p["schema"])
+        value = str(drawn)
+        if isinstance(drawn, list):
+            query += [(p["name"], item) for item in drawn]
+        elif p["in"] == "path":
             path = path.replace("{" + p["name"] + "}", urllib.parse.quote(value, safe=""))
         elif p["in"] == "query":
             query.append((p["name"], value))

@@ -158,6 +158,15 @@ static struct service_metrics *make_metrics(uint64_t revision)
     return m;
 }
 
+static void apply_write(struct testcore *core, struct service_request *r)
+{
+    CHECK(command_check(&r->command) == ERR_OK);
+    registry_apply(core->registry, &r->command, 0, &r->verdict);
+    history_commit(core->history, r->verdict.revision);
+    r->err = r->verdict.err;
+    r->revision = r->verdict.revision;
+}
+
 static void respond(struct testcore *core, struct service_request *r, enum err fail, bool ready)
 {
     const struct command *c = &r->command;
@@ -172,16 +181,13 @@ static void respond(struct testcore *core, struct service_request *r, enum err f
     }
     switch (r->op) {
     case SERVICE_WRITE:
-        CHECK(command_check(c) == ERR_OK);
-        registry_apply(core->registry, c, 0, &r->verdict);
-        history_commit(core->history, r->verdict.revision);
-        r->err = r->verdict.err;
-        r->revision = r->verdict.revision;
+        apply_write(core, r);
         break;
     case SERVICE_READ:
         find_name(core, r);
         break;
     case SERVICE_LAST:
+    case SERVICE_CENSUS:
     case SERVICE_CATCH_UP:
     case SERVICE_LOCKS:
     case SERVICE_LOCKS_WAIT:

@@ -51,6 +51,8 @@ monitoring:
   serviceMonitor: false
   rules: false
   interval: 15s
+  # Locks that must have a holder and a standby, as in [{names: [mailer]}, {env: "7", names: [a, b]}].
+  locks: []
   labels: {}
 
 # Lets only replicas reach the peer port.

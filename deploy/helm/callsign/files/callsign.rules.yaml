@@ -98,7 +98,7 @@ groups:
             See docs/operations/alerts.md#callsignrefuseswork
       - alert: CallsignServerErrors
         expr: >-
-          sum by (job, instance) (rate(callsign_http_requests_total{status="5xx"}[5m]))
+          sum by (job, instance) (rate(callsign_http_requests_total{status="5xx", route!="/metrics/locks"}[5m]))
           / sum by (job, instance) (rate(callsign_http_requests_total[5m])) > 0.01
         for: 5m
         labels: {severity: page}
@@ -261,3 +261,47 @@ groups:
           action: >-
             Check the program that reads its standard error, such as journald.
             See docs/operations/alerts.md#callsignloglost
+
+  # These need a job whose name begins with "callsign-locks", and which names the locks: see
+  # docs/operations/alerts.md#alerts-for-your-services. A replica that cannot know the state of the
+  # locks fails that scrape, so an outage gives no samples.
+  - name: callsign-locks
+    rules:
+      - alert: CallsignLockNoHolder
+        expr: max by (job, env_id, lock) (callsign_lock_held) == 0
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: No process holds the lock {{ $labels.lock }}, so its service runs nowhere.
+          action: >-
+            Read the logs of its hosts, and start it. "callsign get" shows what delays a grant.
+            See docs/operations/alerts.md#callsignlocknoholder
+      - alert: CallsignLockUnstable
+        # The second part finds a process that keeps losing a name and returns with the same ids.
+        expr: >-
+          max by (job, env_id, lock) (changes(callsign_lock_holder[15m])) > 5
+          or max by (job, env_id, lock) (resets(callsign_lock_held[15m])) > 5
+        labels: {severity: page}
+        annotations:
+          summary: The holder of the lock {{ $labels.lock }} keeps changing.
+          action: >-
+            Run "callsign history" with its name, and read the logs of the hosts that it shows.
+            See docs/operations/alerts.md#callsignlockunstable
+      - alert: CallsignLockNoStandby
+        expr: max by (job, env_id, lock) (callsign_lock_standbys) == 0
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: No connected process waits for the lock {{ $labels.lock }}.
+          action: >-
+            Start the service on another host, or repair that host's connection to the cluster.
+            See docs/operations/alerts.md#callsignlocknostandby
+      - alert: CallsignLocksUnknown
+        expr: max by (job) (up{job=~"callsign-locks.*"}) == 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: No replica reports the locks of {{ $labels.job }}, so their services are not watched.
+          action: >-
+            If the cluster works, read the error of this job on the page of targets in Prometheus.
+            See docs/operations/alerts.md#callsignlocksunknown

@@ -1,0 +1,88 @@
+# promtool test rules callsign.locks.test.yaml
+rule_files: [callsign.rules.yaml]
+evaluation_interval: 30s
+tests:
+  # Three hosts are restarted in the worst order. The lock is free for a moment, and the last host
+  # needs four minutes to return.
+  - interval: 30s
+    input_series:
+      - series: &held 'callsign_lock_held{job="callsign-locks", instance="a", env_id="1", lock="mailer"}'
+        values: '1 1 0 0 1+0x20'
+      - series: &holder 'callsign_lock_holder{job="callsign-locks", instance="a", env_id="1", lock="mailer"}'
+        values: '3 3 stale _ 6 9 12+0x18'
+      - series: &standbys 'callsign_lock_standbys{job="callsign-locks", instance="a", env_id="1", lock="mailer"}'
+        values: '2 2 0+0x8 2+0x13'
+    promql_expr_test:
+      - {eval_time: 12m, expr: 'count_over_time(ALERTS{alertstate="firing"}[12m])', exp_samples: []}
+
+  # All candidates are gone, and return after ten minutes.
+  - interval: 1m
+    input_series:
+      - {series: *held, values: '0+0x9 1'}
+      - {series: *standbys, values: '0+0x9 1'}
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: CallsignLockNoHolder
+        exp_alerts:
+          - exp_labels: &mailer {severity: page, job: callsign-locks, env_id: '1', lock: mailer}
+            exp_annotations:
+              summary: No process holds the lock mailer, so its service runs nowhere.
+              action: >-
+                Read the logs of its hosts, and start it. "callsign get" shows what delays a grant.
+                See docs/operations/alerts.md#callsignlocknoholder
+      - eval_time: 5m
+        alertname: CallsignLockNoStandby
+        exp_alerts:
+          - exp_labels: *mailer
+            exp_annotations:
+              summary: No connected process waits for the lock mailer.
+              action: >-
+                Start the service on another host, or repair that host's connection to the cluster.
+                See docs/operations/alerts.md#callsignlocknostandby
+      - {eval_time: 10m, alertname: CallsignLockNoHolder, exp_alerts: []}
+      - {eval_time: 10m, alertname: CallsignLockNoStandby, exp_alerts: []}
+
+  # Each holder fails its check after half a minute, and the lock is then free for as long.
+  - interval: 30s
+    input_series:
+      - {series: *holder, values: '1 stale 2 stale 3 stale 4 stale 5 stale 6 stale 7+0x30'}
+    alert_rule_test:
+      - {eval_time: 5m, alertname: CallsignLockUnstable, exp_alerts: []}
+      - eval_time: 6m
+        alertname: CallsignLockUnstable
+        exp_alerts: &unstable
+          - exp_labels: *mailer
+            exp_annotations:
+              summary: The holder of the lock mailer keeps changing.
+              action: >-
+                Run "callsign history" with its name, and read the logs of the hosts that it shows.
+                See docs/operations/alerts.md#callsignlockunstable
+      - {eval_time: 16m, alertname: CallsignLockUnstable, exp_alerts: []}
+
+  # The same, but it is always the same process, which has no lock.
+  - interval: 30s
+    input_series:
+      - {series: *holder, values: '1 stale 1 stale 1 stale 1 stale 1 stale 1 stale 1'}
+      - {series: *held, values: '1 0 1 0 1 0 1 0 1 0 1 0 1'}
+    alert_rule_test:
+      - {eval_time: 5m, alertname: CallsignLockUnstable, exp_alerts: []}
+      - {eval_time: 6m, alertname: CallsignLockUnstable, exp_alerts: *unstable}
+
+  # Replica b fails, and ten minutes later the cluster does.
+  - interval: 1m
+    input_series:
+      - {series: *held, values: '1+0x9 stale'}
+      - {series: 'up{job="callsign-locks", instance="a"}', values: '1+0x9 0+0x10'}
+      - {series: 'up{job="callsign-locks", instance="b"}', values: '0+0x20'}
+    alert_rule_test:
+      - {eval_time: 14m, alertname: CallsignLocksUnknown, exp_alerts: []}
+      - {eval_time: 15m, alertname: CallsignLockNoHolder, exp_alerts: []}
+      - eval_time: 15m
+        alertname: CallsignLocksUnknown
+        exp_alerts:
+          - exp_labels: {severity: ticket, job: callsign-locks}
+            exp_annotations:
+              summary: No replica reports the locks of callsign-locks, so their services are not watched.
+              action: >-
+                If the cluster works, read the error of this job on the page of targets in Prometheus.
+                See docs/operations/alerts.md#callsignlocksunknown

@@ -1,0 +1,128 @@
+/*
+ * GET /metrics/locks: the state of named locks, for Prometheus and `callsign health --lock`.
+ *
+ * The read is linearizable. A replica that cannot know the state responds with 503, and never with
+ * "no holder".
+ */
+#include <string.h>
+
+#include "base/buf.h"
+#include "base/mem.h"
+#include "http/api/api.h"
+#include "http/server/exchange.h"
+
+/* Prometheus refuses a series that appears twice. */
+static void add_lock_once(struct service_census *census, const struct entry *name)
+{
+    for (unsigned i = 0; i < census->count; i++) {
+        const struct entry *known = &census->at[i].name;
+
+        if (known->name_len == name->name_len &&
+            memcmp(known->name, name->name, name->name_len) == 0) {
+            return;
+        }
+    }
+    census->at[census->count].name = *name;
+    census->count++;
+}
+
+void api_locks_metrics(struct exchange *x)
+{
+    const struct query *q = &x->query;
+    struct service_request *r = &x->request;
+    struct entry name = {.env_id = query_env_id(q)};
+
+    if (q->names_count == 0 || q->names_count > SERVICE_LOOKUP_MAX) {
+        exchange_refuse(x, ERR_BAD_QUERY, "this request takes name= from 1 to 128 times");
+        return;
+    }
+    r->census = mem_zalloc(1, sizeof(*r->census) + q->names_count * sizeof(r->census->at[0]));
+    x->ops = (uint8_t *)r->census;
+    for (size_t at = 0; at < q->names_len; at += name.name_len + 1) {
+        name.name = q->names + at;
+        name.name_len = strnlen(name.name, q->names_len - at);
+        add_lock_once(r->census, &name);
+    }
+    r->command.env_id = name.env_id;
+    r->consistency = SERVICE_LINEARIZABLE;
+    exchange_prepare(x, SERVICE_CENSUS);
+}
+
+/* --- The response ---------------------------------------------------------------------------- */
+
+/* The text format has only these three escapes. */
+static void put_label_value(struct buf *out, const char *text, size_t len)
+{
+    for (size_t i = 0; i < len; i++) {
+        if (text[i] == '\n') {
+            buf_put_string(out, "\\n");
+            continue;
+        }
+        if (text[i] == '"' || text[i] == '\\') {
+            buf_put_char(out, '\\');
+        }
+        buf_put_char(out, text[i]);
+    }
+}
+
+/* Returns false if the lock has no sample. */
+typedef bool (*lock_sample_cb)(const struct service_lock_count *count, uint64_t *ret_value);
+
+static bool sample_held(const struct service_lock_count *count, uint64_t *ret_value)
+{
+    *ret_value = count->is_held;
+    return true;
+}
+
+/* The rivals of a plain entry need not queue, so 0 would be a guess. */
+static bool sample_standbys(const struct service_lock_count *count, uint64_t *ret_value)
+{
+    *ret_value = count->standbys;
+    return !count->is_plain || count->standbys > 0;
+}
+
+static bool sample_holder(const struct service_lock_count *count, uint64_t *ret_value)
+{
+    *ret_value = count->holder;
+    return count->is_held;
+}
+
+static void put_lock_gauge(struct exchange *x, const char *gauge, const char *help,
+                           lock_sample_cb sample)
+{
+    const struct service_census *census = x->request.census;
+    struct buf *out = &x->out;
+
+    buf_printf(out, "# HELP %s %s\n# TYPE %s gauge\n", gauge, help, gauge);
+    for (unsigned i = 0; i < census->count; i++) {
+        const struct entry *name = &census->at[i].name;
+        uint64_t value;
+
+        if (!sample(&census->at[i], &value)) {
+            continue;
+        }
+        buf_put_string(out, gauge);
+        buf_put_string(out, "{env_id=\"");
+        buf_put_decimal(out, name->env_id);
+        buf_put_string(out, "\",lock=\"");
+        put_label_value(out, name->name, name->name_len);
+        buf_put_string(out, "\"} ");
+        buf_put_decimal(out, value);
+        buf_put_char(out, '\n');
+    }
+}
+
+void api_locks_metrics_answer(struct exchange *x)
+{
+    x->no_cache = true;
+    if (!exchange_has_succeeded(x)) {
+        return;
+    }
+    put_lock_gauge(x, "callsign_lock_held", "1 if a process holds the name under a lease.",
+                   sample_held);
+    put_lock_gauge(x, "callsign_lock_standbys", "Connected processes that wait for the lock.",
+                   sample_standbys);
+    put_lock_gauge(x, "callsign_lock_holder", "A number that changes with the holder.",
+                   sample_holder);
+    exchange_reply(x, MHD_HTTP_OK, METRICS_CONTENT_TYPE);
+}
