@@ -68,7 +68,8 @@ void notify_init(struct notify *n, char *(*environment)(const char *name), int p
 
     *n = (struct notify){.fd = connect_to(environment("NOTIFY_SOCKET"))};
     if (n->fd >= 0 && (watched_pid == NULL || to_number(watched_pid) == (uint64_t)pid)) {
-        n->watchdog_ms = to_number(environment("WATCHDOG_USEC")) / 1000 / WATCHDOG_MARGIN;
+        n->period_ms = to_number(environment("WATCHDOG_USEC")) / 1000;
+        n->watchdog_ms = n->period_ms / WATCHDOG_MARGIN;
     }
 }
 

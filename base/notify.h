@@ -16,10 +16,11 @@
 #include <stdint.h>
 
 /* Bytes of a line with newline and NUL. */
-enum { NOTIFY_STATE_MAX = 16, NOTIFY_STATUS_MAX = 2048 };
+enum { NOTIFY_STATE_MAX = 48, NOTIFY_STATUS_MAX = 2048 };
 
 struct notify {
     int fd;               /* the socket to the service manager, or -1 if there is none */
+    uint64_t period_ms;   /* the silence after which the service manager acts, or 0 */
     uint64_t watchdog_ms; /* the interval of watchdog messages, or 0 without a watchdog */
     uint64_t last_ms;     /* when the last watchdog message was sent */
     /* Lines that were not delivered yet, or "". */
@@ -32,7 +33,7 @@ struct notify {
 void notify_init(struct notify *n, char *(*environment)(const char *name), int pid);
 void notify_fini(struct notify *n);
 
-/* Sends `state`, which is "READY=1" or "STOPPING=1"; see sd_notify(3). */
+/* Sends `state`, such as "READY=1" or "STOPPING=1"; see sd_notify(3). */
 void notify_state(struct notify *n, const char *state);
 /* Sends one line of text, which `systemctl status` shows. */
 void notify_status(struct notify *n, const char *text);

@@ -11,7 +11,8 @@
 #include "command/print.h"
 
 /* For `callsign run`, before command_run(): completes the environment of the job, and forks its
- * reaper. The process must have only one thread. On failure, returns false and sets errno. */
+ * helpers. The process must have only one thread, and may have a second one afterwards. On failure,
+ * returns false and sets errno. */
 bool command_lead_prepare(const struct options *o);
 
 /* Runs the command, prints its result and returns the exit status. `c` was made from `config`. */

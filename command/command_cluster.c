@@ -51,13 +51,16 @@ enum callsign_result command_health(struct command_state *r)
 {
     static struct callsign_cluster cluster;
 
+    if (r->o->lock != NULL) {
+        return command_lock_health(r);
+    }
     if (callsign_status(r->c, &cluster, &r->answer) != CALLSIGN_DONE) {
         return command_fail(r);
     }
     if (r->form == PRINT_JSON) {
         (void)printf("{\"health\":\"%s\"}\n", cluster.health);
     } else {
-        print_health(stdout, &cluster);
+        print_health(stdout, cluster.health, cluster.why);
     }
     if (strcmp(cluster.health, "no_quorum") == 0) {
         return CALLSIGN_UNAVAILABLE;

@@ -128,6 +128,7 @@ enum callsign_result command_node_down(struct command_state *r);
 
 enum callsign_result command_status(struct command_state *r);
 enum callsign_result command_health(struct command_state *r);
+enum callsign_result command_lock_health(struct command_state *r);
 enum callsign_result command_doctor(struct command_state *r);
 enum callsign_result command_version(struct command_state *r);
 enum callsign_result command_member_list(struct command_state *r);

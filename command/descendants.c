@@ -20,6 +20,7 @@ enum {
     PROCESSES_MIN = 256,
     STAT_BYTES = 1024,
     KILL_AGAIN_MS = 10,
+    DEPTH_MAX = 64, /* ends a walk that reused process ids have led into a circle */
     /* Fields of /proc/PID/stat, numbered as in proc(5). */
     FIELD_NAME = 2,
     FIELD_PARENT = 4,
@@ -240,4 +241,18 @@ void descendants_kill(uint64_t most_ms)
         }
         (void)poll(NULL, 0, KILL_AGAIN_MS);
     }
+}
+
+bool descendants_include(pid_t pid)
+{
+    for (int depth = 0; depth < DEPTH_MAX && pid > 0; depth++) {
+        char path[32];
+
+        (void)snprintf(path, sizeof(path), "/proc/%d/stat", (int)pid);
+        pid = read_process(AT_FDCWD, path, pid).parent;
+        if (pid == getpid()) {
+            return true;
+        }
+    }
+    return false;
 }

@@ -10,7 +10,9 @@
 #ifndef CALLSIGN_CLIENT_DESCENDANTS_H
 #define CALLSIGN_CLIENT_DESCENDANTS_H
 
+#include <stdbool.h>
 #include <stdint.h>
+#include <sys/types.h>
 
 #define DESCENDANTS_REAPER_NAME "run-reaper" /* the process name of a reaper (reaper.h) */
 
@@ -27,5 +29,9 @@ enum descendants_result descendants_signal(int number);
 
 /* Kills and reaps until no descendant is left. Gives up after `most_ms`, or if they are hidden. */
 void descendants_kill(uint64_t most_ms);
+
+/* Whether that process is a descendant. False if it was reaped, or if /proc does not show it under
+ * this id. Any thread may call it. */
+bool descendants_include(pid_t pid);
 
 #endif

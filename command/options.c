@@ -20,6 +20,10 @@ enum {
     NO_OPTION = 1,      /* what getopt_long() returns for another word */
 };
 
+/* These find a hang within 24 s, which leaves 6 s of half a minute to stop the command. */
+static const struct options_health health_defaults = {
+    .interval_ms = 5000, .timeout_ms = 3000, .retries = 3};
+
 /* With "-", getopt_long() returns all words in their order, whatever POSIXLY_CORRECT says. */
 #define LETTERS   "-:hV"
 #define DASH_HINT "write -- before a name that begins with -"
@@ -34,6 +38,7 @@ static const struct {
     const char *meant;
 } shortened[] = {{"h", "help"},
                  {"he", "help"},
+                 {"hea", "headers"},
                  {"p", "prefix"},
                  {"pr", "prefix"},
                  {"v", "version"},
@@ -47,6 +52,8 @@ static const struct {
                  {"insecur", "insecure-token"},
                  {"k", "key"},
                  {"ke", "key"},
+                 {"lo", "locate"},
+                 {"loc", "locate"},
                  {"r", "replace"},
                  {"re", "replace"},
                  {"wi", "without-authority"},
@@ -286,6 +293,24 @@ static enum options_action check_value_remove(const struct options *o, char *ret
     return OPTIONS_RUN;
 }
 
+static enum options_action check_run(const struct options *o, char *ret_why)
+{
+    if (o->restart && (o->has_wait || o->has_skip_status || o->hold_ms != 0)) {
+        return wrong(ret_why, "--restart cannot be combined with --wait, --skip-status or --hold");
+    }
+    if (o->has_skip_status && !o->has_wait) {
+        return wrong(ret_why, "--skip-status needs --wait, such as --wait 0");
+    }
+    if (o->health.command != NULL && o->health.url != NULL) {
+        return wrong(ret_why, "--health-cmd and --health-url exclude each other");
+    }
+    if (o->health.is_tuned && !options_has_check(&o->health)) {
+        return wrong(ret_why, "--health-interval, --health-timeout and --health-retries need "
+                              "--health-cmd or --health-url");
+    }
+    return OPTIONS_RUN;
+}
+
 /* Checks that the command takes each of the options. */
 static enum options_action check_given(const struct options *o, char *ret_why)
 {
@@ -326,11 +351,11 @@ static enum options_action check(struct options *o, char *ret_why)
     if (o->command == OPTIONS_MEMBER_INVITE && o->replace != (o->name != NULL)) {
         return wrong(ret_why, "member invite takes no arguments, or --replace ID");
     }
-    if (o->restart && (o->has_wait || o->has_skip_status || o->hold_ms != 0)) {
-        return wrong(ret_why, "--restart cannot be combined with --wait, --skip-status or --hold");
+    if (o->command == OPTIONS_HEALTH && o->lock == NULL && (o->has_env || o->has_wait)) {
+        return wrong(ret_why, "health takes --env and --wait only with --lock");
     }
-    if (o->has_skip_status && !o->has_wait) {
-        return wrong(ret_why, "--skip-status needs --wait, such as --wait 0");
+    if (o->command == OPTIONS_LEAD) {
+        return check_run(o, ret_why);
     }
     if (o->command == OPTIONS_LIST && o->name != NULL) {
         o->prefix = o->name;
@@ -400,12 +425,19 @@ static bool is_option(const char *word)
     return false;
 }
 
+/* Whether dropping one of two values could turn a failure into a success. */
+static bool is_condition(const struct options_spec *spec)
+{
+    return strncmp(spec->name, "if-", 3) == 0 || strcmp(spec->name, "lock") == 0;
+}
+
 /* Whether a user may expect that a repeated option selects more. */
 static bool is_selection(const struct options_spec *spec)
 {
     return strcmp(spec->name, "prefix") == 0 || strcmp(spec->name, "node") == 0 ||
            strcmp(spec->name, "listen") == 0 || strcmp(spec->name, "allow-checks-to") == 0 ||
-           strcmp(spec->name, "http-name") == 0;
+           strcmp(spec->name, "http-name") == 0 || strcmp(spec->name, "health-cmd") == 0 ||
+           strcmp(spec->name, "health-url") == 0;
 }
 
 /* Applies the long option that getopt_long() has returned, and records it in o->given. */
@@ -420,7 +452,7 @@ static enum options_action take_option(char **argv, int index, struct options *o
         return strcmp(spec->name, "help") == 0 ? OPTIONS_HELP : OPTIONS_VERSION;
     }
     /* Other options may be repeated: the last value is used. */
-    if (is_repeated && strncmp(spec->name, "if-", 3) == 0) {
+    if (is_repeated && is_condition(spec)) {
         return wrong(ret_why, "--%s is given twice", spec->name);
     }
     if (is_repeated && is_selection(spec)) {
@@ -678,8 +710,10 @@ enum options_action options_parse(int argc, char **argv, struct options *ret_opt
     enum options_action action;
     struct options_words words;
 
-    *o =
-        (struct options){.env_id = CALLSIGN_ENV_DEFAULT, .ttl_ms = TTL_DEFAULT_MS, .color = "auto"};
+    *o = (struct options){.env_id = CALLSIGN_ENV_DEFAULT,
+                          .ttl_ms = TTL_DEFAULT_MS,
+                          .health = health_defaults,
+                          .color = "auto"};
     action = parse_options(argc, argv, o, &words, ret_why);
     if (action == OPTIONS_HELP || action == OPTIONS_VERSION) {
         warn_of_skipped_command(&words, o);

@@ -126,6 +126,7 @@ extern const struct options_status options_statuses[];
 extern const unsigned options_statuses_count;
 extern const char options_doctor_statuses[];
 extern const char options_run_statuses[];
+extern const char options_lock_statuses[];
 
 /* Whether the command changes something in the cluster. */
 bool options_writes(enum options_command command);
@@ -140,6 +141,22 @@ enum options_action {
 };
 
 enum { OPTIONS_WHY_MAX = 512, OPTIONS_ATTRIBUTES_MAX = 16 };
+
+/* The --health options of `run`. */
+struct options_health {
+    const char *command; /* at most one of these two is not NULL */
+    const char *url;
+    uint32_t interval_ms;
+    uint32_t timeout_ms;
+    uint32_t start_period_ms;
+    unsigned retries;
+    bool is_tuned; /* an option was given that has no effect without a check */
+};
+
+static inline bool options_has_check(const struct options_health *health)
+{
+    return health->command != NULL || health->url != NULL;
+}
 
 struct options {
     enum options_command command;
@@ -168,6 +185,8 @@ struct options {
     uint32_t ttl_ms;
     uint64_t hold_ms;
     bool restart;
+    struct options_health health;
+    const char *lock; /* the lock that `health` judges, or NULL for the cluster */
     bool has_skip_status;
     uint64_t skip_status;
     bool if_absent;

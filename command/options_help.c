@@ -23,6 +23,8 @@ static const struct own_help {
      "how long to wait for the claim of another client to\nend (up to 30)"},
     {OPTIONS_BIT(OPTIONS_LEAD), "wait",
      "how long to wait for the name (default: without a\nlimit); 0 tries once"},
+    {OPTIONS_BIT(OPTIONS_HEALTH), "env", "the environment of the lock (1)"},
+    {OPTIONS_BIT(OPTIONS_HEALTH), "wait", "how long to wait until the lock is ok"},
     {~NODE_RUNS, "incarnation", "only if this is the node's current incarnation"},
 };
 
@@ -207,6 +209,9 @@ static void print_statuses(FILE *out, uint64_t commands)
     }
     if ((commands & OPTIONS_BIT(OPTIONS_LEAD)) != 0) {
         (void)fprintf(out, "Exit status of run: %s\n", options_run_statuses);
+    }
+    if ((commands & OPTIONS_BIT(OPTIONS_HEALTH)) != 0) {
+        (void)fprintf(out, "Exit status of health --lock: %s\n", options_lock_statuses);
     }
 }
 

@@ -38,7 +38,11 @@ const char options_doctor_statuses[] =
 
 const char options_run_statuses[] =
     "that of the command, or 128 plus the number of the signal\nthat killed it; 127: it cannot be "
-    "started; 4: it was stopped because the lease\nwas lost";
+    "started; 4: it was stopped because the lease\nwas lost; 8: it was stopped because it was "
+    "unhealthy";
+
+const char options_lock_statuses[] =
+    "0 ok; 1 no holder; 3 no standby, or the holder\nkeeps changing; 4 the state is not known";
 
 bool options_writes(enum options_command command)
 {

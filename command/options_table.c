@@ -6,8 +6,9 @@
 #include "client/c/mark.h"
 #include "client/c/text.h"
 #include "command/options.h"
+#include "command/run/health_url.h"
 
-enum { TIMEOUT_MAX_MS = 3600000 };
+enum { TIMEOUT_MAX_MS = 3600000, RETRIES_MAX = 1000 };
 
 /* Bits of the commands that take an option. */
 #define ON(command)    OPTIONS_BIT(OPTIONS_##command)
@@ -18,7 +19,7 @@ enum { TIMEOUT_MAX_MS = 3600000 };
 #define ON_ENV                                                                                     \
     (ON(PUT) | ON(GET) | ON(REMOVE) | ON(LIST) | ON(BATCH) | ON(WATCH) | ON(CLAIM) | ON(LEAD) |    \
      ON(HISTORY) | ON_GROUP | ON_VALUE_READ | ON_VALUE_WRITE | ON(VALUE_EXPORT) |                  \
-     ON(VALUE_IMPORT) | ON(GATEWAY) | ON(SERVICE_LIST))
+     ON(VALUE_IMPORT) | ON(GATEWAY) | ON(SERVICE_LIST) | ON(HEALTH))
 #define ON_READ                                                                                    \
     (ON(GET) | ON(LIST) | ON(GROUP_LIST) | ON(HISTORY) | ON_VALUE_READ | ON(SERVICE_LIST))
 #define ON_WATCH (ON(WATCH) | ON(GROUP_WATCH))
@@ -334,6 +335,77 @@ static bool set_hold(struct options *o, char *value)
     return true;
 }
 
+/* Like to_ms(), but also takes a sum, as Docker does: "1m30s". */
+static bool sum_to_ms(const char *value, uint32_t *ret_ms)
+{
+    uint32_t sum_ms = 0;
+
+    do {
+        const size_t digits = strspn(value, "0123456789.");
+        const size_t len = digits + strcspn(value + digits, "0123456789.");
+        char term[sizeof("3600000.000min")];
+        uint32_t ms = 0;
+        bool is_zero;
+
+        if (!text_copy(term, sizeof(term), value, len)) {
+            return false;
+        }
+        is_zero = term[0] == '0' && ms_of_unit(term + 1) != 0;
+        if (!is_zero && !to_ms(term, &ms)) {
+            return false;
+        }
+        sum_ms += ms;
+        if (sum_ms > TIMEOUT_MAX_MS) {
+            return false;
+        }
+        value += len;
+    } while (*value != '\0');
+    *ret_ms = sum_ms;
+    return true;
+}
+
+/* An empty variable in a script must not give a check that always passes. */
+static bool set_health_cmd(struct options *o, char *value)
+{
+    o->health.command = value;
+    return value[strspn(value, " \t\n")] != '\0';
+}
+
+static bool set_health_url(struct options *o, char *value)
+{
+    o->health.url = value;
+    return health_url_is_valid(value);
+}
+
+static bool set_health_interval(struct options *o, char *value)
+{
+    o->health.is_tuned = true;
+    return sum_to_ms(value, &o->health.interval_ms) && o->health.interval_ms > 0;
+}
+
+static bool set_health_timeout(struct options *o, char *value)
+{
+    o->health.is_tuned = true;
+    return sum_to_ms(value, &o->health.timeout_ms) && o->health.timeout_ms > 0;
+}
+
+static bool set_health_retries(struct options *o, char *value)
+{
+    uint64_t retries;
+
+    if (!to_u64(value, &retries) || retries == 0 || retries > RETRIES_MAX) {
+        return false;
+    }
+    o->health.is_tuned = true;
+    o->health.retries = (unsigned)retries;
+    return true;
+}
+
+static bool set_health_start_period(struct options *o, char *value)
+{
+    return sum_to_ms(value, &o->health.start_period_ms);
+}
+
 static bool set_skip_status(struct options *o, char *value)
 {
     o->has_skip_status = true;
@@ -424,14 +496,30 @@ const struct options_spec options_specs[] = {
     {"after", "REVISION[-MARK]", ON(GET) | ON_WATCH, set_after, 0,
      "get: wait for a change after that revision;\nwatch: begin after it. With the history MARK "
      "that\nwatch --json prints, a rebuilt cluster is detected"},
-    {"wait", "SECONDS", ON(GET) | ON(CLAIM) | ON(LEAD), set_wait, 0,
+    {"lock", "NAME", ON(HEALTH), NULL, TO(lock),
+     "judge this lock instead of the cluster: ok,\nno_holder, unstable or no_standby"},
+    {"wait", "SECONDS", ON(GET) | ON(CLAIM) | ON(LEAD) | ON(HEALTH), set_wait, 0,
      "how long to wait until the names are registered;\nwith --after: for a change (up to 30); "
      "claim: for\nthe claim of another client to end (up to 30);\nrun: for the name (default: "
-     "without a limit);\n0 tries once"},
+     "without a limit);\nhealth: until the lock is ok; 0 tries once"},
     {"ttl", "SECONDS", ON(CLAIM) | ON(LEAD) | ON(NODE_UP) | ON(NODE_KEEP), set_ttl, 0,
      "how long a claim or a lease lasts (10); 1 to 600.\nOther units: 1500ms, 2m"},
     {"restart", NULL, ON(LEAD), NULL, TO(restart),
-     "for services: after the name was lost, wait for it\nand start the command again"},
+     "for services: if the name is lost or the command\nis unhealthy, queue again for the next "
+     "start"},
+    {"health-cmd", "COMMAND", ON(LEAD), set_health_cmd, 0,
+     "a check for /bin/sh. If it keeps failing, the\ncommand is stopped, and the name is released"},
+    {"health-url", "URL", ON(LEAD), set_health_url, 0,
+     "the same with a GET request to http:// or\nhttps://; a status from 200 to 399 passes"},
+    {"health-interval", "SECONDS", ON(LEAD), set_health_interval, 0,
+     "the wait before each check (5); up to 1h"},
+    {"health-timeout", "SECONDS", ON(LEAD), set_health_timeout, 0,
+     "a check that takes longer fails (3); up to 1h"},
+    {"health-retries", "N", ON(LEAD), set_health_retries, 0,
+     "failures in a row that make the command\nunhealthy (3); 1 to 1000"},
+    {"health-start-period", "SECONDS", ON(LEAD), set_health_start_period, 0,
+     "failures do not count for this long, or until the\nfirst success (0); also for systemd's "
+     "watchdog"},
     {"hold", "DURATION", ON(LEAD), set_hold, 0,
      "keep the name for at least this long, as in 90 or\n5m, also if the command exits earlier or "
      "fails"},

@@ -582,25 +582,25 @@ void print_members(FILE *out, enum print_form form, const struct callsign_cluste
     print_rows_of(out, form, &t);
 }
 
-void print_health(FILE *out, const struct callsign_cluster *cluster)
+void print_health(FILE *out, const char *health, const char *why)
 {
     const char *color = RED;
 
-    if (strcmp(cluster->health, "ok") == 0) {
+    if (strcmp(health, "ok") == 0) {
         color = GREEN;
-    } else if (strcmp(cluster->health, "degraded") == 0) {
+    } else if (strcmp(health, "degraded") == 0) {
         color = YELLOW;
     }
     if (colors) {
         (void)fputs(color, out);
     }
-    print_visible(out, cluster->health);
+    print_visible(out, health);
     if (colors) {
         (void)fputs(NORMAL, out);
     }
-    if (cluster->why[0] != '\0') {
+    if (why[0] != '\0') {
         (void)fputs(": ", out);
-        print_visible(out, cluster->why);
+        print_visible(out, why);
     }
     (void)fputc('\n', out);
 }
@@ -619,7 +619,7 @@ static void print_state(FILE *out, enum print_form form, const struct callsign_c
                         const struct call_levels *levels)
 {
     put_label(out, form, "health");
-    print_health(out, cluster);
+    print_health(out, cluster->health, cluster->why);
     put_label(out, form, "identity");
     print_visible(out, levels->identity[0] != '\0' ? levels->identity : "none yet");
     (void)fprintf(out, ", level %" PRIu64 "\n", levels->cluster);

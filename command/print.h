@@ -90,7 +90,7 @@ void print_members(FILE *out, enum print_form form, const struct callsign_cluste
                    const struct call_levels *levels);
 
 /* Prints "ok", or what is wrong. */
-void print_health(FILE *out, const struct callsign_cluster *cluster);
+void print_health(FILE *out, const char *health, const char *why);
 
 /* Prints an event in the columns event, revision, node, process and name. */
 void print_event(FILE *out, enum print_form form, struct print_rows *rows,

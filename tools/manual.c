@@ -245,6 +245,8 @@ static void put_statuses(FILE *out)
     put_roff(out, options_doctor_statuses);
     (void)fputs("\n.PP\nExit status of\n.BR run :\n", out);
     put_roff(out, options_run_statuses);
+    (void)fputs("\n.PP\nExit status of\n.BR \"health \\-\\-lock\" :\n", out);
+    put_roff(out, options_lock_statuses);
     (void)fputc('\n', out);
 }
 

@@ -12,6 +12,7 @@
 #include "command/command_state.h"
 #include "command/run/command_notify.h"
 #include "command/run/helper.h"
+#include "command/run/job_health.h"
 #include "command/run/run_signals.h"
 
 enum {
@@ -28,6 +29,7 @@ enum {
 static void terminate_all(struct command_job *j)
 {
     j->has_terminated = true;
+    job_health_end(j->health);
     reaper_send(&j->reaper, REAPER_SIGNAL, SIGTERM);
     reaper_send(&j->reaper, REAPER_SIGNAL, SIGCONT);
     command_notify_set(COMMAND_NOTIFY_STOPS);
@@ -171,7 +173,7 @@ static void kill_all(struct command_job *j, const char *why)
 {
     if (!j->has_killed) {
         j->has_killed = true;
-        if (!j->has_ended) {
+        if (!j->has_ended && !j->is_unhealthy) {
             j->is_lost = true;
         }
         reaper_send(&j->reaper, REAPER_SIGNAL, SIGKILL);
@@ -207,7 +209,7 @@ static uint64_t enforce(struct command_job *j, const struct callsign_leadership 
     } else {
         rest_ms = (left_ms - kill_ms + 1) / 2;
     }
-    if (!j->has_ended) {
+    if (j->grace_end_ms == 0) {
         return rest_ms;
     }
     if (now_ms >= j->grace_end_ms) {
@@ -215,6 +217,28 @@ static uint64_t enforce(struct command_job *j, const struct callsign_leadership 
         return UINT64_MAX;
     }
     return MIN(j->grace_end_ms - now_ms, rest_ms);
+}
+
+static void begin_grace(struct command_job *j)
+{
+    if (j->grace_end_ms == 0) {
+        j->grace_end_ms = clock_now_ms() + j->o->ttl_ms / ASK_AT - j->o->ttl_ms / KILL_AT;
+    }
+    terminate_once(j);
+}
+
+/* Stops an unhealthy command. One that stops already is not checked, because it may have closed its
+ * port while it finishes its work. Returns after how many milliseconds to call this again. */
+static uint64_t watch_health(struct command_job *j)
+{
+    if (!j->health->is_used || j->has_terminated || j->has_killed) {
+        return UINT64_MAX;
+    }
+    if (!job_health_step(j->health, j->continues)) {
+        j->is_unhealthy = true;
+        begin_grace(j);
+    }
+    return HEALTH_RULES_STEP_MS;
 }
 
 static void on_status(struct command_job *j, int status)
@@ -225,9 +249,8 @@ static void on_status(struct command_job *j, int status)
     }
     j->status = status;
     j->has_ended = true;
-    j->grace_end_ms = clock_now_ms() + j->o->ttl_ms / ASK_AT - j->o->ttl_ms / KILL_AT;
     take_terminal(j);
-    terminate_once(j);
+    begin_grace(j);
 }
 
 /* Reaps the orphans that this program inherits as process 1 of a container, and continues the
@@ -279,6 +302,7 @@ static bool start(struct command_job *j, const struct callsign_leadership *l)
     if (!run_signals_begin_job()) {
         return false;
     }
+    job_health_begin(j->health, callsign_lead_token(l));
     command_notify_set(COMMAND_NOTIFY_HOLDS);
     j->pid = (pid_t)m.value;
     (void)signal(SIGTTOU, SIG_IGN);
@@ -327,7 +351,10 @@ static void hold_name(struct command_job *j, const struct callsign_leadership *l
 
 static bool wants_restart(const struct command_job *j)
 {
-    return j->o->restart && j->is_lost && !j->is_last && j->reaper.fd >= 0;
+    const bool was_stopped = j->is_lost || j->is_unhealthy;
+    const bool has_helpers = j->reaper.fd >= 0 && !job_health_is_broken(j->health);
+
+    return j->o->restart && was_stopped && !j->is_last && has_helpers;
 }
 
 void command_job_work(void *data, const struct callsign_leadership *l)
@@ -340,15 +367,17 @@ void command_job_work(void *data, const struct callsign_leadership *l)
     }
     while (take_reports(j)) {
         const uint64_t rest_ms = enforce(j, l);
+        const uint64_t step_ms = watch_health(j);
 
         if (j->continues) {
             resume(j);
         }
         tend_children(j);
-        await_events(j, rest_ms);
+        await_events(j, MIN(rest_ms, step_ms));
     }
     if (wants_restart(j)) {
-        command_notify_set(COMMAND_NOTIFY_WAITS); /* the release is slow during an outage */
+        /* Show the next phase now, because the release is slow during an outage. */
+        command_notify_set(j->is_unhealthy ? COMMAND_NOTIFY_RESTS : COMMAND_NOTIFY_WAITS);
         return;
     }
     if (!reaper_finish(&j->reaper) && !j->has_ended) {
@@ -374,7 +403,7 @@ bool command_job_prepare_restart(struct command_job *j)
         (void)close(j->terminal);
     }
     reaper_send(&j->reaper, REAPER_RESET, 0);
-    *j = (struct command_job){.o = j->o, .reaper = j->reaper, .ttl_ms = j->o->ttl_ms};
-    command_warn("the name was lost", "waiting for it to start the command again");
+    *j = (struct command_job){
+        .o = j->o, .health = j->health, .reaper = j->reaper, .ttl_ms = j->o->ttl_ms};
     return true;
 }

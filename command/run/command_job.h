@@ -6,11 +6,13 @@
  * the same grace period. The name is released when the last one has ended. They are children of the
  * reaper (reaper.h), which kills them if this program cannot.
  *
+ * An unhealthy command (job_health.h) gets SIGTERM, and SIGKILL after the same grace period.
+ *
  * With --hold, this program then keeps the name for the rest of that time, unless it has got a
  * signal that asks it to end.
  *
- * With --restart, a command that was ended because of the lease is started again with the next
- * grant. Each start is a new job, with a new node.
+ * With --restart, a command that was ended because of the lease or its health is started again with
+ * the next grant. Each start is a new job, with a new node.
  *
  * If the terminal stops the command, this program stops as well. So the shell notices it, and
  * others get the name if the shell does not continue both before the end of the lease.
@@ -30,17 +32,19 @@
 #include "command/run/reaper.h"
 
 struct callsign_leadership;
+struct job_health;
 struct options;
 
-/* The caller sets the first three members, and clears the others. */
+/* The caller sets the first four members, and clears the others. */
 struct command_job {
     const struct options *o;
+    struct job_health *health; /* borrowed */
     struct reaper reaper;
     uint32_t ttl_ms;       /* the shortest TTL that the lease has had */
     pid_t pid;             /* the command's process id, or 0 if it was not started */
     int status;            /* the command's status from waitpid() */
     bool has_ended;        /* the command has exited; descendants may be left */
-    uint64_t grace_end_ms; /* when the remaining descendants are killed */
+    uint64_t grace_end_ms; /* when the remaining descendants are killed, or 0 */
     bool has_terminated;   /* SIGTERM was sent to all descendants */
     bool has_asked;        /* the command must exit because the lease is about to expire */
     bool has_killed;
@@ -48,6 +52,7 @@ struct command_job {
     bool is_interrupted; /* this program has got a signal that asks it to end */
     bool is_last;        /* the same, except for SIGHUP, which makes many services reload */
     bool is_lost;        /* the command was ended because of the lease */
+    bool is_unhealthy;   /* or because of its health */
     int terminal;        /* a descriptor of /dev/tty, or -1 without a terminal */
     bool wants_terminal;
     bool has_terminal;

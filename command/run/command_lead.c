@@ -11,13 +11,18 @@
 #include "command/command_state.h"
 #include "command/run/command_job.h"
 #include "command/run/command_notify.h"
+#include "command/run/job_health.h"
 #include "command/run/job_members.h"
+#include "command/run/job_watchdog.h"
 #include "command/run/run_signals.h"
 #include "command/shell.h"
+
+enum { STATUS_UNHEALTHY = 8 }; /* follows those of enum callsign_result */
 
 /* Ends the wait. It is static because a signal may arrive until the process exits. */
 static struct cancel withdrawal;
 static struct reaper prepared_reaper; /* until the job takes it */
+static struct job_health health;
 
 static void on_withdraw(void)
 {
@@ -75,18 +80,65 @@ static _Noreturn void withdraw(struct command_state *r, const struct lead_task *
     run_signals_exit();
 }
 
+/* Stays out of the queue for a while, so that a fault of all hosts does not cause a storm of
+ * starts. Returns false if a signal has ended the wait. */
+static bool rest_after_failure(void)
+{
+    const uint64_t rest_ms = health_rules_rest_ms(health.unhealthy_jobs);
+    char plan[CALLSIGN_MESSAGE_MAX];
+
+    (void)snprintf(plan, sizeof(plan), "resting for %" PRIu64 " s, then waiting for the name again",
+                   rest_ms / 1000);
+    command_warn("the unhealthy command has ended", plan);
+    if (!cancel_sleep(&withdrawal, rest_ms)) {
+        return false;
+    }
+    command_notify_set(COMMAND_NOTIFY_WAITS);
+    return true;
+}
+
+/* Returns whether to wait for the lock again. */
+static bool prepare_next_job(struct command_job *j)
+{
+    const bool was_unhealthy = j->is_unhealthy;
+
+    if (!command_job_prepare_restart(j)) {
+        return false;
+    }
+    if (was_unhealthy) {
+        return rest_after_failure();
+    }
+    command_warn("the name was lost", "waiting for it to start the command again");
+    return true;
+}
+
 bool command_lead_prepare(const struct options *o)
 {
+    const uint64_t watchdog_ms = command_notify_init();
+    const bool has_check = options_has_check(&o->health);
+
+    health = (struct job_health){.o = &o->health, .is_used = has_check || watchdog_ms > 0};
     if (!command_export_lock(o)) {
         return false;
     }
-    return reaper_start(&prepared_reaper, o->names + 1);
+    if (!job_watchdog_init(watchdog_ms)) {
+        return false;
+    }
+    if (!reaper_start(&prepared_reaper, o->names + 1, watchdog_ms > 0)) {
+        return false;
+    }
+    /* A copy of the reaper's socket would hide the death of this process from the reaper. */
+    if (has_check && !checker_start(&health.checker, &o->health, prepared_reaper.fd)) {
+        return false;
+    }
+    return job_watchdog_start();
 }
 
 enum callsign_result command_lead(struct command_state *r)
 {
     const struct options *o = r->o;
-    struct command_job j = {.o = o, .ttl_ms = o->ttl_ms, .reaper = prepared_reaper};
+    struct command_job j = {
+        .o = o, .health = &health, .ttl_ms = o->ttl_ms, .reaper = prepared_reaper};
     struct callsign_lead lead = {.env_id = o->env_id,
                                  .name = o->name,
                                  .ttl_ms = o->ttl_ms,
@@ -105,12 +157,13 @@ enum callsign_result command_lead(struct command_state *r)
     command_notify_start(r, &candidate);
     do {
         result = lead_run(&candidate, &lead, &task, &r->answer);
-    } while (result == CALLSIGN_DONE && command_job_prepare_restart(&j));
+    } while (result == CALLSIGN_DONE && prepare_next_job(&j));
     command_notify_set(COMMAND_NOTIFY_STOPS);
     command_notify_stop();
     if (j.pid == 0) {
         (void)reaper_finish(&j.reaper);
     }
+    checker_finish(&health.checker);
     if (run_signals_is_withdrawing()) {
         withdraw(r, &task);
     }
@@ -120,6 +173,9 @@ enum callsign_result command_lead(struct command_state *r)
     if (j.pid == 0) {
         command_warn("the command was not started", "the process run-reaper has exited");
         return CALLSIGN_FAILED;
+    }
+    if (j.is_unhealthy) {
+        return (enum callsign_result)STATUS_UNHEALTHY;
     }
     if (j.is_lost) {
         return CALLSIGN_UNAVAILABLE;

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/clock.h"
 #include "base/notify.h"
 #include "base/thread.h"
 #include "client/c/call.h"
@@ -33,10 +34,12 @@ static struct {
     enum command_notify_phase phase;
     char holder[HOLDER_BYTES]; /* the end of a waiter's line, or "" */
     char cause[CAUSE_BYTES];   /* why the cluster cannot be used, or "" */
+    char failure[COMMAND_NOTIFY_DETAIL_BYTES];
+    char quote[COMMAND_NOTIFY_DETAIL_BYTES];
     char sent[LINE_BYTES];
 } shown = {.mutex = PTHREAD_MUTEX_INITIALIZER, .notify.fd = -1};
 
-static void format_status(char *ret_line)
+static void format_phase(char *ret_line)
 {
     const char *name = shown.command->o->name;
 
@@ -46,8 +49,29 @@ static void format_status(char *ret_line)
         (void)snprintf(ret_line, LINE_BYTES, "Cannot reach the cluster: %s", shown.cause);
     } else if (shown.phase == COMMAND_NOTIFY_HOLDS) {
         (void)snprintf(ret_line, LINE_BYTES, "Holds the lock %.255s", name);
+    } else if (shown.phase == COMMAND_NOTIFY_RESTS) {
+        (void)snprintf(ret_line, LINE_BYTES, "Rests before it waits for the lock %.255s", name);
     } else {
         (void)snprintf(ret_line, LINE_BYTES, "Waits for the lock %.255s%s", name, shown.holder);
+    }
+}
+
+static void append_to_line(char *line, const char *text)
+{
+    const size_t len = strlen(line);
+
+    (void)text_copy(line + len, LINE_BYTES - len, text, strnlen(text, LINE_BYTES - len - 1));
+}
+
+static void format_status(char *ret_line)
+{
+    format_phase(ret_line);
+    if (shown.failure[0] != '\0') {
+        append_to_line(ret_line, shown.phase == COMMAND_NOTIFY_WAITS ? "; earlier, " : "; ");
+        append_to_line(ret_line, shown.failure);
+    } else if (shown.phase == COMMAND_NOTIFY_HOLDS && shown.quote[0] != '\0') {
+        append_to_line(ret_line, "; ");
+        append_to_line(ret_line, shown.quote);
     }
 }
 
@@ -57,12 +81,12 @@ static void publish_status(void)
     char line[LINE_BYTES];
     struct text_buf visible;
 
-    if (shown.notify.fd < 0) {
+    if (shown.command == NULL) {
         return;
     }
     format_status(line);
     if (strcmp(line, shown.sent) == 0) {
-        notify_beat(&shown.notify, 0); /* a busy manager may have refused the line */
+        notify_beat(&shown.notify, clock_now_ms()); /* a busy manager may have refused the line */
         return;
     }
     /* A newline in another node's attribute would begin an order to the service manager. */
@@ -172,18 +196,19 @@ static void *follow_holder(void *data)
     return NULL;
 }
 
+uint64_t command_notify_init(void)
+{
+    notify_init(&shown.notify, getenv, (int)getpid());
+    return shown.notify.period_ms;
+}
+
 void command_notify_start(const struct command_state *r, struct callsign *candidate)
 {
-    struct notify notify;
-
-    notify_init(&notify, getenv, (int)getpid());
-    if (notify.fd < 0) {
+    if (shown.notify.fd < 0) {
         return;
     }
-    notify.watchdog_ms = 0;
     (void)pthread_mutex_lock(&shown.mutex);
     shown.command = r;
-    shown.notify = notify;
     publish_status();
     (void)pthread_mutex_unlock(&shown.mutex);
 
@@ -206,6 +231,41 @@ void command_notify_set(enum command_notify_phase phase)
     (void)pthread_mutex_unlock(&shown.mutex);
 }
 
+static void set_detail(char detail[COMMAND_NOTIFY_DETAIL_BYTES], const char *text)
+{
+    (void)pthread_mutex_lock(&shown.mutex);
+    (void)snprintf(detail, COMMAND_NOTIFY_DETAIL_BYTES, "%s", text);
+    publish_status();
+    (void)pthread_mutex_unlock(&shown.mutex);
+}
+
+void command_notify_explain(const char *failure)
+{
+    set_detail(shown.failure, failure);
+}
+
+void command_notify_quote(const char *status)
+{
+    set_detail(shown.quote, status);
+}
+
+void command_notify_pass(const char *assignment)
+{
+    (void)pthread_mutex_lock(&shown.mutex);
+    /* A READY=1 that a busy manager has refused must not be replaced. */
+    if (strcmp(shown.notify.state, "READY=1\n") != 0) {
+        notify_state(&shown.notify, assignment);
+    }
+    (void)pthread_mutex_unlock(&shown.mutex);
+}
+
+void command_notify_ping(void)
+{
+    (void)pthread_mutex_lock(&shown.mutex);
+    notify_beat(&shown.notify, clock_now_ms());
+    (void)pthread_mutex_unlock(&shown.mutex);
+}
+
 void command_notify_stop(void)
 {
     if (shown.command == NULL) {
@@ -218,7 +278,6 @@ void command_notify_stop(void)
     cancel_fini(&shown.cancel);
     trouble_queue_free(shown.troubles);
     (void)pthread_mutex_lock(&shown.mutex);
-    notify_fini(&shown.notify);
     shown.command = NULL;
     (void)pthread_mutex_unlock(&shown.mutex);
 }

@@ -1,9 +1,10 @@
 /*
- * command_notify.h - the line that `systemctl status` shows for `callsign run`.
+ * command_notify.h - what `callsign run` tells the service manager, above all the line that
+ * `systemctl status` shows.
  *
  * Invariants
  *   1. Without a service manager, there is no thread and no request.
- *   2. Only STATUS= is sent, and only if it changes. Readiness and the watchdog belong to the job.
+ *   2. The line is sent only if it changes. Readiness belongs to the job.
  *
  * Threads: one of this module follows the holder with a long poll, and one gets the failures of the
  * candidate. Memory: static.
@@ -11,17 +12,39 @@
 #ifndef CALLSIGN_CLIENT_COMMAND_NOTIFY_H
 #define CALLSIGN_CLIENT_COMMAND_NOTIFY_H
 
+#include <stdint.h>
+
 struct callsign;
 struct command_state;
 
-enum command_notify_phase { COMMAND_NOTIFY_WAITS, COMMAND_NOTIFY_HOLDS, COMMAND_NOTIFY_STOPS };
+enum command_notify_phase {
+    COMMAND_NOTIFY_WAITS,
+    COMMAND_NOTIFY_HOLDS,
+    COMMAND_NOTIFY_STOPS,
+    COMMAND_NOTIFY_RESTS, /* between an unhealthy job and the next wait */
+};
+
+enum { COMMAND_NOTIFY_DETAIL_BYTES = 320 };
+
+/* Connects to the service manager until the process ends. Call it first. Returns the period of its
+ * watchdog in milliseconds, or 0 if there is none for this process. */
+uint64_t command_notify_init(void);
 
 /* Begins to report. Redirects the failure reports of the handle `candidate`, which must not be used
  * after command_notify_stop(). Without memory or threads, the line has fewer details. */
 void command_notify_start(const struct command_state *r, struct callsign *candidate);
 void command_notify_stop(void);
 
-/* Any thread may call it at any time. It does not wait for the service manager. */
+/* Any thread may call the following functions at any time. None waits for the service manager. */
+
 void command_notify_set(enum command_notify_phase phase);
+/* Adds a failure of the command's health to the line, in each phase. "" removes it. */
+void command_notify_explain(const char *failure);
+/* Adds the command's own status to the line of a healthy holder. "" removes it. */
+void command_notify_quote(const char *status);
+/* Passes on one short line of the command, such as READY=1. */
+void command_notify_pass(const char *assignment);
+/* Pings the watchdog if that is due. */
+void command_notify_ping(void);
 
 #endif

@@ -1,7 +1,9 @@
 #include "command/run/helper.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
@@ -55,6 +57,14 @@ bool helper_receive(int *fd, bool waits, void *ret_message, size_t size)
         *fd = -1;
     }
     return n == (ssize_t)size;
+}
+
+bool helper_export(const char *name, uint64_t value)
+{
+    char text[sizeof("18446744073709551615")];
+
+    (void)snprintf(text, sizeof(text), "%" PRIu64, value);
+    return setenv(name, text, 1) == 0;
 }
 
 void helper_continue(pid_t pid)

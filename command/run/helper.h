@@ -9,6 +9,7 @@
 
 #include <signal.h>
 #include <stdbool.h>
+#include <stdint.h>
 #include <sys/types.h>
 
 /* Like fork(), and gives each side a socket to the other. The helper has all signals blocked, and
@@ -19,6 +20,9 @@ pid_t helper_fork(int *ret_fd, sigset_t *ret_mask);
 /* Takes the next message; with `waits`, waits for it. Returns false if there is none. If the other
  * side has ended, closes *fd and sets it to -1. */
 bool helper_receive(int *fd, bool waits, void *ret_message, size_t size);
+
+/* In the helper: sets a variable for its children. On failure, returns false and sets errno. */
+bool helper_export(const char *name, uint64_t value);
 
 /* Continues the helper if it was stopped. */
 void helper_continue(pid_t pid);

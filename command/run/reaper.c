@@ -1,7 +1,6 @@
 #include "command/run/reaper.h"
 
 #include <errno.h>
-#include <inttypes.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
@@ -33,6 +32,7 @@ enum {
 struct reaping {
     struct reaper owner; /* the process `callsign run`, and the socket to it */
     char **words;
+    bool is_watched;
     sigset_t mask; /* the signals that the command blocks */
     int signals;   /* a signalfd */
     pid_t command; /* 0 until the command is started */
@@ -75,6 +75,9 @@ static _Noreturn void exec_command(const struct reaping *r, pid_t parent)
     if (number == SIGTSTP) {
         (void)raise(SIGTSTP); /* takes effect when it is no longer blocked */
     }
+    if (r->is_watched) {
+        (void)helper_export("WATCHDOG_PID", (uint64_t)getpid());
+    }
     (void)signal(SIGPIPE, SIG_DFL);
     (void)sigprocmask(SIG_SETMASK, &r->mask, NULL);
     (void)execvp(r->words[0], r->words);
@@ -87,11 +90,9 @@ static _Noreturn void exec_command(const struct reaping *r, pid_t parent)
 static void start_command(struct reaping *r, uint64_t token)
 {
     const pid_t self = getpid();
-    char text[sizeof("18446744073709551615")];
 
-    (void)snprintf(text, sizeof(text), "%" PRIu64, token);
     r->command = -1;
-    if (setenv("CALLSIGN_REVISION", text, 1) == 0) {
+    if (helper_export("CALLSIGN_REVISION", token)) {
         r->command = fork();
     }
     if (r->command < 0) {
@@ -250,9 +251,9 @@ static _Noreturn void serve_owner(struct reaping *r)
 
 /* --- In callsign run ------------------------------------------------------------------- */
 
-bool reaper_start(struct reaper *r, char **words)
+bool reaper_start(struct reaper *r, char **words, bool is_watched)
 {
-    struct reaping own = {.owner.pid = getpid(), .words = words};
+    struct reaping own = {.owner.pid = getpid(), .words = words, .is_watched = is_watched};
 
     r->pid = helper_fork(&r->fd, &own.mask);
     if (r->pid == 0) {

@@ -45,9 +45,10 @@ struct reaper {
     int fd; /* a socket to the process `pid` */
 };
 
-/* Forks the reaper for the command in `words`. The calling process must have only one thread. On
- * failure, returns false and sets errno. */
-bool reaper_start(struct reaper *r, char **words);
+/* Forks the reaper for the command in `words`. With `is_watched`, the command gets its id in
+ * WATCHDOG_PID. The calling process must have only one thread. On failure, returns false and sets
+ * errno. */
+bool reaper_start(struct reaper *r, char **words, bool is_watched);
 
 void reaper_send(const struct reaper *r, enum reaper_word word, uint64_t value);
 /* Takes the next report; with `waits`, waits for it. Returns false if there is none. Then r->fd is

@@ -49,6 +49,7 @@ int unsetenv(const char *name)
 
 @pytest.mark.parametrize("start", [
     "callsign run single",
+    "callsign run checked --health-cmd true",
     "callsign run outer -- callsign run inner",
     "callsign sandbox run --replicas 1",
 ])

@@ -5,6 +5,7 @@ import os
 import pathlib
 import pty
 import re
+import select
 import signal
 import subprocess
 import sys
@@ -16,11 +17,11 @@ import pytest
 import cluster as clusters
 import signal_job
 from cluster import Cluster, Replica, eventually
-from command import DONE, UNAVAILABLE, callsign, url
+from command import DONE, UNAVAILABLE, UNHEALTHY, callsign, url
 from signal_job import PING, PONG, ROLES
 from test_run_descendants import AS_PROCESS_1, children
 from test_run_leadership import Proxy, await_waiters, proxy, tickets
-from test_run_restart import remove
+from test_run_restart import await_message, remove
 
 PAGE = pathlib.Path(__file__).parents[2] / "docs/run.md"
 JOB = ("--", sys.executable, "-S", signal_job.__file__)
@@ -53,7 +54,7 @@ class Run(subprocess.Popen):
     """Unless `options` say otherwise, the lease outlasts the test."""
 
     def __init__(self, endpoint: str, name: str, *options: str, wrapper: Sequence[str] = (),
-                 on_terminal: bool = False) -> None:
+                 on_terminal: bool = False, stderr: int | None = None) -> None:
         master, slave = pty.openpty()
         self.terminal = os.fdopen(master, "wb", buffering=0)
         self.job: dict[str, int] = {}
@@ -63,7 +64,7 @@ class Run(subprocess.Popen):
         super().__init__(
             ["prlimit", "--core=0", "env", "--default-signal", *session, *wrapper, clusters.COMMAND,
              "run", name, "--endpoint", endpoint, "--restart", *lease, *options, *JOB],
-            text=True, stdin=slave, stdout=subprocess.PIPE,
+            text=True, stdin=slave, stdout=subprocess.PIPE, stderr=stderr,
             process_group=None if on_terminal else 0)
         os.close(slave)
 
@@ -110,6 +111,35 @@ def own_tickets(replica: Replica, name: str) -> list[dict]:
     return [ticket for ticket in tickets(replica, name) if ticket["state"] != "registered"]
 
 
+def checker_of(pid: int) -> int:
+    (checker,) = (child for child in children(pid)
+                  if pathlib.Path(f"/proc/{child}/comm").read_text() == "run-checker\n")
+    return checker
+
+
+def health_options(state: str) -> list[str]:
+    """Each check lasts until the test kills it."""
+    if state not in ("checking", "unhealthy", "resting"):
+        return []
+    return ["--health-cmd", "exec sleep 600", "--health-interval", "0.1", "--health-timeout", "1h",
+            "--health-retries", "1"]
+
+
+def make_unhealthy(run: Run) -> None:
+    """A check does not count if a busy machine has paused `run`, so one may not be enough."""
+    checker = checker_of(run.pid)
+
+    def fail_check() -> bool:
+        for check in children(checker):
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(check, signal.SIGKILL)
+        return bool(select.select([run.stdout], [], [], 0.2)[0])
+
+    eventually("the job gets a signal", fail_check)
+    run.expect(signal.SIGTERM, ROLES)
+    run.expect_no_more()
+
+
 def enter_state(run: Run, state: str, replica: Replica, name: str) -> Callable[[], None]:
     """Begins with an occupied name. Returns a function that lets a run without a job proceed."""
     await_waiters(replica, name, 1)
@@ -127,6 +157,16 @@ def enter_state(run: Run, state: str, replica: Replica, name: str) -> Callable[[
         run.terminate()
         run.expect(signal.SIGTERM, ROLES)
         run.expect_no_more()  # the SIGCONT that follows would undo a pause
+    elif state == "checking":
+        checker = checker_of(run.pid)
+        eventually("a check runs", lambda: children(checker))
+    elif state == "unhealthy":
+        make_unhealthy(run)
+    elif state == "resting":
+        make_unhealthy(run)
+        occupy(replica, name)
+        await_message(run, "resting")
+        run.job.clear()
     elif state == "waiting again":
         occupy(replica, name)
         await_waiters(replica, name, 1)
@@ -142,7 +182,7 @@ def continue_process(pid: int) -> None:
 
 
 def check_survival(run: Run, number: int, effect: str, proceed: Callable[[], None]) -> None:
-    if effect == "nothing":
+    if effect in ("nothing", "no restart"):
         run.deliver(number)
     elif effect == "pauses":
         pids = [run.pid, *(pid for role, pid in run.job.items() if role != "daemon")]
@@ -162,12 +202,13 @@ def test_cell(shared: Cluster, name: str, event: str, state: str, effect: str) -
     replica = shared[1]
     number = signal.SIGHUP if event == HANGUP else signal.Signals[event]
     occupy(replica, name)
-    with Run(url(replica), name, on_terminal=number == signal.SIGHUP) as run:
+    with Run(url(replica), name, *health_options(state), on_terminal=number == signal.SIGHUP,
+             stderr=subprocess.PIPE if state == "resting" else None) as run:
         proceed = enter_state(run, state, replica, name)
         before = [ticket["node_id"] for ticket in own_tickets(replica, name)]
         if event == HANGUP:
             run.terminal.close()
-        else:
+        elif effect != "no restart":  # check_survival() sends it, and a second one would count
             run.send_signal(number)
         if effect in ("withdraws", "dies"):
             if state == "starting":
@@ -177,7 +218,14 @@ def test_cell(shared: Cluster, name: str, event: str, state: str, effect: str) -
         else:
             check_survival(run, number, effect, proceed)
         after = [ticket["node_id"] for ticket in own_tickets(replica, name)]
-        assert after == ([] if effect == "withdraws" else before)
+        if effect == "withdraws":
+            assert after == []
+        elif state != "resting":  # its ticket comes with the end of the rest
+            assert after == before
+        if effect == "no restart":
+            for pid in run.job.values():
+                os.kill(pid, signal.SIGKILL)
+            assert (run.wait(clusters.WAIT_S), own_tickets(replica, name)) == (UNHEALTHY, [])
 
 
 def test_a_hangup_that_a_shell_passes_on(shared: Cluster, name: str) -> None:

@@ -17,7 +17,9 @@ class Manager(socket.socket):
     def __init__(self) -> None:
         super().__init__(socket.AF_UNIX, socket.SOCK_DGRAM)
         self.address = f"@callsign-test-{uuid.uuid4()}"
-        self.wrapper = ["env", f"NOTIFY_SOCKET={self.address}", "WATCHDOG_USEC=3000"]
+        # This watchdog is for another process.
+        self.wrapper = ["env", f"NOTIFY_SOCKET={self.address}", "WATCHDOG_USEC=3000",
+                        "WATCHDOG_PID=1"]
         self.bind("\0" + self.address[1:])
         self.settimeout(clusters.WAIT_S)
 

@@ -9,6 +9,7 @@ import cluster as clusters
 
 # Exit statuses: the values of enum callsign_result, where USAGE is called CALLSIGN_INVALID.
 DONE, NOT_FOUND, USAGE, REFUSED, UNAVAILABLE, UNKNOWN, FAILED, UNCHANGED = range(8)
+UNHEALTHY = 8  # only from callsign run
 
 
 def url(replica):

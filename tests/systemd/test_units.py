@@ -258,6 +258,59 @@ def test_a_service_starts_before_its_cluster(guest: Guest) -> None:
     expect_events(guest, started("mail"))
 
 
+def add_settings(guest: Guest, unit: str, keyword: str) -> None:
+    """Takes the settings from the manual. They keep the long lease of these tests."""
+    blocks = re.findall(r"```ini\n(.*?)```", operations.SERVICES_PAGE.read_text(), re.S)
+    settings, = (block for block in blocks if keyword in block)
+    settings = settings.replace("RUN_OPTIONS=", "RUN_OPTIONS=--ttl 600 ")
+    guest.run(f"cat >/etc/systemd/system/{unit}.service.d/with-{keyword}.conf <<'END'\n"
+              f"{settings}END")
+
+
+def outlast_watchdog(guest: Guest, unit: str, periods: int) -> None:
+    """Waits until systemd has got a ping that many periods of 10 s after the present one."""
+    last = f"$(systemctl show --value --property=WatchdogTimestampMonotonic {unit})"
+    goal = int(guest.run(f"echo {last}")) + periods * 10_000_000
+    guest.wait_for(f"[ {last} -gt {goal} ]")
+
+
+def test_the_watchdog_spares_holder_and_standby(guest: Guest) -> None:
+    add_settings(guest, "callsign-run@", "Watchdog")
+    add_settings(guest, SPARE, "health")
+    guest.run(f"systemctl daemon-reload; systemctl restart {MAILER}")
+    expect_events(guest, "mail terminated", "mail exited", started("mail"))
+    guest.run(f"systemctl start {SPARE}")
+    assert guest.show(SPARE, "WatchdogUSec") == "10s"
+    before = processes(guest, MAILER, SPARE)
+    outlast_watchdog(guest, SPARE, 2)
+    guest.run("systemctl stop callsignd")
+    outlast_watchdog(guest, SPARE, 1)
+    guest.run("systemctl start callsignd")
+    wait_for_status(guest, SPARE, WAITS)
+    wait_for_status(guest, MAILER, f"{HOLDS}; sending")
+    assert guest.show(MAILER, "SubState") == "running"
+    assert processes(guest, MAILER, SPARE) == before
+    assert guest.run("cat /srv/events") == ""
+
+
+def test_a_program_that_stops_pinging_is_replaced(guest: Guest) -> None:
+    before = processes(guest, MAILER, SPARE)
+    guest.run("pkill -STOP --uid mail --exact mailer")
+    expect_events(guest, "mail terminated", "mail exited", started("spare"))
+    wait_for_status(guest, MAILER, WAITS)
+    assert "the watchdog got no ping for 10 s" in guest.show(MAILER, "StatusText")
+    assert processes(guest, MAILER, SPARE) == before
+
+
+def test_a_program_that_fails_its_check_is_replaced(guest: Guest) -> None:
+    reason = "the health check failed (3 of 3): exit status 1: the queue is stuck"
+    guest.run("echo the queue is stuck | install -m 644 /dev/stdin /srv/fault-spare")
+    expect_events(guest, "spare terminated", "spare exited", started("mail"))
+    assert reason in guest.run(f"systemctl status --full --lines=0 {SPARE}")
+    wait_for_log(guest, SPARE, reason)
+    guest.run(f"systemctl stop {SPARE}")
+
+
 def test_purging_stops_the_units_and_keeps_the_backups(guest: Guest) -> None:
     guest.run("systemctl start callsign-gateway callsign-backup.timer")
     guest.run("dpkg --purge callsign; dpkg --purge callsignd")

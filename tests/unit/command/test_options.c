@@ -126,6 +126,21 @@ static void options_can_be_shortened(void **state)
     assert_int_equal(o.wait_ms, 2000);
     assert_int_equal(parse("--h"), OPTIONS_HELP);
     assert_int_equal(parse("--he"), OPTIONS_HELP);
+    assert_int_equal(parse("get n --hea --lo --loc"), OPTIONS_RUN);
+    assert_true(o.headers && o.locate);
+}
+
+static void takes_the_times_of_docker(void **state)
+{
+    (void)state;
+    assert_int_equal(parse("run n --health-cmd x --health-interval 1m30s --health-timeout 1m0s "
+                           "--health-start-period 0s -- true"),
+                     OPTIONS_RUN);
+    assert_int_equal(o.health.interval_ms, 90000);
+    assert_int_equal(o.health.timeout_ms, 60000);
+    assert_int_equal(o.health.start_period_ms, 0);
+    assert_int_equal(parse("run n --health-cmd x -- true"), OPTIONS_RUN);
+    assert_int_equal(o.health.retries * (o.health.interval_ms + o.health.timeout_ms), 24000);
 }
 
 static void helps_with_one_command(void **state)
@@ -430,6 +445,7 @@ int main(void)
         cmocka_unit_test(says_what_a_value_has_to_be),
         cmocka_unit_test(hides_secrets_in_errors),
         cmocka_unit_test(options_can_be_shortened),
+        cmocka_unit_test(takes_the_times_of_docker),
         cmocka_unit_test(helps_with_one_command),
         cmocka_unit_test(shows_where_the_options_of_run_are),
         cmocka_unit_test(leaves_out_what_concerns_other_commands),

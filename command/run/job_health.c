@@ -1,0 +1,136 @@
+#include "command/run/job_health.h"
+
+#include <stdio.h>
+
+#include "base/clock.h"
+#include "command/command_state.h"
+#include "command/run/command_notify.h"
+#include "command/run/job_watchdog.h"
+
+#define SLOW_START_HINT "if the command needs more time to start, raise --health-start-period"
+
+static void report_unhealthy(const char *why)
+{
+    command_warn("the command is unhealthy, and must exit", why);
+    command_notify_explain(why);
+}
+
+/* Returns false if the job is unhealthy. */
+static bool judge_check(struct job_health *h, const struct checker_result *result)
+{
+    const enum health_rules_verdict verdict = health_rules_end_check(&h->rules, result->has_passed);
+    char why[COMMAND_NOTIFY_DETAIL_BYTES];
+
+    (void)snprintf(why, sizeof(why), "the health check failed (%u of %u): %s", h->rules.failures,
+                   h->o->retries, result->why);
+    switch (verdict) {
+    case HEALTH_RULES_UNCHANGED:
+        break;
+    case HEALTH_RULES_RECOVERED:
+        command_warn("the health check passes again", "");
+        command_notify_explain("");
+        break;
+    case HEALTH_RULES_FAILING:
+        command_warn(why, "");
+        command_notify_explain(why);
+        break;
+    case HEALTH_RULES_UNHEALTHY:
+        report_unhealthy(why);
+        if (!h->rules.has_passed) {
+            command_warn("no check has passed", SLOW_START_HINT);
+        }
+        return false;
+    }
+    return true;
+}
+
+/* Returns false if the job is unhealthy. */
+static bool judge_pings(struct job_health *h)
+{
+    const struct job_watchdog_news news = job_watchdog_take();
+    char why[COMMAND_NOTIFY_DETAIL_BYTES];
+
+    if (news.has_trigger) {
+        report_unhealthy("the command sent WATCHDOG=trigger");
+        return false;
+    }
+    if (health_rules_take_pings(&h->rules, &news)) {
+        return true;
+    }
+    (void)snprintf(why, sizeof(why), "the watchdog got no ping for %g s",
+                   (double)news.period_ms / 1000);
+    report_unhealthy(why);
+    if (!h->rules.has_pinged) {
+        command_warn("the command has never sent WATCHDOG=1", SLOW_START_HINT);
+    }
+    return false;
+}
+
+/* Returns false if there is no result, or only that of an earlier job. */
+static bool take_result(struct job_health *h, struct checker_result *ret_result)
+{
+    const bool is_wanted = h->check == JOB_HEALTH_CHECKING;
+
+    if (!options_has_check(h->o) || !checker_receive(&h->checker, ret_result)) {
+        return false;
+    }
+    h->check = JOB_HEALTH_IDLE;
+    return is_wanted;
+}
+
+static bool judge_job(struct job_health *h, bool was_paused)
+{
+    struct checker_result result;
+    const bool has_result = take_result(h, &result);
+
+    /* Read the clock after the result, so that any pause during that check is noticed. */
+    health_rules_advance(&h->rules, clock_now_ms(), was_paused);
+    if (job_health_is_broken(h)) {
+        report_unhealthy("the process " CHECKER_NAME " has exited");
+        return false;
+    }
+    if (has_result && !judge_check(h, &result)) {
+        return false;
+    }
+    return judge_pings(h);
+}
+
+void job_health_begin(struct job_health *h, uint64_t token)
+{
+    h->rules = (struct health_rules){.o = h->o, .seen_ms = clock_now_ms()};
+    h->token = token;
+    job_watchdog_reset();
+    command_notify_explain("");
+}
+
+bool job_health_step(struct job_health *h, bool was_paused)
+{
+    bool can_check;
+
+    if (!judge_job(h, was_paused)) {
+        h->unhealthy_jobs++;
+        return false;
+    }
+    if (health_rules_was_stable(&h->rules)) {
+        h->unhealthy_jobs = 0;
+    }
+    can_check = options_has_check(h->o) && h->check == JOB_HEALTH_IDLE;
+    if (can_check && health_rules_begin_check(&h->rules)) {
+        h->check = JOB_HEALTH_CHECKING;
+        checker_begin(&h->checker, h->token);
+    }
+    return true;
+}
+
+void job_health_end(struct job_health *h)
+{
+    if (h->check == JOB_HEALTH_CHECKING) {
+        h->check = JOB_HEALTH_CANCELLED;
+        checker_cancel(&h->checker);
+    }
+}
+
+bool job_health_is_broken(const struct job_health *h)
+{
+    return options_has_check(h->o) && h->checker.fd < 0;
+}
