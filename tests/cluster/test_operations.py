@@ -143,24 +143,38 @@ STORIES = {"managed": MANAGED, "own": OWN_CERTIFICATES, "unattended": UNATTENDED
 
 
 PRODUCTION = list(operations.commands([operations.PRODUCTION_PAGE]))
-REPLICAS, CONNECT, SERVICE, ALERTS, BACKUPS, REPLICA_CRASH, SERVICE_CRASH = PRODUCTION
+REPLICAS, CONNECT, SERVICE, ALERTS, BACKUPS, REPLICA_CRASH, SERVICE_CRASH, HANG = PRODUCTION
 # The service of that page. It records each start, and whether another copy is still running.
 INSTALL_MAILER = """
 install -m 666 /dev/null ../starts
 for n in 11 12; do ssh root@10.0.0.$n install /dev/stdin /usr/local/bin/mailer <<'END'
-#!/bin/sh
-exec >>"$MACHINES/starts"
-flock --nonblock 1 || echo overlap
-hostname
-exec sleep infinity
+#!/usr/bin/python3
+import fcntl, http.server, os, socket, socketserver
+
+class Health(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        self.send_response_only(200)
+        self.end_headers()
+
+starts = open(os.environ["MACHINES"] + "/starts", "a", buffering=1)
+try:
+    fcntl.flock(starts, fcntl.LOCK_EX | fcntl.LOCK_NB)
+except BlockingIOError:
+    print("overlap", file=starts)
+print(socket.gethostname(), file=starts)
+socketserver.TCPServer.allow_reuse_address = True
+socketserver.TCPServer(("127.0.0.1", 8025), Health).serve_forever()
 END
 done
 """
-MAILER_MOVED_ONCE = """
-until grep host-12 ../starts; do sleep 0.1; done
-[ "$(xargs <../starts)" = 'host-11 host-12' ]
-flock --nonblock ../starts true && exit 1
-"""
+
+
+def mailer_ran_on(*hosts: int) -> str:
+    """It was started on exactly these hosts, and still runs."""
+    starts = " ".join(f"host-{n}" for n in hosts)
+    return (f"until [ $(wc -l <../starts) -ge {len(hosts)} ]; do sleep 0.1; done\n"
+            f"[ \"$(xargs <../starts)\" = '{starts}' ]\n"
+            "flock --nonblock ../starts true && exit 1\n")
 
 
 def start_programs(group: str, host: int) -> str:
@@ -266,7 +280,7 @@ REHEARSAL = [
     "'echo http-name = registry.example >>/etc/callsignd/callsignd.conf'; done\n",
     "Restart the new replicas",
     "programs outlast\n",
-    MAILER_MOVED_ONCE,
+    mailer_ran_on(11, 12),
     KEPT,
     "programs stop\n",  # their IP addresses will belong to the second cluster
     *(f"ssh root@10.0.0.{n} systemctl stop callsign-run@mailer\n" for n in (11, 12)),
@@ -323,11 +337,13 @@ def test_the_production_page_from_top_to_bottom(folder: pathlib.Path) -> None:
     operations.run(machines_in(folder), [
         INSTALL_MAILER,
         f"exec 3>&1 >'{folder}/output'\n",
-        *(page[heading] for heading in PRODUCTION),
+        *(page[heading] for heading in PRODUCTION if heading != HANG),
+        mailer_ran_on(11, 12),
+        page[HANG],
         f"exec >&3; cp -r prometheus '{folder}'\n",
         rotate_ca_with_services(),
         page["Back up the credentials"],
-        MAILER_MOVED_ONCE,
+        mailer_ran_on(11, 12, 11),
         # The copied backups suffice, and the program needs no new settings.
         *(rebuild(n) for n in (1, 2, 3)),
         restore,
