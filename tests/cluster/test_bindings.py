@@ -135,7 +135,7 @@ def test_each_operation_keeps_to_what_a_token_is_bound_to(theirs, method, path, 
     unknown = requests_of(method, path, operation, f"{2**40}-{'0' * 16}")
     before = data.state()
     # Reads are limited only by environment.
-    strangers = ["other env"] if needed(operation) == ["read"] else \
+    strangers = ["other env"] if needed(operation) in (["read"], ["metrics"]) else \
         ["other env", "other node", "one of both"]
     # An operation without a role takes only the token of a lunatic node.
     refusal = (403, "forbidden") if needed(operation) else (401, "unauthorized")
