@@ -108,6 +108,11 @@ static void close_socket(struct proxy *p, struct proxy_socket *s)
 
 /* --- Connections -------------------------------------------------------------------- */
 
+static bool is_cut(const struct proxy *p, const struct proxy_connection *c)
+{
+    return p->routes[c->route].cut || c->http.group->fault == PROXY_CUT;
+}
+
 static bool may_receive(const struct proxy_flow *flow)
 {
     return !flow->ended && flow->size < PROXY_QUEUE_MAX;
@@ -134,7 +139,7 @@ static bool receive(struct proxy *p, struct proxy_connection *c, int from)
     if (n <= 0) {
         flow->ended = n == 0 || errno != EAGAIN;
         /* If one end of a cut route closes, drop the connection with its queued bytes. */
-        return !flow->ended || !p->routes[c->route].cut;
+        return !flow->ended || !is_cut(p, c) || c->http.has_late_write;
     }
     if (!examine(p, c, from, bytes, (size_t)n)) {
         return false;
@@ -163,6 +168,13 @@ static void drop_first(struct proxy_flow *flow)
     flow->first = chunk->next;
     flow->size -= chunk->size;
     free(chunk);
+}
+
+static void drop_all(struct proxy_flow *flow)
+{
+    while (flow->first != NULL) {
+        drop_first(flow);
+    }
 }
 
 /* Sends what is due. Returns false if the connection has to be closed. */
@@ -204,7 +216,7 @@ static bool is_half_closed(const struct proxy_connection *c)
 
 static bool awaits_reset(const struct proxy *p, const struct proxy_connection *c)
 {
-    return is_half_closed(c) && !p->routes[c->route].cut;
+    return is_half_closed(c) && !is_cut(p, c);
 }
 
 static bool was_reset(const struct proxy_socket *s)
@@ -223,10 +235,9 @@ static void close_connection(struct proxy *p, struct proxy_connection *c)
     }
     for (int end = 0; end < ENDS; end++) {
         close_socket(p, &c->ends[end]);
-        while (c->flows[end].first != NULL) {
-            drop_first(&c->flows[end]);
-        }
+        drop_all(&c->flows[end]);
     }
+    proxy_http_connection_fini(&c->http);
     list_remove(&c->link);
     list_remove(&c->work_link);
     free(c);
@@ -244,7 +255,7 @@ static bool await_work(struct proxy *p, struct proxy_connection *c, uint64_t now
     c->due_ms = UINT64_MAX;
     for (int end = 0; end < ENDS; end++) {
         const struct proxy_chunk *next = c->flows[1 - end].first;
-        const bool may_send = next != NULL && !p->routes[c->route].cut;
+        const bool may_send = next != NULL && !is_cut(p, c);
         uint32_t events = 0;
 
         if (may_receive(&c->flows[end])) {
@@ -268,9 +279,23 @@ static bool await_work(struct proxy *p, struct proxy_connection *c, uint64_t now
     return true;
 }
 
+/* Gives a late write a new connection, because the target closes those that stay idle. */
+static bool reconnect(struct proxy *p, struct proxy_connection *c)
+{
+    c->http.has_late_write = false;
+    close_socket(p, &c->ends[FAR]);
+    drop_all(&c->flows[FAR]);
+    c->flows[FAR] = (struct proxy_flow){.first = NULL};
+    c->ends[FAR] = (struct proxy_socket){.fd = port_new_socket(), .connection = c};
+    return port_connect(c->ends[FAR].fd, p->routes[c->route].target);
+}
+
 /* Relays bytes in both directions. Returns false if the connection has to be closed. */
 static bool relay(struct proxy *p, struct proxy_connection *c)
 {
+    if (c->http.has_late_write && !is_cut(p, c) && !reconnect(p, c)) {
+        return false;
+    }
     for (int end = 0; end < ENDS; end++) {
         const bool receives = c->ends[end].has_event && may_receive(&c->flows[end]);
 
@@ -278,7 +303,7 @@ static bool relay(struct proxy *p, struct proxy_connection *c)
         if (receives && !receive(p, c, end)) {
             return false;
         }
-        if (!p->routes[c->route].cut && !forward(c, end, clock_now_ms())) {
+        if (!is_cut(p, c) && !forward(c, end, clock_now_ms())) {
             return false;
         }
     }
@@ -340,7 +365,7 @@ static void add_connection(struct proxy *p, unsigned route, int near, int far)
         return;
     }
     c->route = route;
-    proxy_http_connection_init(&c->http, route);
+    proxy_http_connection_init(&c->http, route, &p->http.groups[p->routes[route].group]);
     c->ends[NEAR] = (struct proxy_socket){.fd = near, .connection = c};
     c->ends[FAR] = (struct proxy_socket){.fd = far, .connection = c};
     list_init(&c->work_link);
@@ -563,6 +588,50 @@ void proxy_lose_response(struct proxy *p, uint64_t routes)
     (void)pthread_mutex_lock(&p->lock);
     proxy_http_lose_response(&p->http, routes);
     (void)pthread_mutex_unlock(&p->lock);
+}
+
+uint64_t proxy_count_lost(struct proxy *p)
+{
+    uint64_t lost;
+
+    (void)pthread_mutex_lock(&p->lock);
+    lost = p->http.lost;
+    (void)pthread_mutex_unlock(&p->lock);
+    return lost;
+}
+
+void proxy_set_fault(struct proxy *p, unsigned group, enum proxy_fault fault)
+{
+    (void)pthread_mutex_lock(&p->lock);
+    p->http.groups[group].fault = fault;
+    p->http.groups[group].hits = 0;
+    p->has_new_routes = true;
+    (void)pthread_mutex_unlock(&p->lock);
+    (void)eventfd_write(p->wake, 1);
+}
+
+struct proxy_group proxy_get_group(struct proxy *p, unsigned group)
+{
+    struct proxy_group copy;
+
+    (void)pthread_mutex_lock(&p->lock);
+    copy = p->http.groups[group];
+    (void)pthread_mutex_unlock(&p->lock);
+    return copy;
+}
+
+bool proxy_find_renewal(struct proxy *p, uint64_t node_id, struct proxy_renewal *ret_renewal)
+{
+    struct proxy_renewal last;
+
+    (void)pthread_mutex_lock(&p->lock);
+    last = p->http.renewals[node_id % PROXY_HTTP_RENEWALS];
+    (void)pthread_mutex_unlock(&p->lock);
+    if (last.at_ms == 0 || last.node_id != node_id) {
+        return false;
+    }
+    *ret_renewal = last;
+    return true;
 }
 
 void proxy_stop(struct proxy *p)

@@ -27,10 +27,38 @@ enum {
     PROXY_ROUTES_MAX = 256,
     PROXY_FILES_SPARED = 64, /* descriptors that connections leave to the rest of the process */
     PROXY_QUEUE_MAX = 1 << 20,
+    PROXY_GROUPS = 4,
+};
+
+/* A fault of all routes in a group. Only PROXY_CUT works with TLS. Requests for data are those for
+ * names, claims and values, and not those for leases, locks, watches and the cluster. */
+enum proxy_fault {
+    PROXY_HEALTHY,
+    /* Like a cut route. But a write of data on an older connection arrives when the cut ends, even
+     * if its client has gone, as it may through a balancer. */
+    PROXY_CUT,
+    PROXY_TRAP,  /* becomes PROXY_CUT just before the next write of data */
+    PROXY_DEAF,  /* writes of data arrive, and their connections are closed without a response */
+    PROXY_BLIND, /* requests for data do not arrive, and their connections are closed */
+};
+
+struct proxy_group {
+    enum proxy_fault fault;
+    uint64_t hits;        /* requests that PROXY_DEAF or PROXY_BLIND has failed since it was set */
+    uint64_t connections; /* accepted so far */
+    unsigned open_writes; /* writes of data that have no response yet */
+};
+
+/* The last request that took or renewed the lease of a node. */
+struct proxy_renewal {
+    uint64_t node_id;
+    uint64_t at_ms;
+    unsigned group;
 };
 
 struct proxy_route {
     uint16_t port, target;
+    unsigned group; /* below PROXY_GROUPS; it must not change */
     bool open;
     bool cut;
     uint32_t delay_ms; /* the delay that is added in each direction */
@@ -50,7 +78,15 @@ void proxy_stop(struct proxy *p);
 bool proxy_set(struct proxy *p, unsigned index, const struct proxy_route *route);
 
 /* Closes the connection of the next write instead of forwarding its response. `routes` has a bit
- * for each of the first 64 routes. Heartbeats, and writes that get 503, do not count. */
+ * for each of the first 64 routes. Heartbeats, lookups, and writes that get 503 do not count. */
 void proxy_lose_response(struct proxy *p, uint64_t routes);
+/* How many responses that has dropped so far. */
+uint64_t proxy_count_lost(struct proxy *p);
+
+void proxy_set_fault(struct proxy *p, unsigned group, enum proxy_fault fault);
+struct proxy_group proxy_get_group(struct proxy *p, unsigned group);
+
+/* Returns false if there was no renewal, or if that of another node has displaced it. */
+bool proxy_find_renewal(struct proxy *p, uint64_t node_id, struct proxy_renewal *ret_renewal);
 
 #endif

@@ -1,11 +1,10 @@
 #include "command/sandbox/proxy_http.h"
 
-#include <inttypes.h>
-#include <stdio.h>
 #include <string.h>
 #include <sys/param.h>
 
-#include "command/sandbox/proxy.h"
+#include "base/clock.h"
+#include "base/decimal.h"
 
 enum { LINE_BYTES = 128 }; /* the prefix of a line that is examined */
 
@@ -21,30 +20,100 @@ static bool begins_with(const char *line, const char *text)
     return strncmp(line, text, strlen(text)) == 0;
 }
 
-/* Whether the line begins with this request for the node, and not for one with a longer id. */
-static bool is_about_node(const char *line, const char *method, uint64_t node)
+/* Returns the path in a request line, or "" if the line is part of a body. */
+static const char *find_path(const char *line)
 {
-    char start[LINE_BYTES];
-    const int len = snprintf(start, sizeof(start), "%s /api/nodes/%" PRIu64, method, node);
+    static const char *const starts[] = {"GET /", "HEAD /", "POST /", "PUT /", "DELETE /"};
 
-    return begins_with(line, start) && strchr("/? ", line[len]) != NULL;
+    for (size_t i = 0; i < sizeof(starts) / sizeof(starts[0]); i++) {
+        if (begins_with(line, starts[i])) {
+            return strchr(line, '/');
+        }
+    }
+    return "";
+}
+
+/* Whether the request takes or renews the lease of a node. */
+static bool is_renewal(const char *line, uint64_t *ret_node_id)
+{
+    const char *id;
+
+    if (!begins_with(line, "POST /api/nodes/") && !begins_with(line, "PUT /api/nodes/")) {
+        return false;
+    }
+    id = strchr(line, '/') + strlen("/api/nodes/");
+    return decimal_parse(id, strcspn(id, "/? "), ret_node_id);
 }
 
 static bool is_write(const char *line)
 {
-    if (strstr(line, "/heartbeat") != NULL) {
+    if (begins_with(line, "POST /api/nodes/") || begins_with(line, "POST /api/lookup")) {
         return false;
     }
     return begins_with(line, "POST /") || begins_with(line, "PUT /") ||
            begins_with(line, "DELETE /");
 }
 
-void proxy_http_connection_init(struct proxy_http_connection *c, unsigned route)
+static bool is_for_data(const char *line)
 {
-    *c = (struct proxy_http_connection){0};
+    static const char *const paths[] = {"/api/batch", "/api/claims", "/api/lookup", "/api/registry",
+                                        "/api/values"};
+    const char *path = find_path(line);
+
+    for (size_t i = 0; i < sizeof(paths) / sizeof(paths[0]); i++) {
+        if (begins_with(path, paths[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void close_write(struct proxy_http_connection *c)
+{
+    if (c->has_open_write) {
+        c->has_open_write = false;
+        c->group->open_writes--;
+    }
+}
+
+/* Applies the fault of the group to a request for data. Returns false if it must not arrive. */
+static bool pass_data_request(struct proxy_http_connection *c, bool writes)
+{
+    struct proxy_group *group = c->group;
+
+    if (group->fault == PROXY_BLIND) {
+        group->hits++;
+        return false;
+    }
+    if (!writes || c->has_open_write) {
+        return true;
+    }
+    c->has_open_write = true;
+    group->open_writes++;
+    if (group->fault == PROXY_DEAF) {
+        c->is_deaf = true;
+        group->hits++;
+    }
+    if (group->fault == PROXY_TRAP) {
+        group->fault = PROXY_CUT;
+    }
+    c->has_late_write = group->fault == PROXY_CUT && !c->began_in_cut;
+    return true;
+}
+
+void proxy_http_connection_init(struct proxy_http_connection *c, unsigned route,
+                                struct proxy_group *group)
+{
+    *c = (struct proxy_http_connection){.group = group, .began_in_cut = group->fault == PROXY_CUT};
     if (route < 64) {
         c->route_bit = UINT64_C(1) << route;
     }
+    group->connections++;
+}
+
+void proxy_http_connection_fini(struct proxy_http_connection *c)
+{
+    close_write(c);
 }
 
 void proxy_http_lose_response(struct proxy_http *h, uint64_t routes)
@@ -57,10 +126,17 @@ bool proxy_http_pass_request(struct proxy_http *h, struct proxy_http_connection 
                              const struct proxy_route *route, const char *bytes, size_t n)
 {
     char line[LINE_BYTES];
+    uint64_t node_id;
 
     copy_first_line(bytes, n, line);
-    if (route->has_muted_node && (is_about_node(line, "POST", route->muted_node) ||
-                                  is_about_node(line, "PUT", route->muted_node))) {
+    if (is_renewal(line, &node_id)) {
+        if (route->has_muted_node && node_id == route->muted_node) {
+            return false;
+        }
+        h->renewals[node_id % PROXY_HTTP_RENEWALS] = (struct proxy_renewal){
+            .node_id = node_id, .at_ms = clock_now_ms(), .group = route->group};
+    }
+    if (is_for_data(line) && !pass_data_request(c, is_write(line))) {
         return false;
     }
     if (h->is_armed && (h->losing & c->route_bit) != 0 && is_write(line)) {
@@ -76,9 +152,17 @@ bool proxy_http_pass_response(struct proxy_http *h, struct proxy_http_connection
     char line[LINE_BYTES];
 
     copy_first_line(bytes, n, line);
+    if (begins_with(line, "HTTP/1.1 100")) {
+        return true;
+    }
+    c->began_in_cut = false;
+    close_write(c);
     if (c->loses_response && begins_with(line, "HTTP/1.1 503")) {
         c->loses_response = false;
         h->is_armed = true;
     }
-    return !c->loses_response || begins_with(line, "HTTP/1.1 100");
+    if (c->loses_response) {
+        h->lost++;
+    }
+    return !c->loses_response && !c->is_deaf;
 }

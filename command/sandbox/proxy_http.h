@@ -1,5 +1,5 @@
 /*
- * proxy_http.h - the faults of the proxy that depend on HTTP: lost responses and muted nodes.
+ * proxy_http.h - the faults of the proxy that depend on HTTP.
  *
  * Clients send a request only after the previous response, so each request starts a chunk. Only the
  * first line of a chunk is examined.
@@ -13,21 +13,33 @@
 #include <stddef.h>
 #include <stdint.h>
 
-struct proxy_route;
+#include "command/sandbox/proxy.h"
+
+enum { PROXY_HTTP_RENEWALS = 4093 };
 
 /* The state that all connections share. It begins as zeros. */
 struct proxy_http {
     uint64_t losing; /* the routes given to proxy_http_lose_response() */
     bool is_armed;   /* the next write on one of them loses its response */
+    uint64_t lost;   /* the responses that were lost in that way */
+    struct proxy_group groups[PROXY_GROUPS];
+    struct proxy_renewal renewals[PROXY_HTTP_RENEWALS]; /* by the remainder of the node's id */
 };
 
 struct proxy_http_connection {
     uint64_t route_bit; /* its bit in proxy_http.losing, or 0 if the route has none */
-    bool loses_response;
+    struct proxy_group *group;
+    bool loses_response; /* by proxy_http_lose_response() */
+    bool is_deaf;        /* its request has met PROXY_DEAF */
+    bool has_open_write;
+    bool began_in_cut;   /* and nothing has passed since */
+    bool has_late_write; /* it holds a write that must outlast PROXY_CUT */
 };
 
 /* Prepares a new connection on the route with this index. */
-void proxy_http_connection_init(struct proxy_http_connection *c, unsigned route);
+void proxy_http_connection_init(struct proxy_http_connection *c, unsigned route,
+                                struct proxy_group *group);
+void proxy_http_connection_fini(struct proxy_http_connection *c);
 
 /* See proxy_lose_response(). */
 void proxy_http_lose_response(struct proxy_http *h, uint64_t routes);

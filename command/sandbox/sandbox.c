@@ -56,7 +56,10 @@ void sandbox_help(FILE *out)
                 "  --json             start: print one line of JSON instead\n"
                 "  --detach           start: return when it is ready, and leave it running\n"
                 "  --until-eof        start: also end when standard input is closed\n"
-                "  --faults LIST      run: all, or faults with commas between them\n"
+                "  --faults LIST      run: faults with commas between them, or one of these sets:\n"
+                "                     all: short faults, which the clients mostly hide\n"
+                "                     harsh: also outage, disconnect, deaf and blind, for 7 to\n"
+                "                     13 s, and expire-long for leases above 15 s\n"
                 "  --seed N           run: repeat the faults of this seed (default: random)\n\n"
                 "These return when they have taken effect. REPLICA is an id, leader or follower;\n"
                 "its id is printed. The default of --dir is CALLSIGN_SANDBOX.\n\n",

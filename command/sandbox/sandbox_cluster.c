@@ -160,6 +160,7 @@ bool sandbox_route(struct sandbox *s)
             const struct proxy_route route = {
                 .port = s->routes[from][to],
                 .target = from == 0 ? target->http : target->peer,
+                .group = from == 0 ? SANDBOX_GROUP_CLIENTS : SANDBOX_GROUP_PEERS,
                 .open = from != to && target->pid != 0,
                 /* With TLS, the proxy cannot recognize heartbeats, so it cuts the whole route. */
                 .cut = s->cut[from][to] || (mutes && s->o->secure),

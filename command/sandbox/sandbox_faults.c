@@ -198,12 +198,47 @@ static bool do_lose_quorum(struct sandbox *s, char **words)
     return sandbox_route(s);
 }
 
+static bool can_read_requests(struct sandbox *s)
+{
+    if (s->o->secure) {
+        return sandbox_fail(s, "with --secure, the proxy cannot tell a write from a read");
+    }
+    return true;
+}
+
+static bool set_client_fault(struct sandbox *s, enum proxy_fault fault)
+{
+    if (fault != PROXY_CUT && !can_read_requests(s)) {
+        return false;
+    }
+    proxy_set_fault(s->proxy, SANDBOX_GROUP_CLIENTS, fault);
+    return true;
+}
+
+static bool do_disconnect(struct sandbox *s, char **words)
+{
+    (void)words;
+    return set_client_fault(s, PROXY_CUT);
+}
+
+static bool do_deaf(struct sandbox *s, char **words)
+{
+    (void)words;
+    return set_client_fault(s, PROXY_DEAF);
+}
+
+static bool do_blind(struct sandbox *s, char **words)
+{
+    (void)words;
+    return set_client_fault(s, PROXY_BLIND);
+}
+
 static bool do_lose_response(struct sandbox *s, char **words)
 {
     unsigned id = 0;
 
-    if (s->o->secure) {
-        return sandbox_fail(s, "with --secure, the proxy cannot tell a write from a read");
+    if (!can_read_requests(s)) {
+        return false;
     }
     if (words[0] != NULL && !find_replica(s, words[0], &id)) {
         return false;
@@ -266,6 +301,7 @@ static bool do_heal(struct sandbox *s, char **words)
     memset(s->cut, 0, sizeof(s->cut));
     if (!s->is_local) {
         proxy_lose_response(s->proxy, 0);
+        proxy_set_fault(s->proxy, SANDBOX_GROUP_CLIENTS, PROXY_HEALTHY);
     }
     for (unsigned id = 1; id <= s->count; id++) {
         s->replicas[id].delay_ms = 0;
@@ -359,6 +395,9 @@ const struct sandbox_command sandbox_commands[] = {
      true},
     {"expire", "NODE_ID", 1, 1, do_expire, "drop its heartbeats until its lease expires", true},
     {"lose-quorum", "", 0, 0, do_lose_quorum, "cut all links between replicas", true},
+    {"disconnect", "", 0, 0, do_disconnect, "cut all clients off; their writes arrive late", true},
+    {"deaf", "", 0, 0, do_deaf, "drop the responses to writes of names and values", true},
+    {"blind", "", 0, 0, do_blind, "fail reads and writes of names and values", true},
     {"heal", "", 0, 0, do_heal, "undo all faults, and wait until all are ready", false},
     {"leader", "", 0, 0, do_leader, "print the id of the leader", false},
     {"status", "", 0, 0, do_status, "print id, endpoint, process, state and leader of each", false},
@@ -377,11 +416,28 @@ const struct sandbox_command *sandbox_find_command(const char *name)
     return NULL;
 }
 
+/* Adds a command that has just returned to the timeline. */
+static void note_fault(struct sandbox *s, const char *line, uint64_t began_ms, bool is_done)
+{
+    const bool has_role = strstr(line, "leader") != NULL || strstr(line, "follower") != NULL;
+
+    if (!is_done && s->ends) {
+        sandbox_note(s, began_ms, "fault", "%s, until the end", line);
+    } else if (!is_done) {
+        sandbox_note(s, began_ms, "fault", "%s: failed: %s", line, s->text);
+    } else if (has_role) {
+        sandbox_note(s, began_ms, "fault", "%s (%s)", line, s->text);
+    } else {
+        sandbox_note(s, began_ms, "fault", "%s", line);
+    }
+}
+
 bool sandbox_do(struct sandbox *s, const char *line)
 {
     char copy[LINE_MAX_BYTES] = "", *words[SANDBOX_WORDS_MAX + 1] = {NULL}, *rest = NULL;
     const uint64_t began_ms = clock_now_ms();
     const struct sandbox_command *c = NULL;
+    bool is_done;
     char *word;
     int count = 0;
 
@@ -401,20 +457,9 @@ bool sandbox_do(struct sandbox *s, const char *line)
         return sandbox_fail(s, "%s needs the proxy of 'callsign sandbox start'", c->name);
     }
     s->text[0] = '\0';
-    if (!c->run(s, words + 1)) {
-        if (!s->ends) {
-            sandbox_note(s, began_ms, "fault", "%s: failed: %s", line, s->text);
-        }
-        return false;
-    }
+    is_done = c->run(s, words + 1);
     if (c->run != do_leader && c->run != do_status && c->run != do_wait && c->run != do_stop) {
-        const bool has_role = strstr(line, "leader") != NULL || strstr(line, "follower") != NULL;
-
-        if (has_role) {
-            sandbox_note(s, began_ms, "fault", "%s (%s)", line, s->text);
-        } else {
-            sandbox_note(s, began_ms, "fault", "%s", line);
-        }
+        note_fault(s, line, began_ms, is_done);
     }
-    return true;
+    return is_done;
 }

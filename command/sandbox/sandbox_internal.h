@@ -31,6 +31,9 @@ enum {
     SANDBOX_WORDS_MAX = 8, /* words in a command to the supervisor */
 };
 
+/* The groups of routes in the proxy. */
+enum { SANDBOX_GROUP_PEERS, SANDBOX_GROUP_CLIENTS };
+
 /* Exit statuses. `run` normally exits with the status of its command instead. */
 enum { SANDBOX_DONE = 0, SANDBOX_FAILED = 1, SANDBOX_USAGE = 2, SANDBOX_RUN_FAILED = 125 };
 
@@ -181,9 +184,12 @@ bool sandbox_local_has_started(const struct sandbox *s, unsigned id);
 
 struct sandbox_schedule {
     uint64_t random;
-    unsigned kinds;   /* bits of the faults to choose from */
-    uint64_t next_ms; /* when sandbox_step() is due, or UINT64_MAX for never */
-    bool is_faulty;
+    unsigned kinds;         /* bits of the faults to choose from */
+    uint64_t next_ms;       /* when sandbox_step() is due, or UINT64_MAX for never */
+    bool is_faulty;         /* the next step begins a period without faults */
+    unsigned last;          /* the bit of the last fault, or 0 before the first */
+    unsigned caused;        /* bits of the faults that have had an effect */
+    uint32_t spared_ttl_ms; /* the longest lease that was too long to be expired, or 0 */
 };
 
 /* Creates the schedule. Prints the reason and returns false if --faults has an unknown fault, or
@@ -191,6 +197,8 @@ struct sandbox_schedule {
 bool sandbox_plan(const struct sandbox_options *o, struct sandbox_schedule *ret_schedule);
 /* Causes the next fault, or heals the last one. */
 void sandbox_step(struct sandbox *s, struct sandbox_schedule *schedule);
+/* Prints to standard error what a finished run has not tested. */
+void sandbox_warn(struct sandbox *s, struct sandbox_schedule *schedule);
 
 /* sandbox_timeline.c */
 

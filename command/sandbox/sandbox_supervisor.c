@@ -492,11 +492,13 @@ static int supervise(struct sandbox *s, struct sandbox_schedule *schedule, const
             detach(s);
         }
         serve(s, listener, schedule);
+        sandbox_report(s);
+        sandbox_warn(s, schedule);
     } else {
         (void)fprintf(stderr, "callsign: %s\n", s->text);
         s->status = s->o->runs ? SANDBOX_RUN_FAILED : SANDBOX_FAILED;
+        sandbox_report(s);
     }
-    sandbox_report(s);
     end_descendants(s);
     sandbox_close(s);
     if (s->o->dir == NULL && s->dir[0] != '\0' && !sandbox_remove(s, s->dir)) {
