@@ -58,6 +58,7 @@ static void take_assignment(const char *line)
 
     if (strcmp(line, "WATCHDOG=1") == 0) {
         news->has_ping = true;
+        news->extension_ms = 0;
     } else if (strcmp(line, "WATCHDOG=trigger") == 0) {
         news->has_trigger = true;
     } else if (read_duration(line, "WATCHDOG_USEC=", &ms)) {
@@ -65,6 +66,7 @@ static void take_assignment(const char *line)
         news->extension_ms = ms; /* unlike a ping, this does not end the start period */
     } else if (strcmp(line, "READY=1") == 0) {
         news->has_ping = true;
+        news->extension_ms = 0;
         command_notify_pass(line);
     } else if (read_duration(line, "EXTEND_TIMEOUT_USEC=", &ms)) {
         news->extension_ms = ms;
