@@ -2,6 +2,7 @@
 
 #include <stdbool.h>
 #include <string.h>
+#include <strings.h>
 
 static const char UTF8_MARK[] = "\xef\xbb\xbf";
 
@@ -111,4 +112,21 @@ const char *plaintext_unquote(char *value, bool is_list)
     }
     *to = '\0';
     return NULL;
+}
+
+bool plaintext_read_switch(const char *value, bool *ret_on)
+{
+    static const struct {
+        const char *word;
+        bool on;
+    } words[] = {{"yes", true}, {"true", true},   {"on", true},   {"1", true},
+                 {"no", false}, {"false", false}, {"off", false}, {"0", false}};
+
+    for (size_t i = 0; i < sizeof(words) / sizeof(words[0]); i++) {
+        if (strcasecmp(value, words[i].word) == 0) {
+            *ret_on = words[i].on;
+            return true;
+        }
+    }
+    return false;
 }

@@ -31,4 +31,7 @@ char *plaintext_trim(char *text);
  */
 const char *plaintext_unquote(char *value, bool is_list);
 
+/* Reads yes, true, on or 1, or their opposites, in any case. Returns false for anything else. */
+bool plaintext_read_switch(const char *value, bool *ret_on);
+
 #endif

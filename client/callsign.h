@@ -447,6 +447,18 @@ struct callsign;
  */
 enum callsign_result callsign_new(const struct callsign_config *config, char *ret_why,
                                   struct callsign **ret_handle);
+
+/*
+ * The same with the variables CALLSIGN_ENDPOINTS, CALLSIGN_TOKEN_FILE, CALLSIGN_CA, CALLSIGN_CERT,
+ * CALLSIGN_KEY and CALLSIGN_INSECURE_TOKEN. `base` is NULL, or has further settings without
+ * endpoints; a variable that is not empty replaces its member.
+ *
+ * INVALID without CALLSIGN_ENDPOINTS, so the handle is never in local mode. It reads no profiles,
+ * so CALLSIGN_PROFILE is INVALID too, and it does not see the options of `callsign run`.
+ */
+enum callsign_result callsign_new_from_env(const struct callsign_config *base, char *ret_why,
+                                           struct callsign **ret_handle);
+
 /* NULL-safe. No call may be in progress, and none may follow. */
 void callsign_free(struct callsign *c);
 

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/decimal.h"
+#include "base/plaintext.h"
 #include "base/redact.h"
 #include "client/c/text.h"
 #include "command/options_run.h"
@@ -743,24 +744,6 @@ enum options_action options_parse(int argc, char **argv, struct options *ret_opt
     return action;
 }
 
-/* Parses a boolean setting, such as yes or no. */
-static bool read_switch(const char *value, bool *ret_on)
-{
-    static const struct {
-        const char *word;
-        bool on;
-    } words[] = {{"yes", true}, {"true", true},   {"on", true},   {"1", true},
-                 {"no", false}, {"false", false}, {"off", false}, {"0", false}};
-
-    for (size_t i = 0; i < sizeof(words) / sizeof(words[0]); i++) {
-        if (strcasecmp(value, words[i].word) == 0) {
-            *ret_on = words[i].on;
-            return true;
-        }
-    }
-    return false;
-}
-
 /* Whether a configuration file may have the option: it is for every command, and does not change
  * what scripts read. */
 static bool is_setting(const struct options_spec *spec)
@@ -798,7 +781,7 @@ bool options_configure(struct options *o, const char *name, char *value, char *r
         return true;
     }
     if (spec->argument == NULL) {
-        if (!read_switch(value, (bool *)member_of(o, spec))) {
+        if (!plaintext_read_switch(value, (bool *)member_of(o, spec))) {
             (void)wrong(ret_why, "%s must be yes or no, not '%.200s'", name, value);
             return false;
         }

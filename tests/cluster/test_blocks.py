@@ -41,11 +41,12 @@ def test_commands(shared, folder, commands, shown):
 
 def test_the_program(shared, folder):
     program = re.search(r"^```c\n(.*?)^```$", read_page("locks.md"), re.M | re.S)[1]
-    (folder / "lead.c").write_text(program.replace("http://127.0.0.1:8101", url(shared[2])))
+    (folder / "lead.c").write_text(program)
     libraries = clusters.BUILD / ".libs"
     flags = ["-fsanitize=address,undefined"] if is_sanitized() else []
     built = clusters.run("cc", "-Wall", "-Werror", folder / "lead.c", "-o", folder / "lead",
                          f"-I{clusters.TOP / 'client'}", f"-L{libraries}", "-lcallsign", *flags)
     assert built.returncode == 0, built.stderr
-    done = clusters.run(folder / "lead", env={**os.environ, "LD_LIBRARY_PATH": str(libraries)})
+    env = {**os.environ, "LD_LIBRARY_PATH": str(libraries), "CALLSIGN_ENDPOINTS": url(shared[2])}
+    done = clusters.run(folder / "lead", env=env)
     assert (done.returncode, done.stdout) == (0, "leads with a token\n"), done.stderr

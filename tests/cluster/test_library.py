@@ -11,6 +11,7 @@ import pytest
 
 import api
 import cluster as clusters
+import sandboxes
 from command import UNAVAILABLE
 
 HAMMER = clusters.BUILD / "tests" / "client" / "hammer"
@@ -309,3 +310,18 @@ def test_leaders_die(cluster):
     assert hammer.returncode == 0, errors + out
     shown = json.loads(out)
     assert kills >= SECONDS // EVERY_S - 1 and shown["done"] > 100 and shown["reads"] > 100
+
+
+@needs_check
+def test_settings_come_from_the_variables(folder):
+    def count(**changed):
+        return clusters.run(EXAMPLES / "singleton", "count", 1, env=sandbox.env | changed)
+
+    with sandboxes.Sandbox(folder, "--secure") as sandbox:
+        assert count().stdout == "1\n"
+        for name, value in [("ENDPOINTS", ""), ("ENDPOINTS", "a:1,2"), ("ENDPOINTS", "a:1 " * 17),
+                            ("PROFILE", "prod"), ("INSECURE_TOKEN", "perhaps")]:
+            refused = count(**{f"CALLSIGN_{name}": value})
+            assert refused.returncode == 2 and f"CALLSIGN_{name} must" in refused.stderr
+        for name in "CERT", "KEY":
+            assert "missing.pem" in count(**{f"CALLSIGN_{name}": "missing.pem"}).stderr

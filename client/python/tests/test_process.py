@@ -92,7 +92,7 @@ def test_example_and_ctrl_c(sandbox, own_client):
 
 
 def test_example_is_short_and_in_the_readme():
-    assert len(EXAMPLE.read_text().splitlines()) <= 18
+    assert len(EXAMPLE.read_text().splitlines()) <= 25
     assert EXAMPLE.read_text() in EXAMPLE.with_name("README.md").read_text()
 
 

@@ -30,18 +30,21 @@ const shardCount = 200
 func main() {
 	ttl := flag.Duration("ttl", 10*time.Second, "the time until the shards of a dead instance move")
 	flag.Parse()
+	client, err := callsign.FromEnv()
+	if err != nil {
+		log.Fatal(err)
+	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, os.Interrupt)
 	defer stop()
-	if err := run(ctx, *ttl); !errors.Is(err, context.Canceled) {
-		log.Fatal(err)
+	for ctx.Err() == nil { // The cluster may be down when the program starts.
+		if err := run(ctx, client, *ttl); ctx.Err() == nil {
+			log.Print(err)
+			time.Sleep(time.Second)
+		}
 	}
 }
 
-func run(ctx context.Context, ttl time.Duration) error {
-	client, err := callsign.FromEnv()
-	if err != nil {
-		return err
-	}
+func run(ctx context.Context, client *callsign.Client, ttl time.Duration) error {
 	session, err := client.NewSession(ctx, callsign.SessionOptions{TTL: ttl})
 	if err != nil {
 		return err
