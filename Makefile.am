@@ -57,6 +57,7 @@ EXTRA_DIST += \
 	bench \
 	lunatic \
 	quickstart \
+	tests/drill \
 	tests/services \
 	$(NULL)
 

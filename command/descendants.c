@@ -206,7 +206,10 @@ enum descendants_result descendants_signal(int number)
     if (read_table(&t)) {
         result = DESCENDANTS_SIGNALLED;
         mark_descendants(&t, number == SIGTERM);
-        for (const struct process *p = t.at; p < t.at + t.count; p++) {
+        for (size_t i = 0; i < t.count; i++) {
+            /* Children continue first, so that no parent finds them stopped. */
+            const struct process *p = &t.at[number == SIGCONT ? t.count - 1 - i : i];
+
             if (p->descends && !signal_one(&t, p->pid, number)) {
                 result = DESCENDANTS_DENIED;
             }

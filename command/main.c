@@ -28,6 +28,7 @@
 #include "command/print.h"
 #include "command/run/job_variables.h"
 #include "command/run/run_signals.h"
+#include "command/sandbox/drill.h"
 #include "command/sandbox/sandbox.h"
 #include "command/settings.h"
 #include "command/shell.h"
@@ -239,6 +240,9 @@ int main(int argc, char **argv)
     /* libcurl writes to TLS sockets without MSG_NOSIGNAL. */
     (void)signal(SIGPIPE, SIG_IGN);
     if (argc > 1 && strcmp(argv[1], "sandbox") == 0) {
+        if (argc > 2 && strcmp(argv[2], "drill") == 0) {
+            return drill_main(argc - 2, argv + 2);
+        }
         return sandbox_main(argc - 1, argv + 1);
     }
     action = options_parse(argc, argv, &options, why);

@@ -263,4 +263,7 @@ bool options_is_of_values(const struct options *o);
 /* Prints the help for the commands with these bits, or an overview if all are set. */
 void options_help(FILE *out, uint64_t commands);
 
+/* Parses seconds with up to three decimals, or another unit: "5", "0.25", "10s", "500ms", "2m". */
+bool options_parse_ms(const char *value, uint32_t *ret_ms);
+
 #endif

@@ -240,8 +240,7 @@ static uint64_t ms_of_unit(const char *unit)
     return 0;
 }
 
-/* Parses seconds with up to three decimals, or another unit: "5", "0.25", "10s", "500ms", "2m". */
-static bool to_ms(const char *value, uint32_t *ret_ms)
+bool options_parse_ms(const char *value, uint32_t *ret_ms)
 {
     const char *unit = value + strspn(value, "0123456789.");
     size_t whole = strcspn(value, ".");
@@ -275,19 +274,20 @@ static bool to_ms(const char *value, uint32_t *ret_ms)
 
 static bool set_timeout(struct options *o, char *value)
 {
-    return to_ms(value, &o->timeout_ms);
+    return options_parse_ms(value, &o->timeout_ms);
 }
 
 static bool set_wait(struct options *o, char *value)
 {
     o->has_wait = true;
     o->wait_ms = 0;
-    return strcmp(value, "0") == 0 || strcmp(value, "0s") == 0 || to_ms(value, &o->wait_ms);
+    return strcmp(value, "0") == 0 || strcmp(value, "0s") == 0 ||
+           options_parse_ms(value, &o->wait_ms);
 }
 
 static bool set_ttl(struct options *o, char *value)
 {
-    return to_ms(value, &o->ttl_ms) && o->ttl_ms >= CALLSIGN_TTL_MIN_MS &&
+    return options_parse_ms(value, &o->ttl_ms) && o->ttl_ms >= CALLSIGN_TTL_MIN_MS &&
            o->ttl_ms <= CALLSIGN_TTL_MAX_MS;
 }
 
@@ -324,7 +324,7 @@ static bool set_hold(struct options *o, char *value)
     uint64_t hold_s;
     uint32_t hold_ms;
 
-    if (to_ms(value, &hold_ms)) {
+    if (options_parse_ms(value, &hold_ms)) {
         o->hold_ms = hold_ms;
         return true;
     }
@@ -335,7 +335,7 @@ static bool set_hold(struct options *o, char *value)
     return true;
 }
 
-/* Like to_ms(), but also takes a sum, as Docker does: "1m30s". */
+/* Like options_parse_ms(), but also takes a sum, as Docker does: "1m30s". */
 static bool sum_to_ms(const char *value, uint32_t *ret_ms)
 {
     uint32_t sum_ms = 0;
@@ -351,7 +351,7 @@ static bool sum_to_ms(const char *value, uint32_t *ret_ms)
             return false;
         }
         is_zero = term[0] == '0' && ms_of_unit(term + 1) != 0;
-        if (!is_zero && !to_ms(term, &ms)) {
+        if (!is_zero && !options_parse_ms(term, &ms)) {
             return false;
         }
         sum_ms += ms;

@@ -312,6 +312,19 @@ stage_compatibility() {
         "$plain" -rfEsP tests/compatibility
 }
 
+# A drill mostly waits for leases, but gives no verdict on a starved machine.
+check_drill() { # NAME RUNS
+    local -x TMPDIR=$memory_tmp CALLSIGN_DRILL_RUNS=$2
+    once build_plain && once build_erlang || return
+    step drill-build "building the programs for the drill" tests/drill/build "$plain" || return
+    step_pytest "$1" "drilling the examples, and programs with planted bugs" "$plain" \
+        -n $((jobs * 6)) --dist loadgroup --timeout=900 tests/drill
+}
+
+stage_drill() {
+    check_drill drill 1
+}
+
 stage_generators() {
     once build_plain && get_generators || return
     step_test generators "generating clients from openapi.json, and running them" '^ok' \
@@ -464,6 +477,10 @@ stage_erlang-more() {
     CALLSIGN_ERLANG_ROUNDS=50 \
         step_pytest erlang-more "running Erlang singletons under 50 seeds of faults" "$plain" \
         -n 3 tests/erlang/test_rounds.py
+}
+
+stage_drill-more() {
+    check_drill drill-more 3
 }
 
 stage_lunatic-more() {

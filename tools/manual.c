@@ -172,6 +172,7 @@ static const char other_topics[] =
     ".SH SANDBOX\n"
     ".B callsign sandbox\nruns a temporary cluster on loopback, and causes faults in it. It has "
     "its own\noptions: see\n.BR \"callsign sandbox \\-\\-help\" .\n"
+    ".B callsign sandbox drill \\-\\- COMMAND\ntests whether a program survives failovers.\n"
     ".SH CONFIGURATION FILE\n"
     "How to reach a cluster can be in\n.I ~/.config/callsign/config\n(or\n"
     ".IR $XDG_CONFIG_HOME/callsign/config ),\nwith a section for each:\n"

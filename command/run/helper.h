@@ -1,6 +1,6 @@
 /*
- * helper.h - a child process of `callsign run` that takes orders from a socket, and ends when that
- * is closed: the reaper (reaper.h) or the checker (checker.h).
+ * helper.h - a child process that takes orders from a socket, and ends when that is closed: the
+ * reaper (reaper.h) or the checker (checker.h) of `callsign run`, or a warden of a drill.
  *
  * Threads: one. Memory: none.
  */

@@ -15,7 +15,7 @@
 #include "client/c/text.h"
 #include "command/sandbox/sandbox_internal.h"
 
-enum { REPLICAS_DEFAULT = 3, TIMEOUT_DEFAULT_S = 30, TIMEOUT_MAX_S = 99999, SEEDS = 1000000 };
+enum { REPLICAS_DEFAULT = 3, TIMEOUT_MAX_S = 99999, SEEDS = 1000000 };
 
 static const struct option longs[] = {
     {"daemon", required_argument, NULL, 'b'},
@@ -43,11 +43,13 @@ void sandbox_help(FILE *out)
 {
     (void)fputs("Usage: callsign sandbox start [OPTION]... [-- DAEMON-OPTION...]\n"
                 "       callsign sandbox run [OPTION]... -- COMMAND...\n"
+                "       callsign sandbox drill [OPTION]... -- COMMAND...\n"
                 "       callsign sandbox FAULT [ARGUMENT]... [--dir DIR]\n\n"
                 "A cluster of real replicas on free loopback ports, for tests.\n"
                 "start prints the variables for its clients, and runs until a signal or stop.\n"
                 "run runs COMMAND with these variables, prints a timeline, and exits with the\n"
-                "status of COMMAND, or with 125 if the sandbox fails.\n\n"
+                "status of COMMAND, or with 125 if the sandbox fails.\n"
+                "drill tells you whether COMMAND survives failovers: see sandbox drill --help.\n\n"
                 "  --replicas N       1 to 15 (3)\n"
                 "  --secure           with TLS and tokens\n"
                 "  --dir DIR          keep data and logs there (default: temporary)\n"
@@ -70,7 +72,7 @@ void sandbox_help(FILE *out)
     }
 }
 
-__attribute__((format(printf, 1, 2))) static int refuse_usage(const char *format, ...)
+int sandbox_refuse(const char *command, const char *format, ...)
 {
     va_list args;
 
@@ -78,7 +80,7 @@ __attribute__((format(printf, 1, 2))) static int refuse_usage(const char *format
     va_start(args, format);
     (void)vfprintf(stderr, format, args);
     va_end(args);
-    (void)fputs("\nTry 'callsign sandbox --help'.\n", stderr);
+    (void)fprintf(stderr, "\nTry 'callsign %s --help'.\n", command);
     return SANDBOX_USAGE;
 }
 
@@ -140,20 +142,21 @@ static int send_command(const struct sandbox_options *o, const char *given, int 
     int status;
 
     if (c == NULL) {
-        return refuse_usage("'%.100s' is not a command of the sandbox", words[0]);
+        return sandbox_refuse("sandbox", "'%.100s' is not a command of the sandbox", words[0]);
     }
     if (count - 1 < c->count_min || count - 1 + o->one_way > c->count_max || o->rest[0] != NULL) {
-        return refuse_usage("sandbox %s takes %s", c->name,
-                            c->count_max > 0 ? c->arguments : "no arguments");
+        return sandbox_refuse("sandbox", "sandbox %s takes %s", c->name,
+                              c->count_max > 0 ? c->arguments : "no arguments");
     }
     if (dir == NULL) {
         dir = getenv("CALLSIGN_SANDBOX");
     }
     if (dir == NULL || dir[0] == '\0') {
-        return refuse_usage("--dir or CALLSIGN_SANDBOX must name the directory of a sandbox");
+        return sandbox_refuse("sandbox",
+                              "--dir or CALLSIGN_SANDBOX must name the directory of a sandbox");
     }
     if (strchr(given, 't') != NULL && !sandbox_is_local(dir)) {
-        return refuse_usage("a sandbox keeps the --timeout that it was started with");
+        return sandbox_refuse("sandbox", "a sandbox keeps the --timeout that it was started with");
     }
     text_init(&line, SANDBOX_TEXT_MAX);
     for (int i = 0; i < count; i++) {
@@ -181,6 +184,9 @@ static int dispatch(struct sandbox_options *o, const char *given, int count, cha
     const bool starts = strcmp(words[0], "start") == 0;
     const char *taken = OF_OTHER;
 
+    if (strcmp(words[0], "drill") == 0) {
+        return sandbox_refuse("sandbox drill", "the options must come after the word 'drill'");
+    }
     o->runs = strcmp(words[0], "run") == 0;
     if (starts) {
         taken = OF_START;
@@ -191,18 +197,19 @@ static int dispatch(struct sandbox_options *o, const char *given, int count, cha
     }
     for (const struct option *l = longs; l->name != NULL; l++) {
         if (strchr(given, l->val) != NULL && strchr(taken, l->val) == NULL) {
-            return refuse_usage("sandbox %.100s does not take --%s", words[0], l->name);
+            return sandbox_refuse("sandbox", "sandbox %.100s does not take --%s", words[0],
+                                  l->name);
         }
     }
     if (!starts && !o->runs) {
         return send_command(o, given, count, words);
     }
     if (count > 1 || (o->runs && o->rest[0] == NULL)) {
-        return refuse_usage("sandbox %s takes %s after --", words[0],
-                            o->runs ? "its command" : "options for the daemon");
+        return sandbox_refuse("sandbox", "sandbox %s takes %s after --", words[0],
+                              o->runs ? "its command" : "options for the daemon");
     }
     if (o->detach && o->until_eof) {
-        return refuse_usage("--detach and --until-eof exclude each other");
+        return sandbox_refuse("sandbox", "--detach and --until-eof exclude each other");
     }
     if (o->has_seed && o->faults == NULL) {
         (void)fputs("callsign: warning: --seed has no effect without --faults\n", stderr);
@@ -215,7 +222,8 @@ static int dispatch(struct sandbox_options *o, const char *given, int count, cha
 
 int sandbox_main(int argc, char **argv)
 {
-    struct sandbox_options o = {.replicas = REPLICAS_DEFAULT, .timeout_s = TIMEOUT_DEFAULT_S};
+    struct sandbox_options o = {.replicas = REPLICAS_DEFAULT,
+                                .timeout_s = SANDBOX_TIMEOUT_DEFAULT_S};
     char given[sizeof(longs) / sizeof(longs[0])] = "";
     char **words = argv + 1;
     int own = 0, count = 0, letter, index = 0;
@@ -236,20 +244,20 @@ int sandbox_main(int argc, char **argv)
             return SANDBOX_DONE;
         }
         if (letter == '?') {
-            return refuse_usage("'%.100s' is not an option", argv[optind - 1]);
+            return sandbox_refuse("sandbox", "'%.100s' is not an option", argv[optind - 1]);
         }
         if (letter == ':') {
-            return refuse_usage("'%.100s' needs a value", argv[optind - 1]);
+            return sandbox_refuse("sandbox", "'%.100s' needs a value", argv[optind - 1]);
         }
         if (!set_option(&o, letter, optarg)) {
-            return refuse_usage("--%s cannot be '%.100s'", longs[index].name, optarg);
+            return sandbox_refuse("sandbox", "--%s cannot be '%.100s'", longs[index].name, optarg);
         }
         if (strchr(given, letter) == NULL) {
             given[strlen(given)] = (char)letter;
         }
     }
     if (count == 0) {
-        return refuse_usage("sandbox needs a command: start, run, or a fault");
+        return sandbox_refuse("sandbox", "sandbox needs a command: start, run, drill, or a fault");
     }
     return dispatch(&o, given, count, words);
 }

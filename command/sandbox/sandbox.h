@@ -20,4 +20,8 @@ int sandbox_main(int argc, char **argv);
 
 void sandbox_help(FILE *out);
 
+/* Closes all files except the standard ones. Processes that outlive their caller would otherwise
+ * keep its files open and locked. */
+void sandbox_close_inherited(void);
+
 #endif

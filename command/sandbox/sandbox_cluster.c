@@ -82,13 +82,31 @@ static bool reserve(struct sandbox *s, uint16_t *ret_port)
     return true;
 }
 
+unsigned sandbox_party_of(const struct sandbox *s, unsigned instance)
+{
+    return s->count + 1 + instance;
+}
+
+static unsigned count_parties(const struct sandbox *s)
+{
+    return sandbox_party_of(s, s->o->driver != NULL ? s->o->driver->instances : 0);
+}
+
+static unsigned group_of(const struct sandbox *s, unsigned party)
+{
+    if (party > s->count) {
+        return SANDBOX_GROUP_INSTANCES + party - sandbox_party_of(s, 0);
+    }
+    return party == 0 ? SANDBOX_GROUP_CLIENTS : SANDBOX_GROUP_PEERS;
+}
+
 static bool reserve_ports(struct sandbox *s)
 {
     for (unsigned to = 1; to <= s->count; to++) {
         if (!reserve(s, &s->replicas[to].http) || !reserve(s, &s->replicas[to].peer)) {
             return false;
         }
-        for (unsigned from = 0; from <= s->count; from++) {
+        for (unsigned from = 0; from < count_parties(s); from++) {
             if (from != to && !reserve(s, &s->routes[from][to])) {
                 return false;
             }
@@ -153,14 +171,14 @@ bool sandbox_connect(struct sandbox *s)
 
 bool sandbox_route(struct sandbox *s)
 {
-    for (unsigned from = 0; !s->is_local && from <= s->count; from++) {
+    for (unsigned from = 0; !s->is_local && from < count_parties(s); from++) {
         for (unsigned to = 1; to <= s->count; to++) {
             const struct sandbox_replica *target = &s->replicas[to];
             const bool mutes = from == 0 && s->has_muted_node;
             const struct proxy_route route = {
                 .port = s->routes[from][to],
-                .target = from == 0 ? target->http : target->peer,
-                .group = from == 0 ? SANDBOX_GROUP_CLIENTS : SANDBOX_GROUP_PEERS,
+                .target = group_of(s, from) == SANDBOX_GROUP_PEERS ? target->peer : target->http,
+                .group = group_of(s, from),
                 .open = from != to && target->pid != 0,
                 /* With TLS, the proxy cannot recognize heartbeats, so it cuts the whole route. */
                 .cut = s->cut[from][to] || (mutes && s->o->secure),

@@ -1,8 +1,9 @@
 /*
  * sandbox_internal.h - the state of a sandbox, shared by the files of the sandbox.
  *
- * Replicas are numbered from 1; index 0 of `cut` and `routes` stands for the clients. A function
- * that returns false has left the reason in `text`.
+ * Replicas are numbered from 1; index 0 of `cut` and `routes` stands for the clients, and those
+ * after the replicas for the instances of a driver. A function that returns false has left the
+ * reason in `text`.
  *
  * Threads: the main thread of the supervisor, unless stated.
  */
@@ -19,7 +20,9 @@
 #include "client/callsign.h"
 
 struct proxy;
+struct sandbox;
 struct sandbox_timeline;
+struct text_buf;
 
 enum {
     SANDBOX_REPLICAS_MAX = 15,
@@ -28,14 +31,25 @@ enum {
     SANDBOX_PATH_MAX = SANDBOX_DIR_MAX + 64,
     SANDBOX_URL_MAX = 32,
     SANDBOX_TEXT_MAX = 4096,
+    SANDBOX_TIMEOUT_DEFAULT_S = 30,
     SANDBOX_WORDS_MAX = 8, /* words in a command to the supervisor */
 };
 
-/* The groups of routes in the proxy. */
-enum { SANDBOX_GROUP_PEERS, SANDBOX_GROUP_CLIENTS };
+/* The groups of routes in the proxy. Each instance has its own. */
+enum { SANDBOX_GROUP_PEERS, SANDBOX_GROUP_CLIENTS, SANDBOX_GROUP_INSTANCES };
 
 /* Exit statuses. `run` normally exits with the status of its command instead. */
 enum { SANDBOX_DONE = 0, SANDBOX_FAILED = 1, SANDBOX_USAGE = 2, SANDBOX_RUN_FAILED = 125 };
+
+/* Code that starts the command and causes the faults itself. These are called in order. */
+struct sandbox_driver {
+    unsigned instances;                 /* clients that have routes of their own */
+    bool (*prepare)(struct sandbox *s); /* before the first thread */
+    /* Unless `is_ready`, the sandbox has not started, and `text` has the reason. */
+    void (*run)(struct sandbox *s, bool is_ready);
+    int (*finish)(struct sandbox *s); /* after all processes have ended; returns the exit status */
+    void *data;
+};
 
 struct sandbox_options {
     uint64_t replicas, seed, timeout_s;
@@ -46,6 +60,7 @@ struct sandbox_options {
     /* The words after "--", followed by NULL: options of the daemon, or the command of `run`. */
     char **rest;
     bool runs;
+    const struct sandbox_driver *driver; /* NULL, or what runs the command */
 };
 
 struct sandbox_replica {
@@ -86,6 +101,12 @@ struct sandbox {
     char text[SANDBOX_TEXT_MAX];       /* the output of a command, or why it failed */
 };
 
+/* sandbox.c */
+
+/* Prints a mistake in the arguments of `command`, and returns SANDBOX_USAGE. */
+int sandbox_refuse(const char *command, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
+
 /* sandbox_supervisor.c */
 
 /* Forks the supervisor, and returns the exit status. */
@@ -96,9 +117,8 @@ bool sandbox_wait(struct sandbox *s, uint64_t deadline_ms, const char *what);
 uint64_t sandbox_deadline(const struct sandbox *s);
 /* Sets s->dir to the absolute path of a directory. */
 bool sandbox_set_directory(struct sandbox *s, const char *dir);
-/* Closes all files except the standard ones. Processes that outlive their caller would otherwise
- * keep its files open and locked. */
-void sandbox_close_inherited(void);
+/* Appends a word in single quotes, for a shell. */
+void sandbox_put_quoted(struct text_buf *t, const char *word);
 /* Sets `text`, and returns false. */
 bool sandbox_fail(struct sandbox *s, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
@@ -112,6 +132,8 @@ bool sandbox_connect(struct sandbox *s);
 /* Writes the path DIR/replica-ID, followed by `suffix`. */
 void sandbox_path(const struct sandbox *s, unsigned id, const char *suffix,
                   char ret_path[SANDBOX_PATH_MAX]);
+/* Returns the index in `routes` for an instance of the driver. They are numbered from 0. */
+unsigned sandbox_party_of(const struct sandbox *s, unsigned instance);
 /* Applies the state of replicas and links to the proxy. */
 bool sandbox_route(struct sandbox *s);
 void sandbox_endpoint(const struct sandbox *s, unsigned id, char ret_url[SANDBOX_URL_MAX]);

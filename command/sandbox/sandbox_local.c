@@ -13,6 +13,7 @@
 
 #include "base/decimal.h"
 #include "client/c/text.h"
+#include "command/sandbox/sandbox.h"
 #include "command/sandbox/sandbox_internal.h"
 
 enum {

@@ -1,5 +1,5 @@
 /*
- * The two processes of `callsign sandbox start` and `run`: see sandbox.h.
+ * The two processes of `callsign sandbox start`, `run` and `drill`: see sandbox.h.
  */
 #include <dirent.h>
 #include <errno.h>
@@ -23,6 +23,7 @@
 #include "base/decimal.h"
 #include "client/c/text.h"
 #include "command/descendants.h"
+#include "command/sandbox/sandbox.h"
 #include "command/sandbox/sandbox_internal.h"
 #include "command/shell.h"
 
@@ -254,6 +255,19 @@ static void put_json(const struct sandbox *s, struct text_buf *t)
     text_put_string(t, "}\n");
 }
 
+void sandbox_put_quoted(struct text_buf *t, const char *word)
+{
+    text_put_string(t, "'");
+    for (const char *at = word; *at != '\0'; at++) {
+        if (*at == '\'') {
+            text_put_string(t, "'\\''");
+        } else {
+            text_put(t, at, 1);
+        }
+    }
+    text_put_string(t, "'");
+}
+
 /* Appends the shell command that does the same as set_variable(). */
 static void put_variable(struct text_buf *t, const char *name, const char *value)
 {
@@ -268,15 +282,9 @@ static void put_variable(struct text_buf *t, const char *name, const char *value
     }
     text_put_string(t, "export ");
     text_put_string(t, name);
-    text_put_string(t, "='");
-    for (const char *at = value; *at != '\0'; at++) {
-        if (*at == '\'') {
-            text_put_string(t, "'\\''");
-        } else {
-            text_put(t, at, 1);
-        }
-    }
-    text_put_string(t, "'\n");
+    text_put_string(t, "=");
+    sandbox_put_quoted(t, value);
+    text_put_string(t, "\n");
 }
 
 /* An empty value unsets the variable, so that no setting for another cluster is inherited. */
@@ -445,16 +453,34 @@ static void end_descendants(struct sandbox *s)
     }
 }
 
-/* Starts the cluster, and the command of `run`. */
-static bool start_sandbox(struct sandbox *s, pid_t group, const sigset_t *mask, int *ret_listener)
+static bool prepare_supervisor(struct sandbox *s)
 {
     const sigset_t handled = handled_signals();
 
+    note_inherited(s);
+    raise_file_limit(s);
     s->signals = signalfd(-1, &handled, SFD_NONBLOCK | SFD_CLOEXEC);
     if (s->signals < 0) {
         return sandbox_fail(s, "signalfd: %s", strerror(errno));
     }
-    if (!open_directory(s)) {
+    return open_directory(s);
+}
+
+static bool start_for_driver(struct sandbox *s)
+{
+    if (!s->o->driver->prepare(s)) {
+        return false;
+    }
+    if (!prepare_supervisor(s)) {
+        return false;
+    }
+    return sandbox_open(s);
+}
+
+/* Starts the cluster, and the command of `run`. */
+static bool start_sandbox(struct sandbox *s, pid_t group, const sigset_t *mask, int *ret_listener)
+{
+    if (!prepare_supervisor(s)) {
         return false;
     }
     *ret_listener = sandbox_listen(s);
@@ -484,9 +510,11 @@ static int supervise(struct sandbox *s, struct sandbox_schedule *schedule, const
         (void)setpgid(0, 0);
     }
     (void)prctl(PR_SET_CHILD_SUBREAPER, 1);
-    note_inherited(s);
-    raise_file_limit(s);
-    if (start_sandbox(s, group, mask, &listener)) {
+    if (s->o->driver != NULL) {
+        const bool is_ready = start_for_driver(s);
+
+        s->o->driver->run(s, is_ready);
+    } else if (start_sandbox(s, group, mask, &listener)) {
         s->status = s->o->runs ? SANDBOX_RUN_FAILED : SANDBOX_DONE;
         if (s->o->detach) {
             detach(s);
@@ -504,6 +532,9 @@ static int supervise(struct sandbox *s, struct sandbox_schedule *schedule, const
     if (s->o->dir == NULL && s->dir[0] != '\0' && !sandbox_remove(s, s->dir)) {
         (void)fprintf(stderr, "callsign: %s\n", s->text);
     }
+    if (s->o->driver != NULL) {
+        return s->o->driver->finish(s);
+    }
     return s->status;
 }
 
@@ -515,6 +546,7 @@ static int await_supervisor(const struct sandbox_options *o, pid_t supervisor, i
     const sigset_t handled = handled_signals();
     struct pollfd fds[] = {{.fd = link, .events = POLLIN},
                            {.fd = signalfd(-1, &handled, SFD_CLOEXEC), .events = POLLIN}};
+    const bool shares_terminal = o->runs && o->driver == NULL;
     struct signalfd_siginfo info;
     int status = 0;
     char detached;
@@ -525,7 +557,7 @@ static int await_supervisor(const struct sandbox_options *o, pid_t supervisor, i
             continue;
         }
         /* Do not forward signals of the terminal: the command of `run` gets them directly. */
-        if (info.ssi_signo != SIGCHLD && !(o->runs && info.ssi_code == SI_KERNEL)) {
+        if (info.ssi_signo != SIGCHLD && !(shares_terminal && info.ssi_code == SI_KERNEL)) {
             (void)kill(supervisor, (int)info.ssi_signo);
         }
     }

@@ -17,6 +17,7 @@ import pytest
 import api
 import cluster as clusters
 import sandboxes
+from sandboxes import processes_in
 
 PAGE = (clusters.TOP / "docs" / "failover-testing.md").read_text()
 ENTRY = {"name": "a", "node_id": 1, "process_id": 1}
@@ -32,18 +33,6 @@ def run(folder, *words, **options):
     return subprocess.run([clusters.COMMAND, "sandbox", *map(str, words)], cwd=folder, text=True,
                           env=sandboxes.environment(folder), capture_output=True, check=False,
                           stdin=subprocess.DEVNULL, timeout=2 * clusters.LONG_WAIT_S, **options)
-
-
-def processes_in(folder):
-    """Those that were started with the environment for this directory."""
-    found = []
-    for path in pathlib.Path("/proc").glob("[0-9]*/environ"):
-        try:
-            if f"TMPDIR={folder}".encode() in path.read_bytes().split(b"\0"):
-                found.append(int(path.parent.name))
-        except OSError:
-            continue
-    return found
 
 
 def status_of_get(sandbox, replica):
@@ -327,16 +316,3 @@ def test_the_page_starts_and_stops_one(folder):
     assert done.returncode == 0 and done.stdout.endswith("\tgreeter\n"), done.stderr
     assert not list(folder.glob("callsign-sandbox-*"))
     clusters.eventually("all have ended", lambda: not processes_in(folder))
-
-
-@pytest.mark.parametrize("is_fixed", [False, True])
-def test_the_page_exposes_a_scheduler(folder, is_fixed):
-    scheduler, test, fix = blocks_after("## Example")
-    if is_fixed:
-        scheduler = "".join(scheduler.splitlines(keepends=True)[:-1]) + fix
-    (folder / "scheduler.sh").write_text(scheduler)
-    (folder / "test.sh").write_text(test)
-    done = run(folder, *re.search(r"^\$ callsign sandbox (.*)", PAGE, re.M)[1].split())
-    assert done.returncode == (0 if is_fixed else 1), done.stderr
-    assert ("disorder" in done.stderr) != is_fixed
-    assert re.search(r"holder +node \d is down", done.stderr)

@@ -6,6 +6,8 @@ import re
 import socket
 import subprocess
 
+import pytest
+
 import api
 import cluster as clusters
 import sandboxes
@@ -109,3 +111,60 @@ def test_start_unsets_the_settings_of_another_cluster(folder):
                           timeout=2 * clusters.LONG_WAIT_S)
     assert done.returncode == 0, done.stderr
     assert not [name for name in inherited if name in done.stdout]
+
+
+def test_a_lookup_does_not_use_up_the_lost_response(folder):
+    with sandboxes.Sandbox(folder, "--replicas", "1") as sandbox:
+        sandbox("lose-response")
+        assert post(sandbox, 1, "/api/lookup", {"names": ["a"]}) == 200
+        assert write(sandbox, 1) == LOST
+
+
+@pytest.mark.parametrize(("fault", "status"), [("deaf", 200), ("blind", 404)])
+def test_a_fault_of_data_lasts_and_spares_leases(folder, fault, status):
+    with sandboxes.Sandbox(folder, "--replicas", "1") as sandbox:
+        sandbox(fault)
+        assert sandbox.callsign("node", "up", 1, "--ttl", 600).returncode == 0
+        assert [write(sandbox, 1), write(sandbox, 1)] == [LOST, LOST]
+        sandbox("heal")
+        assert sandbox.ask(1, "GET", "/api/registry/a").status == status
+
+
+def test_a_write_arrives_after_its_disconnected_client_has_gone(folder):
+    with sandboxes.Sandbox(folder, "--replicas", "1") as sandbox:
+        address = api.HOST, int(sandbox.endpoints[0].rpartition(":")[2])
+        with socket.create_connection(address, clusters.WAIT_S) as client:
+            assert write(sandbox, 1) == 201  # so the proxy has accepted the first connection too
+            sandbox("disconnect")
+            client.sendall(b"DELETE /api/registry/a HTTP/1.1\r\nHost: localhost\r\n\r\n")
+        with api.Api(port_behind_proxy(sandbox), clusters.WAIT_S) as direct:
+            assert direct.request("GET", "/api/registry/a").status == 200
+        sandbox("heal")
+        clusters.eventually("it arrives", lambda: sandbox.callsign("get", "a").returncode == 1)
+
+
+def under_faults(folder, faults, script):
+    """Returns the timeline and the warnings."""
+    return clusters.run(clusters.COMMAND, "sandbox", "run", "--faults", faults, "--seed", 1, "--",
+                        "sh", "-c", script, env=sandboxes.environment(folder),
+                        timeout=2 * clusters.LONG_WAIT_S).stderr
+
+
+@pytest.mark.parametrize("fault", ["outage", "disconnect", "deaf", "blind"])
+def test_a_harsh_fault_outlasts_the_retries(folder, fault):
+    printed = under_faults(folder, fault, "while callsign value set a 1; do sleep 0.1; done")
+    assert " fault " in printed and "tested" not in printed
+
+
+def test_a_long_lease_is_expired_and_the_timeline_shows_it(folder):
+    printed = under_faults(folder, "expire-long", "callsign run job --ttl 16 -- sleep 1000")
+    assert re.search(r"fault +expire \d+", printed)
+
+
+@pytest.mark.parametrize(("faults", "script", "warning"), [
+    ("kill", "true", "nothing was tested: no client"),
+    ("lose-response,deaf", "callsign get a", "nothing was tested: no fault"),
+    ("expire", "callsign run job --ttl 30 -- sleep 8", "a lease of 30 s was left alone"),
+])
+def test_a_run_says_what_it_has_not_tested(folder, faults, script, warning):
+    assert warning in under_faults(folder, faults, script)

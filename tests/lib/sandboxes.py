@@ -8,12 +8,50 @@ import subprocess
 import api
 import cluster as clusters
 
+DRILL_S = 600
+
 
 def environment(folder):
     """With the built command on PATH, and temporary data in `folder`."""
     own = {key: value for key, value in os.environ.items() if not key.startswith("CALLSIGN_")}
     return {**own, "PATH": f"{clusters.BUILD}:{own['PATH']}", "TMPDIR": str(folder), "LC_ALL": "C",
             "XDG_CONFIG_HOME": str(folder)}
+
+
+def processes_in(folder):
+    """Those that were started with the environment for this directory."""
+    found = []
+    for path in pathlib.Path("/proc").glob("[0-9]*/environ"):
+        try:
+            if f"TMPDIR={folder}".encode() in path.read_bytes().split(b"\0"):
+                found.append(int(path.parent.name))
+        except OSError:
+            continue
+    return found
+
+
+def start_drill(folder, *words, **variables):
+    return subprocess.Popen([clusters.COMMAND, "sandbox", "drill", *map(str, words)], cwd=folder,
+                            env=environment(folder) | variables, text=True, start_new_session=True,
+                            stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
+                            stderr=subprocess.PIPE)
+
+
+def finish_drill(process):
+    """Returns the report of a drill with --json."""
+    try:
+        out, errors = process.communicate(timeout=DRILL_S)
+    finally:
+        process.kill()
+    assert out, errors
+    print(out)
+    report = json.loads(out)
+    assert process.returncode == {"passed": 0, "failed": 1, "none": 125}[report["verdict"]]
+    return report
+
+
+def drill(folder, *words, **variables):
+    return finish_drill(start_drill(folder, "--json", *words, **variables))
 
 
 class Sandbox:

@@ -1,0 +1,183 @@
+/*
+ * The two instances of a drill: their processes and their output.
+ */
+#include <errno.h>
+#include <signal.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "client/c/text.h"
+#include "command/sandbox/drill_internal.h"
+
+enum {
+    /* More than a pseudoterminal holds, so a round gets all that was printed before it began. */
+    ROUND_BYTES_MAX = 128 << 10,
+    READ_BYTES = 4096,
+    RESTART_MS = 1000, /* the least time between two starts */
+};
+
+_Static_assert(SANDBOX_GROUP_INSTANCES + DRILL_INSTANCES <= PROXY_GROUPS, "a group for each");
+
+struct proxy_group drill_group(const struct drill *d, unsigned instance)
+{
+    return proxy_get_group(d->s->proxy, SANDBOX_GROUP_INSTANCES + instance);
+}
+
+/* --- Output ------------------------------------------------------------------------- */
+
+/* Removes the sequences with which loggers colour their lines on a terminal. */
+static void remove_colours(char *text)
+{
+    char *to = text;
+
+    while (*text != '\0') {
+        if (text[0] != '\033' || text[1] != '[') {
+            *to++ = *text++;
+            continue;
+        }
+        text += 2 + strspn(text + 2, "0123456789;:");
+        if (*text != '\0') {
+            text++;
+        }
+    }
+    *to = '\0';
+}
+
+static void take_line(struct drill *d, unsigned instance)
+{
+    struct drill_instance *in = &d->instances[instance];
+    struct judge_line line = {.instance = instance, .round = d->round, .at_ms = d->round_ms};
+    struct drill_name *name;
+    const char *word;
+
+    in->line[in->line_len] = '\0';
+    in->line_len = 0;
+    remove_colours(in->line);
+    if (in->line[0] == '\0') {
+        return;
+    }
+    (void)text_copy(in->tail[in->lines % DRILL_TAIL_LINES], DRILL_TEXT_MAX, in->line,
+                    strnlen(in->line, DRILL_TEXT_MAX - 1));
+    in->lines++;
+    word = judge_parse(in->line, &line);
+    if (word == NULL) {
+        return;
+    }
+    name = drill_enter_name(d, word);
+    if (name == NULL) {
+        return;
+    }
+    name->needs_lookup = !name->is_registered;
+    if (line.verb == JUDGE_SEES) {
+        name->sees[instance] = line;
+    } else {
+        judge_take(&name->judge, &line);
+    }
+}
+
+static void take_byte(struct drill *d, unsigned instance, char byte)
+{
+    struct drill_instance *in = &d->instances[instance];
+
+    if (byte == '\n' || byte == '\r' || byte == '\0') {
+        take_line(d, instance);
+        return;
+    }
+    if (in->line_len == DRILL_LINE_MAX) {
+        in->line_len = DRILL_LINE_MAX / 2;
+        memcpy(in->line, in->line + in->line_len, in->line_len);
+    }
+    in->line[in->line_len++] = byte;
+}
+
+static void read_output(struct drill *d, unsigned instance)
+{
+    for (ssize_t total = 0; total < ROUND_BYTES_MAX;) {
+        char bytes[READ_BYTES];
+        const ssize_t n = read(d->instances[instance].warden.output, bytes, sizeof(bytes));
+
+        if (n <= 0) {
+            return;
+        }
+        for (ssize_t i = 0; i < n; i++) {
+            take_byte(d, instance, bytes[i]);
+        }
+        total += n;
+    }
+}
+
+/* --- Processes ---------------------------------------------------------------------- */
+
+static void lose_control(struct drill *d, unsigned instance)
+{
+    drill_give_up(d, "cannot control the processes of %s: %s", judge_instance_name(instance),
+                  strerror(errno));
+}
+
+void drill_signal(struct drill *d, unsigned instance, int number)
+{
+    if (d->verdict != DRILL_RUNNING) {
+        return;
+    }
+    if (number == SIGTERM || number == SIGKILL) {
+        d->instances[instance].is_wanted = false;
+    }
+    if (!warden_signal(&d->instances[instance].warden, number)) {
+        lose_control(d, instance);
+    }
+}
+
+void drill_start(struct drill *d, unsigned instance)
+{
+    const uint16_t *ports = d->s->routes[sandbox_party_of(d->s, instance)];
+    struct drill_instance *in = &d->instances[instance];
+    char endpoints[DRILL_REPLICAS * SANDBOX_URL_MAX];
+
+    drill_signal(d, instance, SIGKILL);
+    if (d->verdict != DRILL_RUNNING) {
+        return;
+    }
+    read_output(d, instance);
+    in->line_len = 0; /* an unfinished line may have half of a number */
+    for (unsigned i = 0; i < d->names_count; i++) {
+        d->names[i]->sees[instance].verb = JUDGE_NO_LINE;
+    }
+    in->is_wanted = true;
+    in->started_ms = clock_now_ms();
+    in->connections = drill_group(d, instance).connections;
+    (void)snprintf(endpoints, sizeof(endpoints),
+                   "http://127.0.0.1:%u,http://127.0.0.1:%u,http://127.0.0.1:%u", ports[1],
+                   ports[2], ports[3]);
+    if (!warden_start(&in->warden, endpoints, d->s->dir)) {
+        drill_give_up(d, "cannot start %s: %s", d->o.sandbox.rest[0], strerror(errno));
+    }
+    drill_note(d, instance, "starts");
+}
+
+void drill_follow(struct drill *d, unsigned instance)
+{
+    struct drill_instance *in = &d->instances[instance];
+    const bool ran = in->warden.runs;
+
+    if (!warden_poll(&in->warden)) {
+        lose_control(d, instance);
+    }
+    read_output(d, instance);
+    if (ran && !in->warden.runs) {
+        drill_note(d, instance, "exits with status %d", in->warden.status);
+    }
+    if (in->warden.runs || !in->is_wanted) {
+        return;
+    }
+    if (!d->o.restarts && drill_group(d, instance).connections == 0) {
+        drill_give_up(d, "%s has exited with status %d before it connected to CALLSIGN_ENDPOINTS",
+                      judge_instance_name(instance), in->warden.status);
+    } else if (!d->o.restarts) {
+        drill_fail(d, JUDGE_EXIT, "%s has exited with status %d", judge_instance_name(instance),
+                   in->warden.status);
+    } else if (d->round_ms >= in->started_ms + RESTART_MS) {
+        drill_start(d, instance);
+    }
+}

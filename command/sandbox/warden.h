@@ -1,0 +1,38 @@
+/*
+ * warden.h - a child process that starts one instance of a command, and signals all its processes.
+ *
+ * The warden is a subreaper, so the instance includes processes in other groups and sessions.
+ *
+ * Invariants
+ *   1. The warden kills the instance and exits when its owner ends, however that ends.
+ *   2. The output of the instance is a terminal, so programs do not buffer their lines.
+ *
+ * Threads: one. Memory: none.
+ */
+#ifndef CALLSIGN_CLIENT_COMMAND_SANDBOX_WARDEN_H
+#define CALLSIGN_CLIENT_COMMAND_SANDBOX_WARDEN_H
+
+#include <stdbool.h>
+
+struct warden {
+    int socket;
+    int output; /* standard output and error of the instance; it does not block */
+    bool runs;  /* the first process of the instance has not exited */
+    int status; /* otherwise its exit status, as a shell reports it */
+};
+
+/* Each function returns false on failure, and sets errno. EPIPE means that the warden has ended. */
+
+/* Forks the warden. The calling process must have only one thread. */
+bool warden_init(struct warden *w, char **command, unsigned number);
+
+/* Starts the command. Its only variables CALLSIGN_* are ENDPOINTS, SANDBOX and INSTANCE. */
+bool warden_start(struct warden *w, const char *endpoints, const char *dir);
+
+/* Sends SIGTERM to the first process, or another signal to all. SIGKILL waits for their end. */
+bool warden_signal(struct warden *w, int number);
+
+/* Updates `runs` and `status`. */
+bool warden_poll(struct warden *w);
+
+#endif

@@ -1,0 +1,114 @@
+"""The examples pass the drill, and each planted bug breaks the expected rule."""
+
+import re
+import subprocess
+
+import pytest
+
+from cluster import BUILD, TOP
+from sandboxes import drill
+
+PYTHON = BUILD / "drill/python"
+APPS = TOP / "tests/drill/apps"
+COUNTER = TOP / "client/examples/counter.sh"
+RUN = ["callsign", "run", "counter", "--restart", "--"]
+
+LEDGERS = {
+    "python": [PYTHON, APPS / "ledger.py"],
+    "go": [BUILD / "drill/ledger"],
+    "consul": [PYTHON, APPS / "ledger_consul.py"],
+}
+WITH_LINES = {
+    **LEDGERS,
+    "c": [BUILD / "client/examples/singleton", "counter", 1000000],
+    "shell": [*RUN, "sh", COUNTER],
+}
+WITHOUT_LINES = {
+    "service": [*RUN, "sleep", 1000],
+    "go": [BUILD / "drill/example"],
+    "shards": [BUILD / "drill/shards"],
+    "python": ["sh", "-c", 'exec "$@" "$CALLSIGN_INSTANCE" localhost:1', "sh",
+               PYTHON, TOP / "client/python/example.py"],
+}
+
+
+def blocks(page, language):
+    return re.findall(rf"^```{language}\n(.*?)^```", (TOP / page).read_text(), re.M | re.S)
+
+
+def assert_passes(folder, *command):
+    report = drill(folder, "--", *command)
+    assert report["verdict"] == "passed", (report["scene"], report["message"])
+    return report
+
+
+def assert_breaks(folder, rules, *command):
+    report = drill(folder, "--", *command)
+    assert report.get("rule") in rules.split(), report.get("message")
+    return report
+
+
+@pytest.mark.parametrize("name", WITH_LINES)
+def test_a_program_with_lines_passes(folder, name):
+    report = assert_passes(folder, *WITH_LINES[name])
+    assert not [gap for gap in report["not_judged"] if '"work"' in gap]
+
+
+@pytest.mark.parametrize("name", WITHOUT_LINES)
+def test_a_program_without_lines_passes(folder, name):
+    report = assert_passes(folder, *WITHOUT_LINES[name])
+    assert [gap for gap in report["not_judged"] if 'no "work" lines' in gap]
+
+
+def test_the_page_on_locks_passes(folder):
+    assert_passes(folder, PYTHON, "-c", blocks("docs/locks.md", "python")[0])
+
+
+def test_the_tutorial_passes(folder):
+    earlier_step = 'until callsign value set runs 0; do :; done & exec "$@"'
+    assert_passes(folder, "sh", "-c", earlier_step, "sh",
+                  PYTHON, "-c", blocks("docs/tutorial.md", "python")[0], "C")
+
+
+def test_the_erlang_page_passes(folder):
+    (folder / "counter.erl").write_text(blocks("client/erlang/README.md", "erlang")[0])
+    subprocess.run(["erlc", "counter.erl", APPS / "counter_app.erl"], cwd=folder, check=True)
+    assert_passes(folder, "erl", "+S", 1, "+sbwt", "none", "-noinput",
+                  "-pa", BUILD / "erlang/ebin", "-s", "counter_app", "main")
+
+
+def test_the_fixed_program_of_the_page_passes(folder):
+    program, fix = blocks("docs/failover-testing.md", "python")
+    assert_passes(folder, PYTHON, "-c", re.sub(r"client\.set_value.*\n", fix, program))
+
+
+def test_the_bug_of_the_page_is_found(folder):
+    program, _ = blocks("docs/failover-testing.md", "python")
+    assert assert_breaks(folder, "position", PYTHON, "-c", program)["scene"] == "cut"
+
+
+@pytest.mark.parametrize(("name", "bug", "rules"), [
+    ("python", "KnowsOneReplica", "stall"),
+    ("python", "ReleasesBeforeDrain", "zombie"),
+    ("python", "NoReleaseOnStop", "stop"),
+    ("python", "WatchEnds", "view"),
+    ("python", "OutageIsNotFound", "position"),
+    ("python", "RetriesIncrement", "position"),
+    ("python", "CampaignsOnce", "stall"),
+    ("go", "CampaignsOnce", "stall"),
+    ("consul", "KeepsDeadSession", "stall"),
+    ("python", "NoFencing", "overlap"),
+    ("python", "KeepsWorking", "zombie"),
+    ("go", "KeepsWorking", "zombie"),
+    ("python", "UnguardedCheckpoint", "position"),
+    ("consul", "UnguardedCheckpoint", "position overlap"),
+    ("python", "CrashesAtStart", "exit"),
+])
+def test_a_bug_is_found(folder, name, bug, rules):
+    assert_breaks(folder, rules, *LEDGERS[name], bug)
+
+
+@pytest.mark.parametrize(("right", "wrong"), [("[ $? = 1 ]", "true"), (" --if-held", "")],
+                         ids=["OutageIsNotFound", "UnguardedCheckpoint"])
+def test_a_bug_in_the_shell_is_found(folder, right, wrong):
+    assert_breaks(folder, "position", *RUN, "sh", "-c", COUNTER.read_text().replace(right, wrong))

@@ -1,0 +1,111 @@
+#include "command/sandbox/judge.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdio.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+static struct judge j;
+
+/* Lines are separated by commas, and begin with their instance. One with "~" after that is read in
+ * the next round, and any other two rounds later. */
+static enum judge_rule rule_of(const char *lines)
+{
+    struct judge_line line = {.round = 0};
+    char copy[512], *rest = NULL;
+
+    j = (struct judge){.repeat = 1};
+    (void)snprintf(copy, sizeof(copy), "%s", lines);
+    for (char *at = strtok_r(copy, ",", &rest); at != NULL; at = strtok_r(NULL, ",", &rest)) {
+        line.instance = (unsigned)(at[0] - 'A');
+        line.round += at[1] == '~' ? 1 : 2;
+        assert_string_equal(judge_parse(at, &line), "n");
+        judge_take(&j, &line);
+    }
+    judge_check_handovers(&j);
+    return j.finding.rule;
+}
+
+static void other_lines_are_ignored(void **state)
+{
+    char texts[][40] = {"",
+                        "work",
+                        "network n 1",
+                        "work n 1 2 3",
+                        "work n -1",
+                        "work n 1 done",
+                        "work n 18446744073709551616"};
+    struct judge_line line;
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
+        assert_null(judge_parse(texts[i], &line));
+    }
+}
+
+static void only_a_step_that_began_late_overlaps(void **state)
+{
+    (void)state;
+    assert_int_equal(rule_of("A try n 1,B work n 2,A work n 1"), JUDGE_NO_RULE);
+    assert_int_equal(rule_of("B work n 2,A~try n 1,A work n 1"), JUDGE_NO_RULE);
+    assert_int_equal(rule_of("B work n 2,A try n 1,A work n 1"), JUDGE_OVERLAP);
+    assert_int_equal(j.finding.proof_count, 3);
+    assert_int_equal(rule_of("A work n 1,B work n 1"), JUDGE_OVERLAP);
+}
+
+static void the_fourth_late_line_makes_a_zombie(void **state)
+{
+    (void)state;
+    assert_int_equal(rule_of("B work n 2,A try n 1,A try n 1,A try n 1"), JUDGE_NO_RULE);
+    assert_int_equal(rule_of("B work n 2,A try n 1,A try n 1,A try n 1,A try n 1,A try n 1"),
+                     JUDGE_ZOMBIE);
+}
+
+static void one_step_may_be_repeated(void **state)
+{
+    (void)state;
+    assert_int_equal(rule_of("A work n 1 5,A work n 1 5,B work n 2 5"), JUDGE_NO_RULE);
+    assert_int_equal(rule_of("A work n 1 5,A work n 1 4"), JUDGE_POSITION);
+    assert_int_equal(rule_of("A work n 1 5,B work n 2 4"), JUDGE_POSITION);
+}
+
+static void a_step_that_was_tried_may_be_skipped(void **state)
+{
+    (void)state;
+    assert_int_equal(rule_of("A work n 1 5,A try n 1 6,A try n 1 7,A work n 1 7"), JUDGE_NO_RULE);
+    assert_int_equal(rule_of("A work n 1 5,A try n 1 7,A work n 1 7"), JUDGE_POSITION);
+    assert_int_equal(rule_of("A work n 1 5,B try n 2 6,A try n 3 7,A work n 3 7"), JUDGE_NO_RULE);
+    assert_int_equal(rule_of("A work n 1 5,B try n 2 7,B work n 2 7"), JUDGE_POSITION);
+    assert_int_equal(rule_of("A work n 1 5,B work n 2 7"), JUDGE_NO_RULE);
+    assert_int_equal(rule_of("A work n 1 5,B work n 2 8"), JUDGE_POSITION);
+}
+
+static void the_lowest_tokens_are_forgotten(void **state)
+{
+    (void)state;
+    j = (struct judge){.repeat = 1};
+    for (unsigned i = 1; i <= 1000; i++) {
+        judge_take(&j, &(struct judge_line){.verb = JUDGE_WORK, .token = i, .position = i});
+    }
+    judge_check_handovers(&j);
+    assert_int_equal(j.finding.rule, JUDGE_NO_RULE);
+    assert_int_equal(judge_newest(&j)->first.token, 1000);
+    assert_null(judge_find(&j, 1000 - JUDGE_TERMS_MAX));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(other_lines_are_ignored),
+        cmocka_unit_test(only_a_step_that_began_late_overlaps),
+        cmocka_unit_test(the_fourth_late_line_makes_a_zombie),
+        cmocka_unit_test(one_step_may_be_repeated),
+        cmocka_unit_test(a_step_that_was_tried_may_be_skipped),
+        cmocka_unit_test(the_lowest_tokens_are_forgotten),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
