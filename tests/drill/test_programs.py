@@ -89,7 +89,7 @@ def test_the_bug_of_the_page_is_found(folder):
 
 @pytest.mark.parametrize(("name", "bug", "rules"), [
     ("python", "KnowsOneReplica", "stall"),
-    ("python", "ReleasesBeforeDrain", "zombie"),
+    ("python", "ReleasesBeforeDrain", "zombie position"),
     ("python", "NoReleaseOnStop", "stop"),
     ("python", "WatchEnds", "view"),
     ("python", "OutageIsNotFound", "position"),
