@@ -61,10 +61,12 @@ static inline struct state seed(const uint8_t key[16])
 static void absorb_bytes(struct state *s, const uint8_t *at, size_t len, size_t n)
 {
     const uint8_t *tail = at + (len & ~(size_t)7);
+    struct state copy = *s; /* stays in registers, because the input cannot alias it */
 
     for (; at != tail; at += 8) {
-        absorb(s, load_word(at, 8), 1);
+        absorb(&copy, load_word(at, 8), 1);
     }
+    *s = copy;
     absorb(s, load_word(tail, len & 7) | (uint64_t)n << 56, 1);
 }
 
