@@ -91,7 +91,7 @@ enum callsign_result {
     CALLSIGN_NOT_FOUND = 1,
     /* invalid: the request or an option is wrong; a retry fails again */
     CALLSIGN_INVALID = 2,
-    /* refused: a condition was not met; the response has the current entry, if there is one */
+    /* refused: a condition was not met; the response has any current entry */
     CALLSIGN_REFUSED = 3,
     /* unavailable: no replica could serve the request; nothing was changed */
     CALLSIGN_UNAVAILABLE = 4,

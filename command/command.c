@@ -53,6 +53,7 @@ static const char *where_to_look(enum options_command command)
     case OPTIONS_NODE_UP:
     case OPTIONS_NODE_KEEP:
     case OPTIONS_NODE_DOWN:
+    case OPTIONS_NODE_SWEEP:
         return "node list";
     case OPTIONS_GROUP_JOIN:
     case OPTIONS_GROUP_LEAVE:
@@ -556,6 +557,7 @@ enum callsign_result command_run(struct callsign *c, const struct callsign_confi
         [OPTIONS_NODE_UP] = command_node_up,
         [OPTIONS_NODE_KEEP] = command_node_keep,
         [OPTIONS_NODE_DOWN] = command_node_down,
+        [OPTIONS_NODE_SWEEP] = command_node_sweep,
         [OPTIONS_ENV_LIST] = command_env_list,
         [OPTIONS_ENV_REMOVE] = command_env_remove,
         [OPTIONS_MEMBER_LIST] = command_member_list,
@@ -576,6 +578,7 @@ enum callsign_result command_run(struct callsign *c, const struct callsign_confi
         [OPTIONS_SNAPSHOT_INSPECT] = command_snapshot_inspect,
         [OPTIONS_STATUS] = command_status,
         [OPTIONS_HEALTH] = command_health,
+        [OPTIONS_TOP] = command_top,
         [OPTIONS_DOCTOR] = command_doctor,
         [OPTIONS_KUBERNETES_PREPARE] = command_kubernetes_prepare,
         [OPTIONS_KUBERNETES_PUBLISH] = command_kubernetes_publish,

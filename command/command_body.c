@@ -1,10 +1,13 @@
 /* Requests whose JSON response a command reads itself, including paged lists. */
 #include <string.h>
 
+#include "base/decimal.h"
 #include "client/c/call.h"
 #include "command/command_state.h"
+#include "command/print_table.h"
 
 enum {
+    TEXT_BYTES_MAX = 8192,
     CURSOR_MAX = 2 * CALLSIGN_NAME_MAX + 8, /* a cursor is a name and some numbers in base64 */
     TARGET_BYTES_MAX = 16 << 10,            /* enough for a percent-encoded prefix and cursor */
 };
@@ -81,4 +84,41 @@ void command_refuse_body(struct command_state *r)
 {
     (void)call_finish(&r->answer, CALLSIGN_FAILED, "bad_answer",
                       "the response is not from callsign, or is from another version");
+}
+
+static void put_cell(struct print_table *t, unsigned column, const struct json_doc *doc,
+                     unsigned object, const char *member)
+{
+    char text[TEXT_BYTES_MAX] = "";
+    uint64_t number;
+
+    if (!json_doc_string(doc, object, member, text, sizeof(text)) &&
+        json_doc_u64(doc, object, member, &number)) {
+        decimal_format(number, text);
+    }
+    print_table_text(t, column, text);
+}
+
+void command_print_page(struct command_state *r, const struct command_body *page, bool first,
+                        const struct command_columns *columns)
+{
+    static struct print_table t;
+    const struct json_doc *doc = &page->doc;
+    const unsigned list = json_doc_member(doc, 0, columns->list);
+
+    print_table_begin(&t, columns->headings);
+    for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE && !print_table_is_full(&t);
+         i = json_doc_after(doc, list, i)) {
+        for (unsigned m = 0; columns->members[m] != NULL; m++) {
+            put_cell(&t, m, doc, i, columns->members[m]);
+        }
+        print_table_row(&t);
+        if (r->form == PRINT_JSON) {
+            (void)printf("{%.*s}\n", (int)doc->nodes[i].text.raw_len, doc->nodes[i].text.raw);
+        }
+    }
+    if (r->form != PRINT_JSON) {
+        print_use_headers(r->o->headers && first); /* only the first page has headings */
+        print_rows_of(stdout, r->form, &t);
+    }
 }

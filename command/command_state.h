@@ -26,6 +26,7 @@ struct command_state {
     struct callsign_answer answer;
     uint64_t values_removed; /* so far, by a command that needs several requests */
     uint64_t hidden;         /* records of gateways that a list on a terminal has left out */
+    uint64_t leases_ended, leases_kept; /* so far, by `node sweep` */
 };
 
 /* Prints the failure in the chosen form, and returns the result. */
@@ -72,6 +73,16 @@ typedef void (*command_page_cb)(struct command_state *r, const struct command_bo
  * contain a query string. Does not print failures. */
 enum callsign_result command_fetch_list(struct command_state *r, const char *path, const char *name,
                                         command_page_cb take);
+
+/* A list in a response, and the members of its objects that a table shows. */
+struct command_columns {
+    const char *list;
+    const char *const *members, *const *headings; /* both arrays end with NULL */
+};
+
+/* Prints the list as a table, or each of its objects as a line of JSON. */
+void command_print_page(struct command_state *r, const struct command_body *page, bool first,
+                        const struct command_columns *columns);
 
 /* On a terminal, says who holds the lock on r->o->name, who waits for it, and what delays the next
  * grant. If the name is no lock, says where the node of `entry` runs; `entry` may be NULL. Leaves
@@ -125,10 +136,12 @@ enum callsign_result command_node_list(struct command_state *r);
 enum callsign_result command_node_up(struct command_state *r);
 enum callsign_result command_node_keep(struct command_state *r);
 enum callsign_result command_node_down(struct command_state *r);
+enum callsign_result command_node_sweep(struct command_state *r);
 
 enum callsign_result command_status(struct command_state *r);
 enum callsign_result command_health(struct command_state *r);
 enum callsign_result command_lock_health(struct command_state *r);
+enum callsign_result command_top(struct command_state *r);
 enum callsign_result command_doctor(struct command_state *r);
 enum callsign_result command_version(struct command_state *r);
 enum callsign_result command_member_list(struct command_state *r);

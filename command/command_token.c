@@ -2,56 +2,11 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "base/decimal.h"
 #include "base/utf8.h"
 #include "client/c/call.h"
 #include "command/command_state.h"
-#include "command/print_table.h"
 
 enum { TEXT_BYTES_MAX = 8192, SECRET_BYTES_MAX = 4096, TIME_BYTES_MAX = 32, TOKEN_TEXT_MIN = 52 };
-
-/* A list in a response, and the members of its objects that a table shows. */
-struct command_columns {
-    const char *list;
-    const char *const *members, *const *headings; /* both arrays end with NULL */
-};
-
-static void put_cell(struct print_table *t, unsigned column, const struct json_doc *doc,
-                     unsigned object, const char *member)
-{
-    char text[TEXT_BYTES_MAX] = "";
-    uint64_t number;
-
-    if (!json_doc_string(doc, object, member, text, sizeof(text)) &&
-        json_doc_u64(doc, object, member, &number)) {
-        decimal_format(number, text);
-    }
-    print_table_text(t, column, text);
-}
-
-static void print_page(struct command_state *r, const struct command_body *page, bool first,
-                       const struct command_columns *columns)
-{
-    static struct print_table t;
-    const struct json_doc *doc = &page->doc;
-    const unsigned list = json_doc_member(doc, 0, columns->list);
-
-    print_table_begin(&t, columns->headings);
-    for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE && !print_table_is_full(&t);
-         i = json_doc_after(doc, list, i)) {
-        for (unsigned m = 0; columns->members[m] != NULL; m++) {
-            put_cell(&t, m, doc, i, columns->members[m]);
-        }
-        print_table_row(&t);
-        if (r->form == PRINT_JSON) {
-            (void)printf("{%.*s}\n", (int)doc->nodes[i].text.raw_len, doc->nodes[i].text.raw);
-        }
-    }
-    if (r->form != PRINT_JSON) {
-        print_use_headers(r->o->headers && first); /* only the first page has headings */
-        print_rows_of(stdout, r->form, &t);
-    }
-}
 
 /* A secret that the cluster has made. */
 struct command_secret {
@@ -116,7 +71,7 @@ static void print_invitations(struct command_state *r, const struct command_body
                                         NULL};
     const struct command_columns columns = {"invitations", names, headings};
 
-    print_page(r, page, first, &columns);
+    command_print_page(r, page, first, &columns);
 }
 
 enum callsign_result command_invitation_list(struct command_state *r)
@@ -200,7 +155,7 @@ static void print_tokens(struct command_state *r, const struct command_body *pag
         headings[PLAIN_COLUMNS] = NULL;
         names[PLAIN_COLUMNS] = NULL;
     }
-    print_page(r, page, first, &columns);
+    command_print_page(r, page, first, &columns);
 }
 
 enum callsign_result command_token_list(struct command_state *r)

@@ -29,6 +29,7 @@ const char *const options_examples[OPTIONS_COMMANDS_N] = {
     [OPTIONS_GROUP_LIST] = "  callsign group list web\n",
     [OPTIONS_NODE_UP] = "  callsign node up 4 --ttl 60 --address 10.0.0.4:9000\n",
     [OPTIONS_NODE_DOWN] = "  callsign node down 4\n",
+    [OPTIONS_NODE_SWEEP] = "  callsign node sweep shop\n",
     [OPTIONS_SERVICE_LIST] = "  callsign service list web\n",
     [OPTIONS_ENV_LIST] = "  callsign env list\n",
     [OPTIONS_ENV_REMOVE] = "  callsign env remove 7\n",
@@ -43,6 +44,7 @@ const char *const options_examples[OPTIONS_COMMANDS_N] = {
     [OPTIONS_SNAPSHOT_INSPECT] = "  callsign snapshot inspect registry.backup\n",
     [OPTIONS_STATUS] = "  callsign status --json\n",
     [OPTIONS_HEALTH] = "  callsign health --timeout 10\n",
+    [OPTIONS_TOP] = "  callsign top\n",
     [OPTIONS_VERSION_COMMAND] = "  callsign version\n",
     [OPTIONS_HELP_COMMAND] = "  callsign help value export\n",
 };

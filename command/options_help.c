@@ -178,6 +178,12 @@ static void print_notes(FILE *out, uint64_t commands)
             "SIGHUP reads its secret and certificate again. It ignores --timeout.\n",
             out);
     }
+    if ((commands & OPTIONS_BIT(OPTIONS_NODE_SWEEP)) != 0) {
+        (void)fputs(
+            "\nCLIENT is the name of a token, or an address, as callsign top shows it. node\n"
+            "sweep keeps the leases that have names, locks or claims, so it ends no holder.\n",
+            out);
+    }
     if ((commands & OPTIONS_BIT(OPTIONS_NODE_DOWN)) != 0) {
         (void)fputs(
             "\nnode down counts as a release: whoever sends it states that the work of the\n"

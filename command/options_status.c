@@ -7,7 +7,8 @@
      ON(ENV_REMOVE) | ON(MEMBER_ADD) | ON(MEMBER_REMOVE) | ON(MEMBER_LEAD) |                       \
      ON(SNAPSHOT_RESTORE) | ON(MEMBER_INVITE) | ON(INVITATION_REVOKE) | ON(TOKEN_CREATE) |         \
      ON(TOKEN_REVOKE) | ON(CA_ROTATE) | ON(KUBERNETES_PREPARE) | ON(KUBERNETES_SHRINK) |           \
-     ON(KUBERNETES_RESTORE) | ON(VALUE_SET) | ON(VALUE_REMOVE) | ON(VALUE_IMPORT))
+     ON(KUBERNETES_RESTORE) | ON(VALUE_SET) | ON(VALUE_REMOVE) | ON(VALUE_IMPORT) |                \
+     ON(NODE_SWEEP))
 #define ON_FINDS                                                                                   \
     (ON(GET) | ON(REMOVE) | ON(CLAIM_CONFIRM) | ON(CLAIM_ABORT) | ON(GROUP_LEAVE) |                \
      ON(NODE_DOWN) | ON(MEMBER_REMOVE) | ON(MEMBER_INVITE) | ON(INVITATION_REVOKE) |               \
@@ -20,7 +21,7 @@ const struct options_status options_statuses[] = {
     {1, ON_FINDS, "not found: the name is not registered, or the object does not exist"},
     {2, ON_OTHERS, "invalid: the request or an option is wrong; a retry fails again"},
     {3, ON_WRITES | ON(LEAD) | ON(CA_STATUS) | ON(CA_UPDATE),
-     "refused: a condition was not met; the response has the current entry, if\nthere is one"},
+     "refused: a condition was not met; the response has any current entry"},
     {4, ON_OTHERS & ~ON(GATEWAY),
      "unavailable: no replica could serve the request; nothing was changed"},
     {5, ON_WRITES | ON(LEAD),

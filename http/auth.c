@@ -12,6 +12,7 @@
 #include "http/control/caller.h"
 #include "http/server/exchange.h"
 #include "http/token_vault.h"
+#include "raft_fsm/shares.h"
 
 enum { BODY_LOGGED_MAX = 256 }; /* longer bodies are not logged */
 
@@ -394,18 +395,26 @@ static bool find_acquirer(const struct command *c, uint64_t *ret_node_id)
     return false;
 }
 
-/* Tells the core which environments the token is bound to. */
+static bool may_take_leases(const struct token *t)
+{
+    return t->leases || t->own_leases;
+}
+
+/* Tells the core which environments and leases the token is bound to. */
 static void set_tenant(struct exchange *x)
 {
     const struct token *t = x->token;
     struct tenant *tenant = &x->request.tenant;
 
+    if (t->own_leases) {
+        tenant->client = shares_user_of(t->name, strlen(t->name));
+    }
     if (t->envs_count == 0) {
         return;
     }
     tenant->envs_count = t->envs_count;
     memcpy(tenant->envs, t->envs, sizeof(tenant->envs));
-    if (x->request.command.op == COMMAND_LOCKS && !t->node_bound && !t->leases) {
+    if (x->request.command.op == COMMAND_LOCKS && !t->node_bound && !may_take_leases(t)) {
         tenant->is_guest = find_acquirer(&x->request.command, &tenant->node_id);
     }
 }
@@ -428,6 +437,12 @@ bool auth_permit(struct exchange *x)
 
 void auth_refuse_tenant(struct exchange *x)
 {
+    if (x->request.tenant.client != 0) {
+        (void)forbid(x, "the token has own-leases, and this node has a lease, locks or names that "
+                        "were not begun under its name, or it has names or claims but no lease: "
+                        "use another node id");
+        return;
+    }
     (void)forbid(x,
                  "this node has tickets outside of the token's environments: use another node id");
 }
@@ -488,6 +503,13 @@ bool auth_permits_all(const struct exchange *x, const struct token *t)
     return true;
 }
 
+bool auth_permits_nodes(const struct exchange *x, const struct token *t)
+{
+    const struct service_list *list = &x->request.list;
+
+    return !list->by_client || list->client == shares_user_of(t->name, strlen(t->name));
+}
+
 bool auth_permits_read(const struct exchange *x, const struct token *t)
 {
     return token_has_env(t, x->request.command.env_id);
@@ -541,9 +563,9 @@ bool auth_permits_claim(const struct exchange *x, const struct token *t)
 bool auth_permits_node(const struct exchange *x, const struct token *t)
 {
     if (!t->node_bound) {
-        return t->leases;
+        return may_take_leases(t);
     }
-    if (t->envs_count != 0 && !t->leases) {
+    if (t->envs_count != 0 && !may_take_leases(t)) {
         return false;
     }
     return x->path_id == t->node_id;

@@ -92,6 +92,8 @@ void auth_end(struct exchange *x);
 
 /* Permits every request. Used by routes whose data belongs to no environment or node. */
 bool auth_permits_all(const struct exchange *x, const struct token *t);
+/* Permits the list of nodes, unless it selects those of another client. */
+bool auth_permits_nodes(const struct exchange *x, const struct token *t);
 /* Permits reads in the environments of the token. Reads are not limited by node. */
 bool auth_permits_read(const struct exchange *x, const struct token *t);
 /* Permits writes in the environments of the token. A token that is bound to a node may only
@@ -104,7 +106,7 @@ bool auth_permits_claim(const struct exchange *x, const struct token *t);
 
 /* Permits managing the lease of the token's own node. Revoking a lease removes names in all
  * environments, so a token that is bound to environments also needs the binding `leases`. Without a
- * node binding, `leases` permits the leases of all nodes. */
+ * node binding, `leases` permits the leases of all nodes. The core checks `own-leases`. */
 bool auth_permits_node(const struct exchange *x, const struct token *t);
 
 #endif

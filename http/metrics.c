@@ -41,6 +41,12 @@ static const struct {
          "Size of all values and their keys, counting 128 extra bytes for each."),
     CORE("callsign_values_max_bytes", GAUGE, values_bytes_max,
          "Quota for the size of all values: --values-max-mib."),
+    CORE("callsign_nodes_max", GAUGE, usage.leases_max,
+         "Limit of running leases, without the reserve."),
+    CORE("callsign_lock_tickets", GAUGE, usage.tickets,
+         "Tickets of locks, counting one more for each 128 bytes of a name."),
+    CORE("callsign_lock_tickets_max", GAUGE, usage.tickets_max, "Limit of the tickets of locks."),
+    CORE("callsign_claims_max", GAUGE, usage.claims_max, "Limit of the tickets of claims."),
     CORE("callsign_is_leader", GAUGE, is_leader, "1 while this replica leads."),
     CORE("callsign_has_leader", GAUGE, has_leader, "1 while this replica knows a leader."),
     CORE("callsign_is_stale", GAUGE, is_stale,
@@ -171,7 +177,7 @@ void metrics_count_backup(struct metrics_http *m, uint64_t bytes, uint64_t durat
     metrics_set(&m->backup_at, (uint64_t)time(NULL));
 }
 
-static void put_head(struct buf *out, const char *name, const char *type, const char *help)
+void metrics_put_head(struct buf *out, const char *name, const char *type, const char *help)
 {
     buf_printf(out, "# HELP %s %s\n# TYPE %s %s\n", name, help, name, type);
 }
@@ -239,7 +245,7 @@ static void put_core_histograms(struct buf *out, const struct service_metrics *c
         struct histogram h;
 
         memcpy(&h, (const char *)core + core_histograms[i].offset, sizeof h);
-        put_head(out, core_histograms[i].name, "histogram", core_histograms[i].help);
+        metrics_put_head(out, core_histograms[i].name, "histogram", core_histograms[i].help);
         put_core_histogram(out, core_histograms[i].name, &h);
     }
 }
@@ -250,26 +256,26 @@ static void put_core(struct buf *out, const struct service_metrics *core)
         uint64_t value;
 
         memcpy(&value, (const char *)core + core_metrics[i].offset, sizeof(value));
-        put_head(out, core_metrics[i].name, core_metrics[i].type == GAUGE ? "gauge" : "counter",
-                 core_metrics[i].help);
+        metrics_put_head(out, core_metrics[i].name,
+                         core_metrics[i].type == GAUGE ? "gauge" : "counter", core_metrics[i].help);
         put_value(out, core_metrics[i].name, value);
     }
-    put_head(out, "callsign_loop_stall_max_seconds", "gauge",
-             "Longest iteration of the core's loop.");
+    metrics_put_head(out, "callsign_loop_stall_max_seconds", "gauge",
+                     "Longest iteration of the core's loop.");
     buf_printf(out, "callsign_loop_stall_max_seconds %.6f\n",
                (double)core->loop_stall_max_us / 1e6);
-    put_head(out, "callsign_loop_cpu_max_seconds", "gauge",
-             "Most CPU time that one iteration of the core's loop took.");
+    metrics_put_head(out, "callsign_loop_cpu_max_seconds", "gauge",
+                     "Most CPU time that one iteration of the core's loop took.");
     buf_printf(out, "callsign_loop_cpu_max_seconds %.6f\n", (double)core->loop_cpu_max_us / 1e6);
-    put_head(out, "callsign_guard_hits_total", "counter",
-             "Times a rule of the guard around libraft held something back.");
+    metrics_put_head(out, "callsign_guard_hits_total", "counter",
+                     "Times a rule of the guard around libraft held something back.");
     for (unsigned i = 1; i < sizeof(core->guard_hits) / sizeof(core->guard_hits[0]); i++) {
         buf_printf(out, "callsign_guard_hits_total{rule=\"%u\"} ", i);
         buf_put_decimal(out, core->guard_hits[i]);
         buf_put_char(out, '\n');
     }
-    put_head(out, "callsign_peer_clock_offset_seconds", "gauge",
-             "By how much the clock of another member is ahead of this replica's.");
+    metrics_put_head(out, "callsign_peer_clock_offset_seconds", "gauge",
+                     "By how much the clock of another member is ahead of this replica's.");
     for (unsigned i = 0; i < core->clocks_count; i++) {
         buf_printf(out, "callsign_peer_clock_offset_seconds{peer=\"%" PRIu64 "\"} %.3f\n",
                    core->clocks[i].id, (double)core->clocks[i].offset_ms / 1e3);
@@ -278,8 +284,8 @@ static void put_core(struct buf *out, const struct service_metrics *core)
 
 static void put_requests(struct buf *out, const struct metrics_http *const *threads, unsigned count)
 {
-    put_head(out, "callsign_http_requests_total", "counter",
-             "HTTP requests answered, by route and class of the status.");
+    metrics_put_head(out, "callsign_http_requests_total", "counter",
+                     "HTTP requests answered, by route and class of the status.");
     for (unsigned route = 0; route < ROUTE_N; route++) {
         const struct route *r = route_get(route);
 
@@ -301,9 +307,10 @@ static void put_histogram(struct buf *out, const struct metrics_http *const *thr
 {
     static const char name[] = "callsign_http_request_duration_seconds";
 
-    put_head(out, name, "histogram",
-             "Time from a request's last byte to its response, by kind of request. Requests "
-             "that ask to wait are left out.");
+    metrics_put_head(
+        out, name, "histogram",
+        "Time from a request's last byte to its response, by kind of request. Requests "
+        "that ask to wait are left out.");
     for (unsigned kind = 0; kind < ROUTE_KIND_N; kind++) {
         uint64_t total = 0;
 
@@ -330,32 +337,36 @@ static void put_histogram(struct buf *out, const struct metrics_http *const *thr
 
 static void put_capacity(struct buf *out, const struct metrics_http *const *threads, unsigned count)
 {
-    put_head(out, "callsign_http_connections", "gauge", "Open HTTP connections.");
+    metrics_put_head(out, "callsign_http_connections", "gauge", "Open HTTP connections.");
     put_value(out, "callsign_http_connections", SUM(connections));
-    put_head(out, "callsign_http_connections_max", "gauge",
-             "Limit of connections without an event stream or a long poll.");
+    metrics_put_head(out, "callsign_http_connections_max", "gauge",
+                     "Limit of connections without an event stream or a long poll.");
     put_value(out, "callsign_http_connections_max", SUM(connections_max));
-    put_head(out, "callsign_http_streams", "gauge",
-             "Connections with an event stream, or a long poll for a name, claim or lock.");
+    metrics_put_head(out, "callsign_http_streams", "gauge",
+                     "Connections with an event stream, or a long poll for a name, claim or lock.");
     put_value(out, "callsign_http_streams", SUM(streams));
-    put_head(out, "callsign_http_streams_max", "gauge", "Limit of event streams and long polls.");
+    metrics_put_head(out, "callsign_http_streams_max", "gauge",
+                     "Limit of event streams and long polls.");
     put_value(out, "callsign_http_streams_max", SUM(streams_max));
 }
 
 static void put_watches(struct buf *out, const struct metrics_http *const *threads, unsigned count)
 {
-    put_head(out, "callsign_watches", "gauge", "Open event streams and long polls for names.");
+    metrics_put_head(out, "callsign_watches", "gauge",
+                     "Open event streams and long polls for names.");
     put_value(out, "callsign_watches", SUM(watches));
-    put_head(out, "callsign_watch_events_total", "counter", "Changes handed to event streams.");
+    metrics_put_head(out, "callsign_watch_events_total", "counter",
+                     "Changes handed to event streams.");
     put_value(out, "callsign_watch_events_total", SUM(watch_events));
-    put_head(out, "callsign_watch_drops_total", "counter",
-             "Event streams closed because their client did not read.");
+    metrics_put_head(out, "callsign_watch_drops_total", "counter",
+                     "Event streams closed because their client did not read.");
     put_value(out, "callsign_watch_drops_total", SUM(watch_drops));
-    put_head(out, "callsign_watch_resets_total", "counter",
-             "Event streams that were reset because the history they needed was gone.");
+    metrics_put_head(out, "callsign_watch_resets_total", "counter",
+                     "Event streams that were reset because the history they needed was gone.");
     put_value(out, "callsign_watch_resets_total", SUM(watch_resets));
-    put_head(out, "callsign_watch_releases_total", "counter",
-             "Event streams whose client was too slow to read the current names from one view.");
+    metrics_put_head(
+        out, "callsign_watch_releases_total", "counter",
+        "Event streams whose client was too slow to read the current names from one view.");
     put_value(out, "callsign_watch_releases_total", SUM(watch_releases));
 }
 
@@ -369,16 +380,17 @@ static void put_backup(struct buf *out, const struct metrics_http *const *thread
             last = threads[i];
         }
     }
-    put_head(out, "callsign_backup_timestamp_seconds", "gauge",
-             "When the last backup was taken through this replica, in seconds since 1970; 0: none "
-             "since it started.");
+    metrics_put_head(
+        out, "callsign_backup_timestamp_seconds", "gauge",
+        "When the last backup was taken through this replica, in seconds since 1970; 0: none "
+        "since it started.");
     put_value(out, "callsign_backup_timestamp_seconds",
               atomic_load_explicit(&last->backup_at, memory_order_relaxed));
-    put_head(out, "callsign_backup_bytes", "gauge", "Size of the last backup.");
+    metrics_put_head(out, "callsign_backup_bytes", "gauge", "Size of the last backup.");
     put_value(out, "callsign_backup_bytes",
               atomic_load_explicit(&last->backup_bytes, memory_order_relaxed));
-    put_head(out, "callsign_backup_duration_seconds", "gauge",
-             "Time from the request for the last backup to its last byte.");
+    metrics_put_head(out, "callsign_backup_duration_seconds", "gauge",
+                     "Time from the request for the last backup to its last byte.");
     buf_printf(out, "callsign_backup_duration_seconds %.3f\n",
                (double)atomic_load_explicit(&last->backup_ms, memory_order_relaxed) / 1e3);
 }
@@ -386,50 +398,53 @@ static void put_backup(struct buf *out, const struct metrics_http *const *thread
 static void put_credentials(struct buf *out, const struct metrics_http *const *threads,
                             unsigned count)
 {
-    put_head(out, "callsign_http_certificate_expiry_seconds", "gauge",
-             "When the first certificate in the HTTPS chain expires, in seconds since 1970; 0 "
-             "without TLS.");
+    metrics_put_head(
+        out, "callsign_http_certificate_expiry_seconds", "gauge",
+        "When the first certificate in the HTTPS chain expires, in seconds since 1970; 0 "
+        "without TLS.");
     put_value(out, "callsign_http_certificate_expiry_seconds",
               atomic_load_explicit(&threads[0]->cert_not_after, memory_order_relaxed));
-    put_head(out, "callsign_tokens_digest", "gauge",
-             "The same number on replicas that accept the same tokens; 0 without tokens.");
+    metrics_put_head(out, "callsign_tokens_digest", "gauge",
+                     "The same number on replicas that accept the same tokens; 0 without tokens.");
     put_value(out, "callsign_tokens_digest",
               atomic_load_explicit(&threads[0]->tokens_digest, memory_order_relaxed));
-    put_head(out, "callsign_http_reload_failed", "gauge",
-             "1 if the last reload could not replace the tokens, the certificate of HTTPS or the "
-             "key for lunatic nodes.");
+    metrics_put_head(
+        out, "callsign_http_reload_failed", "gauge",
+        "1 if the last reload could not replace the tokens, the certificate of HTTPS or the "
+        "key for lunatic nodes.");
     put_value(out, "callsign_http_reload_failed", SUM(reload_failed) > 0);
 }
 
 void metrics_put(struct buf *out, const struct service_metrics *core,
                  const struct metrics_http *const *threads, unsigned count)
 {
-    put_head(out, "callsign_build_info", "gauge", "1, with the version as a label.");
+    metrics_put_head(out, "callsign_build_info", "gauge", "1, with the version as a label.");
     buf_put_string(out, "callsign_build_info{version=\"" PACKAGE_VERSION "\"} 1\n");
     put_core(out, core);
     put_core_histograms(out, core);
     put_requests(out, threads, count);
     put_histogram(out, threads, count);
-    put_head(out, "callsign_http_requests_aborted_total", "counter",
-             "HTTP requests that ended before they were answered.");
+    metrics_put_head(out, "callsign_http_requests_aborted_total", "counter",
+                     "HTTP requests that ended before they were answered.");
     put_value(out, "callsign_http_requests_aborted_total", SUM(aborted));
-    put_head(out, "callsign_http_requests_denied_total", "counter",
-             "HTTP requests answered 401 or 403: the token was missing or insufficient, or the "
-             "request came from another site.");
+    metrics_put_head(
+        out, "callsign_http_requests_denied_total", "counter",
+        "HTTP requests answered 401 or 403: the token was missing or insufficient, or the "
+        "request came from another site.");
     put_value(out, "callsign_http_requests_denied_total", SUM(denied));
-    put_head(out, "callsign_http_connections_cut_total", "counter",
-             "Connections closed because their request or reader was too slow.");
+    metrics_put_head(out, "callsign_http_connections_cut_total", "counter",
+                     "Connections closed because their request or reader was too slow.");
     put_value(out, "callsign_http_connections_cut_total", SUM(cut));
-    put_head(out, "callsign_http_connections_pushed_total", "counter",
-             "Connections closed to admit newer ones.");
+    metrics_put_head(out, "callsign_http_connections_pushed_total", "counter",
+                     "Connections closed to admit newer ones.");
     put_value(out, "callsign_http_connections_pushed_total", SUM(pushed));
-    put_head(out, "callsign_http_held_bytes", "gauge",
-             "Bytes of requests and responses currently buffered for clients.");
+    metrics_put_head(out, "callsign_http_held_bytes", "gauge",
+                     "Bytes of requests and responses currently buffered for clients.");
     put_value(out, "callsign_http_held_bytes", SUM(held));
     put_credentials(out, threads, count);
     put_capacity(out, threads, count);
-    put_head(out, "callsign_http_requests_waiting", "gauge",
-             "HTTP requests that wait for the core.");
+    metrics_put_head(out, "callsign_http_requests_waiting", "gauge",
+                     "HTTP requests that wait for the core.");
     put_value(out, "callsign_http_requests_waiting", SUM(waiting));
     put_watches(out, threads, count);
     put_backup(out, threads, count);

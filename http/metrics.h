@@ -64,6 +64,9 @@ void metrics_add(atomic_uint_fast64_t *counter, uint64_t n);
 /* Sets a gauge. */
 void metrics_set(atomic_uint_fast64_t *gauge, uint64_t value);
 
+/* Appends the HELP and TYPE lines of a metric. */
+void metrics_put_head(struct buf *out, const char *name, const char *type, const char *help);
+
 /* Appends the page with the counters of the core and of `count` HTTP threads. */
 void metrics_put(struct buf *out, const struct service_metrics *core,
                  const struct metrics_http *const *threads, unsigned count);

@@ -52,6 +52,8 @@ static const struct param params[] = {
     {"replace", QUERY_REPLACE, ERR_BAD_QUERY, FIELD(replace), "replace= is neither true nor false"},
     {"if_unlocked", QUERY_IF_UNLOCKED, ERR_BAD_QUERY, FIELD(if_unlocked),
      "if_unlocked= is neither true nor false"},
+    {"if_unused", QUERY_IF_UNUSED, ERR_BAD_QUERY, FIELD(if_unused),
+     "if_unused= is neither true nor false"},
     {"above", QUERY_ABOVE, ERR_BAD_QUERY, 0, "above= is not an integer from 0 to 8000000000000000"},
     {"authority", QUERY_AUTHORITY, ERR_BAD_QUERY, 0, "authority= is neither true nor false"},
     {"credentials", QUERY_CREDENTIALS, ERR_BAD_QUERY, FIELD(with_credentials),
@@ -72,6 +74,7 @@ static const struct param params[] = {
      "separator= is not 1 to 64 bytes of percent-encoded UTF-8 without NUL"},
     {"linked", QUERY_LINKED, ERR_BAD_QUERY, 0,
      "linked= is not 1 to 64 bytes of percent-encoded UTF-8 without NUL"},
+    {"client", QUERY_CLIENT, ERR_BAD_QUERY, 0, "client= is not the name of a token or an address"},
     {"attributes", QUERY_NODE_ATTRIBUTES, ERR_BAD_QUERY, FIELD(with_attributes),
      "attributes= is neither true nor false"},
     {"cursor", QUERY_CURSOR, ERR_BAD_QUERY, 0,
@@ -170,6 +173,10 @@ static bool read_string(const struct param *p, const char *value, size_t len, st
         q->linked = value;
         q->linked_len = len;
         return is_name && len <= COMMAND_LINK_MAX;
+    case QUERY_CLIENT:
+        q->client = value;
+        q->client_len = len;
+        return is_name && command_author_valid(value, len);
     default:
         q->name = value;
         q->name_len = len;
@@ -191,6 +198,7 @@ static bool read_value(const struct param *p, char *value, size_t len, struct qu
     case QUERY_PREFIX:
     case QUERY_SEPARATOR:
     case QUERY_LINKED:
+    case QUERY_CLIENT:
         return read_string(p, value, len, q);
     case QUERY_CURSOR:
         q->after = value;
@@ -222,6 +230,7 @@ static bool read_value(const struct param *p, char *value, size_t len, struct qu
     case QUERY_UNLEASED:
     case QUERY_REPLACE:
     case QUERY_IF_UNLOCKED:
+    case QUERY_IF_UNUSED:
     case QUERY_CREDENTIALS:
     case QUERY_VALUES:
     case QUERY_KEYS_ONLY:

@@ -61,6 +61,8 @@ enum {
 #define QUERY_SEPARATOR (UINT64_C(1) << 32)
 #define QUERY_LINKED    (UINT64_C(1) << 33)
 #define QUERY_NAMES     (UINT64_C(1) << 34) /* with QUERY_NAME: it may be repeated */
+#define QUERY_CLIENT    (UINT64_C(1) << 35)
+#define QUERY_IF_UNUSED (UINT64_C(1) << 36)
 
 enum { QUERY_WAIT_MAX = 30 };
 
@@ -84,6 +86,8 @@ struct query {
     size_t separator_len;
     const char *linked;
     size_t linked_len;
+    const char *client;
+    size_t client_len;
     const char *lock; /* the name of the lock that guards a write */
     size_t lock_len;
     uint64_t token;          /* its fencing token */
@@ -97,6 +101,7 @@ struct query {
     bool ids_are_positions;  /* ids=positions: the ids of events are positions */
     bool replace;
     bool if_unlocked;
+    bool if_unused;
     bool with_node; /* node=true: each entry of the response has its node */
     bool with_attributes;
     bool with_values;

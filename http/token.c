@@ -22,7 +22,7 @@
 #include "trust/base64url.h"
 
 enum {
-    WORDS_MAX = 8, /* name, role, hash, five bindings */
+    WORDS_MAX = 9, /* name, role, hash, six bindings */
     /* The width of tokens_digest(). The floating-point numbers of Prometheus hold it exactly. */
     DIGEST_BITS = 48,
 };
@@ -120,6 +120,13 @@ static bool read_binding(const char *word, struct token *t)
     if (strncmp(word, "names=", 6) == 0 && t->names_max == 0) {
         return decimal_parse(word + 6, strlen(word + 6), &t->names_max) && t->names_max > 0;
     }
+    if (strncmp(word, "bytes=", 6) == 0 && t->bytes_max == 0) {
+        return decimal_parse(word + 6, strlen(word + 6), &t->bytes_max) && t->bytes_max > 0;
+    }
+    if (strcmp(word, "own-leases") == 0 && !t->own_leases) {
+        t->own_leases = true;
+        return true;
+    }
     if (strcmp(word, "own-names") == 0 && !t->own_names) {
         t->own_names = true;
         return true;
@@ -173,8 +180,8 @@ static const char *read_words(char *const *words, bool with_digest, struct token
     }
     for (; *words != NULL; words++) {
         if (!read_binding(*words, t)) {
-            return "a binding must be env=ID,ID..., node=ID, names=N, leases or own-names, each "
-                   "once, with at most 16 environments";
+            return "a binding must be env=ID,ID..., node=ID, names=N, bytes=N, leases, "
+                   "own-leases or own-names, each once, with at most 16 environments";
         }
     }
     if ((t->role == ROLE_ADMIN || t->role == ROLE_JOIN) && token_bound(t)) {
@@ -182,6 +189,12 @@ static const char *read_words(char *const *words, bool with_digest, struct token
     }
     if (t->own_names && !t->node_bound) {
         return "the binding own-names needs node=ID";
+    }
+    if (t->own_leases && t->leases) {
+        return "the bindings leases and own-leases exclude each other";
+    }
+    if (token_binds_author(t) && t->role != ROLE_WRITE) {
+        return "the bindings own-leases and bytes=N need the role write";
     }
     if (t->role == ROLE_BACKUP && token_bound(t)) {
         return "a token with the role backup cannot be bound to environments or a node";
@@ -195,7 +208,7 @@ const char *token_parse(char *line, struct token *ret_token)
     char *words[WORDS_MAX + 1];
 
     if (strchr(line, '#') != NULL || !split_words(line, words)) {
-        return "a token must be NAME ROLE [env=ID,ID...] [node=ID] [names=N] [leases] [own-names]";
+        return "a token must be NAME ROLE " TOKEN_BINDINGS;
     }
     return read_words(words, false, ret_token);
 }
@@ -208,6 +221,11 @@ const char *token_role(const struct token *t)
 bool token_bound(const struct token *t)
 {
     return t->node_bound || t->envs_count != 0;
+}
+
+bool token_binds_author(const struct token *t)
+{
+    return t->own_leases || t->bytes_max != 0;
 }
 
 bool token_has_env(const struct token *t, uint64_t env_id)
@@ -236,8 +254,7 @@ static const char *add_line(struct tokens *t, char *line)
     const char *why;
 
     if (!split_words(line, words)) {
-        return "a line must be NAME ROLE SHA256 [env=ID,ID...] [node=ID] [names=N] [leases] "
-               "[own-names]";
+        return "a line must be NAME ROLE SHA256 " TOKEN_BINDINGS;
     }
     if (words[0] == NULL) {
         return NULL;
@@ -366,6 +383,12 @@ static uint64_t digest_of(const struct token *t)
     }
     if (t->own_names) {
         buf_put_string(&text, " own-names");
+    }
+    if (t->own_leases) {
+        buf_printf(&text, " own-leases=%s", t->name); /* the name decides which leases it has */
+    }
+    if (t->bytes_max != 0) {
+        buf_printf(&text, " bytes=%" PRIu64, t->bytes_max);
     }
     token_hash((const char *)text.data, text.len, digest);
     buf_fini(&text);

@@ -3,9 +3,9 @@
  *
  * `callsignd token new` writes one line for each token:
  *
- *     NAME ROLE SHA256 [env=ID,ID...] [node=ID] [names=N] [leases] [own-names]
+ *     NAME ROLE SHA256 [BINDING...]
  *
- * NAME is for logs; several tokens may share a name, for example during a rotation. ROLE is
+ * NAME identifies the client; several tokens may share it, for example in a rotation. ROLE is
  * metrics, read, write or admin, each of which includes those before it, or join or backup, which
  * only admin includes. SHA256 is the hash of the token's text in 64 hexadecimal digits. Empty lines
  * are ignored, and comments, which begin with #.
@@ -31,6 +31,9 @@
 #include "base/err.h"
 
 struct buf;
+
+#define TOKEN_BINDINGS                                                                             \
+    "[env=ID,ID...] [node=ID] [names=N] [bytes=N] [leases|own-leases] [own-names]"
 
 /* In ascending order, except JOIN and BACKUP, which only ADMIN includes. Tokens have a role from
  * JOIN to ADMIN. */
@@ -65,7 +68,9 @@ struct token {
     unsigned envs_count; /* 0: all environments */
     uint64_t envs[TOKEN_ENVS_MAX];
     uint64_t names_max; /* limit for the names in an environment, or 0 for no limit */
+    uint64_t bytes_max; /* the same for the cost of its values */
     bool leases;        /* may take leases although it is bound to environments */
+    bool own_leases;    /* the same, but changes only leases that were begun under its name */
     bool own_names;     /* replaces no name of another node; only with node_bound */
     bool is_replicated; /* from the vault (token_vault.h), not from the file */
     bool has_expired;   /* it had expired when tokens_combine() was called */
@@ -83,6 +88,8 @@ const char *token_role(const struct token *t);
 
 /* Whether the token is bound to environments or to a node. */
 bool token_bound(const struct token *t);
+/* Whether it has a binding that is part of struct command_author. */
+bool token_binds_author(const struct token *t);
 /* Whether the token permits access to this environment. */
 bool token_has_env(const struct token *t, uint64_t env_id);
 

@@ -40,6 +40,13 @@ void token_vault_put_bindings(const struct token *t, struct buf *out)
         buf_printf(out, "%snames=%" PRIu64, separator, t->names_max);
         separator = " ";
     }
+    if (t->bytes_max != 0) {
+        buf_printf(out, "%sbytes=%" PRIu64, separator, t->bytes_max);
+        separator = " ";
+    }
+    if (t->own_leases) {
+        buf_printf(out, "%sown-leases", separator);
+    }
     if (t->leases) {
         buf_printf(out, "%sleases", separator);
     }

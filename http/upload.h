@@ -27,7 +27,7 @@ struct wakeup;
 
 enum {
     /* Bytes of a backup; no state of a registry is larger (raft_fsm/fsm.c). */
-    UPLOAD_BYTES_MAX = 1280 << 20,
+    UPLOAD_BYTES_MAX = 1536 << 20,
     UPLOAD_WHY_MAX = 256,
 };
 

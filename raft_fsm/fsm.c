@@ -23,13 +23,13 @@
 #include "raft_fsm/commands/command.h"
 #include "raft_fsm/registry/registry.h"
 #include "raft_fsm/registry/registry_locks.h"
+#include "raft_fsm/shares.h"
 #include "raft_fsm/snapshots/snapshot.h"
 #include "raft_fsm/state/history.h"
-#include "raft_fsm/values/values.h"
 
 /* libraft 0.15 cannot read a file of more than 2 GiB, and a follower needs the memory of a received
  * snapshot three times. */
-enum { SNAPSHOT_BYTES_MAX = (1 << 30) + VALUES_BYTES_MAX };
+enum { SNAPSHOT_BYTES_MAX = 1536 << 20 };
 
 /* Initial size of the array of buffers. It is enough for a snapshot of 16 MiB. */
 enum { BUFFERS_MIN = 16 };
@@ -95,8 +95,18 @@ static void stamp_history(struct fsm *f, const struct command *c, struct history
     }
     stamp->cause = cause_of(c);
     stamp->author = c->author.name;
-    stamp->author_len = c->author.name_len;
+    stamp->author_len = c->author.is_address ? 0 : c->author.name_len;
     history_set_stamp(f->history, stamp);
+}
+
+static void note_client(struct fsm *f, const struct command *c)
+{
+    const uint64_t client = shares_user_of(c->author.name, c->author.name_len);
+
+    if (client != 0 && client != f->last_client) {
+        f->last_client = client;
+        f->client_changes++;
+    }
 }
 
 static void apply_command(struct fsm *f, const struct command *c, uint64_t now_ms,
@@ -141,6 +151,7 @@ static int apply(struct raft_fsm *raft_fsm, const struct raft_buffer *buffer, vo
             fail(f, err, "a command in a log entry cannot be decoded");
         }
         stamp_history(f, &command, &stamp);
+        note_client(f, &command);
         apply_command(f, &command, reader.now_ms, &f->verdicts[i]);
         history_set_mark(f->history, registry_marks_current(f->registry));
         history_commit(f->history, registry_revision(f->registry));

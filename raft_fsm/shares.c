@@ -14,6 +14,9 @@
 
 enum { BUCKETS_MIN = 64 };
 
+/* This hash key is public and part of the format. */
+static const uint8_t names_key[16] = "callsign client";
+
 struct share_place {
     struct share_place *next; /* next place in the same bucket */
     size_t at;                /* index into shares.rows */
@@ -187,6 +190,42 @@ void shares_add(struct shares *s, uint64_t user, uint64_t amount)
         share.count += amount;
         shares_set(s, &share);
     }
+}
+
+uint64_t shares_user_of(const char *name, size_t len)
+{
+    if (len == 0) {
+        return 0;
+    }
+    return siphash_1_3(names_key, NULL, 0, name, len) | 1;
+}
+
+/* The next row is always a child of a listed one. */
+unsigned shares_list_largest(const struct shares *s, unsigned max, struct share *ret_shares)
+{
+    size_t *candidates = mem_zalloc((size_t)max + 1, sizeof *candidates);
+    unsigned candidates_count = 1;
+    unsigned count = 0;
+
+    while (count < max && count < s->count) {
+        unsigned best = 0;
+        size_t at;
+
+        for (unsigned i = 1; i < candidates_count; i++) {
+            if (is_larger(&s->rows[candidates[i]], &s->rows[candidates[best]])) {
+                best = i;
+            }
+        }
+        at = candidates[best];
+        ret_shares[count++] = s->rows[at];
+        candidates_count--;
+        candidates[best] = candidates[candidates_count];
+        for (size_t child = 2 * at + 1; child <= 2 * at + 2 && child < s->count; child++) {
+            candidates[candidates_count++] = child;
+        }
+    }
+    free(candidates);
+    return count;
 }
 
 bool shares_match(const struct shares *s, const struct shares *tally)

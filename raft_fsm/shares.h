@@ -50,6 +50,13 @@ void shares_set(struct shares *s, const struct share *share);
 /* Adds `amount` to the count of the user, modulo 2^64. */
 void shares_add(struct shares *s, uint64_t user, uint64_t amount);
 
+/* The user that stands for the name of a client, on every replica. It is 0 for the empty name. */
+uint64_t shares_user_of(const char *name, size_t len);
+
+/* Copies up to `max` of the largest shares in falling order, and returns their number. The time
+ * depends only on `max`, with its square. */
+unsigned shares_list_largest(const struct shares *s, unsigned max, struct share *ret_shares);
+
 /* Whether `s` is in order, and has the same users and counts as `tally`. */
 bool shares_match(const struct shares *s, const struct shares *tally);
 

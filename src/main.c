@@ -239,9 +239,8 @@ static int make_token(char **words)
     bool asked = asks_for_help(is_new ? words[1] : words[0]);
 
     if (!is_new || words[1] == NULL || asked) {
-        return print_usage("token new FILE NAME metrics|read|write|admin|join|backup "
-                           "[env=ID,ID...] [node=ID] [names=N] [leases] [own-names]",
-                           asked);
+        return print_usage(
+            "token new FILE NAME metrics|read|write|admin|join|backup " TOKEN_BINDINGS, asked);
     }
     if (token_new(words[1], words + 2, stdout, why, sizeof why) != ERR_OK) {
         fprintf(stderr, "callsignd token new: %s\n", why);

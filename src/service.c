@@ -22,6 +22,7 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "roster.h"
+#include "usage.h"
 
 struct service_port {
     struct service *service;
@@ -51,6 +52,7 @@ struct service {
     struct list answered; /* ports with answers to publish; used only by the core */
     struct history *history;
     struct modstore *modules;
+    struct usage_board *usage; /* owned */
     pthread_mutex_t mutex;
     struct list inbox; /* protected by mutex */
     struct list ports; /* protected by mutex */
@@ -103,6 +105,7 @@ struct service *service_new(uint64_t replica_id, service_wake_cb wake_core, void
     init_mutex(&s->mutex);
     init_mutex(&s->roster_mutex);
     s->roster = roster_empty();
+    s->usage = usage_board_new();
     return s;
 }
 
@@ -117,6 +120,7 @@ void service_free(struct service *s)
     destroy_mutex(&s->roster_mutex);
     roster_release(s->roster);
     vault_fini(&s->vault);
+    usage_board_free(s->usage);
     free(s);
 }
 
@@ -280,6 +284,11 @@ struct history *service_history(const struct service *s)
 struct modstore *service_modules(const struct service *s)
 {
     return s->modules;
+}
+
+struct usage_board *service_usage(const struct service *s)
+{
+    return s->usage;
 }
 
 struct roster *service_roster(const struct service_port *p)

@@ -43,6 +43,7 @@
 #include "raft_fsm/registry/registry_locks.h"
 #include "raft_fsm/registry/registry_nodes.h"
 #include "raft_fsm/registry/registry_tenant.h"
+#include "raft_fsm/registry/registry_usage.h"
 
 enum service_op {
     SERVICE_WRITE,      /* apply `command` through the log */
@@ -199,7 +200,9 @@ struct service_list {
     size_t bytes_max;     /* VALUES: limit on the keys and contents; enough for any one value */
     bool by_state;        /* NODES: only those in `state` */
     enum registry_node_state state;
-    unsigned limit; /* 1 to SERVICE_PAGE_MAX */
+    bool by_client;  /* NODES: only those whose lease `client` has begun */
+    uint64_t client; /* shares_user_of() its name */
+    unsigned limit;  /* 1 to SERVICE_PAGE_MAX */
 };
 
 enum {
@@ -443,6 +446,8 @@ struct service_metrics {
     uint64_t leases_renewed, leases_not_found, leases_expired, leases_asked, leases_deaf;
     unsigned clocks_count;
     struct service_clock clocks[SERVICE_MEMBERS_MAX];
+    unsigned members_count;
+    struct registry_usage usage;
 };
 
 /* Whether the fields are valid; they come from clients and other replicas. */
@@ -498,8 +503,9 @@ struct service_request {
     /* WRITE: earliest time (clock.h) at which the command can have been applied, or 0 if
      * unknown. */
     uint64_t proposed_ms;
-    uint64_t leader_id;              /* the leader that this replica knows; 0: none */
-    uint32_t spread_ms;              /* HEARTBEAT: core_spread_ms() */
+    uint64_t client_changes; /* rises while several clients write, through any replica (fsm.h) */
+    uint64_t leader_id;      /* the leader that this replica knows; 0: none */
+    uint32_t spread_ms;      /* HEARTBEAT: core_spread_ms() */
     struct service_cluster *cluster; /* result of CLUSTER; the caller calls free() */
     struct service_page *page;       /* result of a successful LIST; the caller calls free() */
     struct service_values *values;   /* result of a successful VALUES; the caller calls free() */
@@ -523,6 +529,7 @@ struct service_request {
     struct proposal proposal;      /* WRITE */
     struct readgate_waiter waiter; /* READ, LIST, WATCH, NODES */
     struct lease_ask ask;          /* HEARTBEAT; its ttl_ms and left_ms are the response */
+    bool checks_client;            /* HEARTBEAT: it passes the read gate before `ask` is sent */
     enum core_lane lane;           /* the lane in which the request waits, linked by waiter.link */
     uint64_t deadline_ms;          /* when timeout_ms is over, on the core's clock */
     uint64_t wait_end_ms;          /* when wait_ms or yielding is over, on the core's clock */
@@ -534,6 +541,7 @@ struct service_request {
 
 struct modstore;
 struct service;
+struct usage_board;
 
 /* Wakes the thread that reads a queue. Called by both sides, any number of times. It must be safe
  * in any thread, as wakeup_send() is, and must not call functions of the service. */
@@ -583,6 +591,8 @@ bool service_draining(const struct service *s);
 struct history *service_history(const struct service *s);
 /* The modules of lunatic nodes, as given to service_set_modules(). */
 struct modstore *service_modules(const struct service *s);
+/* What the clients use at each replica (usage.h). */
+struct usage_board *service_usage(const struct service *s);
 
 /* What is known of lunatic nodes (roster.h); never NULL. The caller releases it. */
 struct roster *service_roster(const struct service_port *p);

@@ -129,7 +129,7 @@ build_release() { # [VERSION]
 
 # The last release, and the last one without locks, with which clients elect in another way.
 build_releases() {
-    once build_release && once build_release 0.3.0
+    once build_release && once build_release 0.3.0 && once build_release 0.6.0
 }
 
 build_all_releases() {

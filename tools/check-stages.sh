@@ -285,7 +285,6 @@ stage_clients() {
     once build_services || return
     once check_services
     check_layouts layouts 1
-    once build_release 0.6.0
     step_pytest rehearsal "running the procedures of the manual while programs work" "$plain" \
         "$rehearsal"
     step_pytest services-alone "measuring how soon the recipes free their names" "$plain" \

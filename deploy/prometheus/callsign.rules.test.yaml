@@ -249,16 +249,16 @@ tests:
             exp_annotations:
               summary: The names of callsign take 90% of --names-max-mib; at 100% new names are refused.
               action: >-
-                Find unused names with "callsign list" or the console, and remove them.
+                Find the largest environment with "callsign top", and remove its unused names.
                 See docs/operations/alerts.md#callsignalmostfull
       - eval_time: 10m
         alertname: CallsignValuesAlmostFull
         exp_alerts:
           - exp_labels: {severity: ticket, job: callsign}
             exp_annotations:
-              summary: The values of callsign take 90% of --values-max-mib; at 100% they cannot grow.
+              summary: The values of callsign take 90% of --values-max-mib; at 100% new values are refused.
               action: >-
-                Find unused values with "callsign value list" and remove them, or raise the quota on all replicas.
+                Find the largest environment with "callsign top" and remove its unused values, or raise the quota on all replicas.
                 See docs/operations/alerts.md#callsignvaluesalmostfull
       - eval_time: 10m
         alertname: CallsignFilesShort
@@ -322,7 +322,7 @@ tests:
             exp_annotations:
               summary: Without one replica, the clients of callsign need 90% of --watch-streams.
               action: >-
-                Raise --watch-streams on each replica, and the limit of open files with it.
+                If "callsign top" shows no leak, raise --watch-streams on each replica, and the limit of open files with it.
                 See docs/operations/alerts.md#callsignstreamsshort
       - {eval_time: 10m, alertname: CallsignConnectionsShort, exp_alerts: []}
       - eval_time: 20m
@@ -332,5 +332,46 @@ tests:
             exp_annotations:
               summary: Without one replica, the clients of callsign need 90% of --http-connections.
               action: >-
-                Raise --http-connections on each replica, and the limit of open files with it.
+                If "callsign top" shows no leak, raise --http-connections on each replica, and the limit of open files with it.
                 See docs/operations/alerts.md#callsignconnectionsshort
+
+  - name: leases, tickets and claims leak
+    interval: 1m
+    input_series:
+      - {series: 'callsign_nodes_up{job="callsign",instance="a"}', values: 30x10 60x10}
+      - {series: 'callsign_nodes_max{job="callsign",instance="a"}', values: 100x21}
+      - {series: 'callsign_lock_tickets{job="callsign",instance="a"}', values: 30x10 60x10}
+      - {series: 'callsign_lock_tickets_max{job="callsign",instance="a"}', values: 100x21}
+      - {series: 'callsign_claims{job="callsign",instance="a"}', values: 30x10 60x10}
+      - {series: 'callsign_claims_max{job="callsign",instance="a"}', values: 100x21}
+    alert_rule_test:
+      - {eval_time: 10m, alertname: CallsignLeasesShort, exp_alerts: []}
+      - eval_time: 20m
+        alertname: CallsignLeasesShort
+        exp_alerts:
+          - exp_labels: {severity: ticket, job: callsign}
+            exp_annotations:
+              summary: The leases of callsign take 60% of their limit.
+              action: >-
+                Find the client with the most in "callsign top", and check it for a leak.
+                See docs/operations/alerts.md#callsignleasesshort
+      - {eval_time: 10m, alertname: CallsignTicketsShort, exp_alerts: []}
+      - eval_time: 20m
+        alertname: CallsignTicketsShort
+        exp_alerts:
+          - exp_labels: {severity: ticket, job: callsign}
+            exp_annotations:
+              summary: The lock tickets of callsign take 60% of their limit.
+              action: >-
+                Find the environment with the most in "callsign top", and check it for a leak.
+                See docs/operations/alerts.md#callsignticketsshort
+      - {eval_time: 10m, alertname: CallsignClaimsShort, exp_alerts: []}
+      - eval_time: 20m
+        alertname: CallsignClaimsShort
+        exp_alerts:
+          - exp_labels: {severity: ticket, job: callsign}
+            exp_annotations:
+              summary: The claims of callsign take 60% of their limit.
+              action: >-
+                Find the environment with the most in "callsign top", and check it for a leak.
+                See docs/operations/alerts.md#callsignclaimsshort

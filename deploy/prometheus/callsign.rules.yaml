@@ -162,17 +162,44 @@ groups:
         annotations:
           summary: The names of {{ $labels.job }} take {{ $value | humanizePercentage }} of --names-max-mib; at 100% new names are refused.
           action: >-
-            Find unused names with "callsign list" or the console, and remove them.
+            Find the largest environment with "callsign top", and remove its unused names.
             See docs/operations/alerts.md#callsignalmostfull
       - alert: CallsignValuesAlmostFull
         expr: max by (job) (callsign_values_bytes / callsign_values_max_bytes) > 0.8
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: The values of {{ $labels.job }} take {{ $value | humanizePercentage }} of --values-max-mib; at 100% they cannot grow.
+          summary: The values of {{ $labels.job }} take {{ $value | humanizePercentage }} of --values-max-mib; at 100% new values are refused.
           action: >-
-            Find unused values with "callsign value list" and remove them, or raise the quota on all replicas.
+            Find the largest environment with "callsign top" and remove its unused values, or raise the quota on all replicas.
             See docs/operations/alerts.md#callsignvaluesalmostfull
+      - alert: CallsignLeasesShort
+        expr: max by (job) (callsign_nodes_up / callsign_nodes_max) > 0.4
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: The leases of {{ $labels.job }} take {{ $value | humanizePercentage }} of their limit.
+          action: >-
+            Find the client with the most in "callsign top", and check it for a leak.
+            See docs/operations/alerts.md#callsignleasesshort
+      - alert: CallsignTicketsShort
+        expr: max by (job) (callsign_lock_tickets / callsign_lock_tickets_max) > 0.5
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: The lock tickets of {{ $labels.job }} take {{ $value | humanizePercentage }} of their limit.
+          action: >-
+            Find the environment with the most in "callsign top", and check it for a leak.
+            See docs/operations/alerts.md#callsignticketsshort
+      - alert: CallsignClaimsShort
+        expr: max by (job) (callsign_claims / callsign_claims_max) > 0.5
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: The claims of {{ $labels.job }} take {{ $value | humanizePercentage }} of their limit.
+          action: >-
+            Find the environment with the most in "callsign top", and check it for a leak.
+            See docs/operations/alerts.md#callsignclaimsshort
       - alert: CallsignBackupOld
         expr: time() - (max by (job) (max_over_time(callsign_backup_timestamp_seconds[14d])) > 0) > 172800
         labels: {severity: ticket}
@@ -200,7 +227,7 @@ groups:
         annotations:
           summary: Without one replica, the clients of {{ $labels.job }} need {{ $value | humanizePercentage }} of --watch-streams.
           action: >-
-            Raise --watch-streams on each replica, and the limit of open files with it.
+            If "callsign top" shows no leak, raise --watch-streams on each replica, and the limit of open files with it.
             See docs/operations/alerts.md#callsignstreamsshort
       - alert: CallsignConnectionsShort
         expr: >-
@@ -212,7 +239,7 @@ groups:
         annotations:
           summary: Without one replica, the clients of {{ $labels.job }} need {{ $value | humanizePercentage }} of --http-connections.
           action: >-
-            Raise --http-connections on each replica, and the limit of open files with it.
+            If "callsign top" shows no leak, raise --http-connections on each replica, and the limit of open files with it.
             See docs/operations/alerts.md#callsignconnectionsshort
       - alert: CallsignCertificateEnds
         expr: >-

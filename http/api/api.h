@@ -58,4 +58,7 @@ void api_snapshot_receive(struct exchange *x, const char *bytes, size_t n);
 void api_modules_begin_body(struct exchange *x);
 void api_modules_receive(struct exchange *x, const char *bytes, size_t n);
 
+/* Appends the metrics of the largest clients, if the token of x may see them. */
+void api_usage_put_metrics(struct exchange *x);
+
 #endif

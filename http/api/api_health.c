@@ -115,5 +115,6 @@ void api_health_metrics_answer(struct exchange *x)
         return;
     }
     metrics_put(&x->out, x->request.metrics, x->host->all_metrics, x->host->threads);
+    api_usage_put_metrics(x);
     exchange_reply(x, MHD_HTTP_OK, METRICS_CONTENT_TYPE);
 }

@@ -93,7 +93,7 @@ static void put_lock_gauge(struct exchange *x, const char *gauge, const char *he
     const struct service_census *census = x->request.census;
     struct buf *out = &x->out;
 
-    buf_printf(out, "# HELP %s %s\n# TYPE %s gauge\n", gauge, help, gauge);
+    metrics_put_head(out, gauge, "gauge", help);
     for (unsigned i = 0; i < census->count; i++) {
         const struct entry *name = &census->at[i].name;
         uint64_t value;

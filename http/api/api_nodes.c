@@ -13,6 +13,9 @@
 #include "http/server/exchange_budget.h"
 #include "http/write.h"
 #include "raft_fsm/commands/command.h"
+#include "raft_fsm/shares.h"
+#include "usage.h"
+#include "web/uri.h"
 
 #define JSON_CONTENT_TYPE "application/json"
 
@@ -223,6 +226,9 @@ void api_nodes_delete(struct exchange *x)
     if (x->query.if_unlocked) {
         x->request.command.flags |= COMMAND_IF_ABSENT;
     }
+    if (x->query.if_unused) {
+        x->request.command.flags |= COMMAND_IF_ABSENT | COMMAND_IF_UNUSED;
+    }
     exchange_prepare(x, SERVICE_WRITE);
 }
 
@@ -253,6 +259,14 @@ void api_nodes_get(struct exchange *x)
     exchange_prepare(x, SERVICE_NODES);
 }
 
+static uint64_t read_client(const struct query *q)
+{
+    if (q->client == NULL || uri_equals(q->client, q->client_len, USAGE_UNKNOWN_CLIENT)) {
+        return 0;
+    }
+    return shares_user_of(q->client, q->client_len);
+}
+
 void api_nodes_list(struct exchange *x)
 {
     const struct query *q = &x->query;
@@ -267,6 +281,8 @@ void api_nodes_list(struct exchange *x)
         .node_id = after,
         .by_state = (q->seen & QUERY_STATE) != 0,
         .state = q->is_up ? REGISTRY_NODE_UP : REGISTRY_NODE_DOWN,
+        .by_client = (q->seen & QUERY_CLIENT) != 0,
+        .client = read_client(q),
         .limit = query_limit(q),
     };
     x->request.consistency = q->consistency;

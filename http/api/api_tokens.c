@@ -127,10 +127,12 @@ static void create(struct exchange *x)
     struct token_call *c = x->call->state;
     /* The level of own-names extends the record of a token, also by its creator. */
     const bool has_extended_records = x->request.cluster->level >= feature_level(FEATURE_OWN_NAMES);
+    const bool has_clients = x->request.cluster->level >= feature_level(FEATURE_CLIENTS);
     struct vault_record change;
 
     /* An older replica could neither accept nor revoke the token. */
-    if (c->token.own_names && !has_extended_records) {
+    if ((c->token.own_names && !has_extended_records) ||
+        (token_binds_author(&c->token) && !has_clients)) {
         exchange_refuse(x, ERR_UPGRADE_IN_PROGRESS, NULL);
         return;
     }

@@ -54,7 +54,7 @@ void api_watch_get(struct exchange *x)
     if (!read_after(x)) {
         return;
     }
-    if (!hub_has_capacity(x->host->hub)) {
+    if (!hub_has_capacity(x->host->hub, x)) {
         exchange_refuse(x, ERR_OVERLOADED, "this replica has reached its limit of watches");
         return;
     }
@@ -122,7 +122,7 @@ void api_watch_get_answer(struct exchange *x)
         exchange_refuse(x, ERR_SHUTTING_DOWN, NULL);
         return;
     }
-    if (!hub_has_capacity(x->host->hub)) {
+    if (!x->is_head && !hub_take_place(x->host->hub, x)) {
         exchange_refuse(x, ERR_OVERLOADED, "this replica has reached its limit of watches");
         return;
     }

@@ -72,6 +72,10 @@ export async function getCluster(signal) {
   return (await ask(withQuery("/api/cluster", {}), signal)).json();
 }
 
+export async function getUsage(signal) {
+  return (await ask(withQuery("/api/usage", {}), signal)).json();
+}
+
 export async function getText(path, signal) {
   return (await ask(path, signal)).text();
 }

@@ -1,6 +1,6 @@
 // The page of one replica: what it sees of the cluster, and the live registry.
 
-import {getCluster, getText, hasToken, setToken} from "./api.js";
+import {getCluster, getText, getUsage, hasToken, setToken} from "./api.js";
 import {showMetrics} from "./charts.js";
 import {expireCluster, showCluster, showDenied, showUnreachable} from "./cluster.js";
 import {byId, duration, say} from "./dom.js";
@@ -9,6 +9,7 @@ import {showLog} from "./log.js";
 import {getNodes, showNodes} from "./nodes.js";
 import {namesAreOld, redraw, search, show, showMore} from "./registry.js";
 import {drawServices, expireServices} from "./services.js";
+import {showUsage} from "./usage.js";
 import {getValues, showValues} from "./values.js";
 
 const PERIOD_MS = 1000;
@@ -28,6 +29,7 @@ const parts = [
   {id: "values", every: 1, ask: getValues, show: showValues},
   {id: "log", every: 2, ask: (signal) => getText("/log", signal), show: showLog},
   {id: "charts", every: 2, ask: (signal) => getText("/metrics", signal), show: showMetrics},
+  {id: "usage", every: 2, ask: getUsage, show: showUsage},
 ];
 
 async function askForNodes(signal) {
@@ -60,7 +62,7 @@ function showAge() {
   const age = heard === undefined ? 0 : Date.now() - heard;
   const text = age === Infinity ? "It has not heard from a leader since it started, and cannot tell what is registered."
     : `The data below is ${duration(age)} old and may have changed.`;
-  for (const id of ["names-age", "services-age", "values-age", "nodes-age"]) {
+  for (const id of ["names-age", "services-age", "values-age", "nodes-age", "usage-age"]) {
     say(id, age > OLD_MS ? `${reason} ${text}` : "");
   }
   expireServices(heard === undefined || age > OLD_MS);

@@ -28,6 +28,8 @@
  * arrives, that one is `surplus`: it gets one response (request_admit.h), and is closed. If it
  * renews a lease, it can take the place of a stream and stay.
  *
+ * At both limits, the client with the most gives way to one with clearly fewer (account.h).
+ *
  * Threads: one. Memory: one struct conn for each connection.
  */
 #ifndef CALLSIGN_HTTP_SERVER_CONN_H
@@ -39,6 +41,7 @@
 
 #include "base/clock.h"
 #include "base/list.h"
+#include "http/server/account.h"
 #include "http/server/conn_memory.h"
 #include "http/server/tls_link.h"
 
@@ -80,12 +83,15 @@ struct conn {
     uint64_t bytes_seen;       /* IDLE: bytes received when the sweeper first looked */
     uint64_t receiving_ms;     /* IDLE: when bytes began to arrive, or 0 if none have */
     struct exchange *exchange; /* its current request; NULL between requests */
+    struct account *account;   /* a reference; NULL before its first request */
+    struct list account_link;
 };
 
 struct conn_table {
     struct list conns;
     struct list phases[CONN_PHASE_N];
-    struct tls_links *tls; /* NULL for plain HTTP */
+    struct tls_links *tls;          /* NULL for plain HTTP */
+    struct account_table *accounts; /* borrowed */
     unsigned count;
     unsigned sweep; /* the number of the current sweep */
     unsigned counts[CONN_PHASE_N];
@@ -104,7 +110,7 @@ struct conn_table {
     void (*lost)(struct exchange *x);
 };
 
-/* The caller sets `lost`, `max`, `streams_max` and `tls`. */
+/* The caller sets `lost`, `max`, `streams_max`, `tls` and `accounts`. */
 void conn_table_init(struct conn_table *t, uint32_t request_timeout_ms, uint32_t idle_timeout_ms);
 
 /* For MHD_OPTION_NOTIFY_CONNECTION, with the table as cls. Stores the struct conn as the socket
@@ -133,6 +139,18 @@ void conn_enter(struct conn_table *t, struct conn *c, enum conn_phase phase);
 
 /* Call it when a request line has arrived. Decides whether a new connection is `surplus`. */
 void conn_begin_request(struct conn_table *t, struct conn *c);
+
+/* Charges the connection to this client. */
+void conn_set_client(struct conn_table *t, struct conn *c, const char *client);
+
+/* Admits a `surplus` connection, if a larger client can give up one. */
+void conn_take_place(struct conn_table *t, struct conn *c);
+
+/* Returns the stream or long poll that would have to give way to one on `c`, or NULL. */
+struct conn *conn_find_yielding_stream(const struct conn_table *t, const struct conn *c);
+
+/* Closes a connection to admit another one. Returns false if `c` is NULL. */
+bool conn_evict(struct conn_table *t, struct conn *c);
 
 /* Protects a connection that has renewed a lease from being closed for others. */
 void conn_note_renewal(struct conn_table *t, struct conn *c);

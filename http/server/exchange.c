@@ -29,6 +29,8 @@ void exchange_host_init(struct exchange_host *h, struct service *service,
     metrics_set(&h->metrics.connections_max, h->conns.max);
     metrics_set(&h->metrics.streams_max, h->conns.streams_max);
     h->conns.now_ms = h->started_ms;
+    account_table_init(&h->accounts, h->started_ms);
+    h->conns.accounts = &h->accounts;
     /* Allow two requests per connection: while the core is blocked, abandoned exchanges outlive
      * their connections. */
     h->in_core_max = 2 * h->conns.max;
@@ -48,6 +50,7 @@ void exchange_host_fini(struct exchange_host *h)
     control_thread_fini(&h->control);
     vault_fini(&h->vault);
     exchange_pool_empty(h);
+    account_table_fini(&h->accounts);
 }
 
 void exchange_refresh_vault(struct exchange_host *h)
@@ -154,18 +157,32 @@ void exchange_refuse_entry(struct exchange *x, enum err err, const struct entry 
 /* Copies the name, because the token may be freed before the core is done. */
 struct command_author exchange_author(struct exchange *x)
 {
-    const char *name = x->token != NULL ? x->token->name : "";
-    const size_t len = strlen(name);
+    struct command_author author = {.removes_environment = x->route == ROUTE_ENVIRONMENT_DELETE};
+    const char *name = "";
 
     _Static_assert((int)TOKEN_NAME_MAX <= (int)COMMAND_AUTHOR_MAX, "a name fits");
-    return (struct command_author){.name = memcpy(x->author, name, len),
-                                   .name_len = (uint8_t)len,
-                                   .removes_environment = x->route == ROUTE_ENVIRONMENT_DELETE};
+    if (x->token != NULL) {
+        name = x->token->name;
+        author.own_leases = x->token->own_leases;
+        author.values_bytes_max = x->token->bytes_max;
+    } else if (x->request.command.op == COMMAND_NODE_UP) {
+        name = x->account->usage.client;
+        author.is_address = true;
+    }
+    author.name_len = (uint8_t)strlen(name);
+    author.name = memcpy(x->author, name, author.name_len);
+    return author;
+}
+
+static bool has_author(const struct exchange *x)
+{
+    return x->token != NULL || x->route == ROUTE_ENVIRONMENT_DELETE ||
+           x->request.command.op == COMMAND_NODE_UP;
 }
 
 void exchange_prepare(struct exchange *x, enum service_op op)
 {
-    if (op == SERVICE_WRITE && (x->token != NULL || x->route == ROUTE_ENVIRONMENT_DELETE)) {
+    if (op == SERVICE_WRITE && has_author(x)) {
         x->request.command.flags |= COMMAND_AUTHORED;
         x->request.command.author = exchange_author(x);
     }

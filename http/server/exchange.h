@@ -79,6 +79,7 @@ struct exchange_host {
     const struct metrics_http *const *all_metrics; /* the metrics of all HTTP threads */
     unsigned threads;
     struct conn_table conns;
+    struct account_table accounts;
     struct control_thread control;       /* the thread's state for serving lunatic nodes */
     struct hub *hub;                     /* the thread's watches */
     struct disconnect_table *disconnect; /* the thread's clients that wait for a claim */
@@ -112,7 +113,7 @@ struct exchange_host {
     uint64_t core_resumed_ms;
     struct list waiting; /* exchanges in WAIT, oldest first */
     struct list holding; /* exchanges in WAIT whose requests may wait long (wait_ms) */
-    /* Exchanges that are in WAIT until memory for their responses is free, oldest first. */
+    /* Exchanges that are in WAIT in a queue of their account, oldest first. */
     struct list unreserved;
     struct list pages; /* lists that the core answered, to be formatted (exchange_core.h) */
     struct list free;  /* finished exchanges that are kept for reuse */
@@ -157,6 +158,10 @@ struct exchange {
     struct exchange_host *host;
     struct MHD_Connection *connection; /* NULL after libmicrohttpd completed the request */
     struct conn *conn;
+    struct account *account; /* a reference; NULL until the token was checked */
+    struct list queue_link;  /* in a queue of the account */
+    size_t write_cost;       /* write_window_cost() */
+    uint64_t submitted_ns;   /* with a write_cost: when it went to the core */
     enum exchange_state state;
     bool in_core;
     bool unsuspended;               /* it is in WAIT, and its connection is not suspended */

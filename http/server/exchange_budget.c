@@ -24,9 +24,10 @@ enum {
     LOCK_GAUGES_N = 3,
     FRAME_BYTES = 1024,
     HOLDER_BYTES = 64,
-    METRICS_BYTES = 64 * 1024, /* twice the usual size of the metrics page */
+    METRICS_BYTES = 96 * 1024, /* the metrics page with the longest names of tokens */
     OPERATORS_PART = 16,       /* 1/16 of the budget is left to operators (invariant 2) */
     BODIES_PART = 4,           /* 1/4 of the budget is left to bodies (invariant 3) */
+    RESERVE_PART = 8,          /* 1/8 is added for clients that hold little (invariant 1) */
 };
 
 /* Bytes of JSON for n bytes of text, at most. */
@@ -249,21 +250,43 @@ size_t exchange_budget_needed(const struct exchange *x)
 static void set_reservation(struct exchange *x, size_t bytes)
 {
     x->host->held_bytes += bytes - x->held;
+    if (x->account != NULL) {
+        x->account->held_bytes += bytes - x->held;
+    }
     x->held = bytes;
 }
 
-static bool reserve(struct exchange *x, size_t bytes, bool for_body)
+static size_t limit_for(const struct exchange *x, bool for_body)
 {
     const struct exchange_host *h = x->host;
     size_t max = h->config->held_bytes_max;
 
+    /* If bodies have filled their part, their writes must still get through to free it. */
+    if (x->write_cost > 0 && x->held > 0) {
+        return max;
+    }
     if (!for_body && h->overtaker != x) {
         max -= max / BODIES_PART;
     }
     if (route_get(x->route)->kind != ROUTE_ADMIN) {
         max -= max / OPERATORS_PART;
     }
-    if (bytes > x->held && h->held_bytes - x->held + bytes > max) {
+    return max;
+}
+
+/* Whether x may get `more` bytes. */
+static bool fits(const struct exchange *x, size_t more, bool for_body)
+{
+    const size_t budget = x->host->config->held_bytes_max;
+    const size_t total = x->host->held_bytes + more;
+    const size_t own = x->account->held_bytes + more;
+
+    return total <= limit_for(x, for_body) || total + own <= budget + budget / RESERVE_PART;
+}
+
+static bool reserve(struct exchange *x, size_t bytes, bool for_body)
+{
+    if (bytes > x->held && !fits(x, bytes - x->held, for_body)) {
         return false;
     }
     set_reservation(x, bytes);

@@ -7,8 +7,10 @@
  * its real size.
  *
  * Invariants
- *   1. The sum of all reservations of a thread is at most config->held_bytes_max.
- *   2. A sixteenth of that is left to the routes of operators, so that lists cannot block metrics
+ *   1. The sum of all reservations of a thread is at most config->held_bytes_max, and an eighth
+ *      more as a reserve. A client that leaves as much of this free as it holds is exempt from the
+ *      next two rules.
+ *   2. A sixteenth of it is left to the routes of operators, so that lists cannot block metrics
  *      and the state of the cluster.
  *   3. A quarter of it is left to bodies, so that lists cannot block batches.
  *      One stale read at a time may use it too: in an outage, the lists that wait for a majority

@@ -1,12 +1,14 @@
 #include "http/server/exchange_core.h"
 
 #include <sys/param.h>
+#include <uv.h>
 
 #include "base/check.h"
 #include "base/clock.h"
 #include "http/control/step_call.h"
 #include "http/server/exchange.h"
 #include "http/server/exchange_budget.h"
+#include "http/watch/disconnect.h"
 
 /* The core answers within the timeout of a request. If its thread is blocked, for example by a
  * disk, the client gets its response this much later. */
@@ -21,6 +23,9 @@ enum {
     LONG_PAGE = 100, /* the number of entries or nodes that makes a page long */
 };
 
+/* Queues that one call of exchange_core_admit() tries in vain. The next call tries the others. */
+enum { BLOCKED_QUEUES_MAX = 16 };
+
 bool exchange_core_is_full(const struct exchange_host *h)
 {
     return h->in_core >= h->in_core_max + h->conns.counts[CONN_POLL];
@@ -32,11 +37,25 @@ void exchange_core_enter(struct exchange *x)
     x->host->in_core++;
 }
 
+static void take_next_turn(struct exchange_host *h, struct account_queue *q)
+{
+    list_remove(&q->link);
+    list_push_front(&h->accounts.queues, &q->link);
+}
+
 void exchange_core_leave(struct exchange *x)
 {
     CHECK(x->in_core);
     x->in_core = false;
     x->host->in_core--;
+    if (x->write_cost > 0) {
+        write_window_note_clients(&x->account->window, x->request.client_changes,
+                                  x->host->conns.now_ms);
+        write_window_leave(&x->account->window, x->write_cost,
+                           (uv_hrtime() - x->submitted_ns) / 1000);
+        x->write_cost = 0;
+        take_next_turn(x->host, &x->account->writes);
+    }
 }
 
 /* Submits a request whose response memory is reserved. The core counts the timeout from since_ms,
@@ -52,15 +71,51 @@ static void submit_reserved(struct exchange *x)
         x->expires_ms = h->conns.now_ms + x->request.timeout_ms + CORE_SLACK_MS;
         list_push_back(x->request.wait_ms > 0 ? &h->holding : &h->waiting, &x->link);
     }
+    if (x->write_cost > 0) {
+        write_window_enter(&x->account->window, x->write_cost);
+        x->submitted_ns = uv_hrtime();
+    }
     exchange_core_enter(x);
     service_submit(h->port, &x->request);
     h->unflushed = true;
 }
 
-/* Whether x need not queue behind the exchanges that wait for memory. */
+/* Whether x need not queue behind the other requests of its client. */
 static bool skips_queue(const struct exchange *x)
 {
-    return x->answer_budget == 0 || route_get(x->route)->kind == ROUTE_ADMIN;
+    return (x->answer_budget == 0 && x->write_cost == 0) ||
+           route_get(x->route)->kind == ROUTE_ADMIN;
+}
+
+static struct account_queue *queue_of(const struct exchange *x)
+{
+    return x->write_cost > 0 ? &x->account->writes : &x->account->others;
+}
+
+/* Reserves what x needs to go to the core. Returns false if it has to wait. */
+static bool reserve(struct exchange *x)
+{
+    if (x->write_cost > 0 && !write_window_is_open(&x->account->window)) {
+        return false;
+    }
+    return exchange_budget_for_answer(x);
+}
+
+static void enqueue(struct exchange *x)
+{
+    struct account_queue *q = queue_of(x);
+
+    list_push_back(&x->host->unreserved, &x->link);
+    list_push_back(&q->exchanges, &x->queue_link);
+    if (!list_linked(&q->link)) {
+        list_push_back(&x->host->accounts.queues, &q->link);
+    }
+}
+
+void exchange_core_dequeue(struct exchange *x)
+{
+    list_remove(&x->link);
+    list_remove(&x->queue_link);
 }
 
 void exchange_core_submit(struct exchange *x)
@@ -78,7 +133,10 @@ void exchange_core_submit(struct exchange *x)
     x->request.since_ms = clock_now_ms();
     x->request.owner = x;
     x->answer_budget = exchange_budget_needed(x);
-    if ((list_empty(&h->unreserved) || skips_queue(x)) && exchange_budget_for_answer(x)) {
+    if (x->request.op == SERVICE_WRITE) {
+        x->write_cost = write_window_cost(&x->request.command);
+    }
+    if ((list_empty(&queue_of(x)->exchanges) || skips_queue(x)) && reserve(x)) {
         submit_reserved(x);
         return;
     }
@@ -87,7 +145,7 @@ void exchange_core_submit(struct exchange *x)
         return;
     }
     x->expires_ms = h->conns.now_ms + timeout_ms / BUDGET_WAIT_DIVISOR;
-    list_push_back(&h->unreserved, &x->link);
+    enqueue(x);
 }
 
 bool exchange_core_return_claim(struct exchange *x)
@@ -152,38 +210,81 @@ void exchange_core_take(struct exchange_host *h, struct list *ret_answered)
     }
 }
 
-static void admit_stale_read(struct exchange_host *h)
+static void admit_stale_read(const struct exchange_host *h, const struct account_queue *q)
 {
-    for (struct list *at = h->unreserved.next; at != &h->unreserved; at = at->next) {
-        struct exchange *x = LIST_ENTRY(at, struct exchange, link);
+    for (struct list *at = q->exchanges.next; at != &q->exchanges; at = at->next) {
+        struct exchange *x = LIST_ENTRY(at, struct exchange, queue_link);
 
         if (x->expires_ms > h->conns.now_ms && exchange_budget_overtake(x)) {
-            list_remove(&x->link);
+            exchange_core_dequeue(x);
             submit_reserved(x);
             return;
         }
     }
 }
 
+/* A write whose client has given up must not start: a newer, small one may have passed it. */
+static void expire_if_given_up(struct exchange *x)
+{
+    const bool has_turn = x->write_cost > 0 && write_window_is_open(&x->account->window);
+
+    if (has_turn && disconnect_is_suspected(x)) {
+        x->expires_ms = 0;
+        list_remove(&x->link);
+        list_push_front(&x->host->unreserved, &x->link);
+    }
+}
+
+/* Returns false if the first request of the queue has to wait longer. */
+static bool admit_first(const struct exchange_host *h, const struct account_queue *q)
+{
+    struct exchange *x = LIST_ENTRY(q->exchanges.next, struct exchange, queue_link);
+
+    expire_if_given_up(x);
+    /* After a pause of this process the client may have given up. So an expired request is not
+     * submitted, and request_expire() refuses it. */
+    if (x->expires_ms <= h->conns.now_ms) {
+        list_remove(&x->queue_link);
+        return true;
+    }
+    if (reserve(x)) {
+        exchange_core_dequeue(x);
+        submit_reserved(x);
+        return true;
+    }
+    if (x->write_cost == 0) {
+        admit_stale_read(h, q);
+    }
+    return false;
+}
+
 void exchange_core_admit(struct exchange_host *h)
 {
-    while (!list_empty(&h->unreserved) && !exchange_core_is_full(h)) {
-        struct exchange *x = LIST_ENTRY(h->unreserved.next, struct exchange, link);
+    struct list *queues = &h->accounts.queues;
+    unsigned blocked_count = 0;
+    struct list blocked;
 
-        /* After a pause of this process the client may have given up. So an expired request is not
-         * submitted, and request_expire() refuses it. */
-        if (x->expires_ms <= h->conns.now_ms || !exchange_budget_for_answer(x)) {
-            admit_stale_read(h);
-            return;
+    list_init(&blocked);
+    while (!list_empty(queues) && blocked_count < BLOCKED_QUEUES_MAX && !exchange_core_is_full(h)) {
+        struct list *link = list_pop_front(queues);
+        const struct account_queue *q = LIST_ENTRY(link, struct account_queue, link);
+
+        if (list_empty(&q->exchanges)) {
+            continue;
         }
-        list_remove(&x->link);
-        submit_reserved(x);
+        if (admit_first(h, q)) {
+            list_push_back(queues, link);
+        } else {
+            list_push_back(&blocked, link);
+            blocked_count++;
+        }
     }
+    list_splice_back(queues, &blocked);
 }
 
 void exchange_core_abandon(struct exchange *x)
 {
-    list_remove(&x->link);
+    exchange_core_dequeue(x);
     x->abandoned = true;
     if (service_op_reads(x->request.op)) {
         atomic_store_explicit(&x->request.gone, true, memory_order_relaxed);

@@ -17,8 +17,12 @@ void exchange_core_leave(struct exchange *x);
 
 /* Submits the request of an exchange in WAIT, which then waits in one of the host's lists until the
  * response arrives or it expires. As long as there is no memory for the response
- * (exchange_budget.h), the exchange waits in h->unreserved, and the core is not asked. */
+ * (exchange_budget.h), or the client has too many large writes in the core (write_window.h), the
+ * exchange waits in h->unreserved and in a queue of its account, and the core is not asked. */
 void exchange_core_submit(struct exchange *x);
+
+/* Takes x from the lists in which it waits. */
+void exchange_core_dequeue(struct exchange *x);
 
 /* If the core's response grants a claim, submits the request that gives it back, and returns true.
  * No client reads that result, so it needs neither reserved memory nor a place in a list. */
@@ -39,7 +43,7 @@ uint64_t exchange_core_due_ms(struct exchange_host *h);
  * long pages are taken at a time; the others stay in h->pages, and do not delay short responses. */
 void exchange_core_take(struct exchange_host *h, struct list *ret_answered);
 
-/* Submits the requests in h->unreserved for whose responses there is memory now. */
+/* Submits the requests in h->unreserved that need not wait any more. The clients take turns. */
 void exchange_core_admit(struct exchange_host *h);
 
 /* Whether the core has in_core_max requests of this thread, in addition to long polls. */

@@ -41,6 +41,7 @@ struct exchange *exchange_pool_take(struct exchange_host *h)
     x->route = ROUTE_OTHER;
     list_init(&x->request.link);
     list_init(&x->job_link);
+    list_init(&x->queue_link);
     return x;
 }
 
@@ -76,6 +77,8 @@ void exchange_pool_release(struct exchange *x)
     }
     exchange_pool_drop_answer(x);
     exchange_budget_return(x);
+    account_release(&h->accounts, x->account);
+    x->account = NULL;
     free(x->request.members);
     x->request.members = NULL;
     free(x->long_uri);

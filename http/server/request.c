@@ -184,11 +184,20 @@ void request_renew_tokens(struct exchange_host *h)
             make_ready(x);
         }
     }
+    for (struct list *link = h->unreserved.next; link != &h->unreserved; link = next) {
+        struct exchange *x = LIST_ENTRY(link, struct exchange, link);
+
+        next = link->next;
+        if (x->call == NULL && !auth_renew(x)) {
+            exchange_core_dequeue(x);
+            make_ready(x);
+        }
+    }
 }
 
 static void refuse_unreserved(struct exchange *x)
 {
-    list_remove(&x->link);
+    exchange_core_dequeue(x);
     request_answer_no_memory(x);
     make_ready(x);
 }
@@ -274,6 +283,9 @@ static enum MHD_Result send_answer(struct exchange *x)
         uint64_t duration_ns = uv_hrtime() - x->complete_ns;
 
         metrics_count(&h->metrics, x->route, x->status);
+        if (x->account != NULL) {
+            account_count_response(&h->accounts, x->account, x->status);
+        }
         if (!waits_on_purpose(x)) {
             metrics_time(&h->metrics, x->route, duration_ns);
         }

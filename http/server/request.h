@@ -32,7 +32,7 @@
  *      answer, and its memory is kept until the core is done.
  *   4. At most in_core_max exchanges are in the core, in addition to long polls and the reserve
  *      for leases (request_admit.h).
- *   5. Bodies and responses take at most config->held_bytes_max bytes in a thread, without the
+ *   5. Bodies and responses take a limited number of bytes in a thread, without the
  *      small buffers that each exchange keeps. Memory for a response is reserved before the core is
  *      asked. If none becomes free within half of the timeout, the response is 503 and nothing was
  *      started (exchange_budget.h).
@@ -85,8 +85,8 @@ void request_deliver(struct exchange *x);
  * back any granted claim. */
 void request_lose(struct exchange *x);
 
-/* Call after the tokens have changed. Refuses waiting lock requests whose token is no longer
- * valid. */
+/* Call after the tokens have changed. Refuses waiting lock requests and queued requests whose
+ * token is no longer valid. */
 void request_renew_tokens(struct exchange_host *h);
 
 #endif

@@ -1,7 +1,12 @@
 #include "http/server/request_admit.h"
 
+#include <string.h>
+
+#include "http/access.h"
+#include "http/auth.h"
 #include "http/server/exchange.h"
 #include "http/server/exchange_core.h"
+#include "http/token.h"
 #include "http/watch/disconnect.h"
 #include "http/watch/hub.h"
 #include "raft_fsm/commands/command.h"
@@ -59,8 +64,45 @@ static bool fits_queue(const struct exchange *x)
     return serves_lease(x) && h->in_core < 2 * (h->in_core_max + h->conns.streams_max);
 }
 
+static const char *name_client(const struct exchange *x, char address[INET6_ADDRSTRLEN])
+{
+    const char *name = "";
+
+    if (x->host->tokens == NULL && x->conn->account != NULL) {
+        name = x->conn->account->usage.client;
+    } else if (x->host->tokens == NULL) {
+        name = access_client(x, address);
+    } else if (x->token != NULL) {
+        name = x->token->name;
+    }
+    return name[0] != '\0' ? name : "(anonymous)";
+}
+
+static void open_account(struct exchange *x)
+{
+    char address[INET6_ADDRSTRLEN];
+    const char *client = name_client(x, address);
+    const struct account *last = x->conn->account;
+
+    if (last == NULL || strcmp(last->usage.client, client) != 0) {
+        conn_set_client(&x->host->conns, x->conn, client);
+    }
+    x->account = account_hold(x->conn->account);
+}
+
+bool request_admit_client(struct exchange *x)
+{
+    const bool is_admitted = auth_admit(x);
+
+    open_account(x);
+    return is_admitted;
+}
+
 bool request_admit_head(struct exchange *x)
 {
+    if (is_surplus(x)) {
+        conn_take_place(&x->host->conns, x->conn);
+    }
     if (is_surplus(x) && !may_serve_lease(x)) {
         exchange_refuse(x, ERR_OVERLOADED, SURPLUS_DETAIL);
         return false;

@@ -17,6 +17,9 @@
 
 struct exchange;
 
+/* Returns the result of auth_admit(), and sets x->account in any case. */
+bool request_admit_client(struct exchange *x);
+
 /* Call it when the route and the caller are known. Returns false if the request was refused. */
 bool request_admit_head(struct exchange *x);
 

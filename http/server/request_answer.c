@@ -38,6 +38,11 @@ void request_answer_late(struct exchange *x)
 
 void request_answer_no_memory(struct exchange *x)
 {
+    if (x->write_cost > 0 && x->account->window.used > 0) {
+        exchange_refuse(x, ERR_OVERLOADED,
+                        "this client has too many large writes waiting; nothing was started");
+        return;
+    }
     exchange_refuse(x, ERR_OVERLOADED,
                     "the memory budget is used up: too many large responses are being sent; "
                     "nothing was started");

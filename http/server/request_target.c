@@ -3,7 +3,6 @@
 #include <string.h>
 
 #include "base/decimal.h"
-#include "http/auth.h"
 #include "http/member_list.h"
 #include "http/server/exchange.h"
 #include "http/server/request_admit.h"
@@ -213,7 +212,7 @@ void request_target_read(struct exchange *x, const char *method)
     if (!check_cluster_header(x)) {
         return;
     }
-    if (!auth_admit(x)) {
+    if (!request_admit_client(x)) {
         return;
     }
     x->learns_members = x->head.asks_members && is_authenticated(x);

@@ -360,6 +360,13 @@ static void on_control(uv_async_t *control)
     }
 }
 
+static void post_usage(struct exchange_host *h)
+{
+    if (h->conns.now_ms - h->accounts.posted_ms >= USAGE_PERIOD_MS) {
+        account_table_post(&h->accounts, service_usage(h->service), h->conns.now_ms);
+    }
+}
+
 static void on_sweep(uv_timer_t *sweep)
 {
     struct server_thread *t = sweep->data;
@@ -371,6 +378,7 @@ static void on_sweep(uv_timer_t *sweep)
         request_collect(&t->host); /* requests answered in time must not expire */
         request_expire(&t->host, false);
         watches_sweep(&t->hub);
+        post_usage(&t->host);
         server_listeners_resume(&t->listeners);
         server_thread_follow_files(t);
         tls_store_sweep(&t->tls, t->host.conns.now_ms);

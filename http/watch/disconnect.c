@@ -114,6 +114,11 @@ static short poll_hangup(const struct exchange *x)
     return p.revents;
 }
 
+bool disconnect_is_suspected(const struct exchange *x)
+{
+    return poll_hangup(x) != 0;
+}
+
 static bool is_closed(short events)
 {
     return (events & (POLLERR | POLLHUP | POLLNVAL)) != 0;

@@ -41,9 +41,30 @@ unsigned hub_count_places(const struct hub *h)
     return h->streams_count + h->host->conns.counts[CONN_POLL];
 }
 
-bool hub_has_capacity(const struct hub *h)
+static bool has_free_place(const struct hub *h)
 {
     return hub_count_places(h) < h->watchers_max;
+}
+
+bool hub_has_capacity(const struct hub *h, const struct exchange *x)
+{
+    return has_free_place(h) || conn_find_yielding_stream(&h->host->conns, x->conn) != NULL;
+}
+
+bool hub_take_place(struct hub *h, const struct exchange *x)
+{
+    struct conn_table *conns = &h->host->conns;
+    struct conn *yielding;
+
+    if (has_free_place(h)) {
+        return true;
+    }
+    yielding = conn_find_yielding_stream(conns, x->conn);
+    /* A poll for a name is the only kind that does not notice the end of its connection. */
+    if (yielding != NULL && yielding->exchange != NULL && yielding->exchange->poll_end_ms != 0) {
+        yielding->exchange->poll_end_ms = conns->now_ms;
+    }
+    return conn_evict(conns, yielding);
 }
 
 bool hub_admit_poll(struct hub *h, struct exchange *x)
@@ -51,7 +72,7 @@ bool hub_admit_poll(struct hub *h, struct exchange *x)
     if (x->conn->phase == CONN_POLL) {
         return true;
     }
-    if (!hub_has_capacity(h)) {
+    if (!hub_take_place(h, x)) {
         exchange_refuse(x, ERR_OVERLOADED,
                         "this replica has reached its limit of watches and long polls");
         return false;

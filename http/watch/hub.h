@@ -53,8 +53,10 @@ void hub_fini(struct hub *h);
 
 /* Counts streams and all long polls, also those for claims and locks, which are no watchers. */
 unsigned hub_count_places(const struct hub *h);
-/* Whether one more stream or long poll may begin. */
-bool hub_has_capacity(const struct hub *h);
+/* Whether x may begin a stream or long poll, if necessary in place of one of a larger client. */
+bool hub_has_capacity(const struct hub *h, const struct exchange *x);
+/* The same, but also closes the connection that gives way. */
+bool hub_take_place(struct hub *h, const struct exchange *x);
 /* Counts x as a long poll until its response. At the limit, refuses x and returns false. */
 bool hub_admit_poll(struct hub *h, struct exchange *x);
 

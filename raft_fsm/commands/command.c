@@ -3,7 +3,8 @@
  *
  *   u8 version = 2, u8 op, u8 flags
  *   u8 key_len, key                only with KEYED
- *   u8 removes_environment, u8 has_time, with it u64 time_ms, u8 name_len, name
+ *   u8 flags (AUTHOR_*), with AUTHOR_BYTES u64 values_bytes_max,
+ *   u8 has_time, with it u64 time_ms, u8 name_len, name
  *                                only with AUTHORED
  *   u64 incarnation                only with INCARNATION
  *   then, of a put, a remove, a get, a set, an unset, a check and a guard:
@@ -48,7 +49,14 @@ enum {
     OP_BYTES_MAX = 3 + 2 + 8 + 16 + 8 + COMMAND_NAME_MAX,
 };
 
-_Static_assert(3 + 1 + COMMAND_KEY_MAX + 11 + COMMAND_AUTHOR_MAX + 8 + 8 + 8 + 1 +
+enum {
+    AUTHOR_REMOVES_ENVIRONMENT = 1 << 0,
+    AUTHOR_ADDRESS = 1 << 1,
+    AUTHOR_OWN_LEASES = 1 << 2,
+    AUTHOR_BYTES = 1 << 3,
+};
+
+_Static_assert(3 + 1 + COMMAND_KEY_MAX + 19 + COMMAND_AUTHOR_MAX + 8 + 8 + 8 + 1 +
                        sizeof(struct command_limits) + COMMAND_OPS_BYTES_MAX <=
                    COMMAND_ENCODED_MAX,
                "the largest batch fits");
@@ -106,8 +114,8 @@ static unsigned flags_of_op(enum command_op op)
     case COMMAND_CLAIM_OPEN:
         return 0;
     case COMMAND_NODE_DOWN:
-        return COMMAND_IF_ABSENT | COMMAND_IF_REVISION | COMMAND_INCARNATION | COMMAND_EARLY |
-               COMMAND_KEYED;
+        return COMMAND_IF_ABSENT | COMMAND_IF_REVISION | COMMAND_IF_UNUSED | COMMAND_INCARNATION |
+               COMMAND_EARLY | COMMAND_KEYED;
     case COMMAND_LOCKS:
         return COMMAND_INCARNATION;
     case COMMAND_RUNTIME_REMOVE:
@@ -402,16 +410,55 @@ static bool is_key_valid(const struct command *c)
     return command_key_valid(c->key, c->key_len);
 }
 
+bool command_author_valid(const char *name, size_t len)
+{
+    return len <= COMMAND_AUTHOR_MAX && is_printable(name, len);
+}
+
 static bool is_author_valid(const struct command *c)
 {
-    return (c->flags & COMMAND_AUTHORED) == 0 || (c->author.name_len <= COMMAND_AUTHOR_MAX &&
-                                                  is_printable(c->author.name, c->author.name_len));
+    return (c->flags & COMMAND_AUTHORED) == 0 ||
+           command_author_valid(c->author.name, c->author.name_len);
+}
+
+static unsigned flags_of_author(const struct command_author *a)
+{
+    unsigned flags = 0;
+
+    if (a->removes_environment) {
+        flags |= AUTHOR_REMOVES_ENVIRONMENT;
+    }
+    if (a->is_address) {
+        flags |= AUTHOR_ADDRESS;
+    }
+    if (a->own_leases) {
+        flags |= AUTHOR_OWN_LEASES;
+    }
+    if (a->values_bytes_max != 0) {
+        flags |= AUTHOR_BYTES;
+    }
+    return flags;
+}
+
+static void code_author_flags(struct codec x, struct command_author *a)
+{
+    const unsigned flags = codec_u8(x, flags_of_author(a));
+
+    a->removes_environment = (flags & AUTHOR_REMOVES_ENVIRONMENT) != 0;
+    a->is_address = (flags & AUTHOR_ADDRESS) != 0;
+    a->own_leases = (flags & AUTHOR_OWN_LEASES) != 0;
+    if ((flags & AUTHOR_BYTES) != 0) {
+        a->values_bytes_max = codec_u64(x, a->values_bytes_max);
+    }
+    if (x.in != NULL && flags != flags_of_author(a)) {
+        x.in->bad = true;
+    }
 }
 
 static void code_author(struct codec x, struct command *c)
 {
     if ((c->flags & COMMAND_AUTHORED) != 0) {
-        c->author.removes_environment = codec_bool(x, c->author.removes_environment);
+        code_author_flags(x, &c->author);
         if (codec_bool(x, c->author.time_ms != 0)) {
             c->author.time_ms = codec_u64(x, c->author.time_ms);
             if (c->author.time_ms == 0 && x.in != NULL) {

@@ -107,14 +107,15 @@ enum {
                                      down: only if the running lease has it; module
                                      remove: only if the module was last used at it */
     COMMAND_IF_OWNER = 1 << 2,    /* remove, get: only if (node_id, process_id) holds the name */
-    COMMAND_BOUND = 1 << 3,       /* claim confirm, abort, with FEATURE_BOUND_CLAIMS: only if
+    COMMAND_IF_UNUSED = 1 << 2, /* node down, with FEATURE_CLIENTS: only without names and claims */
+    COMMAND_BOUND = 1 << 3,     /* claim confirm, abort, with FEATURE_BOUND_CLAIMS: only if
                                      claim.binding permits the claim; put, batch, with
                                      FEATURE_OWN_NAMES: takes no name from another node */
     COMMAND_INCARNATION = 1 << 4, /* put, remove (with IF_OWNER), batch, claim, locks, node up and
                                      down, with FEATURE_INCARNATIONS: only if `incarnation` is the
                                      present one of the node; node up: 0 begins a new one */
-    COMMAND_AUTHORED = 1 << 5,    /* with FEATURE_AUTHORS: has an author, which is only for the
-                                  history; not for operations of a batch */
+    COMMAND_AUTHORED = 1 << 5,    /* with FEATURE_AUTHORS: has an author; not for operations
+                                     of a batch */
     COMMAND_EARLY = 1 << 6,       /* node down, with FEATURE_LOCKS: the lease has not expired yet */
     COMMAND_ORDERED = 1 << 6,     /* values, with FEATURE_SEQUENCES: has a sequence number */
     COMMAND_KEYED = 1 << 7,       /* has an idempotency key; not for operations of a batch */
@@ -154,6 +155,10 @@ struct command_author {
      * the rest of the log entry. It is needed because the time of the entry lags behind after an
      * outage. */
     uint64_t time_ms;
+    /* The next members need FEATURE_CLIENTS. */
+    bool is_address;           /* the cluster has no tokens, and `name` is the client's address */
+    bool own_leases;           /* only leases that were begun under `name` may be changed */
+    uint64_t values_bytes_max; /* limit on the values of each environment; 0: none */
 };
 
 struct command {
@@ -268,6 +273,22 @@ static inline bool command_spares_locks(const struct command *c)
 {
     return c->op == COMMAND_NODE_DOWN && (c->flags & COMMAND_IF_ABSENT) != 0;
 }
+
+/* The same for names and claims. */
+static inline bool command_spares_names(const struct command *c)
+{
+    return c->op == COMMAND_NODE_DOWN && (c->flags & COMMAND_IF_UNUSED) != 0;
+}
+
+/* Whether the state machine has to enforce a binding of the author's token. */
+static inline bool command_has_bound_author(const struct command *c)
+{
+    return (c->flags & COMMAND_AUTHORED) != 0 &&
+           (c->author.own_leases || c->author.values_bytes_max != 0);
+}
+
+/* Whether the name of a client has up to 64 printable bytes. */
+bool command_author_valid(const char *name, size_t len);
 
 /* Whether an idempotency key has 1 to 64 bytes, each printable ASCII or a space. */
 bool command_key_valid(const char *key, size_t len);

@@ -2,8 +2,8 @@
  * Each item, all numbers little-endian:
  *
  *   entry       u16 name_len, u64 env_id, u64 node_id, u64 process_id, u64 revision, name
- *   node        u64 node_id, u64 revision, u8 flags (NODE_UP, NODE_INCARNATION), with the latter
- *               u64 incarnation, then the terms as in a command (command_node.c)
+ *   node        u64 node_id, u64 revision, u8 flags, with NODE_INCARNATION u64 incarnation, with
+ *               NODE_CLIENT u8 client_len and client, then the terms (command_node.c)
  *   value       u16 key_len, u16 size, u64 env_id, u64 revision, key, bytes
  */
 #include "raft_fsm/commands/command_items.h"
@@ -14,7 +14,12 @@
 #include "raft_fsm/control/runtimes.h"
 #include "raft_fsm/state_types.h"
 
-enum { NODE_UP = 1 << 0, NODE_INCARNATION = 1 << 1, NODE_FLAGS_KNOWN = (1 << 2) - 1 };
+enum {
+    NODE_UP = 1 << 0,
+    NODE_INCARNATION = 1 << 1,
+    NODE_CLIENT = 1 << 2,
+    NODE_FLAGS_KNOWN = (1 << 3) - 1,
+};
 
 void command_code_entry(struct codec x, struct entry *e)
 {
@@ -26,7 +31,16 @@ void command_code_entry(struct codec x, struct entry *e)
     e->name = codec_bytes(x, e->name, e->name_len);
 }
 
-/* Writes or reads the state and the incarnation of a node. */
+static void code_client(struct codec x, struct node_info *i)
+{
+    i->client_len = codec_u8(x, i->client_len);
+    i->client = codec_bytes(x, i->client, i->client_len);
+    if (i->client_len == 0 && x.in != NULL) {
+        x.in->bad = true;
+    }
+}
+
+/* Writes or reads the state, the incarnation and the client of a node. */
 static void code_node_state(struct codec x, struct node_info *i)
 {
     unsigned flags = 0;
@@ -37,10 +51,16 @@ static void code_node_state(struct codec x, struct node_info *i)
     if (i->incarnation != 0) {
         flags |= NODE_INCARNATION;
     }
+    if (i->client_len > 0) {
+        flags |= NODE_CLIENT;
+    }
     flags = codec_u8(x, flags);
     i->state = (flags & NODE_UP) != 0 ? REGISTRY_NODE_UP : REGISTRY_NODE_DOWN;
     if ((flags & NODE_INCARNATION) != 0) {
         i->incarnation = codec_u64(x, i->incarnation);
+    }
+    if ((flags & NODE_CLIENT) != 0) {
+        code_client(x, i);
     }
     if (flags > NODE_FLAGS_KNOWN || ((flags & NODE_INCARNATION) != 0 && i->incarnation == 0)) {
         x.in->bad = true;

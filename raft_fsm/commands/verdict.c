@@ -79,6 +79,7 @@ static const struct {
     {67, ERR_LOCK_NOT_HELD},
     {68, ERR_SEQUENCE_TOO_LOW},
     {69, ERR_PREFIX_TOO_LARGE},
+    {72, ERR_FORBIDDEN},
 };
 
 enum { OUTCOMES = sizeof outcomes / sizeof outcomes[0] };

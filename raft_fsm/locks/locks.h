@@ -99,6 +99,7 @@ struct lock_session_terms {
     uint32_t ttl_ms; /* the longest that a holder may count with; 0: the node has no lease */
     enum lock_session_state state;
     enum lock_presence presence;
+    uint64_t client; /* once it lingers: nodes_client_of() its lease; otherwise 0 */
 };
 
 /* When the leader ends a session that is not live, or skips one whose client is missed.

@@ -2,6 +2,7 @@
 
 #include <sys/param.h>
 
+#include "raft_fsm/commands/command_items.h"
 #include "raft_fsm/findings.h"
 #include "raft_fsm/locks/ticket_key.h"
 #include "raft_fsm/registry/registry_internal.h"
@@ -13,7 +14,7 @@ struct entries_tally {
     struct findings *findings;
     /* Counted in the tree. */
     uint64_t records;
-    struct shares environments;
+    struct shares environments, environments_bytes;
     /* Counted in the lists of the nodes. */
     uint64_t entries, digest, names_bytes, unleased, gone, gone_nodes, leases;
 };
@@ -37,6 +38,8 @@ static bool on_verify_record(void *data, const struct record *record)
                     "names: no record is newer than the registry");
     t->records++;
     shares_add(&t->environments, record->env_id, 1);
+    shares_add(&t->environments_bytes, record->env_id,
+               (uint64_t)SNAPSHOT_ENTRY_HEAD_BYTES + record->name_len);
     return true;
 }
 
@@ -111,6 +114,7 @@ static void verify_entries(const struct registry *r, struct findings *f)
     struct entries_tally t = {.registry = r, .findings = f};
 
     shares_init(&t.environments, r->hash.key);
+    shares_init(&t.environments_bytes, r->hash.key);
     findings_expect(f, registry_tree_is_valid(&r->tree), "names: the tree is in order");
     registry_tree_walk(r->tree.root, NULL, on_verify_record, &t);
     findings_expect(f, t.records == registry_hash_count(&r->hash),
@@ -119,6 +123,10 @@ static void verify_entries(const struct registry *r, struct findings *f)
     findings_expect(f, shares_match(&r->environments, &t.environments),
                     "names: each environment is charged for its records");
     shares_fini(&t.environments);
+    shares_add(&t.environments_bytes, r->counted_env, (uint64_t)-r->counted_bytes);
+    findings_expect(f, shares_match(&r->environments_bytes, &t.environments_bytes),
+                    "names: each environment is charged for its bytes");
+    shares_fini(&t.environments_bytes);
 
     for (unsigned i = 0; i < NODES_SHARDS; i++) {
         verify_shard(&t, &n->shards[i]);

@@ -16,6 +16,7 @@
 #include "raft_fsm/commands/command_items.h"
 #include "raft_fsm/registry/registry_environments.h"
 #include "raft_fsm/registry/registry_internal.h"
+#include "raft_fsm/reserve.h"
 #include "raft_fsm/table/siphash.h"
 #include "raft_fsm/table/slab.h"
 #include "raft_fsm/values/values_link.h"
@@ -62,6 +63,7 @@ struct registry *registry_new(const uint8_t hash_key[16])
     origin_init(&r->origin);
     marks_init(&r->marks);
     shares_init(&r->environments, hash_key);
+    shares_init(&r->environments_bytes, hash_key);
     return r;
 }
 
@@ -80,6 +82,7 @@ void registry_free(struct registry *r)
     control_fini(&r->control);
     vault_fini(&r->vault);
     shares_fini(&r->environments);
+    shares_fini(&r->environments_bytes);
     registry_heap_fini(&r->heap);
     registry_heap_fini(r->kept);
     free(r->kept);
@@ -195,6 +198,14 @@ uint64_t registry_entries_bytes(const struct registry *r)
     return r->count * SNAPSHOT_ENTRY_HEAD_BYTES + r->nodes.names_bytes;
 }
 
+uint64_t registry_add_reserve(const struct registry *r, uint64_t quota)
+{
+    if (quota == 0 || !registry_has(r, FEATURE_RESERVES)) {
+        return quota;
+    }
+    return reserve_limit(quota);
+}
+
 bool registry_find_value(const struct registry *r, uint64_t env_id, const char *key, size_t key_len,
                          struct value *ret_value)
 {
@@ -249,6 +260,9 @@ const struct vault *registry_vault(const struct registry *r)
 
 bool registry_permits(const struct registry *r, const struct command *c)
 {
+    if (command_has_bound_author(c) || command_spares_names(c)) {
+        return registry_has(r, FEATURE_CLIENTS);
+    }
     if (c->op == COMMAND_VAULT_SET) {
         const bool is_due = c->record.kind == VAULT_RESTORE_DUE;
 
@@ -286,7 +300,7 @@ const struct command *registry_writable(const struct registry *r, const struct c
     if (!registry_has(r, FEATURE_BOUND_CLAIMS)) {
         unknown |= COMMAND_BOUND;
     }
-    if (!registry_has(r, FEATURE_AUTHORS)) {
+    if (!registry_has(r, c->author.is_address ? FEATURE_CLIENTS : FEATURE_AUTHORS)) {
         unknown |= COMMAND_AUTHORED;
     }
     if (command_is_ordered(c) && !registry_has(r, FEATURE_SEQUENCES)) {
@@ -542,7 +556,7 @@ enum err registry_load_entry(struct registry *r, const struct entry *e)
     nodes_add(&r->nodes, next.record, mix);
     r->entries_digest += mix;
     r->count++;
-    registry_environments_count(r, e->env_id, 1);
+    registry_environments_count(r, &key, 1);
     if (e->owner.revision > r->loaded_max) {
         r->loaded_max = e->owner.revision;
     }

@@ -88,14 +88,17 @@ bool registry_has(const struct registry *r, enum feature f);
 const struct origin *registry_origin(const struct registry *r);
 const struct vault *registry_vault(const struct registry *r);
 
-/* Bytes of the entries in a snapshot. From REGISTRY_ENTRIES_BYTES_MAX on no further name is
+/* Bytes of the entries in a snapshot. Beyond REGISTRY_ENTRIES_BYTES_MAX and its reserve, no name is
  * registered. Otherwise the state could become too large for a snapshot; then the log would grow
- * until the disk is full, and not even a removal would be possible. A snapshot has room for 1 GiB
- * and the values (fsm.c). The rest is for nodes, at most 82 MiB, claims, at most 67 MiB, locks, 36
- * MiB and up to twice as much for the plain entries that they wait for, and idempotency keys. Only
- * the keys can exceed it, after many large batches and for ten minutes. */
+ * until the disk is full, and not even a removal would be possible. A snapshot has room for 1.5 GiB
+ * (fsm.c). The rest is for values, at most 272 MiB, nodes, 108 MiB, claims, 67 MiB, locks, 36 MiB
+ * and up to twice as much for the plain entries that they wait for, and idempotency keys. Only the
+ * keys can exceed it, after many large batches and for ten minutes. */
 enum { REGISTRY_ENTRIES_BYTES_MAX = 768 << 20 };
 uint64_t registry_entries_bytes(const struct registry *r);
+
+/* Returns the quota with its reserve (reserve.h), if the cluster has one. A quota of 0 stays 0. */
+uint64_t registry_add_reserve(const struct registry *r, uint64_t quota);
 
 /* Returns false if the key has no value. *ret_value is valid until the next change. */
 bool registry_find_value(const struct registry *r, uint64_t env_id, const char *key, size_t key_len,

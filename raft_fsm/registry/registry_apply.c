@@ -19,6 +19,7 @@
 #include "raft_fsm/registry/registry_environments.h"
 #include "raft_fsm/registry/registry_internal.h"
 #include "raft_fsm/registry/registry_nodes.h"
+#include "raft_fsm/registry/registry_tenant.h"
 #include "raft_fsm/state/history.h"
 
 static bool same_owner(const struct owner *held, const struct command *c)
@@ -206,7 +207,8 @@ enum err registry_judge_with_limit(const struct registry *r, const struct comman
 
 enum err registry_judge(const struct registry *r, const struct command *c, const struct owner *held)
 {
-    return registry_judge_with_limit(r, c, held, REGISTRY_ENTRIES_BYTES_MAX);
+    return registry_judge_with_limit(r, c, held,
+                                     registry_add_reserve(r, REGISTRY_ENTRIES_BYTES_MAX));
 }
 
 bool registry_changes(const struct command *c, const struct owner *held)
@@ -260,7 +262,7 @@ static void add_entry(struct registry *r, const struct registry_change *change,
     holder = nodes_add(&r->nodes, made, mix);
     r->entries_digest += mix;
     r->count++;
-    registry_environments_count(r, made->env_id, 1);
+    registry_environments_count(r, &change->key, 1);
     add_put_to_history(r, made, holder, NULL);
 }
 
@@ -306,7 +308,7 @@ static void remove_entry(struct registry *r, const struct registry_change *chang
     registry_tree_remove(&r->tree, &change->key, revision);
     registry_heap_retire(&r->heap, held);
     r->count--;
-    registry_environments_count(r, change->key.env_id, -1);
+    registry_environments_count(r, &change->key, -1);
 }
 
 void registry_change_entry(struct registry *r, const struct registry_change *change,
@@ -343,7 +345,7 @@ void registry_free_gone(struct registry *r, struct record *record, uint64_t revi
     registry_hash_remove(&r->hash, registry_hash_value(&r->hash, &key), record);
     registry_tree_remove(&r->tree, &key, revision);
     nodes_remove_gone(&r->nodes, record);
-    registry_environments_count(r, key.env_id, -1);
+    registry_environments_count(r, &key, -1);
     registry_heap_retire(&r->heap, record);
 }
 
@@ -467,7 +469,9 @@ static void apply(struct registry *r, const struct command *c, struct verdict *v
 {
     const bool releases_formers = !command_spares_locks(c) && registry_locks_releases_formers(r, c);
 
-    if ((c->flags & COMMAND_INCARNATION) != 0 && !command_has_ops(c->op)) {
+    if (registry_tenant_intrudes(r, c)) {
+        v->err = ERR_FORBIDDEN;
+    } else if ((c->flags & COMMAND_INCARNATION) != 0 && !command_has_ops(c->op)) {
         v->err = registry_nodes_judge(r, c->node_id, c->incarnation);
     }
     if (v->err == ERR_OK) {

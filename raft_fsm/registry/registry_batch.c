@@ -22,6 +22,7 @@
 #include "raft_fsm/commands/command.h"
 #include "raft_fsm/registry/registry_internal.h"
 #include "raft_fsm/registry/registry_nodes.h"
+#include "raft_fsm/reserve.h"
 #include "raft_fsm/state/history.h"
 #include "raft_fsm/values/values_range.h"
 
@@ -39,6 +40,7 @@ struct step {
     bool ours; /* the batch has changed the name */
     struct owner owner;
     uint64_t cost;             /* of a value: values_cost() */
+    int64_t growth;            /* by how much the step changes the cost of all values */
     struct values_range range; /* of an operation on a prefix */
 };
 
@@ -329,22 +331,88 @@ static bool plan_step(struct plan *p, unsigned at, struct verdict_result *result
     return true;
 }
 
+/* By how much the whole batch changes the cost of the values in an environment. */
+static int64_t sum_growth(const struct plan *p, uint64_t env_id)
+{
+    int64_t sum = 0;
+
+    for (unsigned i = 0; i < p->count; i++) {
+        if (p->steps[i].op.env_id == env_id) {
+            sum += p->steps[i].growth;
+        }
+    }
+    return sum;
+}
+
+/* The cost of the values in an environment after the batch. */
+static uint64_t sum_bytes(const struct plan *p, uint64_t env_id)
+{
+    const uint64_t before = shares_of(&p->registry->values.environments_bytes, env_id).count;
+
+    return before + (uint64_t)sum_growth(p, env_id);
+}
+
+/* Whether the reserve takes each value that grows. */
+static bool is_in_reserve(const struct plan *p)
+{
+    struct reserve_use after = {.quota = p->values_bytes_max, .total = p->values_bytes};
+
+    for (unsigned i = 0; i < p->count; i++) {
+        struct step before = {.op = p->steps[i].op};
+
+        if (p->steps[i].growth <= 0) {
+            continue;
+        }
+        look_up(p->registry, &before);
+        after.own = sum_bytes(p, before.op.env_id);
+        if (!reserve_takes_value(&after, before.held)) {
+            return false;
+        }
+    }
+    return registry_has(p->registry, FEATURE_RESERVES);
+}
+
+static bool exceeds_binding(const struct plan *p, const struct step *s, uint64_t bytes_max)
+{
+    if (bytes_max == 0 || s->growth <= 0) {
+        return false;
+    }
+    return sum_growth(p, s->op.env_id) > 0 && sum_bytes(p, s->op.env_id) > bytes_max;
+}
+
+/* Finds a step for whose value there is no space. Returns false if all values fit. */
+static bool find_excess(const struct plan *p, const struct command *c, unsigned *ret_at)
+{
+    for (unsigned i = 0; command_has_bound_author(c) && i < p->count; i++) {
+        if (exceeds_binding(p, &p->steps[i], c->author.values_bytes_max)) {
+            *ret_at = i;
+            return true;
+        }
+    }
+    *ret_at = p->exceeding;
+    return is_over_values_quota(p) && !is_in_reserve(p);
+}
+
 static bool plan(struct plan *p, const struct command *c, struct verdict *v)
 {
     size_t offset = 0;
+    unsigned excess;
 
     for (unsigned i = 0; i < p->count; i++) {
+        const uint64_t bytes_before = p->values_bytes;
+
         command_ops_next(&c->ops, &offset, &p->steps[i].op);
         p->steps[i].op.flags |= c->flags & COMMAND_BOUND;
         if (!plan_step(p, i, &v->results->at[i], v)) {
             return false;
         }
+        p->steps[i].growth = (int64_t)p->values_bytes - (int64_t)bytes_before;
     }
-    if (is_over_values_quota(p)) {
-        struct step before = {.op = p->steps[p->exceeding].op};
+    if (find_excess(p, c, &excess)) {
+        struct step before = {.op = p->steps[excess].op};
 
         look_up(p->registry, &before);
-        refuse_batch(&before, p->exceeding, ERR_VALUES_FULL, v);
+        refuse_batch(&before, excess, ERR_VALUES_FULL, v);
         return false;
     }
     if (p->changes && p->registry->revision == UINT64_MAX) {
@@ -431,7 +499,7 @@ static void run(struct registry *r, const struct command *c, uint64_t bytes_max,
 
 void registry_apply_batch(struct registry *r, const struct command *c, struct verdict *v)
 {
-    run(r, c, REGISTRY_ENTRIES_BYTES_MAX, true, v);
+    run(r, c, registry_add_reserve(r, REGISTRY_ENTRIES_BYTES_MAX), true, v);
 }
 
 void registry_judge_batch(struct registry *r, const struct command *c, uint64_t bytes_max,

@@ -264,7 +264,7 @@ static void keep_lease(struct registry *r, const struct registry *old, uint64_t 
     struct nodes_terms terms;
 
     if (before == NULL || before->lease == NULL || before->lease->ttl_ms == 0 ||
-        !nodes_has_room(&r->nodes)) {
+        !registry_nodes_have_room(r)) {
         return;
     }
     terms = nodes_terms_of(before->lease);

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "base/list.h"
+#include "raft_fsm/commands/command_items.h"
 #include "raft_fsm/registry/registry_internal.h"
 
 /* Records of dead nodes are subtracted only up to this number, which takes half a millisecond. */
@@ -14,19 +15,34 @@ enum { GONE_MAX = 10000 };
 
 /* --- Counting ------------------------------------------------------------------- */
 
+void registry_environments_settle(struct registry *r)
+{
+    shares_add(&r->environments, r->counted_env, (uint64_t)r->counted_change);
+    shares_add(&r->environments_bytes, r->counted_env, (uint64_t)r->counted_bytes);
+    r->counted_change = 0;
+    r->counted_bytes = 0;
+}
+
 /* Consecutive changes of one environment are added up first, because updating its share costs as
  * much as a lookup. Most clusters have one environment, and snapshots are sorted by environment. */
-void registry_environments_count(struct registry *r, uint64_t env_id, int change)
+void registry_environments_count(struct registry *r, const struct record_key *key, int change)
 {
-    if (env_id != r->counted_env && r->counted_change != 0) {
-        struct share share = shares_of(&r->environments, r->counted_env);
-
-        share.count += (uint64_t)r->counted_change;
-        shares_set(&r->environments, &share);
-        r->counted_change = 0;
+    if (key->env_id != r->counted_env) {
+        registry_environments_settle(r);
     }
-    r->counted_env = env_id;
+    r->counted_env = key->env_id;
     r->counted_change += change;
+    r->counted_bytes += change * (int64_t)(SNAPSHOT_ENTRY_HEAD_BYTES + key->name_len);
+}
+
+uint64_t registry_environments_bytes(const struct registry *r, uint64_t env_id)
+{
+    const uint64_t bytes = shares_of(&r->environments_bytes, env_id).count;
+
+    if (env_id == r->counted_env) {
+        return bytes + (uint64_t)r->counted_bytes;
+    }
+    return bytes;
 }
 
 static uint64_t records_of(const struct registry *r, uint64_t env_id)

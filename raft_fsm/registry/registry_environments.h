@@ -3,7 +3,7 @@
  *
  * The numbers are not part of the replicated state: each replica counts what it has applied.
  *
- * Threads: as registry.h. Memory: about 100 bytes for each environment.
+ * Threads: as registry.h. Memory: about 200 bytes for each environment.
  */
 #ifndef CALLSIGN_RAFT_FSM_REGISTRY_ENVIRONMENTS_H
 #define CALLSIGN_RAFT_FSM_REGISTRY_ENVIRONMENTS_H
@@ -11,6 +11,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+struct record_key;
 struct registry;
 
 enum { REGISTRY_ENVIRONMENTS_PAGE = 1000 };
@@ -39,7 +40,13 @@ void registry_environments_list(const struct registry *r, uint64_t from, unsigne
 /* How many names the environment has. May be too low while memory of dead nodes is freed. */
 uint64_t registry_environments_names(const struct registry *r, uint64_t env_id);
 
+/* Its part of registry_entries_bytes(). May be too high while memory of dead nodes is freed. */
+uint64_t registry_environments_bytes(const struct registry *r, uint64_t env_id);
+
 /* The registry calls this when it adds a record (`change` is 1) or removes one (-1). */
-void registry_environments_count(struct registry *r, uint64_t env_id, int change);
+void registry_environments_count(struct registry *r, const struct record_key *key, int change);
+
+/* Brings the shares of the registry up to date with those calls. */
+void registry_environments_settle(struct registry *r);
 
 #endif

@@ -64,8 +64,10 @@ struct registry {
     uint64_t count;
     /* Number of records in each environment, for registry_environments.c. */
     struct shares environments;
+    struct shares environments_bytes; /* their size, as in registry_entries_bytes() */
     uint64_t counted_env;    /* the environment whose last changes are not in its share yet */
     int64_t counted_change;  /* the sum of those pending changes */
+    int64_t counted_bytes;   /* the same for the size */
     uint64_t entries_digest; /* the sum of the entries' hashes, modulo 2^64 */
     uint64_t loaded_max;     /* the highest revision of anything loaded */
     /* A ring of loaded entries that are not in the hash table yet. */

@@ -19,6 +19,7 @@
 #include "raft_fsm/commands/command.h"
 #include "raft_fsm/registry/registry_internal.h"
 #include "raft_fsm/registry/registry_nodes.h"
+#include "raft_fsm/reserve.h"
 #include "raft_fsm/state/history.h"
 
 /* The state while one COMMAND_LOCKS is applied. */
@@ -122,18 +123,32 @@ static enum err judge_node(const struct locking *k, uint64_t node_id)
     return lease->up ? ERR_OK : ERR_NODE_DOWN;
 }
 
+/* `bytes_max` is 0 if the replica has no quota of its own. */
+static bool has_space(const struct registry *r, uint64_t env_id, uint64_t bytes_max)
+{
+    struct reserve_use use = {.quota = REGISTRY_ENTRIES_BYTES_MAX,
+                              .total = registry_entries_bytes(r)};
+
+    if (bytes_max != 0 && bytes_max < use.quota) {
+        use.quota = bytes_max;
+    }
+    if (use.total < use.quota) {
+        return true;
+    }
+    use.own = shares_of(&r->locks->shares, env_id).count * COMMAND_NAME_MAX;
+    return registry_has(r, FEATURE_RESERVES) && reserve_takes_lock(&use);
+}
+
 /* Checks claims and quotas for a name that is not registered. */
 static enum err judge_free_name(const struct locking *k, const struct record_key *name)
 {
     const struct registry *r = k->registry;
     const struct command_limits *limits = &k->command->limits;
-    const uint64_t bytes = registry_entries_bytes(r);
 
     if (claims_claimed(&r->claims, name)) {
         return ERR_NAME_CLAIMED;
     }
-    if (bytes >= REGISTRY_ENTRIES_BYTES_MAX ||
-        (limits->bytes_max != 0 && bytes >= limits->bytes_max)) {
+    if (!has_space(r, name->env_id, limits->bytes_max)) {
         return ERR_REGISTRY_FULL;
     }
     if (command_limits_crowd(limits, k->index)) {

@@ -155,4 +155,7 @@ void registry_locks_come_back(struct registry *r, uint64_t node_id);
 /* Applies a command about locks other than COMMAND_LOCKS. */
 void registry_locks_apply_to_session(struct registry *r, const struct command *c);
 
+/* Whether the session has former holders that a client can release. */
+bool registry_locks_has_formers(const struct lock_session *s);
+
 #endif

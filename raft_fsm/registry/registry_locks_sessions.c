@@ -128,13 +128,27 @@ static bool has_blockers(const struct lock_session *s)
     return s->count > locks_count_waiters(s);
 }
 
-/* Ends a live session, or lets it linger. `may_work` is true if a holder may have time left. */
-static void close_session(struct registry *r, struct lock_session *s, bool may_work)
+/* The session remembers the client, because its lease can be replaced or forgotten. */
+static void keep_client(struct registry *r, struct lock_session *s, const struct node_lease *lease)
+{
+    struct lock_session_terms terms = s->terms;
+
+    if (lease != NULL) {
+        terms.client = nodes_client_of(lease);
+        locks_set_session(r->locks, s, &terms);
+    }
+}
+
+/* Ends a live session, or lets it linger. `may_work` is true if a holder may have time left.
+ * `lease` is the one that ends, or NULL. */
+static void close_session(struct registry *r, struct lock_session *s,
+                          const struct node_lease *lease, bool may_work)
 {
     add_news(r, s->terms.node_id);
     if (may_work && s->terms.ttl_ms > 0 && has_blockers(s)) {
         touch_reserved(r, s);
         set_state(r, s, LOCK_SESSION_LINGERS);
+        keep_client(r, s, lease);
     } else {
         sweep(r, s);
     }
@@ -158,7 +172,8 @@ void registry_locks_note_end(struct registry *r, uint64_t node_id, enum lock_end
     if (end != LOCK_END_DELETED) {
         r->locking.stats.lost += s->counts[LOCK_HOLDS];
     }
-    close_session(r, s, end == LOCK_END_EARLY || (end == LOCK_END_EXPIRED && was_longer));
+    close_session(r, s, nodes_find_lease(&r->nodes, node_id),
+                  end == LOCK_END_EARLY || (end == LOCK_END_EXPIRED && was_longer));
 }
 
 /* --- Deleting a node that has former holders ------------------------------------------ */
@@ -183,12 +198,17 @@ bool registry_locks_releases_formers(const struct registry *r, const struct comm
     return lease == NULL || lease->incarnation != 0;
 }
 
-static bool is_released_by(const struct lock_session *s, const struct command *c)
+bool registry_locks_has_formers(const struct lock_session *s)
 {
     /* The timer of a plain entry also stands for its earlier owners, on any node. */
     const bool is_timer = s->count == s->counts[LOCK_PLAIN_LOST];
 
-    if (s->terms.state != LOCK_SESSION_LINGERS || is_timer) {
+    return s->terms.state == LOCK_SESSION_LINGERS && !is_timer;
+}
+
+static bool is_released_by(const struct lock_session *s, const struct command *c)
+{
+    if (!registry_locks_has_formers(s)) {
         return false;
     }
     return (c->flags & COMMAND_INCARNATION) == 0 || s->terms.incarnation == c->incarnation;
@@ -352,21 +372,32 @@ void registry_locks_apply_to_session(struct registry *r, const struct command *c
 
 /* --- Restoring a backup -------------------------------------------------------------------- */
 
+/* Both leases may be NULL. */
+static bool continues_session(const struct lock_session *s, const struct node_lease *restored,
+                              const struct node_lease *before)
+{
+    if (restored == NULL || restored->incarnation != s->terms.incarnation) {
+        return false;
+    }
+    return before == NULL || nodes_client_of(before) == nodes_client_of(restored);
+}
+
 /* Closes the live sessions whose lease the backup has not brought back. */
-static void close_unleased(struct registry *r)
+static void close_unleased(struct registry *r, const struct registry *old)
 {
     /* Iterates backwards, because a session that is closed may be removed. */
     for (unsigned i = r->locks->sessions_count; i > 0; i--) {
         struct lock_session *s = r->locks->sessions[i - 1];
         const struct node_lease *lease = nodes_find_running_lease(&r->nodes, s->terms.node_id);
+        const struct node_lease *before = nodes_find_running_lease(&old->nodes, s->terms.node_id);
 
         if (s->terms.state != LOCK_SESSION_LIVE) {
             continue;
         }
-        if (lease == NULL || lease->incarnation != s->terms.incarnation) {
+        if (!continues_session(s, lease, before)) {
             s->ended_ms = r->log_time_ms;
             r->locking.stats.lost += s->counts[LOCK_HOLDS];
-            close_session(r, s, true);
+            close_session(r, s, before, true);
         }
     }
 }
@@ -412,7 +443,7 @@ static void take_all_away(struct registry *r)
 
 void registry_locks_note_restore(struct registry *r, const struct registry *old)
 {
-    close_unleased(r);
+    close_unleased(r, old);
     for (unsigned i = 0; i < r->nodes.leases_count; i++) {
         const struct node_lease *lease = r->nodes.leases[i];
 

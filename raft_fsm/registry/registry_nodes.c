@@ -147,13 +147,38 @@ static void report_up(struct registry *r, const struct nodes_terms *t)
     }
 }
 
+bool registry_nodes_have_room(const struct registry *r)
+{
+    const unsigned limit = registry_has(r, FEATURE_RESERVES) ? NODES_PLACES : NODES_LEASES_MAX;
+
+    return r->nodes.up_count < limit;
+}
+
 /* Whether a node that is not up can get this lease. */
 static bool has_room_for(const struct registry *r, const struct nodes_terms *terms)
 {
+    if (registry_has(r, FEATURE_RESERVES) && nodes_reserve_takes(&r->nodes, terms)) {
+        return true;
+    }
     if (registry_has(r, FEATURE_SPARE_LEASES) && nodes_is_spare(terms)) {
         return r->nodes.up_count < NODES_SPARE_MAX;
     }
-    return nodes_has_room(&r->nodes);
+    return r->nodes.up_count < NODES_LEASES_MAX;
+}
+
+/* A lease that `continues` keeps its client, whoever replaces its other terms. */
+static void set_client(const struct registry *r, const struct command *c, bool continues,
+                       struct nodes_terms *terms)
+{
+    if (continues) {
+        const struct nodes_terms before = nodes_terms_of(nodes_find_lease(&r->nodes, c->node_id));
+
+        terms->client = before.client;
+        terms->client_len = before.client_len;
+    } else if ((c->flags & COMMAND_AUTHORED) != 0 && registry_has(r, FEATURE_CLIENTS)) {
+        terms->client = c->author.name;
+        terms->client_len = c->author.name_len;
+    }
 }
 
 /* Takes or replaces the lease. */
@@ -186,13 +211,12 @@ static void node_up(struct registry *r, const struct command *c, struct verdict 
         v->err = ERR_NODE_DOWN; /* the incarnation ended with the lease */
         return;
     }
+    set_client(r, c, was_up && !begins, &terms);
     if (!was_up && !has_room_for(r, &terms)) {
         v->err = ERR_TOO_MANY_NODES;
         return;
     }
-    if (!has_lease(node) && registry_has(r, FEATURE_SPARE_LEASES)) {
-        nodes_forget_spare(&r->nodes);
-    }
+    nodes_make_room(&r->nodes, c->node_id, registry_has(r, FEATURE_SPARE_LEASES));
     if (runtime != NULL) {
         runtimes_raise(&r->control.runtimes, c->node_id, RUNTIME_STARTED);
         r->control_version++;
@@ -203,7 +227,7 @@ static void node_up(struct registry *r, const struct command *c, struct verdict 
         end_incarnation(r, node, c->node_id, v);
     }
     v->created = begins || !was_up;
-    nodes_set_lease(&r->nodes, &terms);
+    nodes_store_lease(&r->nodes, &terms);
     registry_locks_note_lease(r, nodes_find(&r->nodes, c->node_id)->lease, ttl_before_ms);
     if (v->created) {
         report_up(r, &terms);
@@ -211,6 +235,16 @@ static void node_up(struct registry *r, const struct command *c, struct verdict 
         report_metadata(r, &terms);
     }
     v->changed = true;
+}
+
+/* A lunatic node counts as used, because it would be removed permanently. */
+static bool is_in_use(const struct registry *r, const struct node *node)
+{
+    if (node == NULL) {
+        return false;
+    }
+    return node->count > 0 || claims_of_node(&r->claims, node->id) ||
+           runtimes_find(&r->control.runtimes, node->id) != NULL;
 }
 
 /* Checks whether the node can be declared down. `removes` is true if the command removes a lunatic
@@ -223,6 +257,9 @@ static enum err judge_down(const struct registry *r, const struct command *c,
     if (command_spares_locks(c) && lock_proof_any(&tickets)) {
         return ERR_LOCKS_HELD;
     }
+    if (command_spares_names(c) && is_in_use(r, node)) {
+        return ERR_PRECONDITION_FAILED;
+    }
     if ((c->flags & COMMAND_IF_REVISION) != 0) {
         if (has_lease(node) && node->lease->up && node->lease->revision == c->if_revision) {
             return ERR_OK;
@@ -232,7 +269,7 @@ static enum err judge_down(const struct registry *r, const struct command *c,
     if (!has_lease(node) && (node == NULL || node->count == 0)) {
         return removes ? ERR_OK : ERR_NODE_NOT_FOUND;
     }
-    if (!has_lease(node) && !nodes_has_room(&r->nodes)) {
+    if (!has_lease(node) && !registry_nodes_have_room(r)) {
         return ERR_TOO_MANY_NODES;
     }
     return ERR_OK;
@@ -308,6 +345,8 @@ static struct node_info info_of(const struct node_lease *l, uint64_t names)
         .attributes = t.attributes,
         .attributes_len = t.attributes_len,
         .names = names,
+        .client = t.client,
+        .client_len = t.client_len,
     };
 }
 
@@ -465,7 +504,7 @@ static bool loadable(const struct registry *r, const struct node_info *i)
                                        .attributes_len = i->attributes_len};
     const bool down = i->state == REGISTRY_NODE_DOWN;
 
-    if (n->leases_count == NODES_LEASES_MAX ||
+    if (n->leases_count == NODES_PLACES || !command_author_valid(i->client, i->client_len) ||
         (n->leases_count > 0 && n->leases[n->leases_count - 1]->node_id >= i->node_id)) {
         return false;
     }
@@ -492,13 +531,15 @@ enum err registry_nodes_load(struct registry *r, const struct node_info *i)
         .address_len = i->address_len,
         .attributes = i->attributes,
         .attributes_len = i->attributes_len,
+        .client = i->client,
+        .client_len = i->client_len,
     };
 
     CHECK(r->revision == 0 && i->state != REGISTRY_NODE_UNLEASED);
     if (!loadable(r, i)) {
         return ERR_MALFORMED;
     }
-    nodes_set_lease(&r->nodes, &terms);
+    nodes_store_lease(&r->nodes, &terms);
     if (i->revision > r->loaded_max) {
         r->loaded_max = i->revision;
     }
@@ -527,7 +568,7 @@ void registry_nodes_end_runs(struct registry *r, const struct registry *old)
         terms.up = false;
         terms.revision = r->revision;
         end_names(r, node, r->revision);
-        if (has_lease(node) || nodes_has_room(&r->nodes)) {
+        if (has_lease(node) || registry_nodes_have_room(r)) {
             nodes_set_lease(&r->nodes, &terms);
         }
     }

@@ -38,6 +38,9 @@ void registry_nodes_add_to_history(struct registry *r, const struct node *node);
  * know the incarnation, because its lease was forgotten or an older backup was restored. */
 enum err registry_nodes_judge(const struct registry *r, uint64_t node_id, uint64_t incarnation);
 
+/* Whether one more lease can be stored, if necessary in place of one that has ended. */
+bool registry_nodes_have_room(const struct registry *r);
+
 /* Looks up a node. Returns false if no lease of the node is known, and it holds no names. */
 bool registry_nodes_find(const struct registry *r, uint64_t node_id, struct node_info *ret_info);
 

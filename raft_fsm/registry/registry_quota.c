@@ -6,6 +6,7 @@
 #include "raft_fsm/commands/command.h"
 #include "raft_fsm/registry/registry_environments.h"
 #include "raft_fsm/registry/registry_internal.h"
+#include "raft_fsm/reserve.h"
 
 /* Judges a put or a claim. A claim needs quota for the name, like the put that follows it. */
 static void judge_name(const struct registry *r, const struct command *c, uint64_t bytes_max,
@@ -47,6 +48,35 @@ static bool is_decided(const struct registry *r, const struct command *c)
     return decided;
 }
 
+static bool is_name_in_reserve(const struct registry *r, const struct command *c, uint64_t quota)
+{
+    const struct reserve_use use = {
+        .quota = quota,
+        .total = registry_entries_bytes(r),
+        .own = registry_environments_bytes(r, c->env_id),
+    };
+
+    return registry_has(r, FEATURE_RESERVES) && reserve_takes_name(&use);
+}
+
+/* Whether the reserve takes each name that the command registers or claims. */
+static bool is_in_reserve(const struct registry *r, const struct command *c, uint64_t quota)
+{
+    struct command op;
+    size_t at = 0;
+
+    if (!command_is_batch(c->op)) {
+        return is_name_in_reserve(r, c, quota);
+    }
+    while (at < c->ops.len) {
+        command_ops_next(&c->ops, &at, &op);
+        if (op.op == COMMAND_PUT && !is_name_in_reserve(r, &op, quota)) {
+            return false;
+        }
+    }
+    return true;
+}
+
 bool registry_quota_refuses(struct registry *r, const struct command *c, uint64_t bytes_max,
                             struct verdict *ret_verdict)
 {
@@ -55,7 +85,7 @@ bool registry_quota_refuses(struct registry *r, const struct command *c, uint64_
     struct verdict v = {.err = ERR_OK};
 
     CHECK(bytes_max <= REGISTRY_ENTRIES_BYTES_MAX);
-    if (registry_entries_bytes(r) < bytes_max || !may_register) {
+    if (registry_entries_bytes(r) < bytes_max || !may_register || is_in_reserve(r, c, bytes_max)) {
         return false;
     }
     if ((c->flags & COMMAND_KEYED) != 0 && is_decided(r, c)) {

@@ -1,7 +1,7 @@
 /*
  * registry_quota.h - refuses names that the state machine would register.
  *
- * The state machine has one limit, REGISTRY_ENTRIES_BYTES_MAX, because each replica has to give the
+ * The state machine has one fixed limit (registry.h), because each replica has to give the
  * same verdict. An operator may set a lower one, for machines with less memory, require leases, or
  * limit the names of a token. So that the log does not depend on options, replicas ask here before
  * a command is logged, and refuse it themselves. A command whose idempotency key was used before is
@@ -21,7 +21,7 @@ struct verdict;
 
 /* Whether the state machine would refuse `c` as REGISTRY_FULL if bytes_max were its limit; then
  * *ret_verdict is its verdict. No command may be pending for `r`: an earlier one with the same
- * key could still succeed. */
+ * key could still succeed. Returns false for names that the reserve takes (reserve.h). */
 bool registry_quota_refuses(struct registry *r, const struct command *c, uint64_t bytes_max,
                             struct verdict *ret_verdict);
 

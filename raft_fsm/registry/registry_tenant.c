@@ -1,5 +1,6 @@
 #include "raft_fsm/registry/registry_tenant.h"
 
+#include "raft_fsm/commands/command.h"
 #include "raft_fsm/registry/registry_internal.h"
 
 static bool has_env(const struct tenant *t, uint64_t env_id)
@@ -87,4 +88,68 @@ struct lock_proof registry_tenant_proof(const struct registry *r, const struct t
     proof.lost -= foreign.lost;
     proof.tokens -= foreign.tokens;
     return proof;
+}
+
+/* --- own-leases ------------------------------------------------------------------ */
+
+static bool has_foreign_lease(const struct registry *r, uint64_t client, uint64_t node_id)
+{
+    const struct node_lease *lease = nodes_find_running_lease(&r->nodes, node_id);
+
+    return lease != NULL && nodes_client_of(lease) != client;
+}
+
+bool registry_tenant_is_foreign(const struct registry *r, const struct tenant *t, uint64_t node_id)
+{
+    return t->client != 0 && has_foreign_lease(r, t->client, node_id);
+}
+
+static bool has_foreign_formers(const struct registry *r, uint64_t client, uint64_t node_id)
+{
+    const struct lock_session *s = locks_next_closing(r->locks, node_id, 0);
+
+    for (; s != NULL; s = locks_next_closing(r->locks, node_id, s->terms.number)) {
+        if (registry_locks_has_formers(s) && s->terms.client != client) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool is_foreign_node(const struct registry *r, uint64_t client, uint64_t node_id)
+{
+    const struct node *node = nodes_find(&r->nodes, node_id);
+    const bool has_lease = node != NULL && node->lease != NULL;
+    const bool has_names = node != NULL && node->count > 0;
+
+    /* The end of a new lease would remove these, in any environment. */
+    if (!has_lease && (has_names || claims_of_node(&r->claims, node_id))) {
+        return true;
+    }
+    if (runtimes_find(&r->control.runtimes, node_id) != NULL) {
+        return true;
+    }
+    return has_foreign_lease(r, client, node_id) || has_foreign_formers(r, client, node_id);
+}
+
+bool registry_tenant_intrudes(const struct registry *r, const struct command *c)
+{
+    struct command op;
+    uint64_t client;
+    size_t at = 0;
+
+    if ((c->flags & COMMAND_AUTHORED) == 0 || !c->author.own_leases) {
+        return false;
+    }
+    client = shares_user_of(c->author.name, c->author.name_len);
+    if (c->op == COMMAND_NODE_UP || c->op == COMMAND_NODE_DOWN) {
+        return is_foreign_node(r, client, c->node_id);
+    }
+    while (c->op == COMMAND_LOCKS && at < c->ops.len) {
+        command_ops_next(&c->ops, &at, &op);
+        if (is_foreign_node(r, client, op.node_id)) {
+            return true;
+        }
+    }
+    return false;
 }

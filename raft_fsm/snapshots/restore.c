@@ -179,8 +179,9 @@ static enum err load_item(struct restore *s, unsigned kind, struct cursor *in)
     }
 }
 
-static enum err apply_part(struct restore *s, const struct command *c)
+static enum err apply_part(struct restore *s, const struct registry *r, const struct command *c)
 {
+    const uint64_t bytes_max = registry_add_reserve(r, REGISTRY_ENTRIES_BYTES_MAX);
     const struct command_restore *part = &c->restore;
     struct cursor in;
     enum err err = ERR_OK;
@@ -190,7 +191,7 @@ static enum err apply_part(struct restore *s, const struct command *c)
     }
     /* Checks the limit for all names, with a margin, because the last batch before the backup may
      * have exceeded it. */
-    if (registry_entries_bytes(s->table) >= REGISTRY_ENTRIES_BYTES_MAX + COMMAND_ENCODED_MAX) {
+    if (registry_entries_bytes(s->table) >= bytes_max + COMMAND_ENCODED_MAX) {
         return ERR_REGISTRY_FULL;
     }
     cursor_init(&in, part->items, part->items_len);
@@ -306,7 +307,7 @@ bool restore_apply(struct restore *s, struct registry **registry, const struct c
     } else if (!is_open) {
         v.err = ERR_RESTORE_ENDED;
     } else if (c->op == COMMAND_RESTORE_PART) {
-        v.err = apply_part(s, c);
+        v.err = apply_part(s, r, c);
     } else {
         s->drivers--;
         if (s->drivers == 0 || !registry_has(r, FEATURE_KEYED_RESTORES)) {

@@ -4,7 +4,9 @@
  *   key         u64 at_ms, u64 scope, u64 print twice, u8 key_len, u16 verdict_len, key, verdict
  *   claim       u16 name_len, u64 env_id, u64 id, u64 nonce, u64 node_id, u32 ttl_ms, name
  *   claim turn  u16 name_len, u64 env_id, u64 holder, u64 taken_by, name
- *   session     u64 node_id, u64 number, u64 incarnation, u64 news, u32 ttl_ms, u8 state, u8 away
+ *   session     u64 node_id, u64 number, u64 incarnation, u64 news, u32 ttl_ms, u8 state, u8 away.
+ *               If the highest bit of the state is set (FEATURE_CLIENTS), u64 client follows the
+ *               state; it is not 0
  *   lock        u16 name_len, u64 env_id, u64 number, u64 version, u64 session, u64 node_id,
  *               u64 process_id, u64 token, u8 stage, name. If the highest bit of the stage is set
  *               (FEATURE_SEQUENCES), u64 sequence precedes the name; it is not 0
@@ -15,7 +17,7 @@
 #include "raft_fsm/locks/locks.h"
 #include "raft_fsm/state/keys.h"
 
-enum { STAGE_HAS_SEQUENCE = 0x80 };
+enum { HAS_NUMBER = 0x80 };
 
 void snapshot_code_key(struct codec x, struct keys_entry *e)
 {
@@ -49,6 +51,24 @@ void snapshot_code_claim_turn(struct codec x, struct claim_turn *t)
     t->name = codec_bytes(x, t->name, t->name_len);
 }
 
+/* Writes or reads a byte, and *number unless that is 0. */
+static unsigned code_byte_with_number(struct codec x, unsigned byte, uint64_t *number)
+{
+    if (*number != 0) {
+        byte |= HAS_NUMBER;
+    }
+    byte = codec_u8(x, byte);
+    if ((byte & HAS_NUMBER) == 0) {
+        *number = 0;
+        return byte;
+    }
+    *number = codec_u64(x, *number);
+    if (*number == 0 && x.in != NULL) {
+        x.in->bad = true;
+    }
+    return byte & ~(unsigned)HAS_NUMBER;
+}
+
 void snapshot_code_lock_session(struct codec x, struct lock_session_terms *t)
 {
     t->node_id = codec_u64(x, t->node_id);
@@ -56,27 +76,8 @@ void snapshot_code_lock_session(struct codec x, struct lock_session_terms *t)
     t->incarnation = codec_u64(x, t->incarnation);
     t->news = codec_u64(x, t->news);
     t->ttl_ms = codec_u32(x, t->ttl_ms);
-    t->state = (enum lock_session_state)codec_u8(x, t->state);
+    t->state = (enum lock_session_state)code_byte_with_number(x, t->state, &t->client);
     t->presence = (enum lock_presence)codec_u8(x, t->presence);
-}
-
-static void code_stage(struct codec x, struct lock_terms *t)
-{
-    unsigned byte = t->stage;
-
-    if (t->sequence != 0) {
-        byte |= STAGE_HAS_SEQUENCE;
-    }
-    byte = codec_u8(x, byte);
-    t->stage = (enum lock_stage)(byte & ~(unsigned)STAGE_HAS_SEQUENCE);
-    if ((byte & STAGE_HAS_SEQUENCE) == 0) {
-        t->sequence = 0;
-        return;
-    }
-    t->sequence = codec_u64(x, t->sequence);
-    if (t->sequence == 0 && x.in != NULL) {
-        x.in->bad = true;
-    }
 }
 
 void snapshot_code_lock(struct codec x, struct lock_terms *t)
@@ -89,6 +90,6 @@ void snapshot_code_lock(struct codec x, struct lock_terms *t)
     t->node_id = codec_u64(x, t->node_id);
     t->process_id = codec_u64(x, t->process_id);
     t->token = codec_u64(x, t->token);
-    code_stage(x, t);
+    t->stage = (enum lock_stage)code_byte_with_number(x, t->stage, &t->sequence);
     t->name.name = codec_bytes(x, t->name.name, t->name.name_len);
 }

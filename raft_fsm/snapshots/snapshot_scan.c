@@ -34,6 +34,8 @@ struct scan {
     size_t len;
     uint64_t names;
     uint64_t values;
+    uint64_t values_bytes;
+    uint64_t running_leases;
     uint64_t digest;
     uint64_t bytes;
     struct scan_end names_end;
@@ -108,6 +110,9 @@ static bool nodes_follow(struct scan *s, const struct registry *r)
         if (n->leases[i]->incarnation != 0) {
             require_feature(s, FEATURE_INCARNATIONS);
         }
+        if (n->leases[i]->client_len > 0) {
+            require_feature(s, FEATURE_CLIENTS);
+        }
         if (n->leases[i]->ttl_ms > COMMAND_TTL_MAX_MS) {
             require_feature(s, FEATURE_LONG_LEASES);
         }
@@ -141,6 +146,11 @@ static enum err check_section(struct scan *s)
     }
     s->names += r->count;
     s->values += r->values.count;
+    s->values_bytes += r->values.bytes;
+    s->running_leases += r->nodes.up_count;
+    if (s->values_bytes > VALUES_BYTES_MAX || s->running_leases > NODES_LEASES_MAX) {
+        require_feature(s, FEATURE_RESERVES);
+    }
     s->digest += r->entries_digest + r->keys.digest + r->claims.digest + r->nodes.digest +
                  origin_digest(&r->origin) + marks_digest(&r->marks, s->reader.head.revision) +
                  control_digest(&r->control) + r->vault.digest + locks_digest(r->locks) +

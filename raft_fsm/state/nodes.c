@@ -14,6 +14,9 @@
 
 enum { SHARD_SHIFT = 54, CAPACITY_MIN = 4, LEASES_MIN = 64 };
 
+/* In the reserve, a spare lease needs this many free places for each lease of its client. */
+enum { SPARE_WEIGHT = 16 };
+
 _Static_assert(NODES_SHARDS == 1 << (64 - SHARD_SHIFT), "the top bits name a shard");
 
 /* This hash key is public and part of the format, as in registry.c. It is not the key for entries,
@@ -28,6 +31,7 @@ void nodes_init(struct nodes *n, struct registry_heap *heap, const uint8_t key[1
     list_init(&n->down);
     list_init(&n->down_spare);
     list_init(&n->gone_nodes);
+    shares_init(&n->clients, key);
 }
 
 void nodes_fini(struct nodes *n)
@@ -35,6 +39,10 @@ void nodes_fini(struct nodes *n)
     for (unsigned i = 0; i < NODES_SHARDS; i++) {
         free(n->shards[i].buckets);
     }
+    for (size_t i = 0; i < n->clients.count; i++) {
+        free(n->clients.rows[i].first);
+    }
+    shares_fini(&n->clients);
     free(n->leases);
     memset(n, 0, sizeof *n);
 }
@@ -263,7 +271,7 @@ static uint64_t mix_lease(const struct node_lease *l)
         count--;
     }
     return siphash_1_3(digest_key, words, count, l->text,
-                       (size_t)l->address_len + l->attributes_len);
+                       (size_t)l->address_len + l->attributes_len + l->client_len);
 }
 
 struct nodes_terms nodes_terms_of(const struct node_lease *l)
@@ -278,12 +286,36 @@ struct nodes_terms nodes_terms_of(const struct node_lease *l)
         .address_len = l->address_len,
         .attributes = l->text + l->address_len,
         .attributes_len = l->attributes_len,
+        .client = l->text + l->address_len + l->attributes_len,
+        .client_len = l->client_len,
     };
+}
+
+uint64_t nodes_client_of(const struct node_lease *l)
+{
+    return shares_user_of(nodes_terms_of(l).client, l->client_len);
+}
+
+/* Counts a running lease (`change` is 1), or stops counting it (-1). */
+static void count_running(struct nodes *n, const struct node_lease *l, int change)
+{
+    struct share share = shares_of(&n->clients, nodes_client_of(l));
+
+    if (share.count == 0) {
+        share.first = mem_zalloc((size_t)l->client_len + 1, 1);
+        memcpy(share.first, nodes_terms_of(l).client, l->client_len);
+    }
+    share.count += (uint64_t)change;
+    shares_set(&n->clients, &share);
+    if (share.count == 0) {
+        free(share.first);
+    }
+    n->up_count += (unsigned)change;
 }
 
 static struct node_lease *make_lease(struct nodes *n, const struct nodes_terms *t)
 {
-    size_t text = t->address_len + t->attributes_len;
+    size_t text = t->address_len + t->attributes_len + t->client_len;
     struct node_lease *l = registry_heap_alloc(n->heap, offsetof(struct node_lease, text) + text);
 
     l->revision = t->revision;
@@ -295,11 +327,15 @@ static struct node_lease *make_lease(struct nodes *n, const struct nodes_terms *
     l->up = t->up;
     l->address_len = (uint8_t)t->address_len;
     l->attributes_len = (uint16_t)t->attributes_len;
+    l->client_len = (uint8_t)t->client_len;
     if (t->address_len > 0) {
         memcpy(l->text, t->address, t->address_len);
     }
     if (t->attributes_len > 0) {
         memcpy(l->text + t->address_len, t->attributes, t->attributes_len);
+    }
+    if (t->client_len > 0) {
+        memcpy(l->text + t->address_len + t->attributes_len, t->client, t->client_len);
     }
     return l;
 }
@@ -331,7 +367,7 @@ static void subtract_lease(struct nodes *n, struct node *node)
     n->version++;
     n->digest -= mix_lease(node->lease);
     if (node->lease->up) {
-        n->up_count--;
+        count_running(n, node->lease, -1);
     }
     list_remove(&node->down);
 }
@@ -393,15 +429,28 @@ static void forget_first(struct nodes *n, struct list *down)
     free_if_unused(n, node);
 }
 
-bool nodes_has_room(const struct nodes *n)
+bool nodes_reserve_takes(const struct nodes *n, const struct nodes_terms *terms)
 {
-    return n->up_count < NODES_LEASES_MAX;
+    const uint64_t client = shares_user_of(terms->client, terms->client_len);
+    uint64_t needed = shares_of(&n->clients, client).count + 1;
+
+    if (nodes_is_spare(terms)) {
+        needed *= SPARE_WEIGHT;
+    }
+    return n->up_count + needed <= NODES_PLACES;
 }
 
-void nodes_forget_spare(struct nodes *n)
+void nodes_make_room(struct nodes *n, uint64_t id, bool is_spare_first)
 {
-    if (n->leases_count == NODES_LEASES_MAX && !list_empty(&n->down_spare)) {
+    const bool has_ended_lease = n->up_count < n->leases_count;
+
+    if (n->leases_count < NODES_LEASES_MAX || !has_ended_lease || nodes_find_lease(n, id) != NULL) {
+        return;
+    }
+    if (is_spare_first && !list_empty(&n->down_spare)) {
         forget_first(n, &n->down_spare);
+    } else {
+        forget_first(n, find_oldest_down(n));
     }
 }
 
@@ -410,9 +459,7 @@ static void insert_lease(struct nodes *n, struct node_lease *lease)
 {
     unsigned at;
 
-    if (n->leases_count == NODES_LEASES_MAX) {
-        forget_first(n, find_oldest_down(n));
-    }
+    CHECK(n->leases_count < NODES_PLACES);
     if (n->leases_count == n->leases_capacity) {
         n->leases_capacity = MAX(2 * n->leases_capacity, LEASES_MIN);
         n->leases = mem_resize(n->leases, n->leases_capacity, sizeof(void *));
@@ -423,7 +470,7 @@ static void insert_lease(struct nodes *n, struct node_lease *lease)
     n->leases_count++;
 }
 
-void nodes_set_lease(struct nodes *n, const struct nodes_terms *terms)
+void nodes_store_lease(struct nodes *n, const struct nodes_terms *terms)
 {
     struct node *node = find_or_make(n, terms->node_id);
     /* The new lease is created first, because the terms may be borrowed from the present lease. */
@@ -441,10 +488,16 @@ void nodes_set_lease(struct nodes *n, const struct nodes_terms *terms)
     n->version++;
     n->digest += mix_lease(made);
     if (made->up) {
-        n->up_count++;
+        count_running(n, made, 1);
     } else {
         append_down(n, node);
     }
+}
+
+void nodes_set_lease(struct nodes *n, const struct nodes_terms *terms)
+{
+    nodes_make_room(n, terms->node_id, false);
+    nodes_store_lease(n, terms);
 }
 
 void nodes_load_end(struct nodes *n)
@@ -554,7 +607,9 @@ void nodes_verify_leases(const struct nodes *n, struct findings *f)
 {
     uint64_t digest = 0;
     unsigned up = 0, down = 0;
+    struct shares clients;
 
+    shares_init(&clients, n->key);
     for (unsigned i = 0; i < n->leases_count; i++) {
         const struct node_lease *l = n->leases[i];
 
@@ -564,7 +619,11 @@ void nodes_verify_leases(const struct nodes *n, struct findings *f)
                         "leases: each lease belongs to its node");
         digest += mix_lease(l);
         up += l->up;
+        shares_add(&clients, nodes_client_of(l), l->up);
     }
+    findings_expect(f, shares_match(&n->clients, &clients),
+                    "leases: each client is charged for its running leases");
+    shares_fini(&clients);
     down += verify_down(&n->down, f);
     down += verify_down(&n->down_spare, f);
     findings_expect(f, up + down == n->leases_count, "leases: each ended lease is listed as down");

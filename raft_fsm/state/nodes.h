@@ -24,8 +24,8 @@
  *      so that a view can keep the old one (registry_heap.h).
  *
  * Threads: one; the copy in a view may be read in any other.
- * Memory: 120 bytes for each node, 16 for each record, and up to 1.3 KiB for each lease, of which
- * there are at most NODES_LEASES_MAX. No call takes more than 5 ms.
+ * Memory: 120 bytes for each node, 16 for each record, and up to 1.4 KiB for each lease, of which
+ * there are at most NODES_PLACES. No call takes more than 5 ms.
  */
 #ifndef CALLSIGN_RAFT_FSM_NODES_H
 #define CALLSIGN_RAFT_FSM_NODES_H
@@ -35,6 +35,7 @@
 #include <stdint.h>
 
 #include "base/list.h"
+#include "raft_fsm/shares.h"
 #include "raft_fsm/state/history.h"
 #include "raft_fsm/table/record.h"
 
@@ -45,7 +46,8 @@ enum {
     /* Limit on the number of leases, including those that ended. At this limit, a new lease
      * replaces the one that ended first. */
     NODES_LEASES_MAX = 65536,
-    NODES_SPARE_MAX = NODES_LEASES_MAX / 2, /* no spare lease begins while this many leases run */
+    NODES_SPARE_MAX = NODES_LEASES_MAX / 2,  /* the limit of running leases for a spare one */
+    NODES_PLACES = NODES_LEASES_MAX + 16384, /* with the reserve for clients that have few */
     NODES_SHARDS = 1024,
 };
 
@@ -69,7 +71,8 @@ struct node_lease {
     bool up;
     uint8_t address_len;
     uint16_t attributes_len;
-    char text[]; /* the address, then the attributes (command.h) */
+    uint8_t client_len;
+    char text[]; /* the address, the attributes (command.h), then the client */
 };
 
 struct node {
@@ -101,6 +104,7 @@ struct nodes {
     unsigned leases_count;
     unsigned leases_capacity;
     unsigned up_count;
+    struct shares clients;  /* their running leases; `first` is the name, an owned string */
     uint64_t version;       /* counts the changes of leases; not part of the state */
     struct list down;       /* nodes whose ordinary leases have ended, by node.down */
     struct list down_spare; /* the same for spare leases */
@@ -165,21 +169,28 @@ struct nodes_terms {
     size_t address_len;
     const void *attributes;
     size_t attributes_len;
+    const char *client; /* who began the lease; empty if unknown */
+    size_t client_len;
 };
 
-/* Whether a node without a lease can get one, if necessary in place of one that has ended. */
-bool nodes_has_room(const struct nodes *n);
+/* shares_user_of() the client of the lease. */
+uint64_t nodes_client_of(const struct node_lease *l);
+
+/* Whether the client has so few running leases that it may begin this one beyond the limit. */
+bool nodes_reserve_takes(const struct nodes *n, const struct nodes_terms *terms);
 
 /* Whether the lease is long, or has the attribute callsign.spare. Such leases are easily abandoned,
  * and must not displace the others. */
 bool nodes_is_spare(const struct nodes_terms *terms);
 
-/* At NODES_LEASES_MAX, forgets the spare lease that ended first, if there is one. */
-void nodes_forget_spare(struct nodes *n);
+/* From NODES_LEASES_MAX on, forgets the lease that ended first, unless the node has a lease. */
+void nodes_make_room(struct nodes *n, uint64_t id, bool is_spare_first);
 
-/* Gives the node this lease in place of its present one. If it has none, nodes_has_room() must be
- * true. */
+/* Gives the node this lease in place of its present one. If it has none, fewer than NODES_PLACES
+ * leases must be running. */
 void nodes_set_lease(struct nodes *n, const struct nodes_terms *terms);
+/* The same, without nodes_make_room(). */
+void nodes_store_lease(struct nodes *n, const struct nodes_terms *terms);
 
 /* To be called after all leases were loaded in rising order of node_id: sorts the ended ones. */
 void nodes_load_end(struct nodes *n);

@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "raft_fsm/commands/command_name.h"
 #include "raft_fsm/findings.h"
+#include "raft_fsm/reserve.h"
 #include "raft_fsm/table/registry_heap.h"
 #include "raft_fsm/table/siphash.h"
 #include "raft_fsm/table/slab.h"
@@ -52,11 +53,13 @@ void values_init(struct values *t, struct registry_heap *heap, const uint8_t has
     *t = (struct values){.count = 0};
     registry_tree_init(&t->tree, heap);
     shares_init(&t->environments, hash_key);
+    shares_init(&t->environments_bytes, hash_key);
 }
 
 void values_fini(struct values *t)
 {
     shares_fini(&t->environments);
+    shares_fini(&t->environments_bytes);
 }
 
 struct values *values_draft_new(const struct values *t, uint64_t revision)
@@ -125,6 +128,17 @@ static uint64_t mix_value(const struct record *r)
                        r->name_len + stored_of(r)->size);
 }
 
+/* Adds the cost of a value (`change` is 1), or subtracts it (-1). */
+static void count_bytes(struct values *t, const struct record *r, int change)
+{
+    const uint64_t bytes = (uint64_t)change * values_cost(r->name_len, stored_of(r)->size);
+
+    if (!t->is_draft) {
+        t->bytes += bytes;
+        shares_add(&t->environments_bytes, r->env_id, bytes);
+    }
+}
+
 /* Copies the value, and adds it to the sums. The caller puts the record into the tree. */
 static struct record *store(struct values *t, const struct value *v)
 {
@@ -141,7 +155,7 @@ static struct record *store(struct values *t, const struct value *v)
     memcpy(r->name + v->key_len, v->bytes, v->size);
     s->hash = mix_value(r);
     t->digest += s->hash;
-    t->bytes += values_cost(v->key_len, v->size);
+    count_bytes(t, r, 1);
     return r;
 }
 
@@ -154,7 +168,7 @@ static void retire(struct values *t, const struct record *r)
         return;
     }
     t->digest -= s->hash;
-    t->bytes -= values_cost(r->name_len, s->size);
+    count_bytes(t, r, -1);
     registry_heap_retire(t->tree.heap, s);
 }
 
@@ -230,7 +244,7 @@ enum err values_load(struct values *t, const struct value *v)
     if (last != NULL && record_compare(&key, last) <= 0) {
         return ERR_MALFORMED;
     }
-    if (t->bytes + values_cost(v->key_len, v->size) > VALUES_BYTES_MAX) {
+    if (t->bytes + values_cost(v->key_len, v->size) > reserve_limit(VALUES_BYTES_MAX)) {
         return ERR_MALFORMED;
     }
     registry_tree_append(&t->tree, store(t, v));
@@ -243,7 +257,7 @@ static bool on_tally_value(void *data, const struct record *r)
     struct values *tally = data;
 
     count_values(tally, r->env_id, 1);
-    tally->bytes += values_cost(r->name_len, stored_of(r)->size);
+    count_bytes(tally, r, 1);
     tally->digest += mix_value(r);
     return true;
 }
@@ -253,6 +267,7 @@ void values_verify(const struct values *t, struct findings *f)
     struct values tally = {.count = 0};
 
     shares_init(&tally.environments, t->environments.hash_key);
+    shares_init(&tally.environments_bytes, t->environments.hash_key);
     findings_expect(f, registry_tree_is_valid(&t->tree), "values: the tree is in order");
     registry_tree_walk(t->tree.root, NULL, on_tally_value, &tally);
     findings_expect(f, tally.count == t->count && tally.digest == t->digest,
@@ -260,5 +275,7 @@ void values_verify(const struct values *t, struct findings *f)
     findings_expect(f, tally.bytes == t->bytes, "values: the used quota matches the values");
     findings_expect(f, shares_match(&t->environments, &tally.environments),
                     "values: each environment is charged for its values");
-    shares_fini(&tally.environments);
+    findings_expect(f, shares_match(&t->environments_bytes, &tally.environments_bytes),
+                    "values: each environment is charged for its bytes");
+    values_fini(&tally);
 }

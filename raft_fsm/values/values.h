@@ -29,7 +29,8 @@ enum {
 
 struct values {
     struct registry_tree tree;
-    struct shares environments; /* the number of values in each */
+    struct shares environments;       /* the number of values in each */
+    struct shares environments_bytes; /* the part of `bytes` of each */
     uint64_t count;
     uint64_t bytes;
     uint64_t digest;
@@ -67,7 +68,7 @@ void values_renew(struct values *t, uint64_t revision);
 struct value values_of_record(const struct record *r);
 
 /* Appends a value of a snapshot. Returns ERR_MALFORMED if it is not valid, is out of order, or
- * exceeds VALUES_BYTES_MAX. */
+ * exceeds VALUES_BYTES_MAX and its reserve. */
 enum err values_load(struct values *t, const struct value *v);
 
 /* Compares all derived data with the values, for invariants.h. */

@@ -6,13 +6,14 @@
 #include "raft_fsm/registry/registry.h"
 #include "raft_fsm/registry/registry_quota.h"
 
-/* A restore may exceed the quota by one log entry. The entry that filled the registry may have
+/* A restore may exceed the reserve by one log entry. The entry that filled the registry may have
  * done the same, and a backup of that registry must be restorable. */
 static bool restore_exceeds(const struct consensus *c, const struct command *part)
 {
+    const uint64_t bytes_max = registry_add_reserve(c->fsm.registry, c->config.names_bytes_max);
+
     return part->op == COMMAND_RESTORE_PART &&
-           restore_entries_bytes(&c->fsm.restore) >=
-               c->config.names_bytes_max + COMMAND_BATCH_BYTES_MAX;
+           restore_entries_bytes(&c->fsm.restore) >= bytes_max + COMMAND_BATCH_BYTES_MAX;
 }
 
 static bool is_below_quota(const struct consensus *c)
@@ -40,7 +41,7 @@ static bool refuses(const struct consensus *c, const struct command *command, st
 
 bool consensus_quota_settled(const struct consensus *c)
 {
-    return !c->config.require_leases || consensus_has_barrier(c);
+    return (!c->config.require_leases && is_below_quota(c)) || consensus_has_barrier(c);
 }
 
 static bool has_conditions(const struct consensus *c)

@@ -10,8 +10,8 @@
 
 struct consensus;
 
-/* Whether this replica may check proposals for a required lease. A new leader must first apply the
- * entries of earlier terms. */
+/* Whether this replica may check proposals for a required lease, or against a full quota. A new
+ * leader must first apply the entries of earlier terms. */
 bool consensus_quota_settled(const struct consensus *c);
 
 /* Refuses the queued proposals that the options exclude, with a command result like that of the

@@ -29,7 +29,7 @@ enum {
 };
 /* Larger snapshots are refused: libraft cannot read files of 2 GiB, and a transfer would take too
  * long. */
-#define WIRE_SNAPSHOT_BYTES_MAX ((uint64_t)1280 << 20)
+#define WIRE_SNAPSHOT_BYTES_MAX ((uint64_t)1536 << 20)
 
 /* Higher terms are refused: a single message with term 2^64-1 would prevent all further
  * elections. */

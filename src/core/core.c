@@ -54,6 +54,7 @@ void core_answer(struct core *c, struct service_request *r, enum err e)
         r->revision = registry_revision(registry(c));
     }
     r->leader_id = consensus_leader(&c->consensus);
+    r->client_changes = c->consensus.fsm.client_changes;
     list_remove(&r->link);
     requests_of(c, r)->count--;
     c->live_count--;
@@ -187,7 +188,8 @@ static bool add_limits(struct core *c, struct service_request *r)
  * up. */
 static bool has_fallback(const struct command *k)
 {
-    return k->op == COMMAND_LOCKS || k->op == COMMAND_VALUES || command_spares_locks(k);
+    return k->op == COMMAND_LOCKS || k->op == COMMAND_VALUES || command_spares_locks(k) ||
+           command_has_bound_author(k);
 }
 
 /* After a start this replica does not know yet how many names there are, and whether the cluster

@@ -174,6 +174,7 @@ static void fill_metrics(const struct core *c, struct service_metrics *ret_metri
     m->claims_expired = c->claims.expired;
     m->is_leader = consensus_leads_for_sure(k);
     m->has_leader = c->seen_leader != 0;
+    m->members_count = consensus_members(k);
     m->is_stale = core_confirm_expired(c);
     m->leader_changes = k->stats.leader_changes;
     m->elections = k->stats.elections;
@@ -221,6 +222,7 @@ void core_fill(struct core *c, struct service_request *r)
     } else {
         r->metrics = mem_zalloc(1, sizeof *r->metrics);
         fill_metrics(c, r->metrics);
+        registry_usage_fill(c->consensus.fsm.registry, &r->metrics->usage);
     }
     r->revision = registry_revision(c->consensus.fsm.registry);
     core_answer(c, r, ERR_OK);

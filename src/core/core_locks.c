@@ -99,8 +99,9 @@ static void finish(struct core *c, struct service_request *r, enum err err)
     core_answer(c, r, err);
 }
 
-static enum err judge_lease(const struct core *c, const struct command *k)
+static enum err judge_lease(const struct core *c, const struct service_request *r)
 {
+    const struct command *k = &r->command;
     const enum err err = registry_nodes_judge(registry(c), k->node_id, k->incarnation);
     struct node_info lease;
 
@@ -109,6 +110,9 @@ static enum err judge_lease(const struct core *c, const struct command *k)
     }
     if (registry_nodes_clock(registry(c), k->node_id, &lease) == NULL) {
         return ERR_NODE_NOT_FOUND;
+    }
+    if (registry_tenant_is_foreign(registry(c), &r->tenant, k->node_id)) {
+        return ERR_FORBIDDEN;
     }
     return ERR_OK;
 }
@@ -141,7 +145,7 @@ static void propose_presence(struct core *c, struct service_request *r, enum com
 static void check_waiter(struct core *c, struct service_request *r)
 {
     const struct lock_standing standing = registry_locks_standing(registry(c), r->command.node_id);
-    const enum err err = judge_lease(c, &r->command);
+    const enum err err = judge_lease(c, r);
 
     if (err == ERR_OK && is_gone(r)) {
         return; /* core_locks_check_wait() will report the node as away */
@@ -175,7 +179,7 @@ void core_locks_read(struct core *c, struct service_request *r)
         begin_wait(c, r);
         check_waiter(c, r);
     } else {
-        finish(c, r, judge_lease(c, &r->command));
+        finish(c, r, judge_lease(c, r));
     }
 }
 
@@ -217,7 +221,7 @@ static void look_for_news(struct core *c, struct service_request *r)
 {
     r->locks_look_ms = now(c) + LOOK_MS;
     if (has_changes(c, r) || lacks_members(c, r)) {
-        finish(c, r, judge_lease(c, &r->command));
+        finish(c, r, judge_lease(c, r));
     }
 }
 
@@ -230,7 +234,7 @@ void core_locks_check_wait(struct core *c, struct service_request *r)
     } else if (core_confirm_has_failed(c)) {
         finish(c, r, ERR_NO_LEADER);
     } else if (now(c) >= r->wait_end_ms) {
-        finish(c, r, judge_lease(c, &r->command));
+        finish(c, r, judge_lease(c, r));
     } else if (r->command.name_len == 0 && now(c) >= r->locks_look_ms) {
         look_for_news(c, r);
     }

@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "raft_fsm/registry/registry.h"
 #include "raft_fsm/registry/registry_nodes.h"
+#include "raft_fsm/shares.h"
 
 /* One page skips at most this many nodes that fail the filter, which takes about 1 ms. */
 enum { SKIPPED_MAX = 8192 };
@@ -31,12 +32,20 @@ static const void *keep(struct node_paging *g, const void *text, size_t len)
     return kept;
 }
 
+static bool passes_filter(const struct service_list *list, const struct node_info *i)
+{
+    if (list->by_state && i->state != list->state) {
+        return false;
+    }
+    return !list->by_client || list->client == shares_user_of(i->client, i->client_len);
+}
+
 static bool on_node(void *data, const struct node_info *i)
 {
     struct node_paging *g = data;
     struct service_nodes *page = g->page;
     struct service_node *to = &page->at[page->count];
-    const bool is_wanted = !g->list->by_state || i->state == g->list->state;
+    const bool is_wanted = passes_filter(g->list, i);
     const bool fits =
         page->count < g->list->limit && i->address_len + i->attributes_len <= g->texts_left;
 
@@ -51,6 +60,8 @@ static bool on_node(void *data, const struct node_info *i)
     }
     page->count++;
     to->info = *i;
+    to->info.client = NULL;
+    to->info.client_len = 0;
     to->info.address = keep(g, i->address, i->address_len);
     to->info.attributes = keep(g, i->attributes, i->attributes_len);
     list_init(&to->ask.item.link);

@@ -56,12 +56,31 @@ static void on_beat(struct lease_ask *a, enum err err)
     }
 }
 
+/* With own-leases: whether this replica knows the lease, and that it is one of the client. */
+static bool knows_own_lease(const struct core *c, const struct service_request *r)
+{
+    const struct registry *registry = c->consensus.fsm.registry;
+    struct node_info lease;
+
+    return registry_nodes_clock(registry, r->ask.node_id, &lease) != NULL &&
+           !registry_tenant_is_foreign(registry, &r->tenant, r->ask.node_id);
+}
+
 void core_nodes_caught_up(struct core *c, struct service_request *r)
 {
     const struct registry *registry = c->consensus.fsm.registry;
     struct node_info lease;
     const bool is_up = registry_nodes_clock(registry, r->ask.node_id, &lease) != NULL;
 
+    if (registry_tenant_is_foreign(registry, &r->tenant, r->ask.node_id)) {
+        core_answer(c, r, ERR_FORBIDDEN);
+        return;
+    }
+    if (r->checks_client) {
+        r->checks_client = false;
+        leases_submit(&c->leases, &r->ask);
+        return;
+    }
     if (!is_up || lease.revision > r->ask.revision) {
         /* The renewed lease has ended or was replaced, so the heartbeat begins again. */
         core_lanes_add(c, r, CORE_LANE_BEAT);
@@ -81,7 +100,13 @@ void core_nodes_beat(struct core *c, struct service_request *r)
         .done = on_beat,
     };
     list_init(&r->ask.item.link);
-    leases_submit(&c->leases, &r->ask);
+    r->checks_client = r->tenant.client != 0 && !knows_own_lease(c, r);
+    if (r->checks_client) {
+        r->waiter.from = 0;
+        readgate_submit(&c->readgate, &r->waiter);
+    } else {
+        leases_submit(&c->leases, &r->ask);
+    }
 }
 
 /* --- Pages ------------------------------------------------------------------------ */

@@ -45,6 +45,9 @@ static enum err hand_over_frame(struct replica *r, uint64_t from, const struct f
     if (f->type == FRAME_CLOCK || f->type == FRAME_CLOCK_RESULT) {
         return replica_on_clock(r, from, f);
     }
+    if (f->type == FRAME_USAGE) {
+        return replica_on_usage(r, from, f);
+    }
     if (f->type == FRAME_HOST) {
         return replica_on_host(r, f);
     }
@@ -330,6 +333,7 @@ static void on_beat(uv_timer_t *handle)
     watch_space(r); /* this timer also wakes the loop for the core */
     replica_presence_beat(r);
     replica_clocks_beat(r);
+    replica_usage_beat(r);
     replica_vault_beat(r);
     replica_reload_beat(r);
     replica_confirm_beat(r);

@@ -34,12 +34,14 @@ static int64_t own_base_ms(void)
     return (int64_t)clock_wall_ms() - (int64_t)clock_now_ms();
 }
 
-/* A member with a lower feature level would log a CLOCK frame as an error. */
-static bool supports_clock_frames(const struct replica *r, uint64_t id)
+bool replica_can_tell(const struct replica *r, uint64_t id, enum feature f)
 {
     const struct greeting *g = preamble_find(&r->core.preamble, id);
 
-    return g != NULL && g->level >= feature_level(FEATURE_CLOCKS);
+    if (id == r->config->id || g == NULL) {
+        return false;
+    }
+    return g->level >= feature_level(f) && peers_connected(r->peers, id);
 }
 
 /* Returns the clock reading of member `id`, or NULL if it is missing or too old. */
@@ -199,8 +201,7 @@ void replica_clocks_beat(struct replica *r)
         int role;
         const uint64_t id = consensus_member(c, i, &role);
 
-        if (id == r->config->id || !supports_clock_frames(r, id) ||
-            !peers_connected(r->peers, id)) {
+        if (!replica_can_tell(r, id, FEATURE_CLOCKS)) {
             continue;
         }
         if (is_due || find_reading(r, id) == NULL) {

@@ -153,6 +153,7 @@ struct replica {
     struct replica_modules seen_modules;
     struct replica_vault vault;
     struct replica_clocks clocks;
+    uint64_t usage_sent_ms;
     struct replica_duties duties;
     struct core core;
     uint64_t seen_leader;
@@ -319,6 +320,9 @@ void replica_vault_beat(struct replica *r);
 void replica_free_vault(struct replica *r);
 /* replica_clocks.c: asks the other members for their time, and calls replica_update_time(). */
 void replica_clocks_beat(struct replica *r);
+/* Whether `id` is another member that is connected and knows the feature. One that does not know it
+ * would log its frames as errors. */
+bool replica_can_tell(const struct replica *r, uint64_t id, enum feature f);
 /* Handles CLOCK and CLOCK_RESULT. ERR_MALFORMED: the payload is invalid. */
 enum err replica_on_clock(struct replica *r, uint64_t from, const struct frame *f);
 /* Derives the time of the cluster again, and passes it to the HTTP threads. */
@@ -358,5 +362,9 @@ void replica_measure_turn(struct replica *r);
 void replica_publish_roster(void *data, struct roster *made);
 /* Warns if two running lunatic nodes have the same address. */
 void replica_log_rivals(struct replica *r);
+
+/* replica_usage.c: sends and receives what the clients use. */
+void replica_usage_beat(struct replica *r);
+enum err replica_on_usage(struct replica *r, uint64_t from, const struct frame *f);
 
 #endif

@@ -71,6 +71,7 @@ enum frame_type {
     FRAME_MODULE_PART = 57,
     FRAME_MODULE_KEEP = 58, /* "have this module on disk, and say so" */
     FRAME_MODULE_KEPT = 59,
+    FRAME_USAGE = 60, /* what the clients use at the sender (daemon/replica_usage.c) */
 };
 
 struct frame {

@@ -21,7 +21,7 @@ FOR_ALL = {"getNode", "listNodes", "getCluster", "getMetrics", "getLivez", "getR
            "getVersion", "getConsole", "getConsoleFile", "getOpenapi", "listLunaticNodes",
            "getCa"}
 # Operations that no bound token may use.
-FOR_UNBOUND = {"addModule", "getModule", "getLog", "listEnvironments", "getSnapshot"}
+FOR_UNBOUND = {"addModule", "getModule", "getLog", "listEnvironments", "getSnapshot", "getUsage"}
 # Values for the path, the query and the body.
 VALUES = {"name": "theirs", "env_id": ENV, "node_id": NODE, "process_id": 1, "ttl_ms": 60_000,
           "id": 99, "token": "admin", "file": "console.js", "names": ["theirs"],
@@ -31,7 +31,8 @@ VALUES = {"name": "theirs", "env_id": ENV, "node_id": NODE, "process_id": 1, "tt
 # Parameters that cannot select another environment.
 NEUTRAL = {"prefix", "limit", "cursor", "consistency", "at_least", "after", "wait", "ids",
            "replace", "authority", "credentials", "above", "unleased", "node", "incarnation",
-           "if_unlocked", "attributes", "values", "keys_only", "lock", "separator", "linked"}
+           "if_unlocked", "attributes", "values", "keys_only", "lock", "separator", "linked",
+           "if_unused", "client"}
 
 
 class Theirs:

@@ -334,6 +334,19 @@ def test_live_nodes_come_first(browser, new_cluster):
     browser.get_log("browser")
 
 
+def test_usage_is_shown(browser, new_cluster):
+    cluster = new_cluster(count=1).start().wait_ready()
+    wait_switched(cluster)
+    lease(cluster[1], 900, "web")
+    assert cluster[1].ask("PUT", f"/api/values/offset?env_id={2**64 - 1}", b"9").status == 201
+    look_at(browser, cluster[1])
+    (client,) = clusters.eventually("the client is there", lambda: rows(browser, "usage-clients"))
+    assert (client[0], client[-1]) == ("127.0.0.1", "1")
+    assert rows(browser, "usage-environments") == [[str(2**64 - 1), "0", "0", "1", "135", "0", "0"]]
+    browser.get("about:blank")
+    browser.get_log("browser")
+
+
 def test_a_lock_with_its_waiters(page, shared):
     wait_switched(shared)
     for node, host in (81, "one"), (82, HOSTILE[0]), (83, "three"):

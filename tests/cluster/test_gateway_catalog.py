@@ -8,6 +8,7 @@ import urllib.parse
 
 import cluster as clusters
 import pytest
+from test_gateway_leftovers import fill_quota
 
 PASSING = {"TTL": "1h", "Status": "passing"}
 HOUR_MS = 3600 * 1000
@@ -207,14 +208,11 @@ def test_only_dead_entries_expire(single, new_gateway):
 def test_a_full_quota_costs_the_copy_before_the_instance(single, new_gateway):
     gateway = new_gateway(single, "--node-name", "a")
     register(gateway, "w")
-    for size in (30000, 1000, 1):
-        count = 0
-        while gateway.ask("PUT", f"kv/{size}/{count}", bytes(size)).status == 200:
-            count += 1
+    fill_quota(single, "rest/filler/")
     register(gateway, "w", Tags=["x" * 200])
     assert gateway.call("GET", "catalog/services") == {"web": ["x" * 200]}
     assert stored(single, "\x1ekept/service/") == {}
-    gateway.call("DELETE", "kv/30000/?recurse")
+    gateway.call("DELETE", "kv/rest/?recurse")
     clusters.eventually("the copy is back", lambda: stored(single, "\x1ekept/service/"))
 
 

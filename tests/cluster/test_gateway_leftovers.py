@@ -27,16 +27,26 @@ def value(cluster, method, key, data=None):
     return cluster[1].ask(method, "/api/values?key=" + api.quote(key), data)
 
 
+def grow(cluster, key):
+    """Makes a value as large as possible, and returns its size."""
+    size = len(value(cluster, "GET", key).body)
+    for bit in reversed(range(16)):
+        larger = size + (1 << bit)
+        if larger <= 32768 and value(cluster, "PUT", key, bytes(larger)).status == 200:
+            size = larger
+    return size
+
+
 def fill_quota(cluster, prefix):
-    """Leaves not a single byte."""
-    value(cluster, "PUT", "rest", b"")
+    """Leaves not a single byte, not even in the reserve for values that exist."""
+    growing = [f"rest/{number}" for number in range(40)]
+    for key in set(growing) - set(stored(cluster, "rest/")):
+        assert value(cluster, "PUT", key, b"").status == 201
     numbers = itertools.count()
     for size in 32768, 1024, 0:
         while value(cluster, "PUT", f"{prefix}{next(numbers)}", bytes(size)).status == 201:
             pass
-    size = 0
-    while value(cluster, "PUT", "rest", bytes(size)).status == 200:
-        size += 1
+    assert any(grow(cluster, key) < 32768 for key in growing)
 
 
 def test_leftovers_are_removed_without_a_reader(small, gateway, new_gateway):
@@ -128,7 +138,8 @@ def test_an_overwritten_part_is_an_error_until_the_same_bytes_are_set(small, gat
     assert gateway.pair("torn")["Value"] == data
 
 
-@pytest.mark.only_release("0.6.0")
+@pytest.mark.since_release("0.6.0")
+@pytest.mark.until_release("0.6.0")
 @pytest.mark.usefixtures("released")
 @pytest.mark.parametrize("behavior", ["release", "delete"])
 def test_a_released_gateway_shares_the_locks(small, gateway, new_gateway, behavior):

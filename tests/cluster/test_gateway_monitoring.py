@@ -81,12 +81,12 @@ def test_a_revoked_token_is_logged_once_and_can_be_replaced(new_managed, new_gat
 def test_a_full_quota_is_logged_once_and_ends_without_refusals(new_cluster, new_gateway):
     cluster = new_cluster(1, flags=["--values-max-mib", "1"]).start().wait_ready()
     gateway = new_gateway(cluster)
-    fill_quota(cluster, "filler/")
+    fill_quota(cluster, "rest/filler/")
     for _ in range(30):
         assert gateway.ask("PUT", "kv/a", b"x").status == 500
         assert gateway.ask("GET", "kv/a").status == 404
     assert metric(gateway, 'fault{fault="quota_full"}') == 1
-    gateway.call("DELETE", "kv/filler/?recurse")
+    gateway.call("DELETE", "kv/rest/?recurse")
     eventually("the fault ends", lambda: logged(gateway, "quota_refusals_ended"),
                2 * clusters.LONG_WAIT_S)
     line, = logged(gateway, "quota_full")

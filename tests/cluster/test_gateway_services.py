@@ -353,8 +353,9 @@ def test_the_services_file_of_a_release(released, single, new_gateway, folder):
         return local_statuses(gateway.start())
 
     restart_as(released.COMMAND)
+    address = "0.0.0.0" if released.VERSION == "0.6.0" else ""  # later releases refuse it
     with application() as app:
-        register(gateway, Address="0.0.0.0", Checks=[
+        register(gateway, Address=address, Checks=[
             {"CheckID": "ttl", "TTL": "1h"},
             {"CheckID": "http", "HTTP": f"http://{app.address}/", "Interval": "1h",
              "Timeout": "1h"}])

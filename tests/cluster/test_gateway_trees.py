@@ -293,7 +293,8 @@ def test_a_slow_replica_is_not_reported_as_a_missing_leader(tapped):
     assert b"leader" not in response.body
 
 
-@pytest.mark.only_release("0.6.0")
+@pytest.mark.since_release("0.6.0")
+@pytest.mark.until_release("0.6.0")
 def test_trees_work_through_a_rolling_upgrade(released_cluster, new_gateway):
     def replace_tree(count):
         fill(gateway, numbered("t/a/", count))

@@ -135,7 +135,8 @@ def all_passing(*instances: str) -> Health:
 
 # --- Gateways of both versions ---------------------------------------------------------------
 
-@pytest.mark.only_release("0.6.0")
+@pytest.mark.since_release("0.6.0")
+@pytest.mark.until_release("0.6.0")
 def test_each_version_follows_the_instances_of_the_other(released, new_cluster, new_host):
     cluster = new_cluster(1).start().wait_ready()
     old, new = new_host(cluster, program=released.COMMAND), new_host(cluster)
@@ -157,7 +158,8 @@ def test_each_version_follows_the_instances_of_the_other(released, new_cluster, 
         assert reader.call("GET", "catalog/services") == {}
 
 
-@pytest.mark.only_release("0.6.0")
+@pytest.mark.since_release("0.6.0")
+@pytest.mark.until_release("0.6.0")
 @pytest.mark.parametrize("route", ["maintenance", "service/maintenance/one"])
 def test_maintenance_never_passes_in_a_released_gateway(released, new_cluster, new_host, route):
     cluster = new_cluster(1).start().wait_ready()
@@ -177,7 +179,8 @@ def test_maintenance_never_passes_in_a_released_gateway(released, new_cluster, n
     wait_for(lambda: read_health(old), all_passing("one"))
 
 
-@pytest.mark.only_release("0.6.0")
+@pytest.mark.since_release("0.6.0")
+@pytest.mark.until_release("0.6.0")
 def test_a_dead_instance_never_passes_in_a_released_gateway(released, released_cluster, new_host):
     """The replicas begin with the release too. No new gateway is alive when the sessions end."""
     cluster = released_cluster().start().wait_ready()
@@ -208,7 +211,8 @@ def test_a_dead_instance_never_passes_in_a_released_gateway(released, released_c
     wait_for(lambda: passing(read_health(old)), {"alive", "dead", "unchecked"})
 
 
-@pytest.mark.only_release("0.6.0")
+@pytest.mark.since_release("0.6.0")
+@pytest.mark.until_release("0.6.0")
 @pytest.mark.parametrize("end", [Gateway.stop, Gateway.kill])
 def test_a_host_is_upgraded_and_goes_back(released, new_cluster, new_host, end):
     cluster = new_cluster(1).start().wait_ready()
@@ -243,7 +247,8 @@ def test_a_host_is_upgraded_and_goes_back(released, new_cluster, new_host, end):
     assert old.call("GET", "catalog/services") == new.call("GET", "catalog/services") == {}
 
 
-@pytest.mark.only_release("0.6.0")
+@pytest.mark.since_release("0.6.0")
+@pytest.mark.until_release("0.6.0")
 def test_going_back_keeps_an_instance_in_maintenance(released, new_cluster, new_host):
     host = new_host(new_cluster(1).start().wait_ready(), "alive", "serviced")
     put(host, "service/maintenance/serviced?enable=true")

@@ -63,17 +63,17 @@ def test_a_backup_that_is_too_large_changes_nothing(folder):
     replica.start()
     replica.wait_ready()
     with replica.api(timeout=60) as one:
-        for start in range(0, 20 * BATCH, BATCH):
+        for start in range(0, 60 * BATCH, BATCH):
             assert one.request("POST", "/api/batch", {"ops": names(start)}).status == 200
         backup = one.request("GET", "/api/snapshot").body
-        assert len(backup) > 3 << 19
+        assert len(backup) > 11 << 19, "more than the quota and its reserve"
     replica.flags = LIMIT
     replica.restart()
     replica.wait_ready()
     with replica.api(timeout=60) as one:
-        assert one.metric("callsign_names") == 20 * BATCH, "a lower limit removes nothing"
+        assert one.metric("callsign_names") == 60 * BATCH, "a lower limit removes nothing"
         refused = one.request("PUT", "/api/snapshot?replace=true", backup)
         assert (refused.status, refused.code) == (507, "registry_full")
-        assert one.metric("callsign_names") == 20 * BATCH
+        assert one.metric("callsign_names") == 60 * BATCH
         assert one.request("GET", "/api/registry/" + api.quote(names(7)[0]["name"])).status == 200
     replica.kill()

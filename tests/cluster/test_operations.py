@@ -13,8 +13,8 @@ import release
 from operations import BOOTSTRAP, READY
 from test_deploy import needs
 
-PAGES = [page for page in operations.PAGES
-         if page not in (operations.LUNATIC_PAGE, operations.SERVICES_PAGE)]
+RUN_ELSEWHERE = (operations.LUNATIC_PAGE, operations.SERVICES_PAGE, operations.SHARING_PAGE)
+PAGES = [page for page in operations.PAGES if page not in RUN_ELSEWHERE]
 
 KEPT = "[ \"$(callsign get kept | cut -f 1,2)\" = $'3\\t42' ]\n"
 

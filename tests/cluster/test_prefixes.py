@@ -247,7 +247,8 @@ def test_a_log_entry_has_few_large_operations(new_cluster):
     assert replica.state()["commit_index"] >= before + 100
 
 
-@pytest.mark.only_release("0.6.0")
+@pytest.mark.since_release("0.6.0")
+@pytest.mark.until_release("0.6.0")
 def test_prefixes_wait_for_the_upgrade_and_cover_old_backups(released_cluster):
     cluster = released_cluster().start().wait_ready()
     wait_switched(cluster)

@@ -61,14 +61,11 @@ LONG_OF_0_2_0 = (
     "test_nodes.py::test_a_pause_of_the_only_replica_is_added_to_leases",
     "test_restore.py::test_the_replica_that_restores_dies",
 )
-# A backup may exceed 1 GiB now, by the space for values.
+# A backup may be larger now, by the space for values and reserves.
 RAISED_LIMITS = ("test_restore.py::test_a_backup_that_is_too_large_is_refused_before_it_is_sent",
                  "test_restore.py::test_too_large_is_said_before_it_is_sent")
 SINCE_0_2_0 = (*INSTALLS, *INSTALLS_OF_0_2_0, *LONG, *LONG_OF_0_2_0, *RAISED_LIMITS)
-LEFT_OUT = {"0.1.0": (*CHANGED, *INSTALLS, *RACES, *LONG, *RAISED_LIMITS),
-            "0.2.0": SINCE_0_2_0, "0.3.0": SINCE_0_2_0, "0.4.0": SINCE_0_2_0,
-            "0.5.0": (*INSTALLS, *INSTALLS_OF_0_2_0, *LONG, *LONG_OF_0_2_0),
-            "0.6.0": (*INSTALLS, *INSTALLS_OF_0_2_0, *LONG, *LONG_OF_0_2_0)}
+LEFT_OUT = {"0.1.0": (*CHANGED, *INSTALLS, *RACES, *LONG, *RAISED_LIMITS)}
 
 
 def judge(released, folder, daemon, command, modules):
@@ -82,7 +79,8 @@ def judge(released, folder, daemon, command, modules):
         (folder / name).symlink_to(target.resolve())
     (folder / "client").mkdir()
     (folder / "client" / "examples").symlink_to(released.BUILD / "client" / "examples" / ".libs")
-    skipped = [f"--deselect=tests/cluster/{t}" for t in LEFT_OUT[released.VERSION]]
+    left_out = LEFT_OUT.get(released.VERSION, SINCE_0_2_0)
+    skipped = [f"--deselect=tests/cluster/{t}" for t in left_out]
     env = {**os.environ, "CALLSIGN_BUILDDIR": str(folder),
            "CALLSIGN_HAMMER_SECONDS": "7", "LD_LIBRARY_PATH": str(libraries),
            # Some of these tests send "Host: a". Replicas of this version accept only host names

@@ -288,7 +288,7 @@ def test_a_client_that_leaves_in_the_middle_of_its_file(shared):
 
 def test_a_backup_that_is_too_large_is_refused_before_it_is_sent(shared):
     answer = api.raw(shared[1].http_port, b"PUT /api/snapshot HTTP/1.1\r\nHost: localhost\r\n"
-                     b"Content-Length: 1342177281\r\n\r\n")
+                     b"Content-Length: 1610612737\r\n\r\n")
     assert answer.code == "body_too_large"
 
 

@@ -1,22 +1,23 @@
-"""The tests of release 0.6.0 that depend on internals or expect a corrected bug, with reasons."""
+"""The tests of release 0.7.0 that depend on internals or expect a corrected bug, with reasons."""
+
+MOVES = "expects that one response moves a client to another cluster, which gave two holders"
 
 # Files of client/go, and tests in the other files.
 GO = {
     "address_order_test.go": "is part of the package, and calls private functions",
+    "members_test.go": "is part of the package, and calls private functions",
     "transport_test.go": "is part of the package, and calls private functions",
 }
-GO_TESTS = {}
+GO_TESTS = {
+    "TestLocksAndWatchesWhileMembersChange": "its imitation of an old replica passes a new header",
+}
 
 # In client/python/tests.
-PYTHON = {}
+PYTHON = {"test_members.py::test_only_a_given_endpoint_changes_the_cluster": MOVES}
 
 # Modules of client/erlang/test, and functions of the other modules.
-ERLANG_MODULES = {}
-ERLANG_FUNCTIONS = {
-    "a_silent_address_is_tried_last": "reads the private table of addresses",
-    "addresses_are_kept_and_refreshed": "reads the private table of addresses",
-    "an_address_without_a_cluster_is_tried_last": "reads the private table of addresses",
-}
+ERLANG_MODULES = {"callsign_roster_tests": "calls the private list of members"}
+ERLANG_FUNCTIONS = {}
 
 # In tests/cluster.
 C = {
@@ -28,7 +29,10 @@ C = {
 # In tests/conformance.
 CONFORMANCE = {
     "test_bench_jobs.py": "tests the benchmark",
-    "test_released_clients.py": "tests the clients of 0.5.0",
+    "test_released_clients.py": "tests the clients of 0.6.0",
+}
+CONFORMANCE_TESTS = {
+    "test_member_rules.py::test_another_cluster_at_a_given_address_ends_the_learned_ones": MOVES,
 }
 
 # Programs of the release that call private functions. Those of this version replace them.

@@ -142,4 +142,5 @@ def test_conformance(tree: Tree, python: str) -> None:
     driver.write_text(f'#!/bin/sh\nexec {command} "$@"\n')
     driver.chmod(0o755)
     ignored = [f"--ignore=tests/conformance/{name}" for name in left_out.CONFORMANCE]
-    tree.run_pytest(SYSTEM_PYTHON, "tests/conformance", *ignored)
+    tree.run_pytest(SYSTEM_PYTHON, "tests/conformance", *ignored,
+                    *deselect("tests/conformance", left_out.CONFORMANCE_TESTS))

@@ -8,6 +8,7 @@ import pytest
 
 import cluster as clusters
 
+SHARING_PAGE = clusters.TOP / "docs/operations/sharing.md"  # see test_teams.py
 KUBERNETES_PAGE = clusters.TOP / "docs/operations/kubernetes.md"  # see tests/kubernetes
 PAGES = sorted(set((clusters.TOP / "docs/operations").glob("*.md")) - {KUBERNETES_PAGE})
 LUNATIC_PAGE = clusters.TOP / "docs/operations/lunatic.md"  # run by tests/lunatic

@@ -307,11 +307,22 @@ static struct command ordinary_lease(uint64_t index)
                             .node.ttl_ms = COMMAND_TTL_MAX_MS};
 }
 
-static void fill_leases(unsigned from, unsigned to)
+/* Client 0 has no name. */
+static void set_client(struct command *k, unsigned client)
+{
+    if (client > 0) {
+        k->flags |= COMMAND_AUTHORED;
+        k->author = (struct command_author){
+            .name = "abc", .name_len = (uint8_t)client, .own_leases = rng_chance(&w->rng, 500)};
+    }
+}
+
+static void fill_leases(unsigned from, unsigned to, unsigned client)
 {
     for (unsigned i = from; i < to; i++) {
-        const struct command k = ordinary_lease(i);
+        struct command k = ordinary_lease(i);
 
+        set_client(&k, client);
         clients_nodes_write(world_leader(w), &k, NULL, NULL);
         if (i % FILL_BURST == 0 || i == to - 1) {
             assert_true(world_run(w, SECONDS(10), is_idle, NULL));
@@ -320,7 +331,7 @@ static void fill_leases(unsigned from, unsigned to)
 }
 
 /* The verdict of a revocation shows whether an ended lease is still known. */
-static void submit_churn(void)
+static void submit_churn(unsigned clients)
 {
     struct command k = ordinary_lease(rng_below(&w->rng, CHURNING));
 
@@ -329,16 +340,17 @@ static void submit_churn(void)
     } else if (rng_chance(&w->rng, 500)) {
         clients_nodes_make_spare(w, &k);
     }
+    set_client(&k, (unsigned)rng_below(&w->rng, clients));
     clients_nodes_write(follower(), &k, NULL, NULL);
 }
 
-static void churn_leases(void)
+static void churn_leases(unsigned clients)
 {
     for (unsigned round = 1; round <= CHURN_ROUNDS; round++) {
         struct node *leader = world_leader(w);
 
         for (unsigned i = 0; i < CHURN_BURST; i++) {
-            submit_churn();
+            submit_churn(clients);
         }
         if (round % ROUNDS_PER_CRASH == 1) {
             node_crash(leader);
@@ -356,12 +368,32 @@ static void spare_leases_yield_at_the_limits(void **state)
     (void)state;
     directed_begin_real(w, 3);
     w->tuning.snapshot_threshold = ENTRIES_PER_SNAPSHOT; /* from the next start of a replica */
-    fill_leases(CHURNING, half);
-    churn_leases();
+    fill_leases(CHURNING, half, 0);
+    churn_leases(1);
     assert_in_range(w->seen[SEEN_SPARE_REFUSED], 10, UINT32_MAX);
-    fill_leases(half, MODEL_SPARE_KNOWN_MAX + CHURNING / 4);
-    churn_leases();
+    fill_leases(half, MODEL_SPARE_KNOWN_MAX + CHURNING / 4, 0);
+    churn_leases(1);
     assert_in_range(w->seen[SEEN_SPARE_FORGOTTEN], 10, UINT32_MAX);
+    end();
+}
+
+/* Two clients have taken all that they can get. Two others have few. */
+static void modest_clients_get_the_reserve_and_keep_their_leases(void **state)
+{
+    const unsigned full = CHURNING + MODEL_SPARE_KNOWN_MAX;
+    const unsigned half_reserve = (MODEL_SPARE_PLACES - MODEL_SPARE_KNOWN_MAX) / 2;
+    const struct model_spare *m = &w->history.spare;
+
+    (void)state;
+    directed_begin_real(w, 3);
+    w->tuning.snapshot_threshold = ENTRIES_PER_SNAPSHOT;
+    fill_leases(CHURNING, full + 1, 0);
+    assert_int_equal(m->running, MODEL_SPARE_KNOWN_MAX);
+    fill_leases(full, MODEL_SPARE_IDS, 1);
+    assert_int_equal(m->from_reserve, half_reserve);
+    churn_leases(MODEL_SPARE_CLIENTS);
+    assert_in_range(m->from_reserve, half_reserve + 10, UINT32_MAX);
+    assert_in_range(m->forbidden, 10, UINT32_MAX);
     end();
 }
 
@@ -377,6 +409,7 @@ int main(void)
         cmocka_unit_test(frames_that_lie_are_refused),
         cmocka_unit_test(a_long_lease_lasts_its_whole_time),
         cmocka_unit_test(spare_leases_yield_at_the_limits),
+        cmocka_unit_test(modest_clients_get_the_reserve_and_keep_their_leases),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

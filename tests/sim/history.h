@@ -99,6 +99,7 @@ struct history {
     struct history_command *commands; /* open hash table */
     size_t commands_count, commands_capacity;
     struct model_nodes nodes;
+    bool has_reserves; /* FEATURE_RESERVES */
     struct model_spare spare;
     struct model_vault vault;
     uint64_t revision;      /* of the model */

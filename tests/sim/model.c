@@ -213,15 +213,53 @@ static struct verdict apply_operation(struct history *h, const struct command *o
     return apply_one(h, op);
 }
 
+/* How a batch uses the quota of values. */
+struct batch_use {
+    uint64_t limit; /* the quota, or what the values took before if that is more */
+    uint64_t bytes;
+    unsigned fitting; /* the most operations after which the values are within the limit */
+    size_t names[COMMAND_OPS_MAX];
+    bool grows[COMMAND_OPS_MAX];
+};
+
+static struct batch_use begin_use(const struct history *h, const struct command *c)
+{
+    const uint64_t bytes = c->op == COMMAND_VALUES ? model_values_bytes(h) : 0;
+
+    return (struct batch_use){.limit = MAX(bytes, MODEL_VALUES_QUOTA), .bytes = bytes};
+}
+
+static void note_use(const struct history *h, const struct command *c, unsigned at,
+                     struct batch_use *use)
+{
+    const uint64_t bytes = c->op == COMMAND_VALUES ? model_values_bytes(h) : 0;
+
+    use->grows[at] = bytes > use->bytes;
+    use->bytes = bytes;
+    if (bytes <= use->limit) {
+        use->fitting = at + 1;
+    }
+}
+
+static bool is_in_reserve(struct history *h, const struct batch_use *use, uint64_t before)
+{
+    for (unsigned i = 0; i < COMMAND_OPS_MAX; i++) {
+        if (use->grows[i] && !model_values_in_reserve(h, use->names[i], before)) {
+            return false;
+        }
+    }
+    return h->has_reserves;
+}
+
 /* Applies the operations in order, all at the same revision. If one is refused, the changes of
  * those before it are undone. */
 static struct verdict apply_batch(struct history *h, const struct command *c)
 {
     struct verdict v = {.results = verdict_results_new(c->ops.count)};
-    size_t names[COMMAND_OPS_MAX] = {0}, at = 0;
+    struct batch_use use = begin_use(h, c);
+    size_t at = 0;
     uint64_t before = h->revision;
     unsigned done = 0;
-    unsigned fitting = 0; /* the most operations after which the values are within their quota */
 
     for (; done < c->ops.count && v.err == ERR_OK; done++) {
         struct command op;
@@ -236,7 +274,7 @@ static struct verdict apply_batch(struct history *h, const struct command *c)
             op.env_id = model_values_shadow(op.env_id);
         }
         h->revision = before;
-        one = apply_operation(h, &op, &names[done]);
+        one = apply_operation(h, &op, &use.names[done]);
         if ((one.err == ERR_PROCESS_NOT_FOUND || one.err == ERR_VALUE_NOT_FOUND) &&
             (op.flags & (COMMAND_IF_REVISION | COMMAND_IF_OWNER)) == 0) {
             v.results->at[done].err = one.err;
@@ -250,9 +288,7 @@ static struct verdict apply_batch(struct history *h, const struct command *c)
         v.results->at[done].owner = one.owner;
         v.results->at[done].removed = (uint32_t)one.removed;
         v.changed = v.changed || one.changed;
-        if (c->op != COMMAND_VALUES || model_values_fit(h)) {
-            fitting = done + 1;
-        }
+        note_use(h, c, done, &use);
         if (one.err != ERR_OK) {
             v = (struct verdict){.err = ERR_BATCH_REFUSED,
                                  .refused_at = done,
@@ -266,11 +302,11 @@ static struct verdict apply_batch(struct history *h, const struct command *c)
     if (v.err != ERR_OK) {
         verdict_drop_results(&v);
         take_back(h, before);
-    } else if (fitting < done) {
+    } else if (use.fitting < done && !is_in_reserve(h, &use, before)) {
         verdict_drop_results(&v);
         take_back(h, before);
         h->revision = before;
-        v = refuse_for_quota(h, fitting, names[fitting]);
+        v = refuse_for_quota(h, use.fitting, use.names[use.fitting]);
     }
     v.revision = h->revision;
     return v;
@@ -583,6 +619,7 @@ void model_originate(struct history *h, const struct command *c)
         c->op == COMMAND_LEVEL && c->origin.level >= feature_level(FEATURE_INCARNATIONS);
     h->nodes.long_leases |=
         c->op == COMMAND_LEVEL && c->origin.level >= feature_level(FEATURE_LONG_LEASES);
+    h->has_reserves |= c->op == COMMAND_LEVEL && c->origin.level >= feature_level(FEATURE_RESERVES);
     h->vault.enabled |= c->op == COMMAND_LEVEL && c->origin.level >= feature_level(FEATURE_VAULT);
     h->claims.offers |=
         c->op == COMMAND_LEVEL && c->origin.level >= feature_level(FEATURE_CLAIM_OFFERS);

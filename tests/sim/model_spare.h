@@ -18,14 +18,17 @@ struct history;
 #define MODEL_SPARE_FIRST_ID (UINT64_C(1) << 62)
 
 enum {
-    MODEL_SPARE_RUNNING_MAX = 32768, /* no spare lease begins while this many leases run */
+    MODEL_SPARE_RUNNING_MAX = 32768, /* the limit of running leases for a spare one */
     MODEL_SPARE_KNOWN_MAX = 65536,   /* leases, including those that have ended */
-    MODEL_SPARE_IDS = 70000,
+    MODEL_SPARE_PLACES = 81920,      /* with the reserve */
+    MODEL_SPARE_CLIENTS = 4,         /* a client is known by the length of its name */
+    MODEL_SPARE_IDS = 75000,
 };
 
 struct model_spare_lease {
     bool is_up;
     bool is_spare;
+    unsigned client;
     uint64_t ended; /* the revision of its end; 0: it runs, or is not known */
 };
 
@@ -33,6 +36,8 @@ struct model_spare {
     struct model_spare_lease *rows; /* owned; by id, and NULL before the first command */
     unsigned running;
     unsigned known;
+    unsigned running_of[MODEL_SPARE_CLIENTS];
+    unsigned from_reserve, forbidden; /* how often that has happened */
 };
 
 /* Whether the command takes or revokes the lease of such a node. */

@@ -38,14 +38,30 @@ static uint64_t cost_of(const struct history *h, size_t name)
     return OVERHEAD_BYTES + h->names[name].len + now.owner.process_id % (1 << SIZE_BITS);
 }
 
-bool model_values_fit(const struct history *h)
+uint64_t model_values_bytes(const struct history *h)
 {
     uint64_t bytes = 0;
 
     for (size_t i = 0; i < h->names_count; i++) {
         bytes += cost_of(h, i);
     }
-    return bytes <= MODEL_VALUES_QUOTA;
+    return bytes;
+}
+
+/* The values of a world are too few to fill the reserve. */
+bool model_values_in_reserve(struct history *h, size_t name, uint64_t before)
+{
+    const struct command key = {.env_id = h->names[name].env_id,
+                                .name = h->names[name].name,
+                                .name_len = h->names[name].len};
+    uint64_t own = 0;
+
+    for (size_t i = 0; i < h->names_count; i++) {
+        if (h->names[i].env_id == key.env_id) {
+            own += cost_of(h, i);
+        }
+    }
+    return model_state_at(h, &key, before).held || own <= MODEL_VALUES_QUOTA / 8;
 }
 
 static enum err refusal(struct history *h, const struct command *op, size_t name)

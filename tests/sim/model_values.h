@@ -9,6 +9,7 @@
 #define CALLSIGN_TESTS_SIM_MODEL_VALUES_H
 
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 #include "raft_fsm/state_types.h"
@@ -24,8 +25,11 @@ bool model_values_is_shadow(uint64_t env_id);
 /* Returns the entry that stands for the value. */
 struct entry model_values_entry(const struct value *v);
 
-/* Whether all values together are within their quota. */
-bool model_values_fit(const struct history *h);
+/* What all values together take of their quota. */
+uint64_t model_values_bytes(const struct history *h);
+
+/* Whether a value that has grown since the revision `before` may exceed the quota. */
+bool model_values_in_reserve(struct history *h, size_t name, uint64_t before);
 
 /* Applies a set, unset or check in a shadow environment, or a guard. */
 struct verdict model_values_apply(struct history *h, const struct command *op);

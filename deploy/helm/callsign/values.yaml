@@ -27,7 +27,7 @@ stopWaitSeconds: 86400
 # Of each replica.
 resources:
   requests: {cpu: 100m, memory: 256Mi}
-  limits: {memory: 1Gi}
+  limits: {memory: 1100Mi}
 # Of each other container.
 helperResources:
   requests: {cpu: 10m, memory: 16Mi}

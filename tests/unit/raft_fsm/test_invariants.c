@@ -168,7 +168,7 @@ static void finds_a_wrong_quota_of_an_environment(void **state)
 {
     struct registry *r = *state;
 
-    registry_environments_count(r, 1, -1);
+    registry_environments_count(r, &(struct record_key){1, "a", 1}, -1);
     assert_broken(r, "names: each environment is charged for its records");
 }
 

@@ -1,0 +1,79 @@
+#include "http/server/write_window.h"
+
+#include <sys/param.h>
+
+#include "raft_fsm/commands/command.h"
+
+enum {
+    OPERATION_COST = 128,
+    PREFIXES_COST = 8 << 10,
+    COST_MIN = 2 << 10, /* the limit of connections is enough for smaller writes */
+    WINDOW_MIN = 96 << 10,
+    WIDENING_MAX = 2 << 20,
+    STEP_DIVISOR = 4, /* the window changes by up to a quarter in each round trip */
+    SLACK_US = 2000,
+    SHARED_MS = 60000, /* for this long, another client that has written is expected again */
+};
+
+size_t write_window_cost(const struct command *c)
+{
+    size_t cost;
+
+    if (!command_is_batch(c->op)) {
+        return 0;
+    }
+    cost = c->ops.len + (size_t)c->ops.count * OPERATION_COST;
+    if (command_has_prefixes(c)) {
+        cost += PREFIXES_COST;
+    }
+    return cost < COST_MIN ? 0 : cost;
+}
+
+bool write_window_is_open(const struct write_window *w)
+{
+    return w->used < WINDOW_MIN + w->widening;
+}
+
+void write_window_enter(struct write_window *w, size_t cost)
+{
+    w->used += cost;
+}
+
+static uint64_t tolerated_us(const struct write_window *w)
+{
+    if (w->shared_until_ms != 0) {
+        return w->least_us + w->least_us / 4;
+    }
+    return 4 * w->least_us + SLACK_US;
+}
+
+void write_window_leave(struct write_window *w, size_t cost, uint64_t duration_us)
+{
+    const size_t step = cost / STEP_DIVISOR;
+
+    w->used -= cost;
+    if (w->widening == 0 || duration_us < w->least_us) {
+        w->least_us = duration_us;
+    }
+    if (duration_us <= tolerated_us(w)) {
+        w->widening = MIN(w->widening + step, (size_t)WIDENING_MAX);
+    } else {
+        w->widening -= MIN(step, w->widening);
+    }
+}
+
+void write_window_note_clients(struct write_window *w, uint64_t client_changes, uint64_t now_ms)
+{
+    const bool is_first_response = w->least_us == 0;
+
+    if (is_first_response) {
+        w->client_changes = client_changes;
+    }
+    /* One change may be that from an earlier writer to this client. */
+    if (client_changes >= w->client_changes + 2) {
+        w->shared_until_ms = now_ms + SHARED_MS;
+        w->client_changes = client_changes;
+    } else if (now_ms >= w->shared_until_ms) {
+        w->shared_until_ms = 0;
+    }
+}

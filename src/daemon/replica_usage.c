@@ -1,0 +1,64 @@
+/*
+ * Exchanges with the other members what the clients use (usage.h).
+ *
+ *   USAGE   u8 is_truncated, u8 count, and for each client: u8 name_len, name, u64 requests,
+ *           u64 refusals, u64 streams, u64 connections
+ */
+#include "daemon/replica_internal.h"
+#include "peer/frame.h"
+#include "raft_fsm/feature.h"
+#include "usage.h"
+
+enum err replica_on_usage(struct replica *r, uint64_t from, const struct frame *f)
+{
+    struct usage usage = {.count = 0};
+    struct cursor in;
+
+    cursor_init(&in, f->payload, f->payload_len);
+    usage_code(codec_reader(&in), &usage);
+    if (in.bad) {
+        return ERR_MALFORMED;
+    }
+    if (r->state == RUNNING) {
+        usage_post(service_usage(r->service), USAGE_PEER, from, &usage);
+    }
+    return ERR_OK;
+}
+
+static void tell_members(struct replica *r, const struct buf *payload)
+{
+    const struct frame f = {
+        .type = FRAME_USAGE, .payload = payload->data, .payload_len = payload->len};
+    const struct consensus *c = &r->core.consensus;
+
+    for (unsigned i = 0; i < consensus_members(c); i++) {
+        int role;
+        const uint64_t id = consensus_member(c, i, &role);
+
+        if (replica_can_tell(r, id, FEATURE_CLIENTS)) {
+            (void)peers_send(r->peers, id, &f); /* the next one replaces a lost frame */
+        }
+    }
+}
+
+static void send_usage(struct replica *r)
+{
+    struct usage usage = {.count = 0};
+    struct buf payload;
+
+    (void)usage_collect(service_usage(r->service), USAGE_THREAD, &usage);
+    buf_init(&payload, sizeof usage);
+    usage_code(codec_writer(&payload), &usage);
+    tell_members(r, &payload);
+    buf_fini(&payload);
+}
+
+void replica_usage_beat(struct replica *r)
+{
+    const uint64_t now_ms = clock_now_ms();
+
+    if (r->state == RUNNING && now_ms - r->usage_sent_ms >= USAGE_PERIOD_MS) {
+        r->usage_sent_ms = now_ms;
+        send_usage(r);
+    }
+}

@@ -1,0 +1,262 @@
+"""At each shared limit, a modest client is still served (docs/operations/sharing.md)."""
+
+import base64
+import contextlib
+import json
+import select
+import socket
+
+import pytest
+
+import api
+import cluster as clusters
+import teams
+from teams import request_bytes
+
+LEASES_MAX = 65_536
+
+
+@pytest.fixture
+def stack():
+    with contextlib.ExitStack() as one:
+        yield one
+
+
+def before_and_after_a_crash(cluster):
+    yield 1
+    cluster.leader().kill()
+    cluster.wait_ready()
+    yield 2
+    cluster.wait_same()
+
+
+def read_answer(sock):
+    with sock.makefile("rb") as stream:
+        return api.read_answer(stream)
+
+
+def read_status(sock):
+    return read_answer(sock).status
+
+
+def assert_doctor_leads_to_top(admin, code):
+    said = admin.callsign("doctor", "--json").stdout
+    assert code in said and "callsign top" in said
+
+
+def restore_own_backup(admin):
+    backup = admin.ask("GET", "/api/snapshot").body
+    assert admin.ask("PUT", "/api/snapshot?replace=true", backup).status == 200
+
+
+def test_leases(new_cluster):
+    cluster = new_cluster()
+    admin, shop, faulty = teams.start(cluster)
+    leak = [request_bytes("PUT", f"/api/nodes/{1000 + n}", {"ttl_ms": teams.TTL_MS})
+            for n in range(LEASES_MAX + 10)]
+    assert faulty.flood(leak, 64).count(200) == LEASES_MAX
+    assert_doctor_leads_to_top(admin, "leases_short")
+    for node_id in before_and_after_a_crash(cluster):
+        assert shop.lease(node_id, attributes={"callsign.spare": ""}).status == 200
+        assert shop.callsign("run", "report", "--", "true").returncode == 0
+        assert faulty.lease(999).code == "too_many_nodes"
+    restore_own_backup(admin)
+    assert admin.usage_of("faulty")["leases"] == LEASES_MAX
+    assert admin.usage_of("shop")["leases"] == 2
+
+
+def test_names(new_cluster):
+    cluster = new_cluster(flags=["--names-max-mib", "1"])
+    admin, shop, faulty = teams.start(cluster)
+    owner = {"node_id": 9, "process_id": 1}
+    leak = [request_bytes("PUT", f"/api/registry/{n:01000}?env_id=7", owner) for n in range(1200)]
+    assert 507 in faulty.flood(leak)
+    assert_doctor_leads_to_top(admin, "names_short")
+    for number in before_and_after_a_crash(cluster):
+        assert shop.ask("PUT", f"/api/registry/cart-{number}", owner).status == 201
+        assert faulty.callsign("run", "job", "--env", "7", "--", "true").returncode == 0
+        assert faulty.ask("PUT", "/api/registry/more?env_id=7", owner).code == "registry_full"
+    mixed = [{"op": "put", "name": "both", "env_id": env_id, **owner} for env_id in (1, 7)]
+    assert b"registry_full" in admin.ask("POST", "/api/batch", {"ops": mixed}).body
+
+
+def test_names_in_many_environments_leave_space_for_locks(new_cluster):
+    admin, shop, _ = teams.start(new_cluster(1, flags=["--names-max-mib", "1"]))
+    owner = {"node_id": 9, "process_id": 1}
+    leak = [request_bytes("PUT", f"/api/registry/{n:01000}?env_id={10 + n}", owner)
+            for n in range(4300)]
+    assert 507 in admin.flood(leak)
+    restore_own_backup(admin)
+    assert shop.callsign("run", "job", "--", "true").returncode == 0
+
+
+def test_leaked_locks_leave_space_for_other_environments(new_cluster):
+    _, shop, faulty = teams.start(new_cluster(1, flags=["--names-max-mib", "1"]))
+    assert faulty.lease(7).status == 200
+    for part in range(110):
+        locks = [{"name": f"{part}-{n:01000}", "process_id": 1} for n in range(50)]
+        last = faulty.ask("POST", "/api/locks", {"node_id": 7, "env_id": 7, "acquire": locks})
+    assert b"registry_full" in last.body
+    assert shop.callsign("run", "job", "--", "true").returncode == 0
+    assert shop.callsign("put", "cart", "1", "1").returncode == 0
+
+
+def test_values(new_cluster):
+    cluster = new_cluster(flags=["--values-max-mib", "1"])
+    admin, shop, faulty = teams.start(cluster)
+    assert faulty.ask("PUT", "/api/values/offset?env_id=7", b"").status == 201
+    leak = [request_bytes("PUT", f"/api/values/{n}?env_id=7", bytes(1000)) for n in range(1000)]
+    assert 507 in faulty.flood(leak)
+    assert_doctor_leads_to_top(admin, "values_short")
+    for number in before_and_after_a_crash(cluster):
+        data = bytes(2000 * number)
+        assert shop.ask("PUT", f"/api/values/new-{number}", data).status == 201
+        assert faulty.ask("PUT", "/api/values/offset?env_id=7", data).status == 200
+        assert faulty.ask("PUT", "/api/values/more?env_id=7", data).code == "values_full"
+
+
+def test_values_that_fill_one_part_of_the_reserve_leave_the_next(new_cluster):
+    admin, shop, _ = teams.start(new_cluster(1, flags=["--values-max-mib", "1"]))
+    large = bytes(30_000)
+
+    def write(target, data):
+        return admin.flood([request_bytes("PUT", target.format(n), data) for n in range(10, 210)])
+
+    assert set(write("/api/values/{}?env_id=7", b"")) == {201}
+    for number, data in enumerate([b""] + [large] * 6):
+        assert admin.ask("PUT", f"/api/values/{number}?env_id=2", data).status == 201
+    assert 507 in write("/api/values/{}?env_id=7", large)
+    assert admin.ask("PUT", "/api/values/0?env_id=2", large).status == 200
+    assert shop.ask("PUT", "/api/values/offset", b"").status == 201
+    assert 507 in write("/api/values/new?env_id={}", large)
+    assert shop.ask("PUT", "/api/values/offset", large).status == 200
+    assert 4 << 20 > admin.replica.metric("callsign_values_bytes") - len(large) > 3 << 20
+
+
+@pytest.mark.parametrize("leaked", [
+    "/api/watch?env_id=7",
+    "/api/registry/absent?env_id=7&wait=30",
+    "/api/nodes/7/locks?wait=30",
+])
+def test_streams(new_cluster, stack, leaked):
+    cluster = new_cluster(1, flags=["--watch-streams", "20", "--http-threads", "1"])
+    admin, shop, faulty = teams.start(cluster)
+    assert faulty.lease(7).status == 200
+    for _ in range(20):
+        faulty.send(stack, request_bytes("GET", leaked))
+    clusters.eventually("it has all", lambda: admin.usage_of("faulty")["streams"] == 20)
+    assert_doctor_leads_to_top(admin, "capacity_short")
+    statuses = [read_status(shop.send(stack, request_bytes("GET", "/api/watch")))
+                for _ in range(10)]
+    assert statuses == [200] * 9 + [503]
+    assert faulty.ask("GET", leaked).code == "overloaded"
+    assert [admin.usage_of(name)["streams"] for name in ("shop", "faulty")] == [9, 11]
+    clusters.eventually("only the streams, the refused one and this connection are open",
+                        lambda: cluster[1].metric("callsign_http_connections") <= 22)
+
+
+def test_streams_without_tokens_count_for_their_address(new_cluster, stack):
+    cluster = new_cluster(1, flags=["--watch-streams", "8", "--http-threads", "1"])
+    replica = cluster.start().wait_ready()[1]
+
+    def watch_from(host):
+        sock = socket.create_connection((api.HOST, replica.http_port), 10, (host, 0))
+        stack.enter_context(sock).sendall(request_bytes("GET", "/api/watch"))
+        return read_status(sock)
+
+    assert [watch_from("127.0.0.2") for _ in range(9)] == [200] * 8 + [503]
+    assert watch_from("127.0.0.3") == 200
+
+
+@pytest.mark.parametrize("leaked", ["GET /api/nodes/7", "POST /api/nodes/7/heartbeat"])
+def test_connections(new_cluster, stack, leaked):
+    cluster = new_cluster(1, flags=["--http-connections", "20", "--http-threads", "1"])
+    _, shop, faulty = teams.start(cluster)
+    assert faulty.lease(7).status == 200
+    kept = stack.enter_context(shop.connect())
+    for _ in range(3):
+        for _ in range(25):
+            assert read_status(faulty.send(stack, request_bytes(*leaked.split()))) == 200
+        answer = kept.request("PUT", "/api/values/offset", b"1")
+        assert answer.status < 300 and answer.headers["Connection"] != "close"
+
+
+def test_connections_that_give_way_get_their_response(new_cluster, stack):
+    cluster = new_cluster(1, flags=["--http-connections", "20", "--http-threads", "1",
+                                    "--request-timeout-ms", "30000"])
+    _, shop, faulty = teams.start(cluster)
+    read = request_bytes("GET", "/api/registry?env_id=7&at_least=1")
+    busy = [faulty.send(stack, read) for _ in range(20)]
+    clusters.eventually("all wait", lambda: cluster[1].metric("callsign_requests_waiting") > 20)
+    assert {shop.ask("GET", "/api/values/offset").status for _ in range(30)} == {404}
+    assert shop.ask("PUT", "/api/values/offset", b"1").status == 201
+    assert {read_status(sock) for sock in busy} == {200}
+
+
+def test_writes(new_cluster, stack):
+    """Nothing commits while the followers are paused, so the backlog does not depend on speed."""
+    cluster = new_cluster(flags=["--election-timeout-ms", "8000", "--http-threads", "1"])
+    _, shop, faulty = teams.start(cluster)
+    cluster.lead(cluster[1])
+    for replica in cluster.followers():
+        replica.pause()
+    writes = [faulty.send(stack, request_bytes("PUT", f"/api/values/{n}?env_id=7", bytes(30_000)))
+              for n in range(50)]
+    checkpoint = shop.send(stack, request_bytes("PUT", "/api/values/offset", bytes(30_000)))
+    clusters.eventually("the backlog is refused",
+                        lambda: len(select.select(writes, [], [], 0)[0]) >= 46)
+    for replica in cluster:
+        replica.resume()
+    # The pause may cause an election, so the outcome of the admitted writes can be unknown.
+    assert read_answer(checkpoint).code != "overloaded"
+    refused = {str(n) for n, sock in enumerate(writes) if read_answer(sock).code == "overloaded"}
+    assert len(refused) == 46
+    cluster.wait_ready()
+    stored = faulty.ask("GET", "/api/values?env_id=7&keys_only=true").json()["values"]
+    assert not refused & {value["key"] for value in stored}
+
+
+@pytest.mark.parametrize("end", ["close", "revoke"])
+def test_a_queued_write_ends_with_its_connection_or_token(new_cluster, stack, end):
+    cluster = new_cluster(flags=["--election-timeout-ms", "8000", "--http-threads", "1",
+                                 "--request-timeout-ms", "60000"])
+    admin, _, faulty = teams.start(cluster)
+    cluster.lead(cluster[1])
+    for replica in cluster.followers():
+        replica.pause()
+
+    def wait_for(count):
+        clusters.eventually("they wait",
+                            lambda: admin.usage_of("faulty").get("connections") == count)
+
+    for _ in range(8):
+        faulty.send(stack, request_bytes("PUT", "/api/values/bulk?env_id=7", bytes(30_000)))
+    wait_for(8)
+    queued = faulty.send(stack, request_bytes("PUT", "/api/values/late?env_id=7", bytes(3000)))
+    wait_for(9)
+    if end == "close":
+        queued.shutdown(socket.SHUT_WR)
+    else:
+        tokens = cluster.folder / "tokens"
+        kept = [line for line in tokens.read_text().splitlines(True) if "faulty" not in line]
+        tokens.write_text("".join(kept))
+        clusters.eventually("it is gone", lambda: faulty.ask("GET", "/api/cluster").status == 401)
+    for replica in cluster:
+        replica.resume()
+    assert read_status(queued) == {"close": 503, "revoke": 401}[end]
+    cluster.wait_ready()
+    assert admin.ask("GET", "/api/values/late?env_id=7").status == 404
+
+
+def test_memory(new_cluster, stack):
+    """Each list reserves its memory, and then waits for a revision that does not exist yet."""
+    cluster = new_cluster(1, flags=["--http-threads", "1", "--request-timeout-ms", "60000"])
+    admin, shop, faulty = teams.start(cluster)
+    for _ in range(100):
+        faulty.send(stack, request_bytes("GET", "/api/values?env_id=7&limit=1000&at_least=999"))
+    clusters.eventually("all wait", lambda: admin.usage_of("faulty").get("connections") == 100)
+    assert cluster[1].metric("callsign_requests_waiting") < 100
+    value = base64.b64encode(bytes(30_000)).decode()
+    batch = json.dumps({"ops": [{"op": "set", "key": "offset", "value": value}]})
+    assert shop.ask("POST", "/api/batch", batch).status == 200
+    assert len(shop.ask("GET", "/api/values?limit=1000").json()["values"]) == 1
