@@ -47,12 +47,14 @@ LABELS = {
     "programs-get": "linearizable gets per second, 64 separate programs",
     "watcher": "from a write to 1 watcher, ms",
     "watchers": "from a write to the last of 100 watchers, ms",
+    "busy-lists": "a checkpoint and its read beside 600 goroutines that list 1 MB, ms",
+    "busy-writes": "the same beside 600 goroutines that write 16 KB, ms",
 }
 ROWS = (*LABELS, "floor", "scale")
 ONLY_GO = ("handover", "write", "read", "programs-put", "programs-get", "watcher", "watchers",
-           "scale")
+           "scale", *jobs_run.BUSY)
 DONE_ONCE = ("shards", "takeover", "handover")  # in each run, whatever its length
-NOT_RATES = (*DONE_ONCE, "watcher", "watchers")
+NOT_RATES = (*DONE_ONCE, "watcher", "watchers", *jobs_run.BUSY)
 # The members that the clients know, and how the titles of their columns begin.
 THROUGH = {"all": "", "leader": "leader alone: ", "follower": "follower alone: "}
 DEFAULT_THROUGH = ["all", "leader"]
@@ -212,7 +214,7 @@ def compared(by_system: BySystem, figure: Callable[[jobs_run.Figures], float],
     row = [cell(value) for value in values]
     if len(values) == 1:
         return row
-    if None in values:
+    if not all(values):
         return [*row, ""]
     ours, theirs = values
     return [*row, f"{ours / theirs if more_is_better else theirs / ours:.2f}"]
@@ -239,6 +241,9 @@ def job_rows(language: str, shards: int, measured: dict[str, Columns]) -> Iterab
             yield side_by_side(label, columns, lambda run: run["rate"], more_is_better=True)
         if row == "shards":
             yield side_by_side("its descriptors", columns, lambda run: run["descriptors"])
+        if row in jobs_run.BUSY:
+            yield side_by_side("their calls per second", columns, lambda run: run["busy_rate"],
+                               more_is_better=True)
 
 
 def jobs_table(language: str, shards: int, measured: dict[str, Columns]) -> str:
@@ -276,6 +281,8 @@ def problems(every: list[BySystem], names: Iterable[str]) -> list[str]:
             found.append(series.failure)
         if lost := sum(run.get("lost", 0) for run in series.runs):
             found.append(f"{name} lost {lost:.0f} locks")
+        if failed := sum(run.get("failed", 0) for run in series.runs if "busy_rate" in run):
+            found.append(f"{name} failed {failed:.0f} calls of the quiet program")
     return found
 
 

@@ -21,6 +21,7 @@ PROGRAMS = {
     "go": [systems.TOOLS / "jobs"],
     "python": [systems.TOOLS / "python" / "bin" / "python", "-B", systems.BENCH / "jobs_client.py"],
 }
+BUSY = ("busy-lists", "busy-writes")  # jobs beside which a quiet program is measured
 run_numbers = itertools.count(1)
 Figures = dict[str, float]
 
@@ -54,8 +55,9 @@ def endpoints(system: jobs_systems.System, job: Job) -> list[str]:
 def command(options: argparse.Namespace, system: jobs_systems.System, job: Job,
             prefix: str) -> list[str]:
     urls = ",".join(endpoints(system, job))
+    credentials = system.neighbour_credentials() if job.name in BUSY else system.credentials()
     line = [*PROGRAMS[job.language], "--endpoint", urls, "--ca", system.members[0].ca,
-            *system.credentials(), "--prefix", prefix, "--seconds", job.seconds,
+            *credentials, "--prefix", prefix, "--seconds", job.seconds,
             "--shards", job.shards]
     if options.profile and job.language == "go":
         profile = f"jobs-{system.name}-{job.name}-{job.through}.pprof"
@@ -101,8 +103,34 @@ def follow(program: subprocess.Popen[str], system: jobs_systems.System, job: Job
     return figures
 
 
+def resume(program: subprocess.Popen[str]) -> Figures:
+    """Lets a program continue after its last pause. One that has failed has no figures."""
+    with contextlib.suppress(BrokenPipeError):
+        os.write(program.stdin.fileno(), b"\n")
+    return json.loads(program.stdout.readline() or "{}")
+
+
+def run_neighbours(options: argparse.Namespace, system: jobs_systems.System, job: Job,
+                   prefix: str) -> Figures:
+    """The quiet program starts first, and the busy one stops last."""
+    def follow_both(quiet: subprocess.Popen[str], busy: subprocess.Popen[str]) -> Figures:
+        busy.stdout.readline()
+        figures = resume(quiet)
+        return figures | resume(busy)
+
+    def follow_quiet(quiet: subprocess.Popen[str]) -> Figures:
+        quiet.stdout.readline()
+        busy_line = command(options, system, job, prefix)
+        return run_program(busy_line, system, job, lambda busy: follow_both(quiet, busy))
+
+    line = command(options, system, job._replace(name="quiet"), prefix)
+    return run_program(line, system, job, follow_quiet)
+
+
 def run(options: argparse.Namespace, system: jobs_systems.System, job: Job) -> Figures:
     prefix = f"/run{next(run_numbers)}"
+    if job.name in BUSY:
+        return run_neighbours(options, system, job, prefix)
     line = command(options, system, job, prefix)
     return run_program(line, system, job, lambda program: follow(program, system, job, prefix))
 

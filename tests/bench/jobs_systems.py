@@ -2,6 +2,8 @@
 
     credentials()          the options with which a client authenticates
     all_wait(name, count)  whether the standby of `name` waits for `count` locks
+
+Those with a Go client also have neighbour_credentials(), for the program of another team.
 """
 
 import http.client
@@ -46,6 +48,9 @@ class Callsign(systems.Callsign):
 
     def credentials(self) -> list[object]:
         return ["--token", self.members[0].token]
+
+    def neighbour_credentials(self) -> list[object]:
+        return ["--token", self.neighbour_token]
 
     def all_wait(self, name: str, count: int) -> bool:
         member = self.leader()
@@ -96,6 +101,8 @@ class Etcd(systems.Etcd):
 
     def credentials(self) -> list[object]:
         return ["--cert", self.certs / "both.crt", "--key", self.certs / "both.key"]
+
+    neighbour_credentials = credentials  # etcd does not schedule by client
 
     def all_wait(self, name: str, count: int) -> bool:
         def total(metric: str) -> float:

@@ -249,6 +249,7 @@ class Callsign(System):
             self.flags += certs.http_flags(self.certs)
             tokens = self.folder / "tokens"
             token = certs.new_token(clusters.DAEMON, tokens, "bench", "admin")
+            self.neighbour_token = certs.new_token(clusters.DAEMON, tokens, "neighbour", "write")
             self.flags += ["--tokens", tokens]
             for member in self.members:
                 member.token = token

@@ -44,6 +44,16 @@ func (p *callsignProgram) read(key string) ([]byte, error) {
 	return value.Data, err
 }
 
+func (p *callsignProgram) set(ctx context.Context, key string, data []byte) error {
+	_, err := p.client.SetValue(ctx, key, data)
+	return err
+}
+
+func (p *callsignProgram) listValues(ctx context.Context, prefix string) (int, error) {
+	values, _, err := p.client.ListValues(ctx, prefix)
+	return len(values), err
+}
+
 func (p *callsignProgram) register(name string) error {
 	_, err := p.session.Put(ctx, name, 1, callsign.IfAbsent())
 	return err

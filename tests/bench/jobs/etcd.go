@@ -83,6 +83,19 @@ func (p *etcdProgram) read(key string) ([]byte, error) {
 	return response.Kvs[0].Value, nil
 }
 
+func (p *etcdProgram) set(ctx context.Context, key string, data []byte) error {
+	_, err := p.client.Put(ctx, key, string(data))
+	return err
+}
+
+func (p *etcdProgram) listValues(ctx context.Context, prefix string) (int, error) {
+	response, err := p.client.Get(ctx, prefix, etcd.WithPrefix())
+	if err != nil {
+		return 0, err
+	}
+	return len(response.Kvs), nil
+}
+
 func (p *etcdProgram) register(name string) error {
 	free := etcd.Compare(etcd.CreateRevision(name), "=", 0)
 	put := etcd.OpPut(name, "1", etcd.WithLease(p.session.Lease()))

@@ -34,6 +34,9 @@ var jobs = map[string]func() figures{
 	"programs-get": func() figures { return gets(goroutines) },
 	"watcher":      oneWatcher,
 	"watchers":     manyWatchers,
+	"quiet":        quietProgram,
+	"busy-lists":   busyLists,
+	"busy-writes":  busyWrites,
 	"fleet":        runFleet,
 }
 

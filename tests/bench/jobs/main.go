@@ -47,6 +47,9 @@ type program interface {
 	put(name string, value int) error
 	get(name string) error
 	read(key string) ([]byte, error)
+	set(ctx context.Context, key string, data []byte) error
+	// listValues reads the values whose keys begin with prefix, and returns their number.
+	listValues(ctx context.Context, prefix string) (int, error)
 	// register adds a name that must be free, and that ends with the session.
 	register(name string) error
 	lock(name string) (lock, error)
