@@ -47,12 +47,16 @@ LABELS = {
     "programs-get": "linearizable gets per second, 64 separate programs",
     "watcher": "from a write to 1 watcher, ms",
     "watchers": "from a write to the last of 100 watchers, ms",
+    "list-group": "lists of 100 names per second, 4 goroutines",
+    "list-names": "the same with 10,000 names",
+    "list-values": "the same with 1,000 values of 1 KiB",
+    "follow": "watches of 10,000 names that are synced per second, 4 goroutines",
     "busy-lists": "a checkpoint and its read beside 600 goroutines that list 1 MB, ms",
     "busy-writes": "the same beside 600 goroutines that write 16 KB, ms",
 }
 ROWS = (*LABELS, "floor", "scale")
 ONLY_GO = ("handover", "write", "read", "programs-put", "programs-get", "watcher", "watchers",
-           "scale", *jobs_run.BUSY)
+           "list-group", "list-names", "list-values", "follow", "scale", *jobs_run.BUSY)
 DONE_ONCE = ("shards", "takeover", "handover")  # in each run, whatever its length
 NOT_RATES = (*DONE_ONCE, "watcher", "watchers", *jobs_run.BUSY)
 # The members that the clients know, and how the titles of their columns begin.

@@ -64,9 +64,20 @@ func (p *callsignProgram) lock(name string) (lock, error) {
 	return callsignLock{held}, err
 }
 
-func (p *callsignProgram) count(prefix string) (int, error) {
+func (p *callsignProgram) count(prefix string) (int, error) { return p.list(prefix) }
+
+func (p *callsignProgram) list(prefix string) (int, error) {
 	entries, err := p.client.List(ctx, prefix)
 	return len(entries), err
+}
+
+// The watch keeps the copy.
+func (p *callsignProgram) follow(prefix string) (int, error) {
+	untilSynced, cancel := context.WithCancel(ctx)
+	defer cancel()
+	count := 0
+	p.watch(untilSynced, prefix, cancel, func(int64) { count++ })
+	return count, nil
 }
 
 // Close alone would leave the locks to expire, because their work might still run.

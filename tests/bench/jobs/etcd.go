@@ -96,6 +96,24 @@ func (p *etcdProgram) listValues(ctx context.Context, prefix string) (int, error
 	return len(response.Kvs), nil
 }
 
+func (p *etcdProgram) list(prefix string) (int, error) { return p.listValues(ctx, prefix) }
+
+func (p *etcdProgram) follow(prefix string) (int, error) {
+	state, err := p.client.Get(ctx, prefix, etcd.WithPrefix())
+	if err != nil {
+		return 0, err
+	}
+	copied := make(map[string][]byte, len(state.Kvs))
+	for _, pair := range state.Kvs {
+		copied[string(pair.Key)] = pair.Value
+	}
+	untilCreated, cancel := context.WithCancel(ctx)
+	defer cancel()
+	next := etcd.WithRev(state.Header.Revision + 1)
+	created := <-p.client.Watch(untilCreated, prefix, etcd.WithPrefix(), next, etcd.WithCreatedNotify())
+	return len(copied), created.Err()
+}
+
 func (p *etcdProgram) register(name string) error {
 	free := etcd.Compare(etcd.CreateRevision(name), "=", 0)
 	put := etcd.OpPut(name, "1", etcd.WithLease(p.session.Lease()))

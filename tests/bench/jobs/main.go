@@ -48,6 +48,10 @@ type program interface {
 	get(name string) error
 	read(key string) ([]byte, error)
 	set(ctx context.Context, key string, data []byte) error
+	// list reads the names that begin with prefix, and returns their number.
+	list(prefix string) (int, error)
+	// follow copies those names, begins to watch them, and returns their number.
+	follow(prefix string) (int, error)
 	// listValues reads the values whose keys begin with prefix, and returns their number.
 	listValues(ctx context.Context, prefix string) (int, error)
 	// register adds a name that must be free, and that ends with the session.
