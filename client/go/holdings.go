@@ -22,21 +22,27 @@ func (h holding) equal(other holding) bool {
 
 // holdings has the entries of a watch, indexed by name and by node.
 type holdings struct {
-	byName map[string]holding
-	byNode map[uint64]map[string]struct{}
+	byName map[string]*holding              // a holding is replaced, never modified
+	byNode map[uint64]map[*holding]struct{} // nil until ofNode needs it
 }
 
 func newHoldings() *holdings {
-	return &holdings{byName: map[string]holding{}, byNode: map[uint64]map[string]struct{}{}}
+	return &holdings{byName: map[string]*holding{}}
 }
 
 func (hs *holdings) put(h holding) {
-	hs.remove(h.Name)
-	hs.byName[h.Name] = h
-	if hs.byNode[h.NodeID] == nil {
-		hs.byNode[h.NodeID] = map[string]struct{}{}
+	if hs.byNode != nil {
+		hs.remove(h.Name)
+		hs.index(&h)
 	}
-	hs.byNode[h.NodeID][h.Name] = struct{}{}
+	hs.byName[h.Name] = &h
+}
+
+func (hs *holdings) index(h *holding) {
+	if hs.byNode[h.NodeID] == nil {
+		hs.byNode[h.NodeID] = map[*holding]struct{}{}
+	}
+	hs.byNode[h.NodeID][h] = struct{}{}
 }
 
 func (hs *holdings) remove(name string) {
@@ -45,39 +51,63 @@ func (hs *holdings) remove(name string) {
 		return
 	}
 	delete(hs.byName, name)
-	delete(hs.byNode[old.NodeID], name)
+	delete(hs.byNode[old.NodeID], old)
 	if len(hs.byNode[old.NodeID]) == 0 {
 		delete(hs.byNode, old.NodeID)
 	}
 }
 
 // ofNode returns the entries of a node, ordered by revision and name.
-func (hs *holdings) ofNode(id uint64) []holding {
-	var list []holding
-	for name := range hs.byNode[id] {
-		list = append(list, hs.byName[name])
+func (hs *holdings) ofNode(id uint64) []*holding {
+	if hs.byNode == nil {
+		hs.byNode = map[uint64]map[*holding]struct{}{}
+		for _, h := range hs.byName {
+			hs.index(h)
+		}
 	}
-	return sorted(list)
+	var list byRevision
+	for h := range hs.byNode[id] {
+		list = append(list, sortedHolding{h.Revision, h})
+	}
+	return list.sorted()
 }
 
 // matching returns the matching entries, ordered by revision and name.
-func (hs *holdings) matching(match func(holding) bool) []holding {
-	var list []holding
+func (hs *holdings) matching(match func(*holding) bool) []*holding {
+	list := make(byRevision, 0, len(hs.byName))
 	for _, h := range hs.byName {
 		if match(h) {
-			list = append(list, h)
+			list = append(list, sortedHolding{h.Revision, h})
 		}
 	}
-	return sorted(list)
+	return list.sorted()
 }
 
-func sorted(list []holding) []holding {
-	sort.Slice(list, func(i, j int) bool {
-		a, b := &list[i], &list[j]
-		if a.Revision != b.Revision {
-			return a.Revision < b.Revision
-		}
-		return a.Name < b.Name
-	})
-	return list
+// sortedHolding has a copy of the revision, which saves a cache miss in most comparisons.
+type sortedHolding struct {
+	revision uint64
+	*holding
+}
+
+type byRevision []sortedHolding
+
+func (list byRevision) sorted() []*holding {
+	sort.Sort(list)
+	result := make([]*holding, len(list))
+	for i, item := range list {
+		result[i] = item.holding
+	}
+	return result
+}
+
+func (list byRevision) Len() int { return len(list) }
+
+func (list byRevision) Swap(i, j int) { list[i], list[j] = list[j], list[i] }
+
+func (list byRevision) Less(i, j int) bool {
+	a, b := list[i], list[j]
+	if a.revision != b.revision {
+		return a.revision < b.revision
+	}
+	return a.Name < b.Name
 }

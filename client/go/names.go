@@ -169,31 +169,52 @@ func (c *Client) list(ctx context.Context, q url.Values) ([]Entry, error) {
 	return readPages(ctx, c, q, (*wireEntry).entry)
 }
 
+// entryPage is one response to a list.
+type entryPage struct {
+	Entries  []wireEntry `json:"entries"`
+	Revision *uint64     `json:"revision"`
+	Next     string      `json:"next"`
+}
+
+// joinPages converts the items of all pages, with one allocation. Without items, it returns nil.
+func joinPages[Item, T any](pages [][]Item, convert func(*Item) T) []T {
+	count := 0
+	for _, page := range pages {
+		count += len(page)
+	}
+	if count == 0 {
+		return nil
+	}
+	joined := make([]T, 0, count)
+	for _, page := range pages {
+		for i := range page {
+			joined = append(joined, convert(&page[i]))
+		}
+	}
+	return joined
+}
+
 func readPages[T any](ctx context.Context, c *Client, q url.Values, convert func(*wireEntry) T) ([]T, error) {
-	var entries []T
+	var pages [][]wireEntry
 	beganIn := c.t.era()
 	for {
-		var page struct {
-			Entries  []wireEntry `json:"entries"`
-			Revision *uint64     `json:"revision"`
-			Next     string      `json:"next"`
-		}
+		var page entryPage
 		accept := into(&page, func() bool {
 			return page.Entries != nil && page.Revision != nil && (page.Next == "" || page.Next != q.Get("cursor"))
 		})
 		r := &request{method: http.MethodGet, path: "/api/registry", query: q, accept: accept}
-		if _, err := c.t.do(ctx, r); err != nil {
+		a, err := c.t.do(ctx, r)
+		if err != nil {
 			return nil, err
 		}
+		recycleBody(a.body)
 		if beganIn.isOver.Load() { // the pages may be of two clusters
 			q.Del("cursor")
 			return readPages(ctx, c, q, convert)
 		}
-		for i := range page.Entries {
-			entries = append(entries, convert(&page.Entries[i]))
-		}
+		pages = append(pages, page.Entries)
 		if page.Next == "" {
-			return entries, nil
+			return joinPages(pages, convert), nil
 		}
 		q.Set("cursor", page.Next)
 	}

@@ -85,7 +85,7 @@ func into[T any](v *T, valid func() bool) func(*attempt) bool {
 		if a.status/100 != 2 {
 			return false
 		}
-		if err := json.Unmarshal(a.body, v); err != nil {
+		if err := decode(a.body, v); err != nil {
 			return false
 		}
 		return valid()

@@ -113,6 +113,7 @@ func (c *Client) changeValue(ctx context.Context, op Op, guard ...string) (uint6
 // they differ. A watch with [WatchOptions].WithValues reads any amount at one revision.
 func (c *Client) ListValues(ctx context.Context, prefix string, opts ...ReadOption) (values []Value, revision uint64, _ error) {
 	var at PageOptions
+	var pages [][]ListedValue
 	beganIn := c.t.era()
 	for {
 		page, err := c.ListValuesPage(ctx, prefix, at, opts...)
@@ -122,15 +123,14 @@ func (c *Client) ListValues(ctx context.Context, prefix string, opts ...ReadOpti
 		if beganIn.isOver.Load() { // the pages may be of two clusters
 			return c.ListValues(ctx, prefix, opts...)
 		}
-		for _, listed := range page.Values {
-			values = append(values, listed.Value)
-		}
+		pages = append(pages, page.Values)
 		if at.Cursor == "" {
 			revision = page.Revision
 		} else if page.Revision != revision {
 			revision = 0
 		}
 		if page.Next == "" {
+			values = joinPages(pages, func(listed *ListedValue) Value { return listed.Value })
 			return values, revision, nil
 		}
 		at.Cursor = page.Next
@@ -174,8 +174,10 @@ func (c *Client) ListValuesPage(ctx context.Context, prefix string, at PageOptio
 		return page.Values != nil && (page.Next == "" || page.Next != at.Cursor)
 	})
 	r := &request{method: http.MethodGet, path: "/api/values", query: q, accept: accept, needsUpgrade: true}
-	if _, err := c.t.do(ctx, r); err != nil {
+	a, err := c.t.do(ctx, r)
+	if err != nil {
 		return ValuePage{}, err
 	}
+	recycleBody(a.body)
 	return page, nil
 }

@@ -2,7 +2,6 @@ package callsign
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/url"
@@ -121,7 +120,8 @@ type watcher struct {
 
 	listing      *holdings     // the entries before "synced"; nil outside a listing
 	listedValues values        // the values of that listing
-	last         *NodeEvent    // not reported until it is known whether more follow
+	last         NodeEvent     // not reported until it is known whether more follow; without a Kind if there is none
+	decoded      streamEvent   // reused, which saves an allocation for each event
 	partial      []streamEvent // the events of a revision before its last one
 	failures     int           // successive streams that made no progress
 	served       bool          // a stream has begun
@@ -164,21 +164,19 @@ func (w *watcher) report(ctx context.Context, e Event) {
 
 // deliver reports the event before e, which thus was not the last of its revision or listing.
 func (w *watcher) deliver(ctx context.Context, e NodeEvent) {
-	if w.last != nil {
-		w.last.More = true
-	}
+	w.last.More = true
 	w.flush(ctx)
-	w.last = &e
+	w.last = e
 	if !w.query.Has("values") {
 		w.flush(ctx)
 	}
 }
 
 func (w *watcher) flush(ctx context.Context) {
-	if w.last != nil && ctx.Err() == nil {
-		w.handle(*w.last)
+	if w.last.Kind != "" && ctx.Err() == nil {
+		w.handle(w.last)
 	}
-	w.last = nil
+	w.last = NodeEvent{}
 }
 
 func (w *watcher) beginListing() {
@@ -197,7 +195,7 @@ var errNoHistory = errors.New("the replica does not have the missed changes")
 
 // onEvent processes one event. Only the last event of a revision has an id. An error ends the
 // stream.
-func (w *watcher) onEvent(ctx context.Context, kind, data, id string) error {
+func (w *watcher) onEvent(ctx context.Context, kind string, data []byte, id string) error {
 	switch kind {
 	case "unavailable":
 		return fmt.Errorf("the replica ended the stream: %.200s", data)
@@ -209,8 +207,9 @@ func (w *watcher) onEvent(ctx context.Context, kind, data, id string) error {
 		}
 		return nil
 	}
-	e := streamEvent{kind: kind}
-	err := json.Unmarshal([]byte(data), &e)
+	err := decode(data, &w.decoded)
+	e := w.decoded
+	e.kind = kind
 	lacksName := (kind == "put" || kind == "remove") && e.Name == ""
 	if err != nil || lacksName {
 		return fmt.Errorf("malformed %s event", kind)
@@ -245,14 +244,14 @@ func (w *watcher) commit(ctx context.Context, last streamEvent) {
 			w.put(ctx, e.holding())
 		case "remove":
 			if old, ok := w.names.byName[e.Name]; ok {
-				w.remove(ctx, old, e.Revision)
+				w.remove(ctx, *old, e.Revision)
 			}
 		case "set", "unset":
 			w.values.apply(e)
 			w.reportValue(ctx, EventKind(e.kind), e.value())
 		case "node_down":
 			for _, old := range w.names.ofNode(e.NodeID) {
-				w.remove(ctx, old, e.Revision)
+				w.remove(ctx, *old, e.Revision)
 			}
 		case "node_up", "node_changed":
 			for _, h := range w.redescribed(w.names, e) {
@@ -272,9 +271,9 @@ func (w *watcher) redescribed(entries *holdings, e streamEvent) []holding {
 	}
 	var changed []holding
 	for _, old := range entries.ofNode(e.NodeID) {
-		h := old
+		h := *old
 		h.Address, h.attributes = e.NodeAddress, e.NodeAttributes
-		if !h.equal(old) {
+		if !h.equal(*old) {
 			changed = append(changed, h)
 		}
 	}
@@ -304,13 +303,16 @@ func (w *watcher) extendListing(e streamEvent) {
 
 // reconcile reports the differences between the known names and a complete listing.
 func (w *watcher) reconcile(ctx context.Context, synced streamEvent) {
-	changed := func(h holding) bool { return !h.equal(w.names.byName[h.Name]) }
-	for _, h := range w.listing.matching(changed) {
-		w.reportName(ctx, EventPut, h)
+	changed := func(h *holding) bool {
+		old := w.names.byName[h.Name]
+		return old == nil || !h.equal(*old)
 	}
-	gone := func(h holding) bool { return w.listing.byName[h.Name].Name == "" }
+	for _, h := range w.listing.matching(changed) {
+		w.reportName(ctx, EventPut, *h)
+	}
+	gone := func(h *holding) bool { return w.listing.byName[h.Name] == nil }
 	for _, old := range w.names.matching(gone) {
-		w.remove(ctx, old, synced.Revision)
+		w.remove(ctx, *old, synced.Revision)
 	}
 	w.reconcileValues(ctx, synced.Revision)
 	w.names, w.listing = w.listing, nil

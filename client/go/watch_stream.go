@@ -2,6 +2,7 @@ package callsign
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -326,23 +327,25 @@ func (w *watcher) judgeRefusal(a attempt) attempt {
 
 // readEvents parses a text/event-stream. An event counts only when its empty line has arrived.
 func (w *watcher) readEvents(ctx context.Context, from *endpoint, body io.Reader) error {
-	var kind, data, id string
+	var kind, id string
+	var data []byte
 	lines := bufio.NewScanner(body)
 	for lines.Scan() {
-		field, value, _ := strings.Cut(lines.Text(), ":")
-		value = strings.TrimPrefix(value, " ")
+		field, value, _ := bytes.Cut(lines.Bytes(), []byte(":"))
+		value = bytes.TrimPrefix(value, []byte(" "))
 		switch {
-		case field == "event":
-			kind = value
-		case field == "data" && len(data) < bodyBytesMax:
-			data += value + "\n"
-		case field == "id":
-			id = value
-		case lines.Text() == "":
+		case string(field) == "event":
+			kind = string(value)
+		case string(field) == "data" && len(data) < bodyBytesMax:
+			data = append(data, value...)
+			data = append(data, '\n')
+		case string(field) == "id":
+			id = string(value)
+		case len(lines.Bytes()) == 0:
 			if err := w.dispatch(ctx, from, kind, data, id); err != nil {
 				return err
 			}
-			kind, data, id = "", "", ""
+			kind, data, id = "", data[:0], ""
 		}
 	}
 	if err := lines.Err(); err != nil {
@@ -352,7 +355,7 @@ func (w *watcher) readEvents(ctx context.Context, from *endpoint, body io.Reader
 }
 
 // dispatch processes an event or a ping, if it comes from the own cluster.
-func (w *watcher) dispatch(ctx context.Context, from *endpoint, kind, data, id string) error {
+func (w *watcher) dispatch(ctx context.Context, from *endpoint, kind string, data []byte, id string) error {
 	if w.era.isOver.Load() {
 		return errMoved
 	}
@@ -360,7 +363,7 @@ func (w *watcher) dispatch(ctx context.Context, from *endpoint, kind, data, id s
 		w.t.surveyor.noteOwn()
 		return w.onEvent(ctx, kind, data, id)
 	}
-	err := w.t.learn(from, data)
+	err := w.t.learn(from, string(data))
 	if err != nil {
 		w.resumable = false // the earlier events were of that cluster too
 	}
