@@ -110,9 +110,7 @@ class _Names:
 
     def apply(self, change: _Change, revision: int) -> list[Event]:
         if isinstance(change, Entry):
-            self._remove(change.name)
-            self.entries[change.name] = change
-            self._of_node.setdefault(change.node_id, set()).add(change.name)
+            self._put(change)
             return [Event("put", change.revision, change)]
         if isinstance(change, Value):
             self.values[change.key] = change
@@ -132,6 +130,17 @@ class _Names:
             if old:
                 events.append(Event("remove", revision, old))
         return events
+
+    def apply_quietly(self, change: _Change) -> None:
+        if isinstance(change, Entry):
+            self._put(change)
+        else:
+            self.apply(change, 0)
+
+    def _put(self, entry: Entry) -> None:
+        self._remove(entry.name)
+        self.entries[entry.name] = entry
+        self._of_node.setdefault(entry.node_id, set()).add(entry.name)
 
     def _describe(self, node: _NodeChange, revision: int) -> list[Event]:
         events = []
@@ -385,6 +394,8 @@ class Stream:
                                           member(data, "address", str),
                                           member(data, "attributes", dict)))
         if self._place is None:
+            if self._step:  # applying a whole listing at its end would delay the heartbeats
+                self._listing.apply_quietly(self._step.pop())
             is_complete = kind == "synced"
         else:
             is_complete = is_last
@@ -392,10 +403,9 @@ class Stream:
             return []
         self._note_success()
         step, self._step = self._step, []
-        names = self._listing if self._place is None else self._names
         events = []
         for change in step:
-            events += names.apply(change, revision)
+            events += self._names.apply(change, revision)
         if self._place is None:
             events = self._adopt_listing(revision)
         self._place, self._advanced = revision, True
