@@ -256,6 +256,9 @@ static int compare(const struct json_text *a, const struct json_text *b)
 
 bool json_text_equal(const struct json_text *a, const struct json_text *b)
 {
+    if (!a->escaped && !b->escaped) {
+        return a->raw_len == b->raw_len && compare_plain(a, b) == 0;
+    }
     return compare(a, b) == 0;
 }
 

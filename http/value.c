@@ -3,8 +3,8 @@
 #include <gnutls/gnutls.h>
 #include <stdlib.h>
 
+#include "base/base64_encode.h"
 #include "base/buf.h"
-#include "base/check.h"
 #include "base/mem.h"
 #include "http/json.h"
 #include "raft_fsm/registry/registry.h"
@@ -19,16 +19,12 @@ void value_put_fields(struct buf *out, const struct value *v)
 
 void value_put_bytes(struct buf *out, const void *bytes, size_t size)
 {
-    const gnutls_datum_t plain = {(void *)(uintptr_t)bytes, (unsigned)size};
-    gnutls_datum_t text;
+    char *text;
 
     buf_put_string(out, ",\"value\":\"");
-    if (size > 0) {
-        const int rv = gnutls_base64_encode2(&plain, &text);
-
-        CHECK(rv == 0);
-        buf_put(out, text.data, text.size);
-        gnutls_free(text.data);
+    text = buf_extend(out, value_base64_len(size));
+    if (text != NULL) {
+        (void)base64_encode_into(bytes, size, text);
     }
     buf_put_char(out, '"');
 }

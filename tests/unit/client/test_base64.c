@@ -44,6 +44,31 @@ static void pads_each_length(void **state)
     text_fini(&t);
 }
 
+static void checks_each_digit_of_a_long_text(void **state)
+{
+    struct text_buf text, decoded;
+    uint8_t bytes[600];
+
+    (void)state;
+    text_init(&text, 2 * sizeof(bytes));
+    text_init(&decoded, sizeof(bytes));
+    for (size_t n = 1; n <= sizeof(bytes); n++) {
+        bytes[n - 1] = (uint8_t)(n * 37);
+        text_clear(&text);
+        text_clear(&decoded);
+        base64_put(&text, bytes, n);
+        assert_true(base64_decode(text.data, text.len, &decoded));
+        assert_int_equal(decoded.len, n);
+        assert_memory_equal(decoded.data, bytes, n);
+
+        text_clear(&decoded);
+        text.data[n] = '\xc1';
+        assert_false(base64_decode(text.data, text.len, &decoded));
+    }
+    text_fini(&text);
+    text_fini(&decoded);
+}
+
 static void refuses_what_is_malformed_or_too_long(void **state)
 {
     static const char *const texts[] = {
@@ -62,6 +87,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(pads_each_length),
+        cmocka_unit_test(checks_each_digit_of_a_long_text),
         cmocka_unit_test(refuses_what_is_malformed_or_too_long),
     };
 
