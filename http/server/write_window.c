@@ -8,7 +8,7 @@ enum {
     OPERATION_COST = 128,
     PREFIXES_COST = 8 << 10,
     COST_MIN = 2 << 10, /* the limit of connections is enough for smaller writes */
-    WINDOW_MIN = 96 << 10,
+    WINDOW_MIN = 64 << 10,
     WIDENING_MAX = 2 << 20,
     STEP_DIVISOR = 4, /* the window changes by up to a quarter in each round trip */
     SLACK_US = 2000,

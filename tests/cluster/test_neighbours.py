@@ -204,13 +204,13 @@ def test_writes(new_cluster, stack):
               for n in range(50)]
     checkpoint = shop.send(stack, request_bytes("PUT", "/api/values/offset", bytes(30_000)))
     clusters.eventually("the backlog is refused",
-                        lambda: len(select.select(writes, [], [], 0)[0]) >= 46)
+                        lambda: len(select.select(writes, [], [], 0)[0]) >= 47)
     for replica in cluster:
         replica.resume()
     # The pause may cause an election, so the outcome of the admitted writes can be unknown.
     assert read_answer(checkpoint).code != "overloaded"
     refused = {str(n) for n, sock in enumerate(writes) if read_answer(sock).code == "overloaded"}
-    assert len(refused) == 46
+    assert len(refused) == 47
     cluster.wait_ready()
     stored = faulty.ask("GET", "/api/values?env_id=7&keys_only=true").json()["values"]
     assert not refused & {value["key"] for value in stored}
