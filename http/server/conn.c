@@ -2,6 +2,7 @@
 
 #include <linux/tcp.h>
 #include <netinet/in.h>
+#include <poll.h>
 #include <stdlib.h>
 #include <sys/param.h>
 #include <sys/socket.h>
@@ -319,6 +320,16 @@ static bool make_larger_yield(struct conn_table *t, const struct conn *c)
     yielding->surplus = true;
     list_remove(&yielding->account_link);
     return true;
+}
+
+short conn_poll_hangup(const struct conn *c)
+{
+    struct pollfd p = {.fd = c->fd, .events = POLLRDHUP};
+
+    if (poll(&p, 1, 0) != 1) {
+        return 0;
+    }
+    return p.revents;
 }
 
 void conn_set_client(struct conn_table *t, struct conn *c, const char *client)

@@ -165,4 +165,7 @@ void conn_sweep_begin(struct conn_table *t);
  * true if others are left for the next iteration. */
 bool conn_sweep(struct conn_table *t);
 
+/* Returns what poll(2) reports about the end of the connection. */
+short conn_poll_hangup(const struct conn *c);
+
 #endif

@@ -8,7 +8,6 @@
 #include "http/control/step_call.h"
 #include "http/server/exchange.h"
 #include "http/server/exchange_budget.h"
-#include "http/watch/disconnect.h"
 
 /* The core answers within the timeout of a request. If its thread is blocked, for example by a
  * disk, the client gets its response this much later. */
@@ -267,7 +266,7 @@ static void expire_if_given_up(struct exchange *x)
 {
     const bool has_turn = x->write_cost > 0 && write_window_is_open(&x->account->window);
 
-    if (has_turn && disconnect_is_suspected(x)) {
+    if (has_turn && conn_poll_hangup(x->conn) != 0) {
         x->expires_ms = 0;
         list_remove(&x->link);
         list_push_front(&x->host->unreserved, &x->link);

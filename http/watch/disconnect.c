@@ -103,22 +103,6 @@ static bool send_probe_byte(struct exchange *x)
     return true;
 }
 
-/* Returns what poll(2) reports about the end of the connection. */
-static short poll_hangup(const struct exchange *x)
-{
-    struct pollfd p = {.fd = x->conn->fd, .events = POLLRDHUP};
-
-    if (poll(&p, 1, 0) != 1) {
-        return 0;
-    }
-    return p.revents;
-}
-
-bool disconnect_is_suspected(const struct exchange *x)
-{
-    return poll_hangup(x) != 0;
-}
-
 static bool is_closed(short events)
 {
     return (events & (POLLERR | POLLHUP | POLLNVAL)) != 0;
@@ -126,7 +110,7 @@ static bool is_closed(short events)
 
 bool disconnect_withhold(struct exchange *x)
 {
-    short events = poll_hangup(x);
+    short events = conn_poll_hangup(x->conn);
 
     if (events == 0) {
         return false;
@@ -173,7 +157,7 @@ bool disconnect_turn(struct disconnect_table *t)
         next = at->next;
         /* Check for a reset first, because a reset also discards the unacknowledged bytes. Check
          * the timeout last, because this process may have been suspended meanwhile. */
-        if (is_closed(poll_hangup(x))) {
+        if (is_closed(conn_poll_hangup(x->conn))) {
             t->lose(x);
         } else if (is_acknowledged(x)) {
             list_remove(&x->disconnect.link);

@@ -60,9 +60,6 @@ void disconnect_watch(struct exchange *x);
 /* Stops watching the client. Idempotent. */
 void disconnect_forget(struct exchange *x);
 
-/* Whether the client has closed at least its sending side. Costs a system call. */
-bool disconnect_is_suspected(const struct exchange *x);
-
 /* Call before sending a response that grants a claim. Returns true if the response is withheld
  * until it is known whether the client is connected. Then deliver() or lose() is called. An earlier
  * disconnect_watch() is not required. */
