@@ -92,7 +92,7 @@ static void limits_on_names_refuse_only_free_names(void **state)
     const struct command_limits full = {.bytes_max = 1};
     const struct command_limits crowded = {.crowded = {1}};
     const struct command held = testlocks_put("a", 1, 1);
-    struct registry *r = testlocks_new(3);
+    struct registry *r = testlocks_new_at(feature_level(FEATURE_RESERVES) - 1, 3);
 
     (void)state;
     assert_int_equal(testlocks_item(r, held).err, ERR_OK);

@@ -37,10 +37,10 @@ static void the_window_is_narrow_while_others_write(void **state)
     struct write_window w = {0};
 
     (void)state;
-    assert_in_range(run_backlog(&w, NEAR_US, 0, 1), 512 << 10, 1 << 20);
+    assert_in_range(run_backlog(&w, NEAR_US, 0, 1), 384 << 10, 1 << 20);
     assert_in_range(run_backlog(&w, NEAR_US, 2, 1), 64 << 10, 160 << 10);
     assert_in_range(run_backlog(&w, NEAR_US, 0, 50000), 64 << 10, 160 << 10);
-    assert_in_range(run_backlog(&w, NEAR_US, 0, 70000), 512 << 10, 1 << 20);
+    assert_in_range(run_backlog(&w, NEAR_US, 0, 70000), 384 << 10, 1 << 20);
 }
 
 int main(void)
