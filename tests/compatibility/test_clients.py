@@ -117,6 +117,7 @@ def test_erlang(tree: Tree) -> None:
         for function in left_out.ERLANG_FUNCTIONS:
             delete_matches(path, rf"fun {function}/0,|,\s*fun {function}/0(?!,)")
     helpers = [tests / f"callsign_{name}.erl" for name in ("burst", "fixture", "test_epmd")]
+    helpers.append(tests / "callsign_roster_tests.erl")  # the tests of routes call it
     tree.run("erlc", "-W0", "-o", tests, *modules, *helpers)
     names = ", ".join(path.stem for path in modules)
     tree.run("callsign", "sandbox", "run", "--replicas", "1", "--",
@@ -142,5 +143,6 @@ def test_conformance(tree: Tree, python: str) -> None:
     driver.write_text(f'#!/bin/sh\nexec {command} "$@"\n')
     driver.chmod(0o755)
     ignored = [f"--ignore=tests/conformance/{name}" for name in left_out.CONFORMANCE]
-    tree.run_pytest(SYSTEM_PYTHON, "tests/conformance", *ignored,
+    # Without loadgroup, one worker gets all of the slowest tests.
+    tree.run_pytest(SYSTEM_PYTHON, "tests/conformance", "--dist=loadgroup", *ignored,
                     *deselect("tests/conformance", left_out.CONFORMANCE_TESTS))
