@@ -420,7 +420,7 @@ stage_kubernetes() {
 stage_packages() {
     once get_system bookworm && once get_system trixie && once build_debs || return
     build_all_releases
-    step_pytest packages "installing and purging packages; the image's steps" "$plain" \
+    step_pytest packages "installing and purging packages; the image and its containers" "$plain" \
         tests/packages
 }
 

@@ -1,10 +1,10 @@
-# One replica of callsign or, with the command `callsign gateway`, a gateway for Consul's clients.
+# One replica of callsign or, with `--entrypoint callsign`, the command and its gateway.
 #
-#   docker build -t callsign -f deploy/container/Dockerfile .
+#   docker build --tag callsign --file deploy/container/Dockerfile .
+#   docker run --rm --publish 127.0.0.1:8101:8101 callsign --http 0.0.0.0:8101 --insecure
 #
-# The image holds the daemon, the command and the libraries they need; it runs
-# as a user without rights, writes to /var/lib/callsignd only, and stops in
-# order on SIGTERM (leadership handed over, requests answered).
+# Without options, the replica listens only inside its container. It runs as an unprivileged user,
+# and writes only to /var/lib/callsignd. See docs/operations/setup.md, "Docker".
 FROM debian:bookworm AS build
 WORKDIR /src
 COPY tools/dependencies tools/dependencies
@@ -19,18 +19,19 @@ RUN ./autogen.sh \
     && make install-strip DESTDIR=/image
 
 FROM debian:bookworm-slim
+# curl serves health checks, and openssl makes the certificates for compose.yaml.
 RUN apt-get update \
     && apt-get install --yes --no-install-recommends \
-        libcurl3-gnutls libgnutls30 libmicrohttpd12 libraft2 libuv1 \
+        ca-certificates curl libcurl3-gnutls libgnutls30 libmicrohttpd12 libraft2 libuv1 openssl \
     && rm -rf /var/lib/apt/lists/* \
     && useradd --system --uid 65532 --home-dir /var/lib/callsignd --shell /usr/sbin/nologin callsignd \
     && install -d -o callsignd -g callsignd -m 0700 /var/lib/callsignd
 COPY --from=build /image/usr/ /usr/
-COPY deploy/container/hold-on-failure /usr/bin/hold-on-failure
+COPY deploy/container/hold-on-failure deploy/container/prepare-secrets /usr/bin/
 USER 65532
 ENV CALLSIGN_DATA_DIR=/var/lib/callsignd
 VOLUME /var/lib/callsignd
 EXPOSE 7101 8101
 STOPSIGNAL SIGTERM
-HEALTHCHECK --interval=5s --timeout=3s --start-period=10s CMD ["callsign", "health", "--timeout", "2"]
+HEALTHCHECK --interval=5s --timeout=3s --start-period=60s CMD ["callsign", "health", "--timeout", "2"]
 ENTRYPOINT ["callsignd"]

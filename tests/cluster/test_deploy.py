@@ -35,11 +35,6 @@ def flags_of_the_daemon():
     return set(re.findall(r"--[a-z-]+", clusters.run(clusters.DAEMON, "--help").stdout))
 
 
-def variables_of_the_daemon():
-    page = DEPLOY.parent / "docs/operations/configuration.md"
-    return set(re.findall(r"CALLSIGN_[A-Z_]+", page.read_text()))
-
-
 # --- The service manager ------------------------------------------------------
 
 
@@ -398,24 +393,6 @@ def test_kubernetes_starts_replicas_that_know_each_other(folder, ordinal):
     assert members[values["id"]] == f"callsign-{ordinal}.callsign-peers:7101"
 
 
-def test_compose_starts_replicas_that_know_each_other():
-    compose = yaml.safe_load((DEPLOY / "container/compose.yaml").read_text())
-    published = set()
-    assert "CALLSIGN_INSECURE" not in str(compose)
-    for name, service in compose["services"].items():
-        environment = service["environment"]
-        assert set(environment) <= variables_of_the_daemon()
-        checked = clusters.run(clusters.DAEMON, "--check-config",
-                               env={**os.environ, **environment})
-        assert_valid_but_for_files(checked)
-        members = dict(m.split("=") for m in environment["CALLSIGN_INITIAL_CLUSTER"].split(","))
-        assert members[environment["CALLSIGN_ID"]] == f"{name}:7101"
-        assert set(compose["volumes"]) >= {v.split(":")[0] for v in service["volumes"]
-                                           if not v.startswith("./")}
-        published.update(service["ports"])
-    assert len(published) == 3 and all(p.startswith("127.0.0.1:") for p in published)
-
-
 def longest_pre_stop(pod):
     """Two requests at most, and then the pause."""
     script = pod["containers"][0]["lifecycle"]["preStop"]["exec"]["command"][2]
@@ -431,6 +408,6 @@ def test_an_end_in_time_of_every_grace_period():
     pod = kubernetes()["StatefulSet", "callsign"]["spec"]["template"]["spec"]
     waits = [int(re.search(r"^TimeoutStopSec=(\d+)$", unit, re.M)[1]),
              pod["terminationGracePeriodSeconds"] - longest_pre_stop(pod)]
-    waits += [int(s["stop_grace_period"].rstrip("s")) for s in compose["services"].values()]
+    waits.append(int(compose["x-replica"]["stop_grace_period"].rstrip("s")))
     assert min(waits) > 35
     assert "STOPSIGNAL SIGTERM" in (DEPLOY / "container/Dockerfile").read_text()

@@ -1,6 +1,6 @@
-"""Docker Compose and Kubernetes with TLS and tokens, tested on a machine without either: runs the
-commands in their files, and starts the daemons with exactly the options in these files, in a folder
-tree like that of the container."""
+"""The manifest for Kubernetes with TLS and tokens, tested without Kubernetes: runs the commands in
+its file, and starts the daemons with exactly its options, in a folder tree like that of the
+container. Also tests the entry point of Compose, whose services run in tests/packages."""
 
 import os
 import re
@@ -110,38 +110,6 @@ def diagnose(replicas, secrets, token):
 
 
 # --- Compose -----------------------------------------------------------------------
-
-
-def test_compose(three, folder):
-    """The cluster starts, passes the health check of the file, and refuses clients without a token.
-    """
-    compose = yaml.safe_load(COMPOSE.read_text())
-    prepare(folder, head(COMPOSE))
-    know(three, lambda i: f"callsign-{i}")
-    for replica in three:
-        service = compose["services"][f"callsign-{replica.id}"]
-        keys = []
-        for volume in service["volumes"]:
-            source, target = volume.split(":")[:2]
-            if source.startswith("./"):
-                copy(folder / source, replica.tree / target[1:])
-                keys.append(source)
-        assert [k for k in keys if "replica-" in k and f"replica-{replica.id}." not in k] == []
-        replica.env = {**service["environment"], "CALLSIGN_DATA_DIR": "/var/lib/callsignd"}
-        assert service["entrypoint"] == [HOLD.name, "callsignd"]
-        replica.words = [str(clusters.DAEMON)]
-    trust(three, folder / "secrets", "admin.token")
-    three.start().wait_healthy()
-    for replica in three:
-        command, *words = compose["services"][f"callsign-{replica.id}"]["healthcheck"]["test"]
-        assert command == "CMD" and words[0] == "callsign"
-        health = replica.run_inside([str(clusters.COMMAND), *words[1:]])
-        assert (health.returncode, health.stdout) == (0, "ok\n"), health.stderr
-    with api.Api(three[1].http_port, access=api.Access(three[1].access.context)) as stranger:
-        assert stranger.request("GET", "/api/registry/n").status == 401
-        assert stranger.request("GET", "/livez").status == 200
-    assert three.leader().ask("POST", "/api/registry", {
-        "name": "n", "node_id": 1, "process_id": 1}).status == 201
 
 
 def test_no_two_services_build_one_image():

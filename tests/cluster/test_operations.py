@@ -305,7 +305,8 @@ def script(page, step):
 def test_all_commands_are_run():
     stories = [*STORIES.values(), PRODUCTION, REHEARSAL]
     steps = {s if isinstance(s, str) else s[0] for story in stories for s in story}
-    assert set(operations.commands(PAGES)) - steps == set()
+    in_image = {operations.DOCKER_RUN, operations.DOCKER_COMPOSE}
+    assert set(operations.commands(PAGES)) - steps == in_image
 
 
 @pytest.mark.parametrize("story", STORIES)

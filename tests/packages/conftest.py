@@ -10,6 +10,7 @@ import pytest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 
+import containers  # noqa: E402
 import image as images  # noqa: E402
 import packages  # noqa: E402
 import release  # noqa: E402
@@ -24,7 +25,8 @@ def pytest_configure():
         pytest.exit("roots of their own can be made by root only", 5)
 
 
-def make_roots():
+@pytest.fixture
+def new_root():
     """Yields a function that makes roots, which are removed afterwards."""
     made = []
 
@@ -37,17 +39,23 @@ def make_roots():
         root.remove()
 
 
-@pytest.fixture
-def new_root():
-    yield from make_roots()
-
-
 @pytest.fixture(scope="session")
 def stages():
     """The stages of the Dockerfile: one with the sources and what they were compiled to, and the
     image."""
-    for new in make_roots():
-        yield images.build(new)
+    builder = images.Builder(WORK / "image")
+    built = [builder.build("sources", "--target=build"), builder.build("callsign")]
+    yield built
+    for stage in built:
+        stage.root.remove()
+    builder.remove()
+
+
+@pytest.fixture
+def engine(stages, tmp_path):
+    started = containers.Engine(stages[-1], tmp_path)
+    yield started
+    started.end()
 
 
 @pytest.fixture(scope="session")
