@@ -96,9 +96,8 @@ static bool explain_wait(struct pod *p, const struct pod_survey *survey)
         return setup_fail(&p->setup, "this pod is empty, but another one may have data: %s",
                           reason);
     }
-    return setup_fail(&p->setup,
-                      "all pods are empty, and pod 0 bootstraps only with a permission: if a "
-                      "cluster has existed, restore a backup or start over");
+    /* This is also the state at each first start, so the remedies stand only in the manual. */
+    return setup_fail(&p->setup, "all pods are empty, and pod 0 has no permission to bootstrap yet");
 }
 
 /* The step of a pod that cannot simply run with its data. */

@@ -53,8 +53,7 @@ static const char *advise(const struct pod *p, const struct pod_view *view)
         return "the cluster has more members than the set has pods: raise replicas until there is "
                "a leader; see " POD_MANUAL;
     }
-    return "if most volumes are lost for good, recover this cluster id from a pod with data; if "
-           "all are, restore a backup or start over: see " POD_MANUAL;
+    return "none while pods are starting; if this lasts, see " POD_MANUAL;
 }
 
 static void log_no_leader(struct pod_watch *w, const struct pod_survey *survey)

@@ -3,6 +3,7 @@
 import http.client
 import json
 import pathlib
+import re
 import shutil
 import socket
 import ssl
@@ -166,6 +167,21 @@ def pods(folder: pathlib.Path) -> Iterator[Pods]:
         assert not clusters.FATAL.search(pod.log)
 
 
+def test_a_slow_first_start_logs_no_remedy(pods: Pods) -> None:
+    pods.share("replicas", 3)
+    pods.create(0)
+    pods.wait_log(0, "event=pod_waits")
+    pods.create(1, 2)
+    for number in range(3):
+        pods.wait_log(number, "no permission to bootstrap")
+    pods.permit("new")
+    pods.wait_voters(3)
+    pods.delete(1, 2)
+    pods.wait_log(0, "event=pod_no_leader")
+    for pod in pods.all[:3]:
+        assert re.findall(r".*(?:restore a|start over|recover | --).*", pod.log) == []
+
+
 def test_a_removed_pod_stays_out_and_a_new_one_joins_on_its_volume(pods: Pods) -> None:
     cluster_id = pods.install(3)
     pods.create(3, 4)
@@ -244,7 +260,7 @@ def test_empty_pods_wait_and_revisions_rise_afterwards(pods: Pods, folder: pathl
     before = pods.put("lost")
     pods.lose(0, 1, 2)
     for number in range(3):
-        pods.wait_log(number, "restore a backup or start over")
+        pods.wait_log(number, "no permission to bootstrap")
     pods.permit("restore")
     pods.wait_voters(3)
     assert [pods[n].request("GET", "/api/registry/saved")[0] for n in range(3)] == [503] * 3
