@@ -414,6 +414,19 @@ void front_tick(struct front_server *f)
     }
 }
 
+static void note_reload(const struct consul_config *config)
+{
+    const char *copy = front_secrets_find_copy(config);
+
+    if (copy == NULL) {
+        monitor_note(MONITOR_RELOADED, "signal=SIGHUP");
+        return;
+    }
+    monitor_note(MONITOR_RESTART_NEEDED, "file=%s why=%s action=%s", LOG_Q(copy),
+                 LOG_Q("this is systemd's copy from the start of the unit"),
+                 LOG_Q("if you have replaced the original, restart the unit"));
+}
+
 void front_reload(const struct front_server *f)
 {
     struct task t;
@@ -421,7 +434,7 @@ void front_reload(const struct front_server *f)
     task_init(&t, NULL);
     if (front_secrets_load(&t, f->config)) {
         monitor_end(MONITOR_RELOAD_FAILED);
-        monitor_note(MONITOR_RELOADED, "signal=SIGHUP");
+        note_reload(f->config);
     } else {
         monitor_begin(MONITOR_RELOAD_FAILED, text_string(&t.out));
     }

@@ -1,6 +1,9 @@
 #include "consul/front/front_secrets.h"
 
+#include <libgen.h>
+#include <limits.h>
 #include <pthread.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
@@ -73,6 +76,29 @@ bool front_secrets_load(struct task *t, const struct consul_config *config)
         load_certificate(t, config);
     }
     return !t->failed;
+}
+
+static bool is_credential(const char *path)
+{
+    const char *credentials = getenv("CREDENTIALS_DIRECTORY");
+    char resolved[PATH_MAX];
+
+    if (path == NULL || credentials == NULL || realpath(path, resolved) == NULL) {
+        return false;
+    }
+    return strcmp(dirname(resolved), credentials) == 0;
+}
+
+const char *front_secrets_find_copy(const struct consul_config *config)
+{
+    const char *const paths[] = {config->secret_file, config->http_cert, config->http_key};
+
+    for (size_t i = 0; i < sizeof(paths) / sizeof(paths[0]); i++) {
+        if (is_credential(paths[i])) {
+            return paths[i];
+        }
+    }
+    return NULL;
 }
 
 void front_secrets_fini(void)

@@ -18,6 +18,10 @@ struct task;
  * unusable; its former version then stays, and the other one is replaced. */
 bool front_secrets_load(struct task *t, const struct consul_config *config);
 
+/* Returns the path of one of these files that is a credential of systemd, or NULL. That is a copy
+ * from the start of the unit, so a reload misses changes of the original. */
+const char *front_secrets_find_copy(const struct consul_config *config);
+
 /* No handshake may be in progress. */
 void front_secrets_fini(void);
 

@@ -58,6 +58,7 @@ static const struct {
     [MONITOR_WRONG_CLUSTER] = {"wrong_cluster", LOG_WARN},
     [MONITOR_CLUSTER_CHANGED] = {"cluster_changed", LOG_WARN},
     [MONITOR_RELOADED] = {"reloaded", LOG_INFO},
+    [MONITOR_RESTART_NEEDED] = {"restart_needed", LOG_WARN},
 };
 
 static const struct {

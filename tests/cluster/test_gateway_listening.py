@@ -63,6 +63,20 @@ def test_sighup_takes_good_files_and_keeps_connections(shared, new_gateway, fold
     assert "sesame" not in gateway.log
 
 
+@pytest.mark.parametrize("name", ["secret", "http.crt", "http.key"])
+def test_sighup_reports_a_copy_of_systemd(shared, new_gateway, folder, protection, name):
+    copy = folder.resolve() / "credentials" / name
+    copy.parent.mkdir()
+    (folder / name).rename(copy)
+    (folder / name).symlink_to(copy)
+    gateway = new_gateway(shared, *protection,
+                          wrapper=["env", f"CREDENTIALS_DIRECTORY={copy.parent}"])
+    gateway.process.send_signal(signal.SIGHUP)
+    wait_logged(gateway, "restart_needed")
+    assert str(folder / name) in gateway.log
+    assert not logged(gateway, "reloaded")
+
+
 @pytest.mark.parametrize("option", ["--token-file", "--secret-file"])
 def test_sighup_during_the_start_is_harmless(shared, folder, option):
     os.mkfifo(folder / "pipe")

@@ -222,6 +222,18 @@ def test_a_program_that_dies_of_the_stop_is_no_failure(guest: Guest) -> None:
     assert guest.show("callsign-run@my-app", "ActiveState") == "inactive"
 
 
+def test_services_get_their_own_accounts_and_percent_signs(guest: Guest) -> None:
+    advice = re.search(r"`(DynamicUser=yes)`, also set `(.*?)`", operations.SERVICES_PAGE.read_text())
+    commands = MANUAL["Add a service"].replace("User=mail", "\n".join(advice.groups()))
+    command = "RUN_COMMAND=sh -c 'echo %H %%H; exec sleep 600'"
+    commands = re.sub('RUN_COMMAND=[^"]*', command, commands)
+    for name in "one", "two":
+        guest.run(VARIABLES + commands.replace("mailer", name))
+        wait_for_log(guest, f"callsign-run@{name}", "guest %H")
+    assert guest.show("callsign-run@one", "UID") != guest.show("callsign-run@two", "UID")
+    guest.run("systemctl disable --now callsign-run@one callsign-run@two")
+
+
 def test_everything_returns_after_a_reboot(guest: Guest) -> None:
     guest.reboot()
     assert guest.show("callsign-backup.timer", "ActiveState") == "active"
@@ -243,6 +255,39 @@ def test_the_shutdown_stopped_clients_then_the_replica_then_the_network(guest: G
     for client in set(DAEMONS) - {"callsignd"}:
         assert last[f"{client}.service", "done"] < last["callsignd.service", "begun"]
     assert last["callsignd.service", "done"] < last["networking.service", "begun"]
+
+
+def test_the_gateway_says_that_a_copied_secret_needs_a_restart(guest: Guest) -> None:
+    guest.run("""cd /etc/callsign; umask 077
+        echo first >gateway.secret
+        echo OPTIONS=--secret-file /run/credentials/callsign-gateway.service/secret >>gateway.env
+        systemctl restart callsign-gateway""")
+    guest.wait_for(f"{GATEWAY}/kv/colour?raw -H X-Consul-Token:first", "blue")
+    guest.run("echo second >/etc/callsign/gateway.secret; systemctl kill -s HUP callsign-gateway")
+    wait_for_log(guest, "callsign-gateway", "event=restart_needed")
+    assert "403" in guest.attempt(f"{GATEWAY}/kv/colour -H X-Consul-Token:second")[1]
+
+
+def test_the_gateway_serves_tls_and_reloads_the_original_files(guest: Guest) -> None:
+    page = TOP / "docs/consul/operations.md"
+    settings = re.search(r"```ini\n(.*?)```", page.read_text(), re.S)[1]
+    write_files = """umask 077
+        echo {0} >/etc/callsign/gateway.secret
+        /usr/share/callsignd/make-certificates {0} http 127.0.0.1
+        for end in crt key; do cp {0}/http.$end /etc/callsign/gateway.$end; done"""
+    read_key = ("curl -sSf --cacert {0}/ca.crt -H X-Consul-Token:{0} "
+                "https://127.0.0.1:8500/v1/kv/colour?raw")
+    guest.run(write_files.format("old"))
+    guest.run(operations.commands([page])["Under systemd"])
+    guest.run(f"echo '{settings}' >>/etc/callsign/gateway.env; systemctl restart callsign-gateway")
+    guest.wait_for(read_key.format("old"), "blue")
+
+    before = processes(guest, "callsign-gateway")
+    guest.run(write_files.format("new"))
+    guest.run("systemctl reload callsign-gateway")
+    wait_for_log(guest, "callsign-gateway", "event=reloaded")
+    guest.wait_for(read_key.format("new"), "blue")
+    assert processes(guest, "callsign-gateway") == before
 
 
 @pytest.mark.parametrize("unit", UNITS)
