@@ -25,7 +25,7 @@ static void advise_recovery(const struct doctor *d, const struct doctor_view *v,
 
     if (!doctor_is_chart(d, v->source)) {
         doctor_add(f->advice,
-                   "callsignd recover (docs/operations/troubleshooting.md, A lost majority)");
+                   "callsignd recover (docs/operations/recovery.md, A lost majority)");
         return;
     }
     if (survivor != 0) {
@@ -242,7 +242,7 @@ static void judge_leaderless(struct doctor *d, const struct doctor_view *v)
     doctor_say(f->why, "%s", why[0] != '\0' ? why : "an election is in progress");
     if (loss != NULL) {
         doctor_say(f->advice, "restore the right files, or restart every replica in doubt once "
-                              "with --accept-data-loss (docs/operations/troubleshooting.md, All "
+                              "with --accept-data-loss (docs/operations/recovery.md, All "
                               "replicas in doubt); to see what each one has");
         doctor_add_jobs(d, v, DOCTOR_INSPECT, true, f->command);
     } else {
@@ -350,7 +350,7 @@ static void judge_unconfirmed(struct doctor *d, const struct doctor_look *l)
     doctor_say(f->why, "%s says: %s", doctor_name(l), why_of(l));
     doctor_say(f->advice,
                "if a cluster has existed, mount its disks, or first read "
-               "docs/operations/troubleshooting.md, Locks after a loss of data. To start a new "
+               "docs/operations/recovery.md, Locks after a loss of data. To start a new "
                "one, create that file on each replica; its path is shown by");
     doctor_add_job(d, f->command, DOCTOR_LOG, l->url);
 }

@@ -22,7 +22,7 @@
 #
 # The last command confirms that the empty pods may start a new cluster. If all volumes are lost,
 # they wait for it again, because holders of locks may still run. So never automate it, and read
-# "Locks after a loss of data" in docs/operations/troubleshooting.md before you repeat it.
+# "Locks after a loss of data" in docs/operations/recovery.md before you repeat it.
 #
 # cert-manager can make the certificates as well: one for each replica whose only
 # name is the URI spiffe://callsign/callsign/replica/ID, with both purposes.
@@ -40,7 +40,7 @@
 #   requests.
 # - To upgrade, change the image: the pods are replaced one after the other.
 # - Pods move with their volume. To replace a lost volume, see "A damaged replica" in
-#   docs/operations/troubleshooting.md.
+#   docs/operations/recovery.md.
 # - Each container sees only the key of its own replica (subPathExpr), so new files do not appear in
 #   a running container. After a change of callsign-peers, restart the pods one after the other:
 #   kubectl rollout restart statefulset callsign. After a change of callsign-http, reload the files:

@@ -41,7 +41,7 @@ static void exit_as_lost(const struct replica *r, const char *why)
               LOG_Q(r->config->data_dir),
               LOG_Q("this replica exits, the others continue; restore the same directory or mount "
                     "its disk before you start it again; if the directory is lost, see "
-                    "docs/operations/troubleshooting.md, \"A lost data directory\""));
+                    "docs/operations/recovery.md, \"A lost data directory\""));
     log_stop();
     _exit(REPLICA_EXIT_LOST);
 }

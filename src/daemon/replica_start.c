@@ -443,7 +443,7 @@ static int refuse_alone(const struct replica *r, const struct others *others)
             r, "log", ERR_STORAGE,
             "the end of the log is damaged and may have had acknowledged writes, and no other "
             "member votes: restore a copy of the directory, or continue with the member that has "
-            "the longest log; see docs/operations/troubleshooting.md, \"A lost majority\"");
+            "the longest log; see docs/operations/recovery.md, \"A lost majority\"");
     }
     return replica_refuse(r, "log", ERR_STORAGE,
                           "the end of the log is damaged and may have had acknowledged writes, "

@@ -490,7 +490,7 @@ enum service_trouble doubt_why(const struct doubt *d, char *ret_why, unsigned n)
     if (!d->accepts) {
         snprintf(ret_why, n,
                  "too many replicas lost their data, so the committed state is unknown; see "
-                 "docs/operations/troubleshooting.md, \"All replicas in doubt\"");
+                 "docs/operations/recovery.md, \"All replicas in doubt\"");
         return SERVICE_DATA_LOST;
     }
     used = (size_t)snprintf(ret_why, n,

@@ -31,7 +31,7 @@
 
 #define ADVICE                                                                                     \
     "; this replica cannot prove that it has what it acknowledged: move the directory away and "   \
-    "let it rejoin from the others (docs/operations/troubleshooting.md, \"A damaged replica\")"
+    "let it rejoin from the others (docs/operations/recovery.md, \"A damaged replica\")"
 
 /* The files in the directory. */
 struct listing {

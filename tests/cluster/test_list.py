@@ -128,7 +128,7 @@ def peak_mib(replica):
 
 def test_many_pages_at_once_stay_within_the_memory_limit(folder):
     """900 clients ask for pages of 210 KB each. The replica asks for a page only when there is
-    memory for it: 128 MiB for all bodies and answers (docs/operations/troubleshooting.md)."""
+    memory for it: 128 MiB for all bodies and answers (docs/operations/monitoring.md)."""
     count, limit_mib, connections_mib = 900, 128, 32
     with clusters.Cluster(folder, 1) as one, contextlib.ExitStack() as opened:
         replica = one.start().wait_ready().replicas[0]

@@ -1,5 +1,5 @@
 """A running replica whose data directory is deleted, moved, unmounted or replaced:
-docs/operations/troubleshooting.md, "A lost data directory"."""
+docs/operations/recovery.md, "A lost data directory"."""
 
 import os
 import re
@@ -29,7 +29,7 @@ def expect_lost(replica, says):
     lost = faults.events(replica.log, "data_dir_lost")
     assert status == EXIT_LOST and lost, f"exit status {status}: {replica.log[-800:]}"
     assert re.search(says, lost[-1]), lost[-1]
-    assert str(replica.data_dir) in lost[-1] and "docs/operations/troubleshooting.md" in lost[-1]
+    assert str(replica.data_dir) in lost[-1] and "docs/operations/recovery.md" in lost[-1]
 
 
 def in_mount(replica, *command):

@@ -229,11 +229,3 @@ def test_promtool_accepts_the_configuration_and_the_queries(folder: pathlib.Path
     for arguments in (("config", "prometheus.yml"), ("rules", "queries.yml")):
         checked = clusters.run(needs("promtool"), "check", *arguments, cwd=folder)
         assert checked.returncode == 0, checked.stdout + checked.stderr
-
-
-def test_troubleshooting_begins_with_the_sections_that_messages_name() -> None:
-    page = (clusters.TOP / "docs/operations/troubleshooting.md").read_text(encoding="utf-8")
-    beginning = "\n".join(page.splitlines()[:12])
-    for title in ("A damaged replica", "A lost data directory", "All replicas in doubt",
-                  "A lost majority", "Locks after a loss of data"):
-        assert f"[{title}](recovery.md#" in beginning

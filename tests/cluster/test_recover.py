@@ -1,4 +1,4 @@
-"""Revisions after `callsignd recover` (docs/operations/troubleshooting.md)."""
+"""Revisions after `callsignd recover` (docs/operations/recovery.md)."""
 
 import shutil
 

@@ -1,4 +1,4 @@
-"""Damage to the files of one replica: docs/operations/troubleshooting.md, "A damaged replica",
+"""Damage to the files of one replica: docs/operations/recovery.md, "A damaged replica",
 step by step on real daemons."""
 
 import re
@@ -13,7 +13,7 @@ import writers
 from faults import EXIT_BROKEN, refuses
 from test_recover import JUMP
 
-ADVICE = "docs/operations/troubleshooting.md"
+ADVICE = "docs/operations/recovery.md"
 # Small segments and frequent snapshots, so that every kind of file exists.
 FLAGS = ["--snapshot-threshold", "20", "--snapshot-trailing", "5"]
 

@@ -128,7 +128,7 @@ static enum verdict judge(struct rig *r)
     if (rig_open(r) != ERR_OK) {
         /* Names the directory, and says what to do. */
         assert_non_null(strstr(r->errmsg, r->dir));
-        assert_non_null(strstr(r->errmsg, "docs/operations/troubleshooting.md"));
+        assert_non_null(strstr(r->errmsg, "docs/operations/recovery.md"));
         return REFUSED;
     }
     verdict = storage_suspect(r->s) ? SUSPECT : LOST;
