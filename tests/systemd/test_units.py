@@ -86,7 +86,6 @@ def test_the_release_is_set_up(guest: Guest) -> None:
 def test_the_upgrade_restarts_only_the_replica(guest: Guest) -> None:
     replica, gateway = processes(guest, "callsignd", "callsign-gateway")
     guest.run(MANUAL["Upgrades"].replace("1 2 3", "1"))
-    guest.run("apt-get install --yes ./build/deb/callsign_*.deb")
     assert processes(guest, "callsignd") != [replica]
     assert processes(guest, "callsign-gateway") == [gateway]
     assert guest.show("callsign-gateway", "NeedDaemonReload") == "no"
