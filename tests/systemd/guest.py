@@ -15,7 +15,7 @@ import roots
 
 # The guest cannot download anything, so it also has what our packages and lunatic depend on.
 PACKAGES = """linux-image-cloud-amd64 tiny-initramfs systemd-sysv udev dbus ifupdown procps curl
-    rsync haproxy libcurl3-gnutls libmicrohttpd12 libuv1 libraft2 libsqlite3-0""".split()
+    rsync haproxy openssl libcurl3-gnutls libmicrohttpd12 libuv1 libraft2 libsqlite3-0""".split()
 RESPONSE_S = 360  # longer than the agent lets a script run
 WAIT_S = 120
 

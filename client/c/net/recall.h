@@ -1,6 +1,6 @@
 /*
  * recall.h - decides whether a new command may use the members from its cache
- * (docs/internals/clients.md, "The command's cache").
+ * (docs/internals/clients.md, "The cluster of a client").
  *
  * Threads: any; the function blocks. Memory: that of an inquiry.
  */
