@@ -97,7 +97,8 @@ static bool explain_wait(struct pod *p, const struct pod_survey *survey)
                           reason);
     }
     /* This is also the state at each first start, so the remedies stand only in the manual. */
-    return setup_fail(&p->setup, "all pods are empty, and pod 0 has no permission to bootstrap yet");
+    return setup_fail(&p->setup,
+                      "all pods are empty, and pod 0 has no permission to bootstrap yet");
 }
 
 /* The step of a pod that cannot simply run with its data. */

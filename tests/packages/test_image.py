@@ -62,7 +62,8 @@ def test_the_command_in_the_dockerfile_serves_its_port(engine):
 
 def test_a_replica_keeps_its_names(engine):
     replica, url = docker_run(engine, REPLICA)
-    put = replica.exec(*re.search("docker exec replica (.*)", MANUAL)[1].split())
+    replica.wait_healthy()
+    put = replica.exec(*re.search("(?m)^docker exec replica (.*)", MANUAL)[1].split())
     assert put.returncode == 0, put.stderr
     assert replica.stop() == 0
     assert not replica.is_healthy()
