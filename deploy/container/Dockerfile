@@ -17,6 +17,8 @@ RUN ./autogen.sh \
     && ../../configure --prefix=/usr --sysconfdir=/etc --localstatedir=/var --disable-tests \
     && make -j"$(nproc)" \
     && make install-strip DESTDIR=/image
+# COPY would keep the modes of the checkout, which may be private.
+RUN install deploy/container/hold-on-failure deploy/container/prepare-secrets /image/usr/bin
 
 FROM debian:bookworm-slim
 # curl serves health checks, and openssl makes the certificates for compose.yaml.
@@ -27,7 +29,6 @@ RUN apt-get update \
     && useradd --system --uid 65532 --home-dir /var/lib/callsignd --shell /usr/sbin/nologin callsignd \
     && install -d -o callsignd -g callsignd -m 0700 /var/lib/callsignd
 COPY --from=build /image/usr/ /usr/
-COPY deploy/container/hold-on-failure deploy/container/prepare-secrets /usr/bin/
 USER 65532
 ENV CALLSIGN_DATA_DIR=/var/lib/callsignd
 VOLUME /var/lib/callsignd

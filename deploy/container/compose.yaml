@@ -66,7 +66,8 @@ services:
     healthcheck: {disable: true}
     working_dir: /mnt
     volumes:
-      - ./:/mnt
+      - ./:/mnt/project:ro
+      - ./secrets:/mnt/secrets
   callsign-1:
     <<: *replica
     environment:

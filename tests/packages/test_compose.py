@@ -2,6 +2,7 @@
 
 import os
 import re
+import shlex
 
 import pytest
 import yaml
@@ -31,7 +32,8 @@ class Project:
         self.services = {name: Container(engine, name, SERVICES[name]) for name in SERVICES}
         self.setup, *self.replicas, self.client = self.services.values()
         self.operator = Container(engine, "host", {
-            **SERVICES["setup"], "user": f"{OPERATOR}:{OPERATOR}", "entrypoint": ["bash", "-ec"]})
+            "user": f"{OPERATOR}:{OPERATOR}", "entrypoint": ["bash", "-ec"],
+            "volumes": ["./:/mnt"], "working_dir": "/mnt"})
 
     def up(self):
         self.setup.run()
@@ -48,7 +50,7 @@ class Project:
     def follow(self, keyword):
         """Runs the manual's command that has this word."""
         lines = re.findall(r"docker compose run --rm (?:-T )?([^>`\n]*)", MANUAL)
-        (service, *words), = (line.split() for line in lines if keyword in line)
+        (service, *words), = (shlex.split(line) for line in lines if keyword in line)
         return self.services[service].run(*words)
 
     def wait_for_status(self, token, status):
@@ -68,7 +70,6 @@ def project(engine):
 
 
 def test_a_slow_first_start_needs_no_action(project):
-    project.secrets.mkdir()  # as Docker does for a mount
     project.setup.run()
     first, *others = project.replicas
     first.start()
@@ -107,11 +108,18 @@ def test_a_replica_reads_only_its_own_secrets(project):
     assert project.operator.run("find secrets ! -writable") == ""
 
 
-def test_a_token_is_revoked_by_replacing_the_file(project):
+@pytest.mark.parametrize("way", ["manual", "editor", "new file"])
+def test_a_token_is_revoked_by_replacing_the_file(project, way):
     project.up()
     token = project.follow("token new").strip()
     project.wait_for_status(token, 200)
-    project.operator.run("sed -i /shop/d secrets/tokens")
+    if way == "manual":
+        project.follow("sed")
+    elif way == "editor":
+        project.operator.run("sed -i /shop/d secrets/tokens")
+    else:
+        project.operator.run("umask 077; grep -v shop secrets/tokens >rest; mv rest secrets/tokens")
+        project.setup.run()
     project.wait_for_status(token, 401)
 
 
@@ -120,6 +128,33 @@ def test_a_later_start_brings_back_no_credential(project):
     project.operator.run("cd secrets; sed -i /admin/d tokens; rm admin.token ca.key")
     before = project.read_secrets()
     project.setup.run()
+    assert project.read_secrets() == before
+
+
+@pytest.mark.parametrize("name", ["tokens", "ca.crt", "http.key", "replica-2.key"])
+@pytest.mark.parametrize("damage", ["rm {0}", "mv {0} ..; ln -s ../{0}"])
+def test_a_missing_file_is_no_first_start(project, name, damage):
+    project.setup.run()
+    project.operator.run(f"cd secrets; {damage.format(name)}")
+    before = project.read_secrets()
+    refused = project.setup.exec("prepare-secrets")
+    assert refused.returncode == 2
+    assert f"secrets/{name}" in refused.stderr
+    assert project.read_secrets() == before
+
+
+def test_the_directory_may_be_a_link(project):
+    project.operator.run("mkdir elsewhere")
+    project.secrets.symlink_to(project.secrets.with_name("elsewhere"))
+    project.up()
+    project.follow("doctor")
+
+
+@pytest.mark.parametrize("word", ["--days", "https://own.example"])
+def test_a_wrong_host_renews_nothing(project, word):
+    project.setup.run()
+    before = project.read_secrets()
+    assert project.setup.exec("prepare-secrets", "--renew", word).returncode == 2
     assert project.read_secrets() == before
 
 
