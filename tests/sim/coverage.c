@@ -12,15 +12,26 @@ static const struct {
 #undef SEEN
 };
 
-bool coverage_print(const uint64_t *seen, uint64_t seeds)
+static bool is_missing(const uint64_t *seen, uint64_t seeds, unsigned i)
 {
-    bool complete = true;
+    return rows[i].from != 0 && seeds >= rows[i].from && seen[i] == 0;
+}
 
+bool coverage_is_complete(const uint64_t *seen, uint64_t seeds)
+{
     for (unsigned i = 0; i < COVERAGE_N; i++) {
-        bool missing = rows[i].from != 0 && seeds >= rows[i].from && seen[i] == 0;
-
-        printf("%12" PRIu64 "  %s%s\n", seen[i], rows[i].text, missing ? "  <- NEVER" : "");
-        complete = complete && !missing;
+        if (is_missing(seen, seeds, i)) {
+            return false;
+        }
     }
-    return complete;
+    return true;
+}
+
+void coverage_print(const uint64_t *seen, uint64_t seeds)
+{
+    for (unsigned i = 0; i < COVERAGE_N; i++) {
+        const char *remark = is_missing(seen, seeds, i) ? "  <- NEVER" : "";
+
+        printf("%12" PRIu64 "  %s%s\n", seen[i], rows[i].text, remark);
+    }
 }

@@ -14,8 +14,10 @@ enum coverage {
     COVERAGE_N
 };
 
-/* Prints the table. If an event is missing that a batch of `seeds` seeds must contain, prints its
- * name and returns false. */
-bool coverage_print(const uint64_t *seen, uint64_t seeds);
+/* Whether all events have happened that a batch of `seeds` seeds must contain. */
+bool coverage_is_complete(const uint64_t *seen, uint64_t seeds);
+
+/* Prints the table, and marks the events that are missing. */
+void coverage_print(const uint64_t *seen, uint64_t seeds);
 
 #endif

@@ -19,6 +19,9 @@
 
 enum { SEED_SECONDS_MAX = 60, FEW_OF_3 = 60, FEW_OF_5 = 20 };
 
+/* A batch can miss a rare event by chance. It then continues, up to this multiple of its size. */
+enum { EXTENSION_MAX = 10 };
+
 struct settings {
     struct world_options world;
     uint64_t count;
@@ -122,6 +125,19 @@ static double seconds(void)
     return (double)t.tv_sec + (double)t.tv_nsec / 1e9;
 }
 
+static bool is_covered(const struct settings *s, const struct totals *t)
+{
+    return !s->coverage || coverage_is_complete(t->seen, s->count);
+}
+
+static bool needs_another_seed(const struct settings *s, const struct totals *t)
+{
+    if (t->runs < s->count) {
+        return true;
+    }
+    return t->failed == 0 && !is_covered(s, t) && t->runs < EXTENSION_MAX * s->count;
+}
+
 static int run_all(const struct settings *s)
 {
     struct result *r =
@@ -135,7 +151,7 @@ static int run_all(const struct settings *s)
         perror("sim");
         return 2;
     }
-    for (uint64_t i = 0; i < s->count; i++) {
+    for (uint64_t i = 0; needs_another_seed(s, &t); i++) {
         o.seed = s->world.seed + i;
         run_apart(&o, r);
         add(&t, r);
@@ -144,7 +160,8 @@ static int run_all(const struct settings *s)
         }
     }
     took = seconds() - began;
-    complete = coverage_print(t.seen, s->coverage ? s->count : 0);
+    complete = is_covered(s, &t);
+    coverage_print(t.seen, s->coverage ? s->count : 0);
     printf(
         "%" PRIu64 " seeds from %" PRIu64 ", %u replicas, %u requests each: %" PRIu64 " failed%s\n",
         t.runs, s->world.seed, o.replicas, o.ops, t.failed, complete ? "" : ", coverage missing");
