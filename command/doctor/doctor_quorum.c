@@ -24,8 +24,7 @@ static void advise_recovery(const struct doctor *d, const struct doctor_view *v,
     char ordinal[DECIMAL_MAX] = "ORDINAL";
 
     if (!doctor_is_chart(d, v->source)) {
-        doctor_add(f->advice,
-                   "callsignd recover (docs/operations/recovery.md, A lost majority)");
+        doctor_add(f->advice, "callsignd recover (docs/operations/recovery.md, A lost majority)");
         return;
     }
     if (survivor != 0) {
@@ -348,10 +347,9 @@ static void judge_unconfirmed(struct doctor *d, const struct doctor_look *l)
 
     doctor_say(f->what, "there is no cluster: it is new, or all its data is lost");
     doctor_say(f->why, "%s says: %s", doctor_name(l), why_of(l));
-    doctor_say(f->advice,
-               "if a cluster has existed, mount its disks, or first read "
-               "docs/operations/recovery.md, Locks after a loss of data. To start a new "
-               "one, create that file on each replica; its path is shown by");
+    doctor_say(f->advice, "if a cluster has existed, mount its disks, or first read "
+                          "docs/operations/recovery.md, Locks after a loss of data. To start a new "
+                          "one, create that file on each replica; its path is shown by");
     doctor_add_job(d, f->command, DOCTOR_LOG, l->url);
 }
 

@@ -104,7 +104,8 @@ class Container:
         ]
         script = "\n".join(map(shlex.join, steps))
         network = self._engine.connect(self._name)
-        return ["nsenter", "--net", f"--target={network}", "unshare", "--mount", "sh", "-ec", script]
+        return ["nsenter", "--net", f"--target={network}",
+                "unshare", "--mount", "sh", "-ec", script]
 
     def exec(self, *words: str) -> subprocess.CompletedProcess[str]:
         return subprocess.run(self._wrap(words), stdin=subprocess.DEVNULL, capture_output=True,

@@ -222,7 +222,8 @@ def test_a_program_that_dies_of_the_stop_is_no_failure(guest: Guest) -> None:
 
 
 def test_services_get_their_own_accounts_and_percent_signs(guest: Guest) -> None:
-    advice = re.search(r"`(DynamicUser=yes)`, also set `(.*?)`", operations.SERVICES_PAGE.read_text())
+    page = operations.SERVICES_PAGE.read_text()
+    advice = re.search(r"`(DynamicUser=yes)`, also set `(.*?)`", page)
     commands = MANUAL["Add a service"].replace("User=mail", "\n".join(advice.groups()))
     command = "RUN_COMMAND=sh -c 'echo %H %%H; exec sleep 600'"
     commands = re.sub('RUN_COMMAND=[^"]*', command, commands)
