@@ -48,7 +48,7 @@ async fn follow_stream(node: &Node, after: &mut Option<Bookmark>) -> Result<()> 
         match event.kind.as_str() {
             "node_down" => {
                 departures.retain(|_, departure| !departure.is_finished());
-                departures.insert(subject()?, tokio::spawn(depart(subject()?)));
+                departures.insert(subject()?, tokio::spawn(depart(subject()?, now())));
             }
             "node_up" => {
                 if let Some(departure) = departures.remove(&subject()?) {
@@ -63,9 +63,12 @@ async fn follow_stream(node: &Node, after: &mut Option<Bookmark>) -> Result<()> 
     }
 }
 
-async fn depart(node: u64) {
+async fn depart(node: u64, reported: Duration) {
     sleep(RETURN).await;
-    ties::note_failure(node, Response::Left, now());
+    // A ping may have broken the old ties already, and the node may have made new ones since.
+    if ties::has_older(node, reported) {
+        ties::note_failure(node, Response::Left, now());
+    }
 }
 
 /// Finds the nodes that left before the stream began.

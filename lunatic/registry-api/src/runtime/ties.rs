@@ -370,6 +370,13 @@ pub(crate) fn note_failure(node: u64, failure: Response, time: Duration) {
     }
 }
 
+/// Whether a tie with the node has existed since `time`.
+pub(crate) fn has_older(node: u64, time: Duration) -> bool {
+    let peers = PEERS.lock().unwrap();
+    let Some(peer) = peers.get(&node) else { return false };
+    peer.ties.values().any(|tie| tie.made <= time)
+}
+
 /// Tells the epoch to a node that is back in the cluster.
 pub(crate) fn note_return(node: u64) {
     if let Some(peer) = PEERS.lock().unwrap().get_mut(&node) {
