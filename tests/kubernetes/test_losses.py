@@ -8,12 +8,12 @@ LAST_HOST = "callsign-2.callsign-peers"
 
 
 def lose_all_volumes(chart):
-    """Also checks that the pods say how to continue."""
+    """Also checks that the pods say why they wait."""
     log = chart.namespace.log
     starts = {pod: len(log(pod)) for pod in map(pod_name, range(3))}
     chart.lose_volumes(0, 1, 2)
-    wait_for("each pod says how to restore",
-             lambda: all("restore a backup" in log(pod)[start:] for pod, start in starts.items()))
+    wait_for("each pod says why it waits", lambda: all(
+        "no permission to bootstrap" in log(pod)[start:] for pod, start in starts.items()))
 
 
 def request_restore_that_fails(chart, *values):
