@@ -44,8 +44,12 @@ class Project:
     def wait_healthy(self):
         for replica in self.replicas:
             replica.wait_healthy()
-        clusters.eventually("all replicas vote",
-                            lambda: self.client.exec("callsign", "health").stdout == "ok\n")
+        clusters.eventually("all replicas vote", lambda: all(map(self.is_voting, (1, 2, 3))))
+
+    def is_voting(self, number):
+        """Only a new replica itself reports that it does not vote yet."""
+        done = self.client.exec("callsign", "health", f"--endpoint=https://callsign-{number}:8101")
+        return done.stdout == "ok\n"
 
     def follow(self, keyword):
         """Runs the manual's command that has this word."""
