@@ -619,6 +619,7 @@ void model_originate(struct history *h, const struct command *c)
         c->op == COMMAND_LEVEL && c->origin.level >= feature_level(FEATURE_INCARNATIONS);
     h->nodes.long_leases |=
         c->op == COMMAND_LEVEL && c->origin.level >= feature_level(FEATURE_LONG_LEASES);
+    h->nodes.clients |= c->op == COMMAND_LEVEL && c->origin.level >= feature_level(FEATURE_CLIENTS);
     h->has_reserves |= c->op == COMMAND_LEVEL && c->origin.level >= feature_level(FEATURE_RESERVES);
     h->vault.enabled |= c->op == COMMAND_LEVEL && c->origin.level >= feature_level(FEATURE_VAULT);
     h->claims.offers |=

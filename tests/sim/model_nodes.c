@@ -159,6 +159,7 @@ static void take_lease(struct model_nodes *m, const struct command *c, uint64_t 
     }
     if (!n->up || model_nodes_begins(c)) {
         n->began_us = m->world->now_us;
+        n->has_client = m->clients && (c->flags & COMMAND_AUTHORED) != 0 && c->author.name_len > 0;
     }
     raise_longest(n, c->node.ttl_ms);
     /* The other nodes have no other attribute. */
@@ -273,6 +274,9 @@ bool model_nodes_continues(const struct model_nodes *m, uint64_t id, const struc
     const struct model_node *n = &m->rows[id];
     const uint64_t incarnation = n->leased ? n->incarnation : 0;
 
+    if (n->up && n->has_client) {
+        return false; /* the client changes, because the leases in these backups have none */
+    }
     return l->ttl_ms != 0 && !model_nodes_outlived(m, id, l) && incarnation == l->incarnation;
 }
 
@@ -290,6 +294,7 @@ void model_nodes_restore(struct model_nodes *m, const struct model_lease leases[
         }
         raise_longest(n, leases[i].ttl_ms);
         n->leads = false;
+        n->has_client = false;
         if (!outlived) {
             n->incarnation = up ? leases[i].incarnation : 0;
             n->ttl_ms = leases[i].ttl_ms;

@@ -53,6 +53,7 @@ struct model_node {
     uint32_t longest_ms;  /* the longest ttl that a holder may count with */
     uint64_t began_us;    /* since when it has had a lease without a break, in one incarnation */
     bool leads;           /* it has the attribute of a leader of release 0.3.0 */
+    bool has_client;      /* the lease began with a named author */
     uint64_t changed_us;  /* when the first replica applied its last change to up or down */
     uint64_t taken_us;    /* when its lease was granted or replaced */
     uint64_t taken;       /* revision of that change */
@@ -77,6 +78,7 @@ struct model_nodes {
     bool authority;    /* it was set */
     bool incarnations; /* the cluster has FEATURE_INCARNATIONS */
     bool long_leases;  /* the cluster has FEATURE_LONG_LEASES */
+    bool clients;      /* the cluster has FEATURE_CLIENTS */
 };
 
 /* NULL: the id is too high, and not that of a lunatic node. */
@@ -127,7 +129,7 @@ struct model_lease {
  */
 bool model_nodes_outlived(const struct model_nodes *m, uint64_t id, const struct model_lease *l);
 
-/* Whether the node has a lease after a restore, and the same incarnation as before. */
+/* Whether the node has a lease after a restore, and the same incarnation and client as before. */
 bool model_nodes_continues(const struct model_nodes *m, uint64_t id, const struct model_lease *l);
 
 /* A backup was restored: these leases begin. */
