@@ -58,6 +58,30 @@ static void learn(struct node *n, struct greeting *ret_own)
     memcpy(ret_own->identity, kept->identity, sizeof kept->identity);
 }
 
+static unsigned level(const struct node *n)
+{
+    return n->released ? FEATURE_LEVEL_RELEASED : preamble_level(&n->core->preamble);
+}
+
+/* As in peers_introduce(). A removed replica can still have links when the level is raised. */
+static void disconnect_older(struct node *n)
+{
+    struct world *w = n->world;
+
+    if (level(n) <= FEATURE_LEVEL_RELEASED) {
+        return;
+    }
+    for (unsigned i = 0; i < w->size; i++) {
+        const bool out = simnet_line(w, n->index, i)->state == LINE_UP;
+        const bool in = simnet_line(w, i, n->index)->state == LINE_UP;
+
+        if (w->nodes[i].released && (in || out)) {
+            world_trace(w, "%u disconnects the older program of %u", n->index + 1, i + 1);
+            simnet_disconnect(n, i);
+        }
+    }
+}
+
 void identity_step(struct node *n)
 {
     struct world *w = n->world;
@@ -71,6 +95,7 @@ void identity_step(struct node *n)
                    origin(n)->level);
         return;
     }
+    disconnect_older(n);
     learn(n, &own);
     w->seen[SEEN_SEALED] |= registry_has(n->core->consensus.fsm.registry, FEATURE_SEALED);
     if (greeting_same(&own, &n->greeting)) {
@@ -102,11 +127,6 @@ static bool greet(const struct node *n, struct greeting *ret_own)
         memcpy(ret_own->identity, n->adopted.identity, sizeof ret_own->identity);
     }
     return !ret_own->founded && !ret_own->has_data;
-}
-
-static unsigned level(const struct node *n)
-{
-    return n->released ? FEATURE_LEVEL_RELEASED : preamble_level(&n->core->preamble);
 }
 
 static void on_told(struct world *w, struct node *n, void *data)

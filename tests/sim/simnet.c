@@ -434,6 +434,14 @@ void simnet_reset(struct simnet_line *l)
     }
 }
 
+void simnet_disconnect(struct node *n, unsigned other)
+{
+    struct world *w = n->world;
+
+    end_line(simnet_line(w, n->index, other), 1, soon(w));
+    end_line(simnet_line(w, other, n->index), soon(w), 1);
+}
+
 void simnet_look(struct node *n)
 {
     struct world *w = n->world;
@@ -444,8 +452,7 @@ void simnet_look(struct node *n)
     n->seen_members = n->core->members.version;
     for (unsigned i = 0; i < w->size; i++) {
         if (i != n->index && !knows(n, &w->nodes[i])) {
-            end_line(simnet_line(w, n->index, i), 1, soon(w));
-            end_line(simnet_line(w, i, n->index), soon(w), 1);
+            simnet_disconnect(n, i);
         }
     }
 }

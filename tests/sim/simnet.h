@@ -74,6 +74,8 @@ void simnet_node_down(struct node *n);
 
 /* Ends the connections of `n` with replicas that are no longer members. */
 void simnet_look(struct node *n);
+/* `n` closes both links with the replica of this index. */
+void simnet_disconnect(struct node *n, unsigned other);
 
 struct simnet_line *simnet_line(struct world *w, unsigned from, unsigned to);
 
