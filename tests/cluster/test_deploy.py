@@ -145,6 +145,15 @@ def test_haproxy_takes_the_configuration():
     assert "WARNING" not in checked.stderr and "ALERT" not in checked.stderr
 
 
+@pytest.mark.parametrize("name", ["haproxy.cfg", "node.cfg"])
+def test_haproxy_has_the_options_that_the_manual_requires(name):
+    manual = (clusters.TOP / "docs/operations/setup.md").read_text()
+    required = set(re.findall(r"`(option \S+)` in HAProxy", manual))
+    lines = (DEPLOY / "haproxy" / name).read_text().splitlines()
+    assert "option http-no-delay" in required
+    assert required <= {line.strip() for line in lines}
+
+
 def test_a_replica_killed_behind_haproxy(balanced):
     """HAProxy forwards names unchanged. After the kill all requests are served again, and no
     acknowledged write is lost."""
