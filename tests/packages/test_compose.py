@@ -147,6 +147,28 @@ def test_a_missing_file_is_no_first_start(project, name, damage):
     assert project.read_secrets() == before
 
 
+def test_a_draft_of_the_tokens_is_no_first_start(project):
+    project.setup.run()
+    project.operator.run("mv secrets/tokens secrets/tokens.new")
+    before = project.read_secrets()
+    assert project.setup.exec("prepare-secrets").returncode == 2
+    assert project.read_secrets() == before
+
+
+def test_an_interrupted_first_start_is_repeated(project):
+    script = "sync() { exit 9; }; export -f sync; prepare-secrets"
+    assert project.setup.exec("bash", "-c", script).returncode == 9
+    assert "tokens" not in project.read_secrets()
+    project.up()
+    project.follow("doctor")
+
+
+def test_each_new_key_is_reported(project):
+    project.setup.run()
+    project.operator.run("rm secrets/http.crt secrets/replica-2.crt")
+    assert re.findall(r"[\w-]+\.key", project.setup.run()) == ["http.key", "replica-2.key"]
+
+
 def test_the_directory_may_be_a_link(project):
     project.operator.run("mkdir elsewhere")
     project.secrets.symlink_to(project.secrets.with_name("elsewhere"))
