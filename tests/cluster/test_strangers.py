@@ -177,3 +177,23 @@ def test_a_member_is_let_in_on_the_word_of_another(folder):
         second.kill()
         new[1].kill()
         stays_out(away, new[0])
+
+
+def test_a_new_replica_needs_a_present_member_in_join(folder):
+    with Grown(folder, calm=False) as cluster:
+        cluster.start().wait_ready()
+        first, _, gone = cluster
+        new = cluster.another(4, [gone])
+        remove_member(first, gone.id)
+        assert gone.wait_exit(clusters.LONG_WAIT_S) == 4
+        assert put_member(first, new).status == 200
+        new.start()
+        eventually("a member has tried in vain", lambda: "event=peer_stranger_closed" in new.log)
+        assert new.state()["why"].endswith("waiting once for replica 3")
+        assert voters(first) == [1, 2]
+
+        new.kill()
+        new.flags[-1] = f"1={first.peer_address}"
+        new.start()
+        eventually("it votes", lambda: voters(first) == [1, 2, 4] and new.is_ready(),
+                   clusters.LONG_WAIT_S)

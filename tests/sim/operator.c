@@ -429,13 +429,30 @@ static bool is_wanted(const struct world *w, const struct node *n)
     return false;
 }
 
-/* Whether `n` cannot join, because the replicas that the operator named have left the cluster and
- * have no data either. */
+static bool asks_a_member(const struct node *n)
+{
+    const struct census *census = &n->core->probation.census;
+
+    for (unsigned i = 0; i < census->count; i++) {
+        if (operator_is_member(n->world, node_of(n->world, census->rows[i].id))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Whether `n` cannot join, because the replicas that the operator named have left the cluster, or
+ * have no data either. It then needs another list in --join. */
 static bool is_stranded(const struct node *n)
 {
-    return n->up && !n->closing && !n->puppet && n->exists &&
-           n->core->probation.state == PROBATION_FORMING &&
-           census_finds_no_cluster(&n->core->probation.census);
+    if (!n->up || n->closing || n->puppet || !n->exists ||
+        n->core->probation.state != PROBATION_FORMING) {
+        return false;
+    }
+    if (consensus_configuration_index(&n->core->consensus) == 0 && !asks_a_member(n)) {
+        return true;
+    }
+    return census_finds_no_cluster(&n->core->probation.census);
 }
 
 static void on_heal(struct world *w, struct node *node, void *data)
