@@ -105,7 +105,9 @@ class Requests:
         if self.chance(0.5):
             body["Check"] = self.any_check("CheckID")
         if self.chance(0.2):
-            body["Checks"] = [self.any_check("CheckID", Name=name) for name in ("", "second")]
+            # With different names, no check is given twice, which Consul publishes late.
+            names = ("first" if body.get("Check") else "", "second")
+            body["Checks"] = [self.any_check("CheckID", Name=name) for name in names]
         query = self.pick(["", "", "?replace-existing-checks", "?replace-existing-checks=true",
                            "?replace-existing-checks=false"])
         # Consul leaves the old name and tags in the checks that a registration keeps.
@@ -259,6 +261,18 @@ def test_random_requests_have_the_same_results_as_in_consul(real_consul, first, 
             _, requests.checks = compare_read(consul, gateway, "/v1/agent/checks", where)
         counts[method, status] += 1
     assert min(counts["GET", 200], counts["PUT", 200]) > REQUESTS / 5, counts
+
+
+@pytest.mark.calm
+def test_a_check_that_is_given_twice_is_published_once(first):
+    check = {"CheckID": "beat", "TTL": "1h"}
+    service = {"Name": "web", "Check": check, "Checks": [check]}
+    assert first.send("PUT", "agent/service/register", service).status == 200
+
+    def published():
+        return [found["CheckID"] for found in first.send("GET", "health/checks/web").body]
+
+    soon("the catalog has the check", lambda: published() == ["beat"])
 
 
 def test_the_manual_lists_the_omitted_members():
