@@ -103,11 +103,7 @@ static void note_client(struct fsm *f, const struct command *c)
 {
     const uint64_t client = shares_user_of(c->author.name, c->author.name_len);
 
-    if (client == 0) {
-        return;
-    }
-    f->client_writes++;
-    if (client != f->last_client) {
+    if (client != 0 && client != f->last_client) {
         f->last_client = client;
         f->client_changes++;
     }

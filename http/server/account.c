@@ -12,7 +12,6 @@
 
 enum {
     PERIOD_MS = 60000 / ACCOUNT_PERIODS,
-    SHARED_MS = 1000,
     LARGER_BY = 4, /* clients of about the same size do not take places from each other */
 };
 
@@ -114,19 +113,6 @@ void account_release(struct account_table *t, struct account *a)
 }
 
 /* --- Counting -------------------------------------------------------------------- */
-
-void account_note_request(struct account_table *t, uint64_t user, uint64_t now_ms)
-{
-    if (t->last_user != 0 && t->last_user != user) {
-        t->shared_until_ms = now_ms + SHARED_MS;
-    }
-    t->last_user = user;
-}
-
-bool account_table_is_shared(const struct account_table *t, uint64_t now_ms)
-{
-    return now_ms < t->shared_until_ms;
-}
 
 /* Whether a right or a limit has stopped the request, and not its own condition. */
 static bool is_refusal(int status)

@@ -55,9 +55,6 @@ struct account_table {
     struct list queues; /* in the order of their next turn */
     uint64_t period;    /* the number of the present period */
     uint64_t posted_ms;
-    uint64_t last_user; /* of the last request */
-    uint64_t shared_until_ms;
-    uint64_t client_writes; /* as last seen in a service_request */
 };
 
 void account_table_init(struct account_table *t, uint64_t now_ms);
@@ -69,11 +66,6 @@ struct account *account_open(struct account_table *t, const char *client);
 struct account *account_hold(struct account *a);
 /* NULL-safe. */
 void account_release(struct account_table *t, struct account *a);
-
-void account_note_request(struct account_table *t, uint64_t user, uint64_t now_ms);
-
-/* Whether requests of several clients were noted in the last second. */
-bool account_table_is_shared(const struct account_table *t, uint64_t now_ms);
 
 void account_count_response(const struct account_table *t, struct account *a, int status);
 

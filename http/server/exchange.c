@@ -38,7 +38,7 @@ void exchange_host_init(struct exchange_host *h, struct service *service,
     list_init(&h->waiting);
     list_init(&h->holding);
     list_init(&h->unreserved);
-    pages_init(&h->pages);
+    list_init(&h->pages);
     list_init(&h->jobs);
     list_init(&h->free);
 }

@@ -26,7 +26,6 @@
 #include "http/query.h"
 #include "http/route.h"
 #include "http/server/conn.h"
-#include "http/server/pages.h"
 #include "service.h"
 #include "web/head.h"
 
@@ -116,8 +115,8 @@ struct exchange_host {
     struct list holding; /* exchanges in WAIT whose requests may wait long (wait_ms) */
     /* Exchanges that are in WAIT in a queue of their account, oldest first. */
     struct list unreserved;
-    struct pages pages;
-    struct list free; /* finished exchanges that are kept for reuse */
+    struct list pages; /* lists that the core answered, to be formatted (exchange_core.h) */
+    struct list free;  /* finished exchanges that are kept for reuse */
     unsigned free_count;
 };
 

@@ -18,8 +18,7 @@ enum { CORE_SLACK_MS = 1000 };
 enum { BUDGET_WAIT_DIVISOR = 2 };
 
 enum {
-    BACKLOG_PART = 4, /* a client with more than this part of the memory has a backlog */
-    HEAVY_PAGE_BYTES = 512 << 10,
+    PAGES_MAX = 1,   /* long pages that are formatted at a time: about 0.3 ms */
     LONG_PAGE = 100, /* the number of entries or nodes that makes a page long */
 };
 
@@ -186,43 +185,6 @@ static bool has_long_page(const struct service_request *r)
            (r->op == SERVICE_VALUES && r->values != NULL && r->values->count > 1);
 }
 
-static bool has_heavy_page(const struct service_request *r)
-{
-    size_t bytes = 0;
-
-    if (r->op != SERVICE_VALUES || r->list.keys_only) {
-        return false;
-    }
-    for (unsigned i = 0; i < r->values->count; i++) {
-        bytes += r->values->at[i].size;
-    }
-    return bytes >= HEAVY_PAGE_BYTES;
-}
-
-static bool must_give_way(const struct exchange *x)
-{
-    struct exchange_host *h = x->host;
-    const struct service_request *r = &x->request;
-
-    /* A client that writes through another replica also needs this one. */
-    if (h->accounts.client_writes != r->client_writes) {
-        h->accounts.client_writes = r->client_writes;
-        account_note_request(&h->accounts, r->last_client, h->conns.now_ms);
-    }
-    if (x->account->held_bytes <= h->config->held_bytes_max / BACKLOG_PART) {
-        return false;
-    }
-    return account_table_is_shared(&h->accounts, h->conns.now_ms) && has_heavy_page(r);
-}
-
-static void add_page(struct exchange *x)
-{
-    struct pages *pages = &x->host->pages;
-
-    list_remove(&x->link); /* answered in time: never expires */
-    list_push_back(must_give_way(x) ? &pages->backlog : &pages->prompt, &x->request.link);
-}
-
 void exchange_core_take(struct exchange_host *h, struct list *ret_answered)
 {
     struct list answered;
@@ -234,17 +196,16 @@ void exchange_core_take(struct exchange_host *h, struct list *ret_answered)
         struct service_request *r = LIST_ENTRY(link, struct service_request, link);
 
         if (has_long_page(r)) {
-            add_page(r->owner);
+            list_remove(&((struct exchange *)r->owner)->link); /* answered in time: never expires */
+            list_push_back(&h->pages, link);
         } else {
             list_push_back(ret_answered, link);
         }
     }
     /* During shutdown take all pages, because libmicrohttpd must not stop with suspended
      * connections. */
-    if (h->draining) {
-        pages_take_all(&h->pages, ret_answered);
-    } else {
-        pages_take(&h->pages, uv_hrtime(), ret_answered);
+    for (unsigned n = 0; (n < PAGES_MAX || h->draining) && !list_empty(&h->pages); n++) {
+        list_push_back(ret_answered, list_pop_front(&h->pages));
     }
 }
 

@@ -38,8 +38,9 @@ void exchange_core_abandon(struct exchange *x);
  * pauses, but every one.) */
 uint64_t exchange_core_due_ms(struct exchange_host *h);
 
-/* Takes the requests that the core has answered, linked by service_request.link. Long pages stay in
- * h->pages until it is their turn. */
+/* Takes the requests that the core has answered, linked by service_request.link. Formatting and
+ * sending a page of 1000 names takes 0.3 ms, 30 times as much as a short response. So only some
+ * long pages are taken at a time; the others stay in h->pages, and do not delay short responses. */
 void exchange_core_take(struct exchange_host *h, struct list *ret_answered);
 
 /* Submits the requests in h->unreserved that need not wait any more. The clients take turns. */

@@ -71,8 +71,8 @@ void request_on_refusal(struct exchange_host *h, unsigned status);
  * request_on_completed(). */
 void request_complete(struct exchange *x);
 
-/* Takes what the core answered and resumes the connections. Must be called again soon
- * while h->pages is not empty. */
+/* Takes what the core answered and resumes the connections. Must be called again in the next
+ * iteration while h->pages is not empty. */
 void request_collect(struct exchange_host *h);
 
 /* Answers the requests that have timed out at conns.now_ms; with `all`, all that wait. */

@@ -88,7 +88,6 @@ static void open_account(struct exchange *x)
         conn_set_client(&x->host->conns, x->conn, client);
     }
     x->account = account_hold(x->conn->account);
-    account_note_request(&x->host->accounts, x->account->user, x->host->conns.now_ms);
 }
 
 bool request_admit_client(struct exchange *x)

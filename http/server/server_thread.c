@@ -213,14 +213,11 @@ static void on_again(uv_timer_t *again)
 static void plan_again(struct server_thread *t)
 {
     const bool has_work = t->runnable || must_run(t) || t->sweeping || t->watches_more ||
-                          watches_have_work(&t->hub) || !list_empty(&t->host.pages.prompt) ||
+                          watches_have_work(&t->hub) || !list_empty(&t->host.pages) ||
                           (has_tls(t) && tls_links_have_work(&t->links));
 
-    pages_end_turn(&t->host.pages, uv_hrtime(), has_work);
     if (has_work) {
         uv_timer_start(&t->again, on_again, 0, 0);
-    } else if (pages_are_waiting(&t->host.pages)) {
-        uv_timer_start(&t->again, on_again, 1, 0);
     } else if ((t->host.unsuspended != 0 || t->asks) && !uv_is_active((uv_handle_t *)&t->again)) {
         uv_timer_start(&t->again, on_again, REQUEST_SUSPEND_AFTER_MS, 0);
     }
@@ -248,7 +245,7 @@ static void on_prepare(uv_prepare_t *prepare)
     struct server_thread *t = prepare->data;
 
     update_clock(t);
-    if (pages_are_waiting(&t->host.pages)) {
+    if (!list_empty(&t->host.pages)) {
         request_collect(&t->host);
     }
     if (t->daemon != NULL) {

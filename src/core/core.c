@@ -55,8 +55,6 @@ void core_answer(struct core *c, struct service_request *r, enum err e)
     }
     r->leader_id = consensus_leader(&c->consensus);
     r->client_changes = c->consensus.fsm.client_changes;
-    r->client_writes = c->consensus.fsm.client_writes;
-    r->last_client = c->consensus.fsm.last_client;
     list_remove(&r->link);
     requests_of(c, r)->count--;
     c->live_count--;
