@@ -15,6 +15,8 @@ struct http_config {
     unsigned connections_max;   /* over all threads, without event streams and long polls */
     unsigned watch_streams_max; /* event streams and long polls, over all threads */
     uint32_t bookmark_ms;       /* an idle stream gets a bookmark this often */
+    /* Places beyond the two limits, for clients that have few. */
+    unsigned connections_reserve, streams_reserve;
     /* Limit for the connections from one address, over all threads. 0 means no limit. */
     unsigned connections_per_client;
     size_t held_bytes_max;           /* each thread's memory budget for bodies and responses */

@@ -24,6 +24,8 @@
 /* FILES_BESIDE_HTTP file descriptors are reserved for links, log segments, snapshots and event
  * loops. */
 enum { FILES_BESIDE_HTTP = 256, HTTP_CONNECTIONS_MIN = 16 };
+/* The reserves of connections and of streams are this part of their limits. */
+enum { HTTP_RESERVE_PART = 4 };
 /* Limit for request bodies and answers, over all threads. It is far above normal use and protects
  * against clients that use up the memory. */
 enum { HTTP_HELD_BYTES_MAX = 128 << 20 };
@@ -35,7 +37,8 @@ enum { BOOKMARK_MS = 4500 };
 
 struct front {
     const struct config *config;
-    unsigned connections_max, watch_streams_max; /* limited by the number of open files */
+    unsigned connections_max, watch_streams_max;   /* limited by the number of open files */
+    unsigned connections_reserve, streams_reserve; /* the same */
     struct http_server *server;
 };
 
@@ -51,6 +54,8 @@ static struct http_config front_config(const struct front *f)
         .threads = f->config->http_threads,
         .connections_max = f->connections_max,
         .watch_streams_max = f->watch_streams_max,
+        .connections_reserve = f->connections_reserve,
+        .streams_reserve = f->streams_reserve,
         .bookmark_ms = BOOKMARK_MS,
         .connections_per_client = f->config->http_per_client,
         .held_bytes_max = HTTP_HELD_BYTES_MAX / f->config->http_threads,
@@ -136,37 +141,46 @@ static void front_reload(void *data)
     http_server_reload(f->server);
 }
 
-/* Raises the limit of open files, which is often 1024, as each connection needs one. If that is not
- * possible, reduces the number of HTTP connections, so that log and links always have enough. */
-static void raise_file_limit(struct front *f)
+/* Raises the limit of open files, which is often 1024. Returns how many of `wanted` it permits. */
+static rlim_t raise_file_limit(rlim_t wanted)
+{
+    struct rlimit limit;
+
+    if (getrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur >= wanted) {
+        return wanted;
+    }
+    limit.rlim_cur = MIN(wanted, limit.rlim_max);
+    (void)setrlimit(RLIMIT_NOFILE, &limit);
+    (void)getrlimit(RLIMIT_NOFILE, &limit);
+    return limit.rlim_cur;
+}
+
+/* Each connection needs a file. If there are too few, first the reserves shrink and then the limits,
+ * so that log and links always have enough. Connections and streams keep their proportion. */
+static void divide_files(struct front *f)
 {
     const struct config *config = f->config;
-    struct rlimit limit;
-    rlim_t reserved = FILES_BESIDE_HTTP + (rlim_t)HTTP_SURPLUS_MAX * config->http_threads;
-    rlim_t open = (rlim_t)config->http_connections + config->watch_streams;
-    rlim_t available;
+    const rlim_t fixed = FILES_BESIDE_HTTP + (rlim_t)HTTP_SURPLUS_MAX * config->http_threads;
+    const rlim_t open = (rlim_t)config->http_connections + config->watch_streams;
+    const rlim_t wanted = fixed + open + open / HTTP_RESERVE_PART;
+    const rlim_t files = raise_file_limit(wanted);
+    const rlim_t available = MAX(files, fixed + HTTP_CONNECTIONS_MIN) - fixed;
 
-    if (getrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur >= open + reserved) {
-        return;
+    if (available < open) {
+        f->connections_max = (unsigned)(available * config->http_connections / open) + 1;
+        f->watch_streams_max = (unsigned)(available * config->watch_streams / open) + 1;
+    } else {
+        f->streams_reserve = (unsigned)((available - open) * config->watch_streams / open);
+        f->connections_reserve = (unsigned)(available - open) - f->streams_reserve;
     }
-    limit.rlim_cur = MIN(open + reserved, limit.rlim_max);
-    if (setrlimit(RLIMIT_NOFILE, &limit) == 0 && limit.rlim_cur >= open + reserved) {
-        return;
+    if (files < wanted) {
+        log_event(f->streams_reserve == 0 ? LOG_WARN : LOG_INFO, "file_limit_low",
+                  "files=%ju wanted=%ju http_connections=%u watch_streams=%u reserve=%u action=%s",
+                  (uintmax_t)files, (uintmax_t)wanted, f->connections_max, f->watch_streams_max,
+                  f->connections_reserve + f->streams_reserve,
+                  LOG_Q("raise the hard limit of open files or lower --http-connections and "
+                        "--watch-streams"));
     }
-    (void)getrlimit(RLIMIT_NOFILE, &limit);
-    available = HTTP_CONNECTIONS_MIN;
-    if (limit.rlim_cur > reserved + HTTP_CONNECTIONS_MIN) {
-        available = limit.rlim_cur - reserved;
-    }
-    /* Reduce connections and streams by the same factor. */
-    f->connections_max = (unsigned)(available * config->http_connections / open) + 1;
-    f->watch_streams_max = (unsigned)(available * config->watch_streams / open) + 1;
-    log_event(LOG_WARN, "file_limit_low",
-              "files=%ju wanted=%ju http_connections=%u watch_streams=%u action=%s",
-              (uintmax_t)limit.rlim_cur, (uintmax_t)(open + reserved), f->connections_max,
-              f->watch_streams_max,
-              LOG_Q("raise the hard limit of open files or lower --http-connections and "
-                    "--watch-streams"));
 }
 
 /* For --check-config: reads the files that the configuration names. */
@@ -353,7 +367,7 @@ int main(int argc, char **argv)
     warn_of_literals(&config);
     front.connections_max = config.http_connections;
     front.watch_streams_max = config.watch_streams;
-    raise_file_limit(&front);
+    divide_files(&front);
     if (recover) {
         rc = replica_recover(&config, is_separate, stdout);
     } else {

@@ -122,7 +122,7 @@ void api_watch_get_answer(struct exchange *x)
         exchange_refuse(x, ERR_SHUTTING_DOWN, NULL);
         return;
     }
-    if (!x->is_head && !hub_take_place(x->host->hub, x)) {
+    if (!x->is_head && !hub_has_capacity(x->host->hub, x)) {
         exchange_refuse(x, ERR_OVERLOADED, "this replica has reached its limit of watches");
         return;
     }
@@ -133,6 +133,8 @@ void api_watch_get_answer(struct exchange *x)
         r->view = NULL;
         start.token = x->token;
         x->stream = stream_new(x->host->hub, &start);
+        /* It must count for its client before the next watch of a burst is admitted. */
+        conn_enter(&x->host->conns, x->conn, CONN_STREAM);
     }
     exchange_reply(x, MHD_HTTP_OK, "text/event-stream");
 }

@@ -10,10 +10,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 
-enum {
-    PERIOD_MS = 60000 / ACCOUNT_PERIODS,
-    LARGER_BY = 4, /* clients of about the same size do not take places from each other */
-};
+enum { PERIOD_MS = 60000 / ACCOUNT_PERIODS };
 
 void account_table_init(struct account_table *t, uint64_t now_ms)
 {
@@ -23,8 +20,6 @@ void account_table_init(struct account_table *t, uint64_t now_ms)
     CHECK(random_bytes == sizeof key);
     *t = (struct account_table){.period = now_ms / PERIOD_MS};
     shares_init(&t->all, key);
-    shares_init(&t->connections, key);
-    shares_init(&t->streams, key);
     list_init(&t->unused);
     list_init(&t->queues);
 }
@@ -46,10 +41,8 @@ void account_table_fini(struct account_table *t)
     while (t->unused_count > 0) {
         forget_oldest(t);
     }
-    CHECK(t->all.count == 0 && t->connections.count == 0 && t->streams.count == 0);
+    CHECK(t->all.count == 0);
     shares_fini(&t->all);
-    shares_fini(&t->connections);
-    shares_fini(&t->streams);
 }
 
 /* --- References ------------------------------------------------------------------ */
@@ -67,9 +60,6 @@ static struct account *make_account(const char *client, uint64_t user)
     a->user = user;
     (void)snprintf(a->usage.client, sizeof a->usage.client, "%s", client);
     list_init(&a->link);
-    list_init(&a->idle);
-    list_init(&a->active);
-    list_init(&a->streams);
     init_queue(&a->writes);
     init_queue(&a->others);
     return a;
@@ -141,27 +131,23 @@ void account_count_response(const struct account_table *t, struct account *a, in
     }
 }
 
-void account_charge(struct account_table *t, struct account *a, enum usage_column pool, int change)
+void account_charge(const struct account_table *t, struct account *a, enum usage_column pool,
+                    int change)
 {
-    struct shares *shares = pool == USAGE_STREAMS ? &t->streams : &t->connections;
-    const uint64_t count = a->usage.counts[pool] + (uint64_t)change;
+    uint32_t *most = &a->most_streams[t->period % ACCOUNT_PERIODS];
 
-    a->usage.counts[pool] = count;
-    shares_set(shares, &(struct share){.user = a->user, .count = count, .first = a});
+    *most = MAX(*most, (uint32_t)a->usage.counts[USAGE_STREAMS]);
+    a->usage.counts[pool] += (uint64_t)change;
 }
 
-struct account *account_find_larger(const struct account_table *t, const struct account *a,
-                                    enum usage_column pool)
+bool account_had_more_streams(const struct account *a)
 {
-    const struct shares *shares = pool == USAGE_STREAMS ? &t->streams : &t->connections;
-
-    if (a == NULL || shares->count == 0) {
-        return NULL;
+    for (unsigned i = 0; i < ACCOUNT_PERIODS; i++) {
+        if (a->most_streams[i] > a->usage.counts[USAGE_STREAMS]) {
+            return true;
+        }
     }
-    if (shares->rows[0].count < a->usage.counts[pool] + LARGER_BY) {
-        return NULL;
-    }
-    return shares->rows[0].first;
+    return false;
 }
 
 /* --- Reporting ------------------------------------------------------------------- */
@@ -174,6 +160,7 @@ static void clear_period(struct account *a, uint64_t period)
     a->usage.counts[USAGE_REFUSALS] -= a->refusals[at];
     a->requests[at] = 0;
     a->refusals[at] = 0;
+    a->most_streams[at] = 0;
 }
 
 void account_table_post(struct account_table *t, struct usage_board *board, uint64_t now_ms)

@@ -37,9 +37,7 @@ struct account {
     struct usage_row usage;
     uint32_t requests[ACCOUNT_PERIODS];
     uint32_t refusals[ACCOUNT_PERIODS];
-
-    /* Its connections by conn.account_link, each list in the order of their last change. */
-    struct list idle, active, streams;
+    uint32_t most_streams[ACCOUNT_PERIODS];
 
     size_t held_bytes; /* its part of the host's */
     struct write_window window;
@@ -48,8 +46,7 @@ struct account {
 };
 
 struct account_table {
-    /* In each share, `first` is the account. */
-    struct shares all, connections, streams;
+    struct shares all;  /* in each share, `first` is the account */
     struct list unused; /* kept for their counters; the oldest first */
     unsigned unused_count;
     struct list queues; /* in the order of their next turn */
@@ -69,13 +66,12 @@ void account_release(struct account_table *t, struct account *a);
 
 void account_count_response(const struct account_table *t, struct account *a, int status);
 
-/* In the next two functions, `pool` is USAGE_STREAMS or USAGE_CONNECTIONS. */
-void account_charge(struct account_table *t, struct account *a, enum usage_column pool, int change);
+/* `pool` is USAGE_STREAMS or USAGE_CONNECTIONS. */
+void account_charge(const struct account_table *t, struct account *a, enum usage_column pool,
+                    int change);
 
-/* Returns the client that uses most of the pool, if that is clearly more than `a` does. Otherwise,
- * or if `a` is NULL, returns NULL. */
-struct account *account_find_larger(const struct account_table *t, const struct account *a,
-                                    enum usage_column pool);
+/* Whether the client had more streams and long polls in the last minute than it has now. */
+bool account_had_more_streams(const struct account *a);
 
 /* Posts the largest clients. Call it at least every USAGE_PERIOD_MS. */
 void account_table_post(struct account_table *t, struct usage_board *board, uint64_t now_ms);

@@ -22,9 +22,6 @@ enum { SILENCE_MS = 1000 };
  * have enough time to connect again. */
 enum { SESSION_MS = 20000 };
 
-/* For this long, an idle connection is not closed for those of a larger client. */
-enum { IN_USE_MS = 10000 };
-
 /* Fewer connections than this without a complete request are never a flood. libmicrohttpd accepts
  * ten before it reads from any. */
 enum { FLOOD_MIN = 32 };
@@ -70,28 +67,6 @@ static struct conn *longest_in(const struct conn_table *t, enum conn_phase phase
     return LIST_ENTRY(first, struct conn, phase_link);
 }
 
-/* Returns the first connection in a list of an account, or NULL. */
-static struct conn *first_of(const struct list *conns)
-{
-    if (list_empty(conns)) {
-        return NULL;
-    }
-    return LIST_ENTRY(conns->next, struct conn, account_link);
-}
-
-/* Returns the idle connection to close at the limit, or NULL. */
-static struct conn *choose_idle(const struct conn_table *t)
-{
-    struct conn *oldest = longest_in(t, CONN_IDLE);
-    const struct account *larger;
-
-    if (oldest == NULL || t->now_ms - oldest->since_ms > IN_USE_MS) {
-        return oldest;
-    }
-    larger = account_find_larger(t->accounts, oldest->account, USAGE_CONNECTIONS);
-    return larger != NULL ? first_of(&larger->idle) : oldest;
-}
-
 /* Returns the pool that a connection in this phase uses, or USAGE_COLUMNS for none. */
 static enum usage_column pool_of(enum conn_phase phase)
 {
@@ -104,26 +79,14 @@ static enum usage_column pool_of(enum conn_phase phase)
 /* Updates the account for a change of the phase. CONN_CUT stands for a connection outside of it. */
 static void charge(struct conn_table *t, struct conn *c, enum conn_phase from, enum conn_phase to)
 {
-    const bool changes_pool = pool_of(from) != pool_of(to);
-    struct account *a = c->account;
-
-    if (a == NULL) {
+    if (c->account == NULL || pool_of(from) == pool_of(to)) {
         return;
     }
-    list_remove(&c->account_link);
-    if (changes_pool && from != CONN_CUT) {
-        account_charge(t->accounts, a, pool_of(from), -1);
+    if (from != CONN_CUT) {
+        account_charge(t->accounts, c->account, pool_of(from), -1);
     }
-    if (to == CONN_CUT) {
-        return;
-    }
-    if (changes_pool) {
-        account_charge(t->accounts, a, pool_of(to), 1);
-    }
-    if (pool_of(to) == USAGE_STREAMS) {
-        list_push_back(&a->streams, &c->account_link);
-    } else if (!c->surplus) {
-        list_push_back(to == CONN_IDLE ? &a->idle : &a->active, &c->account_link);
+    if (to != CONN_CUT) {
+        account_charge(t->accounts, c->account, pool_of(to), 1);
     }
 }
 
@@ -171,7 +134,7 @@ static struct conn *least_useful(const struct conn_table *t)
         return silent;
     }
     for (enum conn_phase phase = CONN_SILENT; phase <= CONN_REQUEST; phase++) {
-        struct conn *c = phase == CONN_IDLE ? choose_idle(t) : longest_in(t, phase);
+        struct conn *c = longest_in(t, phase);
         const bool may_close = c != NULL && (phase == CONN_IDLE || is_flood || is_slow(t, c));
 
         if (may_close && (oldest == NULL || c->since_ms < oldest->since_ms)) {
@@ -181,7 +144,8 @@ static struct conn *least_useful(const struct conn_table *t)
     return oldest;
 }
 
-bool conn_evict(struct conn_table *t, struct conn *c)
+/* Closes a connection to admit another one. Returns false if `c` is NULL. */
+static bool evict(struct conn_table *t, struct conn *c)
 {
     if (c == NULL) {
         return false;
@@ -204,9 +168,8 @@ void conn_on_notify(void *cls, struct MHD_Connection *connection, void **socket_
             c->tls = tls_link_new(t->tls, connection, c->fd);
         }
         list_init(&c->phase_link);
-        list_init(&c->account_link);
         if (count_limited(t) >= t->max) {
-            (void)conn_evict(t, least_useful(t));
+            (void)evict(t, least_useful(t));
         }
         c->sweep = t->sweep;
         list_push_back(&t->conns, &c->link);
@@ -285,7 +248,7 @@ void conn_enter(struct conn_table *t, struct conn *c, enum conn_phase phase)
 static bool free_place(struct conn_table *t)
 {
     while (count_limited(t) - count_incomplete(t) >= t->max) {
-        if (!conn_evict(t, choose_idle(t))) {
+        if (!evict(t, longest_in(t, CONN_IDLE))) {
             return false;
         }
     }
@@ -298,28 +261,6 @@ void conn_begin_request(struct conn_table *t, struct conn *c)
         c->surplus = !free_place(t);
     }
     conn_enter(t, c, CONN_REQUEST);
-}
-
-/* Makes a larger client give up a connection for `c`. Returns false if there is none. */
-static bool make_larger_yield(struct conn_table *t, const struct conn *c)
-{
-    const struct account *larger = account_find_larger(t->accounts, c->account, USAGE_CONNECTIONS);
-    struct conn *yielding;
-
-    if (larger == NULL) {
-        return false;
-    }
-    yielding = first_of(list_empty(&larger->idle) ? &larger->active : &larger->idle);
-    if (yielding == NULL) {
-        return true; /* all its connections are about to close */
-    }
-    if (yielding->phase != CONN_BUSY) {
-        return conn_evict(t, yielding);
-    }
-    /* It closes after its response, so that the outcome of a write is known. */
-    yielding->surplus = true;
-    list_remove(&yielding->account_link);
-    return true;
 }
 
 short conn_poll_hangup(const struct conn *c)
@@ -337,29 +278,29 @@ void conn_set_client(struct conn_table *t, struct conn *c, const char *client)
     replace_account(t, c, account_open(t->accounts, client));
 }
 
-void conn_take_place(struct conn_table *t, struct conn *c)
+unsigned conn_table_capacity(const struct conn_table *t)
 {
-    c->surplus = !make_larger_yield(t, c);
+    return t->max + t->reserve + t->streams_max + t->streams_reserve;
 }
 
-struct conn *conn_find_yielding_stream(const struct conn_table *t, const struct conn *c)
+void conn_try_reserve(struct conn_table *t, struct conn *c)
 {
-    const struct account *larger = account_find_larger(t->accounts, c->account, USAGE_STREAMS);
+    /* Sessions beyond the limit have taken the places of streams, and not the reserve. */
+    const unsigned limit = MAX(t->max, t->counts[CONN_SESSION]);
+    const unsigned served = count_limited(t) - count_incomplete(t);
+    const uint64_t own = c->account->usage.counts[USAGE_CONNECTIONS];
+    const bool is_modest = served + own <= limit + t->reserve;
+    const bool leaves_files = count_open(t) + own <= conn_table_capacity(t);
 
-    return larger != NULL ? first_of(&larger->streams) : NULL;
-}
-
-/* Whether connections use the reserve that libmicrohttpd needs to accept new ones. */
-static bool uses_reserve(const struct conn_table *t)
-{
-    return count_open(t) > t->max + t->streams_max;
+    c->surplus = !is_modest || !leaves_files;
 }
 
 void conn_note_renewal(struct conn_table *t, struct conn *c)
 {
     const bool is_session = t->now_ms < c->session_end_ms;
+    const unsigned open_max = c->surplus ? t->max + t->streams_max : conn_table_capacity(t);
 
-    if (is_session || !uses_reserve(t)) {
+    if (is_session || count_open(t) <= open_max) {
         c->session_end_ms = t->now_ms + SESSION_MS;
         c->surplus = false;
     }
@@ -495,8 +436,9 @@ static void sweep_connection(struct conn_table *t, struct conn *c)
 void conn_sweep_begin(struct conn_table *t)
 {
     t->sweep++;
-    while (uses_reserve(t)) {
-        if (!conn_evict(t, least_useful(t))) {
+    /* libmicrohttpd needs its further places to accept new connections. */
+    while (count_open(t) > conn_table_capacity(t)) {
+        if (!evict(t, least_useful(t))) {
             return;
         }
     }

@@ -26,9 +26,8 @@
  *
  * If `max` connections are being served or in SESSION when the first request of another one
  * arrives, that one is `surplus`: it gets one response (request_admit.h), and is closed. If it
- * renews a lease, it can take the place of a stream and stay.
- *
- * At both limits, the client with the most gives way to one with clearly fewer (account.h).
+ * renews a lease, it can take the place of a stream and stay. A client with few connections is
+ * served in a reserve instead. No connection that is in use is closed for another.
  *
  * Threads: one. Memory: one struct conn for each connection.
  */
@@ -84,7 +83,6 @@ struct conn {
     uint64_t receiving_ms;     /* IDLE: when bytes began to arrive, or 0 if none have */
     struct exchange *exchange; /* its current request; NULL between requests */
     struct account *account;   /* a reference; NULL before its first request */
-    struct list account_link;
 };
 
 struct conn_table {
@@ -96,7 +94,8 @@ struct conn_table {
     unsigned sweep; /* the number of the current sweep */
     unsigned counts[CONN_PHASE_N];
     unsigned max;
-    unsigned streams_max;  /* limit of STREAM and POLL together, which the hub enforces */
+    unsigned streams_max; /* limit of STREAM and POLL together, which the hub enforces */
+    unsigned reserve, streams_reserve; /* places beyond these two limits */
     bool may_accept_again; /* a surplus connection has closed: libmicrohttpd may accept again */
     uint32_t request_timeout_ms;
     uint32_t idle_timeout_ms;
@@ -110,7 +109,7 @@ struct conn_table {
     void (*lost)(struct exchange *x);
 };
 
-/* The caller sets `lost`, `max`, `streams_max`, `tls` and `accounts`. */
+/* The caller sets `lost`, `tls`, `accounts`, the limits and their reserves. */
 void conn_table_init(struct conn_table *t, uint32_t request_timeout_ms, uint32_t idle_timeout_ms);
 
 /* For MHD_OPTION_NOTIFY_CONNECTION, with the table as cls. Stores the struct conn as the socket
@@ -143,14 +142,11 @@ void conn_begin_request(struct conn_table *t, struct conn *c);
 /* Charges the connection to this client. */
 void conn_set_client(struct conn_table *t, struct conn *c, const char *client);
 
-/* Admits a `surplus` connection, if a larger client can give up one. */
-void conn_take_place(struct conn_table *t, struct conn *c);
+/* The sum of both limits and their reserves. */
+unsigned conn_table_capacity(const struct conn_table *t);
 
-/* Returns the stream or long poll that would have to give way to one on `c`, or NULL. */
-struct conn *conn_find_yielding_stream(const struct conn_table *t, const struct conn *c);
-
-/* Closes a connection to admit another one. Returns false if `c` is NULL. */
-bool conn_evict(struct conn_table *t, struct conn *c);
+/* Admits a `surplus` connection, if its client has no more than the reserve has free places. */
+void conn_try_reserve(struct conn_table *t, struct conn *c);
 
 /* Protects a connection that has renewed a lease from being closed for others. */
 void conn_note_renewal(struct conn_table *t, struct conn *c);

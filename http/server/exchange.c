@@ -26,6 +26,8 @@ void exchange_host_init(struct exchange_host *h, struct service *service,
     conn_table_init(&h->conns, config->header_timeout_ms, config->idle_timeout_ms);
     h->conns.max = (config->connections_max + threads - 1) / threads;
     h->conns.streams_max = (config->watch_streams_max + threads - 1) / threads;
+    h->conns.reserve = (config->connections_reserve + threads - 1) / threads;
+    h->conns.streams_reserve = (config->streams_reserve + threads - 1) / threads;
     metrics_set(&h->metrics.connections_max, h->conns.max);
     metrics_set(&h->metrics.streams_max, h->conns.streams_max);
     h->conns.now_ms = h->started_ms;

@@ -101,7 +101,7 @@ bool request_admit_client(struct exchange *x)
 bool request_admit_head(struct exchange *x)
 {
     if (is_surplus(x)) {
-        conn_take_place(&x->host->conns, x->conn);
+        conn_try_reserve(&x->host->conns, x->conn);
     }
     if (is_surplus(x) && !may_serve_lease(x)) {
         exchange_refuse(x, ERR_OVERLOADED, SURPLUS_DETAIL);

@@ -20,7 +20,7 @@ struct service;
 
 struct http_server;
 
-/* Connections that each thread accepts beyond its part of connections_max: those that are being
+/* Connections that each thread accepts beyond its limits and reserves: those that are being
  * closed, and those that are answered 503. */
 enum { HTTP_SURPLUS_MAX = 64 };
 

@@ -7,9 +7,9 @@
 #include <string.h>
 
 #include "base/log.h"
+#include "http/server/exchange.h"
 #include "http/server/request.h"
 #include "http/server/server.h"
-#include "http/watch/hub.h"
 #include "web/tls.h"
 
 static void on_log(void *cls, const char *format, va_list args)
@@ -54,7 +54,7 @@ static size_t keep_escapes(void *cls, struct MHD_Connection *connection, char *t
 struct MHD_Daemon *server_daemon_start(struct exchange_host *h, int listen_fd)
 {
     const struct http_config *config = h->config;
-    unsigned connections = h->conns.max + h->hub->watchers_max + HTTP_SURPLUS_MAX;
+    unsigned connections = conn_table_capacity(&h->conns) + HTTP_SURPLUS_MAX;
     unsigned per_client = (config->connections_per_client + config->threads - 1) / config->threads;
     unsigned idle_timeout_s = (config->idle_timeout_ms + 999) / 1000;
     unsigned tls = config->cert_file != NULL ? MHD_USE_TLS : 0;

@@ -458,7 +458,7 @@ static void init_host(struct server_thread *t, struct service *service,
     h->conns.lost = request_complete;
     h->wake = &t->answered;
     h->hub = &t->hub;
-    hub_init(h->hub, h, h->conns.streams_max);
+    hub_init(h->hub, h);
     h->disconnect = &t->disconnect;
     disconnect_table_init(h->disconnect);
     h->disconnect->deliver = request_deliver;

@@ -9,11 +9,10 @@
 /* The longest event has a value in base64, and a key in which each byte is escaped. */
 enum { EVENT_BYTES_MAX = 56 * 1024 };
 
-void hub_init(struct hub *h, struct exchange_host *host, unsigned watchers_max)
+void hub_init(struct hub *h, struct exchange_host *host)
 {
     h->host = host;
     h->history = service_history(host->service);
-    h->watchers_max = watchers_max;
     watchset_init(&h->set);
     list_init(&h->streams);
     list_init(&h->polls);
@@ -41,30 +40,20 @@ unsigned hub_count_places(const struct hub *h)
     return h->streams_count + h->host->conns.counts[CONN_POLL];
 }
 
-static bool has_free_place(const struct hub *h)
-{
-    return hub_count_places(h) < h->watchers_max;
-}
-
 bool hub_has_capacity(const struct hub *h, const struct exchange *x)
 {
-    return has_free_place(h) || conn_find_yielding_stream(&h->host->conns, x->conn) != NULL;
-}
+    const struct conn_table *conns = &h->host->conns;
+    const unsigned with_reserve = conns->streams_max + conns->streams_reserve;
+    const unsigned used = hub_count_places(h);
 
-bool hub_take_place(struct hub *h, const struct exchange *x)
-{
-    struct conn_table *conns = &h->host->conns;
-    struct conn *yielding;
-
-    if (has_free_place(h)) {
+    if (used < conns->streams_max) {
         return true;
     }
-    yielding = conn_find_yielding_stream(conns, x->conn);
-    /* A poll for a name is the only kind that does not notice the end of its connection. */
-    if (yielding != NULL && yielding->exchange != NULL && yielding->exchange->poll_end_ms != 0) {
-        yielding->exchange->poll_end_ms = conns->now_ms;
+    /* Otherwise a leak would take the place of each long poll that has ended for a moment. */
+    if (account_had_more_streams(x->account)) {
+        return used < with_reserve;
     }
-    return conn_evict(conns, yielding);
+    return used + x->account->usage.counts[USAGE_STREAMS] < with_reserve;
 }
 
 bool hub_admit_poll(struct hub *h, struct exchange *x)
@@ -72,7 +61,7 @@ bool hub_admit_poll(struct hub *h, struct exchange *x)
     if (x->conn->phase == CONN_POLL) {
         return true;
     }
-    if (!hub_take_place(h, x)) {
+    if (!hub_has_capacity(h, x)) {
         exchange_refuse(x, ERR_OVERLOADED,
                         "this replica has reached its limit of watches and long polls");
         return false;

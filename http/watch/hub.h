@@ -22,9 +22,8 @@ struct exchange_host;
 struct hub {
     struct exchange_host *host;
     struct history *history;
-    struct watchset set;   /* finds the watchers that a change concerns */
-    unsigned watchers;     /* streams and polls in all states */
-    unsigned watchers_max; /* the limit of hub_count_places() */
+    struct watchset set; /* finds the watchers that a change concerns */
+    unsigned watchers;   /* streams and polls in all states */
     unsigned streams_count;
     struct list streams;
     struct list polls;
@@ -47,16 +46,15 @@ struct hub {
     int gone_fd; /* an epoll set that is readable when the client of a stream has disconnected */
 };
 
-void hub_init(struct hub *h, struct exchange_host *host, unsigned watchers_max);
+void hub_init(struct hub *h, struct exchange_host *host);
 /* Requires that no watcher is left. */
 void hub_fini(struct hub *h);
 
 /* Counts streams and all long polls, also those for claims and locks, which are no watchers. */
 unsigned hub_count_places(const struct hub *h);
-/* Whether x may begin a stream or long poll, if necessary in place of one of a larger client. */
+/* Whether x may begin a stream or long poll. The reserve is for a client that has fewer than there
+ * are free places, or that only replaces one. */
 bool hub_has_capacity(const struct hub *h, const struct exchange *x);
-/* The same, but also closes the connection that gives way. */
-bool hub_take_place(struct hub *h, const struct exchange *x);
 /* Counts x as a long poll until its response. At the limit, refuses x and returns false. */
 bool hub_admit_poll(struct hub *h, struct exchange *x);
 

@@ -12,7 +12,7 @@
  *   2. A LIVE watcher has got all changes that concern it up to hub->seen.
  *   3. A bookmark is sent only after a confirmation that was requested when it was due, or later.
  *
- * Threads: the HTTP thread of the hub's host. Memory: hub->watchers_max watchers, and what streams
+ * Threads: the HTTP thread of the hub's host. Memory: a watcher for each place, and what streams
  * hold (stream.h).
  */
 #ifndef CALLSIGN_HTTP_WATCHES_H

@@ -39,6 +39,10 @@ def read_status(sock):
     return read_answer(sock).status
 
 
+def start_watch(team, stack, env_id=1):
+    return read_status(team.send(stack, request_bytes("GET", f"/api/watch?env_id={env_id}")))
+
+
 def assert_doctor_leads_to_top(admin, code):
     said = admin.callsign("doctor", "--json").stdout
     assert code in said and "callsign top" in said
@@ -146,13 +150,38 @@ def test_streams(new_cluster, stack, leaked):
         faulty.send(stack, request_bytes("GET", leaked))
     clusters.eventually("it has all", lambda: admin.usage_of("faulty")["streams"] == 20)
     assert_doctor_leads_to_top(admin, "capacity_short")
-    statuses = [read_status(shop.send(stack, request_bytes("GET", "/api/watch")))
-                for _ in range(10)]
-    assert statuses == [200] * 9 + [503]
+    assert [start_watch(shop, stack) for _ in range(4)] == [200] * 3 + [503]
     assert faulty.ask("GET", leaked).code == "overloaded"
-    assert [admin.usage_of(name)["streams"] for name in ("shop", "faulty")] == [9, 11]
-    clusters.eventually("only the streams, the refused one and this connection are open",
-                        lambda: cluster[1].metric("callsign_http_connections") <= 22)
+    assert [admin.usage_of(name)["streams"] for name in ("shop", "faulty")] == [3, 20]
+    assert cluster[1].metric("callsign_http_connections_pushed_total") == 0
+
+
+def test_a_burst_of_watches_leaves_the_reserve(new_cluster, stack):
+    admin, shop, faulty = teams.start(new_cluster(1, flags=["--watch-streams", "20"]))
+    admin.replica.pause()
+    burst = [faulty.send(stack, request_bytes("GET", "/api/watch?env_id=7")) for _ in range(40)]
+    admin.replica.resume()
+    assert [read_status(sock) for sock in burst].count(200) == 20
+    assert start_watch(shop, stack) == 200
+
+
+def test_a_leak_does_not_take_the_place_of_a_repeated_poll(new_cluster, stack):
+    _, shop, faulty = teams.start(new_cluster(1, flags=["--watch-streams", "20"]))
+    poll = "/api/registry/absent?wait=1"
+    assert {start_watch(shop, stack) for _ in range(10)} == {200}
+    assert shop.ask("GET", poll).status == 404
+    assert [start_watch(faulty, stack, 7) for _ in range(11)] == [200] * 10 + [503]
+    assert shop.ask("GET", poll).status == 404
+    assert [start_watch(shop, stack) for _ in range(2)] == [200, 503]
+
+
+def test_few_files_reduce_the_reserve_before_the_limits(new_cluster, stack):
+    cluster = new_cluster(1, flags=["--watch-streams", "40", "--http-connections", "40"])
+    cluster[1].wrapper = ["prlimit", "--nofile=404:404"]
+    _, shop, faulty = teams.start(cluster)
+    assert "wanted=420 http_connections=40 watch_streams=40 reserve=4 " in cluster[1].log
+    assert [start_watch(faulty, stack, 7) for _ in range(41)] == [200] * 40 + [503]
+    assert [start_watch(shop, stack) for _ in range(2)] == [200, 503]
 
 
 def test_streams_without_tokens_count_for_their_address(new_cluster, stack):
@@ -165,7 +194,9 @@ def test_streams_without_tokens_count_for_their_address(new_cluster, stack):
         return read_status(sock)
 
     assert [watch_from("127.0.0.2") for _ in range(9)] == [200] * 8 + [503]
-    assert watch_from("127.0.0.3") == 200
+    assert [watch_from(f"127.0.0.{n}") for n in range(3, 7)] == [200, 200, 503, 503]
+    assert replica.metric("callsign_http_streams") == 10
+    assert replica.metric("callsign_http_connections_pushed_total") == 0
 
 
 @pytest.mark.parametrize("leaked", ["GET /api/nodes/7", "POST /api/nodes/7/heartbeat"])
@@ -173,21 +204,32 @@ def test_connections(new_cluster, stack, leaked):
     cluster = new_cluster(1, flags=["--http-connections", "20", "--http-threads", "1"])
     _, shop, faulty = teams.start(cluster)
     assert faulty.lease(7).status == 200
-    kept = stack.enter_context(shop.connect())
     for _ in range(3):
         for _ in range(25):
             assert read_status(faulty.send(stack, request_bytes(*leaked.split()))) == 200
-        answer = kept.request("PUT", "/api/values/offset", b"1")
+        answer = shop.ask("PUT", "/api/values/offset", b"1")
         assert answer.status < 300 and answer.headers["Connection"] != "close"
 
 
-def test_connections_that_give_way_get_their_response(new_cluster, stack):
+def test_idle_connections_do_not_displace_the_sessions_of_a_larger_client(new_cluster, stack):
+    _, shop, faulty = teams.start(new_cluster(1, flags=["--http-connections", "20"]))
+    assert shop.lease(1).status == 200
+    sessions = [stack.enter_context(shop.connect()) for _ in range(16)]
+    for _ in range(2):
+        assert {one.request("POST", "/api/nodes/1/heartbeat").status for one in sessions} == {200}
+        for _ in range(25):
+            assert read_status(faulty.send(stack, request_bytes("GET", "/api/cluster"))) == 200
+        assert shop.ask("GET", "/api/values/offset").status == 404
+
+
+def test_busy_connections_leave_the_reserve(new_cluster, stack):
     cluster = new_cluster(1, flags=["--http-connections", "20", "--http-threads", "1",
                                     "--request-timeout-ms", "30000"])
     _, shop, faulty = teams.start(cluster)
     read = request_bytes("GET", "/api/registry?env_id=7&at_least=1")
     busy = [faulty.send(stack, read) for _ in range(20)]
     clusters.eventually("all wait", lambda: cluster[1].metric("callsign_requests_waiting") > 20)
+    assert faulty.ask("GET", "/api/values/offset?env_id=7").code == "overloaded"
     assert {shop.ask("GET", "/api/values/offset").status for _ in range(30)} == {404}
     assert shop.ask("PUT", "/api/values/offset", b"1").status == 201
     assert {read_status(sock) for sock in busy} == {200}
