@@ -41,7 +41,7 @@ struct account {
 
     size_t held_bytes; /* its part of the host's */
     struct write_window window;
-    struct account_queue writes; /* requests that count towards the window */
+    struct account_queue writes; /* changes of names and values */
     struct account_queue others; /* those that wait only for memory */
 };
 

@@ -26,6 +26,7 @@
 #include "http/query.h"
 #include "http/route.h"
 #include "http/server/conn.h"
+#include "http/server/write_order.h"
 #include "service.h"
 #include "web/head.h"
 
@@ -84,6 +85,7 @@ struct exchange_host {
     struct hub *hub;                     /* the thread's watches */
     struct disconnect_table *disconnect; /* the thread's clients that wait for a claim */
     const struct wakeup *wake;           /* borrowed: wakes this thread */
+    struct write_order *write_order;     /* borrowed: shared by all threads */
     struct list jobs;                    /* exchanges whose job runs, by job_link */
     struct exchange *backup;             /* the exchange that makes or restores a backup, or NULL */
     struct tokens *tokens;         /* a counted reference, or NULL if requests need no token */
@@ -162,6 +164,7 @@ struct exchange {
     struct list queue_link;  /* in a queue of the account */
     size_t write_cost;       /* write_window_cost() */
     uint64_t submitted_ns;   /* with a write_cost: when it went to the core */
+    struct write_place write_place;
     enum exchange_state state;
     bool in_core;
     bool unsuspended;               /* it is in WAIT, and its connection is not suspended */

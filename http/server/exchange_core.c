@@ -79,16 +79,29 @@ static void submit_reserved(struct exchange *x)
     h->unflushed = true;
 }
 
-/* Whether x need not queue behind the other requests of its client. */
-static bool skips_queue(const struct exchange *x)
+/* Whether x changes names or values, other than by a lease or a lock. */
+static bool is_data_write(const struct exchange *x)
 {
-    return (x->answer_budget == 0 && x->write_cost == 0) ||
-           route_get(x->route)->kind == ROUTE_ADMIN;
+    const enum command_op op = x->request.command.op;
+
+    if (x->request.op != SERVICE_WRITE) {
+        return false;
+    }
+    return op == COMMAND_PUT || op == COMMAND_REMOVE || op == COMMAND_CLAIM_CONFIRM ||
+           command_is_batch(op);
 }
 
-static struct account_queue *queue_of(const struct exchange *x)
+/* Whether no earlier request of its client keeps the new request x waiting. */
+static bool may_start(const struct exchange *x)
 {
-    return x->write_cost > 0 ? &x->account->writes : &x->account->others;
+    if (is_data_write(x)) {
+        /* Its lock refuses the older changes that a checkpoint passes. */
+        const bool is_checkpoint = x->write_cost == 0 && command_is_ordered(&x->request.command);
+
+        return is_checkpoint || write_order_is_next(x->host->write_order, &x->write_place);
+    }
+    return x->answer_budget == 0 || route_get(x->route)->kind == ROUTE_ADMIN ||
+           list_empty(&x->account->others.exchanges);
 }
 
 /* Reserves what x needs to go to the core. Returns false if it has to wait. */
@@ -102,8 +115,12 @@ static bool reserve(struct exchange *x)
 
 static void enqueue(struct exchange *x)
 {
-    struct account_queue *q = queue_of(x);
+    struct account_queue *q = &x->account->others;
 
+    if (is_data_write(x)) {
+        q = &x->account->writes;
+        write_order_join(x->host->write_order, &x->write_place, x->host->wake);
+    }
     list_push_back(&x->host->unreserved, &x->link);
     list_push_back(&q->exchanges, &x->queue_link);
     if (!list_linked(&q->link)) {
@@ -111,10 +128,26 @@ static void enqueue(struct exchange *x)
     }
 }
 
+static void leave_queue(struct exchange *x)
+{
+    list_remove(&x->queue_link);
+    write_order_leave(x->host->write_order, &x->write_place);
+}
+
 void exchange_core_dequeue(struct exchange *x)
 {
     list_remove(&x->link);
-    list_remove(&x->queue_link);
+    leave_queue(x);
+}
+
+static void submit_queued(struct exchange *x)
+{
+    list_remove(&x->link);
+    submit_reserved(x);
+    if (x->host->threads > 1) {
+        service_flush(x->host->port); /* before another thread submits the next write */
+    }
+    leave_queue(x);
 }
 
 void exchange_core_submit(struct exchange *x)
@@ -134,8 +167,9 @@ void exchange_core_submit(struct exchange *x)
     x->answer_budget = exchange_budget_needed(x);
     if (x->request.op == SERVICE_WRITE) {
         x->write_cost = write_window_cost(&x->request.command);
+        x->write_place.user = x->account->user;
     }
-    if ((list_empty(&queue_of(x)->exchanges) || skips_queue(x)) && reserve(x)) {
+    if (may_start(x) && reserve(x)) {
         submit_reserved(x);
         return;
     }
@@ -215,17 +249,16 @@ static void admit_stale_read(const struct exchange_host *h, const struct account
         struct exchange *x = LIST_ENTRY(at, struct exchange, queue_link);
 
         if (x->expires_ms > h->conns.now_ms && exchange_budget_overtake(x)) {
-            exchange_core_dequeue(x);
-            submit_reserved(x);
+            submit_queued(x);
             return;
         }
     }
 }
 
-/* A write whose client has given up must not start: a newer, small one may have passed it. */
+/* A write whose client has given up must not start: a newer one may be at another replica. */
 static void expire_if_given_up(struct exchange *x)
 {
-    const bool has_turn = x->write_cost > 0 && write_window_is_open(&x->account->window);
+    const bool has_turn = x->write_cost == 0 || write_window_is_open(&x->account->window);
 
     if (has_turn && conn_poll_hangup(x->conn) != 0) {
         x->expires_ms = 0;
@@ -239,19 +272,23 @@ static bool admit_first(const struct exchange_host *h, const struct account_queu
 {
     struct exchange *x = LIST_ENTRY(q->exchanges.next, struct exchange, queue_link);
 
-    expire_if_given_up(x);
+    if (is_data_write(x)) {
+        if (!write_order_is_next(h->write_order, &x->write_place)) {
+            return false;
+        }
+        expire_if_given_up(x);
+    }
     /* After a pause of this process the client may have given up. So an expired request is not
      * submitted, and request_expire() refuses it. */
     if (x->expires_ms <= h->conns.now_ms) {
-        list_remove(&x->queue_link);
+        leave_queue(x);
         return true;
     }
     if (reserve(x)) {
-        exchange_core_dequeue(x);
-        submit_reserved(x);
+        submit_queued(x);
         return true;
     }
-    if (x->write_cost == 0) {
+    if (!is_data_write(x)) {
         admit_stale_read(h, q);
     }
     return false;

@@ -18,7 +18,8 @@ void exchange_core_leave(struct exchange *x);
 /* Submits the request of an exchange in WAIT, which then waits in one of the host's lists until the
  * response arrives or it expires. As long as there is no memory for the response
  * (exchange_budget.h), or the client has too many large writes in the core (write_window.h), the
- * exchange waits in h->unreserved and in a queue of its account, and the core is not asked. */
+ * exchange waits in h->unreserved and in a queue of its account, and the core is not asked. The
+ * client's later writes wait behind it (write_order.h). */
 void exchange_core_submit(struct exchange *x);
 
 /* Takes x from the lists in which it waits. */

@@ -38,7 +38,7 @@ void request_answer_late(struct exchange *x)
 
 void request_answer_no_memory(struct exchange *x)
 {
-    if (x->write_cost > 0 && x->account->window.used > 0) {
+    if (x->request.op == SERVICE_WRITE && x->account->window.used > 0) {
         exchange_refuse(x, ERR_OVERLOADED,
                         "this client has too many large writes waiting; nothing was started");
         return;

@@ -30,6 +30,7 @@ struct http_server {
     const struct metrics_http **metrics;
     struct auditlog *audit; /* NULL if there is no audit log */
     struct filewatch *watches[SERVER_FILES];
+    struct write_order write_order;
     struct server_thread threads[];
 };
 
@@ -88,6 +89,7 @@ static enum err open_threads(struct http_server *s, struct service *service, con
         }
         s->metrics[i] = &s->threads[i].host.metrics;
         s->threads[i].host.all_metrics = s->metrics;
+        s->threads[i].host.write_order = &s->write_order;
         s->threads_count++;
     }
     return ERR_OK;
@@ -189,6 +191,7 @@ enum err http_server_start(struct service *service, const struct http_config *co
     s->config = *config;
     s->config.listen_address = NULL;
     s->port = listen_port(&l);
+    write_order_init(&s->write_order);
     err = open_threads(s, service, &l);
     if (err == ERR_OK) {
         start_watches(s);
@@ -311,5 +314,6 @@ void http_server_free(struct http_server *s)
     }
     auditlog_stop(s->audit);
     free(s->metrics);
+    write_order_fini(&s->write_order);
     free(s);
 }

@@ -25,8 +25,8 @@ struct write_window {
     uint64_t shared_until_ms; /* 0 while no other client writes */
 };
 
-/* The work of a command, in bytes. It is 0 for small ones, and for leases and locks: those never
- * wait here. */
+/* The work of a command, in bytes. It is 0 for small ones, and for leases and locks: those need
+ * no space in the window. */
 size_t write_window_cost(const struct command *c);
 
 bool write_window_is_open(const struct write_window *w);

@@ -5,6 +5,7 @@ import contextlib
 import json
 import select
 import socket
+import subprocess
 
 import pytest
 
@@ -37,6 +38,12 @@ def read_answer(sock):
 
 def read_status(sock):
     return read_answer(sock).status
+
+
+def is_read(sock):
+    """Whether the replica has taken all bytes from its end of the connection."""
+    ports = f"sport = {sock.getpeername()[1]} and dport = {sock.getsockname()[1]}"
+    return subprocess.check_output(["ss", "-Htn", ports], text=True).split()[1:2] == ["0"]
 
 
 def start_watch(team, stack, env_id=1):
@@ -288,6 +295,39 @@ def test_a_queued_write_ends_with_its_connection_or_token(new_cluster, stack, en
     assert read_status(queued) == {"close": 503, "revoke": 401}[end]
     cluster.wait_ready()
     assert admin.ask("GET", "/api/values/late?env_id=7").status == 404
+
+
+@pytest.mark.parametrize("threads", [1, 4])
+def test_writes_keep_their_order_behind_a_backlog(new_cluster, stack, threads):
+    cluster = new_cluster(flags=["--election-timeout-ms", "20000", "--http-threads", str(threads),
+                                 "--request-timeout-ms", "60000"])
+    _, shop, _ = teams.start(cluster)
+    cluster.lead(cluster[1])
+    assert shop.lease(1).status == 200
+    token = shop.lock(1, "job").json()["acquire"][0]["token"]
+    for replica in cluster.followers():
+        replica.pause()
+
+    def send(request):
+        sock = shop.send(stack, request)
+        clusters.eventually("the replica has read it", lambda: is_read(sock))
+        return sock
+
+    def revision(sock):
+        return read_answer(sock).json()["revision"]
+
+    backlog = [send(request_bytes("PUT", "/api/values/bulk", bytes(30_000))) for _ in range(30)]
+    old = [send(request_bytes("PUT", f"/api/values/{n}", bytes(4000))) for n in range(8)]
+    checkpoint = request_bytes("PUT", f"/api/values/offset?lock=job&token={token}", b"1")
+    passing = [send(checkpoint.replace(b"Host:", b"Callsign-Sequence: 1\r\nHost:")),
+               send(request_bytes("PUT", "/api/nodes/2", {"ttl_ms": teams.TTL_MS}))]
+    new = [send(request_bytes("PUT", f"/api/values/{n}", b"new")) for n in range(8)]
+    name = send(request_bytes("PUT", "/api/registry/cart", {"node_id": 9, "process_id": 1}))
+    for replica in cluster:
+        replica.resume()
+    assert max(map(revision, passing)) < revision(backlog[-1]) < revision(name)
+    assert [read_status(sock) for sock in old + new] == [201] * 8 + [200] * 8
+    assert {shop.ask("GET", f"/api/values/{n}").body for n in range(8)} == {b"new"}
 
 
 def test_memory(new_cluster, stack):
