@@ -39,6 +39,7 @@ enum {
     DOCTOR_TEXT_MAX = 4096, /* enough for a command with many endpoints and long paths */
     DOCTOR_LIST_MAX = 256,
     DOCTOR_LOCALS_MAX = 2,
+    DOCTOR_LIMITS_MAX = 16,
 };
 
 /* The result of connecting to an endpoint. */
@@ -104,6 +105,13 @@ struct doctor_ca {
     struct doctor_ids former;    /* removed members that have a key which the cluster trusts */
 };
 
+/* A limit of a token, which one of its environments has nearly or fully reached. */
+struct doctor_limit {
+    char token[DOCTOR_LIST_MAX]; /* its name */
+    const char *binding;         /* "names=" or "bytes=" */
+    uint64_t env_id, used, max;
+};
+
 /* The problem that a replica reports. Details that it does not report are zero. */
 struct doctor_trouble {
     char code[CALLSIGN_CODE_MAX]; /* "" if there is no problem */
@@ -152,6 +160,8 @@ struct doctor_look {
     uint64_t unleased; /* names without a lease; 0 if not reported */
     bool managed;      /* its cluster was created by callsignd init */
     struct doctor_ca ca;
+    unsigned limits_count;
+    struct doctor_limit limits[DOCTOR_LIMITS_MAX]; /* those that do not fit are left out */
     struct doctor_offset clock; /* the replica's clock, relative to that of this machine */
     struct doctor_state first, last;
     /* If this replica is in the wrong cluster, a replica of the right cluster. Otherwise NULL. */
@@ -289,7 +299,7 @@ void doctor_judge_replica(struct doctor *d, const struct doctor_look *l);
 void doctor_judge_credentials(struct doctor *d, const struct doctor_look *l);
 /* Finds keys of former members, and rotations that cannot continue. */
 void doctor_judge_ca(struct doctor *d, const struct doctor_view *v);
-/* Finds limits that the clients would nearly reach after the loss of a replica. */
+/* Finds limits that the clients nearly reach, now or after the loss of a replica. */
 void doctor_judge_capacity(struct doctor *d, const struct doctor_view *v);
 /* Finds clocks that differ from those of most replicas, also that of this machine. */
 void doctor_judge_clocks(struct doctor *d);

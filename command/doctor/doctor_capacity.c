@@ -93,6 +93,23 @@ static void judge_quota(struct doctor *d, const struct doctor_look *l,
     doctor_add_call(d, f->command, "top", l->url);
 }
 
+static void judge_token_limits(struct doctor *d, const struct doctor_look *l)
+{
+    for (unsigned i = 0; i < l->limits_count; i++) {
+        const struct doctor_limit *limit = &l->limits[i];
+        struct doctor_finding *f = doctor_find(d, DOCTOR_WARNING, "token_limit_near");
+
+        doctor_say(f->what,
+                   "the token %s has %s%" PRIu64 ", and environment %" PRIu64 " uses %" PRIu64,
+                   limit->token, limit->binding, limit->max, limit->env_id, limit->used);
+        doctor_say(f->why,
+                   "at its limit, the token can add no more; the data of all writers counts");
+        doctor_say(f->advice, "remove unused data, or rotate the token with a higher limit "
+                              "(docs/operations/security.md, Rotate a token); the use is shown by");
+        doctor_add_call(d, f->command, "top", l->url);
+    }
+}
+
 void doctor_judge_capacity(struct doctor *d, const struct doctor_view *v)
 {
     struct capacity_use streams = {.what = "watches and long polls", .option = "watch-streams"};
@@ -101,6 +118,7 @@ void doctor_judge_capacity(struct doctor *d, const struct doctor_view *v)
     for (size_t i = 0; i < sizeof(quotas) / sizeof(quotas[0]); i++) {
         judge_quota(d, v->source, &quotas[i]);
     }
+    judge_token_limits(d, v->source);
     for (unsigned i = 0; i < v->cluster->members_count; i++) {
         const struct doctor_look *l = doctor_look_of(d, v, v->cluster->members[i].id);
 

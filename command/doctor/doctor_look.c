@@ -8,6 +8,8 @@
 #include "client/c/call.h"
 #include "command/doctor/doctor.h"
 
+enum { LIMIT_WARN_PERCENT = 80 }; /* as for the quotas of names and values */
+
 static const char *const metric_names[DOCTOR_METRICS_N] = {
     [DOCTOR_STORAGE_SPACE] = "callsign_storage_space",
     [DOCTOR_OVERLOADED] = "callsign_refused_overloaded_total",
@@ -351,6 +353,103 @@ static void ask_ca(const struct asking *a)
     read_ids(doc, "former_members", &l->ca.former);
 }
 
+/* Whether a token with these bindings can use the environment. */
+static bool permits_env(const char *bindings, uint64_t env_id)
+{
+    const char *at = strstr(bindings, "env=");
+    uint64_t id;
+
+    if (at == NULL) {
+        return true;
+    }
+    at += strlen("env");
+    while (*at == '=' || *at == ',') {
+        const size_t len = strcspn(at + 1, ", ");
+
+        if (decimal_parse(at + 1, len, &id) && id == env_id) {
+            return true;
+        }
+        at += 1 + len;
+    }
+    return false;
+}
+
+/* Records the environments in `usage` whose `member` is near the limit that `binding` sets.
+ * `token` is an element of the list in the last response. */
+static void read_limit(const struct asking *a, unsigned token, const char *binding,
+                       const struct json_doc *usage, const char *member)
+{
+    const struct json_doc *doc = &channel_answer(a->channel)->doc;
+    const unsigned list = json_doc_member(usage, 0, "environments");
+    struct doctor_look *l = a->look;
+    struct doctor_limit limit = {.binding = binding};
+    char bindings[DOCTOR_TEXT_MAX] = "";
+    const char *at;
+
+    (void)json_doc_string(doc, token, "name", limit.token, sizeof(limit.token));
+    (void)json_doc_string(doc, token, "bindings", bindings, sizeof(bindings));
+    at = strstr(bindings, binding);
+    if (at == NULL) {
+        return;
+    }
+    at += strlen(binding);
+    if (!decimal_parse(at, strcspn(at, " "), &limit.max) || limit.max == 0) {
+        return;
+    }
+    for (unsigned i = json_doc_first(usage, list);
+         i != JSON_DOC_NONE && l->limits_count < DOCTOR_LIMITS_MAX;
+         i = json_doc_after(usage, list, i)) {
+        (void)json_doc_u64(usage, i, "env_id", &limit.env_id);
+        (void)json_doc_u64(usage, i, member, &limit.used);
+        if (limit.used * 100 / limit.max >= LIMIT_WARN_PERCENT &&
+            permits_env(bindings, limit.env_id)) {
+            l->limits[l->limits_count++] = limit;
+        }
+    }
+}
+
+/* Compares each token of the cluster with `usage`. Only the role admin can list them. */
+static void ask_tokens(const struct asking *a, const struct json_doc *usage)
+{
+    const struct json_doc *doc = &channel_answer(a->channel)->doc;
+    char path[DOCTOR_TEXT_MAX] = "/api/tokens?limit=100";
+    char cursor[DOCTOR_LIST_MAX];
+
+    while (got(a, path)) {
+        const unsigned list = json_doc_member(doc, 0, "tokens");
+
+        for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE;
+             i = json_doc_after(doc, list, i)) {
+            read_limit(a, i, "names=", usage, "names");
+            read_limit(a, i, "bytes=", usage, "values_bytes");
+        }
+        if (!json_doc_string(doc, 0, "next", cursor, sizeof(cursor))) {
+            return;
+        }
+        (void)snprintf(path, sizeof(path), "/api/tokens?limit=100&cursor=%s", cursor);
+    }
+}
+
+/* Reads the limits of tokens. They are the same on all replicas, so only the leader is asked. */
+static void ask_limits(const struct asking *a)
+{
+    const struct doctor_state *s = &a->look->first;
+    const bool is_ready_leader =
+        s->known && s->cluster.ready && s->cluster.leader_id == a->look->id;
+    struct json_doc usage = {.count = 0};
+    char *text;
+
+    if (!is_ready_leader || !got(a, "/api/usage")) {
+        return;
+    }
+    text = strdup(text_string(&channel_answer(a->channel)->body));
+    if (text != NULL && json_doc_read(&usage, text, strlen(text))) {
+        ask_tokens(a, &usage);
+    }
+    json_doc_fini(&usage);
+    free(text);
+}
+
 /* Whether the state can be read without a token. */
 static bool is_open(const struct asking *a, const struct channel_config *config)
 {
@@ -395,6 +494,7 @@ bool doctor_look(struct doctor *d, const char *url, const struct channel_config 
         ask_state(&a, &l->first);
         ask_unleased(&a);
         ask_ca(&a);
+        ask_limits(&a);
         l->open = is_open(&a, config);
     }
     channel_free(a.channel);

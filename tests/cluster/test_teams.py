@@ -143,6 +143,45 @@ def test_bytes_limits_each_environment(three):
     assert team.ask("POST", "/api/batch?env_id=2", {"ops": swap}).status == 200
 
 
+def near_limits(team):
+    findings = json.loads(team.callsign("doctor", "--json").stdout)["findings"]
+    return sorted(f["what"] for f in findings if f["code"] == "token_limit_near")
+
+
+def test_doctor_warns_before_the_limit_of_a_token(three):
+    admin, shop, neighbour = three
+    limited = admin.create("limited", "env=3,7 names=5 bytes=10000")
+    admin.create("anywhere", "names=4")
+    admin.create("elsewhere", "env=17,70 node=7 names=1 bytes=1")
+    admin.create("huge", f"env=7 names={2**63} bytes={2**64 - 1}")
+    for name in "abc":
+        assert neighbour.callsign("put", name, "1", "1", "--env=7").returncode == command.DONE
+    assert neighbour.ask("PUT", "/api/values/a?env_id=7", bytes(7000)).status == 201
+    assert near_limits(admin) == []
+
+    assert neighbour.callsign("put", "d", "1", "1", "--env=7").returncode == command.DONE
+    assert neighbour.ask("PUT", "/api/values/a?env_id=7", bytes(8000)).status == 200
+    anywhere, of_bytes, of_names = near_limits(admin)
+    assert anywhere == "the token anywhere has names=4, and environment 7 uses 4"
+    assert of_bytes.startswith("the token limited has bytes=10000, and environment 7 uses 8")
+    assert of_names == "the token limited has names=5, and environment 7 uses 4"
+    assert limited.ask("PUT", "/api/values/b?env_id=7", b"fits").status == 201
+    assert near_limits(shop) == []
+
+
+def test_doctor_reads_all_pages_of_tokens(three):
+    admin, shop, _ = three
+    made = [request_bytes("POST", "/api/tokens",
+                          {"name": f"t{n}", "role": "write", "bindings": f"env=1,{n} names=1"})
+            for n in range(100, 201)]
+    assert set(admin.flood(made, connections=1)) == {201}
+    last = admin.ask("GET", "/api/tokens?limit=200").json()["tokens"][-1]["name"]
+    assert admin.callsign("put", "a", "1", "1", "--env", last[1:]).returncode == command.DONE
+    assert [what.split()[2] for what in near_limits(admin)] == [last]
+    assert shop.callsign("put", "a", "1", "1").returncode == command.DONE
+    assert len(near_limits(admin)) == 16
+
+
 def test_top_sums_up_the_replicas(three):
     admin, shop, faulty = three
     shop.lease(5)
