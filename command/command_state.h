@@ -27,6 +27,7 @@ struct command_state {
     uint64_t values_removed; /* so far, by a command that needs several requests */
     uint64_t hidden;         /* records of gateways that a list on a terminal has left out */
     uint64_t leases_ended, leases_kept; /* so far, by `node sweep` */
+    const char *new_bindings; /* borrowed: those of the token that `token create` has made */
 };
 
 /* Prints the failure in the chosen form, and returns the result. */

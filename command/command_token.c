@@ -11,7 +11,8 @@ enum { TEXT_BYTES_MAX = 8192, SECRET_BYTES_MAX = 4096, TIME_BYTES_MAX = 32, TOKE
 /* A secret that the cluster has made. */
 struct command_secret {
     char text[SECRET_BYTES_MAX];
-    char expires[TIME_BYTES_MAX]; /* "" if the secret never expires */
+    char expires[TIME_BYTES_MAX];  /* "" if the secret never expires */
+    char bindings[TEXT_BYTES_MAX]; /* of a token, spelt as in the list of tokens */
 };
 
 /* Completes, sends and frees the request. With --json, prints the response. Returns true if the
@@ -32,6 +33,8 @@ static bool make_secret(struct command_state *r, const char *path, struct text_b
     if (command_change(r, "POST", path, text_string(request), &body)) {
         (void)json_doc_string(&body.doc, 0, "expires", ret_secret->expires,
                               sizeof(ret_secret->expires));
+        (void)json_doc_string(&body.doc, 0, "bindings", ret_secret->bindings,
+                              sizeof(ret_secret->bindings));
         if (!json_doc_string(&body.doc, 0, name, ret_secret->text, sizeof(ret_secret->text)) ||
             !text_is_line(ret_secret->text) || !text_is_line(ret_secret->expires)) {
             command_refuse_body(r);
@@ -106,6 +109,26 @@ enum callsign_result command_invitation_revoke(struct command_state *r)
     return revoke_at(r, &path, "invitation");
 }
 
+/* Warns of each token that has the name of the new one, but not its bindings. */
+static void compare_bindings(struct command_state *r, const struct command_body *page, bool first)
+{
+    const struct json_doc *doc = &page->doc;
+    const unsigned list = json_doc_member(doc, 0, "tokens");
+
+    (void)first;
+    for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE;
+         i = json_doc_after(doc, list, i)) {
+        char name[CALLSIGN_NAME_MAX] = "", bindings[TEXT_BYTES_MAX] = "";
+
+        (void)json_doc_string(doc, i, "name", name, sizeof(name));
+        (void)json_doc_string(doc, i, "bindings", bindings, sizeof(bindings));
+        if (strcmp(name, r->o->names[0]) == 0 && strcmp(bindings, r->new_bindings) != 0) {
+            command_warn("warning: an existing token of this name has other bindings",
+                         bindings[0] != '\0' ? bindings : "none");
+        }
+    }
+}
+
 enum callsign_result command_token_create(struct command_state *r)
 {
     struct text_buf request, bindings;
@@ -135,6 +158,12 @@ enum callsign_result command_token_create(struct command_state *r)
     text_fini(&bindings);
     if (make_secret(r, "/api/tokens", &request, "token", &secret)) {
         (void)printf("%s\n", secret.text);
+    }
+    if (r->answer.result == CALLSIGN_DONE) {
+        /* The token exists, so a failure of the list must not change the result. */
+        struct command_state listing = {.c = r->c, .o = r->o, .new_bindings = secret.bindings};
+
+        (void)command_fetch_list(&listing, "/api/tokens?limit=100", "tokens", compare_bindings);
     }
     return command_finish_quietly(r);
 }

@@ -45,6 +45,20 @@ def test_roles_and_bindings(managed):
                        for path in [host.log_path, *host.data_dir.iterdir()] if path.is_file())
 
 
+def test_create_warns_of_other_bindings(managed):
+    def warnings(*words):
+        done = managed.run("token", "create", *words)
+        assert done.returncode == DONE
+        assert "callsign_" in done.stdout and done.stdout.count("\n") == 1
+        return {line.split("has other bindings: ")[1] for line in done.stderr.splitlines()}
+
+    assert warnings("shop", "write", "env=2", "own-leases") == set()
+    assert warnings("shop", "write", "own-leases", "env=2") == set()
+    assert warnings("shop-2", "write") == set()
+    assert warnings("shop", "write") == {"env=2 own-leases"}
+    assert warnings("shop", "write", "env=2", "--json") == {"env=2 own-leases", "none"}
+
+
 @pytest.mark.alone
 def test_a_revocation_reaches_all_replicas_within_two_seconds(managed):
     token = create(managed, "app", "read")
