@@ -22,6 +22,9 @@ KEPT = "[ \"$(callsign get kept | cut -f 1,2)\" = $'3\\t42' ]\n"
 MANAGED = [
     *BOOTSTRAP,
     "Tokens",
+    "callsign token create shop read >shop.token\n",
+    "Rotate a token",  # here without bindings
+    "callsign token list | grep -v $old | grep shop.read\n",
     "Rotate the CA",
     "Rolling restart",
     "Add a replica",
@@ -245,7 +248,7 @@ REHEARSAL = [
     "programs outage\n",  # the crash of the leader can leave the outcome of a write unknown
     REPLICA_CRASH,
     CHECK,
-    "programs crash $(callsign get mailer | cut -f 1)\n",
+    "programs crash $(callsign get mailer --env 2 | cut -f 1)\n",
     SERVICE_CRASH,
     CHECK,
     "Rolling restart",
@@ -342,6 +345,11 @@ def test_the_production_page_from_top_to_bottom(folder: pathlib.Path) -> None:
         mailer_ran_on(11, 12),
         page[HANG],
         f"exec >&3; cp -r prometheus '{folder}'\n",
+        f"callsign token list >'{folder}/tokens'\n",
+        page["Rotate a token"],
+        "[ $(callsign token list | grep -c $old) = 0 ]\n",
+        f"diff <(cut -f 2,3,6 '{folder}/tokens' | sort) "
+        "<(callsign token list | cut -f 2,3,6 | sort)\n",
         rotate_ca_with_services(),
         page["Back up the credentials"],
         mailer_ran_on(11, 12, 11),
@@ -360,7 +368,12 @@ def test_the_production_page_from_top_to_bottom(folder: pathlib.Path) -> None:
         assert found, f"{shown}is not in:\n{output}"
         output = output[found.end():]
 
+    # Each program has its own environment, and the alerts watch that of the service.
+    tokens = (folder / "tokens").read_text(encoding="utf-8")
+    envs = dict(re.findall(r"(\w+)\twrite\t.*env=(\d+)", tokens))
+    assert envs["shop"] != envs["mailer"]
     config = folder / "prometheus/prometheus.yml"
+    assert f"env_id: ['{envs['mailer']}']" in config.read_text(encoding="utf-8")
     checked = clusters.run(needs("promtool"), "check", "config", config)
     assert checked.returncode == 0, checked.stdout + checked.stderr
 
@@ -392,7 +405,7 @@ def test_programs_keep_working(folder: pathlib.Path) -> None:
     page["Bootstrap the first replica"] = first
     page["Bootstrap the other replicas"] = "".join(others)
     for heading in CONNECT, SERVICE:  # the old release lacks these bindings
-        page[heading] = re.sub("env=1 own-leases[^>]*", "", page[heading])
+        page[heading] = re.sub(r"env=\d own-leases[^>]*", "", page[heading])
     page["Restart the new replicas"] = page["Rolling restart"].replace("1 2 3", "6 7 8")
     page["Rotate the CA"] = rotate_ca_with_services()
     page[MOVE] = page[MOVE].replace("sleep", f"{point_name(1, 2, 3)}programs rivals\nsleep")
