@@ -119,7 +119,9 @@ func (m *members) planSurvey() *survey {
 			familiar = append(familiar, g.familiar...)
 		}
 	}
+	isListed := isOneOf(s.ownAddresses...)
 	for _, g := range m.given {
+		isProxy := !g.isDirect && *g.version.Load() != noVersion
 		ips := g.book.known()
 		if len(ips) == 0 {
 			s.given = append(s.given, finding{endpoint: g.endpoint, address: g.address})
@@ -127,6 +129,9 @@ func (m *members) planSurvey() *survey {
 		for _, ip := range ips {
 			f := finding{endpoint: g.endpoint, ip: ip, address: g.addressAt(ip)}
 			f.isFamiliar = isOneOf(familiar...)(f.address)
+			isMember := isListed(f.address) || isListed(canonicalAddress(g.address))
+			isNew := !g.book.isLiteral && !f.isFamiliar
+			f.mayBeRetired = m.list != nil && !isMember && !isProxy && !isNew
 			s.given = append(s.given, f)
 		}
 	}
@@ -215,7 +220,8 @@ func (m *members) classify(g *givenEndpoint) rank {
 		return rankGiven
 	}
 	if len(g.among(m.list.Addresses...)) > 0 {
-		g.isDirect = true
+		// A later list may have shown that it has become a proxy.
+		g.isDirect = g.isDirect || len(g.among(m.lastOwn.Addresses...)) > 0
 		return rankGiven
 	}
 	if g.isDirect && !isOneOf(m.list.Addresses...)(g.self) {

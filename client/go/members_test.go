@@ -119,6 +119,15 @@ func TestListOfProxyIsNotUsed(t *testing.T) {
 	}
 }
 
+func TestMemberThatBecomesAProxyLeavesItsList(t *testing.T) {
+	l := newLearner(t, Config{}, member1)
+	l.learn(l.given[0], listOf("aa", member1, member1, member2))
+	l.learn(l.given[0], listOf("aa", member2, member2, member3))
+	l.expect(rankLearned, member2)
+	l.learn(l.roster().all[1], listOf("aa", member2, member2, member3))
+	l.expect(rankFormer)
+}
+
 func TestUnlistedAddressOfMemberIsDirect(t *testing.T) {
 	l := newLearner(t, Config{}, member3)
 	list := listOf("aa", member1, member1)

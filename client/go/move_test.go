@@ -106,7 +106,7 @@ func TestNoWorkBeginsForOneTTLAfterAMove(t *testing.T) {
 	}
 }
 
-func TestNewClusterCannotRefuseAnUnknownWrite(t *testing.T) {
+func TestUnknownWriteIsNotSentToTheNewCluster(t *testing.T) {
 	t.Parallel()
 	c, ctx := startTwoClusters(t), testContext(t)
 	moveMeanwhile := sequence(func(w http.ResponseWriter, r *http.Request) {
@@ -114,8 +114,19 @@ func TestNewClusterCannotRefuseAnUnknownWrite(t *testing.T) {
 		hangUp(w, r)
 	}, hangUp)
 	c.onWrite.Store(&moveMeanwhile)
-	result(c.Remove(ctx, "in/first"))(t, "unknown")
+	result(c.Remove(ctx, "in/second"))(t, "unknown")
 	ok(c.Get(ctx, "in/second"))(t)
+}
+
+func TestWriteWithoutAnEffectFollowsAMove(t *testing.T) {
+	t.Parallel()
+	c := startTwoClusters(t)
+	moveMeanwhile := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		c.pointTo(secondIP)
+		w.WriteHeader(http.StatusMisdirectedRequest)
+	})
+	c.onWrite.Store(&moveMeanwhile)
+	ok(c.Remove(testContext(t), "in/second"))(t)
 }
 
 func TestCallGetsPastAnAddressOfAnotherCluster(t *testing.T) {

@@ -38,6 +38,7 @@ type request struct {
 	key          string              // Idempotency-Key; empty unless this is a write
 	sequence     uint64              // Callsign-Sequence; 0 unless this is a guarded change
 	guardedIn    *era                // of the lock of a guarded change, which is sent in no later one
+	beganIn      *era                // set by do
 	hold         time.Duration       // how long a replica may wait before it responds
 	accept       func(*attempt) bool // decodes a success; false if it is not one of callsign
 	// needsUpgrade marks a route that older clusters lack. If a replica says so, and no other one
@@ -65,6 +66,11 @@ func newWrite(method, path string, query url.Values, body object, accept func(*a
 		r.body, _ = json.Marshal(body) // strings, numbers and booleans cannot fail
 	}
 	return r
+}
+
+// isStranded reports whether r is a write that began before a move. The new cluster does not know its key.
+func (r *request) isStranded() bool {
+	return r.key != "" && r.beganIn != nil && r.beganIn.isOver.Load()
 }
 
 // withWait returns a copy of r that asks the replica to wait.
@@ -144,19 +150,16 @@ func (t *transport) do(ctx context.Context, r *request) (attempt, error) {
 		return attempt{}, err
 	}
 	defer t.leave(r.lane)
-	beganIn := t.era()
-	c.chooseOrder()
-	first := c.stations[0].endpoint
-	cause := c.begin(ctx, cancel)
-	for c.pending > 0 {
-		c.record(<-c.results)
+	first, cause := c.runInEra(ctx)
+	for r.isStranded() && c.decision == nil && !c.lost { // it has had no effect in the former cluster
+		first, cause = c.runInEra(ctx)
 	}
 	if c.decision != nil && c.decision.verdict != decided {
 		return *c.decision, c.decision.err
 	}
-	isRefusedWrite := c.decision != nil && c.decision.err != nil && r.key != ""
-	if isRefusedWrite && c.lost && beganIn.isOver.Load() { // the former cluster may have applied it
-		return attempt{uncertain: true}, &undecidedError{kind: ErrUnknown, detail: errMoved.Error(), failed: true}
+	hasSucceeded := c.decision != nil && c.decision.err == nil
+	if r.isStranded() && c.lost && !hasSucceeded { // the former cluster may have applied it
+		return attempt{uncertain: true}, &undecidedError{kind: ErrUnknown, detail: errMoved.Error(), cause: cause, failed: true}
 	}
 	if c.decision != nil {
 		c.preferDecider()
@@ -170,6 +173,18 @@ func (t *transport) do(ctx context.Context, r *request) (attempt, error) {
 		t.home.pass(first)
 	}
 	return attempt{uncertain: c.lost}, c.failure(cause)
+}
+
+// runInEra makes attempts, and waits for their end. A move ends those of a write.
+func (c *call) runInEra(ctx context.Context) (first *endpoint, cause error) {
+	c.r.beganIn = c.t.era()
+	c.chooseOrder()
+	first = c.stations[0].endpoint
+	cause = c.begin(ctx)
+	for c.pending > 0 {
+		c.record(<-c.results)
+	}
+	return first, cause
 }
 
 // doOnce makes a single attempt of a request without an effect.
@@ -256,12 +271,13 @@ func (c *call) preferDecider() {
 }
 
 // begin makes the first attempt on this goroutine, because it decides most requests. If it takes
-// too long, another goroutine makes the further ones meanwhile. begin ends all attempts with cancel,
+// too long, another goroutine makes the further ones meanwhile. begin cancels all attempts,
 // and returns the error that ctx had before.
-func (c *call) begin(ctx context.Context, cancel context.CancelFunc) (cause error) {
+func (c *call) begin(ctx context.Context) (cause error) {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
+	ctx, cancel := context.WithCancel(ctx)
 	first := &c.stations[0]
 	c.count(first, 1)
 	first.schedule.repeatAt = leaseClock() + c.interval(first.schedule)
@@ -280,7 +296,7 @@ func (c *call) begin(ctx context.Context, cancel context.CancelFunc) (cause erro
 		finished.Done()
 	}
 	timer := time.AfterFunc(wait-rest, finish)
-	a := c.t.try(ctx, first.endpoint, c.r, c.r.hold)
+	a := c.t.try(ctx, first.endpoint, c.r, c.holdLeft())
 	if timer.Stop() {
 		c.record(&a)
 		finish()
@@ -379,7 +395,7 @@ func (c *call) run(ctx context.Context) {
 	c.awaitElection(ctx)
 	for round := 0; ; round++ {
 		for i := range c.stations {
-			if ctx.Err() != nil || c.decision != nil || c.mustNotRepeat() {
+			if ctx.Err() != nil || c.decision != nil || c.mustNotRepeat() || c.r.isStranded() {
 				return
 			}
 			if round > 0 || i > 0 {
@@ -499,23 +515,23 @@ func (c *call) count(s *station, change int) {
 	c.pending += change
 }
 
-func (c *call) start(ctx context.Context, s *station) {
-	// Only the rest of the wait is requested. A claim without a wait would be another request with
-	// the same key, so the minimum is a second.
-	var hold time.Duration
-	if c.r.hold > 0 {
-		hold = c.r.hold - (leaseClock() - c.began).Truncate(time.Second)
-		if hold < time.Second {
-			hold = time.Second
-		}
+// holdLeft returns the rest of the wait. A claim without a wait would be another request with the same
+// key, so the minimum is a second.
+func (c *call) holdLeft() time.Duration {
+	if c.r.hold == 0 {
+		return 0
 	}
+	return longer(c.r.hold-(leaseClock()-c.began).Truncate(time.Second), time.Second)
+}
+
+func (c *call) start(ctx context.Context, s *station) {
 	r := *c.r
 	if c.isPaced() && s.running > 0 {
 		r.lane = laneSession // silent attempts may fill laneLease
 	}
 	c.count(s, 1)
 	go func() {
-		a := c.t.try(ctx, s.endpoint, &r, hold)
+		a := c.t.try(ctx, s.endpoint, &r, c.holdLeft())
 		c.results <- &a
 	}()
 }

@@ -15,17 +15,19 @@ const (
 	addressSilent   standing = iota
 	addressOwn               // the own cluster
 	addressOther             // another cluster, which has accepted the token
-	addressUnusable          // another cluster without a list, or a refused handshake
+	addressUnusable          // another cluster without a list or at a retired address, or a refused handshake
+	addressUnasked           // this process had no file descriptor left
 )
 
 // finding is the result of a survey for one address.
 type finding struct {
-	endpoint   *endpoint
-	ip         string // empty for a learned endpoint, and for a name without an address
-	address    string // canonical, with the port
-	isFamiliar bool
-	standing   standing
-	list       *memberList // set for addressOther
+	endpoint     *endpoint
+	ip           string // empty for a learned endpoint, and for a name without an address
+	address      string // canonical, with the port
+	isFamiliar   bool
+	mayBeRetired bool // it is no member, no proxy and no new address of a name
+	standing     standing
+	list         *memberList // set for addressOther
 }
 
 // survey has the evidence for one decision.
@@ -63,6 +65,19 @@ func countAddresses(findings []finding) int {
 
 // foreign returns the given addresses that deserve a warning.
 func (s *survey) foreign() []finding { return withStanding(s.given, addressOther, addressUnusable) }
+
+// discountRetired keeps a cluster that reuses the address of a former member from attracting the client.
+func (s *survey) discountRetired() {
+	for i, f := range s.given {
+		if f.standing == addressOther && f.mayBeRetired && !isOneOf(s.ownAddresses...)(f.list.Self) {
+			s.given[i].standing = addressUnusable
+		}
+	}
+}
+
+func (s *survey) isComplete() bool {
+	return len(withStanding(s.given, addressUnasked))+len(withStanding(s.learned, addressUnasked)) == 0
+}
 
 func (s *survey) hasUnfamiliarName() bool {
 	for _, f := range s.given {
@@ -113,8 +128,8 @@ func (s *survey) decide(absent time.Duration) decision {
 
 // absence is a time in which the given addresses agree on one cluster, and the own one does not respond.
 type absence struct {
-	successor string // empty without an absence
-	since     time.Duration
+	successor   string        // empty without an absence
+	since, last time.Duration // its first and its latest survey
 }
 
 // extend returns the length of the absence after a survey. hasHeard says whether the own cluster has
@@ -125,8 +140,10 @@ func (a *absence) extend(s *survey, hasHeard bool, now time.Duration) time.Durat
 		*a = absence{}
 		return 0
 	}
-	if a.successor != other.Cluster {
+	wasPaused := now-a.last >= goneAfter
+	if wasPaused || a.successor != other.Cluster {
 		*a = absence{successor: other.Cluster, since: now}
 	}
+	a.last = now
 	return now - a.since
 }

@@ -2,9 +2,11 @@ package callsign
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"net/url"
 	"sync"
+	"syscall"
 	"time"
 )
 
@@ -33,6 +35,7 @@ func (t *transport) resolveGiven(ctx context.Context) {
 // conduct fills in the findings of a survey.
 func (t *transport) conduct(ctx context.Context, s *survey) {
 	t.inspectAll(ctx, s.given, naming{cluster: "*"})
+	s.discountRetired()
 	if !hasOwn(s.given) {
 		// A replica of release 0.7.0 that is cut off confirms its cluster only for the parameter.
 		t.inspectAll(ctx, s.learned, naming{cluster: t.era().identity(), isParameter: true})
@@ -68,6 +71,8 @@ func (t *transport) inspect(ctx context.Context, f *finding, named naming) {
 		f.standing = addressOther
 	case clusterForm.MatchString(cluster), isRefusedHandshake(err):
 		f.standing = addressUnusable
+	case errors.Is(err, syscall.EMFILE), errors.Is(err, syscall.ENFILE):
+		f.standing = addressUnasked
 	}
 }
 

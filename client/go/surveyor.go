@@ -184,9 +184,10 @@ func (s *surveyor) runSurvey(ctx context.Context, found *survey) time.Duration {
 		s.hasHeard.Store(false) // that may have been long ago
 	}
 	s.t.conduct(ctx, found)
-	if ctx.Err() != nil { // an address that was interrupted is not silent
+	if ctx.Err() != nil || !found.isComplete() { // the own cluster may only seem silent
+		s.absence = absence{}
 		s.isRepeat = true
-		return 0
+		return urgentInterval
 	}
 	hasHeard := s.hasHeard.Swap(false)
 	absent := s.absence.extend(found, hasHeard, leaseClock())

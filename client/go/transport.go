@@ -198,6 +198,9 @@ func (t *transport) authorized(ctx context.Context, send func(access) attempt) a
 func (t *transport) send(ctx context.Context, e *endpoint, r *request, with access) (_ *http.Response, copies int, _ error) {
 	mustConfirm := e.rank() != rankGiven // read first: then the era has an identity
 	present := t.era()
+	if r.isStranded() {
+		return nil, 0, errMoved
+	}
 	if r.guardedIn != nil && r.guardedIn.isOver.Load() {
 		return nil, 0, errFormerLock
 	}
