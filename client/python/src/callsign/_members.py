@@ -193,6 +193,14 @@ class Roster:
         intact = (known for name, known in self.familiar.items() if name.aliases() >= set(known))
         return address in self.listed or any(address in known for known in intact)
 
+    def is_retired(self, endpoint: Endpoint, address: Address, other: MemberList) -> bool:
+        """Whether the cluster of the list `other` may only reuse the address of a former member."""
+        if self.adopted is None or endpoint in self.indirect:
+            return False
+        is_member = not {address, endpoint.address, other.sender}.isdisjoint(self.listed)
+        is_new = endpoint.host is not None and not self.is_familiar(address)
+        return not is_member and not is_new
+
     def has_unfamiliar(self) -> bool:
         """Whether a given name may have left the own cluster."""
         addresses = (address for one in self.given for address in one.resolved())
@@ -265,8 +273,12 @@ class Members:
     def _learn_from_given(self, roster: Roster, source: Endpoint, members: MemberList) -> Roster:
         roster = replace(roster, cluster=members.cluster, listed=members.addresses)
         is_listed = not source.aliases().isdisjoint([members.local, *members.addresses])
-        if not is_listed and source not in roster.direct:
-            return replace(roster, indirect={**roster.indirect, source: members.version})
+        # Behind address translation, only the earlier lists show that a removed member is direct.
+        was_removed = source in roster.direct and members.sender is None
+        if not is_listed and not was_removed:
+            direct = {one: sender for one, sender in roster.direct.items() if one != source}
+            return replace(roster, direct=direct, former=roster.former - {source},
+                           indirect={**roster.indirect, source: members.version})
         roster = replace(roster, direct={**roster.direct, source: members.sender})
         return self._adopt(roster, members)
 
@@ -275,9 +287,9 @@ class Members:
         covered = {one.address for one in roster.given}
         for one in roster.given:
             listed = one.aliases().intersection(members.addresses)
-            if listed:
+            if listed.intersection(roster.listed):  # unless it has become a proxy since
                 direct.setdefault(one, None)
-            elif one in direct and direct[one] not in members.addresses:
+            elif not listed and one in direct and direct[one] not in members.addresses:
                 former.add(one)
             if len(listed) == 1:  # a name for several members reaches only one at a time
                 covered |= listed

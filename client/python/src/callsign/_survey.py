@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from ._members import Address, Endpoint, MemberList, Roster
 
-_GONE = 20.0  # without a response of the own cluster, while the given addresses agree
+GONE_AFTER = 20.0  # without a response of the own cluster, while the given addresses agree
 
 
 class Kind(enum.Enum):
@@ -86,4 +86,4 @@ class Survey:
             return None
         if set(agreed.addresses).issuperset(self.roster.listed):
             return Move.REPLACED
-        return Move.GONE if agreed_for >= _GONE else None
+        return Move.GONE if agreed_for >= GONE_AFTER else None

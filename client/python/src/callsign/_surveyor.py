@@ -17,7 +17,7 @@ from yarl import URL
 from ._members import NO_VERSION, Address, Endpoint, read_list
 from ._pool import NETWORK_ERRORS, Pools, is_shortage
 from ._resolver import Host
-from ._survey import Finding, Kind, Move, Survey, classify, has_own
+from ._survey import GONE_AFTER, Finding, Kind, Move, Survey, classify, has_own
 from ._system import between, now
 from ._target import Target
 from ._tasks import cancel_all, wait_at_most
@@ -182,16 +182,22 @@ class Surveyor:
         if kind is Kind.OWN:
             self.note_response()
             self._decided.set()
+        elif members and self._members.roster.is_retired(endpoint, address, members):
+            return Finding(endpoint, address, Kind.UNUSABLE)
         return Finding(endpoint, address, kind, members)
 
     async def _request(
         self, endpoint: Endpoint, host: Host | None, token: str | None
     ) -> aiohttp.ClientResponse:
         """Returns a response that is closed, and has only its status and headers."""
-        headers = {"Callsign-Cluster": "*", "Callsign-Members": NO_VERSION}
+        headers = {"Callsign-Members": NO_VERSION}
         if token:
             headers["Authorization"] = f"Bearer {token}"
         url = URL(f"{endpoint.url}/api/registry?limit=1", encoded=True)
+        if endpoint.cluster:  # a replica of release 0.7.0 that is cut off confirms only this
+            url = url.update_query(cluster=endpoint.cluster)
+        else:
+            headers["Callsign-Cluster"] = "*"
         tls = self._target.load_tls()
         with self._pools.separate(host) as http:
             response = await http.get(url, headers=headers, ssl=tls or True, allow_redirects=False)
@@ -201,7 +207,8 @@ class Surveyor:
     def _conclude(self, owner: Owner, survey: Survey) -> None:
         agreed = survey.agreed
         cluster = agreed.cluster if agreed else None
-        if cluster != self._agreed_on:
+        was_paused = now() - self._checked >= GONE_AFTER
+        if was_paused or cluster != self._agreed_on:
             self._agreed_on, self._agreed_since = cluster, now()
         reason = survey.decide(now() - max(self._agreed_since, self._responded))
         if reason is None:
