@@ -11,7 +11,12 @@
 
 decisions_test_() ->
     Usual = #{
-        learned => [silent], has_new_names => false, listed => ?LISTED, heard_at => 0, now => 20000
+        learned => [silent],
+        has_new_names => false,
+        listed => ?LISTED,
+        heard_at => 0,
+        previous_at => 18000,
+        now => 20000
     },
     [
         ?_assertEqual(Result, callsign_evidence:weigh(Survey#{given => Given}, Absence))
@@ -35,6 +40,8 @@ rows() ->
         {[?B], #{}, none, {warn, ?SINCE(20000)}},
         {[?B], #{}, ?SINCE(1), {warn, ?SINCE(1)}},
         {[?B], #{}, ?SINCE(0), {{move, gone}, none}},
+        {[?B], #{previous_at => 0}, ?SINCE(0), {warn, ?SINCE(20000)}},
+        {[?REBUILT], #{learned => [unasked]}, ?SINCE(0), {repeat, none}},
         {[?B], #{heard_at => 5}, ?SINCE(0), {warn, ?SINCE(5)}},
         {[?B], #{}, {<<"c">>, 0}, {warn, ?SINCE(20000)}}
     ].

@@ -17,7 +17,7 @@ members_test_() ->
         fun only_a_refusal_by_another_cluster_has_no_effect/0,
         fun another_cluster_at_a_given_endpoint_decides_nothing/0,
         fun a_late_response_of_the_former_cluster_does_not_count/0,
-        fun a_change_stays_unknown_if_the_new_cluster_refuses_it/0,
+        fun only_a_change_without_an_effect_follows_a_move/0,
         fun a_move_kills_holders_and_drops_their_queued_changes/0
     ]).
 
@@ -86,28 +86,30 @@ only_for_test(Head) ->
     end.
 
 a_late_response_of_the_former_cluster_does_not_count() ->
-    ?assertMatch({error, {refused, <<"value_exists">>, _}}, send_during_move(?GET)).
+    move_during("GET /test", ?CONFIRMED),
+    ?assertMatch({error, {refused, <<"value_exists">>, _}}, send(?GET)).
 
-a_change_stays_unknown_if_the_new_cluster_refuses_it() ->
-    ?assertMatch({error, {unknown, _}}, send_during_move(change())).
+only_a_change_without_an_effect_follows_a_move() ->
+    move_during("PUT /api/values", ?CONFIRMED),
+    ?assertExit({callsign, {unknown, _}}, callsign:set_value(<<"a">>, <<"b">>)),
+    move_during("PUT /api/values", "503 No"),
+    ?assertEqual(conflict, callsign:set_value(<<"a">>, <<"b">>, #{})).
 
-%% The former cluster accepts the request, but the node moves before the response.
-send_during_move(Request) ->
-    Respond = fun
-        (<<"GET /test", Rest/binary>>) ->
-            case string:find(Rest, ?OTHER_CLUSTER) of
-                nomatch ->
-                    [Given] = callsign_config:get(endpoints),
-                    callsign_members:move([{Given, other_list(<<"127.0.0.1:1">>)}]),
-                    ?CONFIRMED;
-                _ ->
-                    "409 No"
-            end;
-        (_Watch) ->
-            "503 No"
+%% The node moves before the former cluster responds with `Head'. The new one refuses the request.
+move_during(Prefix, Head) ->
+    Respond = fun(Request) ->
+        case {string:prefix(Request, Prefix), string:find(Request, ?OTHER_CLUSTER)} of
+            {nomatch, _} ->
+                "503 No";
+            {_, nomatch} ->
+                [Given] = callsign_config:get(endpoints),
+                callsign_members:move([{Given, other_list(<<"127.0.0.1:1">>)}]),
+                Head;
+            _ ->
+                "409 No"
+        end
     end,
-    start(#{}, serve(Respond), []),
-    send(Request).
+    start(#{}, serve(Respond), []).
 
 %% The node moves to the same cluster, which would therefore still accept the token.
 a_move_kills_holders_and_drops_their_queued_changes() ->

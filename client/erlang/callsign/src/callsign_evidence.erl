@@ -10,8 +10,9 @@
 -define(GONE_MS, 20000).
 
 -type time() :: callsign_clock:time().
+%% `unasked': the node could not open a socket or its credentials.
 -type finding() ::
-    own | {other, Cluster :: binary(), [callsign_roster:address()]} | unusable | silent.
+    own | {other, Cluster :: binary(), [callsign_roster:address()]} | unusable | silent | unasked.
 %% `has_new_names': all given endpoints are host names, and none of their addresses is familiar.
 %% `listed' has the addresses of the last own list, and `heard_at' is the last own response.
 -type survey() :: #{
@@ -20,6 +21,7 @@
     has_new_names := boolean(),
     listed := [callsign_roster:address()],
     heard_at := time(),
+    previous_at := time(),
     now := time()
 }.
 %% Since when the given addresses have agreed on this cluster, while no learned endpoint was own.
@@ -27,12 +29,14 @@
 -type ground() :: names_moved | replaced | gone.
 
 %% Takes the absence that the previous survey has returned.
--spec weigh(survey(), absence()) -> {{move, ground()} | warn | stay, absence()}.
-weigh(#{given := Given} = Survey, Absence) ->
+-spec weigh(survey(), absence()) -> {{move, ground()} | warn | stay | repeat, absence()}.
+weigh(#{given := Given, learned := Learned} = Survey, Absence) ->
+    IsIncomplete = lists:member(unasked, Given ++ Learned),
     Others = [Cluster || {other, Cluster, _} <- Given],
     IsEnough = 2 * length(Others) >= length(Given) andalso not lists:member(own, Given),
     HasUnusable = lists:member(unusable, Given),
     case lists:usort(Others) of
+        _ when IsIncomplete -> {repeat, none};
         [Agreed] when IsEnough -> weigh_agreement(Agreed, Survey, Absence);
         [] when not HasUnusable -> {stay, none};
         _ -> {warn, none}
@@ -41,9 +45,10 @@ weigh(#{given := Given} = Survey, Absence) ->
 weigh_agreement(_Cluster, #{has_new_names := true}, _Absence) ->
     {{move, names_moved}, none};
 weigh_agreement(Cluster, #{heard_at := HeardAt, now := Now} = Survey, Absence) ->
+    WasPaused = Now - map_get(previous_at, Survey) >= ?GONE_MS,
     Since =
         case Absence of
-            {Cluster, Time} -> max(Time, HeardAt);
+            {Cluster, Time} when not WasPaused -> max(Time, HeardAt);
             _ -> Now
         end,
     IsPresent = lists:member(own, map_get(learned, Survey)),

@@ -24,7 +24,6 @@
 %% How late the response to start/2 may be, in addition to the patience.
 -define(OVERDUE_MS, 1500).
 -define(TYPE, <<"content-type">>).
--define(MOVED, <<"the node has moved to another cluster">>).
 
 -record(client, {
     route :: callsign_route:route(),
@@ -52,7 +51,6 @@
 -record(call, {
     request :: request(),
     deadline :: callsign_clock:time(),
-    began_in = callsign_members:era() :: callsign_roster:era(),
     running = #{} :: #{reference() => #attempt{}},
     attempts = 0 :: non_neg_integer(),
     %% A failed attempt may have had an effect.
@@ -185,8 +183,13 @@ proceed(Client, #call{running = Running} = Call) ->
 is_outdated(#{era := Era}) -> Era =/= callsign_members:era();
 is_outdated(#{}) -> false.
 
-give_up_after_move(Client, Call) ->
-    give_up(Client, note_failure(endpoint(Client), {moved, unsent}, Call#call{awaited = none})).
+%% An attempt that is still connecting will send nothing.
+give_up_after_move(Client0, #call{running = Running} = Call0) ->
+    IsUnsent = fun(_, #attempt{connection = One}) -> callsign_connection:is_connecting(One) end,
+    Unsent = maps:filter(IsUnsent, Running),
+    Client = cancel_all(Unsent, Client0),
+    Call = Call0#call{running = maps:without(maps:keys(Unsent), Running), awaited = none},
+    give_up(Client, note_failure(endpoint(Client), {moved, unsent}, Call)).
 
 next_attempt(#call{next_at = TurnAt, reserves = Plan}) ->
     case callsign_reserves:next(Plan) of
@@ -307,22 +310,12 @@ outcome(Message) ->
 on_outcome({decided, Result, Ms}, #attempt{connection = Connection}, Client0, Call) ->
     Client1 = cancel_all(Call#call.running, Client0#client{patience_ms = patience(4 * Ms)}),
     Client2 = prefer(callsign_connection:endpoint(Connection), Client1#client{failed_at = none}),
-    {qualify(Result, Call), tend_spare(Call#call.request, keep(Connection, Client2))};
+    {Result, tend_spare(Call#call.request, keep(Connection, Client2))};
 on_outcome({failed, Failure}, Attempt, #client{unanswered = Count} = Client, Call) ->
     IsLost = Call#call.is_lost orelse may_have_effect(Failure, Attempt),
     Counted = Client#client{unanswered = Count + 1},
     Paused = pause_reserve(callsign_connection:endpoint(Attempt#attempt.connection), Call),
     on_failure(Failure, Attempt, Counted, Paused#call{is_lost = IsLost}).
-
-%% A refusal by the new cluster says nothing about an attempt in the former one.
-qualify({error, _} = Refusal, #call{began_in = Era} = Call) ->
-    HasMoved = Era =/= callsign_members:era(),
-    case final_reason(Call) of
-        {unknown, _} when HasMoved -> {error, {unknown, ?MOVED}};
-        _ -> Refusal
-    end;
-qualify(Success, _Call) ->
-    Success.
 
 may_have_effect({moved, Stage}, _Attempt) -> Stage =:= sent;
 may_have_effect({denied, _}, _Attempt) -> false;
@@ -706,7 +699,7 @@ cause({refused, Code, Detail}) -> [Code, " (", Detail, ")"];
 cause({gateway, Status, _}) -> ["status ", integer_to_list(Status), ", not from callsign"];
 cause({foreign, 421}) -> "it belongs to another cluster";
 cause({foreign, Status}) -> ["status ", integer_to_list(Status), ", probably from another cluster"];
-cause({moved, _Stage}) -> ?MOVED;
+cause({moved, _Stage}) -> <<"the node has moved to another cluster">>;
 cause({bad_config, Message}) -> Message;
 cause({http, timeout}) -> "no response";
 cause({http, closed}) -> "the connection was closed";

@@ -5,7 +5,7 @@
 
 -export([new/2, learn/4, version/2, homes/1, learned/1, former/1, endpoints/1]).
 -export([cluster/1, era/1, last_listed/1, required_cluster/2, familiarity/2, confirm/2, move/3]).
--export([describe/1]).
+-export([describe/1, is_retired/5]).
 -export_type([roster/0, era/0, address/0, resolved/0]).
 
 -define(ADDRESSES_MAX, 15).
@@ -81,13 +81,27 @@ confirm(Resolved, #roster{familiar = Familiar} = Roster) ->
 
 %% Says for each address whether it is familiar. One that is given as an IP address always is.
 -spec familiarity(resolved(), roster()) -> [boolean()].
-familiarity(Resolved, #roster{given = Given, last_listed = Listed, familiar = Familiar}) ->
+familiarity(Resolved, Roster) ->
+    Known = familiar(Resolved, Roster),
+    Present = [{Ip, Port} || {#{port := Port}, Ips} <- maps:to_list(Resolved), Ip <- Ips],
+    [lists:member(Address, Known) || Address <- Present].
+
+familiar(Resolved, #roster{given = Given, last_listed = Listed, familiar = Familiar}) ->
     %% An address that a name has lost may have been the only one of the own cluster.
     IsIntact = fun(Name, Ips) -> Ips -- maps:get(Name, Resolved, Ips) =:= [] end,
     Intact = maps:filter(IsIntact, Familiar),
-    Known = Listed ++ [Address || One <- Given, Address <- addresses(One, Intact)],
-    Present = [{Ip, Port} || {#{port := Port}, Ips} <- maps:to_list(Resolved), Ip <- Ips],
-    [lists:member(Address, Known) || Address <- Present].
+    Listed ++ [Address || One <- Given, Address <- addresses(One, Intact)].
+
+%% Whether another cluster, which has sent this list, may only reuse the address of a former member.
+-spec is_retired(endpoint(), inet:ip_address(), binary(), resolved(), roster()) -> boolean().
+is_retired(#{port := Port} = From, Ip, Text, Resolved, Roster) ->
+    #list{self = Self} = parse(Text),
+    #source{kind = Kind, version = Version} = map_get(From, Roster#roster.sources),
+    HasLearned = Roster#roster.version =/= ?NO_VERSION,
+    IsMember = overlap([{Ip, Port}, address(From), Self], Roster#roster.last_listed),
+    IsProxy = Kind =:= indirect andalso Version =/= ?NO_VERSION,
+    IsFamiliar = lists:member({Ip, Port}, familiar(Resolved, Roster)),
+    HasLearned andalso IsFamiliar andalso not IsMember andalso not IsProxy.
 
 %% The cluster and the addresses in the JSON of a list.
 -spec describe(binary()) -> {binary(), [address()]} | malformed.

@@ -44,6 +44,8 @@ doubt(_Given) -> gen_server:cast(?MODULE, doubt).
 
 -spec init([]) -> {ok, #state{}}.
 init([]) ->
+    %% Without a free file descriptor, a survey could not load them.
+    _ = code:ensure_modules_loaded([callsign_evidence, erl_posix_msg]),
     send_after(rand:uniform(?CALM_MS), resolve),
     {ok, #state{surveyed_at = callsign_clock:now() - ?CALM_MS}}.
 
@@ -100,21 +102,46 @@ send_after(Ms, Message) ->
 survey(State) ->
     Resolved = resolve(),
     Roster = callsign_members:roster(),
-    Given = ask_all(lists:flatmap(fun targets/1, maps:to_list(Resolved)), Roster),
+    Asked = ask_all(lists:flatmap(fun targets/1, maps:to_list(Resolved)), Roster),
+    Given = [discount_retired(Result, Resolved, Roster) || Result <- Asked],
     Own = [Endpoint || #result{endpoint = Endpoint, finding = own} <- Given],
     callsign_members:confirm(maps:from_list([{One, familiar(One, Given, Roster)} || One <- Own])),
     Learned = ask_all([{One, any} || Own =:= [], One <- callsign_roster:learned(Roster)], Roster),
     Now = callsign_clock:now(),
     Survey = #{
-        given => [Result#result.finding || Result <- Given],
+        given => one_per_address(Given),
         learned => [Result#result.finding || Result <- Learned],
         has_new_names => has_new_names(Resolved, Roster),
         listed => callsign_roster:last_listed(Roster),
         heard_at => callsign_members:heard_at(),
+        previous_at => State#state.surveyed_at,
         now => Now
     },
     {Decision, Absence} = callsign_evidence:weigh(Survey, State#state.absence),
     act(Decision, Given, State#state{surveyed_at = Now, absence = Absence}).
+
+discount_retired(#result{finding = {other, _, _}} = Result, Resolved, Roster) ->
+    #result{endpoint = Endpoint, address = Ip, list = List} = Result,
+    case callsign_roster:is_retired(Endpoint, Ip, List, Resolved, Roster) of
+        true -> Result#result{finding = unusable};
+        false -> Result
+    end;
+discount_retired(Result, _Resolved, _Roster) ->
+    Result.
+
+%% Several endpoints may have the same address. Then the finding that says most counts.
+one_per_address(Results) ->
+    Ranked = lists:sort([{place(One), rank(F), F} || #result{finding = F} = One <- Results]),
+    [Finding || {_, _, Finding} <- lists:ukeysort(1, Ranked)].
+
+place(#result{endpoint = Endpoint, address = none}) -> Endpoint;
+place(#result{endpoint = #{port := Port}, address = Ip}) -> {Ip, Port}.
+
+rank(unasked) -> 1;
+rank(own) -> 2;
+rank({other, _, _}) -> 3;
+rank(unusable) -> 4;
+rank(silent) -> 5.
 
 %% Leaves out new addresses of other clusters. Otherwise a name whose records are replaced one by
 %% one would never have moved.
@@ -135,6 +162,8 @@ targets({Endpoint, Addresses}) -> [{Endpoint, Address} || Address <- Addresses].
 has_new_names(Resolved, Roster) ->
     not lists:member(true, callsign_roster:familiarity(Resolved, Roster)).
 
+act(repeat, _Given, State) ->
+    schedule(State);
 act(stay, _Given, State) ->
     State#state{has_warned = false};
 act(warn, _Given, #state{has_warned = true} = State) ->
@@ -182,6 +211,8 @@ ask(Endpoint, Address, Deadline) ->
         Headers
     catch
         throw:{http, {tls_alert, _}} -> unusable;
+        throw:{http, Why} when Why =:= emfile; Why =:= enfile; Why =:= system_limit -> unasked;
+        throw:{bad_config, _} -> unasked;
         throw:_ -> silent
     end.
 

@@ -184,9 +184,17 @@ handle_call({Job, CalledAt}, _From, #worker{decided_at = DecidedAt} = Worker0) -
 note_progress({error, Reason}, Worker) when Reason =/= not_holder -> Worker;
 note_progress(_Decided, Worker) -> Worker#worker{decided_at = callsign_clock:now()}.
 
+%% A job without a guard follows a move, unless the former cluster may have applied it.
 send(#job{guard = none} = Job, Deadline, #worker{client = Client0} = Worker) ->
-    {Result, Client} = callsign_request:send(Client0, request(Job), Deadline),
-    {Result, Worker#worker{client = Client}};
+    Era = callsign_members:era(),
+    {Result, Client} = callsign_request:send(Client0, maps:put(era, Era, request(Job)), Deadline),
+    HasMoved = Era =/= callsign_members:era(),
+    case Result of
+        {error, {unavailable, _}} when HasMoved ->
+            send(Job, Deadline, Worker#worker{client = Client});
+        _ ->
+            {Result, Worker#worker{client = Client}}
+    end;
 send(Job, Deadline, #worker{client = Client0, sequence = Least} = Worker) ->
     Request = maps:put(era, Job#job.era, request(Job)),
     {Result, Client, Sequence} = send_ordered(Client0, Request, Least, Deadline),
