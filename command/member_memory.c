@@ -32,7 +32,7 @@ static void update_cache(struct member_memory *m, const struct learning *l)
     struct text_buf text;
 
     text_init(&text, LEARNING_SAVED_MAX - 1);
-    if (l->list.count > 0) {
+    if (learning_has_direct(l)) {
         learning_save(l, &text);
     }
     if (!text.failed && strcmp(text_string(&text), m->saved) != 0) {

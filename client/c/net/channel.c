@@ -427,6 +427,7 @@ static bool open_connection(struct channel *ch, struct roundtrip *x, const char 
     }
     ch->answer.stalled = x->connection->stalled;
     ch->answer.unresolved = x->connection->unresolved;
+    ch->answer.starved = x->connection->starved;
     ch->answer.untrusted = x->connection->untrusted;
     ch->answer.guarded = x->connection->guarded;
     x->why = x->connection->error;

@@ -139,6 +139,7 @@ static curl_socket_t on_open(void *data, curlsocktype purpose, struct curl_socka
     }
     c->tried = true;
     fd = socket(address->family, address->socktype | SOCK_CLOEXEC, address->protocol);
+    c->starved |= fd < 0 && (errno == EMFILE || errno == ENFILE);
     if (fd >= 0 && !adopt(data, fd)) {
         (void)adopt(data, -1);
         (void)close(fd);
@@ -634,6 +635,7 @@ bool connection_open(struct connection *c, const char *endpoint, uint64_t timeou
     c->error[0] = '\0';
     c->guarded = false;
     c->tried = false;
+    c->starved = false;
     c->accepted = false;
     c->certificate_end = 0;
     c->block_ms = 0;
@@ -654,6 +656,7 @@ bool connection_open(struct connection *c, const char *endpoint, uint64_t timeou
             connection_close(c);
         }
     }
+    c->starved |= code == CURLE_OUT_OF_MEMORY;
     c->unresolved = code == CURLE_COULDNT_RESOLVE_HOST;
     c->stalled = code == CURLE_OPERATION_TIMEDOUT && c->accepted;
     return code == CURLE_OK;

@@ -67,6 +67,7 @@ static bool start_target(struct inquiry *q, size_t index, struct host *host,
                          const struct in6_addr *ip)
 {
     struct inquiry_target *target = malloc(sizeof(*target));
+    struct sockaddr_storage numeric;
 
     if (target == NULL) {
         return false;
@@ -78,6 +79,9 @@ static bool start_target(struct inquiry *q, size_t index, struct host *host,
         target->host = host_new_at(host, ip);
     } else {
         target->host = host_retain(host);
+        if (address_to_sockaddr(&host->address, &numeric)) {
+            target->ip = host_ip_of(&numeric);
+        }
     }
     target->channel = channel_new(q->config);
     if (target->host == NULL || target->channel == NULL ||
@@ -114,6 +118,7 @@ bool inquiry_run(struct inquiry *q, const struct endpoints *set, size_t first, s
     }
     for (const struct inquiry_target *at = q->targets; at != NULL; at = at->next) {
         (void)pthread_join(at->thread, NULL);
+        is_complete &= !channel_answer(at->channel)->starved;
     }
     return is_complete && !cancel_is_set(q->cancel);
 }

@@ -16,9 +16,9 @@ struct cancel;
 struct inquiry_target {
     struct inquiry_target *next;
     const struct inquiry *inquiry;
-    size_t index; /* of its endpoint */
-    bool has_ip;  /* the endpoint is a host name, and this is one of its addresses */
-    struct in6_addr ip;
+    size_t index;       /* of its endpoint */
+    bool has_ip;        /* the endpoint is a host name, and this is one of its addresses */
+    struct in6_addr ip; /* zero for a name without addresses */
     struct host *host;
     struct channel *channel; /* has the response */
     enum channel_attempt attempt;
@@ -40,7 +40,7 @@ struct inquiry {
 void inquiry_resolve(const struct learning *l, struct cancel *cancel);
 
 /* Asks the endpoints from `first` to before `end`. A name without addresses is one target. Returns
- * false if it was cancelled, or lacked memory or a thread. Call inquiry_fini() in any case. */
+ * false if it was cancelled, or lacked local resources. Call inquiry_fini() in any case. */
 bool inquiry_run(struct inquiry *q, const struct endpoints *set, size_t first, size_t end);
 void inquiry_fini(struct inquiry *q);
 

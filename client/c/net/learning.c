@@ -124,7 +124,7 @@ static const char *find_listed(const struct learning_list *list, const struct ho
     return NULL;
 }
 
-static bool has_direct(const struct learning *l)
+bool learning_has_direct(const struct learning *l)
 {
     for (size_t i = 0; i < l->given_count; i++) {
         if (l->given[i].is_direct) {
@@ -163,8 +163,6 @@ static void take_from_given(struct learning *l, struct learning_given *given,
             memcpy(given->self, report->self, sizeof(given->self));
         }
         adopt_list(l, &report->list);
-    } else if (!has_direct(l)) {
-        memset(&l->list, 0, sizeof(l->list));
     }
 }
 
@@ -197,7 +195,7 @@ bool learning_take(struct learning *l, size_t from, const char *json)
         take_from_given(l, &l->given[from], &report);
         return !is_same_version || !is_same_given(&before, &l->given[from]);
     }
-    if (is_same_version || !has_direct(l)) {
+    if (is_same_version) {
         return false;
     }
     adopt_list(l, &report.list);
@@ -210,6 +208,18 @@ bool learning_is_former(const struct learning *l, size_t given)
         return false;
     }
     return !learning_is_listed(&l->list, l->given[given].self);
+}
+
+bool learning_is_retired(const struct learning *l, size_t given, const struct host *host,
+                         const char *json)
+{
+    const bool is_proxy = !l->given[given].is_direct && l->given[given].version[0] != '\0';
+    struct learning_report report = {.self = ""};
+
+    if (l->list.count == 0 || is_proxy || !parse_members_header(json, &report)) {
+        return false;
+    }
+    return find_listed(&l->own, host) == NULL && !learning_is_listed(&l->own, report.self);
 }
 
 const char *learning_version(const struct learning *l, size_t to)
@@ -323,7 +333,7 @@ static void save_given(const struct learning_given *given, struct text_buf *out)
 
 void learning_save(const struct learning *l, struct text_buf *out)
 {
-    const struct learning_list *list = has_direct(l) ? &l->list : &l->own;
+    const struct learning_list *list = learning_has_direct(l) ? &l->list : &l->own;
 
     if (list->cluster[0] == '\0') {
         return;
@@ -393,7 +403,7 @@ static bool parse_saved(const struct json_doc *doc, struct learning *l)
     if (at != JSON_DOC_NONE || !parse_member_list(doc, &l->own)) {
         return false;
     }
-    if (has_direct(l)) {
+    if (learning_has_direct(l)) {
         l->list = l->own;
     }
     return true;

@@ -67,8 +67,15 @@ bool learning_take(struct learning *l, size_t from, const char *json);
 /* The value of Callsign-Members in a request to endpoint `to`, numbered as above. Borrowed. */
 const char *learning_version(const struct learning *l, size_t to);
 
+/* Whether a given endpoint is direct. */
+bool learning_has_direct(const struct learning *l);
 /* Whether that given endpoint is a former member. */
 bool learning_is_former(const struct learning *l, size_t given);
+
+/* Whether `host`, a familiar address of that given endpoint, belongs neither to a member nor to a
+ * proxy. `json` is the list of another cluster that it has sent. */
+bool learning_is_retired(const struct learning *l, size_t given, const struct host *host,
+                         const char *json);
 
 /* Whether a given endpoint is a host name. */
 bool learning_has_names(const struct learning *l);

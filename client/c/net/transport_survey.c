@@ -49,17 +49,37 @@ static enum survey_finding classify_target(const struct survey_run *run,
     return SURVEY_SILENT;
 }
 
+/* Whether an earlier given endpoint has the same address. */
+static bool is_given_twice(const struct inquiry_target *target)
+{
+    for (const struct inquiry_target *at = target->next; at != NULL; at = at->next) {
+        const bool is_same_port = at->host->address.port == target->host->address.port;
+
+        if (is_same_port && IN6_ARE_ADDR_EQUAL(&at->ip, &target->ip)) {
+            return !IN6_IS_ADDR_UNSPECIFIED(&at->ip);
+        }
+    }
+    return false;
+}
+
 static void count_given(struct survey_run *run, const struct inquiry_target *target)
 {
+    const struct learning *l = &run->set->learning;
+    const char *json = text_string(&channel_answer(target->channel)->members);
     struct learning_list list;
-    const enum survey_finding finding = classify_target(run, target, &list);
+    enum survey_finding finding = classify_target(run, target, &list);
     const bool is_stranger = finding == SURVEY_OTHER || finding == SURVEY_UNUSABLE;
     bool is_familiar = target->host->resolver == NULL;
 
     if (target->has_ip) {
-        is_familiar = learning_is_familiar(&run->set->learning, target->index, &target->ip);
+        is_familiar = learning_is_familiar(l, target->index, &target->ip);
     }
-    survey_count(&run->survey, finding, &list);
+    if (is_stranger && is_familiar && learning_is_retired(l, target->index, target->host, json)) {
+        finding = SURVEY_UNUSABLE;
+    }
+    if (finding == SURVEY_OWN || !is_given_twice(target)) {
+        survey_count(&run->survey, finding, &list);
+    }
     run->survey.has_familiar |= is_familiar;
     run->leads_to_own[target->index] |= finding == SURVEY_OWN;
     if (is_stranger) {
@@ -76,8 +96,12 @@ static bool ask_learned(struct survey_run *run)
 {
     const struct endpoints *set = run->set;
     struct inquiry q = plan_inquiry(run->transport);
-    const bool is_complete = inquiry_run(&q, set, set->learning.given_count, set->count);
+    bool is_complete;
 
+    /* A replica of release 0.7.0 that is cut off confirms its cluster only for the parameter. */
+    q.request.condition = NULL;
+    q.request.cluster = set->learning.own.cluster;
+    is_complete = inquiry_run(&q, set, set->learning.given_count, set->count);
     for (const struct inquiry_target *at = q.targets; at != NULL; at = at->next) {
         struct learning_list list;
 
@@ -163,9 +187,12 @@ static void move_to_other(const struct survey_run *run, const char *reason)
         learning.given[i].host = former->given[i].host;
     }
     for (const struct inquiry_target *at = run->given.targets; at != NULL; at = at->next) {
-        const struct channel_answer *a = channel_answer(at->channel);
+        const char *json = text_string(&channel_answer(at->channel)->members);
 
-        (void)learning_take(&learning, at->index, text_string(&a->members));
+        /* A retired address may have a third cluster. */
+        if (!learning_is_foreign(json, run->survey.other.cluster)) {
+            (void)learning_take(&learning, at->index, json);
+        }
     }
     if (!transport_move(t, &learning)) {
         t->surveyor.is_due = true;
@@ -205,11 +232,14 @@ static void act_on_findings(const struct survey_run *run)
 void transport_survey(struct transport *t, const struct endpoints *set)
 {
     struct survey_run run = {.transport = t, .set = set, .given = plan_inquiry(t)};
+    const bool is_complete = gather_findings(&run);
 
-    if (gather_findings(&run)) {
-        (void)pthread_mutex_lock(&t->lock);
+    (void)pthread_mutex_lock(&t->lock);
+    if (is_complete) {
         act_on_findings(&run);
-        (void)pthread_mutex_unlock(&t->lock);
+    } else {
+        memset(&t->surveyor.streak, 0, sizeof(t->surveyor.streak));
     }
+    (void)pthread_mutex_unlock(&t->lock);
     inquiry_fini(&run.given);
 }

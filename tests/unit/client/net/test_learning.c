@@ -71,6 +71,17 @@ static void a_proxy_teaches_only_its_version(void **state)
     assert_string_equal(learning_version(&l, 0), "0000000000000007");
 }
 
+static void the_members_remain_if_an_endpoint_becomes_a_proxy(void **state)
+{
+    (void)state;
+    give("http://" A);
+    assert_true(learning_take(&l, 0, list(OURS, 1, Q(A) "," Q(B), A, A)));
+    assert_true(learning_take(&l, 0, list(OURS, 2, Q(B), B, B)));
+    assert_int_equal(l.list.count, 2);
+    assert_true(learning_take(&l, LEARNED, list(OURS, 2, Q(B), B, B)));
+    assert_int_equal(l.list.count, 1);
+}
+
 static void another_address_of_a_member_is_direct(void **state)
 {
     (void)state;
@@ -175,6 +186,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_teardown(a_new_list_replaces_the_old, forget_all),
         cmocka_unit_test_teardown(a_proxy_teaches_only_its_version, forget_all),
+        cmocka_unit_test_teardown(the_members_remain_if_an_endpoint_becomes_a_proxy, forget_all),
         cmocka_unit_test_teardown(another_address_of_a_member_is_direct, forget_all),
         cmocka_unit_test_teardown(a_name_is_direct_by_its_address, forget_all),
         cmocka_unit_test_teardown(a_member_behind_nat_reports_its_removal, forget_all),
