@@ -8,12 +8,15 @@ use std::{
     env, fs,
     future::Future,
     net::SocketAddr,
-    sync::{Arc, Mutex},
+    sync::{
+        atomic::{AtomicU32, Ordering},
+        Arc, Mutex,
+    },
     time::{Duration, SystemTime},
 };
 
-use anyhow::{anyhow, Error, Result};
-use reqwest::{header::RETRY_AFTER, redirect::Policy, Client, Response};
+use anyhow::{anyhow, bail, Error, Result};
+use reqwest::{header::RETRY_AFTER, redirect::Policy, Client, Method, Response};
 use tokio::{
     task::JoinSet,
     time::{sleep_until, timeout, Instant},
@@ -30,6 +33,8 @@ use crate::{
 
 /// For one answer.
 pub(crate) const ATTEMPT: Duration = Duration::from_secs(3);
+/// Less than `ATTEMPT`, so that the error of an attempt shows that nothing was sent.
+const CONNECT: Duration = Duration::from_millis(2900);
 /// The longest pause after a failed attempt: the `Retry-After` of replicas.
 pub(crate) const PAUSE_MAX: Duration = Duration::from_secs(1);
 /// A gateway that asks for a longer pause gets this one.
@@ -141,6 +146,7 @@ fn new_client(members: &Members, idle: Option<Duration>) -> Client {
     // A redirected POST would arrive as GET and without its token.
     builder
         .redirect(Policy::none())
+        .connect_timeout(CONNECT)
         .dns_resolver(Arc::new(Resolver))
         .pool_max_idle_per_host(idle_max)
         .pool_idle_timeout(idle)
@@ -198,7 +204,7 @@ impl Attempts {
     }
 
     /// The first decision within `patience`. After a move, the request begins again in the new
-    /// cluster, unless the caller drops it.
+    /// cluster, unless the caller drops it, or it may have changed a name in the former one.
     pub async fn decide<T, F>(
         &self,
         request: &Request<'_>,
@@ -214,6 +220,7 @@ impl Attempts {
         let mut era = self.members.moves.era();
         let (mut first, mut schedule) = self.schedule(request, era);
         let mut running = JoinSet::new();
+        let effects = Arc::new(AtomicU32::new(0));
         let mut denials = 0;
         let mut error = anyhow!("no time is left");
         loop {
@@ -221,7 +228,7 @@ impl Attempts {
             while Instant::now() < deadline {
                 let Some(attempt) = schedule.begin(&self.members) else { break };
                 let limit = (deadline - attempt.began).min(request.wait + ATTEMPT);
-                let answer = timeout(limit, send(self.route(&attempt)));
+                let answer = timeout(limit, send(self.route(&attempt, effects.clone())));
                 running.spawn(async move { (attempt, answer.await) });
             }
             let next = schedule.next().unwrap_or(deadline);
@@ -232,6 +239,12 @@ impl Attempts {
             let (attempt, answer) = tokio::select! {
                 biased;
                 () = self.members.moves.end_of(era) => {
+                    if request.method != Method::GET && request.path == "registry" {
+                        running.join_all().await; // they may only be connecting
+                        if effects.load(Ordering::Relaxed) > 0 {
+                            bail!("the outcome is unknown after a move to another cluster");
+                        }
+                    }
                     era = self.members.moves.era();
                     (first, schedule) = self.schedule(request, era);
                     running = JoinSet::new();
@@ -270,9 +283,9 @@ impl Attempts {
         }
     }
 
-    fn route(&self, attempt: &Attempt) -> Route {
+    fn route(&self, attempt: &Attempt, effects: Arc<AtomicU32>) -> Route {
         let client = if attempt.is_first { self.kept() } else { self.fresh.get() };
-        Route::new(client, attempt.endpoint.clone(), self.members.clone())
+        Route::new(client, attempt.endpoint.clone(), self.members.clone(), effects)
     }
 
     fn kept(&self) -> Client {

@@ -120,10 +120,13 @@ impl Host {
         self.state.send_modify(|state| {
             state.is_looking_up = false;
             match result {
-                Ok(mut found) => {
+                Ok(found) => {
                     state.addresses.retain(|address| found.contains(address));
-                    found.retain(|address| !state.addresses.contains(address));
-                    state.addresses.extend(found);
+                    for address in found {
+                        if !state.addresses.contains(&address) {
+                            state.addresses.push(address);
+                        }
+                    }
                 }
                 Err(error) => state.failure = error.to_string(),
             }
@@ -181,7 +184,7 @@ mod tests {
         let host = Host::named("127.0.0.1");
         host.refresh();
         assert_eq!(host.addresses().await.unwrap(), [a]);
-        host.on_result(Ok(vec![a, b, c]));
+        host.on_result(Ok(vec![a, b, c, c]));
         host.try_last(a);
         host.on_result(Ok(vec![a, c]));
         host.on_result(Err(io::ErrorKind::TimedOut.into()));

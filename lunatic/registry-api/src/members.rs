@@ -16,6 +16,7 @@ use uuid::Uuid;
 use crate::{
     attempts::with_jitter,
     hosts::Host,
+    lease::now,
     member_list::{api_at, MemberList},
     moves::Moves,
 };
@@ -56,7 +57,7 @@ struct State {
     /// `None`: no list has arrived.
     own: Option<Own>,
     /// Of the own cluster.
-    last_response: Instant,
+    last_response: Duration,
     is_stranded: bool,
     /// Of the list that `learned` was made from.
     version: Option<String>,
@@ -116,6 +117,11 @@ impl Endpoint {
     fn aliases(&self, own: Option<&Own>) -> Vec<Url> {
         let mut resolved = self.host.known();
         resolved.extend(own.iter().flat_map(|own| &own.resolved));
+        self.spellings(resolved)
+    }
+
+    /// Its own address and these of its host, as a list would have them.
+    fn spellings(&self, resolved: impl IntoIterator<Item = SocketAddr>) -> Vec<Url> {
         let host = self.api.host_str().unwrap_or_default();
         let named = api_at(self.api.scheme(), &format!("{host}:{}", self.port()));
         resolved.into_iter().filter_map(|address| self.as_listed(address)).chain(named).collect()
@@ -160,7 +166,7 @@ impl Members {
         let state = State {
             is_fixed: is_fixed_by_variable().unwrap_or(true),
             own: None,
-            last_response: Instant::now(),
+            last_response: now(),
             is_stranded: false,
             version: None,
             learned: Vec::new(),
@@ -216,11 +222,11 @@ impl Members {
     /// The own cluster has responded.
     pub fn note_response(&self) {
         let mut state = self.state.lock().unwrap();
-        state.last_response = Instant::now();
+        state.last_response = now();
         state.is_stranded = false;
     }
 
-    pub fn last_response(&self) -> Instant {
+    pub fn last_response(&self) -> Duration {
         self.state.lock().unwrap().last_response
     }
 
@@ -270,6 +276,16 @@ impl Members {
 
     pub fn is_former(&self, endpoint: &Endpoint) -> bool {
         endpoint.is_given() && self.state.lock().unwrap().is_given_former
+    }
+
+    /// Whether a given address, which has sent the `other` list, belongs neither to a member nor to
+    /// a proxy. `address` is `None` if the node resolves no name.
+    pub fn is_retired(&self, address: Option<SocketAddr>, other: &MemberList) -> bool {
+        let state = self.state.lock().unwrap();
+        let (Some(own), Role::Replica { .. }) = (&state.own, &state.role) else { return false };
+        let is_new = address.is_some_and(|address| !own.is_familiar(&self.given, address));
+        let urls = self.given.spellings(address);
+        !is_new && !urls.iter().chain(&other.sender).any(|url| own.list.addresses.contains(url))
     }
 
     /// `to` has decided a request that began at `from`. Later requests begin there, unless another

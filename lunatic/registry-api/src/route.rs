@@ -1,7 +1,10 @@
 //! The way of one attempt to one endpoint. Its request and response carry the identity of the
 //! cluster and the list of members.
 
-use std::sync::Arc;
+use std::sync::{
+    atomic::{AtomicU32, Ordering},
+    Arc,
+};
 
 use anyhow::{bail, Result};
 use reqwest::{Client, Method, RequestBuilder, Response, StatusCode};
@@ -19,13 +22,20 @@ pub(crate) struct Route {
     /// The response must repeat `cluster`. The given endpoint may be too old for that.
     must_confirm: bool,
     members: Arc<Members>,
+    /// Counts the attempts of the request that may have had an effect.
+    effects: Arc<AtomicU32>,
 }
 
 impl Route {
-    pub fn new(client: Client, endpoint: Arc<Endpoint>, members: Arc<Members>) -> Self {
+    pub fn new(
+        client: Client,
+        endpoint: Arc<Endpoint>,
+        members: Arc<Members>,
+        effects: Arc<AtomicU32>,
+    ) -> Self {
         let cluster = endpoint.cluster.clone().or_else(|| members.own_cluster());
         let must_confirm = !endpoint.is_given() || members.is_former(&endpoint);
-        Self { client, endpoint, cluster, must_confirm, members }
+        Self { client, endpoint, cluster, must_confirm, members, effects }
     }
 
     /// `path` is relative to the API.
@@ -46,7 +56,16 @@ impl Route {
 
     /// A response from outside of the cluster is an error, like a broken connection.
     pub async fn send(&self, request: RequestBuilder) -> Result<Response> {
-        let response = request.send().await?;
+        self.effects.fetch_add(1, Ordering::Relaxed);
+        let response = request.send().await;
+        let is_refused = match &response {
+            Ok(response) => matches!(response.status().as_u16(), 400..=499 | 503),
+            Err(error) => error.is_connect(),
+        };
+        if is_refused {
+            self.effects.fetch_sub(1, Ordering::Relaxed);
+        }
+        let response = response?;
         let mut is_confirmed = false;
         if let Some(cluster) = &self.cluster {
             is_confirmed = response.headers().get(CLUSTER).is_some_and(|its| its == cluster);

@@ -4,7 +4,6 @@
 use std::time::Duration;
 
 use reqwest::Url;
-use tokio::time::Instant;
 
 use crate::member_list::MemberList;
 
@@ -29,9 +28,9 @@ pub(crate) struct Survey {
     pub has_name_moved: bool,
     /// Of the last own list.
     pub own_addresses: Vec<Url>,
-    /// When the own cluster has last responded to any request.
-    pub last_response: Instant,
-    pub ended: Instant,
+    /// When the own cluster has last responded to any request. Times are those of `lease::now`.
+    pub last_response: Duration,
+    pub ended: Duration,
 }
 
 #[derive(Debug, PartialEq)]
@@ -49,7 +48,8 @@ pub(crate) enum Decision {
 #[derive(Default)]
 pub(crate) struct Evidence {
     /// The cluster on which all surveys since this time agree, without a response of the own one.
-    agreement: Option<(String, Instant)>,
+    agreement: Option<(String, Duration)>,
+    last_survey: Duration,
 }
 
 impl Finding {
@@ -85,7 +85,9 @@ impl Survey {
 
 impl Evidence {
     pub fn decide(&mut self, survey: &Survey) -> Decision {
-        let earlier = self.agreement.take();
+        // The time in which the node was paused is no evidence.
+        let earlier = self.agreement.take().filter(|_| survey.ended < self.last_survey + GONE);
+        self.last_survey = survey.ended;
         if survey.given.iter().all(|finding| matches!(finding, Finding::Own | Finding::Silent)) {
             return Decision::Stay;
         }
@@ -148,7 +150,7 @@ mod tests {
         words.split_whitespace().map(finding).collect()
     }
 
-    fn survey(given: &str, learned: &str, start: Instant, seconds: u64) -> Survey {
+    fn survey(given: &str, learned: &str, start: Duration, seconds: u64) -> Survey {
         Survey {
             given: findings(given),
             learned: findings(learned),
@@ -188,7 +190,7 @@ mod tests {
             ("denied silent silent", "", false, "warn", "warn"),
             ("denied", "silent", true, "warn", "stranded"),
         ] {
-            let (mut evidence, start) = (Evidence::default(), Instant::now());
+            let (mut evidence, start) = (Evidence::default(), Duration::ZERO);
             for (seconds, expected) in [(1, at_first), (20, at_first), (21, after_20_s)] {
                 let survey = Survey { has_name_moved, ..survey(given, learned, start, seconds) };
                 assert_eq!(decide(&mut evidence, survey), expected, "{given}/{learned} {seconds}");
@@ -198,11 +200,12 @@ mod tests {
 
     #[test]
     fn an_interrupted_agreement_begins_again() {
-        let start = Instant::now();
+        let start = Duration::ZERO;
         let last_response = start + Duration::from_secs(5);
         for interruption in [
             survey("silent", "", start, 10),
             survey("c3", "", start, 10),
+            survey("c2", "", start, 5), // a pause follows
             survey("c2", "own", start, 10),
             Survey { last_response, ..survey("c2", "", start, 10) },
         ] {
@@ -210,6 +213,7 @@ mod tests {
             evidence.decide(&survey("c2", "", start, 1));
             evidence.decide(&interruption);
             assert_eq!(decide(&mut evidence, survey("c2", "", start, 25)), "warn");
+            assert_eq!(decide(&mut evidence, survey("c2", "", start, 29)), "warn");
             assert_eq!(decide(&mut evidence, survey("c2", "", start, 45)), IS_GONE);
         }
     }

@@ -1,18 +1,20 @@
 //! The task that finds out to which cluster the given endpoint leads. No request waits for it.
 
-use std::{net::SocketAddr, sync::Arc, time::Duration};
+use std::{io, net::SocketAddr, sync::Arc, time::Duration};
 
 use anyhow::Error;
 use reqwest::{RequestBuilder, StatusCode};
+use rustix::io::Errno;
 use tokio::{
     task::JoinSet,
-    time::{sleep, timeout, Instant},
+    time::{sleep, timeout},
 };
 
 use crate::{
     attempts::{with_jitter, FreshClient, ATTEMPT},
     callsign::Credentials,
     hosts::with_address,
+    lease::now,
     member_list::MemberList,
     members::{Endpoint, Members, Own},
     route::{CLUSTER, MEMBERS},
@@ -46,10 +48,15 @@ impl Surveyor {
         let mut evidence = Evidence::default();
         let mut has_warned = false;
         loop {
-            let began = Instant::now();
+            let began = now();
             let Some(own) = self.members.own() else { return };
             let addresses = self.resolve(&own).await;
-            let decision = evidence.decide(&self.survey(own, &addresses).await);
+            let Some(survey) = self.survey(own, &addresses).await else {
+                evidence = Evidence::default();
+                sleep(INTERVAL_MIN).await;
+                continue;
+            };
+            let decision = evidence.decide(&survey);
             self.members.set_stranded(decision == Decision::Stranded);
             match decision {
                 Decision::Stay => has_warned = false,
@@ -99,7 +106,8 @@ impl Surveyor {
         host.known()
     }
 
-    async fn survey(&self, own: Own, addresses: &[SocketAddr]) -> Survey {
+    /// `None`: as for `probe`.
+    async fn survey(&self, own: Own, addresses: &[SocketAddr]) -> Option<Survey> {
         let endpoint = &self.members.given;
         let cluster = &own.list.cluster;
         let mut probes = JoinSet::new();
@@ -110,6 +118,7 @@ impl Surveyor {
         let mut given = Vec::new();
         let mut familiar = Vec::new();
         for (address, finding) in probes.join_all().await {
+            let finding = self.discount_retired(Some(address), finding?);
             // Otherwise a name whose records are replaced one by one would never have moved.
             let is_foreign = !matches!(finding, Finding::Own | Finding::Silent);
             if !is_foreign || own.is_familiar(endpoint, address) {
@@ -118,7 +127,8 @@ impl Surveyor {
             given.push(finding);
         }
         if addresses.is_empty() {
-            given.push(probe(self.request(endpoint), cluster.clone()).await);
+            let finding = probe(self.request(endpoint), cluster.clone()).await?;
+            given.push(self.discount_retired(None, finding));
         }
 
         let mut probes = JoinSet::new();
@@ -129,47 +139,66 @@ impl Surveyor {
                 probes.spawn(probe(self.request(learned), cluster.clone()));
             }
         }
-        let learned = probes.join_all().await;
+        let learned = probes.join_all().await.into_iter().collect::<Option<Vec<_>>>()?;
         if given.contains(&Finding::Own) || learned.contains(&Finding::Own) {
             self.members.note_response();
         }
 
         let has_familiar = addresses.iter().any(|address| own.is_familiar(endpoint, *address));
-        Survey {
+        Some(Survey {
             given,
             learned,
             has_name_moved: !addresses.is_empty() && !has_familiar,
             own_addresses: own.list.addresses,
             last_response: self.members.last_response(),
-            ended: Instant::now(),
+            ended: now(),
+        })
+    }
+
+    fn discount_retired(&self, address: Option<SocketAddr>, finding: Finding) -> Finding {
+        match finding {
+            Finding::Other(list) if self.members.is_retired(address, &list) => Finding::Unusable,
+            _ => finding,
         }
     }
 
     fn request(&self, endpoint: &Endpoint) -> RequestBuilder {
         let builder = self.client.get().get(endpoint.url("registry")).query(&[("limit", "1")]);
-        self.credentials.add_to(builder).header(CLUSTER, "*").header(MEMBERS, "0").timeout(ATTEMPT)
+        let builder = self.credentials.add_to(builder).header(MEMBERS, "0").timeout(ATTEMPT);
+        // A replica of release 0.7.0 that is cut off confirms its cluster only for the parameter.
+        match &endpoint.cluster {
+            Some(cluster) => builder.query(&[("cluster", cluster)]),
+            None => builder.header(CLUSTER, "*"),
+        }
     }
 }
 
-async fn probe(request: RequestBuilder, own_cluster: String) -> Finding {
+fn is_shortage(error: &Error) -> bool {
+    let errno = error.root_cause().downcast_ref::<io::Error>().and_then(Errno::from_io_error);
+    matches!(errno, Some(Errno::MFILE | Errno::NFILE))
+}
+
+/// `None`: the node has no file descriptor left.
+async fn probe(request: RequestBuilder, own_cluster: String) -> Option<Finding> {
     let response = match request.send().await.map_err(Error::from) {
         Ok(response) => response,
+        Err(error) if is_shortage(&error) => return None,
         // reqwest has no type for the errors of TLS.
         Err(error) if error.root_cause().to_string().contains("certificate") => {
-            return Finding::Unusable;
+            return Some(Finding::Unusable);
         }
-        Err(_) => return Finding::Silent,
+        Err(_) => return Some(Finding::Silent),
     };
     let header = |name| response.headers().get(name)?.to_str().ok();
     let scheme = response.url().scheme();
     let list = header(MEMBERS).and_then(|text| MemberList::parse(text.as_bytes(), scheme));
     let is_denied = response.status() == StatusCode::UNAUTHORIZED;
-    match (header(CLUSTER), list) {
+    Some(match (header(CLUSTER), list) {
         (Some(cluster), _) if cluster == own_cluster => Finding::Own,
         (_, Some(list)) if list.cluster == own_cluster => Finding::Own,
         (_, Some(list)) => Finding::Other(Box::new(list)),
         (Some(cluster), None) if is_denied => Finding::Denied(cluster.into()),
         (Some(_), None) => Finding::Unusable,
         (None, None) => Finding::Silent,
-    }
+    })
 }

@@ -51,6 +51,8 @@ async fn streams_and_copies_begin_again() {
     assert_eq!(count_names(&mut events).await, 1);
 
     let _new = old.rebuild("streams-after");
+    // A write on a connection whose end was not noticed yet would have an unknown outcome.
+    while soon(events.next()).await.is_ok() {}
     for name in ["a", "b", "c"] {
         soon(callsign.put(1, name, HOLDER)).await.unwrap();
         assert_eq!(callsign.find(1, "old").await, None);
