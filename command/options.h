@@ -187,6 +187,9 @@ struct options {
     uint32_t ttl_ms;
     uint64_t hold_ms;
     bool restart;
+    bool has_stop_timeout;
+    uint32_t stop_timeout_ms;
+    bool is_kill_mode_mixed;
     struct options_health health;
     const char *lock; /* the lock that `health` judges, or NULL for the cluster */
     bool has_skip_status;

@@ -367,6 +367,18 @@ static bool sum_to_ms(const char *value, uint32_t *ret_ms)
     return true;
 }
 
+static bool set_stop_timeout(struct options *o, char *value)
+{
+    o->has_stop_timeout = true;
+    return sum_to_ms(value, &o->stop_timeout_ms);
+}
+
+static bool set_kill_mode(struct options *o, char *value)
+{
+    o->is_kill_mode_mixed = strcmp(value, "mixed") == 0;
+    return o->is_kill_mode_mixed || strcmp(value, "all") == 0;
+}
+
 /* An empty variable in a script must not give a check that always passes. */
 static bool set_health_cmd(struct options *o, char *value)
 {
@@ -510,6 +522,12 @@ const struct options_spec options_specs[] = {
     {"restart", NULL, ON(LEAD), NULL, TO(restart),
      "for services: if the name is lost or the command\nis unhealthy, queue again for the next "
      "start"},
+    {"stop-timeout", "SECONDS", ON(LEAD), set_stop_timeout, 0,
+     "from SIGTERM to SIGKILL when run stops the command\n(7/30 of --ttl); up to 1h, while the "
+     "lease lasts"},
+    {"kill-mode", "MODE", ON(LEAD), set_kill_mode, 0,
+     "all (default), or mixed for a service with workers:\nonly the command gets SIGTERM and "
+     "SIGHUP"},
     {"health-cmd", "COMMAND", ON(LEAD), set_health_cmd, 0,
      "a check for /bin/sh. If it keeps failing, the\ncommand is stopped, and the name is released"},
     {"health-url", "URL", ON(LEAD), set_health_url, 0,

@@ -9,6 +9,7 @@
 
 #include "base/clock.h"
 #include "client/c/lock/candidate.h"
+#include "client/c/lock/lead.h"
 #include "command/command_state.h"
 #include "command/run/command_notify.h"
 #include "command/run/helper.h"
@@ -21,16 +22,22 @@ enum {
     /* The timeout of poll() pauses while the machine is suspended, but the lease does not. So the
      * remaining time of the lease is checked at this interval. */
     POLL_INTERVAL_MS = 500,
+    /* Only the first loss wakes this thread, and `node down` may follow a removal. */
+    STOPPING_INTERVAL_MS = 20,
 };
 
 /* --- Signals --------------------------------------------------------------------------------- */
 
 /* Also sends SIGCONT, because a stopped process would not handle SIGTERM. */
-static void terminate_all(struct command_job *j)
+static void terminate_job(struct command_job *j)
 {
     j->has_terminated = true;
     job_health_end(j->health);
-    reaper_send(&j->reaper, REAPER_SIGNAL, SIGTERM);
+    if (!j->o->is_kill_mode_mixed) {
+        reaper_send(&j->reaper, REAPER_SIGNAL, SIGTERM);
+    } else if (!j->has_ended) {
+        (void)kill(j->pid, SIGTERM);
+    }
     reaper_send(&j->reaper, REAPER_SIGNAL, SIGCONT);
     command_notify_set(COMMAND_NOTIFY_STOPS);
 }
@@ -40,16 +47,18 @@ static void terminate_all(struct command_job *j)
 static void terminate_once(struct command_job *j)
 {
     if (!j->has_terminated) {
-        terminate_all(j);
+        terminate_job(j);
     }
 }
 
 /* SIGTERM goes to all descendants, as with systemd. The signals of a terminal go to the process
- * group. Other signals go only to the command, because they would kill its children. */
+ * group. Other signals go only to the command, because they would kill its children. With
+ * --kill-mode mixed, so do SIGTERM and SIGHUP. */
 static void forward_signal(struct command_job *j, int number)
 {
     const bool of_terminal =
         number == SIGHUP || number == SIGINT || number == SIGQUIT || number == SIGTSTP;
+    const bool is_for_group = of_terminal && !(number == SIGHUP && j->o->is_kill_mode_mixed);
 
     if (number == SIGTERM || (of_terminal && number != SIGTSTP)) {
         j->is_interrupted = true;
@@ -58,12 +67,12 @@ static void forward_signal(struct command_job *j, int number)
         j->is_last = true;
     }
     if (number == SIGTERM && j->got_sigterm) {
-        terminate_all(j); /* the sender has repeated it */
+        terminate_job(j); /* the sender has repeated it */
     } else if (number == SIGTERM) {
         j->got_sigterm = true;
         terminate_once(j);
     } else if (!j->has_ended) {
-        (void)kill(of_terminal ? -j->pid : j->pid, number);
+        (void)kill(is_for_group ? -j->pid : j->pid, number);
     }
 }
 
@@ -182,49 +191,68 @@ static void kill_all(struct command_job *j, const char *why)
     }
 }
 
+static uint64_t grace_period_ms(const struct options *o)
+{
+    if (o->has_stop_timeout) {
+        return o->stop_timeout_ms;
+    }
+    return o->ttl_ms / ASK_AT - o->ttl_ms / KILL_AT;
+}
+
+static void begin_stop(struct command_job *j)
+{
+    if (j->grace_end_ms == 0) {
+        j->grace_end_ms = clock_now_ms() + grace_period_ms(j->o);
+    }
+    terminate_once(j);
+}
+
+static void stop_for_loss(struct command_job *j, const char *why)
+{
+    if (j->grace_end_ms == 0) {
+        j->is_lost = true;
+        begin_stop(j);
+        command_warn(why, "the command must exit");
+    }
+}
+
+/* Gives the reaper its deadline, or kills if that has come. Returns for how long no successor can
+ * begin. */
+static uint64_t guard_deadline(struct command_job *j, const struct callsign_leadership *l)
+{
+    const uint64_t now_ms = clock_now_ms(); /* read first, so that the deadline is not late */
+    const uint64_t left_ms = lead_exclusive_ms(l);
+    const uint32_t ttl_ms = keeper_ttl_ms(l->keeper);
+
+    j->ttl_ms = MIN(j->ttl_ms, ttl_ms);
+    if (left_ms <= j->ttl_ms / KILL_AT) {
+        kill_all(j, describe_loss(callsign_lead_loss(l)));
+    } else {
+        reaper_send(&j->reaper, REAPER_DEADLINE, now_ms + left_ms - j->ttl_ms / KILL_AT);
+    }
+    return left_ms;
+}
+
 /* Ends the command in time. Returns after how many milliseconds to call this again. */
 static uint64_t enforce(struct command_job *j, const struct callsign_leadership *l)
 {
-    const uint64_t now_ms = clock_now_ms(); /* read first, so that the deadline is not late */
-    const uint64_t left_ms = callsign_lead_left_ms(l);
-    const uint32_t ttl_ms = keeper_ttl_ms(l->keeper);
-    uint64_t ask_ms, kill_ms, rest_ms;
+    const enum callsign_loss loss = callsign_lead_loss(l);
+    const uint64_t left_ms = guard_deadline(j, l);
+    const uint64_t ask_ms = j->ttl_ms / ASK_AT;
 
-    j->ttl_ms = MIN(j->ttl_ms, ttl_ms);
-    ask_ms = j->ttl_ms / ASK_AT;
-    kill_ms = j->ttl_ms / KILL_AT;
-    if (left_ms <= kill_ms) {
-        kill_all(j, describe_loss(callsign_lead_loss(l)));
+    if (j->has_killed) {
         return UINT64_MAX;
     }
-    reaper_send(&j->reaper, REAPER_DEADLINE, now_ms + left_ms - kill_ms);
-    if (left_ms <= ask_ms && !j->has_asked && !j->has_ended) {
-        j->has_asked = j->is_lost = true;
-        terminate_once(j);
-        command_warn("the lease cannot be renewed", "the command must exit");
+    /* A short outage does not cut short a stop that a supervisor has begun, and limits. */
+    if (loss != CALLSIGN_LOSS_NONE) {
+        stop_for_loss(j, "the entry was removed or replaced");
+    } else if (left_ms <= ask_ms && !j->got_sigterm) {
+        stop_for_loss(j, "the lease cannot be renewed");
     }
-    /* Wake up early enough to extend the reaper's deadline before it passes. */
-    if (left_ms > ask_ms) {
-        rest_ms = left_ms - ask_ms;
-    } else {
-        rest_ms = (left_ms - kill_ms + 1) / 2;
-    }
-    if (j->grace_end_ms == 0) {
-        return rest_ms;
-    }
-    if (now_ms >= j->grace_end_ms) {
+    if (j->grace_end_ms != 0 && clock_now_ms() >= j->grace_end_ms) {
         kill_all(j, "the grace period is over");
-        return UINT64_MAX;
     }
-    return MIN(j->grace_end_ms - now_ms, rest_ms);
-}
-
-static void begin_grace(struct command_job *j)
-{
-    if (j->grace_end_ms == 0) {
-        j->grace_end_ms = clock_now_ms() + j->o->ttl_ms / ASK_AT - j->o->ttl_ms / KILL_AT;
-    }
-    terminate_once(j);
+    return j->has_terminated ? STOPPING_INTERVAL_MS : left_ms - ask_ms;
 }
 
 /* Stops an unhealthy command. One that stops already is not checked, because it may have closed its
@@ -236,7 +264,7 @@ static uint64_t watch_health(struct command_job *j)
     }
     if (!job_health_step(j->health, j->continues)) {
         j->is_unhealthy = true;
-        begin_grace(j);
+        begin_stop(j);
     }
     return HEALTH_RULES_STEP_MS;
 }
@@ -250,7 +278,12 @@ static void on_status(struct command_job *j, int status)
     j->status = status;
     j->has_ended = true;
     take_terminal(j);
-    begin_grace(j);
+    begin_stop(j);
+    if (j->o->is_kill_mode_mixed) {
+        /* As in systemd: no process is left that would tell the workers to exit. */
+        j->has_killed = true;
+        reaper_send(&j->reaper, REAPER_SIGNAL, SIGKILL);
+    }
 }
 
 /* Reaps the orphans that this program inherits as process 1 of a container, and continues the
@@ -293,8 +326,7 @@ static bool start(struct command_job *j, const struct callsign_leadership *l)
 {
     struct reaper_message m;
 
-    (void)enforce(j, l);
-    j->has_asked = j->has_terminated = false; /* there was no process to get a SIGTERM */
+    (void)guard_deadline(j, l);
     reaper_send(&j->reaper, REAPER_START, callsign_lead_token(l));
     if (!reaper_receive(&j->reaper, true, &m)) {
         return false;

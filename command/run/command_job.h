@@ -1,12 +1,13 @@
 /*
  * command_job.h - supervises the command of `callsign run` while the lock is held.
  *
- * The command and all its descendants get SIGTERM when a third of the lease is left, and SIGKILL
- * when a tenth is: the rest is for the kernel to end them. Descendants that outlive the command get
- * the same grace period. The name is released when the last one has ended. They are children of the
- * reaper (reaper.h), which kills them if this program cannot.
+ * Each stop that this program begins is SIGTERM, the grace period, and SIGKILL. Its causes are a
+ * lease of which only a third is left, a removed name, an unhealthy command (job_health.h), and the
+ * exit of a command that leaves descendants. A stop is never taken back.
  *
- * An unhealthy command (job_health.h) gets SIGTERM, and SIGKILL after the same grace period.
+ * Independently of that, all get SIGKILL a tenth of the lease before a successor can begin: the rest
+ * is for the kernel to end them. The name is released when the last one has ended. They are children
+ * of the reaper (reaper.h), which kills them if this program cannot.
  *
  * With --hold, this program then keeps the name for the rest of that time, unless it has got a
  * signal that asks it to end.
@@ -45,13 +46,12 @@ struct command_job {
     int status;            /* the command's status from waitpid() */
     bool has_ended;        /* the command has exited; descendants may be left */
     uint64_t grace_end_ms; /* when the remaining descendants are killed, or 0 */
-    bool has_terminated;   /* SIGTERM was sent to all descendants */
-    bool has_asked;        /* the command must exit because the lease is about to expire */
+    bool has_terminated;   /* SIGTERM was sent */
     bool has_killed;
     bool got_sigterm;    /* this program has got SIGTERM */
     bool is_interrupted; /* this program has got a signal that asks it to end */
     bool is_last;        /* the same, except for SIGHUP, which makes many services reload */
-    bool is_lost;        /* the command was ended because of the lease */
+    bool is_lost;        /* the command was ended because of the lease or the name */
     bool is_unhealthy;   /* or because of its health */
     int terminal;        /* a descriptor of /dev/tty, or -1 without a terminal */
     bool wants_terminal;

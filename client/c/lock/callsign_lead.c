@@ -29,6 +29,14 @@ uint64_t callsign_lead_left_ms(const struct callsign_leadership *l)
     return left_ms;
 }
 
+uint64_t lead_exclusive_ms(const struct callsign_leadership *l)
+{
+    if (l->lock == NULL) {
+        return callsign_lead_left_ms(l);
+    }
+    return locker_exclusive_ms(l->lock);
+}
+
 enum callsign_loss callsign_lead_loss(const struct callsign_leadership *l)
 {
     enum callsign_loss loss;

@@ -21,4 +21,8 @@ struct lead_task {
 enum callsign_result lead_run(struct callsign *c, const struct callsign_lead *lead,
                               struct lead_task *task, struct callsign_answer *ret_answer);
 
+/* For how long no successor can begin. Unlike callsign_lead_left_ms(), this outlasts the removal of
+ * the name, while heartbeats prove that the cluster waits for the release. Once 0, it stays 0. */
+uint64_t lead_exclusive_ms(const struct callsign_leadership *l);
+
 #endif

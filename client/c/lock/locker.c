@@ -576,7 +576,14 @@ enum callsign_result locker_take(struct locker *l, const struct locker_options *
 
 /* --- A lock ------------------------------------------------------------------------------- */
 
-uint64_t locker_left_ms(const struct callsign_lock *lock)
+static bool is_ticket_held(const struct ticket *t)
+{
+    return t->state == TICKET_HELD;
+}
+
+/* Returns the time until the deadline, or 0 unless the ticket `counts`. */
+static uint64_t time_left_ms(const struct callsign_lock *lock,
+                             bool (*counts)(const struct ticket *t))
 {
     struct locker *l = lock->locker;
     const struct ticket *t = &lock->ticket;
@@ -590,11 +597,21 @@ uint64_t locker_left_ms(const struct callsign_lock *lock)
     enter_locker(l);
     notice_jump(l); /* the notifier may be in a callback */
     now_ms = clock_now_ms();
-    if (t->state == TICKET_HELD && now_ms < t->stop_ms) {
+    if (counts(t) && now_ms < t->stop_ms) {
         left_ms = t->deadline_ms - now_ms;
     }
     (void)pthread_mutex_unlock(&l->mutex);
     return left_ms;
+}
+
+uint64_t locker_left_ms(const struct callsign_lock *lock)
+{
+    return time_left_ms(lock, is_ticket_held);
+}
+
+uint64_t locker_exclusive_ms(const struct callsign_lock *lock)
+{
+    return time_left_ms(lock, tickets_is_exclusive);
 }
 
 enum callsign_loss locker_loss(const struct callsign_lock *lock)

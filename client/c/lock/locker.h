@@ -144,6 +144,8 @@ enum callsign_result locker_release(struct callsign_lock *lock, struct callsign_
 uint64_t locker_left_ms(const struct callsign_lock *lock);
 enum callsign_loss locker_loss(const struct callsign_lock *lock);
 uint64_t locker_token(const struct callsign_lock *lock);
+/* As locker_left_ms(), but also for a lost lock for whose release the next grant waits. */
+uint64_t locker_exclusive_ms(const struct callsign_lock *lock);
 
 /* --- Between the two files ---------------------------------------------------------------- */
 

@@ -35,6 +35,11 @@ bool tickets_may_exist(const struct ticket *t)
     return t->state != TICKET_UNSENT && t->state != TICKET_REFUSED;
 }
 
+bool tickets_is_exclusive(const struct ticket *t)
+{
+    return t->state == TICKET_HELD || t->is_awaited;
+}
+
 bool tickets_is_own(const struct tickets *s, uint64_t process_id)
 {
     return process_id > s->base_id && process_id <= s->last_id;
@@ -286,7 +291,11 @@ static void grant_ticket(struct tickets *s, struct ticket *t, uint64_t token, ui
 
 static void expire_ticket(struct tickets *s, struct ticket *t, uint64_t now_ms)
 {
-    if (t->state == TICKET_HELD && now_ms >= t->stop_ms) {
+    if (now_ms < t->stop_ms) {
+        return;
+    }
+    t->is_awaited = false;
+    if (t->state == TICKET_HELD) {
         lose_ticket(s, t, CALLSIGN_LOSS_NO_PROOF);
     }
 }
@@ -424,7 +433,7 @@ void tickets_note_jump(struct tickets *s, uint64_t jump_ms, uint64_t now_ms)
     for (struct list *at = s->all.next; at != &s->all; at = at->next) {
         struct ticket *t = ticket_at(at);
 
-        if (t->state == TICKET_HELD && t->stop_ms > earliest_ms) {
+        if (tickets_is_exclusive(t) && t->stop_ms > earliest_ms) {
             t->stop_ms -= MIN(jump_ms, t->stop_ms - earliest_ms);
             tick_at(s, t->stop_ms);
         }
@@ -563,6 +572,9 @@ void tickets_learn(struct tickets *s, const struct lock_call_report *r, uint64_t
         take_refusal(s, t, r->refusal, now_ms);
         break;
     case LOCK_CALL_LOST:
+        t->is_awaited = t->state == TICKET_HELD;
+        lose_ticket(s, t, CALLSIGN_LOSS_REMOVED);
+        break;
     case LOCK_CALL_OTHER:
         lose_ticket(s, t, CALLSIGN_LOSS_REMOVED);
         break;
@@ -588,6 +600,8 @@ static bool matches_tally(struct tickets *s, const struct lease_tally *tally)
 
         if (t->state == TICKET_WAITING) {
             own.waiting++;
+        } else if (t->is_awaited) {
+            return false; /* only a list proves it, or shows that it is gone */
         } else if (is_confirmed(t->state)) {
             own.held++;
             own.tokens += t->token;
@@ -630,6 +644,7 @@ static void forget_lease(struct tickets *s, enum callsign_loss loss)
     for (struct list *at = s->all.next; at != &s->all; at = at->next) {
         struct ticket *t = ticket_at(at);
 
+        t->is_awaited = false;
         if (!is_final(t) && (t->state != TICKET_UNSENT || t->is_single)) {
             lose_ticket(s, t, loss);
         }
@@ -672,6 +687,9 @@ void tickets_prove(struct tickets *s, const struct lock_call_report *r, uint64_t
         record->counted = sighting_of(r);
     }
     t = find_ticket(s, r->process_id);
+    if (t != NULL && t->is_awaited && r->state == LOCK_CALL_LOST) {
+        extend_deadline(s, t, deadline_ms, now_ms);
+    }
     if (t == NULL || !is_confirmed(t->state)) {
         return;
     }
@@ -694,6 +712,7 @@ void tickets_end_list(struct tickets *s)
 
         if (is_confirmed(t->listed) || t->listed == TICKET_LOST) {
             t->record.latest = t->record.counted;
+            t->is_awaited &= t->record.counted.stage >= TICKET_SEEN_HELD;
         }
         if (is_confirmed(t->listed) && is_confirmed(t->state)) {
             lose_ticket(s, t, CALLSIGN_LOSS_REMOVED);
@@ -750,7 +769,7 @@ void tickets_end_changes(struct tickets *s, const struct lease_tally *tally, uin
     for (struct list *at = s->all.next; at != &s->all; at = at->next) {
         struct ticket *t = ticket_at(at);
 
-        if (is_confirmed(t->listed) && is_confirmed(t->state)) {
+        if (t->is_awaited || (is_confirmed(t->listed) && is_confirmed(t->state))) {
             extend_deadline(s, t, deadline_ms, now_ms);
         }
     }

@@ -14,7 +14,7 @@
  *
  * Invariants
  *   1. Only a proof extends a deadline. A HELD ticket is LOST a tenth of the TTL before it, or
- *      sooner after tickets_note_jump().
+ *      sooner after tickets_note_jump(). The same ends `is_awaited`, for ever.
  *   2. A ticket that may exist in the cluster is released when it is no longer needed. A HELD or
  *      LOST ticket is needed until tickets_remove(), because the next grant waits for its work.
  *   3. A process id is used once. So a late response finds no ticket.
@@ -78,9 +78,10 @@ struct ticket {
     uint64_t token;
     struct ticket_record record;
     uint64_t deadline_ms;
-    uint64_t stop_ms;                /* when its work is told to stop */
-    enum callsign_loss loss;         /* why the ticket is LOST */
-    uint64_t revision;               /* the cluster's revision before the acquire */
+    uint64_t stop_ms;        /* when its work is told to stop */
+    enum callsign_loss loss; /* why the ticket is LOST */
+    bool is_awaited;         /* LOST, but the next grant waits for its release until the deadline */
+    uint64_t revision;       /* the cluster's revision before the acquire */
     struct callsign_answer *refusal; /* why the ticket is REFUSED; NULL if out of memory */
     struct list link;                /* in `all` */
     struct list queue;               /* in `acquires`, `paused` or `waiters` */
@@ -155,6 +156,8 @@ bool tickets_add(struct tickets *s, struct ticket *t);
 struct tickets_release *tickets_remove(struct tickets *s, struct ticket *t);
 /* Whether the cluster may have the ticket. */
 bool tickets_may_exist(const struct ticket *t);
+/* Whether the cluster is known to grant the name to no other ticket, until `stop_ms`. */
+bool tickets_is_exclusive(const struct ticket *t);
 /* Whether this client has made the ticket with that process id. */
 bool tickets_is_own(const struct tickets *s, uint64_t process_id);
 
