@@ -55,6 +55,7 @@ has no callbacks. Its lines are put NAME, remove NAME and get NAME, with percent
 prints ok PROCESS, or foreign NODE for the name of another client. settings prints the endpoints as
 SCHEME://HOST:PORT, and the four files. watch has no options, and may print no synced. For each line
 of input, it prints one line: copy, and NAME NODE for each name of an Erlang node in its mirror.
+Only this driver has set KEY TEXT, which sets a value without a guard, and prints ok or a failure.
 """
 
 import contextlib

@@ -1,5 +1,6 @@
 """The rule of docs/internals/clients.md that the given endpoints decide the cluster."""
 
+import concurrent.futures
 import shutil
 import time
 
@@ -7,6 +8,7 @@ import drivers
 import gateway as gateways
 import moved_names
 import pytest
+import survey_table
 from lock_scene import LONG_TTL_S
 from member_scene import MemberScene, endpoint_of
 from move_scene import GONE_S, Movers, check_unused, mark
@@ -100,3 +102,19 @@ def test_programs_follow_their_host_name(folder, run_isolated, client, case):
 @pytest.mark.parametrize("case", ["split", "unusable"])
 def test_programs_stay_if_their_host_name_is_no_evidence(folder, run_isolated, client, case):
     run_isolated(moved_names.__file__, folder, client, case)
+
+
+@pytest.mark.parametrize("situation", survey_table.SITUATIONS)
+def test_all_clients_decide_alike(folder, run_isolated, situation):
+    """The clients run concurrently, because they mostly wait."""
+    given, *_ = survey_table.SITUATIONS[situation]
+    clients = drivers.WITH_LOCKS if len(given) == 1 else drivers.WITH_LEASES  # Rust takes one
+    runs = {}
+    with concurrent.futures.ThreadPoolExecutor(len(clients)) as pool:
+        for client in clients:
+            (folder / client).mkdir()
+            runs[client] = pool.submit(run_isolated, survey_table.__file__, folder / client, client,
+                                       situation)
+    failures = [f"{client}: {run.exception()}" for client, run in runs.items() if run.exception()]
+    if failures:
+        pytest.fail("\n".join(failures), pytrace=False)

@@ -23,7 +23,7 @@ run([<<"settings">>]) ->
     end;
 run([<<"get">>, Name]) ->
     print(read_entry(Name));
-run([<<"put">> | _] = Words) ->
+run([Command | _] = Words) when Command =:= <<"put">>; Command =:= <<"set">> ->
     start(),
     print(try_call(Words));
 run([<<"session">>, Ttl, _Address, _Zone]) ->
@@ -44,6 +44,7 @@ run([<<"watch">>, Prefix]) ->
     start(),
     timer:sleep(infinity);
 run([<<"lookups">>]) ->
+    load_modules(),
     start(),
     print("ready"),
     each_line(fun(Line) -> spawn_link(fun() -> print(look_up(string:chomp(Line))) end) end);
@@ -68,6 +69,13 @@ start(Ttl) ->
 start() ->
     ok = application:set_env(callsign, timeout_ms, timeout_ms()),
     {ok, _} = application:ensure_all_started(callsign).
+
+%% As a release does at its start. A node that lacks file descriptors cannot load a module.
+load_modules() ->
+    Files = filelib:wildcard("*.beam", filename:dirname(code:which(callsign))),
+    Own = [list_to_atom(filename:rootname(File)) || File <- Files],
+    ForMessages = [calendar, erl_posix_msg, io_lib_format, io_lib_pretty],
+    ok = code:ensure_modules_loaded(ForMessages ++ Own).
 
 timeout_ms() ->
     list_to_integer(os:getenv("DRIVER_TIMEOUT_MS", "60000")).
@@ -130,6 +138,9 @@ call([<<"put">>, Name | _Ids]) ->
         yes -> "ok";
         no -> "refused name_taken"
     end;
+call([<<"set">>, Key, Text]) ->
+    {ok, _Revision} = callsign:set_value(Key, Text),
+    "ok";
 call([<<"get">>, Name]) ->
     case callsign:whereis_name(Name) of
         undefined -> "not_found";
@@ -139,9 +150,9 @@ call([<<"remove">>, Name]) ->
     ok = callsign:unregister_name(Name),
     "ok".
 
-failure({unavailable, Cause}) ->
+failure({Kind, Cause}) when Kind =:= unavailable; Kind =:= unknown ->
     io:put_chars(standard_error, [Cause, "\n"]),
-    "unavailable";
+    atom_to_list(Kind);
 failure({refused, Code, _Detail}) ->
     ["refused ", Code];
 failure({foreign_holder, Node}) ->
