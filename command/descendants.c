@@ -34,6 +34,9 @@ struct process {
     bool is_reaper;
     bool catches_sigterm;
     bool descends;
+    bool is_hidden;    /* only its parent's list of children shows it */
+    bool leads_hidden; /* its process group has a hidden process */
+    bool is_searched;  /* for hidden children */
 };
 
 struct process_table {
@@ -83,10 +86,20 @@ static struct process read_process(int dir_fd, const char *path, pid_t pid)
     return p;
 }
 
-static bool add_process(struct process_table *t, pid_t pid)
+static struct process read_process_of(const struct process_table *t, pid_t pid)
 {
     char path[32];
 
+    (void)snprintf(path, sizeof(path), "%d/stat", (int)pid);
+    return read_process(dirfd(t->proc), path, pid);
+}
+
+/* Leaves out a process without a known parent. */
+static bool add_process(struct process_table *t, struct process p)
+{
+    if (p.parent == 0) {
+        return true;
+    }
     if (t->count == t->capacity) {
         const size_t capacity = t->capacity > 0 ? 2 * t->capacity : PROCESSES_MIN;
         struct process *at = realloc(t->at, capacity * sizeof(*at));
@@ -97,8 +110,7 @@ static bool add_process(struct process_table *t, pid_t pid)
         t->at = at;
         t->capacity = capacity;
     }
-    (void)snprintf(path, sizeof(path), "%d/stat", (int)pid);
-    t->at[t->count++] = read_process(dirfd(t->proc), path, pid);
+    t->at[t->count++] = p;
     return true;
 }
 
@@ -119,20 +131,20 @@ static bool read_table(struct process_table *t)
     while ((entry = readdir(t->proc)) != NULL) {
         const pid_t pid = (pid_t)strtol(entry->d_name, NULL, 10);
 
-        if (pid > 0 && !add_process(t, pid)) {
+        if (pid > 0 && !add_process(t, read_process_of(t, pid))) {
             return false;
         }
     }
-    if (t->count > 0) {
-        qsort(t->at, t->count, sizeof(t->at[0]), compare_ids);
-    }
-    return t->count > 0;
+    return true;
 }
 
-static const struct process *find_process(const struct process_table *t, pid_t pid)
+static struct process *find_process(const struct process_table *t, pid_t pid)
 {
     const struct process key = {.pid = pid};
 
+    if (t->count == 0) {
+        return NULL;
+    }
     return bsearch(&key, t->at, t->count, sizeof(key), compare_ids);
 }
 
@@ -160,6 +172,10 @@ static bool is_in_family(const struct process_table *t, pid_t pid)
 /* Children mostly have higher ids than their parents, so this takes few passes. */
 static void mark_descendants(struct process_table *t, bool skips_nested)
 {
+    if (t->count == 0) {
+        return;
+    }
+    qsort(t->at, t->count, sizeof(t->at[0]), compare_ids);
     for (bool found = true; found;) {
         found = false;
         for (struct process *p = t->at; p < t->at + t->count; p++) {
@@ -171,6 +187,102 @@ static void mark_descendants(struct process_table *t, bool skips_nested)
             }
         }
     }
+}
+
+/* Adds the hidden processes in a file /proc/PID/task/TID/children. */
+static void add_hidden_in(struct process_table *t, const char *path, pid_t parent)
+{
+    FILE *file = fopen(path, "re");
+    char *word = NULL;
+    size_t capacity = 0;
+
+    if (file == NULL) {
+        return;
+    }
+    while (getdelim(&word, &capacity, ' ', file) > 0) {
+        const pid_t pid = (pid_t)strtol(word, NULL, 10);
+
+        if (pid > 0 && read_process_of(t, pid).parent == 0) {
+            (void)add_process(t, (struct process){.pid = pid, .parent = parent, .is_hidden = true});
+        }
+    }
+    free(word);
+    (void)fclose(file);
+}
+
+static void add_hidden_children(struct process_table *t, pid_t parent)
+{
+    char path[PATH_MAX];
+    const struct dirent *entry;
+    DIR *threads;
+
+    (void)snprintf(path, sizeof(path), "/proc/%d/task", (int)parent);
+    threads = opendir(path);
+    if (threads == NULL) {
+        return;
+    }
+    while ((entry = readdir(threads)) != NULL) {
+        (void)snprintf(path, sizeof(path), "/proc/%d/task/%s/children", (int)parent, entry->d_name);
+        add_hidden_in(t, path, parent);
+    }
+    (void)closedir(threads);
+}
+
+/* A hidden process can have visible children, and these can have hidden ones again. Returns whether
+ * there is a descendant. */
+static bool find_descendants(struct process_table *t, bool skips_nested)
+{
+    bool has_found = false;
+    size_t count;
+
+    add_hidden_children(t, t->self);
+    do {
+        count = t->count;
+        mark_descendants(t, skips_nested);
+        for (size_t i = 0; i < count; i++) {
+            if (t->at[i].descends && !t->at[i].is_searched) {
+                has_found = true;
+                t->at[i].is_searched = true;
+                add_hidden_children(t, t->at[i].pid);
+            }
+        }
+    } while (t->count > count);
+    return has_found;
+}
+
+/* Returns the leader of the process group of `p`, if that is a descendant. */
+static struct process *find_group_leader(const struct process_table *t, const struct process *p)
+{
+    struct process *leader = find_process(t, getpgid(p->pid));
+
+    if (t->self != getpid() || leader == NULL || !leader->descends) {
+        return NULL;
+    }
+    return leader;
+}
+
+/* The hidden children of a hidden process can be reached only through their group. */
+static void mark_hidden_groups(struct process_table *t)
+{
+    for (size_t i = 0; i < t->count; i++) {
+        struct process *leader = NULL;
+
+        if (t->at[i].is_hidden) {
+            leader = find_group_leader(t, &t->at[i]);
+        }
+        if (leader != NULL) {
+            leader->leads_hidden = true;
+        }
+    }
+}
+
+/* Returns false if permission is denied, or if /proc has other ids than kill(). */
+static bool signal_by_id(const struct process_table *t, pid_t id, int number)
+{
+    if (t->self != getpid()) {
+        return false;
+    }
+    return kill(id, number) == 0 || errno != EPERM;
 }
 
 /* Signals through /proc/PID, which is safe even if the pid is reused. Returns false if permission
@@ -189,10 +301,55 @@ static bool signal_one(const struct process_table *t, pid_t pid, int number)
     /* Linux before 5.1, and some filters of system calls, permit only kill(). */
     if (is_in_family(t, read_process(dir_fd, "stat", pid).parent) &&
         syscall(SYS_pidfd_send_signal, dir_fd, number, NULL, 0) != 0 && errno != ESRCH) {
-        denied = t->self != getpid() || (kill(pid, number) != 0 && errno == EPERM);
+        denied = !signal_by_id(t, pid, number);
     }
     (void)close(dir_fd);
     return !denied;
+}
+
+static bool signal_descendant(const struct process_table *t, const struct process *p, int number)
+{
+    const struct process *leader = find_group_leader(t, p);
+
+    if (p->leads_hidden) {
+        return signal_by_id(t, -p->pid, number);
+    }
+    if (leader != NULL && leader->leads_hidden) {
+        return true; /* it gets the signal with its group */
+    }
+    if (p->is_hidden) {
+        return signal_by_id(t, p->pid, number);
+    }
+    return signal_one(t, p->pid, number);
+}
+
+static bool has_children(void)
+{
+    siginfo_t child;
+
+    return waitid(P_ALL, 0, &child, WEXITED | WNOHANG | WNOWAIT) == 0;
+}
+
+static enum descendants_result signal_table(struct process_table *t, int number)
+{
+    enum descendants_result result = DESCENDANTS_SIGNALLED;
+
+    if (!find_descendants(t, number == SIGTERM) && has_children()) {
+        return DESCENDANTS_HIDDEN;
+    }
+    /* SIGKILL needs no groups: the orphans become children of this process, for the next call. */
+    if (number != SIGKILL) {
+        mark_hidden_groups(t);
+    }
+    for (size_t i = 0; i < t->count; i++) {
+        /* Children continue first, so that no parent finds them stopped. */
+        const struct process *p = &t->at[number == SIGCONT ? t->count - 1 - i : i];
+
+        if (p->descends && !signal_descendant(t, p, number)) {
+            result = DESCENDANTS_DENIED;
+        }
+    }
+    return result;
 }
 
 enum descendants_result descendants_signal(int number)
@@ -204,16 +361,7 @@ enum descendants_result descendants_signal(int number)
         return result;
     }
     if (read_table(&t)) {
-        result = DESCENDANTS_SIGNALLED;
-        mark_descendants(&t, number == SIGTERM);
-        for (size_t i = 0; i < t.count; i++) {
-            /* Children continue first, so that no parent finds them stopped. */
-            const struct process *p = &t.at[number == SIGCONT ? t.count - 1 - i : i];
-
-            if (p->descends && !signal_one(&t, p->pid, number)) {
-                result = DESCENDANTS_DENIED;
-            }
-        }
+        result = signal_table(&t, number);
     }
     free(t.at);
     (void)closedir(t.proc);

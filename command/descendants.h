@@ -5,7 +5,10 @@
  * They are found by their parents in /proc, so the process has to be a subreaper (prctl(2)):
  * orphans would be lost otherwise. /proc may be that of an outer namespace, with other process ids.
  *
- * Threads: one. Memory: 12 bytes for each process of the machine, during the call.
+ * With hidepid, /proc hides even a child of the same user if that has a file capability. Its parent's
+ * list of children still has it, unless the parent is hidden too.
+ *
+ * Threads: one. Memory: 16 bytes for each process of the machine, during the call.
  */
 #ifndef CALLSIGN_CLIENT_DESCENDANTS_H
 #define CALLSIGN_CLIENT_DESCENDANTS_H
@@ -20,7 +23,7 @@ enum descendants_result {
     DESCENDANTS_SIGNALLED,
     /* A descendant belongs to another user, and this process is not privileged. */
     DESCENDANTS_DENIED,
-    DESCENDANTS_HIDDEN, /* /proc cannot be read; no signal was sent */
+    DESCENDANTS_HIDDEN, /* /proc cannot be read, or shows none of them; no signal was sent */
 };
 
 /* A process that begins during the call may be missed. SIGTERM leaves out the job of a nested
