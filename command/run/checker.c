@@ -24,6 +24,7 @@ enum {
     LINE_BYTES = 200,
     OUTPUT_BYTES = 64 << 10, /* the capacity of a pipe */
     KILL_WAIT_MS = 1000,     /* a process that waits for a dead disk cannot be killed */
+    NOT_EXECUTABLE = 126,    /* an exit status of the shell */
     ORDER_CANCEL = 0,        /* any other order is the fencing token for a new check */
 };
 
@@ -53,9 +54,7 @@ static _Noreturn void exec_check(const struct checker_process *p, int output)
     (void)dup2(output, STDOUT_FILENO);
     (void)dup2(output, STDERR_FILENO);
     if (p->o->url != NULL) {
-        const bool has_passed = health_url_fetch(p->o->url);
-
-        _exit(has_passed ? EXIT_SUCCESS : EXIT_FAILURE);
+        _exit((int)health_url_fetch(p->o->url));
     }
     (void)signal(SIGPIPE, SIG_DFL);
     (void)sigprocmask(SIG_SETMASK, &p->mask, NULL);
@@ -188,10 +187,36 @@ static void describe_failure(const struct options_health *o, const struct checke
     (void)snprintf(ret_why, CHECKER_WHY_BYTES, "%s%s%s", how, separator, a->line);
 }
 
+static enum checker_outcome classify_check(const struct options_health *o,
+                                           const struct checker_attempt *a)
+{
+    const int status = WEXITSTATUS(a->status);
+
+    if (!a->has_exited) {
+        return CHECKER_TIMED_OUT;
+    }
+    if (!WIFEXITED(a->status)) {
+        return CHECKER_FAILED;
+    }
+    if (o->url != NULL) {
+        return (enum checker_outcome)status;
+    }
+    if (status == EXIT_SUCCESS) {
+        return CHECKER_PASSED;
+    }
+    if (status == NOT_EXECUTABLE || status == SHELL_NOT_FOUND) {
+        return CHECKER_NOT_STARTED;
+    }
+    if (strstr(o->command, "curl ") != NULL) {
+        return health_url_classify(status);
+    }
+    return CHECKER_FAILED;
+}
+
 static struct checker_result run_check(const struct checker_process *p, uint64_t token)
 {
     struct checker_attempt a = {.output = -1};
-    struct checker_result result = {.has_passed = false};
+    struct checker_result result = {.outcome = CHECKER_NOT_STARTED};
     const int error = fork_check(p, token, &a);
 
     if (error != 0) {
@@ -206,10 +231,8 @@ static struct checker_result run_check(const struct checker_process *p, uint64_t
     descendants_kill(KILL_WAIT_MS);
     close_output(&a);
 
-    result.has_passed = a.has_exited && a.status == 0;
-    if (!result.has_passed) {
-        describe_failure(p->o, &a, result.why);
-    }
+    result.outcome = classify_check(p->o, &a);
+    describe_failure(p->o, &a, result.why);
     return result;
 }
 

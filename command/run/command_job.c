@@ -3,6 +3,7 @@
 #include <fcntl.h>
 #include <poll.h>
 #include <signal.h>
+#include <stdio.h>
 #include <sys/param.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -14,6 +15,7 @@
 #include "command/run/command_notify.h"
 #include "command/run/helper.h"
 #include "command/run/job_health.h"
+#include "command/run/remote_work.h"
 #include "command/run/run_signals.h"
 
 enum {
@@ -178,6 +180,17 @@ static const char *describe_loss(enum callsign_loss loss)
     return "the lock was not confirmed in time, so others may get the name";
 }
 
+static const char *describe_kill(const struct command_job *j)
+{
+    if (remote_work_find_client(j->o->names + 1) != NULL) {
+        return "the local processes were killed, but the work that they started may continue";
+    }
+    if (j->has_ended) {
+        return "what the command left running was killed";
+    }
+    return "the command was killed";
+}
+
 static void kill_all(struct command_job *j, const char *why)
 {
     if (!j->has_killed) {
@@ -186,8 +199,7 @@ static void kill_all(struct command_job *j, const char *why)
             j->is_lost = true;
         }
         reaper_send(&j->reaper, REAPER_SIGNAL, SIGKILL);
-        command_warn(why, j->has_ended ? "what the command left running was killed"
-                                       : "the command was killed");
+        command_warn(why, describe_kill(j));
     }
 }
 
@@ -314,11 +326,26 @@ static bool take_reports(struct command_job *j)
         } else if (m.word == REAPER_EXPIRED) {
             kill_all(j, describe_loss(CALLSIGN_LOSS_NO_PROOF));
         } else {
-            command_warn("a process of the command belongs to another user and cannot be killed",
+            command_warn("a process of the command belongs to another user or is hidden, and "
+                         "cannot be killed",
                          "waiting for it to exit");
         }
     }
     return j->reaper.fd >= 0;
+}
+
+static void warn_of_remote_work(const struct command_job *j)
+{
+    const char *client = remote_work_find_client(j->o->names + 1);
+    char what[CALLSIGN_MESSAGE_MAX];
+
+    if (client != NULL) {
+        (void)snprintf(
+            what, sizeof(what),
+            "warning: what %s starts cannot be killed from here, and may outlive the lock", client);
+        command_warn(what,
+                     "start callsign run inside the container, unit or remote host (docs/run.md)");
+    }
 }
 
 /* Tells the reaper to fork the command, which then waits until the next resume(). */
@@ -326,6 +353,7 @@ static bool start(struct command_job *j, const struct callsign_leadership *l)
 {
     struct reaper_message m;
 
+    warn_of_remote_work(j);
     (void)guard_deadline(j, l);
     reaper_send(&j->reaper, REAPER_START, callsign_lead_token(l));
     if (!reaper_receive(&j->reaper, true, &m)) {

@@ -6,7 +6,13 @@
 
 #include "client/c/net/channel.h"
 
-enum { EXCERPT_BYTES = 160, STATUS_GOOD_MIN = 200, STATUS_GOOD_MAX = 399 };
+enum {
+    EXCERPT_BYTES = 160,
+    STATUS_GOOD_MIN = 200,
+    STATUS_REDIRECT_MIN = 300,
+    STATUS_GOOD_MAX = 399,
+    STATUS_WRONG_REQUEST_MAX = 405,
+};
 
 /* The beginning of a body, with one space between its words. */
 struct health_url_excerpt {
@@ -47,7 +53,21 @@ static size_t on_body(const char *bytes, size_t size, size_t count, void *data)
     return size * count;
 }
 
-bool health_url_fetch(const char *url)
+enum checker_outcome health_url_classify(int code)
+{
+    switch (code) {
+    case CURLE_PEER_FAILED_VERIFICATION:
+    case CURLE_SSL_CACERT_BADFILE:
+        return CHECKER_UNTRUSTED;
+    case CURLE_COULDNT_RESOLVE_HOST:
+    case CURLE_SSL_CONNECT_ERROR:
+        return CHECKER_WRONG_URL;
+    default:
+        return CHECKER_FAILED;
+    }
+}
+
+enum checker_outcome health_url_fetch(const char *url)
 {
     struct health_url_excerpt body = {.len = 0};
     char error[CURL_ERROR_SIZE] = "";
@@ -60,7 +80,7 @@ bool health_url_fetch(const char *url)
     }
     if (curl == NULL) {
         (void)fputs("libcurl cannot be started\n", stderr);
-        return false;
+        return CHECKER_NOT_STARTED;
     }
     (void)curl_easy_setopt(curl, CURLOPT_URL, url);
     (void)curl_easy_setopt(curl, CURLOPT_PROXY, "");
@@ -74,11 +94,11 @@ bool health_url_fetch(const char *url)
 
     if (code != CURLE_OK) {
         (void)fprintf(stderr, "%s\n", error[0] != '\0' ? error : curl_easy_strerror(code));
-        return false;
+        return health_url_classify((int)code);
     }
     if (status < STATUS_GOOD_MIN || status > STATUS_GOOD_MAX) {
         (void)fprintf(stderr, "HTTP status %ld%s%s\n", status, body.len > 0 ? ": " : "", body.text);
-        return false;
+        return status <= STATUS_WRONG_REQUEST_MAX ? CHECKER_WRONG_URL : CHECKER_FAILED;
     }
-    return true;
+    return status >= STATUS_REDIRECT_MIN ? CHECKER_REDIRECTED : CHECKER_PASSED;
 }

@@ -11,11 +11,16 @@
 
 #include <stdbool.h>
 
+#include "command/run/checker.h"
+
 /* Whether it is a well-formed URL that begins with http:// or https://. */
 bool health_url_is_valid(const char *url);
 
-/* Sends a GET request, without a proxy. Returns whether the status is from 200 to 399. Otherwise
- * prints the reason on standard error, in one line. */
-bool health_url_fetch(const char *url);
+/* Sends a GET request, without a proxy. Unless the status is from 200 to 399, prints the reason on
+ * standard error, in one line. */
+enum checker_outcome health_url_fetch(const char *url);
+
+/* Classifies an error of libcurl, which is also the exit status of the program curl. */
+enum checker_outcome health_url_classify(int code);
 
 #endif

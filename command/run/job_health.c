@@ -1,6 +1,7 @@
 #include "command/run/job_health.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "base/clock.h"
 #include "command/command_state.h"
@@ -15,12 +16,40 @@ static void report_unhealthy(const char *why)
     command_notify_explain(why);
 }
 
+/* Returns the advice for a check that has never passed. */
+static const char *advise_on_check(enum checker_outcome outcome)
+{
+    switch (outcome) {
+    case CHECKER_TIMED_OUT:
+        return "if the check needs more time, raise --health-timeout; " SLOW_START_HINT;
+    case CHECKER_NOT_STARTED:
+        return "the check cannot be executed; install its program, or correct its path or mode";
+    case CHECKER_UNTRUSTED:
+        return "the certificate is not trusted for this host; use its name and add its CA to the "
+               "system, or use --health-cmd with curl --cacert";
+    case CHECKER_WRONG_URL:
+        return "check the scheme, host and path of the URL, and that it needs no login";
+    case CHECKER_PASSED:
+    case CHECKER_REDIRECTED:
+    case CHECKER_FAILED:
+        break;
+    }
+    return SLOW_START_HINT;
+}
+
 /* Returns false if the job is unhealthy. */
 static bool judge_check(struct job_health *h, const struct checker_result *result)
 {
-    const enum health_rules_verdict verdict = health_rules_end_check(&h->rules, result->has_passed);
+    const bool is_redirect = result->outcome == CHECKER_REDIRECTED;
+    const bool has_passed = result->outcome == CHECKER_PASSED || is_redirect;
+    const enum health_rules_verdict verdict = health_rules_end_check(&h->rules, has_passed);
     char why[COMMAND_NOTIFY_DETAIL_BYTES];
 
+    if (is_redirect && !h->has_seen_redirect) {
+        h->has_seen_redirect = true;
+        command_warn("warning: the health check passes only by a redirect, which is not followed",
+                     "give --health-url the address that tests the service");
+    }
     (void)snprintf(why, sizeof(why), "the health check failed (%u of %u): %s", h->rules.failures,
                    h->o->retries, result->why);
     switch (verdict) {
@@ -37,7 +66,7 @@ static bool judge_check(struct job_health *h, const struct checker_result *resul
     case HEALTH_RULES_UNHEALTHY:
         report_unhealthy(why);
         if (!h->rules.has_passed) {
-            command_warn("no check has passed", SLOW_START_HINT);
+            command_warn("no check has passed", advise_on_check(result->outcome));
         }
         return false;
     }
@@ -62,6 +91,11 @@ static bool judge_pings(struct job_health *h)
     report_unhealthy(why);
     if (!h->rules.has_pinged) {
         command_warn("the command has never sent WATCHDOG=1", SLOW_START_HINT);
+    }
+    if (!news.knows_watchdog && getenv("WATCHDOG_PID") != NULL) {
+        command_warn(
+            "a program behind a wrapper does not ping while WATCHDOG_PID names that wrapper",
+            "use exec there, or add UnsetEnvironment=WATCHDOG_PID to the unit");
     }
     return false;
 }

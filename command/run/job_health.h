@@ -25,6 +25,7 @@ struct job_health {
     enum job_health_check check;
     struct health_rules rules;
     uint64_t token;
+    bool has_seen_redirect;
     unsigned unhealthy_jobs; /* since the last stable one */
 };
 

@@ -58,6 +58,7 @@ static void take_assignment(const char *line)
 
     if (strcmp(line, "WATCHDOG=1") == 0) {
         news->has_ping = true;
+        news->knows_watchdog = true;
         news->extension_ms = 0;
     } else if (strcmp(line, "WATCHDOG=trigger") == 0) {
         news->has_trigger = true;
@@ -187,7 +188,8 @@ struct job_watchdog_news job_watchdog_take(void)
 
     (void)pthread_mutex_lock(&watchdog.mutex);
     news = watchdog.news;
-    watchdog.news = (struct job_watchdog_news){.period_ms = news.period_ms};
+    watchdog.news = (struct job_watchdog_news){.period_ms = news.period_ms,
+                                               .knows_watchdog = news.knows_watchdog};
     (void)pthread_mutex_unlock(&watchdog.mutex);
     return news;
 }

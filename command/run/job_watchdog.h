@@ -25,7 +25,8 @@ struct job_watchdog_news {
     uint64_t period_ms;    /* the silence that counts as a failure; 0: there is no watchdog */
     uint64_t extension_ms; /* it asks for at least this much time */
     bool has_ping;
-    bool has_trigger; /* it reports its own failure */
+    bool knows_watchdog; /* the job has sent WATCHDOG=1 at any time */
+    bool has_trigger;    /* it reports its own failure */
 };
 
 /* Opens the socket, and sets NOTIFY_SOCKET, unless `period_ms` is 0. The process must have only one

@@ -75,7 +75,7 @@ static _Noreturn void exec_command(const struct reaping *r, pid_t parent)
     if (number == SIGTSTP) {
         (void)raise(SIGTSTP); /* takes effect when it is no longer blocked */
     }
-    if (r->is_watched) {
+    if (r->is_watched && getenv("WATCHDOG_PID") != NULL) {
         (void)helper_export("WATCHDOG_PID", (uint64_t)getpid());
     }
     (void)signal(SIGPIPE, SIG_DFL);
@@ -110,11 +110,12 @@ static void start_command(struct reaping *r, uint64_t token)
 static void signal_all(struct reaping *r, int number)
 {
     const enum descendants_result result = descendants_signal(number);
+    const bool has_escaped = result == DESCENDANTS_HIDDEN && r->kill_again_ms >= KILL_AGAIN_MAX_MS;
 
     if (result == DESCENDANTS_HIDDEN) {
         (void)kill(-r->command, number);
     }
-    if (result == DESCENDANTS_DENIED && number == SIGKILL && !r->denied) {
+    if ((result == DESCENDANTS_DENIED || has_escaped) && number == SIGKILL && !r->denied) {
         r->denied = true;
         reaper_send(&r->owner, REAPER_DENIED, 0);
     }

@@ -46,7 +46,7 @@ struct reaper {
 };
 
 /* Forks the reaper for the command in `words`. With `is_watched`, the command gets its id in
- * WATCHDOG_PID. The calling process must have only one thread. On failure, returns false and sets
+ * WATCHDOG_PID, if that is set. The calling process must have only one thread. On failure, returns false and sets
  * errno. */
 bool reaper_start(struct reaper *r, char **words, bool is_watched);
 
