@@ -5,7 +5,9 @@ import json
 import os
 import platform
 import re
+import shlex
 import shutil
+import signal
 import subprocess
 
 import pytest
@@ -118,6 +120,38 @@ def test_commands_get_the_environment_of_the_user(unpacked, tmp_path):
                             "/proc/self/environ")
     assert done.returncode == 0, done.stderr
     assert "libc.so" in done.stdout and str(top / "lib") not in done.stdout
+
+
+def test_the_recipe_for_an_unchanged_image(unpacked, inside, tmp_path):
+    """The image has only BusyBox and a service that ignores SIGTERM. `run` is its process 1."""
+    page = (clusters.TOP / "docs/run.md").read_text(encoding="utf-8")
+    recipe = re.search(r"^docker run .*?(?=```)", page, re.M | re.S)[0]
+    words = shlex.split(recipe.replace("\\\n", ""))
+    volume = words[words.index("--volume") + 1].split(":")[1]
+    entrypoint, _image, *arguments = words[words.index("--entrypoint") + 1:]
+    root = tmp_path / "root"
+    shutil.copytree(unpacked / name_of(NATIVE), root / volume[1:], symlinks=True)
+    program = root / "bin" / arguments[arguments.index("--") + 1]
+    program.write_text("#!/bin/sh\ntrap 'echo told' TERM; echo started\n"
+                       "while :; do busybox sleep 1; done\n")
+    program.chmod(0o755)
+    with clusters.Cluster(tmp_path / "work", 1) as cluster:
+        replica = cluster.start().wait_ready()[1]
+        with subprocess.Popen(["unshare", "--pid", "--fork", *inside,
+                               f"CALLSIGN_ENDPOINTS={api.HOST}:{replica.http_port}", entrypoint,
+                               *arguments], text=True, stdout=subprocess.PIPE,
+                              start_new_session=True) as container:
+            try:
+                assert container.stdout.readline() == "started\n"
+                replica.kill()
+                assert container.stdout.readline() == "told\n"
+                running = ("pgrep", "--session", str(container.pid), "--full", f"/{program.name}")
+                assert clusters.run(*running).stdout
+                clusters.eventually("it is killed", lambda: not clusters.run(*running).stdout)
+                replica.start()
+                assert container.stdout.readline() == "started\n"
+            finally:
+                os.killpg(container.pid, signal.SIGKILL)
 
 
 def use(replica, unpacked, arch):

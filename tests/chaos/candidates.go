@@ -13,6 +13,9 @@ const (
 	restMax          = 1500 * time.Millisecond // as in candidate/main.go
 )
 
+// gracePeriods say how long `callsign run` lets a command work after it has learned of a removal.
+var gracePeriods = map[string]time.Duration{"run": leadTTL * 7 / 30, "slow-run": leadTTL * 3 / 2}
+
 // lockNames are few enough for queues, and enough for gaps in which lockless candidates can win.
 var lockNames = []string{appName, "lock/1", "lock/2"}
 
@@ -44,9 +47,11 @@ func (t *turn) String() string {
 }
 
 // runWords returns the command line of `callsign run`, up to the command.
-func (a *applications) runWords(callsign, name string, first int) []string {
-	return []string{callsign, "run", name, "--env", a.env(), "--ttl", leadTTL.String(), "--endpoint",
-		strings.Join(a.endpoints(first), ","), "--"}
+func (a *applications) runWords(callsign, name string, first int, options ...string) []string {
+	words := []string{callsign, "run", name, "--env", a.env(), "--ttl", leadTTL.String(), "--endpoint",
+		strings.Join(a.endpoints(first), ",")}
+	words = append(words, options...)
+	return append(words, "--")
 }
 
 // candidatesInC compete for appName, beside the other clients of an ordinary run.
@@ -80,10 +85,11 @@ func (a *applications) allCandidates() []*candidate {
 		words := append([]string{"env", endpoints, path(program), mode}, lockNames...)
 		add(program+"-"+mode, fixed(words...), 0)
 	}
-	addRun := func(kind, callsign string) {
+	addRun := func(kind, callsign string, options ...string) {
 		add(kind, func() []string {
 			name := lockNames[rand.Intn(len(lockNames))]
-			return append(a.runWords(callsign, name, rand.Intn(a.Replicas)), path("go"), "work", name)
+			words := a.runWords(callsign, name, rand.Intn(a.Replicas), options...)
+			return append(words, path("go"), "work", name)
 		}, restMax)
 	}
 	// With "lead", these have only long turns, and only appName.
@@ -102,6 +108,7 @@ func (a *applications) allCandidates() []*candidate {
 	addLoop("python", "lead")
 	addLoop("python", "lock")
 	if !a.run.o.selfTest {
+		addRun("slow-run", a.built("callsign"), "--stop-timeout", gracePeriods["slow-run"].String())
 		addRun("released-run", path("released-callsign"))
 		addLoop("released-go", "lock")
 		addRun("lockless-run", path("lockless-callsign"))

@@ -50,9 +50,14 @@ func (d *deed) hasEnded(t *turn) bool {
 }
 
 // judgeLoss checks that a holder stops within one lease after its name was taken away.
+// If its lease continues, a command also gets its grace period.
 func (a *applications) judgeLoss(v *verdict, t *turn) {
 	for _, d := range a.Deeds {
-		if d.hasEnded(t) && t.To-d.Done > int64(leadTTL) {
+		allowed := leadTTL
+		if d.Action != revokeLease && d.Action != beginIncarnation {
+			allowed += gracePeriods[t.Kind]
+		}
+		if d.hasEnded(t) && t.To-d.Done > int64(allowed) {
 			v.find("loss", "%v worked for %v after: %v", t, time.Duration(t.To-d.Done), d)
 			return
 		}

@@ -207,6 +207,30 @@ def test_a_url_passes_below_status_400(shared, name):
     assert reason == 'HTTP status 503: { "path": "/healthz" }'
 
 
+def test_a_redirect_gets_one_warning(shared, name):
+    with web_server([302, 200, 301]) as address:
+        done = run(shared[1], name, *ONCE, "--health-url", address, "--", "sleep", "600")
+    assert done.stderr.count("passes only by a redirect") == 1
+
+
+def test_the_hint_fits_the_failure(shared, name, new_cluster):
+    def hint(*check):
+        done = run(shared[1], name, *ONCE, *check, "--", "sleep", "600")
+        return re.search("no check has passed: (.*)", done.stderr)[1]
+
+    secured = new_cluster(1).secure().start().wait_ready()[1]
+    untrusted = f"https://{api.HOST}:{secured.http_port}/livez"
+    assert "--health-start-period" in hint("--health-cmd", "false")
+    assert "--health-timeout" in hint("--health-cmd", "sleep 600", "--health-timeout", "0.1")
+    assert "cannot be executed" in hint("--health-cmd", "/no/such/program")
+    assert "cannot be executed" in hint("--health-cmd", "/etc/passwd")
+    assert "not trusted" in hint("--health-url", untrusted)
+    assert "not trusted" in hint("--health-cmd", f"curl --noproxy '*' -fsS {untrusted}")
+    with web_server([404]) as address:
+        assert "path of the URL" in hint("--health-url", address)
+        assert "--health-start-period" in hint("--health-url", address)
+
+
 def test_a_url_that_refuses_or_stays_silent(shared, name):
     with socket.socket() as port:
         port.bind((api.HOST, 0))

@@ -119,6 +119,21 @@ def test_a_command_that_never_pings(shared, name):
         done = clusters.run(*watchdog.wrapper, clusters.COMMAND, "run", name,
                             "--endpoint", url(shared[1]), "--", "sleep", "600")
     assert done.returncode == UNHEALTHY and "never sent WATCHDOG=1" in done.stderr
+    assert "UnsetEnvironment=WATCHDOG_PID" in done.stderr
+
+
+def test_without_watchdog_pid_a_program_behind_a_wrapper_is_watched(shared, name):
+    job = """
+        import ctypes, signal
+        library = ctypes.CDLL("libsystemd.so.0")
+        assert library.sd_watchdog_enabled(0, None) > 0
+        library.sd_notify(0, b"WATCHDOG=1\\nWATCHDOG_USEC=1000")
+        signal.pause()"""
+    with Watchdog(600) as watchdog:
+        done = clusters.run(*watchdog.wrapper, "env", "-u", "WATCHDOG_PID", clusters.COMMAND, "run",
+                            name, "--endpoint", url(shared[1]), "--", "sh", "-c", '"$@"; exit',
+                            "sh", sys.executable, "-c", textwrap.dedent(job))
+    assert done.returncode == UNHEALTHY and "never sent" not in done.stderr, done.stderr
 
 
 @pytest.mark.parametrize("message, reason", [("WATCHDOG=trigger", "WATCHDOG=trigger"),

@@ -356,6 +356,15 @@ def test_a_program_that_fails_its_check_is_replaced(guest: Guest) -> None:
     guest.run(f"systemctl stop {SPARE}")
 
 
+def test_the_setting_for_wrappers_leaves_only_the_period(guest: Guest) -> None:
+    add_settings(guest, MAILER, "Unset")
+    guest.run(f"systemctl daemon-reload; systemctl restart {MAILER}")
+    expect_events(guest, "mail terminated", "mail exited", started("mail"))
+    wait_for_status(guest, MAILER, f"{HOLDS}; sending")
+    variables = guest.run("tr '\\0' ' ' </proc/$(pgrep --oldest --uid mail --exact mailer)/environ")
+    assert "WATCHDOG_USEC=" in variables and "WATCHDOG_PID" not in variables
+
+
 def test_purging_stops_the_units_and_keeps_the_backups(guest: Guest) -> None:
     guest.run("systemctl start callsign-gateway callsign-backup.timer")
     guest.run("dpkg --purge callsign; dpkg --purge callsignd")

@@ -95,6 +95,42 @@ static void a_late_proof_revives_nothing(void **state)
     assert_true(list_empty(&s.releases)); /* its work may still run */
 }
 
+/* Lists the removed lock after a heartbeat at that time. */
+static void list_as_lost(uint64_t now_ms)
+{
+    const struct lock_call_report lost = report_of(LOCK_CALL_LOST, TOKEN);
+
+    beat(now_ms, TOKEN, (struct lease_tally){.lost = 1});
+    assert_true(s.needs_list);
+    tickets_prove(&s, &lost, tickets_begin_list(&s), now_ms);
+    tickets_end_list(&s);
+}
+
+static void a_removed_lock_is_exclusive_while_it_is_listed(void **state)
+{
+    (void)state;
+    hold();
+    list_as_lost(START_MS + 100);
+    assert_int_equal(t.state, TICKET_LOST);
+    assert_true(tickets_is_exclusive(&t));
+
+    beat(START_MS + 200, TOKEN, (struct lease_tally){.lost = 0});
+    assert_true(s.needs_list);
+    assert_int_equal(t.deadline_ms, START_MS + 100 + TTL_MS);
+    (void)tickets_begin_list(&s);
+    tickets_end_list(&s);
+    assert_false(tickets_is_exclusive(&t));
+}
+
+static void a_late_list_makes_no_lock_exclusive_again(void **state)
+{
+    (void)state;
+    hold();
+    learn(LOCK_CALL_LOST, TOKEN, START_MS);
+    list_as_lost(START_MS + TTL_MS);
+    assert_false(tickets_is_exclusive(&t));
+}
+
 static void a_late_grant_waits_for_a_proof(void **state)
 {
     const uint64_t now_ms = START_MS + TTL_MS / 2 + 1;
@@ -291,6 +327,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(only_the_right_tally_is_a_proof),
         TEST(a_late_proof_revives_nothing),
+        TEST(a_removed_lock_is_exclusive_while_it_is_listed),
+        TEST(a_late_list_makes_no_lock_exclusive_again),
         TEST(a_late_grant_waits_for_a_proof),
         TEST(an_older_response_does_not_undo_a_grant),
         TEST(a_list_that_lacks_a_known_grant_loses_it),
