@@ -178,6 +178,10 @@ void exchange_core_submit(struct exchange *x)
         return;
     }
     x->expires_ms = h->conns.now_ms + timeout_ms / BUDGET_WAIT_DIVISOR;
+    if (is_data_write(x) && x->write_cost == 0) {
+        /* It outlasts the large writes before it, so that it is not refused with them. */
+        x->expires_ms += timeout_ms / BUDGET_WAIT_DIVISOR / 2;
+    }
     enqueue(x);
 }
 

@@ -38,7 +38,9 @@ void request_answer_late(struct exchange *x)
 
 void request_answer_no_memory(struct exchange *x)
 {
-    if (x->request.op == SERVICE_WRITE && x->account->window.used > 0) {
+    const bool is_write = x->request.op == SERVICE_WRITE;
+
+    if (is_write && (x->account->window.used > 0 || x->answer_budget == 0)) {
         exchange_refuse(x, ERR_OVERLOADED,
                         "this client has too many large writes waiting; nothing was started");
         return;

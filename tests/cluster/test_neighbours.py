@@ -251,6 +251,7 @@ def test_writes(new_cluster, stack):
         replica.pause()
     writes = [faulty.send(stack, request_bytes("PUT", f"/api/values/{n}?env_id=7", bytes(30_000)))
               for n in range(50)]
+    small = faulty.send(stack, request_bytes("PUT", "/api/values/offset?env_id=7", b"1"))
     checkpoint = shop.send(stack, request_bytes("PUT", "/api/values/offset", bytes(30_000)))
     clusters.eventually("the backlog is refused",
                         lambda: len(select.select(writes, [], [], 0)[0]) >= 47)
@@ -258,6 +259,7 @@ def test_writes(new_cluster, stack):
         replica.resume()
     # The pause may cause an election, so the outcome of the admitted writes can be unknown.
     assert read_answer(checkpoint).code != "overloaded"
+    assert read_answer(small).code != "overloaded"
     refused = {str(n) for n, sock in enumerate(writes) if read_answer(sock).code == "overloaded"}
     assert len(refused) == 47
     cluster.wait_ready()
