@@ -5,8 +5,8 @@
  * They are found by their parents in /proc, so the process has to be a subreaper (prctl(2)):
  * orphans would be lost otherwise. /proc may be that of an outer namespace, with other process ids.
  *
- * With hidepid, /proc hides even a child of the same user if that has a file capability. Its parent's
- * list of children still has it, unless the parent is hidden too.
+ * With hidepid, /proc hides even a child of the same user if that has a file capability. Its
+ * parent's list of children still has it, unless the parent is hidden too.
  *
  * Threads: one. Memory: 16 bytes for each process of the machine, during the call.
  */

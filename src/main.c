@@ -155,8 +155,9 @@ static rlim_t raise_file_limit(rlim_t wanted)
     return limit.rlim_cur;
 }
 
-/* Each connection needs a file. If there are too few, first the reserves shrink and then the limits,
- * so that log and links always have enough. Connections and streams keep their proportion. */
+/* Each connection needs a file. If there are too few, first the reserves shrink and then the
+ * limits, so that log and links always have enough. Connections and streams keep their proportion.
+ * */
 static void divide_files(struct front *f)
 {
     const struct config *config = f->config;

@@ -187,36 +187,36 @@ static void describe_failure(const struct options_health *o, const struct checke
     (void)snprintf(ret_why, CHECKER_WHY_BYTES, "%s%s%s", how, separator, a->line);
 }
 
-static enum checker_outcome classify_check(const struct options_health *o,
-                                           const struct checker_attempt *a)
+static enum health_outcome classify_check(const struct options_health *o,
+                                          const struct checker_attempt *a)
 {
     const int status = WEXITSTATUS(a->status);
 
     if (!a->has_exited) {
-        return CHECKER_TIMED_OUT;
+        return HEALTH_TIMED_OUT;
     }
     if (!WIFEXITED(a->status)) {
-        return CHECKER_FAILED;
+        return HEALTH_FAILED;
     }
     if (o->url != NULL) {
-        return (enum checker_outcome)status;
+        return (enum health_outcome)status;
     }
     if (status == EXIT_SUCCESS) {
-        return CHECKER_PASSED;
+        return HEALTH_PASSED;
     }
     if (status == NOT_EXECUTABLE || status == SHELL_NOT_FOUND) {
-        return CHECKER_NOT_STARTED;
+        return HEALTH_NOT_STARTED;
     }
     if (strstr(o->command, "curl ") != NULL) {
         return health_url_classify(status);
     }
-    return CHECKER_FAILED;
+    return HEALTH_FAILED;
 }
 
 static struct checker_result run_check(const struct checker_process *p, uint64_t token)
 {
     struct checker_attempt a = {.output = -1};
-    struct checker_result result = {.outcome = CHECKER_NOT_STARTED};
+    struct checker_result result = {.outcome = HEALTH_NOT_STARTED};
     const int error = fork_check(p, token, &a);
 
     if (error != 0) {

@@ -18,6 +18,8 @@
 #include <stdint.h>
 #include <sys/types.h>
 
+#include "command/run/health_url.h"
+
 struct options_health;
 
 #define CHECKER_NAME "run-checker"
@@ -29,18 +31,8 @@ struct checker {
     int fd;    /* a socket to the process `pid`, or -1 after its end */
 };
 
-enum checker_outcome {
-    CHECKER_PASSED,
-    CHECKER_FAILED,     /* in a way that a slow start can explain */
-    CHECKER_REDIRECTED, /* passed, with a status from 300 to 399 */
-    CHECKER_TIMED_OUT,
-    CHECKER_NOT_STARTED, /* its program is missing, or cannot be executed */
-    CHECKER_UNTRUSTED,   /* the certificate of the service was refused */
-    CHECKER_WRONG_URL,   /* the host, scheme or path is wrong, or needs a login */
-};
-
 struct checker_result {
-    enum checker_outcome outcome;
+    enum health_outcome outcome;
     char why[CHECKER_WHY_BYTES]; /* how it failed, and its last line; may have any byte */
 };
 

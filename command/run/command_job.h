@@ -5,9 +5,9 @@
  * lease of which only a third is left, a removed name, an unhealthy command (job_health.h), and the
  * exit of a command that leaves descendants. A stop is never taken back.
  *
- * Independently of that, all get SIGKILL a tenth of the lease before a successor can begin: the rest
- * is for the kernel to end them. The name is released when the last one has ended. They are children
- * of the reaper (reaper.h), which kills them if this program cannot.
+ * Independently of that, all get SIGKILL a tenth of the lease before a successor can begin: the
+ * rest is for the kernel to end them. The name is released when the last one has ended. They are
+ * children of the reaper (reaper.h), which kills them if this program cannot.
  *
  * With --hold, this program then keeps the name for the rest of that time, unless it has got a
  * signal that asks it to end.

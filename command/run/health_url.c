@@ -53,21 +53,21 @@ static size_t on_body(const char *bytes, size_t size, size_t count, void *data)
     return size * count;
 }
 
-enum checker_outcome health_url_classify(int code)
+enum health_outcome health_url_classify(int code)
 {
     switch (code) {
     case CURLE_PEER_FAILED_VERIFICATION:
     case CURLE_SSL_CACERT_BADFILE:
-        return CHECKER_UNTRUSTED;
+        return HEALTH_UNTRUSTED;
     case CURLE_COULDNT_RESOLVE_HOST:
     case CURLE_SSL_CONNECT_ERROR:
-        return CHECKER_WRONG_URL;
+        return HEALTH_WRONG_URL;
     default:
-        return CHECKER_FAILED;
+        return HEALTH_FAILED;
     }
 }
 
-enum checker_outcome health_url_fetch(const char *url)
+enum health_outcome health_url_fetch(const char *url)
 {
     struct health_url_excerpt body = {.len = 0};
     char error[CURL_ERROR_SIZE] = "";
@@ -80,7 +80,7 @@ enum checker_outcome health_url_fetch(const char *url)
     }
     if (curl == NULL) {
         (void)fputs("libcurl cannot be started\n", stderr);
-        return CHECKER_NOT_STARTED;
+        return HEALTH_NOT_STARTED;
     }
     (void)curl_easy_setopt(curl, CURLOPT_URL, url);
     (void)curl_easy_setopt(curl, CURLOPT_PROXY, "");
@@ -98,7 +98,7 @@ enum checker_outcome health_url_fetch(const char *url)
     }
     if (status < STATUS_GOOD_MIN || status > STATUS_GOOD_MAX) {
         (void)fprintf(stderr, "HTTP status %ld%s%s\n", status, body.len > 0 ? ": " : "", body.text);
-        return status <= STATUS_WRONG_REQUEST_MAX ? CHECKER_WRONG_URL : CHECKER_FAILED;
+        return status <= STATUS_WRONG_REQUEST_MAX ? HEALTH_WRONG_URL : HEALTH_FAILED;
     }
-    return status >= STATUS_REDIRECT_MIN ? CHECKER_REDIRECTED : CHECKER_PASSED;
+    return status >= STATUS_REDIRECT_MIN ? HEALTH_REDIRECTED : HEALTH_PASSED;
 }

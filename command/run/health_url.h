@@ -11,16 +11,25 @@
 
 #include <stdbool.h>
 
-#include "command/run/checker.h"
+/* The result of a check, also of one with --health-cmd. */
+enum health_outcome {
+    HEALTH_PASSED,
+    HEALTH_FAILED,     /* in a way that a slow start can explain */
+    HEALTH_REDIRECTED, /* passed, with a status from 300 to 399 */
+    HEALTH_TIMED_OUT,
+    HEALTH_NOT_STARTED, /* its program is missing, or cannot be executed */
+    HEALTH_UNTRUSTED,   /* the certificate of the service was refused */
+    HEALTH_WRONG_URL,   /* the host, scheme or path is wrong, or needs a login */
+};
 
 /* Whether it is a well-formed URL that begins with http:// or https://. */
 bool health_url_is_valid(const char *url);
 
 /* Sends a GET request, without a proxy. Unless the status is from 200 to 399, prints the reason on
  * standard error, in one line. */
-enum checker_outcome health_url_fetch(const char *url);
+enum health_outcome health_url_fetch(const char *url);
 
 /* Classifies an error of libcurl, which is also the exit status of the program curl. */
-enum checker_outcome health_url_classify(int code);
+enum health_outcome health_url_classify(int code);
 
 #endif

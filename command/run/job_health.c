@@ -17,21 +17,21 @@ static void report_unhealthy(const char *why)
 }
 
 /* Returns the advice for a check that has never passed. */
-static const char *advise_on_check(enum checker_outcome outcome)
+static const char *advise_on_check(enum health_outcome outcome)
 {
     switch (outcome) {
-    case CHECKER_TIMED_OUT:
+    case HEALTH_TIMED_OUT:
         return "if the check needs more time, raise --health-timeout; " SLOW_START_HINT;
-    case CHECKER_NOT_STARTED:
+    case HEALTH_NOT_STARTED:
         return "the check cannot be executed; install its program, or correct its path or mode";
-    case CHECKER_UNTRUSTED:
+    case HEALTH_UNTRUSTED:
         return "the certificate is not trusted for this host; use its name and add its CA to the "
                "system, or use --health-cmd with curl --cacert";
-    case CHECKER_WRONG_URL:
+    case HEALTH_WRONG_URL:
         return "check the scheme, host and path of the URL, and that it needs no login";
-    case CHECKER_PASSED:
-    case CHECKER_REDIRECTED:
-    case CHECKER_FAILED:
+    case HEALTH_PASSED:
+    case HEALTH_REDIRECTED:
+    case HEALTH_FAILED:
         break;
     }
     return SLOW_START_HINT;
@@ -40,8 +40,8 @@ static const char *advise_on_check(enum checker_outcome outcome)
 /* Returns false if the job is unhealthy. */
 static bool judge_check(struct job_health *h, const struct checker_result *result)
 {
-    const bool is_redirect = result->outcome == CHECKER_REDIRECTED;
-    const bool has_passed = result->outcome == CHECKER_PASSED || is_redirect;
+    const bool is_redirect = result->outcome == HEALTH_REDIRECTED;
+    const bool has_passed = result->outcome == HEALTH_PASSED || is_redirect;
     const enum health_rules_verdict verdict = health_rules_end_check(&h->rules, has_passed);
     char why[COMMAND_NOTIFY_DETAIL_BYTES];
 

@@ -46,8 +46,8 @@ struct reaper {
 };
 
 /* Forks the reaper for the command in `words`. With `is_watched`, the command gets its id in
- * WATCHDOG_PID, if that is set. The calling process must have only one thread. On failure, returns false and sets
- * errno. */
+ * WATCHDOG_PID, if that is set. The calling process must have only one thread. On failure, returns
+ * false and sets errno. */
 bool reaper_start(struct reaper *r, char **words, bool is_watched);
 
 void reaper_send(const struct reaper *r, enum reaper_word word, uint64_t value);

@@ -1,6 +1,6 @@
 /*
- * remote_work.h - recognizes commands such as `docker run`, whose work is done by processes that are
- * not their descendants. It decides only which messages `callsign run` prints.
+ * remote_work.h - recognizes commands such as `docker run`, whose work is done by processes that
+ * are not their descendants. It decides only which messages `callsign run` prints.
  *
  * Threads: pure functions.
  */

@@ -5,7 +5,7 @@
 
 void write_order_init(struct write_order *o)
 {
-    const int rv = uv_mutex_init(&o->mutex);
+    const int rv = pthread_mutex_init(&o->mutex, NULL);
 
     CHECK(rv == 0);
     for (unsigned i = 0; i < WRITE_ORDER_BUCKETS; i++) {
@@ -15,7 +15,7 @@ void write_order_init(struct write_order *o)
 
 void write_order_fini(struct write_order *o)
 {
-    uv_mutex_destroy(&o->mutex);
+    (void)pthread_mutex_destroy(&o->mutex);
 }
 
 static const struct write_place *find_next_write(const struct write_order *o, uint64_t user)
@@ -36,21 +36,21 @@ bool write_order_is_next(struct write_order *o, const struct write_place *p)
 {
     const struct write_place *next;
 
-    uv_mutex_lock(&o->mutex);
+    (void)pthread_mutex_lock(&o->mutex);
     next = find_next_write(o, p->user);
-    uv_mutex_unlock(&o->mutex);
+    (void)pthread_mutex_unlock(&o->mutex);
     return next == NULL || next == p;
 }
 
 void write_order_join(struct write_order *o, struct write_place *p, const struct wakeup *wake)
 {
-    uv_mutex_lock(&o->mutex);
+    (void)pthread_mutex_lock(&o->mutex);
     p->wake = wake;
     list_push_back(&o->buckets[p->user % WRITE_ORDER_BUCKETS], &p->link);
     if (find_next_write(o, p->user) == p) {
         wakeup_send(wake); /* the write before it may have left since the caller has asked */
     }
-    uv_mutex_unlock(&o->mutex);
+    (void)pthread_mutex_unlock(&o->mutex);
 }
 
 void write_order_leave(struct write_order *o, struct write_place *p)
@@ -60,12 +60,12 @@ void write_order_leave(struct write_order *o, struct write_place *p)
     if (p->wake == NULL) {
         return;
     }
-    uv_mutex_lock(&o->mutex);
+    (void)pthread_mutex_lock(&o->mutex);
     list_remove(&p->link);
     next = find_next_write(o, p->user);
     if (next != NULL && next->wake != p->wake) {
         wakeup_send(next->wake);
     }
     p->wake = NULL;
-    uv_mutex_unlock(&o->mutex);
+    (void)pthread_mutex_unlock(&o->mutex);
 }

@@ -9,9 +9,9 @@
 #ifndef CALLSIGN_HTTP_SERVER_WRITE_ORDER_H
 #define CALLSIGN_HTTP_SERVER_WRITE_ORDER_H
 
+#include <pthread.h>
 #include <stdbool.h>
 #include <stdint.h>
-#include <uv.h>
 
 #include "base/list.h"
 
@@ -20,7 +20,7 @@ struct wakeup;
 enum { WRITE_ORDER_BUCKETS = 1024 };
 
 struct write_order {
-    uv_mutex_t mutex;
+    pthread_mutex_t mutex;
     struct list buckets[WRITE_ORDER_BUCKETS]; /* of places, by their user */
 };
 
