@@ -169,7 +169,7 @@ static const char *describe_loss(enum callsign_loss loss)
 {
     switch (loss) {
     case CALLSIGN_LOSS_REMOVED:
-        return "the entry was removed or replaced, so others may get the name";
+        return "the name is lost, and the next holder may not wait for this one";
     case CALLSIGN_LOSS_LEASE_ENDED:
         return "the lease has ended, so others may get the name";
     case CALLSIGN_LOSS_NONE:
@@ -291,8 +291,9 @@ static void on_status(struct command_job *j, int status)
     j->has_ended = true;
     take_terminal(j);
     begin_stop(j);
-    if (j->o->is_kill_mode_mixed) {
-        /* As in systemd: no process is left that would tell the workers to exit. */
+    /* In mixed mode, as in systemd, no process is left that would tell the workers to exit. There
+     * is no message, because there may be nothing to kill. */
+    if (j->o->is_kill_mode_mixed || grace_period_ms(j->o) == 0) {
         j->has_killed = true;
         reaper_send(&j->reaper, REAPER_SIGNAL, SIGKILL);
     }

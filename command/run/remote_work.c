@@ -1,55 +1,77 @@
 #include "command/run/remote_work.h"
 
+#include <ctype.h>
+#include <stdbool.h>
 #include <string.h>
 
-#define SEPARATORS " \t\n;&|()"
+#define BLANKS    " \t"
+#define OPERATORS "\n;&|()"
+
+enum word_position { AT_PROGRAM, AT_OPTION_VALUE, AT_ARGUMENT };
 
 static const char *const clients[] = {"docker",    "docker-compose", "kubectl",
                                       "nerdctl",   "podman",         "ssh",
                                       "systemctl", "systemd-run",    NULL};
-static const char *const wrappers[] = {"bash",    "dash", "doas", "env",  "nice",    "nohup",
-                                       "runuser", "sh",   "su",   "sudo", "timeout", NULL};
+static const char *const wrappers[] = {"bash", "dash",    "doas",    "env", "exec",
+                                       "nice", "nohup",   "runuser", "sh",  "su",
+                                       "sudo", "timeout", NULL};
 
-/* Returns the name that equals the text, or NULL. */
-static const char *find_program(const char *const *names, const char *text, size_t len)
+/* Returns the name that equals the last part of the path, or NULL. */
+static const char *find_program(const char *const *names, const char *path, size_t len)
 {
+    const char *slash = memrchr(path, '/', len);
+    const char *last = slash != NULL ? slash + 1 : path;
+    const size_t last_len = (size_t)(path + len - last);
+
     for (; *names != NULL; names++) {
-        if (strlen(*names) == len && memcmp(*names, text, len) == 0) {
+        if (strlen(*names) == last_len && memcmp(*names, last, last_len) == 0) {
             return *names;
         }
     }
     return NULL;
 }
 
-/* A path counts only in a directory of programs, so that /etc/ssh does not. */
-static const char *find_client_in(const char *script)
+/* Passes over wrappers with their options, assignments and times. */
+static enum word_position position_after(enum word_position at, const char *word, size_t len)
+{
+    const bool is_setting = isdigit((unsigned char)word[0]) || memchr(word, '=', len) != NULL;
+
+    if (word[0] == '-') {
+        return word[len - 1] == 'c' ? AT_PROGRAM : AT_OPTION_VALUE;
+    }
+    if (is_setting || at == AT_OPTION_VALUE || find_program(wrappers, word, len) != NULL) {
+        return AT_PROGRAM;
+    }
+    return AT_ARGUMENT;
+}
+
+static const char *find_client_in(const char *script, enum word_position *at)
 {
     const char *client = NULL;
 
     while (client == NULL && *script != '\0') {
-        const char *end = script + strcspn(script, SEPARATORS);
-        const char *directory = memmem(script, (size_t)(end - script), "bin/", strlen("bin/"));
+        const size_t len = strcspn(script, BLANKS OPERATORS);
 
-        if (directory != NULL) {
-            script = directory + strlen("bin/");
+        if (len > 0 && *at != AT_ARGUMENT) {
+            if (memchr(script, '=', len) == NULL) {
+                client = find_program(clients, script, len);
+            }
+            *at = position_after(*at, script, len);
+        } else if (strchr(OPERATORS, *script) != NULL) {
+            *at = AT_PROGRAM;
         }
-        client = find_program(clients, script, (size_t)(end - script));
-        script = end + strspn(end, SEPARATORS);
+        script += len > 0 ? len : 1;
     }
     return client;
 }
 
 const char *remote_work_find_client(char *const *words)
 {
-    const char *slash = strrchr(words[0], '/');
-    const char *program = slash != NULL ? slash + 1 : words[0];
-    const char *client = find_program(clients, program, strlen(program));
+    enum word_position at = AT_PROGRAM;
+    const char *client = NULL;
 
-    if (find_program(wrappers, program, strlen(program)) == NULL) {
-        return client;
-    }
-    for (words++; client == NULL && *words != NULL; words++) {
-        client = find_client_in(*words);
+    for (; *words != NULL && client == NULL && at != AT_ARGUMENT; words++) {
+        client = find_client_in(*words, &at);
     }
     return client;
 }

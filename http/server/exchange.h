@@ -115,7 +115,8 @@ struct exchange_host {
     uint64_t core_resumed_ms;
     struct list waiting; /* exchanges in WAIT, oldest first */
     struct list holding; /* exchanges in WAIT whose requests may wait long (wait_ms) */
-    /* Exchanges that are in WAIT in a queue of their account, oldest first. */
+    /* Exchanges that are in WAIT in a queue of their account, oldest first. A small write may
+     * wait longer, and delays the refusal of those behind it by that much. */
     struct list unreserved;
     struct list pages; /* lists that the core answered, to be formatted (exchange_core.h) */
     struct list free;  /* finished exchanges that are kept for reuse */

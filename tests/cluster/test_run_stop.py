@@ -188,9 +188,9 @@ if is_master:
 
 @pytest.mark.parametrize("words, client", [
     *(([client, "x"], client) for client in ("docker", "podman", "ssh", "kubectl", "systemctl")),
-    (["env", "A=1", "docker", "run"], "docker"),
+    (["env", "-u", "B", "A=1", "timeout", "60", "docker", "run"], "docker"),
     (["sh", "-c", "cd /&&exec ssh host"], "ssh"),
-    (["sh", "-c", "echo /etc/ssh dockerd"], None),
+    (["sh", "-c", "DIRECTORY=/etc/ssh echo backup of docker -C ssh"], None),
     (["echo", "docker"], None),
 ])
 def test_a_client_of_other_processes_gets_a_warning(shared, name, folder, words, client):
@@ -209,6 +209,11 @@ def test_the_kill_of_such_a_client_claims_no_more(shared, name, folder):
         holder.stdout.readline()
         remove(shared[2], name)
         await_message(holder, "the work that they started may continue")
+
+
+def test_a_command_that_leaves_nothing_is_not_reported_as_killed(shared, name):
+    done = run(shared[1], name, "--stop-timeout", "0", "--", "true")
+    assert (done.returncode, done.stderr) == (DONE, "")
 
 
 @pytest.mark.parametrize("option", [("--kill-mode", "process"), ("--stop-timeout", "2h")])
