@@ -23,7 +23,10 @@ static const struct option longs[] = {
     {"repeat", required_argument, NULL, 'n'},
     {"restart", no_argument, NULL, 'r'},
     {"scenes", required_argument, NULL, 's'},
+    {"s", required_argument, NULL, 's'}, /* --strict would make this abbreviation ambiguous */
+    {"strict", no_argument, NULL, 'S'},
     {"timeout", required_argument, NULL, 't'},
+    {"verbose", no_argument, NULL, 'v'},
     {"within", required_argument, NULL, 'w'},
     {NULL, 0, NULL, 0},
 };
@@ -37,12 +40,15 @@ static void print_help(void)
                 "  work NAME TOKEN [POSITION]  a step under the lock NAME has taken effect\n"
                 "  try NAME TOKEN [POSITION]   immediately before that effect\n"
                 "  sees NAME TOKEN             the instance has learned of a holder\n\n"
+                "They may also be the message of a line in JSON or logfmt.\n\n"
+                "  --strict           give no verdict instead of a pass if overlap was not judged\n"
                 "  --restart          start an instance again when it exits, as a supervisor does\n"
                 "  --repeat N         steps that may be done again after a failover (1)\n"
                 "  --within SECONDS   for each recovery (30, or twice the lease and 10 if more)\n"
                 "  --timeout SECONDS  after which the program gives a request up (5)\n"
                 "  --env ID           the environment of the lock (1)\n"
                 "  --lock NAME        the lock whose recovery is judged (default: the first)\n"
+                "  --verbose          print the timeline also after a pass\n"
                 "  --json             print the report as one line of JSON\n"
                 "  --daemon PATH      callsignd (default: of this installation, or on PATH)\n"
                 "  --scenes LIST      some of these, with commas between them (default: all)\n\n",
@@ -92,6 +98,12 @@ static const char *take_option(struct drill_options *o, int letter, const char *
         break;
     case 'r':
         o->restarts = true;
+        break;
+    case 'S':
+        o->is_strict = true;
+        break;
+    case 'v':
+        o->is_verbose = true;
         break;
     case 'b':
         o->sandbox.daemon = value;

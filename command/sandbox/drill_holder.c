@@ -102,6 +102,7 @@ static void observe_lock(struct drill *d)
             now.instance = renewal.group - SANDBOX_GROUP_INSTANCES;
             drill_note(d, now.instance, "holds token %" PRIu64, now.token);
         }
+        now.node_id = node.node_id;
         now.renewed_ms = renewal.at_ms;
         d->ttl_ms = MAX(d->ttl_ms, node.ttl_ms);
     }
@@ -358,6 +359,20 @@ void drill_await_holder(struct drill *d, unsigned instance, uint64_t token_min)
     }
     if (!works && d->verdict == DRILL_RUNNING) {
         report_stall(d, instance);
+    }
+}
+
+static bool has_newer_grant(struct drill *d, const void *old_token)
+{
+    return d->entry.token > *(const uint64_t *)old_token;
+}
+
+void drill_await_grant(struct drill *d, uint64_t old_token)
+{
+    const bool is_granted = drill_expect(d, has_newer_grant, &old_token);
+
+    if (!is_granted && d->verdict == DRILL_RUNNING) {
+        report_stall(d, DRILL_ANY);
     }
 }
 

@@ -15,7 +15,8 @@ enum {
     /* More than a pseudoterminal holds, so a round gets all that was printed before it began. */
     ROUND_BYTES_MAX = 128 << 10,
     READ_BYTES = 4096,
-    RESTART_MS = 1000, /* the least time between two starts */
+    RESTART_MS = 1000,    /* the least time between two starts */
+    PORT_ERROR_MS = 5000, /* for how long an error about a port explains a failure */
 };
 
 _Static_assert(SANDBOX_GROUP_INSTANCES + DRILL_INSTANCES <= PROXY_GROUPS, "a group for each");
@@ -45,10 +46,41 @@ static void remove_colours(char *text)
     *to = '\0';
 }
 
+/* EADDRINUSE in the words of glibc, musl, Node.js and Erlang, and gunicorn. */
+static bool is_port_error(const char *line)
+{
+    static const char *const phrases[] = {"address already in use", "address in use", "EADDRINUSE",
+                                          "connection in use"};
+
+    for (size_t i = 0; i < sizeof(phrases) / sizeof(phrases[0]); i++) {
+        if (strcasestr(line, phrases[i]) != NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void drill_check_ports(struct drill *d, uint64_t since_ms)
+{
+    for (unsigned i = 0; i < DRILL_INSTANCES; i++) {
+        const uint64_t error_ms = d->instances[i].port_error_ms;
+
+        if (error_ms != 0 && error_ms + PORT_ERROR_MS >= since_ms) {
+            drill_give_up(d,
+                          "%s found its port in use. Both instances share one network, so let "
+                          "each choose its own port by CALLSIGN_INSTANCE, which is 1 or 2",
+                          judge_instance_name(i));
+        }
+    }
+}
+
 static void take_line(struct drill *d, unsigned instance)
 {
     struct drill_instance *in = &d->instances[instance];
-    struct judge_line line = {.instance = instance, .round = d->round, .at_ms = d->round_ms};
+    struct judge_line line = {.instance = instance,
+                              .round = d->round,
+                              .at_ms = d->round_ms,
+                              .blocked_round = in->blocked_round};
     struct drill_name *name;
     const char *word;
 
@@ -61,6 +93,9 @@ static void take_line(struct drill *d, unsigned instance)
     (void)text_copy(in->tail[in->lines % DRILL_TAIL_LINES], DRILL_TEXT_MAX, in->line,
                     strnlen(in->line, DRILL_TEXT_MAX - 1));
     in->lines++;
+    if (is_port_error(in->line)) {
+        in->port_error_ms = d->round_ms;
+    }
     word = judge_parse(in->line, &line);
     if (word == NULL) {
         return;
@@ -124,6 +159,7 @@ void drill_signal(struct drill *d, unsigned instance, int number)
     if (number == SIGTERM || number == SIGKILL) {
         d->instances[instance].is_wanted = false;
     }
+    d->instances[instance].is_frozen = number == SIGSTOP;
     if (!warden_signal(&d->instances[instance].warden, number)) {
         lose_control(d, instance);
     }
@@ -156,6 +192,19 @@ void drill_start(struct drill *d, unsigned instance)
     drill_note(d, instance, "starts");
 }
 
+/* Records whether the instance may be unable to report a step that has taken effect. */
+static void track_blocking(struct drill *d, unsigned instance)
+{
+    struct drill_instance *in = &d->instances[instance];
+    const struct proxy_group group = drill_group(d, instance);
+    const bool awaits_response = group.open_writes > 0 || group.lost_writes != in->lost_writes;
+
+    if (in->is_frozen || awaits_response || d->is_round_slow) {
+        in->blocked_round = d->round;
+    }
+    in->lost_writes = group.lost_writes;
+}
+
 void drill_follow(struct drill *d, unsigned instance)
 {
     struct drill_instance *in = &d->instances[instance];
@@ -164,12 +213,17 @@ void drill_follow(struct drill *d, unsigned instance)
     if (!warden_poll(&in->warden)) {
         lose_control(d, instance);
     }
+    track_blocking(d, instance);
     read_output(d, instance);
     if (ran && !in->warden.runs) {
         drill_note(d, instance, "exits with status %d", in->warden.status);
     }
     if (in->warden.runs || !in->is_wanted) {
         return;
+    }
+    /* A restart does not help while a frozen instance has the port. */
+    if (!d->o.restarts || d->instances[1 - instance].is_frozen) {
+        drill_check_ports(d, d->round_ms);
     }
     if (!d->o.restarts && drill_group(d, instance).connections == 0) {
         drill_give_up(d, "%s has exited with status %d before it connected to CALLSIGN_ENDPOINTS",

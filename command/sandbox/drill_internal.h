@@ -48,7 +48,7 @@ struct drill_options {
     uint32_t timeout_ms;
     uint32_t within_ms; /* 0 to derive it from the lease */
     const char *lock;   /* NULL to find it */
-    bool restarts, json;
+    bool restarts, json, is_strict, is_verbose;
     char **words;               /* all arguments, followed by NULL */
     int scenes_from, scenes_to; /* those of --scenes; the second index is excluded */
 };
@@ -56,6 +56,10 @@ struct drill_options {
 struct drill_instance {
     struct warden warden;
     bool is_wanted; /* it was started, and not told to stop */
+    bool is_frozen;
+    uint64_t blocked_round; /* see struct judge_line */
+    uint64_t lost_writes;   /* those of its group in the last round */
+    uint64_t port_error_ms; /* when it last printed that an address is in use, or 0 */
     uint64_t started_ms;
     uint64_t connections; /* those of its group before its start */
     char line[DRILL_LINE_MAX + 1];
@@ -75,6 +79,7 @@ struct drill_name {
 /* The entry of the lock, at its last lookup. */
 struct drill_entry {
     uint64_t token; /* 0 if the name is free */
+    uint64_t node_id;
     unsigned instance;
     uint64_t seen_ms;    /* when that lookup began */
     uint64_t renewed_ms; /* when the instance last renewed the lease */
@@ -104,8 +109,9 @@ struct drill {
     struct drill_holder holder; /* the last one that worked steadily */
     uint32_t ttl_ms;            /* the longest lease of a holder */
 
-    unsigned scene; /* an index of o.scenes */
-    bool is_outage; /* the cluster is not expected to respond */
+    unsigned scene;     /* an index of o.scenes */
+    bool is_outage;     /* the cluster is not expected to respond */
+    bool is_round_slow; /* the machine may have frozen the instances too */
     uint64_t began_ms, round, round_ms, observed_ms;
     uint64_t expected_ms; /* when the last drill_expect() began */
     uint64_t starved_ms;  /* for how long the machine or the cluster was too slow since then */
@@ -155,6 +161,9 @@ void drill_start(struct drill *d, unsigned instance);
 void drill_signal(struct drill *d, unsigned instance, int number);
 /* Reads everything that the instance had printed before the call, and handles its exit. */
 void drill_follow(struct drill *d, unsigned instance);
+/* Gives up if an instance has found its port in use, shortly before `since_ms` or later. Call it
+ * before a verdict that this would explain. */
+void drill_check_ports(struct drill *d, uint64_t since_ms);
 struct proxy_group drill_group(const struct drill *d, unsigned instance);
 
 /* drill_holder.c */
@@ -168,6 +177,8 @@ bool drill_find_lock(struct drill *d);
 /* Waits for a holder that works, and sets d->holder. It must be `instance`, unless that is
  * DRILL_ANY, and have at least `token_min`. */
 void drill_await_holder(struct drill *d, unsigned instance, uint64_t token_min);
+/* Waits until the registry shows a higher token in d->entry, and not until its holder works. */
+void drill_await_grant(struct drill *d, uint64_t old_token);
 /* Gives the standby time to queue for the lock. */
 void drill_await_standby(struct drill *d);
 
@@ -178,6 +189,8 @@ void drill_note(struct drill *d, unsigned lane, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 /* Adds a sentence to the list of what was not judged, unless it is there. */
 void drill_note_gap(struct drill *d, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* Whether the lines for the lock have shown an overlap, or could have. */
+bool drill_has_judged_overlap(const struct drill *d);
 /* Prints the report, and returns the exit status. */
 int drill_report(struct drill *d);
 

@@ -17,20 +17,23 @@ enum { LANE_COLUMNS = 23, STRING_BYTES_MAX = 16 << 20, UNKNOWN_NAMES_MAX = 3 };
 static const struct {
     const char *name, *cause;
 } rules[] = {
-    [JUDGE_OVERLAP] = {"overlap", "The work continues without the lock, or the system that it "
-                                  "changes does not refuse an old fencing token."},
+    [JUDGE_OVERLAP] = {"overlap",
+                       "The work continues without the lock: that is released during a step, or "
+                       "its lease is counted from a response. Or the system that the work "
+                       "changes does not refuse an old fencing token."},
     [JUDGE_ZOMBIE] = {"zombie", "The work does not check the lock before each step, or the lock "
                                 "is released before the work has stopped."},
     [JUDGE_POSITION] = {"position",
                         "The lock does not guard the checkpoint, an error is taken for \"not "
-                        "found\", or a write with an unknown outcome is done again. If steps may "
-                        "be repeated, give --repeat."},
+                        "found\", a write with an unknown outcome is done again, or a "
+                        "second worker runs. If steps may be repeated, give --repeat."},
     [JUDGE_STALL] = {"stall", "After a loss or an error, the program does not release the lock "
                               "and compete again. Or it uses only one endpoint, or no timeout."},
     [JUDGE_VIEW] = {"view", "A watch ends at an error, or is resumed without reading the "
                             "current holder."},
     [JUDGE_EXIT] = {"exit", "An outage or a lost lock is not handled. If a supervisor restarts "
-                            "the program, give --restart."},
+                            "the program, give --restart. If it has a port, choose that by "
+                            "CALLSIGN_INSTANCE."},
     [JUDGE_STOP] = {"stop", "No handler for SIGTERM stops the work and releases the lock, or a "
                             "wrapper such as a shell does not pass the signal on."},
 };
@@ -125,6 +128,14 @@ static void complete_timeline(struct drill *d, const struct judge *j)
     qsort(d->events, d->events_count, sizeof(d->events[0]), compare_events);
 }
 
+bool drill_has_judged_overlap(const struct drill *d)
+{
+    if (d->finding.rule == JUDGE_OVERLAP) {
+        return true;
+    }
+    return d->lock != NULL && judge_has_handover(&d->lock->judge);
+}
+
 static void note_missing_lines(struct drill *d, const struct drill_name *lock)
 {
     if (judge_newest(&lock->judge) == NULL) {
@@ -132,6 +143,9 @@ static void note_missing_lines(struct drill *d, const struct drill_name *lock)
                           "\"work\" lines for the lock");
     } else if (!lock->judge.has_positions) {
         drill_note_gap(d, "position: the \"work\" lines have none that rises");
+    }
+    if (judge_newest(&lock->judge) != NULL && !drill_has_judged_overlap(d)) {
+        drill_note_gap(d, "overlap: only one token has \"work\" lines");
     }
     if (lock->sees[0].round == 0 && lock->sees[1].round == 0) {
         drill_note_gap(d, "view: there were no \"sees\" lines for the lock");
@@ -311,6 +325,7 @@ static void print_json(const struct drill *d)
         print_proof(d);
         (void)putchar(']');
     }
+    (void)printf(",\"overlap_judged\":%s", drill_has_judged_overlap(d) ? "true" : "false");
     (void)fputs(",\"not_judged\":[", stdout);
     for (unsigned i = 0; i < d->gaps_count; i++) {
         print_string(d, comma_before(i), d->gaps[i]);
@@ -358,9 +373,20 @@ static void print_failure(const struct drill *d)
     }
 }
 
+static void print_pass(const struct drill *d)
+{
+    const char *judged = drill_has_judged_overlap(d) ? "judged" : "NOT judged";
+    char text[DRILL_LINE_MAX];
+
+    (void)snprintf(text, sizeof(text), "%s; overlap was %s", d->lock->name, judged);
+    print_string(d, "PASSED with the lock ", text);
+}
+
 static void print_text(const struct drill *d)
 {
-    if (d->events_count > 0) {
+    const bool shows_timeline = d->verdict != DRILL_PASSED || d->o.is_verbose;
+
+    if (shows_timeline && d->events_count > 0) {
         print_lanes(d);
     }
     for (unsigned i = 0; d->verdict != DRILL_PASSED && i < DRILL_INSTANCES; i++) {
@@ -373,7 +399,7 @@ static void print_text(const struct drill *d)
     if (d->verdict == DRILL_FAILED) {
         print_failure(d);
     } else if (d->verdict == DRILL_PASSED && d->lock != NULL) {
-        print_string(d, "PASSED with the lock ", d->lock->name);
+        print_pass(d);
     } else {
         print_string(d, "NO VERDICT: ", d->finding.message);
     }

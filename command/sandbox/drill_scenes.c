@@ -19,7 +19,10 @@ enum {
     AIM_MIN_MS = 10, /* after a step, the program first checks its lock */
     AIM_SPREAD_MS = 50,
     PAUSES_MAX = 3,
-    RELEASE_MS = 300, /* for a release that was sent just before the exit */
+    RELEASE_MS = 300,   /* for a release that was sent just before the exit */
+    GRANT_MS = 50,      /* for a new holder to learn of its grant */
+    LAG_PERCENT = 40,   /* of the lease; more than a holder's margin and the delay of an expiry */
+    LAG_SPARE_MS = 500, /* for the delayed response to arrive */
 };
 
 static unsigned other_than(unsigned instance)
@@ -60,6 +63,12 @@ static bool has_exited(struct drill *d, const void *instance)
 static bool was_observed(struct drill *d, const void *since_ms)
 {
     return d->entry.seen_ms >= *(const uint64_t *)since_ms;
+}
+
+static bool is_holder_registered(struct drill *d, const void *data)
+{
+    (void)data;
+    return d->entry.token == d->holder.token;
 }
 
 static bool is_between_steps(struct drill *d, const void *data)
@@ -203,6 +212,21 @@ static void outlast_timeout(struct drill *d, unsigned instance, uint64_t patienc
     set_fault(d, instance, PROXY_HEALTHY);
 }
 
+/* The response is in time for the program's timeout. A holder that counts its lease from the
+ * response, and not from the request, then works for too long. */
+static void delay_last_heartbeat(struct drill *d, unsigned instance)
+{
+    const uint32_t lag_ms = MIN(d->ttl_ms, 2 * d->o.timeout_ms) / 100 * LAG_PERCENT;
+
+    proxy_delay_renewal(d->s->proxy, SANDBOX_GROUP_INSTANCES + instance, d->entry.node_id, lag_ms);
+    if (drill_until(d, has_met_fault, &instance, d->ttl_ms)) {
+        drill_note(d, DRILL_FAULTS, "%s has a slow heartbeat", judge_instance_name(instance));
+        drill_pass_time(d, lag_ms + LAG_SPARE_MS);
+    } else if (d->verdict == DRILL_RUNNING) {
+        drill_note_gap(d, "scene cut: the holder sent no heartbeat that could be delayed");
+    }
+}
+
 static void outlast_lease(struct drill *d)
 {
     drill_pass_time(d, MAX(d->ttl_ms, d->o.timeout_ms) + MARGIN_MS);
@@ -210,11 +234,33 @@ static void outlast_lease(struct drill *d)
 
 /* --- Scenes ------------------------------------------------------------------------- */
 
+static void check_recovery(struct drill *d)
+{
+    unsigned standby;
+
+    if (!drill_expect(d, have_reconnected, NULL)) {
+        drill_fail(d, JUDGE_STALL, "an instance did not connect after it was started again");
+    }
+    drill_await_standby(d);
+    drill_await_holder(d, DRILL_ANY, 0);
+    for (unsigned i = 0; i < d->names_count; i++) {
+        judge_check_handovers(&d->names[i]->judge);
+    }
+    drill_take_findings(d);
+    standby = other_than(d->holder.instance);
+    if (!drill_expect(d, sees_holder, &standby)) {
+        drill_fail(d, JUDGE_VIEW, "%s did not see the holder with token %" PRIu64 " within %g s",
+                   judge_instance_name(standby), d->holder.token,
+                   (double)drill_within_ms(d) / 1000);
+    }
+}
+
 static void start_both(struct drill *d)
 {
     drill_start(d, 0);
     drill_start(d, 1);
     if (!drill_expect(d, have_connected, NULL)) {
+        drill_check_ports(d, d->expected_ms);
         drill_give_up(d, "an instance did not connect to CALLSIGN_ENDPOINTS");
     }
 }
@@ -250,7 +296,7 @@ static void play_start(struct drill *d)
     drill_fail(d, JUDGE_STALL, "no instance took the lock until both were started again");
 }
 
-static void play_cut(struct drill *d)
+static void cut_at_write(struct drill *d)
 {
     const unsigned first = d->holder.instance;
 
@@ -260,6 +306,23 @@ static void play_cut(struct drill *d)
     await_takeover(d);
     drill_pass_time(d, STEP_MS / 2);
     hand_over_by_crash(d); /* so that no later write repairs the effect of the delayed one */
+}
+
+static void cut_after_heartbeat(struct drill *d)
+{
+    const unsigned first = d->holder.instance;
+
+    delay_last_heartbeat(d, first);
+    set_fault(d, first, PROXY_CUT);
+    await_takeover(d);
+    set_fault(d, first, PROXY_HEALTHY);
+}
+
+static void play_cut(struct drill *d)
+{
+    cut_at_write(d);
+    check_recovery(d);
+    cut_after_heartbeat(d);
 }
 
 static void play_pause(struct drill *d)
@@ -285,10 +348,31 @@ static void play_pause(struct drill *d)
     drill_note_gap(d, "fencing: no \"try\" line followed a pause");
 }
 
-static void play_remove(struct drill *d)
+static void hand_over_by_removal(struct drill *d)
 {
     remove_name(d);
     drill_await_holder(d, DRILL_ANY, d->holder.token + 1);
+}
+
+/* Only the registry shows a holder that has not printed a line yet. */
+static void remove_from_starting_holder(struct drill *d)
+{
+    remove_name(d);
+    drill_await_grant(d, d->holder.token);
+    drill_pass_time(d, GRANT_MS);
+    remove_name(d);
+    drill_await_holder(d, DRILL_ANY, MAX(d->entry.token, d->holder.token) + 1);
+}
+
+static void play_remove(struct drill *d)
+{
+    hand_over_by_removal(d);
+    check_recovery(d);
+    if (drill_until(d, is_holder_registered, NULL, STEP_MS)) {
+        remove_from_starting_holder(d);
+    } else if (d->verdict == DRILL_RUNNING) {
+        drill_note_gap(d, "a loss during the start: the printed token is not that of the registry");
+    }
 }
 
 static void play_deaf(struct drill *d)
@@ -357,7 +441,7 @@ static void play_replicas(struct drill *d)
     for (unsigned id = 1; id <= DRILL_REPLICAS; id++) {
         fail_replica(d, "pause", id);
         change_cluster(d, "leader");
-        play_remove(d);
+        hand_over_by_removal(d);
         fail_replica(d, "kill", id);
         drill_await_holder(d, DRILL_ANY, 0);
         heal_cluster(d);
@@ -366,9 +450,9 @@ static void play_replicas(struct drill *d)
 
 const struct drill_scene drill_scenes[] = {
     {"start", "both start while they are cut off", play_start},
-    {"cut", "the holder is cut off, and its last write arrives late", play_cut},
+    {"cut", "the holder is cut off, and its last write or heartbeat is slow", play_cut},
     {"pause", "the holder is frozen until the other one works", play_pause},
-    {"remove", "the name is removed", play_remove},
+    {"remove", "the name is removed, also from a holder that is starting", play_remove},
     {"deaf", "the holder's writes take effect, but get no response", play_deaf},
     {"blind", "the standby gets the lock, but cannot read or write", play_blind},
     {"outage", "the cluster has no quorum for longer than the lease", play_outage},
@@ -379,27 +463,6 @@ const struct drill_scene drill_scenes[] = {
 };
 
 /* --- The list ----------------------------------------------------------------------- */
-
-static void check_recovery(struct drill *d)
-{
-    unsigned standby;
-
-    if (!drill_expect(d, have_reconnected, NULL)) {
-        drill_fail(d, JUDGE_STALL, "an instance did not connect after it was started again");
-    }
-    drill_await_standby(d);
-    drill_await_holder(d, DRILL_ANY, 0);
-    for (unsigned i = 0; i < d->names_count; i++) {
-        judge_check_handovers(&d->names[i]->judge);
-    }
-    drill_take_findings(d);
-    standby = other_than(d->holder.instance);
-    if (!drill_expect(d, sees_holder, &standby)) {
-        drill_fail(d, JUDGE_VIEW, "%s did not see the holder with token %" PRIu64 " within %g s",
-                   judge_instance_name(standby), d->holder.token,
-                   (double)drill_within_ms(d) / 1000);
-    }
-}
 
 void drill_play(struct drill *d)
 {
@@ -421,6 +484,10 @@ void drill_play(struct drill *d)
         drill_note(d, DRILL_FAULTS, "== %s", scene->name);
         scene->play(d);
         check_recovery(d);
+    }
+    if (d->o.is_strict && !drill_has_judged_overlap(d)) {
+        drill_give_up(
+            d, "overlap was not judged: --strict needs \"work\" lines before and after a takeover");
     }
     if (d->verdict == DRILL_RUNNING) {
         d->verdict = DRILL_PASSED;

@@ -132,6 +132,9 @@ void drill_fail(struct drill *d, enum judge_rule rule, const char *format, ...)
     va_start(args, format);
     (void)vsnprintf(finding.message, sizeof(finding.message), format, args);
     va_end(args);
+    if (rule == JUDGE_STALL) {
+        drill_check_ports(d, d->expected_ms);
+    }
     if (d->lock != NULL) {
         cite_last_lines(d->lock, &finding);
     }
@@ -165,7 +168,8 @@ static void run_round(struct drill *d)
     }
     d->round++;
     d->round_ms = clock_now_ms();
-    if (d->round_ms - last_ms >= ROUND_SLOW_MS) {
+    d->is_round_slow = d->round_ms - last_ms >= ROUND_SLOW_MS;
+    if (d->is_round_slow) {
         d->starved_ms += d->round_ms - last_ms;
     }
     for (unsigned i = 0; i < DRILL_INSTANCES; i++) {

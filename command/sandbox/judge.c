@@ -49,7 +49,8 @@ static bool parse_padded(const char *word, uint64_t *ret_number)
     return decimal_parse(word, strlen(word), ret_number);
 }
 
-const char *judge_parse(char *text, struct judge_line *ret_line)
+/* Replaces the blank after each word by a zero byte. */
+static const char *parse_last_words(char *text, struct judge_line *ret_line)
 {
     const char *last[WORDS] = {"", "", "", ""};
     uint64_t token, number;
@@ -76,6 +77,64 @@ const char *judge_parse(char *text, struct judge_line *ret_line)
         return last[2];
     }
     return NULL;
+}
+
+/* Decodes in place the string that follows an opening quote. Escaped white space becomes a blank.
+ * Returns the text after the closing quote, or NULL if there is none. */
+static char *unquote(char *string)
+{
+    char *to = string;
+
+    for (char *from = string; *from != '\0'; from++) {
+        const bool is_escape = from[0] == '\\' && from[1] != '\0';
+
+        if (*from == '"') {
+            *to = '\0';
+            return from + 1;
+        }
+        if (is_escape && strchr("nrt", from[1]) != NULL) {
+            from++;
+            *from = ' ';
+        } else if (is_escape && strchr("\"\\/", from[1]) != NULL) {
+            from++;
+        }
+        *to++ = *from;
+    }
+    return NULL;
+}
+
+static const char *parse_strings(char *text, struct judge_line *ret_line)
+{
+    for (char *quote = strchr(text, '"'); quote != NULL; quote = strchr(text, '"')) {
+        const char *name;
+
+        text = unquote(quote + 1);
+        if (text == NULL) {
+            break;
+        }
+        name = parse_last_words(quote + 1, ret_line);
+        if (name != NULL) {
+            return name;
+        }
+    }
+    return NULL;
+}
+
+const char *judge_parse(char *text, struct judge_line *ret_line)
+{
+    const size_t len = strlen(text);
+    const char *name = parse_last_words(text, ret_line);
+
+    if (name != NULL) {
+        return name;
+    }
+    /* Join the words again. */
+    for (size_t i = 0; i < len; i++) {
+        if (text[i] == '\0') {
+            text[i] = ' ';
+        }
+    }
+    return parse_strings(text, ret_line);
 }
 
 static bool has_position(const struct judge_line *line)
@@ -105,6 +164,16 @@ const struct judge_term *judge_newest(const struct judge *j)
     return NULL;
 }
 
+bool judge_has_handover(const struct judge *j)
+{
+    for (unsigned i = 0; i < j->count; i++) {
+        if (j->terms[i].steps > 0) {
+            return &j->terms[i] != judge_newest(j);
+        }
+    }
+    return false;
+}
+
 /* Returns the term of a line, which may be new, or NULL if it is too old to be kept. */
 static struct judge_term *enter_term(struct judge *j, const struct judge_line *line)
 {
@@ -125,7 +194,8 @@ static struct judge_term *enter_term(struct judge *j, const struct judge_line *l
     } else {
         return NULL;
     }
-    j->terms[at] = (struct judge_term){.first = *line, .reach = JUDGE_NO_POSITION};
+    j->terms[at] = (struct judge_term){
+        .first = *line, .reach = JUDGE_NO_POSITION, .highest = JUDGE_NO_POSITION};
     return &j->terms[at];
 }
 
@@ -149,19 +219,31 @@ __attribute__((format(printf, 3, 4))) static void set_finding(struct judge *j, e
     va_end(args);
 }
 
-/* Returns the `work` of a higher token that makes a line of `term` late, or NULL. */
+/* Returns the first line of a higher token that makes a line of `term` late, or NULL. */
 static const struct judge_line *find_overtaker(const struct judge *j, const struct judge_term *term,
                                                const struct judge_line *line)
 {
     for (const struct judge_term *higher = term + 1; higher < j->terms + j->count; higher++) {
-        if (higher->steps > 0 && higher->first_work.round + 1 < line->round) {
-            return &higher->first_work;
+        if (higher->first.round + 1 < line->round) {
+            return &higher->first;
         }
     }
     return NULL;
 }
 
-/* One late `work` may report an effect that preceded a pause. */
+/* Whether a late `work` may report an effect that was in time, because its step was blocked. */
+static bool is_forgiven(const struct judge_term *term, const struct judge_line *line,
+                        const struct judge_line *overtaker)
+{
+    if (term->late_count > 1) {
+        return false;
+    }
+    if (term->last.verb == JUDGE_NO_LINE) {
+        return line->blocked_round >= overtaker->round;
+    }
+    return line->blocked_round >= term->last.round;
+}
+
 static bool check_lateness(struct judge *j, struct judge_term *term, const struct judge_line *line)
 {
     const struct judge_line *overtaker = find_overtaker(j, term, line);
@@ -171,9 +253,9 @@ static bool check_lateness(struct judge *j, struct judge_term *term, const struc
         return true;
     }
     term->late[term->late_count++] = *line;
-    if (line->verb == JUDGE_WORK && term->late_count > 1) {
+    if (line->verb == JUDGE_WORK && !is_forgiven(term, line, overtaker)) {
         set_finding(j, JUDGE_OVERLAP,
-                    "%s did a step with token %" PRIu64 " after token %" PRIu64 " had worked", who,
+                    "%s did a step with token %" PRIu64 " after token %" PRIu64 " had begun", who,
                     line->token, overtaker->token);
     } else if (term->late_count > JUDGE_LATE_MAX) {
         set_finding(j, JUDGE_ZOMBIE, "%s keeps trying with the old token %" PRIu64, who,
@@ -212,6 +294,27 @@ static void refuse_position(struct judge *j, const struct judge_line *done,
     judge_cite(&j->finding, line);
 }
 
+/* A retry repeats one step, perhaps many times. A second worker repeats every step. */
+static void check_doubling(struct judge *j, struct judge_term *term, const struct judge_line *line)
+{
+    if (line->position > term->highest) {
+        if (!term->has_repeat) {
+            term->doubled = 0;
+        }
+        term->highest = line->position;
+        term->has_repeat = false;
+    } else if (!term->has_repeat) {
+        term->has_repeat = true;
+        term->doubled++;
+    }
+    if (term->doubled > JUDGE_DOUBLED_MAX) {
+        set_finding(j, JUDGE_POSITION, "%s does its steps twice with token %" PRIu64,
+                    judge_instance_name(line->instance), line->token);
+        judge_cite(&j->finding, &term->last_work);
+        judge_cite(&j->finding, line);
+    }
+}
+
 static void check_position(struct judge *j, struct judge_term *term, const struct judge_line *line)
 {
     const bool is_gap = term->reach != JUDGE_NO_POSITION && skips(j, term->reach, line);
@@ -220,7 +323,11 @@ static void check_position(struct judge *j, struct judge_term *term, const struc
         j->has_positions |= line->position > term->last_work.position;
         if (is_gap || goes_back(j, &term->last_work, line)) {
             refuse_position(j, &term->last_work, line);
+            return;
         }
+    }
+    if (line->verb == JUDGE_WORK) {
+        check_doubling(j, term, line);
     }
     if (!is_gap || line->verb == JUDGE_WORK) {
         term->reach = MAX(term->reach, line->position);

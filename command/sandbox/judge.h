@@ -3,13 +3,13 @@
  *
  * A term consists of the lines with one name and token. Lines are read in rounds, and those of
  * neighbouring rounds may have been written in either order. A line is late if it certainly follows
- * the first `work` of a higher token. docs/failover-testing.md states the rules.
+ * the first line of a higher token. docs/failover-testing.md states the rules.
  *
  * Invariants
  *   1. No rule depends on a duration.
  *   2. A name keeps its first finding.
  *
- * Threads: one. Memory: about 27 KiB for a name, which forgets all but its JUDGE_TERMS_MAX highest
+ * Threads: one. Memory: about 30 KiB for a name, which forgets all but its JUDGE_TERMS_MAX highest
  * tokens.
  */
 #ifndef CALLSIGN_CLIENT_COMMAND_SANDBOX_JUDGE_H
@@ -20,7 +20,8 @@
 
 enum {
     JUDGE_TERMS_MAX = 64,
-    JUDGE_LATE_MAX = 3, /* late lines that a term may have */
+    JUDGE_LATE_MAX = 3,    /* late lines that a term may have */
+    JUDGE_DOUBLED_MAX = 2, /* consecutive steps that a term may do twice, as retries */
     JUDGE_PROOF_MAX = JUDGE_LATE_MAX + 2,
     JUDGE_MESSAGE_MAX = 2048,
     JUDGE_NO_POSITION = -1,
@@ -45,7 +46,8 @@ struct judge_line {
     unsigned instance; /* 0 is A, and 1 is B */
     uint64_t token;
     int64_t position;
-    uint64_t round, at_ms; /* when it was read */
+    uint64_t round, at_ms;  /* when it was read */
+    uint64_t blocked_round; /* when its instance was last frozen, or had an open write */
 };
 
 struct judge_term {
@@ -53,7 +55,10 @@ struct judge_term {
     struct judge_line late[JUDGE_LATE_MAX + 1];
     unsigned late_count;
     uint64_t steps, tries;
-    int64_t reach; /* the highest position that was tried or done, without a gap before it */
+    int64_t reach;    /* the highest position that was tried or done, without a gap before it */
+    int64_t highest;  /* the highest position that was done */
+    bool has_repeat;  /* a step was done again since `highest` rose */
+    unsigned doubled; /* consecutive values of `highest` for which that happened */
 };
 
 struct judge_finding {
@@ -72,8 +77,9 @@ struct judge {
     struct judge_term terms[JUDGE_TERMS_MAX]; /* by ascending token */
 };
 
-/* Reads the end of a line of output, and sets verb, token and position. Returns the name, which is
- * part of the changed `text`, or NULL for any other line. */
+/* Reads the end of a line of output, or else of a string in double quotes, as in JSON and logfmt.
+ * Sets verb, token and position. Returns the name, which is part of the changed `text`, or NULL
+ * for any other line. */
 const char *judge_parse(char *text, struct judge_line *ret_line);
 const char *judge_verb_name(enum judge_verb verb);
 const char *judge_instance_name(unsigned instance);
@@ -87,6 +93,9 @@ void judge_check_handovers(struct judge *j);
 /* Return the term of a token, or the highest one with `work`. NULL if there is none. */
 const struct judge_term *judge_find(const struct judge *j, uint64_t token);
 const struct judge_term *judge_newest(const struct judge *j);
+
+/* Whether two terms have `work`. Without that, an overlap cannot show. */
+bool judge_has_handover(const struct judge *j);
 
 /* Appends a line to the proof, unless that is full, or the verb is JUDGE_NO_LINE. */
 void judge_cite(struct judge_finding *finding, const struct judge_line *line);

@@ -150,6 +150,9 @@ static bool receive(struct proxy *p, struct proxy_connection *c, int from)
     }
     *chunk = (struct proxy_chunk){.due_ms = clock_now_ms() + p->routes[c->route].delay_ms,
                                   .size = (size_t)n};
+    if (from == FAR) {
+        chunk->due_ms += c->http.lag_ms;
+    }
     memcpy(chunk->bytes, bytes, (size_t)n);
     if (flow->first == NULL) {
         flow->first = chunk;
@@ -608,6 +611,15 @@ void proxy_set_fault(struct proxy *p, unsigned group, enum proxy_fault fault)
     p->has_new_routes = true;
     (void)pthread_mutex_unlock(&p->lock);
     (void)eventfd_write(p->wake, 1);
+}
+
+void proxy_delay_renewal(struct proxy *p, unsigned group, uint64_t node_id, uint32_t delay_ms)
+{
+    (void)pthread_mutex_lock(&p->lock);
+    p->http.groups[group].lag_node_id = node_id;
+    p->http.groups[group].lag_ms = delay_ms;
+    (void)pthread_mutex_unlock(&p->lock);
+    proxy_set_fault(p, group, PROXY_LAG);
 }
 
 struct proxy_group proxy_get_group(struct proxy *p, unsigned group)

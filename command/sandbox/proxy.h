@@ -40,13 +40,18 @@ enum proxy_fault {
     PROXY_TRAP,  /* becomes PROXY_CUT just before the next write of data */
     PROXY_DEAF,  /* writes of data arrive, and their connections are closed without a response */
     PROXY_BLIND, /* requests for data do not arrive, and their connections are closed */
+    PROXY_LAG,   /* see proxy_delay_renewal() */
 };
 
 struct proxy_group {
     enum proxy_fault fault;
-    uint64_t hits;        /* requests that PROXY_DEAF or PROXY_BLIND has failed since it was set */
+    uint64_t
+        hits; /* requests that have met PROXY_DEAF, PROXY_BLIND or PROXY_LAG since it was set */
     uint64_t connections; /* accepted so far */
     unsigned open_writes; /* writes of data that have no response yet */
+    uint64_t lost_writes; /* writes of data whose response was lost, or held by a cut */
+    uint64_t lag_node_id; /* this and the next are for PROXY_LAG */
+    uint32_t lag_ms;
 };
 
 /* The last request that took or renewed the lease of a node. */
@@ -84,6 +89,9 @@ void proxy_lose_response(struct proxy *p, uint64_t routes);
 uint64_t proxy_count_lost(struct proxy *p);
 
 void proxy_set_fault(struct proxy *p, unsigned group, enum proxy_fault fault);
+/* Sets PROXY_LAG: the next renewal of the node's lease arrives, and its response is delayed. Later
+ * renewals do not arrive, and their connections are closed. */
+void proxy_delay_renewal(struct proxy *p, unsigned group, uint64_t node_id, uint32_t delay_ms);
 struct proxy_group proxy_get_group(struct proxy *p, unsigned group);
 
 /* Returns false if there was no renewal, or if that of another node has displaced it. */

@@ -68,12 +68,29 @@ static bool is_for_data(const char *line)
     return false;
 }
 
-static void close_write(struct proxy_http_connection *c)
+static void close_write(struct proxy_http_connection *c, bool is_lost)
 {
-    if (c->has_open_write) {
-        c->has_open_write = false;
-        c->group->open_writes--;
+    if (!c->has_open_write) {
+        return;
     }
+    c->has_open_write = false;
+    c->group->open_writes--;
+    if (is_lost) {
+        c->group->lost_writes++;
+    }
+}
+
+/* Applies the fault of the group to a renewal. Returns false if it must not arrive. */
+static bool pass_renewal(struct proxy_http_connection *c, uint64_t node_id)
+{
+    struct proxy_group *group = c->group;
+
+    if (group->fault != PROXY_LAG || node_id != group->lag_node_id) {
+        return true;
+    }
+    c->lag_ms = group->lag_ms;
+    group->hits++;
+    return group->hits == 1;
 }
 
 /* Applies the fault of the group to a request for data. Returns false if it must not arrive. */
@@ -113,7 +130,7 @@ void proxy_http_connection_init(struct proxy_http_connection *c, unsigned route,
 
 void proxy_http_connection_fini(struct proxy_http_connection *c)
 {
-    close_write(c);
+    close_write(c, true);
 }
 
 void proxy_http_lose_response(struct proxy_http *h, uint64_t routes)
@@ -129,8 +146,14 @@ bool proxy_http_pass_request(struct proxy_http *h, struct proxy_http_connection 
     uint64_t node_id;
 
     copy_first_line(bytes, n, line);
+    if (find_path(line)[0] != '\0') {
+        c->lag_ms = 0;
+    }
     if (is_renewal(line, &node_id)) {
         if (route->has_muted_node && node_id == route->muted_node) {
+            return false;
+        }
+        if (!pass_renewal(c, node_id)) {
             return false;
         }
         h->renewals[node_id % PROXY_HTTP_RENEWALS] = (struct proxy_renewal){
@@ -156,7 +179,7 @@ bool proxy_http_pass_response(struct proxy_http *h, struct proxy_http_connection
         return true;
     }
     c->began_in_cut = false;
-    close_write(c);
+    close_write(c, c->is_deaf || c->group->fault == PROXY_CUT);
     if (c->loses_response && begins_with(line, "HTTP/1.1 503")) {
         c->loses_response = false;
         h->is_armed = true;

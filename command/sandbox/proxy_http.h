@@ -34,6 +34,7 @@ struct proxy_http_connection {
     bool has_open_write;
     bool began_in_cut;   /* and nothing has passed since */
     bool has_late_write; /* it holds a write that must outlast PROXY_CUT */
+    uint32_t lag_ms;     /* the delay of the response to its present request */
 };
 
 /* Prepares a new connection on the route with this index. */

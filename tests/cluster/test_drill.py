@@ -8,6 +8,8 @@ import pathlib
 import re
 import shlex
 import signal
+import socket
+import sys
 
 import pytest
 
@@ -33,7 +35,7 @@ def test_a_failure_has_lanes_proof_cause_and_a_command_that_repeats_it(folder):
     process = start_drill(folder, "--scenes", "remove,stop", "--", *RUN, COUNT)
     out, progress = process.communicate(timeout=DRILL_S)
     assert process.returncode == 1, out
-    assert progress == "[1/2] remove: the name is removed\n"
+    assert progress == "[1/2] remove: the name is removed, also from a holder that is starting\n"
     assert re.search(r"^seconds +faults +\| A +\| B$", out, re.M)
     assert re.search(r"FAILED in scene remove: position: .*\n"
                      r".*\| work job \d+ \d+\n.*\| work job \d+ 1\nUsual cause: ", out)
@@ -65,6 +67,40 @@ def test_a_pass_lists_what_it_has_not_judged(folder):
     gaps = drill(folder, "--scenes", "remove", "--", *RUN, script)["not_judged"]
     assert [gap.split()[0] for gap in gaps] == ["position:", "view:", "the"]
     assert "cut, pause, deaf" in gaps[2]
+
+
+@pytest.mark.parametrize(("options", "script", "status", "last_line"), [
+    ("--strict --scenes stop", WORK, 0, "PASSED with the lock job; overlap was judged"),
+    ("--s stop", "sleep 1000", 0, "PASSED with the lock job; overlap was NOT judged"),
+    ("--verbose --scenes stop", WORK, 0, "PASSED"),
+    ("--strict --scenes stop", "sleep 1000", 125, "NO VERDICT: overlap was not judged"),
+    ("--strict --scenes deaf", WORK, 125, "NO VERDICT: overlap was not judged"),
+])
+def test_the_last_line_says_whether_overlap_was_judged(folder, options, script, status, last_line):
+    process = start_drill(folder, *options.split(), "--",
+                          "callsign", "run", "job", "--ttl", 30, "--", "sh", "-c", script)
+    out, _ = process.communicate(timeout=DRILL_S)
+    assert process.returncode == status, out
+    assert out.splitlines()[-1].startswith(last_line)
+    assert ("\nseconds " in out) == (status != 0 or "--verbose" in options)
+
+
+@pytest.mark.parametrize("options", [[], ["--restart"]])
+def test_a_port_that_both_want_gives_no_verdict(folder, options):
+    with socket.socket() as reserved:
+        reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        reserved.bind(("127.0.0.1", 0))
+        source = ("import os, socket; "
+                  f"server = socket.create_server({reserved.getsockname()}); "
+                  f"server.set_inheritable(True); os.execlp('sh', 'sh', '-c', {WORK!r})")
+        report = drill(folder, *options, "--scenes", "pause", "--",
+                       *RUN, 'exec "$0" -S -c "$1"', sys.executable, source)
+    assert report["verdict"] == "none" and "port by CALLSIGN_INSTANCE" in report["message"]
+
+
+def test_lines_in_logfmt_are_judged(folder):
+    script = COUNT.replace("echo", r"""printf 'level=info msg="%s" pid=1\n'""")
+    assert drill(folder, "--scenes", "remove", "--", *RUN, script)["rule"] == "position"
 
 
 def test_lines_without_a_lock_give_no_verdict(folder):

@@ -11,6 +11,7 @@ from sandboxes import drill
 PYTHON = BUILD / "drill/python"
 APPS = TOP / "tests/drill/apps"
 COUNTER = TOP / "client/examples/counter.sh"
+TICKER = [PYTHON, APPS / "ticker_http.py"]
 RUN = ["callsign", "run", "counter", "--restart", "--"]
 
 LEDGERS = {
@@ -52,12 +53,17 @@ def assert_breaks(folder, rules, *command):
 def test_a_program_with_lines_passes(folder, name):
     report = assert_passes(folder, *WITH_LINES[name])
     assert not [gap for gap in report["not_judged"] if '"work"' in gap]
+    assert report["overlap_judged"]
 
 
 @pytest.mark.parametrize("name", WITHOUT_LINES)
 def test_a_program_without_lines_passes(folder, name):
     report = assert_passes(folder, *WITHOUT_LINES[name])
     assert [gap for gap in report["not_judged"] if 'no "work" lines' in gap]
+
+
+def test_a_program_that_logs_in_json_passes(folder):
+    assert assert_passes(folder, *TICKER)["overlap_judged"]
 
 
 def test_the_page_on_locks_passes(folder):
@@ -106,6 +112,17 @@ def test_the_bug_of_the_page_is_found(folder):
 ])
 def test_a_bug_is_found(folder, name, bug, rules):
     assert_breaks(folder, rules, *LEDGERS[name], bug)
+
+
+@pytest.mark.parametrize(("program", "bug", "options", "rule"), [
+    (TICKER, "CountsFromResponse", "--scenes cut", "overlap"),
+    (TICKER, "MissesLossAtStart", "--scenes remove,remove", "overlap"),
+    (LEDGERS["python"], "ReleasesDuringStep", "--scenes remove,remove", "overlap"),
+    (LEDGERS["python"], "StartsTwoWorkers", "--scenes deaf --repeat 50", "position"),
+])
+def test_a_bug_is_found_by_its_scene(folder, program, bug, options, rule):
+    report = drill(folder, *options.split(), "--", *program, bug)
+    assert report.get("rule") == rule, report.get("message")
 
 
 @pytest.mark.parametrize(("right", "wrong"), [("[ $? = 1 ]", "true"), (" --if-held", "")],

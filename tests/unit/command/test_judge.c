@@ -11,7 +11,7 @@
 static struct judge j;
 
 /* Lines are separated by commas, and begin with their instance. One with "~" after that is read in
- * the next round, and any other two rounds later. */
+ * the next round, and any other two rounds later. One with "!" follows a freeze. */
 static enum judge_rule rule_of(const char *lines)
 {
     struct judge_line line = {.round = 0};
@@ -22,6 +22,9 @@ static enum judge_rule rule_of(const char *lines)
     for (char *at = strtok_r(copy, ",", &rest); at != NULL; at = strtok_r(NULL, ",", &rest)) {
         line.instance = (unsigned)(at[0] - 'A');
         line.round += at[1] == '~' ? 1 : 2;
+        if (at[1] == '!') {
+            line.blocked_round = line.round - 1;
+        }
         assert_string_equal(judge_parse(at, &line), "n");
         judge_take(&j, &line);
     }
@@ -37,6 +40,8 @@ static void other_lines_are_ignored(void **state)
                         "work n 1 2 3",
                         "work n -1",
                         "work n 1 done",
+                        "msg=\"work n 1\\",
+                        "msg=\"work n 1 done\"",
                         "work n 18446744073709551616"};
     struct judge_line line;
 
@@ -46,12 +51,44 @@ static void other_lines_are_ignored(void **state)
     }
 }
 
-static void only_a_step_that_began_late_overlaps(void **state)
+static void lines_are_found_in_json_and_logfmt(void **state)
+{
+    char texts[][64] = {"{\"a\": \"\\\"\\\\\", \"msg\": \"work a/b 7 8\", \"pid\": 9}",
+                        "{\"msg\":\"app: work a\\/b 7 8\\n\"}",
+                        "level=info msg=\"work a/b 7 8\" pid=9", "\"try again 3\" work a/b 7 8"};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
+        struct judge_line line = {.round = 0};
+
+        assert_string_equal(judge_parse(texts[i], &line), "a/b");
+        assert_int_equal(line.verb, JUDGE_WORK);
+        assert_int_equal(line.token, 7);
+        assert_int_equal(line.position, 8);
+    }
+}
+
+static void retries_are_told_from_a_second_worker(void **state)
 {
     (void)state;
-    assert_int_equal(rule_of("A try n 1,B work n 2,A work n 1"), JUDGE_NO_RULE);
-    assert_int_equal(rule_of("B work n 2,A~try n 1,A work n 1"), JUDGE_NO_RULE);
-    assert_int_equal(rule_of("B work n 2,A try n 1,A work n 1"), JUDGE_OVERLAP);
+    assert_int_equal(rule_of("A work n 1 0,A work n 1 0,A work n 1 1,A work n 1 1,"
+                             "A work n 1 2,A work n 1 2"),
+                     JUDGE_POSITION);
+    assert_int_equal(rule_of("A work n 1 0,A work n 1 0,A work n 1 0,A work n 1 1,A work n 1 1,"
+                             "A work n 1 2,A work n 1 3,A work n 1 3"),
+                     JUDGE_NO_RULE);
+}
+
+static void only_a_blocked_step_may_end_late(void **state)
+{
+    (void)state;
+    assert_int_equal(rule_of("A try n 1,B work n 2,A!work n 1"), JUDGE_NO_RULE);
+    assert_int_equal(rule_of("A try n 1,B try n 2,A~work n 1"), JUDGE_NO_RULE);
+    assert_int_equal(rule_of("A try n 1,B try n 2,A work n 1"), JUDGE_OVERLAP);
+    assert_int_equal(rule_of("A!try n 1,B try n 2,A work n 1"), JUDGE_OVERLAP);
+    assert_int_equal(rule_of("B try n 2,A work n 1"), JUDGE_OVERLAP);
+    assert_int_equal(rule_of("B work n 2,A~try n 1,A!work n 1"), JUDGE_NO_RULE);
+    assert_int_equal(rule_of("B work n 2,A try n 1,A!work n 1"), JUDGE_OVERLAP);
     assert_int_equal(j.finding.proof_count, 3);
     assert_int_equal(rule_of("A work n 1,B work n 1"), JUDGE_OVERLAP);
 }
@@ -100,7 +137,9 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(other_lines_are_ignored),
-        cmocka_unit_test(only_a_step_that_began_late_overlaps),
+        cmocka_unit_test(lines_are_found_in_json_and_logfmt),
+        cmocka_unit_test(retries_are_told_from_a_second_worker),
+        cmocka_unit_test(only_a_blocked_step_may_end_late),
         cmocka_unit_test(the_fourth_late_line_makes_a_zombie),
         cmocka_unit_test(one_step_may_be_repeated),
         cmocka_unit_test(a_step_that_was_tried_may_be_skipped),
