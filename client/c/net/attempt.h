@@ -132,7 +132,7 @@ struct channel_answer {
     bool unwanted;                  /* the sink ended the transfer */
     bool stalled;    /* CHANNEL_UNREACHABLE: connected, but no TLS handshake in time */
     bool unresolved; /* CHANNEL_UNREACHABLE: the host name has no address */
-    bool starved;    /* CHANNEL_UNREACHABLE: this process lacks descriptors or memory */
+    bool starved;    /* CHANNEL_UNREACHABLE: this process lacks descriptors, memory or TLS files */
     bool untrusted;  /* CHANNEL_UNREACHABLE: TLS failed, or a certificate was refused */
     bool guarded; /* CHANNEL_UNREACHABLE: the token would have gone over http to another machine */
 };

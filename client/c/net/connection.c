@@ -657,6 +657,8 @@ bool connection_open(struct connection *c, const char *endpoint, uint64_t timeou
         }
     }
     c->starved |= code == CURLE_OUT_OF_MEMORY;
+    /* libcurl does not tell whether it lacked a descriptor for these files. */
+    c->starved |= code == CURLE_SSL_CACERT_BADFILE || code == CURLE_SSL_CERTPROBLEM;
     c->unresolved = code == CURLE_COULDNT_RESOLVE_HOST;
     c->stalled = code == CURLE_OPERATION_TIMEDOUT && c->accepted;
     return code == CURLE_OK;

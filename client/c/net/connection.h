@@ -59,7 +59,7 @@ struct connection {
     bool accepted;          /* a socket of the last attempt was connected when it was closed */
     bool stalled;           /* the last attempt timed out in the TLS handshake */
     bool unresolved;        /* the last attempt found no address for the host name */
-    bool starved;           /* the last attempt lacked descriptors or memory */
+    bool starved;           /* the last attempt lacked descriptors, memory or its TLS files */
     bool tried;             /* an address of the last attempt may receive the token */
     bool keeps_certificate; /* later connections record certificate_end */
     /* The earliest expiry in the certificate chain, in seconds since 1970, or 0 if unknown. */
