@@ -31,7 +31,7 @@ type members struct {
 type givenEndpoint struct {
 	*endpoint
 	isDirect bool
-	self     string   // of its last list
+	self     string   // the member that it last led to
 	familiar []string // its addresses when it was last known to lead to the own cluster
 }
 
@@ -130,8 +130,9 @@ func (m *members) planSurvey() *survey {
 			f := finding{endpoint: g.endpoint, ip: ip, address: g.addressAt(ip)}
 			f.isFamiliar = isOneOf(familiar...)(f.address)
 			isMember := isListed(f.address) || isListed(canonicalAddress(g.address))
-			isNew := !g.book.isLiteral && !f.isFamiliar
-			f.mayBeRetired = m.list != nil && !isMember && !isProxy && !isNew
+			isOldRecord := len(ips) > 1 && f.isFamiliar
+			standsForMember := isListed(g.self) && !isOldRecord
+			f.mayBeRetired = m.list != nil && !isMember && !isProxy && !standsForMember
 			s.given = append(s.given, f)
 		}
 	}
@@ -219,7 +220,8 @@ func (m *members) classify(g *givenEndpoint) rank {
 	if m.list == nil {
 		return rankGiven
 	}
-	if len(g.among(m.list.Addresses...)) > 0 {
+	if listed := g.among(m.list.Addresses...); len(listed) > 0 {
+		g.self = listed[0]
 		// A later list may have shown that it has become a proxy.
 		g.isDirect = g.isDirect || len(g.among(m.lastOwn.Addresses...)) > 0
 		return rankGiven

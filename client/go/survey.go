@@ -25,7 +25,7 @@ type finding struct {
 	ip           string // empty for a learned endpoint, and for a name without an address
 	address      string // canonical, with the port
 	isFamiliar   bool
-	mayBeRetired bool // it is no member, no proxy and no new address of a name
+	mayBeRetired bool // it is no member or proxy, and stands for no member
 	standing     standing
 	list         *memberList // set for addressOther
 }
@@ -68,11 +68,19 @@ func (s *survey) foreign() []finding { return withStanding(s.given, addressOther
 
 // discountRetired keeps a cluster that reuses the address of a former member from attracting the client.
 func (s *survey) discountRetired() {
+	if s.hasOnlyNewAddresses() {
+		return
+	}
 	for i, f := range s.given {
 		if f.standing == addressOther && f.mayBeRetired && !isOneOf(s.ownAddresses...)(f.list.Self) {
 			s.given[i].standing = addressUnusable
 		}
 	}
+}
+
+func (s *survey) hasOnlyNewAddresses() bool {
+	familiar, _ := partition(s.given, func(f finding) bool { return f.isFamiliar })
+	return s.hasOnlyNames && len(familiar) == 0
 }
 
 func (s *survey) isComplete() bool {
@@ -111,10 +119,9 @@ func (s *survey) decide(absent time.Duration) decision {
 	if other == nil {
 		return stayAndWarn
 	}
-	familiar, _ := partition(s.given, func(f finding) bool { return f.isFamiliar })
 	_, unlisted := partition(s.ownAddresses, isOneOf(other.Addresses...))
 	switch {
-	case s.hasOnlyNames && len(familiar) == 0:
+	case s.hasOnlyNewAddresses():
 		return moveWithNames
 	case hasOwn(s.learned):
 		return stayAndWarn

@@ -34,18 +34,19 @@ class Replica:
     cluster: str
     members: tuple[int, ...]
     proxy_to: int | None = None  # the host is only a proxy for this member
+    alias_of: int | None = None  # the host is a second IP address of this member
     refuses_token: bool = False
     is_cut_off: bool = False
     ignores_header: bool = False  # Callsign-Cluster, as release 0.7.0 does
     only_surveys: bool = False  # hangs up on all other requests
 
     def list_at(self, host: int) -> dict:
-        number = self.proxy_to or host
+        number = self.proxy_to or self.alias_of or host
         version = hashlib.sha256(f"{self.cluster}{self.members}".encode()).hexdigest()[:16]
         return {"version": version, "cluster": self.cluster,
                 "addresses": [address_of(member) for member in self.members],
                 "self": address_of(number) if number in self.members else "",
-                "local": address_of(number)}
+                "local": address_of(self.proxy_to or host)}
 
 
 class Hosts:

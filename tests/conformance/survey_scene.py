@@ -80,6 +80,11 @@ def works(scene: SurveyScene) -> None:
     scene.stay_until("the own cluster responds", lambda result: result == "not_found")
 
 
+def resolves_its_names(scene: SurveyScene) -> None:
+    """That happens every 15 s, and no host sees it."""
+    scene.stay_for(GONE_S + 5)
+
+
 def fails(scene: SurveyScene) -> None:
     for _ in range(2):
         assert scene.look_up() == "failed"
@@ -122,9 +127,13 @@ def is_paused(scene: SurveyScene) -> None:
 def stays_without_descriptors(scene: SurveyScene) -> None:
     pid = scene.program.process.pid
     soft, hard = resource.prlimit(pid, resource.RLIMIT_NOFILE)
-    limit = len(os.listdir(f"/proc/{pid}/fd")) + SPARE_DESCRIPTORS
-    resource.prlimit(pid, resource.RLIMIT_NOFILE, (limit, hard))
-    scene.stay_for(2 * GONE_S)
+    limit = soft
+    end = time.monotonic() + 2 * GONE_S
+    while time.monotonic() < end:
+        # One count may include the connections of running requests.
+        limit = min(limit, len(os.listdir(f"/proc/{pid}/fd")) + SPARE_DESCRIPTORS)
+        resource.prlimit(pid, resource.RLIMIT_NOFILE, (limit, hard))
+        scene.stay_for(LOOKUP_PAUSE_S)
     resource.prlimit(pid, resource.RLIMIT_NOFILE, (soft, hard))
 
 

@@ -23,6 +23,7 @@ from survey_scene import (
     moves_after_absence,
     moves_at_once,
     reports_unknown,
+    resolves_its_names,
     stays,
     stays_without_descriptors,
     warns,
@@ -44,6 +45,8 @@ WITHOUT_1 = cluster(OWN, 2, 3)
 OTHER_ON_1 = cluster(OTHER, 1)
 BALANCER = {9: Replica(OWN, (1, 2, 3), proxy_to=2)}
 SWITCHED_BALANCER = {9: Replica(OTHER, (4,), proxy_to=4)}
+FLOATING = {9: Replica(OWN, (1, 2, 3), alias_of=1)}
+SWITCHED_FLOATING = {9: Replica(OTHER, (4,), alias_of=4)}
 # A response to a call would show that the own cluster exists, whatever the survey finds.
 CUT_OFF_070 = {2: Replica(OWN, (1, 2, 3), is_cut_off=True, ignores_header=True, only_surveys=True)}
 
@@ -84,6 +87,22 @@ SITUATIONS = {
         [9, 1], HEALTHY, works, BALANCER, works, SWITCHED_BALANCER, moves_after_absence),
     "new address of a name and a member": (
         [NAME, 2], HEALTHY | name(1), works, cluster(OTHER, 4) | name(4), moves_after_absence),
+    "new address of a name that was never used": (
+        [2, NAME], HEALTHY | name(1), works, resolves_its_names, cluster(OTHER, 4) | name(4),
+        moves_after_absence),
+    "name keeps one of its addresses": (
+        [NAME], HEALTHY | name(1, 2, 3), works, cluster(OTHER, 3, 4, 5) | name(3, 4, 5),
+        moves_after_absence),
+    "name of a former member has moved": (
+        [NAME], HEALTHY | name(1), works, WITHOUT_1, works, cluster(OTHER, 4) | name(4),
+        moves_at_once),
+    "retired host is recreated": (
+        [NAME, 2], HEALTHY | name(1), works, WITHOUT_1, works, cluster(OTHER, 4) | name(4), stays,
+        WITHOUT_1, works),
+    "floating address of a member": (
+        [9], FLOATING, works, SWITCHED_FLOATING, moves_after_absence),
+    "floating address of a former member": (
+        [9], FLOATING, works, WITHOUT_1, works, SWITCHED_FLOATING, stays),
 
     # What counts as evidence, and what a client keeps.
     "address is given twice": (

@@ -211,15 +211,22 @@ bool learning_is_former(const struct learning *l, size_t given)
 }
 
 bool learning_is_retired(const struct learning *l, size_t given, const struct host *host,
-                         const char *json)
+                         bool is_familiar, const char *json)
 {
     const bool is_proxy = !l->given[given].is_direct && l->given[given].version[0] != '\0';
     struct learning_report report = {.self = ""};
+    struct host_ips ips;
+    bool is_old_record;
 
     if (l->list.count == 0 || is_proxy || !parse_members_header(json, &report)) {
         return false;
     }
-    return find_listed(&l->own, host) == NULL && !learning_is_listed(&l->own, report.self);
+    if (find_listed(&l->own, host) != NULL || learning_is_listed(&l->own, report.self)) {
+        return false;
+    }
+    host_get_ips(l->given[given].host, &ips);
+    is_old_record = is_familiar && ips.count > 1;
+    return is_old_record || !learning_is_listed(&l->own, l->given[given].self);
 }
 
 const char *learning_version(const struct learning *l, size_t to)
@@ -244,6 +251,22 @@ bool learning_has_names(const struct learning *l)
         }
     }
     return false;
+}
+
+bool learning_match_names(struct learning *l)
+{
+    bool has_changed = false;
+
+    for (size_t i = 0; i < l->given_count; i++) {
+        struct learning_given *given = &l->given[i];
+        const char *listed = find_listed(&l->own, given->host);
+
+        if (listed != NULL && given->self[0] == '\0') {
+            memcpy(given->self, listed, sizeof(given->self));
+            has_changed = true;
+        }
+    }
+    return has_changed;
 }
 
 static bool is_ip_and_port(const char *text, const struct in6_addr *ip, uint16_t port)

@@ -72,13 +72,15 @@ bool learning_has_direct(const struct learning *l);
 /* Whether that given endpoint is a former member. */
 bool learning_is_former(const struct learning *l, size_t given);
 
-/* Whether `host`, a familiar address of that given endpoint, belongs neither to a member nor to a
- * proxy. `json` is the list of another cluster that it has sent. */
+/* Whether `host`, an address of that given endpoint, stands neither for a member nor for a proxy.
+ * `json` is the list of another cluster that it has sent. */
 bool learning_is_retired(const struct learning *l, size_t given, const struct host *host,
-                         const char *json);
+                         bool is_familiar, const char *json);
 
 /* Whether a given endpoint is a host name. */
 bool learning_has_names(const struct learning *l);
+/* Notes the members that unused names lead to. Returns whether anything has changed. */
+bool learning_match_names(struct learning *l);
 /* Whether this address of a given name is familiar. */
 bool learning_is_familiar(const struct learning *l, size_t given, const struct in6_addr *ip);
 /* Whether a given name has a known address that is not. */

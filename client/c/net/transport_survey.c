@@ -62,6 +62,14 @@ static bool is_given_twice(const struct inquiry_target *target)
     return false;
 }
 
+static bool is_familiar_target(const struct survey_run *run, const struct inquiry_target *target)
+{
+    if (!target->has_ip) {
+        return target->host->resolver == NULL;
+    }
+    return learning_is_familiar(&run->set->learning, target->index, &target->ip);
+}
+
 static void count_given(struct survey_run *run, const struct inquiry_target *target)
 {
     const struct learning *l = &run->set->learning;
@@ -69,18 +77,15 @@ static void count_given(struct survey_run *run, const struct inquiry_target *tar
     struct learning_list list;
     enum survey_finding finding = classify_target(run, target, &list);
     const bool is_stranger = finding == SURVEY_OTHER || finding == SURVEY_UNUSABLE;
-    bool is_familiar = target->host->resolver == NULL;
+    const bool is_familiar = is_familiar_target(run, target);
+    const bool may_be_retired = is_stranger && run->survey.has_familiar;
 
-    if (target->has_ip) {
-        is_familiar = learning_is_familiar(l, target->index, &target->ip);
-    }
-    if (is_stranger && is_familiar && learning_is_retired(l, target->index, target->host, json)) {
+    if (may_be_retired && learning_is_retired(l, target->index, target->host, is_familiar, json)) {
         finding = SURVEY_UNUSABLE;
     }
     if (finding == SURVEY_OWN || !is_given_twice(target)) {
         survey_count(&run->survey, finding, &list);
     }
-    run->survey.has_familiar |= is_familiar;
     run->leads_to_own[target->index] |= finding == SURVEY_OWN;
     if (is_stranger) {
         run->stranger = target->host->url;
@@ -117,6 +122,9 @@ static bool gather_findings(struct survey_run *run)
 {
     if (!inquiry_run(&run->given, run->set, 0, run->set->learning.given_count)) {
         return false;
+    }
+    for (const struct inquiry_target *at = run->given.targets; at != NULL; at = at->next) {
+        run->survey.has_familiar |= is_familiar_target(run, at);
     }
     for (const struct inquiry_target *at = run->given.targets; at != NULL; at = at->next) {
         count_given(run, at);

@@ -60,6 +60,16 @@ static void check_cache(struct transport *t)
     atomic_store(&t->may_recall, false);
 }
 
+/* A name that no request has used had no address when the list arrived. */
+static void match_names(struct transport *t)
+{
+    struct learning learning = t->set->learning;
+
+    if (learning_match_names(&learning)) {
+        transport_replace_endpoints(t, &learning);
+    }
+}
+
 static void check_given(struct transport *t)
 {
     struct transport_surveyor *s = &t->surveyor;
@@ -76,6 +86,7 @@ static void check_given(struct transport *t)
     }
     endpoints_release(set);
     (void)pthread_mutex_lock(&t->lock);
+    match_names(t);
     if (is_due) {
         const bool own_responds = atomic_load(&t->heard_ms) >= begun_ms;
 

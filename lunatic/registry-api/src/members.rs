@@ -278,14 +278,21 @@ impl Members {
         endpoint.is_given() && self.state.lock().unwrap().is_given_former
     }
 
-    /// Whether a given address, which has sent the `other` list, belongs neither to a member nor to
-    /// a proxy. `address` is `None` if the node resolves no name.
+    /// Whether a given address, which has sent the `other` list, stands neither for a member nor
+    /// for a proxy. `address` is `None` if the node resolves no name.
     pub fn is_retired(&self, address: Option<SocketAddr>, other: &MemberList) -> bool {
         let state = self.state.lock().unwrap();
         let (Some(own), Role::Replica { .. }) = (&state.own, &state.role) else { return false };
-        let is_new = address.is_some_and(|address| !own.is_familiar(&self.given, address));
+        let is_familiar = |address| own.is_familiar(&self.given, address);
+        let records = self.given.host.known();
+        let has_name_moved = address.is_some() && !records.iter().copied().any(is_familiar);
         let urls = self.given.spellings(address);
-        !is_new && !urls.iter().chain(&other.sender).any(|url| own.list.addresses.contains(url))
+        let is_listed = |url| own.list.addresses.contains(url);
+        if has_name_moved || urls.iter().chain(&other.sender).any(is_listed) {
+            return false;
+        }
+        let is_old_record = records.len() > 1 && address.is_some_and(is_familiar);
+        is_old_record || state.is_given_former
     }
 
     /// `to` has decided a request that began at `from`. Later requests begin there, unless another

@@ -19,7 +19,8 @@
     local :: address() | none
 }).
 
-%% What is known about a given endpoint. `version' and `self' are those of its own last list.
+%% What is known about a given endpoint. `version' is that of its own last list, and `self' the
+%% member that it last led to.
 -record(source, {
     kind = indirect :: indirect | member | former,
     version = ?NO_VERSION :: binary(),
@@ -96,12 +97,15 @@ familiar(Resolved, #roster{given = Given, last_listed = Listed, familiar = Famil
 -spec is_retired(endpoint(), inet:ip_address(), binary(), resolved(), roster()) -> boolean().
 is_retired(#{port := Port} = From, Ip, Text, Resolved, Roster) ->
     #list{self = Self} = parse(Text),
-    #source{kind = Kind, version = Version} = map_get(From, Roster#roster.sources),
+    #source{kind = Kind, version = Version, self = LedTo} = map_get(From, Roster#roster.sources),
     HasLearned = Roster#roster.version =/= ?NO_VERSION,
     IsMember = overlap([{Ip, Port}, address(From), Self], Roster#roster.last_listed),
     IsProxy = Kind =:= indirect andalso Version =/= ?NO_VERSION,
     IsFamiliar = lists:member({Ip, Port}, familiar(Resolved, Roster)),
-    HasLearned andalso IsFamiliar andalso not IsMember andalso not IsProxy.
+    IsOldRecord = IsFamiliar andalso length(map_get(From, Resolved)) > 1,
+    StandsForMember = lists:member(LedTo, Roster#roster.last_listed) andalso not IsOldRecord,
+    HasFamiliar = lists:member(true, familiarity(Resolved, Roster)),
+    HasLearned andalso HasFamiliar andalso not (IsMember orelse IsProxy orelse StandsForMember).
 
 %% The cluster and the addresses in the JSON of a list.
 -spec describe(binary()) -> {binary(), [address()]} | malformed.
@@ -185,10 +189,10 @@ adopt(#list{version = Version} = List, Resolved, Roster) ->
     }.
 
 classify(Addresses, List, #source{kind = Kind, self = Self} = Source) ->
-    case overlap([Self | Addresses], listed(List)) of
-        true -> Source#source{kind = member};
-        false when Kind =:= indirect -> Source;
-        false -> Source#source{kind = former}
+    case [One || One <- Addresses ++ [Self], lists:member(One, listed(List))] of
+        [Member | _] -> Source#source{kind = member, self = Member};
+        [] when Kind =:= indirect -> Source;
+        [] -> Source#source{kind = former}
     end.
 
 usable(#list{cluster = Cluster, members = Members}, #roster{given = Given} = Roster) ->

@@ -153,7 +153,7 @@ class Roster:
     former: frozenset[Endpoint] = frozenset()
     cluster: str | None = None  # the own one
     version: str = NO_VERSION
-    # Given endpoints: the direct ones with the sender of their last list, others with its version.
+    # Given endpoints: direct ones with the member that they last led to, others with a version.
     direct: Mapping[Endpoint, Address | None] = field(default_factory=dict)
     indirect: Mapping[Endpoint, str] = field(default_factory=dict)
     adopted: MemberList | None = None  # the source of `learned`
@@ -195,11 +195,18 @@ class Roster:
 
     def is_retired(self, endpoint: Endpoint, address: Address, other: MemberList) -> bool:
         """Whether the cluster of the list `other` may only reuse the address of a former member."""
-        if self.adopted is None or endpoint in self.indirect:
+        if self.adopted is None or endpoint in self.indirect or self.has_only_new_addresses():
             return False
-        is_member = not {address, endpoint.address, other.sender}.isdisjoint(self.listed)
-        is_new = endpoint.host is not None and not self.is_familiar(address)
-        return not is_member and not is_new
+        if not {address, endpoint.address, other.sender}.isdisjoint(self.listed):
+            return False
+        led_to_member = self.direct.get(endpoint) in self.listed
+        is_old_record = len(endpoint.resolved()) > 1 and self.is_familiar(address)
+        return is_old_record or not led_to_member
+
+    def has_only_new_addresses(self) -> bool:
+        """Whether all given endpoints are host names, and none of their addresses is familiar."""
+        addresses = (address for one in self.given for address in one.resolved())
+        return all(one.host for one in self.given) and not any(map(self.is_familiar, addresses))
 
     def has_unfamiliar(self) -> bool:
         """Whether a given name may have left the own cluster."""
@@ -288,7 +295,7 @@ class Members:
         for one in roster.given:
             listed = one.aliases().intersection(members.addresses)
             if listed.intersection(roster.listed):  # unless it has become a proxy since
-                direct.setdefault(one, None)
+                direct[one] = min(listed)
             elif not listed and one in direct and direct[one] not in members.addresses:
                 former.add(one)
             if len(listed) == 1:  # a name for several members reaches only one at a time
