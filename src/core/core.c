@@ -572,6 +572,7 @@ enum err core_init(struct core *c, const struct core_config *config, const struc
     probation_init(&c->probation, &c->consensus, &c->consent, env->net, heartbeat_ms * 4);
     c->probation.now_ms = env->now_ms;
     c->probation.write_voter = env->write_voter;
+    c->probation.store_identity = env->store_identity;
     c->probation.data = env->data;
     doubt_init(&c->doubt, &c->probation, &config->doubt);
     c->doubt.write_loss = env->write_loss;

@@ -82,6 +82,7 @@ struct core_env {
     uint64_t (*clock_us)(void *data); /* monotonic time that also advances within an iteration */
     guard_fatal_cb fatal;             /* does not return */
     enum err (*write_voter)(void *data, uint64_t vote_floor);
+    bool (*store_identity)(void *data); /* see probation.h; may be NULL */
     enum err (*write_note)(void *data, const struct consent_note *n); /* see consent.h */
     enum err (*write_loss)(void *data, struct log_end loss);          /* see doubt.h */
     void (*answer)(void *data, struct service_request *r);

@@ -3,7 +3,7 @@
  *
  * The identity is created in the log (raft_fsm/state/origin.h). A replica that joins a running
  * cluster with an empty directory gets the identity from the other replicas, and stores it before
- * its first log entry. So if it is interrupted while it catches up, the others still accept it.
+ * its first term or log entry. So the others still accept it after an interruption.
  */
 #include <string.h>
 
@@ -54,6 +54,37 @@ static void write_identity(struct replica *r, const uint8_t identity[COMMAND_IDE
     } else {
         log_event(LOG_ERROR, "marker_failed", "why=%s", LOG_Q(datadir_why(r->datadir)));
     }
+}
+
+/* Whether a replica that has responded to this one had an identity. */
+static bool has_met_identity(const struct core *c)
+{
+    const struct census *census = &c->probation.census;
+
+    for (unsigned i = 0; i < census->count; i++) {
+        const struct greeting *g = preamble_find(&c->preamble, census->rows[i].id);
+
+        if (census->rows[i].answered && g != NULL && g->founded) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool replica_store_identity(void *data)
+{
+    struct replica *r = data;
+    uint8_t identity[COMMAND_IDENTITY_BYTES];
+
+    if (core_has_data(&r->core) || datadir_cluster(r->datadir, identity)) {
+        return true;
+    }
+    if (r->peers == NULL || !peers_adopted(r->peers, identity)) {
+        return !has_met_identity(
+            &r->core); /* the adoption has ended with a link, and is repeated */
+    }
+    write_identity(r, identity);
+    return datadir_cluster(r->datadir, identity);
 }
 
 void replica_sync_identity(struct replica *r)

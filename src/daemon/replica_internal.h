@@ -262,6 +262,8 @@ void replica_on_accepted(struct replica *r, uint64_t by);
 /* replica_identity.c: updates the identity of the cluster in the data directory and in the
  * links. */
 void replica_sync_identity(struct replica *r);
+/* The callback store_identity of probation.h. */
+bool replica_store_identity(void *data);
 /* For peers_events: passes the greeting of peer `id` to the core. */
 void replica_on_greeting(void *data, uint64_t id, const struct greeting *g);
 /* Reads certificate, key and CAs for the links; *ret_tls is NULL if none are configured. Any thread

@@ -519,6 +519,7 @@ int replica_start_core(struct replica *r)
         .clock_us = clock_us,
         .fatal = fatal,
         .write_voter = write_voter,
+        .store_identity = replica_store_identity,
         .write_note = replica_write_note,
         .write_loss = replica_write_loss,
         .answer = replica_answer,

@@ -402,10 +402,18 @@ enum err probation_confirm(struct probation *p)
     return begin_cluster(p);
 }
 
+bool probation_store_identity(const struct probation *p)
+{
+    return p->store_identity == NULL || p->store_identity(p->data);
+}
+
 static void rejoin(struct probation *p)
 {
     uint64_t best_term, best_index;
 
+    if (!probation_store_identity(p)) {
+        return;
+    }
     for (unsigned i = 0; i < p->census.count; i++) {
         const struct census_row *r = &p->census.rows[i];
 
@@ -531,6 +539,12 @@ enum service_trouble probation_why(const struct probation *p, char *ret_why, uns
                  "all replicas are empty; with --confirm-bootstrap, a new cluster needs a file "
                  "named bootstrap in each data directory");
         return SERVICE_CLUSTER_UNKNOWN;
+    }
+    if (census_complete(&p->census) && census_suffices(&p->census)) {
+        snprintf(ret_why, n,
+                 "this replica has no persistent state, and has not stored the identity of the "
+                 "cluster yet");
+        return SERVICE_CATCHING_UP;
     }
     if (census_complete(&p->census)) {
         why_not_enough(p, ret_why, n);

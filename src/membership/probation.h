@@ -54,6 +54,9 @@ struct probation {
     /* Makes the end of the probation durable: from now on this replica votes in terms above
      * vote_floor. After an error the process must end. */
     enum err (*write_voter)(void *data, uint64_t vote_floor);
+    /* Makes the identity of the cluster durable, if it has one. Returns false if that is not
+     * possible yet. May be NULL. */
+    bool (*store_identity)(void *data);
     void *data;
     unsigned retry_ms;
     uint64_t round;
@@ -102,6 +105,10 @@ bool probation_has_found_data(const struct probation *p);
 bool probation_awaits_confirmation(const struct probation *p);
 /* Ends that wait, and the probation. After an error of write_voter, the wait continues. */
 enum err probation_confirm(struct probation *p);
+
+/* Must succeed before REJOINING, which stores terms and entries: the others would refuse a replica
+ * that has those without the identity. */
+bool probation_store_identity(const struct probation *p);
 
 /* In FORMING, when the operator accepts a loss of data (doubt.h): continues as REJOINING, with the
  * gate `accepted`. */

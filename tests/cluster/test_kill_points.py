@@ -4,7 +4,10 @@ frequent. No acknowledged write is lost.
 CALLSIGN_KILL_POINTS=all tests all points instead of some.
 """
 
+import contextlib
+import itertools
 import os
+import shutil
 
 import pytest
 
@@ -103,3 +106,58 @@ def test_while_it_catches_up_by_snapshot(new_cluster, calls, when):
     cluster.wait_same()
     assert not faults.events(victim.log, "log_in_doubt"), "a kill leaves no doubt"
     print(f"kill: {calls} {when}: {'died' if died else 'not reached'} catching up")
+
+
+def empty_and_start(replica, wrapper):
+    replica.kill()
+    shutil.rmtree(replica.data_dir)
+    replica.wrapper = wrapper
+    replica.start()
+    replica.wrapper = []
+
+
+def write_and_compare(cluster, name):
+    """Returns when all have the name, and all vote again."""
+    cluster.wait_ready()
+    owner = {"node_id": 1, "process_id": 1}
+    clusters.eventually("it is written",
+                        lambda: cluster[1].ask("PUT", f"/api/registry/{name}", owner).status < 300)
+    cluster.wait_same()
+
+
+@faults.needs_strace
+@pytest.mark.parametrize("voters,calls", [
+    *itertools.product([2, 3], ["fsync,fdatasync", "rename,renameat,renameat2", "io_submit"]),
+    (2, "pwrite64,pwritev")])
+def test_at_each_write_while_it_returns_with_an_empty_disk(new_cluster, voters, calls):
+    cluster = new_cluster(voters, calm=False).start()
+    victim = cluster[2]
+    write_and_compare(cluster, 0)
+    for when in itertools.count(1):
+        empty_and_start(victim, faults.wrapper_killing_at(calls, when))
+        clusters.eventually("it dies or serves", lambda: not victim.running or victim.is_ready())
+        has_survived = victim.running
+        with contextlib.suppress(ProcessLookupError):
+            victim.kill_group()
+        victim.start()
+        write_and_compare(cluster, when)
+        assert victim.metric("callsign_names") == when + 1
+        if has_survived:
+            break
+    print(f"kill: {calls}: died at {when - 1} points")
+
+
+@faults.needs_strace
+@pytest.mark.parametrize("voters", [2, 3])
+def test_after_a_failed_write_of_the_identity(new_cluster, voters):
+    """The first sync of that file belongs to the creation of the directory."""
+    cluster = new_cluster(voters, calm=False).start()
+    victim = cluster[2]
+    write_and_compare(cluster, "before")
+    empty_and_start(victim, ["strace", "-o", "/dev/null", "-P", f"{victim.data_dir}/identity.new",
+                             "-e", "inject=fsync:error=ENOSPC:when=2+"])
+    clusters.eventually("it fails", lambda: faults.events(victim.log, "marker_failed"))
+    assert b"not stored the identity" in victim.ask("GET", "/readyz").body
+    victim.kill_group()
+    victim.start()
+    write_and_compare(cluster, "after")
