@@ -58,6 +58,7 @@ void request_answer_core(struct exchange *x)
     if (x->call != NULL) {
         x->call->then(x);
     } else if (r->err == ERR_FORBIDDEN) {
+        x->replayed = r->verdict.replayed;
         auth_refuse_tenant(x);
     } else if (class == ERR_CLASS_OK || class == ERR_CLASS_CALLER) {
         x->has_revision =
