@@ -43,7 +43,8 @@ def children(pid):
     return found
 
 
-@pytest.mark.parametrize("end", ["exit", "SIGTERM", "SIGKILL", "SIGSTOP", "reaper", "removed"])
+@pytest.mark.parametrize("end", [pytest.param("exit", marks=pytest.mark.essential),
+                                 "SIGTERM", "SIGKILL", "SIGSTOP", "reaper", "removed"])
 def test_none_is_left_when_the_next_one_begins(shared, name, end):
     with started(*words(shared[1], name, " ".join(DESCENDANTS) + " read line", 6)) as first:
         pids = [first.stdout.readline().strip() for _ in DESCENDANTS]

@@ -49,6 +49,7 @@ def assert_only_owner_renews(owner, other, node_id):
     assert_cannot_change(other, node_id)
 
 
+@pytest.mark.essential
 def test_a_lease_keeps_its_client(three):
     admin, shop, _ = three
     other = admin.create("other", "env=1 own-leases")
@@ -93,6 +94,23 @@ def test_a_former_holder_keeps_its_client(new_cluster):
     assert queue(cluster[1], "mailer") == [(5, "expiring")]
     assert shop.lock(5, "mailer", kind="release").json()["release"] == [{"released": True}]
     assert other.lease(5).status == 200
+
+
+@pytest.mark.essential
+def test_a_restore_gives_no_lock_to_another_client(new_cluster):
+    """The backup has a lease of the same node and incarnation, but of another client."""
+    admin, shop, _ = teams.start(new_cluster(1))
+    other = admin.create("other", "env=1 own-leases")
+    assert other.lease(5).status == 200
+    backup = admin.ask("GET", "/api/snapshot").body
+    assert other.ask("DELETE", "/api/nodes/5").status == 200
+    assert shop.lease(5).status == 200
+    assert shop.lock(5, "mailer").status == 200
+    assert admin.ask("PUT", "/api/snapshot?replace=true", backup).status == 200
+
+    assert_cannot_change(other, 5)
+    assert queue(admin.replica, "mailer") == [(5, "expiring")]
+    assert shop.ask("POST", "/api/nodes/5/heartbeat").code == "forbidden"
 
 
 def test_names_and_claims_without_a_lease_are_not_taken_over(three):
