@@ -242,18 +242,23 @@ struct lock_job {
     char name[LINE_BYTES_MAX];
 };
 
-static void print_loss(void *data, struct callsign_lock *lock)
+static void print_loss(const char *name, enum callsign_loss loss)
 {
     static const char *const causes[] = {[CALLSIGN_LOSS_NONE] = "none",
                                          [CALLSIGN_LOSS_REMOVED] = "removed",
                                          [CALLSIGN_LOSS_LEASE_ENDED] = "lease_ended",
                                          [CALLSIGN_LOSS_NO_PROOF] = "no_proof",
                                          [CALLSIGN_LOSS_STOPPED] = "stopped"};
+
+    (void)printf("lost %s %" PRIu64 " %s\n", name, monotonic_ns(), causes[loss]);
+}
+
+static void on_lock_lost(void *data, struct callsign_lock *lock)
+{
     struct lock_job *job = data;
 
     (void)sem_wait(&job->announced);
-    (void)printf("lost %s %" PRIu64 " %s\n", job->name, monotonic_ns(),
-                 causes[callsign_lock_loss(lock)]);
+    print_loss(job->name, callsign_lock_loss(lock));
 }
 
 static void *run_lock_job(void *data)
@@ -262,7 +267,7 @@ static void *run_lock_job(void *data)
     const struct callsign_locking locking = {.env_id = CALLSIGN_ENV_DEFAULT,
                                              .name = job->name,
                                              .branch = job->branch,
-                                             .on_lost = print_loss,
+                                             .on_lost = on_lock_lost,
                                              .data = job};
     struct callsign_lock *lock = NULL;
     struct callsign_answer a;
@@ -432,6 +437,50 @@ static void run_locks(struct callsign *c, char **words)
     (void)callsign_keeper_leave(keeper, &removed, &a);
 }
 
+struct lead_job {
+    const char *name;
+    sem_t lost;
+};
+
+static void on_leadership_lost(void *data)
+{
+    struct lead_job *job = data;
+
+    (void)sem_post(&job->lost);
+}
+
+static void hold_leadership(void *data, const struct callsign_leadership *l)
+{
+    struct lead_job *job = data;
+
+    (void)printf("held %s %" PRIu64 " %" PRIu64 "\n", job->name, callsign_lead_token(l),
+                 monotonic_ns());
+    (void)sem_wait(&job->lost);
+    print_loss(job->name, callsign_lead_loss(l));
+}
+
+static void run_lead(struct callsign *c, const char *ttl_ms)
+{
+    char line[LINE_BYTES_MAX];
+
+    (void)puts("ready");
+    while (fgets(line, sizeof(line), stdin) != NULL) {
+        char *rest = line + strlen("lock ");
+        struct lead_job job = {.name = strsep(&rest, "\n")};
+        const struct callsign_lead lead = {.env_id = CALLSIGN_ENV_DEFAULT,
+                                           .name = job.name,
+                                           .ttl_ms = (uint32_t)strtoul(ttl_ms, NULL, 10),
+                                           .on_lost = on_leadership_lost};
+        struct callsign_answer a;
+
+        (void)sem_init(&job.lost, 0, 0);
+        if (callsign_lead(c, &lead, hold_leadership, &job, &a) != CALLSIGN_DONE) {
+            (void)printf("failed %s %s\n", job.name, a.message);
+        }
+        (void)sem_destroy(&job.lost);
+    }
+}
+
 static void work(void *data, const struct callsign_leadership *l)
 {
     (void)data;
@@ -498,6 +547,8 @@ int main(int argc, char **argv)
         run_session(c, argv + 2);
     } else if (strcmp(argv[1], "locks") == 0) {
         run_locks(c, argv + 2);
+    } else if (strcmp(argv[1], "lead") == 0) {
+        run_lead(c, argv[2]);
     } else if (strcmp(argv[1], "elect") == 0 && argc > 3) {
         elect(c, argv[2], argv[3]);
     } else {

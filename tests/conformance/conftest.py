@@ -34,6 +34,9 @@ driver for each, which reads the usual variables and DRIVER_TIMEOUT_MS:
         A lock or try that fails prints failed NAME MESSAGE. A holder that is told to stop prints
         lost NAME NS CAUSE, where CAUSE is removed, lease_ended or no_proof. Its work counts as
         running until the line release; only Erlang's is killed. NS is CLOCK_MONOTONIC
+    lead TTL_MS
+        prints ready. For each line lock NAME, it calls lead, and prints held, lost and failed as
+        above. The work ends with the loss, and only then is the next line read
     lookups
         prints ready. For each line, which is a name, it begins a lookup without waiting for the
         others (C and Rust may wait). Each prints found NAME, not_found NAME or failed NAME MESSAGE

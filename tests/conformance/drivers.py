@@ -10,6 +10,8 @@ COMPLETE = ("c", "go", "python")
 ALL = (*COMPLETE, "rust")
 WITH_LEASES = (*COMPLETE, "erlang")
 WITH_LOCKS = (*ALL, "erlang")
+# A Locker of these calls lead instead of opening a session. Rust and Erlang have only one way.
+LEADERS = tuple(f"{client}-lead" for client in COMPLETE)
 GO_AND_PYTHON = ("go", "python")
 
 DEFAULT_TTL_S = 10
@@ -145,10 +147,11 @@ class Concurrent(Running):
 
 
 class Locker(Concurrent):
-    """A session with locks."""
+    """A session with locks, or a caller of lead if `client` is one of LEADERS."""
 
     def __init__(self, client, env, path, ttl_s, *node):
-        super().__init__(client, env, path, "locks", ttl_s * 1000, *node)
+        command = "lead" if client in LEADERS else "locks"
+        super().__init__(client.removesuffix("-lead"), env, path, command, ttl_s * 1000, *node)
 
     def expect_grant(self, name):
         token, time_ns = self.expect("held", name)

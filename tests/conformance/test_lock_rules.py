@@ -30,6 +30,8 @@ TTL_S = 4
 FIXED_NODE = 3
 
 each_client = pytest.mark.parametrize("client", drivers.WITH_LOCKS)
+each_leader = pytest.mark.parametrize("client", drivers.LEADERS)
+each_client_and_leader = pytest.mark.parametrize("client", [*drivers.WITH_LOCKS, *drivers.LEADERS])
 # Erlang kills a holder that has lost its lock.
 each_client_whose_work_continues = pytest.mark.parametrize("client", drivers.ALL)
 each_client_with_try = pytest.mark.parametrize("client", drivers.WITH_LEASES)
@@ -57,7 +59,7 @@ def test_each_rule_names_its_tests():
 # --- Time -------------------------------------------------------------------------
 
 
-@each_client
+@each_client_and_leader
 def test_heartbeats_without_proof_extend_nothing(scene, client):
     scene.gateway.set(gateways.LOSE_REQUEST, POLL)
     locker = scene.start(client, TTL_S)
@@ -68,7 +70,7 @@ def test_heartbeats_without_proof_extend_nothing(scene, client):
     assert locker.expect_loss("a").time < removed + TTL_S
 
 
-@each_client
+@each_client_and_leader
 def test_a_shorter_ttl_counts(scene, client):
     locker = scene.start(client, 10)
     locker.lock("a")
@@ -79,7 +81,15 @@ def test_a_shorter_ttl_counts(scene, client):
     assert locker.expect_loss("a").time < scene.deadline()
 
 
-@each_client
+def assert_has_time_to_stop(scene, locker, ttl_s):
+    margin_s = ttl_s / 4 if locker.client == "go" else ttl_s / 10
+    scheduler_s = ttl_s / 20  # what a busy machine may add
+    loss = locker.expect_loss("a")
+    assert loss.cause == "no_proof"
+    assert loss.time < scene.deadline() - margin_s + scheduler_s
+
+
+@each_client_and_leader
 def test_a_cut_off_holder_has_time_to_stop(scene, client):
     ttl_s = 10
     locker = scene.start(client, ttl_s)
@@ -88,13 +98,21 @@ def test_a_cut_off_holder_has_time_to_stop(scene, client):
     scene.gateway.latency_s = ttl_s / 12
     scene.wait_heartbeats(1)
     scene.gateway.set(gateways.IGNORE)
-    loss = locker.expect_loss("a")
-    assert loss.cause == "no_proof"
-    # Half of the tenth is left to the scheduler of a busy machine.
-    assert loss.time < scene.deadline() - ttl_s / 20
+    assert_has_time_to_stop(scene, locker, ttl_s)
 
 
-@each_client
+@each_leader
+def test_a_leader_without_any_heartbeat_has_time_to_stop(scene, client):
+    """Its deadline comes from the request for the lease."""
+    ttl_s = 10
+    scene.gateway.latency_s = ttl_s / 12
+    scene.gateway.set(gateways.IGNORE, HEARTBEAT)
+    leader = scene.start(client, ttl_s)
+    leader.lock("a")
+    assert_has_time_to_stop(scene, leader, ttl_s)
+
+
+@each_client_and_leader
 def test_a_late_grant_waits_for_a_proof(scene, client):
     locker = scene.start(client, TTL_S)
     scene.queue(locker, "a")
@@ -109,13 +127,16 @@ def test_a_late_grant_waits_for_a_proof(scene, client):
     assert locker.expect_grant("a").time > healed
 
 
-@each_client
-@pytest.mark.parametrize("next_acquire", [gateways.PASS, gateways.IGNORE])
+@pytest.mark.parametrize(("client", "next_acquire"), [
+    *itertools.product(drivers.WITH_LOCKS, [gateways.PASS, gateways.IGNORE]),
+    *itertools.product(drivers.LEADERS, [None]),
+])
 def test_four_heartbeats_in_a_ttl(scene, client, next_acquire):
     locker = scene.start(client, TTL_S)
     locker.lock("a")
-    scene.gateway.set(next_acquire, ACQUIRE)
-    locker.tell("lock", "b")
+    if next_acquire is not None:
+        scene.gateway.set(next_acquire, ACQUIRE)
+        locker.tell("lock", "b")
     times = [one.arrived for one in scene.wait_heartbeats(6)]
     intervals = [later - earlier for earlier, later in itertools.pairwise(times)]
     assert round(TTL_S / statistics.median(intervals)) >= 4
@@ -135,6 +156,24 @@ def test_no_work_begins_after_a_restore(scene, client, seen_in):
     if seen_in == "heartbeat":
         scene.wait_heartbeats(1)
     assert locker.lock("a").time > restored + TTL_S
+
+
+@each_leader
+@pytest.mark.parametrize("seen_in", ["token", "heartbeat", "next lease"])
+def test_no_leader_begins_after_a_restore(scene, client, seen_in):
+    """A call of lead has a lease only while it waits or leads, so this one waits."""
+    backup = scene.backup()
+    candidate = scene.start(client, TTL_S)
+    scene.queue(candidate, "a")
+    if seen_in != "next lease":
+        backup = scene.backup()
+    scene.wait_heartbeats(1)
+    restored = time.monotonic()
+    scene.restore(backup)
+    if seen_in == "heartbeat":
+        scene.wait_heartbeats(1)
+    scene.release("a")
+    assert candidate.expect_grant("a").time > restored + TTL_S
 
 
 # --- Releases ---------------------------------------------------------------------

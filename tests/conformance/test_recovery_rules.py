@@ -133,7 +133,7 @@ def promised_outage_s(client):
     return seconds
 
 
-@pytest.mark.parametrize("client", MANUAL_NAMES)
+@pytest.mark.parametrize("client", [*MANUAL_NAMES, *drivers.LEADERS])
 @pytest.mark.parametrize("fault", [gateways.NO_LEADER, gateways.IGNORE])
 def test_a_holder_survives_the_outage_that_the_manual_gives(scene, client, fault):
     """The outage begins at the worst moment: with a heartbeat, when the last proof is oldest."""
@@ -143,7 +143,7 @@ def test_a_holder_survives_the_outage_that_the_manual_gives(scene, client, fault
     failed = clusters.eventually("a heartbeat fails", lambda: [
         one for one in scene.gateway.seen(HEARTBEAT) if one.fault == fault])
     scene.gateway.set(fault)
-    let_pass(promised_outage_s(client), failed[0].arrived)
+    let_pass(promised_outage_s(client.removesuffix("-lead")), failed[0].arrived)
     deadline = scene.deadline()
     scene.gateway.set(gateways.PASS)
     let_pass(0, deadline)

@@ -2,7 +2,8 @@
 
 driver.py put NAME NODE PROCESS [if-absent] | get NAME | remove NAME | list PREFIX
 driver.py watch PREFIX [OPTION...] | node ID | session TTL_MS ADDRESS ZONE
-driver.py elect NAME TTL_MS | lock NAME TTL_MS | locks TTL_MS [NODE] | lookups | settings
+driver.py elect NAME TTL_MS | lock NAME TTL_MS | locks TTL_MS [NODE] | lead TTL_MS
+driver.py lookups | settings
 driver.py many      reads lines of JSON: [DIRECTORY, VARIABLES, ARGUMENTS]
 """
 
@@ -58,6 +59,9 @@ def call(client: callsign.Client, arguments: list[str]) -> str:
             return "not_found" if found is None else f"ok {describe_node(found)}"
         case ["session", ttl_ms, address, zone]:
             run_session(client, int(ttl_ms) / 1000, address, zone)
+            sys.exit(0)
+        case ["lead", ttl_ms]:
+            run_lead(client, int(ttl_ms) / 1000)
             sys.exit(0)
         case ["elect", name, ttl_ms]:
             elect(client, name, int(ttl_ms) / 1000)
@@ -117,6 +121,19 @@ def run_session(client: callsign.Client, ttl: float, address: str, zone: str) ->
                 say("cancelled")
             except callsign.Error as error:
                 say(describe_failure(error))
+
+
+def run_lead(client: callsign.Client, ttl: float) -> None:
+    say("ready")
+    for line in sys.stdin:
+        _, name = line.split()
+        try:
+            with client.lead(name, ttl=ttl) as leader:
+                say(f"held {name} {leader.token} {time.monotonic_ns()}")
+                leader.wait_lost()
+                say(f"lost {name} {time.monotonic_ns()} {leader.cause}")
+        except callsign.Error as error:
+            say(f"failed {name} {error}")
 
 
 def elect(client: callsign.Client, name: str, ttl: float) -> None:

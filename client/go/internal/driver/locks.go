@@ -51,6 +51,25 @@ func runLocks(ctx context.Context, c *callsign.Client, ttlMS string) error {
 	return s.Close()
 }
 
+func runLead(ctx context.Context, c *callsign.Client, ttlMS string) error {
+	opts := callsign.LeadOptions{TTL: time.Duration(number(ttlMS)) * time.Millisecond}
+	fmt.Println("ready")
+	lines := bufio.NewScanner(os.Stdin)
+	for lines.Scan() {
+		name := strings.TrimPrefix(lines.Text(), "lock ")
+		err := c.Lead(ctx, name, opts, func(ctx context.Context, token uint64) error {
+			fmt.Println("held", name, token, monotonicNanoseconds())
+			<-ctx.Done()
+			printLoss(name, callsign.Cause(ctx))
+			return nil
+		})
+		if !errors.Is(err, callsign.ErrLeadershipLost) {
+			fmt.Println("failed", name, err)
+		}
+	}
+	return lines.Err()
+}
+
 func begin(ctx context.Context, name string, take func(context.Context, string) (*callsign.Lock, error)) *attempt {
 	a := &attempt{name: name}
 	a.wait, a.cancelWait = context.WithCancel(ctx)

@@ -5,7 +5,7 @@
 //
 //	driver put NAME NODE PROCESS [if-absent] | get NAME | remove NAME | list PREFIX
 //	driver watch PREFIX [OPTION...] | node ID | session TTL_MS ADDRESS ZONE
-//	driver elect NAME TTL_MS | locks TTL_MS [NODE] | lookups | settings
+//	driver elect NAME TTL_MS | locks TTL_MS [NODE] | lead TTL_MS | lookups | settings
 //
 // It reads the CALLSIGN_* variables, and the time limit of a call from DRIVER_TIMEOUT_MS.
 package main
@@ -112,6 +112,8 @@ func run(ctx context.Context, c *callsign.Client, args []string) error {
 		return runSession(ctx, c, args[1], args[2], args[3])
 	case is("locks", 1), is("locks", 2): // a session chooses its node id
 		return runLocks(ctx, c, args[1])
+	case is("lead", 1):
+		return runLead(ctx, c, args[1])
 	case is("lookups", 0):
 		return runLookups(ctx, c)
 	case is("elect", 2):
@@ -122,7 +124,7 @@ func run(ctx context.Context, c *callsign.Client, args []string) error {
 			}
 		}
 	}
-	return errors.New("usage: driver put|get|remove|list|watch|node|session|elect|locks ARGUMENT")
+	return errors.New("usage: driver put|get|remove|list|watch|node|session|elect|locks|lead ARGUMENT")
 }
 
 func runLookups(ctx context.Context, c *callsign.Client) error {
