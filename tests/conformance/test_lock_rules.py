@@ -127,6 +127,23 @@ def test_a_late_grant_waits_for_a_proof(scene, client):
     assert locker.expect_grant("a").time > healed
 
 
+@pytest.mark.parametrize("client", [*drivers.COMPLETE, *drivers.LEADERS])
+def test_a_late_response_to_an_acquire_waits_for_a_proof(scene, client):
+    """Go does not poll while its heartbeats fail, so only this gives it a late grant."""
+    locker = scene.start(client, TTL_S)
+    scene.gateway.set(gateways.DELAY_RESPONSE, f"{ACQUIRE}|{LIST}")
+    locker.tell("lock", "a")
+    scene.wait_states("a", "held")
+    scene.gateway.add(gateways.LOSE_RESPONSE, f"{HEARTBEAT}|{LEASE}")
+    cut = time.monotonic()
+    let_pass(0.5 * TTL_S, cut)
+    scene.gateway.release()
+    let_pass(0.7 * TTL_S, cut)
+    healed = time.monotonic()
+    scene.gateway.set(gateways.PASS)
+    assert locker.expect_grant("a").time > healed
+
+
 @pytest.mark.parametrize(("client", "next_acquire"), [
     *itertools.product(drivers.WITH_LOCKS, [gateways.PASS, gateways.IGNORE]),
     *itertools.product(drivers.LEADERS, [None]),
