@@ -45,6 +45,10 @@ bool file_write_all(int fd, const void *bytes, size_t n);
  * failure, returns false and sets errno. */
 bool file_sync(int fd);
 
+/* Syncs the directory that contains `path`, so that this name survives a power failure. `path` must
+ * not end with a slash. On failure, returns false and sets errno. */
+bool file_sync_parent(const char *path);
+
 /* Replaces the file `name` in the directory `dir_fd` by renaming NAME.new. Even after a power
  * failure, a reader finds the old content or the new. If the caller is root, a secret file (`mode`
  * 0600) gets the owner of the directory. On failure, returns false and sets errno; the file may

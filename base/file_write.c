@@ -50,6 +50,23 @@ bool file_sync(int fd)
     return rv == 0 || (errno == EINVAL && is_directory(fd));
 }
 
+bool file_sync_parent(const char *path)
+{
+    const char *name;
+    const int fd = file_open_parent(path, &name);
+    bool is_done;
+    int error;
+
+    if (fd < 0) {
+        return false;
+    }
+    is_done = file_sync(fd);
+    error = errno;
+    (void)close(fd);
+    errno = error;
+    return is_done;
+}
+
 /* The permissions and ownership of a new file. */
 struct file_access {
     unsigned mode;

@@ -129,19 +129,6 @@ static enum callsign_result verify(struct command_state *r, int fd, struct backu
     return CALLSIGN_DONE;
 }
 
-/* Syncs the directory, so that the new name survives a loss of power. */
-static bool sync_parent(const char *path)
-{
-    const char *name;
-    const int fd = file_open_parent(path, &name);
-    const bool done = fd >= 0 && file_sync(fd);
-
-    if (fd >= 0) {
-        (void)close(fd);
-    }
-    return done;
-}
-
 /* Checks and syncs the backup, and renames it from `part` to its final name. */
 static enum callsign_result keep(struct command_state *r, int fd, const char *part)
 {
@@ -151,7 +138,7 @@ static enum callsign_result keep(struct command_state *r, int fd, const char *pa
     if (result != CALLSIGN_DONE) {
         return result;
     }
-    if (!file_sync(fd) || rename(part, r->o->name) != 0 || !sync_parent(r->o->name)) {
+    if (!file_sync(fd) || rename(part, r->o->name) != 0 || !file_sync_parent(r->o->name)) {
         return command_fail_here(r, r->o->name, strerror(errno));
     }
     return command_finish(r,

@@ -132,21 +132,6 @@ int modfile_write(const struct modfile *f, const void *bytes, size_t n, uint64_t
     return 0;
 }
 
-static int sync_folder(const char *folder)
-{
-    int fd = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    int failure = 0;
-
-    if (fd < 0) {
-        return errno;
-    }
-    if (!file_sync(fd)) {
-        failure = errno;
-    }
-    (void)close(fd);
-    return failure;
-}
-
 int modfile_keep(struct modfile *f, const char *folder, const uint8_t hash[MODULE_HASH_BYTES])
 {
     char path[MODFILE_PATH_MAX];
@@ -160,7 +145,14 @@ int modfile_keep(struct modfile *f, const char *folder, const uint8_t hash[MODUL
     }
     (void)close(f->fd);
     f->fd = -1;
-    return sync_folder(folder);
+    if (!file_sync_parent(path)) {
+        return errno;
+    }
+    /* modfile_new() may have created the directory. */
+    if (!file_sync_parent(folder)) {
+        return errno;
+    }
+    return 0;
 }
 
 void modfile_drop(struct modfile *f)

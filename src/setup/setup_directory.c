@@ -35,6 +35,15 @@ static bool has_file(const struct setup *s, const char *name)
 
 /* --- Paths ------------------------------------------------------------------------- */
 
+/* A parent without read permission cannot be synced, which does not prevent the setup. */
+static bool sync_new_directory(struct setup *s, const char *path)
+{
+    if (!file_sync_parent(path) && errno != EACCES) {
+        return setup_fail(s, "cannot sync the parent of %s: %s", path, strerror(errno));
+    }
+    return true;
+}
+
 static bool make_directories(struct setup *s, const char *path, mode_t mode)
 {
     char part[PATH_MAX];
@@ -44,7 +53,11 @@ static bool make_directories(struct setup *s, const char *path, mode_t mode)
             continue;
         }
         (void)snprintf(part, sizeof part, "%.*s", (int)len, path);
-        if (mkdir(part, mode) != 0 && errno != EEXIST) {
+        if (mkdir(part, mode) == 0) {
+            if (!sync_new_directory(s, part)) {
+                return false;
+            }
+        } else if (errno != EEXIST) {
             return setup_fail(s, "cannot create %s: %s", part, strerror(errno));
         }
     }
@@ -74,6 +87,9 @@ static bool choose_system_paths(struct setup *s)
     (void)snprintf(s->data_dir, sizeof s->data_dir, "/var/lib/callsignd");
     s->is_service = getpwnam(SERVICE_USER) != NULL;
     is_new = mkdir("/etc/callsignd", 0755) == 0;
+    if (is_new && !sync_new_directory(s, "/etc/callsignd")) {
+        return false;
+    }
     /* The service must be able to read the directory, regardless of the umask. */
     if (is_new && chmod("/etc/callsignd", 0755) != 0) {
         return setup_fail(s, "/etc/callsignd: %s", strerror(errno));
@@ -147,6 +163,9 @@ static bool lock_directory(struct setup *s)
     if (flock(s->data_fd, LOCK_EX | LOCK_NB) != 0) {
         s->has_made_directory = false; /* the other command needs it */
         return setup_fail(s, "another init or join is using %s", s->data_dir);
+    }
+    if (s->has_made_directory && !sync_new_directory(s, s->data_dir)) {
+        return false;
     }
     if (s->is_service && st.st_uid == 0 && !has_file(s, "identity")) {
         return give_to_service_user(s);
