@@ -6,9 +6,7 @@ CALLSIGN_KILL_POINTS=all also tests followers.
 """
 
 import os
-import pathlib
 import resource
-import subprocess
 
 import pytest
 
@@ -58,18 +56,13 @@ CASES = [pytest.param(*e, id=f"{e[0].partition(',')[0]}-{e[1]}") for e in ERRORS
 
 @pytest.fixture(scope="session")
 def shim(tmp_path_factory):
-    """Builds tests/lib/diskshim.c, for LD_PRELOAD."""
-    library = tmp_path_factory.mktemp("shim") / "diskshim.so"
-    source = pathlib.Path(__file__).parent.parent / "lib" / "diskshim.c"
-    subprocess.run(["cc", "-std=c11", "-O2", "-shared", "-fPIC", "-o", library, source, "-ldl"],
-                   check=True)
-    return library
+    return faults.build_library("diskshim", tmp_path_factory.mktemp("shim"))
 
 
 def preload(replica, library, *, aio=True):
     """Starts the replica with the shim from now on. Returns the file that controls it."""
     orders = replica.folder / f"shim-{replica.id}"
-    replica.wrapper = ["env", f"LD_PRELOAD={library}", f"DISKSHIM={orders}"]
+    replica.wrapper = [*faults.preloading(library), f"DISKSHIM={orders}"]
     if not aio:
         replica.wrapper.append("DISKSHIM_NO_AIO=1")
     return orders

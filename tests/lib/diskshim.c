@@ -1,6 +1,6 @@
 /*
  * diskshim.c - shortens disk writes of a daemon, or lets them fail. The daemon is started with this
- * library in LD_PRELOAD (tests/cluster/test_disk_errors.py).
+ * library in LD_PRELOAD (tests/cluster/test_disk_errors.py, test_power.py).
  *
  * strace can let a call fail but not shorten it. Here the kernel really gets fewer bytes, so the
  * rest is on the disk only if the daemon writes it again.
@@ -11,6 +11,8 @@
  *                           eio     writes by io_submit fail with EIO
  *                         any other word, or no file: writes are not changed
  *   DISKSHIM_NO_AIO=1     io_setup fails with ENOSYS, as in containers that forbid it
+ *   DISKSHIM_CACHE=1      openat ignores O_DIRECT without O_DSYNC. Such writes then stay in the
+ *                         page cache until a sync, as they may stay in the cache of a real disk
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -115,6 +117,24 @@ long syscall(long number, ...)
         return real_syscall(number, a);
     }
 }
+
+int openat(int dir, const char *name, int flags, ...)
+{
+    long mode = 0;
+    va_list args;
+
+    if ((flags & O_CREAT) != 0) {
+        va_start(args, flags);
+        mode = va_arg(args, mode_t);
+        va_end(args);
+    }
+    if ((flags & O_DSYNC) == 0 && getenv("DISKSHIM_CACHE") != NULL) {
+        flags &= ~O_DIRECT;
+    }
+    return (int)real_syscall(SYS_openat, (const long[6]){dir, (long)name, flags, mode});
+}
+
+int openat64(int dir, const char *name, int flags, ...) __attribute__((alias("openat")));
 
 ssize_t pwrite64(int fd, const void *bytes, size_t n, off64_t offset)
 {

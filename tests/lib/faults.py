@@ -97,6 +97,21 @@ def injected(replica, calls, what, path=None):
         tracer.wait()
 
 
+def build_library(name, folder):
+    """Compiles tests/lib/NAME.c for preloading(), and returns the path of the library."""
+    library = folder / f"{name}.so"
+    source = pathlib.Path(__file__).with_name(f"{name}.c")
+    subprocess.run(["cc", "-std=c11", "-shared", "-fPIC", "-o", library, source, "-ldl"],
+                   check=True)
+    return library
+
+
+def preloading(*libraries):
+    """A command to run a daemon with. Further variables can be appended to it."""
+    return ["env", f"LD_PRELOAD={':'.join(map(str, libraries))}",
+            f"ASAN_OPTIONS={os.environ.get('ASAN_OPTIONS', '')}:verify_asan_link_order=0"]
+
+
 # --- Files of the storage ---------------------------------------------------------
 
 
@@ -112,6 +127,17 @@ def segments(replica):
 
 def snapshots(replica):
     return sorted(raft_folder(replica).glob("snap-*"))
+
+
+def outgrow_first_segment(replica):
+    """Writes until the log is in a new segment, and snapshots have replaced the first one."""
+    first = segments(replica)[0]
+    with replica.api() as client:
+        def is_deleted():
+            for _ in range(20):
+                client.request("PUT", "/api/values/filler", b"x" * 32768)
+            return not first.exists()
+        clusters.eventually(f"{first} is deleted", is_deleted, clusters.LONG_WAIT_S)
 
 
 def batches(segment):

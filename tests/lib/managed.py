@@ -103,8 +103,8 @@ class Managed(clusters.Cluster):
             host.fake_clock()
         return self
 
-    def init(self, *options):
-        done = self[1].prepare("init", *options)
+    def init(self, *options, wrapper=()):
+        done = self[1].prepare("init", *options, wrapper=wrapper)
         assert done.returncode == 0, done.stderr
         profiles = self.folder / ".config/callsign"
         profile = configparser.ConfigParser()
