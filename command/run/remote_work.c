@@ -1,20 +1,27 @@
 #include "command/run/remote_work.h"
 
 #include <ctype.h>
+#include <limits.h>
 #include <stdbool.h>
 #include <string.h>
+#include <sys/stat.h>
+
+#include "client/c/text.h"
 
 #define BLANKS    " \t"
 #define OPERATORS "\n;&|()"
 
-enum word_position { AT_PROGRAM, AT_OPTION_VALUE, AT_ARGUMENT };
+enum word_position { AT_PROGRAM, AT_OPTION_VALUE, AT_LOCK_FILE, AT_ARGUMENT };
 
 static const char *const clients[] = {"docker",    "docker-compose", "kubectl",
                                       "nerdctl",   "podman",         "ssh",
                                       "systemctl", "systemd-run",    NULL};
-static const char *const wrappers[] = {"bash", "dash",    "doas",    "env", "exec",
-                                       "nice", "nohup",   "runuser", "sh",  "su",
-                                       "sudo", "timeout", NULL};
+static const char *const wrappers[] = {"bash", "dash",  "doas",    "env",    "exec", "ionice",
+                                       "nice", "nohup", "runuser", "setsid", "sh",   "stdbuf",
+                                       "su",   "sudo",  "timeout", NULL};
+static const char *const keywords[] = {"!",    "do",    "elif",  "else", "if",
+                                       "then", "until", "while", "{",    NULL};
+static const char *const lockers[] = {"flock", NULL};
 
 /* Returns the name that equals the last part of the path, or NULL. */
 static const char *find_program(const char *const *names, const char *path, size_t len)
@@ -31,18 +38,38 @@ static const char *find_program(const char *const *names, const char *path, size
     return NULL;
 }
 
-/* Passes over wrappers with their options, assignments and times. */
+static bool may_be_program(const char *word, size_t len)
+{
+    char path[PATH_MAX];
+    struct stat status;
+
+    if (memchr(word, '=', len) != NULL || !text_copy(path, sizeof(path), word, len)) {
+        return false;
+    }
+    if (strchr(path, '/') != NULL && stat(path, &status) == 0) {
+        return !S_ISDIR(status.st_mode);
+    }
+    return path[0] != '/'; /* it may be found through PATH, a variable or `cd` */
+}
+
+/* Passes over shell keywords, and wrappers with their options, assignments and times. */
 static enum word_position position_after(enum word_position at, const char *word, size_t len)
 {
     const bool is_setting = isdigit((unsigned char)word[0]) || memchr(word, '=', len) != NULL;
 
+    if (at == AT_LOCK_FILE) {
+        return word[0] == '-' || is_setting ? AT_LOCK_FILE : AT_PROGRAM;
+    }
+    if (find_program(lockers, word, len) != NULL) {
+        return AT_LOCK_FILE;
+    }
     if (word[0] == '-') {
         return word[len - 1] == 'c' ? AT_PROGRAM : AT_OPTION_VALUE;
     }
     if (is_setting || at == AT_OPTION_VALUE || find_program(wrappers, word, len) != NULL) {
         return AT_PROGRAM;
     }
-    return AT_ARGUMENT;
+    return find_program(keywords, word, len) != NULL ? AT_PROGRAM : AT_ARGUMENT;
 }
 
 static const char *find_client_in(const char *script, enum word_position *at)
@@ -53,7 +80,7 @@ static const char *find_client_in(const char *script, enum word_position *at)
         const size_t len = strcspn(script, BLANKS OPERATORS);
 
         if (len > 0 && *at != AT_ARGUMENT) {
-            if (memchr(script, '=', len) == NULL) {
+            if (*at != AT_LOCK_FILE && may_be_program(script, len)) {
                 client = find_program(clients, script, len);
             }
             *at = position_after(*at, script, len);

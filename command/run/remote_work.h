@@ -2,7 +2,7 @@
  * remote_work.h - recognizes commands such as `docker run`, whose work is done by processes that
  * are not their descendants. It decides only which messages `callsign run` prints.
  *
- * Threads: pure functions.
+ * Threads: any.
  */
 #ifndef CALLSIGN_CLIENT_REMOTE_WORK_H
 #define CALLSIGN_CLIENT_REMOTE_WORK_H

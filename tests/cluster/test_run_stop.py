@@ -192,6 +192,12 @@ if is_master:
     (["sh", "-c", "cd /&&exec ssh host"], "ssh"),
     (["sh", "-c", "DIRECTORY=/etc/ssh echo backup of docker -C ssh"], None),
     (["echo", "docker"], None),
+    (["sh", "-c", "while true; do docker run; break; done"], "docker"),
+    (["sh", "-c", "if ! { docker run; }; then :; fi"], "docker"),
+    (["stdbuf", "-oL", "setsid", "-w", "ionice", "-t", "-c3", "docker", "run"], "docker"),
+    (["flock", "-s", "-w", "60", __file__, "docker", "run"], "docker"),
+    (["nice", "-n0", "echo", "/etc/ssh"], None),
+    (["nice", "-n0", "echo", "/var/lib/docker"], None),
 ])
 def test_a_client_of_other_processes_gets_a_warning(shared, name, folder, words, client):
     if client:
