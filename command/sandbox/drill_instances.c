@@ -100,6 +100,10 @@ static void take_line(struct drill *d, unsigned instance)
     if (word == NULL) {
         return;
     }
+    memcpy(line.write_rounds, d->write_rounds, sizeof(line.write_rounds));
+    if (line.verb == JUDGE_WORK) {
+        in->port_error_ms = 0;
+    }
     name = drill_enter_name(d, word);
     if (name == NULL) {
         return;
@@ -197,12 +201,22 @@ static void track_blocking(struct drill *d, unsigned instance)
 {
     struct drill_instance *in = &d->instances[instance];
     const struct proxy_group group = drill_group(d, instance);
-    const bool awaits_response = group.open_writes > 0 || group.lost_writes != in->lost_writes;
+    const bool has_lost_write = group.lost_writes != in->lost_writes;
 
-    if (in->is_frozen || awaits_response || d->is_round_slow) {
+    if (in->is_frozen || has_lost_write || d->is_round_slow) {
         in->blocked_round = d->round;
     }
     in->lost_writes = group.lost_writes;
+}
+
+/* A line of either instance records the open writes of both. */
+static void track_writes(struct drill *d)
+{
+    for (unsigned i = 0; i < DRILL_INSTANCES; i++) {
+        if (drill_group(d, i).open_writes > 0) {
+            d->write_rounds[i] = d->round;
+        }
+    }
 }
 
 void drill_follow(struct drill *d, unsigned instance)
@@ -214,6 +228,7 @@ void drill_follow(struct drill *d, unsigned instance)
         lose_control(d, instance);
     }
     track_blocking(d, instance);
+    track_writes(d);
     read_output(d, instance);
     if (ran && !in->warden.runs) {
         drill_note(d, instance, "exits with status %d", in->warden.status);

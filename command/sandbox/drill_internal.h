@@ -19,7 +19,7 @@
 
 enum {
     DRILL_REPLICAS = 3,
-    DRILL_INSTANCES = 2,
+    DRILL_INSTANCES = JUDGE_INSTANCES,
     DRILL_ANY = DRILL_INSTANCES,    /* instead of an instance: either one, or an unknown one */
     DRILL_FAULTS = DRILL_INSTANCES, /* the lane after those of the instances */
     DRILL_SCENES_MAX = 64,
@@ -59,7 +59,7 @@ struct drill_instance {
     bool is_frozen;
     uint64_t blocked_round; /* see struct judge_line */
     uint64_t lost_writes;   /* those of its group in the last round */
-    uint64_t port_error_ms; /* when it last printed that an address is in use, or 0 */
+    uint64_t port_error_ms; /* when it last printed that an address is in use; 0 after `work` */
     uint64_t started_ms;
     uint64_t connections; /* those of its group before its start */
     char line[DRILL_LINE_MAX + 1];
@@ -113,8 +113,9 @@ struct drill {
     bool is_outage;     /* the cluster is not expected to respond */
     bool is_round_slow; /* the machine may have frozen the instances too */
     uint64_t began_ms, round, round_ms, observed_ms;
-    uint64_t expected_ms; /* when the last drill_expect() began */
-    uint64_t starved_ms;  /* for how long the machine or the cluster was too slow since then */
+    uint64_t write_rounds[DRILL_INSTANCES]; /* see struct judge_line */
+    uint64_t expected_ms;                   /* when the last drill_expect() began */
+    uint64_t starved_ms; /* for how long the machine or the cluster was too slow since then */
 
     enum drill_verdict verdict;
     struct judge_finding finding;     /* without a verdict, only its message is set */

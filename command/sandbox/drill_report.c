@@ -20,7 +20,8 @@ static const struct {
     [JUDGE_OVERLAP] = {"overlap",
                        "The work continues without the lock: that is released during a step, or "
                        "its lease is counted from a response. Or the system that the work "
-                       "changes does not refuse an old fencing token."},
+                       "changes does not refuse an old fencing token. Even a fenced step must end "
+                       "before the successor begins."},
     [JUDGE_ZOMBIE] = {"zombie", "The work does not check the lock before each step, or the lock "
                                 "is released before the work has stopped."},
     [JUDGE_POSITION] = {"position",
@@ -145,7 +146,7 @@ static void note_missing_lines(struct drill *d, const struct drill_name *lock)
         drill_note_gap(d, "position: the \"work\" lines have none that rises");
     }
     if (judge_newest(&lock->judge) != NULL && !drill_has_judged_overlap(d)) {
-        drill_note_gap(d, "overlap: only one token has \"work\" lines");
+        drill_note_gap(d, "overlap: only one instance has \"work\" lines");
     }
     if (lock->sees[0].round == 0 && lock->sees[1].round == 0) {
         drill_note_gap(d, "view: there were no \"sees\" lines for the lock");

@@ -486,8 +486,8 @@ void drill_play(struct drill *d)
         check_recovery(d);
     }
     if (d->o.is_strict && !drill_has_judged_overlap(d)) {
-        drill_give_up(
-            d, "overlap was not judged: --strict needs \"work\" lines before and after a takeover");
+        drill_give_up(d,
+                      "overlap was not judged: --strict needs \"work\" lines from both instances");
     }
     if (d->verdict == DRILL_RUNNING) {
         d->verdict = DRILL_PASSED;

@@ -125,6 +125,7 @@ const char *judge_parse(char *text, struct judge_line *ret_line)
     const size_t len = strlen(text);
     const char *name = parse_last_words(text, ret_line);
 
+    ret_line->is_quoted = name == NULL;
     if (name != NULL) {
         return name;
     }
@@ -166,12 +167,7 @@ const struct judge_term *judge_newest(const struct judge *j)
 
 bool judge_has_handover(const struct judge *j)
 {
-    for (unsigned i = 0; i < j->count; i++) {
-        if (j->terms[i].steps > 0) {
-            return &j->terms[i] != judge_newest(j);
-        }
-    }
-    return false;
+    return j->has_worked[0] && j->has_worked[1];
 }
 
 /* Returns the term of a line, which may be new, or NULL if it is too old to be kept. */
@@ -235,8 +231,14 @@ static const struct judge_line *find_overtaker(const struct judge *j, const stru
 static bool is_forgiven(const struct judge_term *term, const struct judge_line *line,
                         const struct judge_line *overtaker)
 {
+    const uint64_t write_round = overtaker->write_rounds[line->instance];
+    const bool was_writing = write_round + 1 >= overtaker->round;
+
     if (term->late_count > 1) {
         return false;
+    }
+    if (was_writing) {
+        return true;
     }
     if (term->last.verb == JUDGE_NO_LINE) {
         return line->blocked_round >= overtaker->round;
@@ -334,6 +336,14 @@ static void check_position(struct judge *j, struct judge_term *term, const struc
     }
 }
 
+/* A logger with two handlers prints each line twice: plain, and in JSON or logfmt. */
+static bool is_copy(const struct judge_term *term, const struct judge_line *line)
+{
+    const bool is_equal = line->verb == term->last.verb && line->position == term->last.position;
+
+    return is_equal && line->is_quoted != term->last.is_quoted && !term->has_copy;
+}
+
 void judge_take(struct judge *j, const struct judge_line *line)
 {
     struct judge_term *term;
@@ -349,6 +359,10 @@ void judge_take(struct judge *j, const struct judge_line *line)
         set_finding(j, JUDGE_OVERLAP, "both instances use token %" PRIu64, line->token);
         judge_cite(&j->finding, &term->last);
         judge_cite(&j->finding, line);
+        return;
+    }
+    term->has_copy = is_copy(term, line);
+    if (term->has_copy) {
         return;
     }
     if (line->verb == JUDGE_TRY) {
@@ -367,6 +381,7 @@ void judge_take(struct judge *j, const struct judge_line *line)
     }
     term->last_work = *line;
     term->steps++;
+    j->has_worked[line->instance] = true;
 }
 
 void judge_check_handovers(struct judge *j)

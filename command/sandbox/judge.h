@@ -9,7 +9,7 @@
  *   1. No rule depends on a duration.
  *   2. A name keeps its first finding.
  *
- * Threads: one. Memory: about 30 KiB for a name, which forgets all but its JUDGE_TERMS_MAX highest
+ * Threads: one. Memory: about 40 KiB for a name, which forgets all but its JUDGE_TERMS_MAX highest
  * tokens.
  */
 #ifndef CALLSIGN_CLIENT_COMMAND_SANDBOX_JUDGE_H
@@ -19,6 +19,7 @@
 #include <stdint.h>
 
 enum {
+    JUDGE_INSTANCES = 2,
     JUDGE_TERMS_MAX = 64,
     JUDGE_LATE_MAX = 3,    /* late lines that a term may have */
     JUDGE_DOUBLED_MAX = 2, /* consecutive steps that a term may do twice, as retries */
@@ -47,13 +48,16 @@ struct judge_line {
     uint64_t token;
     int64_t position;
     uint64_t round, at_ms;  /* when it was read */
-    uint64_t blocked_round; /* when its instance was last frozen, or had an open write */
+    uint64_t blocked_round; /* when its instance was last frozen, or lost a response to a write */
+    uint64_t write_rounds[JUDGE_INSTANCES]; /* when each instance last had an open write */
+    bool is_quoted;                         /* it was found in JSON or logfmt */
 };
 
 struct judge_term {
     struct judge_line first, last, first_work, last_work;
     struct judge_line late[JUDGE_LATE_MAX + 1];
     unsigned late_count;
+    bool has_copy; /* `last` was printed again in the other form */
     uint64_t steps, tries;
     int64_t reach;    /* the highest position that was tried or done, without a gap before it */
     int64_t highest;  /* the highest position that was done */
@@ -72,14 +76,15 @@ struct judge_finding {
 struct judge {
     int64_t repeat;                /* steps that may be done again */
     bool has_tries, has_positions; /* `try` and `work` come with positions, which rise */
+    bool has_worked[JUDGE_INSTANCES];
     struct judge_finding finding;
     unsigned count;
     struct judge_term terms[JUDGE_TERMS_MAX]; /* by ascending token */
 };
 
 /* Reads the end of a line of output, or else of a string in double quotes, as in JSON and logfmt.
- * Sets verb, token and position. Returns the name, which is part of the changed `text`, or NULL
- * for any other line. */
+ * Sets verb, token, position and is_quoted. Returns the name, which is part of the changed
+ * `text`, or NULL for any other line. */
 const char *judge_parse(char *text, struct judge_line *ret_line);
 const char *judge_verb_name(enum judge_verb verb);
 const char *judge_instance_name(unsigned instance);
@@ -94,7 +99,7 @@ void judge_check_handovers(struct judge *j);
 const struct judge_term *judge_find(const struct judge *j, uint64_t token);
 const struct judge_term *judge_newest(const struct judge *j);
 
-/* Whether two terms have `work`. Without that, an overlap cannot show. */
+/* Whether both instances have `work`. Without that, an overlap cannot show. */
 bool judge_has_handover(const struct judge *j);
 
 /* Appends a line to the proof, unless that is full, or the verb is JUDGE_NO_LINE. */

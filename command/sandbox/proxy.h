@@ -49,7 +49,7 @@ struct proxy_group {
         hits; /* requests that have met PROXY_DEAF, PROXY_BLIND or PROXY_LAG since it was set */
     uint64_t connections; /* accepted so far */
     unsigned open_writes; /* writes of data that have no response yet */
-    uint64_t lost_writes; /* writes of data whose response was lost, or held by a cut */
+    uint64_t lost_writes; /* writes of data whose response was lost, held by a cut, or 5xx */
     uint64_t lag_node_id; /* this and the next are for PROXY_LAG */
     uint32_t lag_ms;
 };

@@ -179,7 +179,7 @@ bool proxy_http_pass_response(struct proxy_http *h, struct proxy_http_connection
         return true;
     }
     c->began_in_cut = false;
-    close_write(c, c->is_deaf || c->group->fault == PROXY_CUT);
+    close_write(c, c->is_deaf || c->group->fault == PROXY_CUT || begins_with(line, "HTTP/1.1 5"));
     if (c->loses_response && begins_with(line, "HTTP/1.1 503")) {
         c->loses_response = false;
         h->is_armed = true;

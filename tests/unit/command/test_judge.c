@@ -11,7 +11,8 @@
 static struct judge j;
 
 /* Lines are separated by commas, and begin with their instance. One with "~" after that is read in
- * the next round, and any other two rounds later. One with "!" follows a freeze. */
+ * the next round, and any other two rounds later. One with "!" follows a freeze. During one
+ * with "+", A has an open write. */
 static enum judge_rule rule_of(const char *lines)
 {
     struct judge_line line = {.round = 0};
@@ -24,6 +25,9 @@ static enum judge_rule rule_of(const char *lines)
         line.round += at[1] == '~' ? 1 : 2;
         if (at[1] == '!') {
             line.blocked_round = line.round - 1;
+        }
+        if (at[1] == '+') {
+            line.write_rounds[0] = line.round;
         }
         assert_string_equal(judge_parse(at, &line), "n");
         judge_take(&j, &line);
@@ -93,6 +97,37 @@ static void only_a_blocked_step_may_end_late(void **state)
     assert_int_equal(rule_of("A work n 1,B work n 1"), JUDGE_OVERLAP);
 }
 
+static void a_write_forgives_only_if_it_is_open_when_the_successor_begins(void **state)
+{
+    (void)state;
+    assert_int_equal(rule_of("A try n 1,B+work n 2,A work n 1"), JUDGE_NO_RULE);
+    assert_int_equal(rule_of("A+try n 1,B~work n 2,A work n 1"), JUDGE_NO_RULE);
+    assert_int_equal(rule_of("A+try n 1,B work n 2,A work n 1"), JUDGE_OVERLAP);
+    assert_int_equal(rule_of("A try n 1,B work n 2,A+work n 1"), JUDGE_OVERLAP);
+    assert_int_equal(rule_of("B try n 1,A+work n 2,B work n 1"), JUDGE_OVERLAP);
+    assert_int_equal(rule_of("B+work n 2,A work n 1,A work n 1"), JUDGE_OVERLAP);
+}
+
+static void one_copy_in_the_other_form_is_dropped(void **state)
+{
+    (void)state;
+    assert_int_equal(rule_of("A \"work n 1 0\",A work n 1 0,A \"work n 1 1\",A work n 1 1,"
+                             "A work n 1 2,A \"work n 1 2\""),
+                     JUDGE_NO_RULE);
+    assert_int_equal(judge_newest(&j)->steps, 3);
+    assert_int_equal(rule_of("A \"work n 1\",B try n 2,A work n 1"), JUDGE_NO_RULE);
+    assert_int_equal(rule_of("A \"work n 1\",B try n 2,A work n 1,A work n 1"), JUDGE_OVERLAP);
+}
+
+static void a_handover_needs_work_from_both_instances(void **state)
+{
+    (void)state;
+    assert_int_equal(rule_of("A work n 1,B try n 2,A work n 3"), JUDGE_NO_RULE);
+    assert_false(judge_has_handover(&j));
+    assert_int_equal(rule_of("A work n 1,B work n 2"), JUDGE_NO_RULE);
+    assert_true(judge_has_handover(&j));
+}
+
 static void the_fourth_late_line_makes_a_zombie(void **state)
 {
     (void)state;
@@ -140,6 +175,9 @@ int main(void)
         cmocka_unit_test(lines_are_found_in_json_and_logfmt),
         cmocka_unit_test(retries_are_told_from_a_second_worker),
         cmocka_unit_test(only_a_blocked_step_may_end_late),
+        cmocka_unit_test(a_write_forgives_only_if_it_is_open_when_the_successor_begins),
+        cmocka_unit_test(one_copy_in_the_other_form_is_dropped),
+        cmocka_unit_test(a_handover_needs_work_from_both_instances),
         cmocka_unit_test(the_fourth_late_line_makes_a_zombie),
         cmocka_unit_test(one_step_may_be_repeated),
         cmocka_unit_test(a_step_that_was_tried_may_be_skipped),
