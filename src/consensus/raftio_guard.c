@@ -512,10 +512,15 @@ static bool adjust_result(struct guard *g, struct raft_message *m)
  * libraft sends the entry again with the next heartbeat. */
 static bool carries_unsafe_change(const struct guard *g, const struct raft_append_entries *a)
 {
-    raft_index change = g->raft->configuration_uncommitted_index;
+    /* libraft sets configuration_uncommitted_index only after its first attempt to send. */
+    for (unsigned i = 0; i < a->n_entries; i++) {
+        const raft_index index = a->prev_log_index + 1 + i;
 
-    return change > g->raft->last_stored && a->prev_log_index < change &&
-           a->prev_log_index + a->n_entries >= change;
+        if (index > g->raft->last_stored && a->entries[i].type == RAFT_CHANGE) {
+            return true;
+        }
+    }
+    return false;
 }
 
 bool guard_adjust_outgoing(struct guard *g, struct raft_message *m)

@@ -403,10 +403,14 @@ static void test_r17_holds_a_change_back(void **state)
 {
     struct world *w = *state;
     struct raft_message m = {.type = RAFT_IO_APPEND_ENTRIES, .server_id = 2};
+    struct raft_entry from_8[] = {{.type = RAFT_COMMAND},
+                                  {.type = RAFT_CHANGE},
+                                  {.type = RAFT_COMMAND},
+                                  {.type = RAFT_COMMAND}};
 
     w->raft.state = RAFT_LEADER;
     w->raft.last_stored = 8;
-    w->raft.configuration_uncommitted_index = 9;
+    m.append_entries.entries = from_8;
     m.append_entries.prev_log_index = 7;
     m.append_entries.n_entries = 1;
     assert_true(guard_adjust_outgoing(&w->guard, &m));
@@ -414,8 +418,10 @@ static void test_r17_holds_a_change_back(void **state)
     assert_false(guard_adjust_outgoing(&w->guard, &m));
     assert_int_equal(w->guard.hits[GUARD_STORE_CHANGE_FIRST], 1);
     m.append_entries.prev_log_index = 9; /* it has it */
+    m.append_entries.entries = &from_8[2];
     assert_true(guard_adjust_outgoing(&w->guard, &m));
     m.append_entries.prev_log_index = 7;
+    m.append_entries.entries = from_8;
     w->guard.off = 1u << GUARD_STORE_CHANGE_FIRST;
     assert_true(guard_adjust_outgoing(&w->guard, &m));
     w->guard.off = 0;
