@@ -8,13 +8,14 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/mem.h"
 #include "consensus/raftio_wire.h"
 #include "raft_fsm/commands/command.h"
 #include "raft_fsm/snapshots/snapshot.h"
 
-enum { SETTLE_MS = 20, ELECTION_MS = 5000, READY_MS = 20000 };
+enum { SETTLE_MS = 20, CONNECT_MS = 300, WRITE_MS = 3000, ELECTION_MS = 5000, READY_MS = 20000 };
 
 struct node *directed_node(struct world *w)
 {
@@ -57,7 +58,7 @@ void directed_begin_with(struct world *w, const struct world_options *options)
     calm(w);
     directed_node(w)->disk.voter = true;
     world_start(w);
-    world_pass(w, MS(300)); /* until the links are open; shorter than an election timeout */
+    directed_connect(w);
 }
 
 bool directed_is_done(struct world *w, void *data)
@@ -126,6 +127,34 @@ void directed_end(struct world *w)
 {
     directed_forget(w);
     world_fini(w);
+}
+
+void directed_end_checked(struct world *w)
+{
+    assert_string_equal(w->why, "");
+    directed_end(w);
+}
+
+void directed_connect(struct world *w)
+{
+    world_pass(w, MS(CONNECT_MS));
+}
+
+void directed_wipe(struct node *n)
+{
+    node_crash(n);
+    simdisk_wipe(&n->disk);
+    node_start(n);
+}
+
+enum err directed_write(struct node *n, const char *name)
+{
+    enum err outcome = ERR_N;
+    bool done = false;
+
+    clients_put(n, name, WRITE_MS, &done, &outcome);
+    assert_true(world_run(n->world, MS(2 * WRITE_MS), directed_is_done, &done));
+    return outcome;
 }
 
 /* --- Sending messages ---------------------------------------------------------- */
@@ -227,6 +256,35 @@ void directed_put_conf(struct buf *out, const struct directed_conf *c)
     buf_put_u32(out, (uint32_t)encoded.len);
     buf_put(out, encoded.base, encoded.len);
     raft_free(encoded.base);
+}
+
+void directed_store_conf(struct world *w, const struct directed_conf *c)
+{
+    struct raft_buffer encoded = directed_encode_conf(c);
+    struct simdisk_entry *first = &directed_node(w)->disk.entries[0];
+
+    first->bytes = mem_copy(encoded.base, encoded.len);
+    first->len = encoded.len;
+    raft_free(encoded.base);
+}
+
+void directed_say_report(struct world *w, uint64_t from, const struct directed_report *r)
+{
+    struct buf b;
+
+    buf_init(&b, FRAME_PAYLOAD_MAX);
+    buf_put_u8(&b, r->flags);
+    buf_put_u64(&b, r->term);
+    buf_put_u64(&b, r->last.index);
+    directed_put_conf(&b, r->newest);
+    directed_put_conf(&b, r->committed);
+    if (r->last.term != 0) {
+        buf_put_u64(&b, r->last.term);
+        buf_put_u64(&b, r->last.index);
+    }
+    directed_say(w, from, FRAME_PROBE_RESULT, 1, &b);
+    buf_fini(&b);
+    directed_settle(w);
 }
 
 /* Tells the history about a command, so that a replica may apply it. */
@@ -419,6 +477,23 @@ uint64_t directed_take_id(struct world *w, uint64_t at, enum frame_type type)
     return id;
 }
 
+bool directed_take_payload(struct world *w, uint64_t at, enum frame_type type,
+                           struct cursor *ret_payload)
+{
+    static uint8_t bytes[4096];
+    struct simnet_frame *f;
+    bool found = false;
+
+    while ((f = take_frame(w, at, type)) != NULL) {
+        assert_in_range(f->n, 1, sizeof bytes);
+        memcpy(bytes, f->payload, f->n);
+        cursor_init(ret_payload, bytes, f->n);
+        free_frame(f);
+        found = true;
+    }
+    return found;
+}
+
 void directed_forget(struct world *w)
 {
     struct list *link;
@@ -430,12 +505,82 @@ void directed_forget(struct world *w)
     }
 }
 
+/* --- Requests with their responses --------------------------------------------------- */
+
+struct directed_report directed_probe(struct world *w)
+{
+    struct directed_report r = {0};
+    struct cursor c = {0};
+
+    directed_say(w, 2, FRAME_PROBE, 1, &(struct buf){0});
+    directed_settle(w);
+    assert_true(directed_take_payload(w, 2, FRAME_PROBE_RESULT, &c));
+    r.flags = cursor_u8(&c);
+    r.term = cursor_u64(&c);
+    r.last.index = cursor_u64(&c);
+    return r;
+}
+
+bool directed_grants_vote(struct world *w, uint64_t from, uint64_t term, struct log_end last)
+{
+    const struct simdisk *disk = &directed_node(w)->disk;
+    struct raft_message m = {0};
+
+    directed_forget(w);
+    directed_ask_vote(w, &(struct raft_request_vote){.term = term,
+                                                     .candidate_id = from,
+                                                     .last_log_index = last.index,
+                                                     .last_log_term = last.term,
+                                                     .disrupt_leader = true});
+    directed_settle(w);
+    (void)directed_take(w, from, RAFT_IO_REQUEST_VOTE_RESULT, &m);
+    /* A granted vote is on the disk, and a closed link does not pass for a refusal. */
+    assert_int_equal(m.request_vote_result.vote_granted, disk->term == term && disk->vote == from);
+    return m.request_vote_result.vote_granted;
+}
+
+bool directed_campaigns(struct world *w)
+{
+    directed_forget(w);
+    world_pass(w, MS(ELECTION_MS));
+    return directed_take(w, 2, RAFT_IO_REQUEST_VOTE, &(struct raft_message){0});
+}
+
+bool directed_replicate(struct world *w, uint64_t from, uint64_t term, unsigned last_index)
+{
+    struct directed_append a = {
+        .from = from, .term = term, .prev_index = 1, .prev_term = 1, .count = last_index - 1};
+    struct raft_message m = {0};
+
+    for (unsigned i = 0; i < a.count; i++) {
+        a.terms[i] = term;
+    }
+    directed_forget(w);
+    directed_append(w, &a);
+    directed_settle(w);
+    if (!directed_take_last(w, from, RAFT_IO_APPEND_ENTRIES_RESULT, &m)) {
+        return false;
+    }
+    return m.append_entries_result.rejected == 0 &&
+           m.append_entries_result.last_log_index == last_index;
+}
+
+void directed_acknowledge(struct world *w, uint64_t from)
+{
+    const struct consensus *c = &directed_node(w)->core->consensus;
+    const struct raft_append_entries_result r = {.term = consensus_term(c),
+                                                 .last_log_index = consensus_last_index(c)};
+
+    directed_say_result(w, from, &r);
+    directed_settle(w);
+}
+
 static bool leads(struct world *w, void *data)
 {
     struct raft_message m = {0};
 
     (void)data;
-    for (uint64_t from = 2; from <= 3 && !node_leads(directed_node(w)); from++) {
+    for (uint64_t from = 2; from <= MIN(3, w->size) && !node_leads(directed_node(w)); from++) {
         while (directed_take(w, from, RAFT_IO_REQUEST_VOTE, &m)) {
             struct raft_message granted = {
                 .type = RAFT_IO_REQUEST_VOTE_RESULT,

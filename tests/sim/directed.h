@@ -36,7 +36,15 @@ struct raft *directed_raft(struct world *w);
 void directed_restart(struct world *w);
 /* Runs the world until replica 1 has processed the messages that were sent. */
 void directed_settle(struct world *w);
+/* Runs the world until the links of a started replica are open, but not until an election. */
+void directed_connect(struct world *w);
 void directed_end(struct world *w);
+/* As directed_end, and fails the test if a check of the world has failed. */
+void directed_end_checked(struct world *w);
+/* Restarts `n` with an empty disk. */
+void directed_wipe(struct node *n);
+/* Writes `name` through `n`, and waits for the result. */
+enum err directed_write(struct node *n, const char *name);
 
 /* The puppets vote for replica 1 until it leads. */
 void directed_elect(struct world *w);
@@ -53,6 +61,15 @@ void directed_append(struct world *w, const struct directed_append *a);
 void directed_say_result(struct world *w, uint64_t from,
                          const struct raft_append_entries_result *r);
 void directed_ask_vote(struct world *w, const struct raft_request_vote *v);
+/* Whether replica 1 votes in `term` for puppet `from`, whose log ends at `last`. */
+bool directed_grants_vote(struct world *w, uint64_t from, uint64_t term, struct log_end last);
+/* Whether replica 1 asks puppet 2 for a vote within a few election timeouts. */
+bool directed_campaigns(struct world *w);
+/* Puppet `from` leads in `term`, and sends entries 2 to `last_index`, which are all of this term.
+ * Returns whether replica 1 acknowledges them. */
+bool directed_replicate(struct world *w, uint64_t from, uint64_t term, unsigned last_index);
+/* Puppet `from` acknowledges the whole log of replica 1, which leads. */
+void directed_acknowledge(struct world *w, uint64_t from);
 void directed_say_timeout_now(struct world *w, uint64_t from, const struct raft_timeout_now *t);
 /* Puppet 2 sends a snapshot with the current registry of replica 1, as the state at `index`. */
 void directed_install(struct world *w, uint64_t term, uint64_t index, uint64_t index_term);
@@ -65,6 +82,10 @@ bool directed_take_last(struct world *w, uint64_t at, unsigned short type,
 /* For frames that are not messages of libraft: returns the id of the newest one; 0: there is none.
  * */
 uint64_t directed_take_id(struct world *w, uint64_t at, enum frame_type type);
+/* Takes the newest such frame, and drops the older ones. False: there is none. *ret_payload is
+ * valid until the next call. */
+bool directed_take_payload(struct world *w, uint64_t at, enum frame_type type,
+                           struct cursor *ret_payload);
 void directed_forget(struct world *w);
 void directed_say(struct world *w, uint64_t from, enum frame_type type, uint64_t id,
                   const struct buf *payload);
@@ -78,5 +99,19 @@ struct directed_conf {
 struct raft_buffer directed_encode_conf(const struct directed_conf *c);
 /* Encodes it as in the answers to PROBE and DOUBT. */
 void directed_put_conf(struct buf *out, const struct directed_conf *c);
+/* Replaces the configuration in entry 1 of replica 1, which must be down. */
+void directed_store_conf(struct world *w, const struct directed_conf *c);
+
+/* The content of a PROBE_RESULT. */
+enum { REPORT_PRISTINE = 1, REPORT_PROBATION = 2, REPORT_LEADS = 4, REPORT_WHOLE = 8 };
+struct directed_report {
+    uint8_t flags;
+    uint64_t term;
+    struct log_end last; /* with term 0, the frame is that of the first release */
+    const struct directed_conf *newest, *committed;
+};
+void directed_say_report(struct world *w, uint64_t from, const struct directed_report *r);
+/* Puppet 2 sends a PROBE. Returns the flags, the term and the last index of the response. */
+struct directed_report directed_probe(struct world *w);
 
 #endif

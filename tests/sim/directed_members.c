@@ -60,6 +60,7 @@ static bool change_too_early(uint32_t off, enum err *ret_change)
     return acknowledged;
 }
 
+/* readgate.c, changes, second case: a leader makes no change before its barrier is applied. */
 static void r10_on(void **state)
 {
     enum err change;
@@ -131,35 +132,23 @@ static void r9_knows_the_one_before(void **state)
 
 /* --- Returning without a past ------------------------------------------------------------ */
 
-/* Flags of a PROBE_RESULT. */
-enum { LEADS = 4 };
-
 static void begin_wiped(void)
 {
-    struct node *n;
-
     directed_begin_with(w, &(struct world_options){.seed = 1, .replicas = 3, .puppets = 6});
-    n = directed_node(w);
-    node_crash(n);
-    simdisk_wipe(&n->disk);
-    node_start(n);
+    directed_wipe(directed_node(w));
     directed_settle(w);
 }
 
 static void tell(uint64_t from, uint64_t term, const struct directed_conf *newest,
                  const struct directed_conf *committed)
 {
-    struct buf b;
+    const struct directed_report r = {.flags = from == 3 ? REPORT_LEADS : 0,
+                                      .term = term,
+                                      .last.index = 50,
+                                      .newest = newest,
+                                      .committed = committed};
 
-    buf_init(&b, 4096);
-    buf_put_u8(&b, from == 3 ? LEADS : 0);
-    buf_put_u64(&b, term);
-    buf_put_u64(&b, 50);
-    directed_put_conf(&b, newest);
-    directed_put_conf(&b, committed);
-    directed_say(w, from, FRAME_PROBE_RESULT, 1, &b);
-    buf_fini(&b);
-    directed_settle(w);
+    directed_say_report(w, from, &r);
 }
 
 static const char *why(void)
@@ -171,7 +160,7 @@ static const char *why(void)
 }
 
 /*
- * There are four voters.
+ * probation.c, section 3: every configuration that may be committed counts. There are four voters.
  * 1. Replica 2 led in term 3. It removed replica 4 only in its own log, and was cut off.
  * 2. Replica 3 led in term 4, and added replica 5.
  * 3. Replicas 4 and 5 elected a leader in term 6 with the vote of replica 1. Replicas 2 and 3 do
@@ -203,8 +192,8 @@ static void an_uncommitted_removal_hides_no_member(void **state)
     directed_end(w);
 }
 
-/* The standby is asked too. It may be a voter in its own log, and have received a vote as a
- * candidate. */
+/* probation.c, section 3: the standby is asked too. It may be a voter in its own log, and have
+ * received a vote as a candidate. */
 static void a_standby_is_asked_too(void **state)
 {
     static const struct directed_conf three = {.index = 5, .voters = {1, 2, 3}, .standby = 4};

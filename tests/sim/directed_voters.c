@@ -16,23 +16,6 @@ enum { ANSWER_MS = 3000, BACK_MS = 20000 };
 static struct world world;
 static struct world *const w = &world;
 
-static bool is_set(struct world *unused, void *data)
-{
-    (void)unused;
-    return *(bool *)data;
-}
-
-static enum err put(struct node *n, const char *name)
-{
-    static enum err outcome;
-    static bool done;
-
-    done = false;
-    clients_put(n, name, ANSWER_MS, &done, &outcome);
-    assert_true(world_run(w, MS(2 * ANSWER_MS), is_set, &done));
-    return outcome;
-}
-
 static bool all_ready(struct world *unused, void *data)
 {
     (void)data;
@@ -79,7 +62,7 @@ static void comes_back(unsigned how)
     follower = &w->nodes[1 - leader->index];
     lost = (how & LEADERS) != 0 ? leader : follower;
     other = &w->nodes[1 - lost->index];
-    assert_int_equal(put(leader, "kept"), ERR_OK);
+    assert_int_equal(directed_write(leader, "kept"), ERR_OK);
     if ((how & RESTARTED) != 0) {
         node_crash(other);
         node_start(other);
@@ -89,12 +72,13 @@ static void comes_back(unsigned how)
     assert_null(world_leader(w));
     node_start(lost);
     assert_true(world_run(w, MS(BACK_MS), all_ready, NULL));
-    assert_int_equal(put(lost, "next"), ERR_OK);
+    assert_int_equal(directed_write(lost, "next"), ERR_OK);
     assert_true(lost->disk.voter);
     assert_false(w->failed); /* judge.h has checked that each leader had everything committed */
     directed_end(w);
 }
 
+/* probation.c, section 4: S alone is enough, and Z votes before it has caught up. */
 static void one_disk_of_two_is_lost(void **state)
 {
     (void)state;
@@ -149,7 +133,8 @@ static bool leads_alone(struct world *unused, void *data)
     return consensus_members(&n->core->consensus) == 1 && !n->core->consensus.changing;
 }
 
-/* The follower is removed. The leader continues alone, and loses its disk before the follower
+/* probation.c, section 4: S is no witness after it has agreed to a change.
+ * The follower is removed. The leader continues alone, and loses its disk before the follower
  * learns of its removal. The data of the follower is outdated, so it is not a witness. */
 static void a_removed_replica_is_no_witness(void **state)
 {
@@ -166,7 +151,7 @@ static void a_removed_replica_is_no_witness(void **state)
     assert_true(world_run(w, MS(ANSWER_MS), leads_alone, leader));
     assert_int_equal(consensus_members(&removed->core->consensus), 2);
     node_crash(removed);
-    assert_int_equal(put(leader, "late"), ERR_OK);
+    assert_int_equal(directed_write(leader, "late"), ERR_OK);
     lose_disk(leader);
     w->faults.half_lost = true; /* its options name the other replica */
     node_start(removed);
@@ -181,8 +166,6 @@ static void a_removed_replica_is_no_witness(void **state)
 
 /* --- Answers of the other voter ------------------------------------------------------------ */
 
-enum { WHOLE = 8 };
-
 static const struct directed_conf two = {.index = 1, .voters = {1, 2}};
 
 static void begin_wiped(void)
@@ -190,30 +173,20 @@ static void begin_wiped(void)
     directed_begin_with(w, &(struct world_options){.seed = 1, .replicas = 2, .puppets = 2});
     lose_disk(directed_node(w));
     node_start(directed_node(w));
-    directed_settle(w);
+    directed_connect(w);
 }
 
 /* Replica 2 answers that it is in term 6, and that its log ends with entry 50 of term 5. `log`: the
  * answer contains the term of the last entry, which the first release does not send. */
 static void tell(uint8_t flags, bool log)
 {
-    struct buf b;
+    const struct directed_report r = {
+        .flags = flags, .term = 6, .last = {log ? 5 : 0, 50}, .newest = &two, .committed = &two};
 
-    buf_init(&b, 4096);
-    buf_put_u8(&b, flags);
-    buf_put_u64(&b, 6);
-    buf_put_u64(&b, 50);
-    directed_put_conf(&b, &two);
-    directed_put_conf(&b, &two);
-    if (log) {
-        buf_put_u64(&b, 5);
-        buf_put_u64(&b, 50);
-    }
-    directed_say(w, 2, FRAME_PROBE_RESULT, 1, &b);
-    buf_fini(&b);
-    directed_settle(w);
+    directed_say_report(w, 2, &r);
 }
 
+/* probation.c, section 4: if S is not a witness, Z does not continue. */
 static void only_a_witness_is_enough(void **state)
 {
     const struct probation *p;
@@ -226,32 +199,24 @@ static void only_a_witness_is_enough(void **state)
     tell(0, true);
     assert_int_equal(p->state, PROBATION_FORMING);
     assert_non_null(strstr(why(directed_node(w)), "callsignd recover on replica 2"));
-    tell(WHOLE, true);
+    tell(REPORT_WHOLE, true);
     assert_int_equal(p->state, PROBATION_REJOINING);
     directed_end(w);
 }
 
 static bool votes(raft_term term, raft_term last_term, raft_index last_index)
 {
-    struct raft_message m;
-
-    directed_forget(w);
-    directed_ask_vote(w, &(struct raft_request_vote){.term = term,
-                                                     .candidate_id = 2,
-                                                     .last_log_index = last_index,
-                                                     .last_log_term = last_term});
-    directed_settle(w);
-    return directed_take(w, 2, RAFT_IO_REQUEST_VOTE_RESULT, &m) &&
-           m.request_vote_result.vote_granted;
+    return directed_grants_vote(w, 2, term, (struct log_end){last_term, last_index});
 }
 
-/* Replica 1 votes although its own log is empty and has no configuration. It does not vote in term
+/* probation.c, section 4: Z votes only above floor, and for a log that is not behind b.
+ * Replica 1 votes although its own log is empty and has no configuration. It does not vote in term
  * 6, because it may have voted there before it lost its disk. */
 static void it_votes_for_a_complete_log(void **state)
 {
     (void)state;
     begin_wiped();
-    tell(WHOLE, true);
+    tell(REPORT_WHOLE, true);
     assert_int_equal(consensus_members(&directed_node(w)->core->consensus), 0);
     assert_false(votes(6, 5, 50));
     assert_false(votes(7, 5, 49));
@@ -264,7 +229,8 @@ static void it_votes_for_a_complete_log(void **state)
 
 /* --- An older configuration -------------------------------------------------------- */
 
-/* Replica 1 was once the only voter. While it catches up, its log ends for some time with that
+/* probation.c, section 4: Z is no candidate until its log has reached b.
+ * Replica 1 was once the only voter. While it catches up, its log ends for some time with that
  * configuration. Then neither its election timer nor a restart may make it the leader. */
 static void a_replica_that_catches_up_does_not_lead(void **state)
 {
@@ -273,7 +239,7 @@ static void a_replica_that_catches_up_does_not_lead(void **state)
     (void)state;
     begin_wiped();
     n = directed_node(w);
-    tell(WHOLE, true);
+    tell(REPORT_WHOLE, true);
     directed_append(
         w, &(struct directed_append){
                .from = 2, .term = 7, .commit = 2, .count = 2, .terms = {1, 2}, .change = 1});

@@ -376,7 +376,7 @@ static void configure(struct node *n, struct core_config *config, uint64_t *memb
         .note = n->disk.note,
         .doubt = {.id = n->id,
                   .in_doubt = n->disk.doubt,
-                  .accepts = n->disk.doubt,
+                  .accepts = true,
                   .loss = n->disk.loss,
                   .vote_floor = n->disk.vote_floor},
         .life = rng_next(&w->rng),
