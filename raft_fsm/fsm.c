@@ -23,7 +23,6 @@
 #include "raft_fsm/commands/command.h"
 #include "raft_fsm/registry/registry.h"
 #include "raft_fsm/registry/registry_locks.h"
-#include "raft_fsm/shares.h"
 #include "raft_fsm/snapshots/snapshot.h"
 #include "raft_fsm/state/history.h"
 
@@ -99,16 +98,6 @@ static void stamp_history(struct fsm *f, const struct command *c, struct history
     history_set_stamp(f->history, stamp);
 }
 
-static void note_client(struct fsm *f, const struct command *c)
-{
-    const uint64_t client = shares_user_of(c->author.name, c->author.name_len);
-
-    if (client != 0 && client != f->last_client) {
-        f->last_client = client;
-        f->client_changes++;
-    }
-}
-
 static void apply_command(struct fsm *f, const struct command *c, uint64_t now_ms,
                           struct verdict *v)
 {
@@ -151,7 +140,6 @@ static int apply(struct raft_fsm *raft_fsm, const struct raft_buffer *buffer, vo
             fail(f, err, "a command in a log entry cannot be decoded");
         }
         stamp_history(f, &command, &stamp);
-        note_client(f, &command);
         apply_command(f, &command, reader.now_ms, &f->verdicts[i]);
         history_set_mark(f->history, registry_marks_current(f->registry));
         history_commit(f->history, registry_revision(f->registry));

@@ -64,8 +64,6 @@ struct fsm {
     void *ordered_data;
     /* Statistics. */
     uint64_t commands_applied;
-    uint64_t last_client;    /* shares_user_of() the last author that had a name */
-    uint64_t client_changes; /* how often that has changed */
     uint64_t snapshots_taken;
     uint64_t snapshot_bytes; /* size of the last snapshot that was written */
     uint64_t restores;       /* snapshots that were loaded */

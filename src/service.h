@@ -503,9 +503,8 @@ struct service_request {
     /* WRITE: earliest time (clock.h) at which the command can have been applied, or 0 if
      * unknown. */
     uint64_t proposed_ms;
-    uint64_t client_changes; /* rises while several clients write, through any replica (fsm.h) */
-    uint64_t leader_id;      /* the leader that this replica knows; 0: none */
-    uint32_t spread_ms;      /* HEARTBEAT: core_spread_ms() */
+    uint64_t leader_id;              /* the leader that this replica knows; 0: none */
+    uint32_t spread_ms;              /* HEARTBEAT: core_spread_ms() */
     struct service_cluster *cluster; /* result of CLUSTER; the caller calls free() */
     struct service_page *page;       /* result of a successful LIST; the caller calls free() */
     struct service_values *values;   /* result of a successful VALUES; the caller calls free() */

@@ -48,8 +48,6 @@ void exchange_core_leave(struct exchange *x)
     x->in_core = false;
     x->host->in_core--;
     if (x->write_cost > 0) {
-        write_window_note_clients(&x->account->window, x->request.client_changes,
-                                  x->host->conns.now_ms);
         write_window_leave(&x->account->window, x->write_cost,
                            (uv_hrtime() - x->submitted_ns) / 1000);
         x->write_cost = 0;

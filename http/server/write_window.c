@@ -11,8 +11,8 @@ enum {
     WINDOW_MIN = 64 << 10,
     WIDENING_MAX = 2 << 20,
     STEP_DIVISOR = 4, /* the window changes by up to a quarter in each round trip */
+    SLOWDOWN_MAX = 4, /* it narrows if a write takes longer than this factor and the slack allow */
     SLACK_US = 2000,
-    SHARED_MS = 60000, /* for this long, another client that has written is expected again */
 };
 
 size_t write_window_cost(const struct command *c)
@@ -39,14 +39,6 @@ void write_window_enter(struct write_window *w, size_t cost)
     w->used += cost;
 }
 
-static uint64_t tolerated_us(const struct write_window *w)
-{
-    if (w->shared_until_ms != 0) {
-        return w->least_us + w->least_us / 4;
-    }
-    return 4 * w->least_us + SLACK_US;
-}
-
 void write_window_leave(struct write_window *w, size_t cost, uint64_t duration_us)
 {
     const size_t step = cost / STEP_DIVISOR;
@@ -55,25 +47,9 @@ void write_window_leave(struct write_window *w, size_t cost, uint64_t duration_u
     if (w->widening == 0 || duration_us < w->least_us) {
         w->least_us = duration_us;
     }
-    if (duration_us <= tolerated_us(w)) {
+    if (duration_us <= SLOWDOWN_MAX * w->least_us + SLACK_US) {
         w->widening = MIN(w->widening + step, (size_t)WIDENING_MAX);
     } else {
         w->widening -= MIN(step, w->widening);
-    }
-}
-
-void write_window_note_clients(struct write_window *w, uint64_t client_changes, uint64_t now_ms)
-{
-    const bool is_first_response = w->least_us == 0;
-
-    if (is_first_response) {
-        w->client_changes = client_changes;
-    }
-    /* One change may be that from an earlier writer to this client. */
-    if (client_changes >= w->client_changes + 2) {
-        w->shared_until_ms = now_ms + SHARED_MS;
-        w->client_changes = client_changes;
-    } else if (now_ms >= w->shared_until_ms) {
-        w->shared_until_ms = 0;
     }
 }

@@ -3,8 +3,7 @@
  *
  * The log takes writes in order, so what is in the core delays everybody. The rest waits in the
  * client's own queue. The window widens as long as that does not make the writes much slower, so a
- * client that is alone keeps its throughput with a slow disk or a distant leader. While other
- * clients write too, it accepts less delay, at some cost in throughput.
+ * client keeps its throughput with a slow disk or a distant leader.
  *
  * A window that is all zero is valid. Threads: the HTTP thread.
  */
@@ -21,8 +20,6 @@ struct write_window {
     size_t used;       /* the cost of the writes in the core */
     size_t widening;   /* what is allowed in addition to the minimum */
     uint64_t least_us; /* the shortest time of a write since the window was at its minimum */
-    uint64_t client_changes;
-    uint64_t shared_until_ms; /* 0 while no other client writes */
 };
 
 /* The work of a command, in bytes. It is 0 for small ones, and for leases and locks: those need
@@ -32,8 +29,5 @@ size_t write_window_cost(const struct command *c);
 bool write_window_is_open(const struct write_window *w);
 void write_window_enter(struct write_window *w, size_t cost);
 void write_window_leave(struct write_window *w, size_t cost, uint64_t duration_us);
-
-/* Takes service_request.client_changes from a response. */
-void write_window_note_clients(struct write_window *w, uint64_t client_changes, uint64_t now_ms);
 
 #endif

@@ -54,7 +54,6 @@ void core_answer(struct core *c, struct service_request *r, enum err e)
         r->revision = registry_revision(registry(c));
     }
     r->leader_id = consensus_leader(&c->consensus);
-    r->client_changes = c->consensus.fsm.client_changes;
     list_remove(&r->link);
     requests_of(c, r)->count--;
     c->live_count--;
