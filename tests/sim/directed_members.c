@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "directed.h"
+#include "raft_fsm/feature.h"
 
 static struct world world;
 static struct world *const w = &world;
@@ -212,6 +213,34 @@ static void a_standby_is_asked_too(void **state)
     directed_end(w);
 }
 
+/* --- The level of features --------------------------------------------------------------- */
+
+/* preamble.h, rule 2. Replica 4 has an older program, and stays a member if its removal is lost. */
+static void the_level_waits_for_the_commit_of_a_removal(void **state)
+{
+    const struct greeting newest = {.level = FEATURE_LEVEL_MAX};
+    struct core *leader;
+    enum err change;
+
+    (void)state;
+    directed_begin_with(w, &(struct world_options){.seed = 1, .replicas = 4, .puppets = 14});
+    directed_elect(w);
+    directed_settle(w);
+    directed_acknowledge(w, 2);
+    directed_acknowledge(w, 3);
+    leader = directed_node(w)->core;
+    core_on_greeting(leader, 2, &newest);
+    core_on_greeting(leader, 3, &newest);
+    node_run(directed_node(w), remove_4, &change);
+    assert_int_equal(change, ERR_OK);
+    directed_settle(w);
+    assert_int_equal(consensus_members(&leader->consensus), 3);
+    assert_int_equal(preamble_level(&leader->preamble), FEATURE_LEVEL_RELEASED);
+    directed_acknowledge(w, 2);
+    assert_true(preamble_level(&leader->preamble) > FEATURE_LEVEL_RELEASED);
+    directed_end_checked(w);
+}
+
 /* --- Removed replicas ------------------------------------------------------------------ */
 
 static void refuse(struct node *n, void *arg)
@@ -291,6 +320,7 @@ int main(void)
         cmocka_unit_test(r9_knows_the_one_before),
         cmocka_unit_test(an_uncommitted_removal_hides_no_member),
         cmocka_unit_test(a_standby_is_asked_too),
+        cmocka_unit_test(the_level_waits_for_the_commit_of_a_removal),
         cmocka_unit_test(ends_when_it_was_removed),
         cmocka_unit_test(continues_when_it_knows_a_newer_configuration),
         cmocka_unit_test(continues_when_a_leader_contacts_it),

@@ -213,6 +213,31 @@ static void test_storage_cut_short(void **state)
     assert_int_equal(r->n_entries, 5);
 }
 
+/* The old log is still open then, but must not be continued. The restart ends any pause of
+ * io_submit, which would leave the append to the thread. */
+static void test_no_append_after_a_failed_install(void **state)
+{
+    struct fixture *f = *state;
+    struct rig *r = &f->rig;
+    int status;
+
+    rig_start(r);
+    assert_int_equal(r->io->set_term(r->io, 2), 0);
+    rig_append(r, 1, 5, 1, 100);
+    rig_stop(r);
+    rig_start(r);
+    limit_file_bytes(FILE_BYTES);
+    status = rig_snapshot(r, 5, 2, 0, 2 * FILE_BYTES);
+    limit_file_bytes(RLIM_INFINITY);
+    assert_int_equal(status, RAFT_IOERR);
+    rig_append(r, 6, 1, 2, 100);
+    rig_wait(r);
+    assert_int_equal(r->failed, 1);
+    rig_stop(r);
+    rig_start(r);
+    assert_int_equal(r->n_entries, 5);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -221,6 +246,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_short, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_storage_uses_it, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_storage_cut_short, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_no_append_after_a_failed_install, set_up, tear_down),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

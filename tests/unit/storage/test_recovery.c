@@ -239,19 +239,43 @@ static void test_ballot_heals(void **state)
     assert_non_null(strstr(w->rig.errmsg, "both copies"));
 }
 
+static void use_old_copy(struct world *w, const char *name)
+{
+    char path[2 * RIG_PATH_MAX];
+    char old[2 * RIG_PATH_MAX];
+
+    assert_true(rig_file(&w->rig, name, 0, path));
+    (void)snprintf(old, sizeof old, "%s/%s", w->old, name);
+    rig_copy(old, path);
+}
+
+/* The old ballot has the right term, and the watermark lags. Only the batch proves the vote. */
+static void test_ballot_without_the_vote(void **state)
+{
+    struct world *w = *state;
+    struct rig *r = &w->rig;
+
+    rig_restore_dir(w->old, r->dir);
+    rig_start(r);
+    assert_int_equal(r->io->set_vote(r->io, VOTE), 0);
+    append(r, OLD_LAST + 1, OLD_LAST + 1);
+    rig_stop(r);
+    use_old_copy(w, "mark");
+    use_old_copy(w, "ballot");
+    assert_int_equal(judge(r), REFUSED);
+    assert_non_null(strstr(r->errmsg, "term and vote are older than the log"));
+}
+
 /* A cut tail is gone for good: what is appended then is found, and no more. */
 static void append_after_cut(struct world *w, uint64_t damage_at, size_t zeros, bool suspect)
 {
     struct rig *r = &w->rig;
     char path[2 * RIG_PATH_MAX];
-    char mark[2 * RIG_PATH_MAX];
     struct storage_found found;
 
     restore(w);
     /* The mark as it is when the last append has just been acknowledged: behind. */
-    assert_true(rig_file(r, "mark", 0, mark));
-    (void)snprintf(path, sizeof path, "%s/mark", w->old);
-    rig_copy(path, mark);
+    use_old_copy(w, "mark");
     assert_true(rig_file(r, "log-", -2, path));
     rig_zero(path, damage_at, zeros);
     assert_int_equal(rig_open(r), ERR_OK);
@@ -427,9 +451,13 @@ static void test_inspect(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_damage),         cmocka_unit_test(test_ballot_heals),
-        cmocka_unit_test(test_cut_tail),       cmocka_unit_test(test_installed),
-        cmocka_unit_test(test_half_installed), cmocka_unit_test(test_newer_copy),
+        cmocka_unit_test(test_damage),
+        cmocka_unit_test(test_ballot_heals),
+        cmocka_unit_test(test_ballot_without_the_vote),
+        cmocka_unit_test(test_cut_tail),
+        cmocka_unit_test(test_installed),
+        cmocka_unit_test(test_half_installed),
+        cmocka_unit_test(test_newer_copy),
         cmocka_unit_test(test_inspect),
     };
 
