@@ -35,7 +35,7 @@ def configure(folder, cluster):
         job["static_configs"] = [{"targets": [f"{api.HOST}:{r.http_port}" for r in cluster]}]
     locks = config["scrape_configs"][1]
     locks["scrape_interval"] = interval
-    locks["params"]["name"] = [LOCK]
+    locks["params"].update(name=[LOCK], env_id=["1"])
     (folder / "prometheus.yml").write_text(yaml.dump(config))
 
     others, title, own = RULES.read_text().partition("- name: callsign-locks")

@@ -83,6 +83,11 @@ class Run(subprocess.Popen):
             if role == "command":
                 self.reaper = parent
 
+    def end_job(self) -> None:
+        for pid in self.job.values():
+            os.kill(pid, signal.SIGKILL)
+        self.job.clear()
+
     def deliver(self, number: int) -> None:
         self.send_signal(number)
         eventually("it has handled the signal", lambda: all(
@@ -165,12 +170,13 @@ def enter_state(run: Run, state: str, replica: Replica, name: str) -> Callable[[
     elif state == "resting":
         make_unhealthy(run)
         occupy(replica, name)
+        run.end_job()
         await_message(run, "resting")
-        run.job.clear()
     elif state == "waiting again":
         occupy(replica, name)
+        run.expect(signal.SIGTERM, ROLES)
+        run.end_job()
         await_waiters(replica, name, 1)
-        run.job.clear()
     else:
         assert state in ("waiting", "holding")
     return lambda: remove(replica, name)
@@ -223,8 +229,7 @@ def test_cell(shared: Cluster, name: str, event: str, state: str, effect: str) -
         elif state != "resting":  # its ticket comes with the end of the rest
             assert after == before
         if effect == "no restart":
-            for pid in run.job.values():
-                os.kill(pid, signal.SIGKILL)
+            run.end_job()
             assert (run.wait(clusters.WAIT_S), own_tickets(replica, name)) == (UNHEALTHY, [])
 
 
