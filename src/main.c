@@ -179,8 +179,8 @@ static void divide_files(struct front *f)
                   "files=%ju wanted=%ju http_connections=%u watch_streams=%u reserve=%u action=%s",
                   (uintmax_t)files, (uintmax_t)wanted, f->connections_max, f->watch_streams_max,
                   f->connections_reserve + f->streams_reserve,
-                  LOG_Q("raise the hard limit of open files or lower --http-connections and "
-                        "--watch-streams"));
+                  LOG_Q("raise the hard limit of open files, or lower the options http-connections "
+                        "and watch-streams"));
     }
 }
 
