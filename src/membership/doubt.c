@@ -416,10 +416,7 @@ static enum err accept_loss(struct doubt *d, const struct raftio_gate *gate)
         ask(d);
     }
     e = note_loss(d, d->loss);
-    if (e != ERR_OK || find_untold(d) != 0) {
-        return e;
-    }
-    if (probation_store_identity(d->probation)) {
+    if (e == ERR_OK && find_untold(d) == 0) {
         d->accepted = true;
         probation_accept(d->probation, gate);
     }

@@ -402,16 +402,12 @@ enum err probation_confirm(struct probation *p)
     return begin_cluster(p);
 }
 
-bool probation_store_identity(const struct probation *p)
-{
-    return p->store_identity == NULL || p->store_identity(p->data);
-}
-
 static void rejoin(struct probation *p)
 {
     uint64_t best_term, best_index;
 
-    if (!probation_store_identity(p)) {
+    /* The others would refuse a replica that has a term or entries without the identity. */
+    if (p->store_identity != NULL && !p->store_identity(p->data)) {
         return;
     }
     for (unsigned i = 0; i < p->census.count; i++) {

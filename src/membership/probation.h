@@ -106,10 +106,6 @@ bool probation_awaits_confirmation(const struct probation *p);
 /* Ends that wait, and the probation. After an error of write_voter, the wait continues. */
 enum err probation_confirm(struct probation *p);
 
-/* Must succeed before REJOINING, which stores terms and entries: the others would refuse a replica
- * that has those without the identity. */
-bool probation_store_identity(const struct probation *p);
-
 /* In FORMING, when the operator accepts a loss of data (doubt.h): continues as REJOINING, with the
  * gate `accepted`. */
 void probation_accept(struct probation *p, const struct raftio_gate *accepted);
