@@ -25,6 +25,7 @@ struct append {
     raft_io_append_cb cb;
     raft_term term;
     raft_index last;
+    bool is_change; /* of the members */
     bool leading;
 };
 
@@ -162,6 +163,9 @@ static void on_appended(struct raft_io_append *req, int status)
     guard_track_configuration(g);
     deliver_parked(x);
     guard_start_leadership(g);
+    if (a.is_change && x->raft->state == RAFT_LEADER) {
+        on_tick(x->disk); /* sends what GUARD_STORE_CHANGE_FIRST has held back */
+    }
 }
 
 static int on_append(struct raft_io *io, struct raft_io_append *req,
@@ -176,6 +180,7 @@ static int on_append(struct raft_io *io, struct raft_io_append *req,
     a->cb = cb;
     a->term = x->raft->current_term;
     a->leading = x->raft->state == RAFT_LEADER;
+    a->is_change = entries[n - 1].type == RAFT_CHANGE;
     a->last = x->next_index + n - 1;
     a->req.data = a;
     x->next_index += n;

@@ -509,7 +509,7 @@ static bool adjust_result(struct guard *g, struct raft_message *m)
 
 /* R17. Ensures that if any replica has the newest configuration, the leader that made it has it as
  * well. So a voter that knows of no change, and has never led since, can rely on that (consent.h).
- * libraft sends the entry again with the next heartbeat. */
+ * libraft sends the entry again with the tick that follows the write (raftio.c). */
 static bool carries_unsafe_change(const struct guard *g, const struct raft_append_entries *a)
 {
     /* libraft sets configuration_uncommitted_index only after its first attempt to send. */

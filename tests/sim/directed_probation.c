@@ -320,12 +320,12 @@ static void add_third(struct node *n, void *arg)
     assert_int_equal(consensus_add(&n->core->consensus, 3, "new:7101 new:8101"), ERR_OK);
 }
 
-static bool sends_the_change(void)
+static bool sends_the_change(unsigned within_ms)
 {
     struct raft_message m = {0};
     const uint64_t change = consensus_configuration_index(&directed_node(w)->core->consensus);
 
-    world_pass(w, MS(3 * w->tuning.heartbeat_ms));
+    world_pass(w, MS(within_ms));
     while (directed_take(w, 2, RAFT_IO_APPEND_ENTRIES, &m)) {
         const struct raft_append_entries *a = &m.append_entries;
 
@@ -351,9 +351,9 @@ static void a_leader_stores_a_change_before_it_sends_it(void **state)
     directed_forget(w);
     n->disk.hold = true;
     node_run(n, add_third, NULL);
-    assert_false(sends_the_change());
+    assert_false(sends_the_change(3 * w->tuning.heartbeat_ms));
     simdisk_release(&n->disk);
-    assert_true(sends_the_change());
+    assert_true(sends_the_change(w->tuning.heartbeat_ms / 8)); /* before the next heartbeat */
     directed_end_checked(w);
 }
 
