@@ -14,6 +14,7 @@
 #include "base/crc32c.h"
 #include "base/file.h"
 #include "base/mem.h"
+#include "base/pace.h"
 
 #define MAGIC "callsnap"
 
@@ -112,6 +113,7 @@ bool snapfile_configuration_decode(const uint8_t *bytes, size_t n, struct raft_c
 
 struct output {
     int fd;
+    struct pace *pace;
     uint64_t offset;
     uint64_t synced;
     uint32_t crc;
@@ -119,9 +121,18 @@ struct output {
 
 static int put(struct output *out, const void *bytes, size_t n)
 {
-    int rv = disk_write(out->fd, bytes, n, out->offset);
+    int rv = 0;
 
-    out->offset += n;
+    for (size_t done = 0; done < n && rv == 0;) {
+        const size_t len = MIN(n - done, PACE_PIECE_BYTES - out->offset % PACE_PIECE_BYTES);
+
+        rv = disk_write(out->fd, (const uint8_t *)bytes + done, len, out->offset);
+        done += len;
+        out->offset += len;
+        if (rv == 0) {
+            rv = pace_push(out->pace, out->fd, out->offset);
+        }
+    }
     if (rv == 0 && out->offset - out->synced >= SYNC_EVERY_BYTES) {
         rv = disk_sync(out->fd);
         out->synced = out->offset;
@@ -177,10 +188,10 @@ static uint64_t count_payload(const struct raft_buffer *bufs, unsigned n_bufs)
 }
 
 static int write_content(int fd, const struct sector_owner *owner, const struct snapfile_head *head,
-                         const struct raft_snapshot *snapshot)
+                         const struct raft_snapshot *snapshot, struct pace *pace)
 {
     uint8_t sector[DISK_SECTOR_BYTES];
-    struct output out = {.fd = fd};
+    struct output out = {.fd = fd, .pace = pace};
     struct buf configuration;
     int rv;
 
@@ -217,7 +228,7 @@ static int write_content(int fd, const struct sector_owner *owner, const struct 
 }
 
 int snapfile_write(int dir, const struct sector_owner *owner, const struct snapfile_head *head,
-                   const struct raft_snapshot *snapshot)
+                   const struct raft_snapshot *snapshot, struct pace *pace)
 {
     char name[DISK_NAME_MAX];
     char tmp[DISK_NAME_MAX + 4];
@@ -233,7 +244,7 @@ int snapfile_write(int dir, const struct sector_owner *owner, const struct snapf
     if (file_space(fd) < count_payload(snapshot->bufs, snapshot->n_bufs)) {
         rv = ENOSPC;
     } else {
-        rv = write_content(fd, owner, head, snapshot);
+        rv = write_content(fd, owner, head, snapshot, pace);
     }
     (void)close(fd);
     if (rv == 0 && renameat(dir, tmp, dir, name) != 0) {
@@ -272,14 +283,21 @@ __attribute__((format(printf, 3, 4))) static enum err fail(struct input *in, enu
 
 static enum err get(struct input *in, void *bytes, size_t n)
 {
-    size_t got = 0;
-    int rv = disk_read(in->fd, bytes, n, in->offset, &got);
+    for (size_t done = 0; done < n; done += PACE_PIECE_BYTES) {
+        const size_t len = MIN(n - done, PACE_PIECE_BYTES);
+        const uint64_t offset = in->offset + done;
+        size_t got = 0;
+        int rv;
 
-    if (rv != 0) {
-        return fail(in, ERR_STORAGE, "cannot read: %s", strerror(rv));
-    }
-    if (got < n) {
-        return fail(in, ERR_STORAGE, "the file ends early");
+        pace_begin_read(in->source->pace, in->fd, offset + len);
+        rv = disk_read(in->fd, (uint8_t *)bytes + done, len, offset, &got);
+        pace_end_read(in->source->pace, offset + len);
+        if (rv != 0) {
+            return fail(in, ERR_STORAGE, "cannot read: %s", strerror(rv));
+        }
+        if (got < len) {
+            return fail(in, ERR_STORAGE, "the file ends early");
+        }
     }
     return ERR_OK;
 }

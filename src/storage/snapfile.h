@@ -40,6 +40,8 @@ enum {
 /* A payload of more than 64 GiB counts as damage. */
 #define SNAPFILE_PAYLOAD_BYTES_MAX (UINT64_C(1) << 36)
 
+struct pace;
+
 struct snapfile_head {
     uint64_t generation;
     uint64_t sequence; /* the number of the first batch of that generation */
@@ -56,6 +58,7 @@ struct snapfile_source {
     int dir;
     const char *name;
     const struct sector_owner *owner; /* NULL accepts any owner */
+    struct pace *pace;                /* NULL reads at full speed */
     char why[SNAPFILE_WHY_MAX];
 };
 
@@ -63,9 +66,10 @@ void snapfile_name(uint64_t term, uint64_t index, char *ret_name);
 bool snapfile_parse(const char *name, uint64_t *ret_term, uint64_t *ret_index);
 
 /* Writes `snapshot`; `head` gives generation, sequence and installed. Returns 0 or an errno. If
- * there is too little space, writes nothing, because the log needs the remaining space. */
+ * there is too little space, writes nothing, because the log needs the remaining space. If `pace`
+ * is NULL, writes at full speed. */
 int snapfile_write(int dir, const struct sector_owner *owner, const struct snapfile_head *head,
-                   const struct raft_snapshot *snapshot);
+                   const struct raft_snapshot *snapshot, struct pace *pace);
 
 /*
  * Reads the file and checks every byte of it.

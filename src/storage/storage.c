@@ -66,6 +66,7 @@ static void close_io(struct raft_io *io, raft_io_close_cb cb)
 
     CHECK(s->has_handles && s->state < STORAGE_CLOSING);
     s->state = STORAGE_CLOSING;
+    atomic_store(&s->closing, true);
     s->close_cb = cb;
     rv = uv_timer_stop(&s->timer);
     CHECK(rv == 0);

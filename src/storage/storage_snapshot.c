@@ -2,7 +2,8 @@
  * storage_snapshot.c - snapshots, and work in the thread pool of libuv; see storage.h.
  *
  * A snapshot of this replica is written in the pool, while appends to the log continue. Then the
- * pool removes older snapshots and segments that are no longer needed.
+ * pool removes older snapshots and segments that are no longer needed. That snapshot is
+ * written with pauses (pace.h), and one for a follower is read with pauses.
  *
  * A snapshot from the leader is installed and replaces the log:
  *
@@ -21,7 +22,23 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "base/pace.h"
 #include "storage/storage_state.h"
+
+enum {
+    WRITE_PAUSE_PERCENT = 400,
+    READ_PAUSE_PERCENT = 50, /* a follower is waiting */
+    LOG_IDLE_US = 1000000,
+    /* A snapshot advances at least this many times as fast as the log, if the disk can. */
+    LOG_GROWTH_RATIO = 4,
+};
+
+/* The pace of a snapshot file that shares the disk with the log. */
+struct snapshot_pace {
+    struct pace pace;
+    struct storage *s;
+    uint64_t log_bytes; /* written to the log before the transfer began */
+};
 
 struct storage_put {
     struct storage *s;
@@ -54,6 +71,27 @@ struct work {
     int status;
 };
 
+/* --- Pauses, in the thread pool ------------------------------------------------------ */
+
+static bool is_snapshot_urgent(void *data, uint64_t offset)
+{
+    const struct snapshot_pace *p = data;
+    uint64_t idle_us;
+    const uint64_t growth = writer_written(&p->s->writer, &idle_us) - p->log_bytes;
+    const bool is_log_idle = idle_us > LOG_IDLE_US;
+
+    return is_log_idle || growth > offset / LOG_GROWTH_RATIO || atomic_load(&p->s->closing);
+}
+
+static void init_pace(struct snapshot_pace *p, struct storage *s, unsigned pause_percent)
+{
+    uint64_t idle_us;
+
+    p->s = s;
+    p->log_bytes = writer_written(&s->writer, &idle_us);
+    pace_init(&p->pace, pause_percent, p, is_snapshot_urgent);
+}
+
 /* --- Taking and installing ----------------------------------------------------------- */
 
 /* Deletes every snapshot except the one just written and the one before it. */
@@ -79,11 +117,16 @@ static int prune(void *data, const char *name)
 static int write_file(struct storage_put *put)
 {
     struct storage *s = put->s;
+    struct snapshot_pace gentle;
     int rv;
 
+    if (!put->head.installed) {
+        init_pace(&gentle, s, WRITE_PAUSE_PERCENT);
+        return snapfile_write(s->dir, &s->owner, &put->head, put->snapshot, &gentle.pace);
+    }
     do {
-        rv = snapfile_write(s->dir, &s->owner, &put->head, put->snapshot);
-        if (!put->head.installed || !disk_is_full(rv)) {
+        rv = snapfile_write(s->dir, &s->owner, &put->head, put->snapshot, NULL);
+        if (!disk_is_full(rv)) {
             break;
         }
         rv = spare_await_space(&s->writer.spare);
@@ -233,6 +276,7 @@ static void read_get(uv_work_t *work)
     struct get *get = work->data;
     struct snapfile_source source = {.dir = get->s->dir, .owner = &get->s->owner};
     struct snapfile_head head;
+    struct snapshot_pace gentle;
     char name[DISK_NAME_MAX];
 
     if (get->index == 0) {
@@ -241,6 +285,8 @@ static void read_get(uv_work_t *work)
     }
     snapfile_name(get->term, get->index, name);
     source.name = name;
+    init_pace(&gentle, get->s, READ_PAUSE_PERCENT);
+    source.pace = &gentle.pace;
     if (snapfile_load(&source, &head, get->snapshot) != ERR_OK) {
         get->status = RAFT_CORRUPT;
         memcpy(get->why, source.why, sizeof get->why);

@@ -4,6 +4,8 @@
 #ifndef CALLSIGN_STORAGE_STORAGE_STATE_H
 #define CALLSIGN_STORAGE_STORAGE_STATE_H
 
+#include <stdatomic.h>
+
 #include "storage/pair.h"
 #include "storage/recovery.h"
 #include "storage/storage.h"
@@ -27,6 +29,7 @@ struct storage {
     bool thread_only;
     struct raft_io io;
     enum storage_state state;
+    atomic_bool closing;      /* for the thread pool, which cannot read `state` */
     struct recovery recovery; /* holds the log and the snapshot until load */
     struct storage_found found;
     bool suspect;

@@ -360,6 +360,17 @@ bool writer_is_unlinked(struct writer *w)
     return unlinked;
 }
 
+uint64_t writer_written(struct writer *w, uint64_t *ret_idle_us)
+{
+    uint64_t bytes;
+
+    (void)pthread_mutex_lock(&w->mutex);
+    bytes = w->stats.bytes;
+    *ret_idle_us = writer_now_us() - w->active_us;
+    (void)pthread_mutex_unlock(&w->mutex);
+    return bytes;
+}
+
 void writer_stats(struct writer *w, struct storage_stats *ret)
 {
     (void)pthread_mutex_lock(&w->mutex);

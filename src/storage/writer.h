@@ -201,6 +201,9 @@ bool writer_is_unlinked(struct writer *w);
 /* Fills all statistics except `appends_in_flight`. */
 void writer_stats(struct writer *w, struct storage_stats *ret);
 
+/* Returns the bytes of all batches so far, and the time since the last one. Any thread. */
+uint64_t writer_written(struct writer *w, uint64_t *ret_idle_us);
+
 /* Translates an errno to an error code of libraft; 0 stays 0. */
 int writer_code(int error);
 

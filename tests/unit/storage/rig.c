@@ -274,6 +274,9 @@ int rig_snapshot(struct rig *r, uint64_t index, uint64_t term, unsigned trailing
     put.req.data = &put;
     rv = r->io->snapshot_put(r->io, trailing, &put.req, &snapshot, on_put);
     assert_false(put.done);
+    if (r->during_snapshot != NULL) {
+        r->during_snapshot(r);
+    }
     while (rv == 0 && !put.done) {
         (void)uv_run(&r->loop, UV_RUN_ONCE);
     }

@@ -39,6 +39,8 @@ struct rig {
     unsigned failed;  /* of these, with a status */
     uint64_t ordered; /* number of the append whose callback comes next */
     bool closed;
+    /* If set, rig_snapshot calls it after snapshot_put, before the loop runs. */
+    void (*during_snapshot)(struct rig *r);
 };
 
 /* An append under way; owns its entries. */

@@ -53,7 +53,7 @@ static void put(struct world *w, uint8_t *payload, const size_t *lens, unsigned 
     raft_configuration_init(&s.configuration);
     assert_int_equal(raft_configuration_add(&s.configuration, 1, "10.0.0.1:7", RAFT_VOTER), 0);
     assert_int_equal(raft_configuration_add(&s.configuration, 9, "", RAFT_STANDBY), 0);
-    assert_int_equal(snapfile_write(w->dir, &owner, &head, &s), 0);
+    assert_int_equal(snapfile_write(w->dir, &owner, &head, &s, NULL), 0);
     raft_configuration_close(&s.configuration);
 }
 

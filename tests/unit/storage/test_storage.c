@@ -460,6 +460,65 @@ static void test_raft_uv_refused(void **state)
     assert_int_equal(rig_open(r), ERR_OK);
 }
 
+/* Entries of this size fill a segment with every few appends. */
+enum { WIDE_BYTES = 10000 };
+
+static void expect_replaced_tail(struct rig *r)
+{
+    assert_int_equal(r->start_index + r->n_entries, 34);
+    rig_expect_entry(r, 30, 1, WIDE_BYTES);
+    for (uint64_t i = 31; i <= 33; i++) {
+        rig_expect_entry(r, i, 2, WIDE_BYTES);
+    }
+}
+
+static void replace_tail(struct rig *r)
+{
+    assert_int_equal(r->io->truncate(r->io, 31), 0);
+    rig_append(r, 31, 3, 2, WIDE_BYTES);
+    rig_wait(r);
+}
+
+/* Starts from the files as a crash leaves them, before or after the snapshot got its name. */
+static void crash_with_replaced_tail(struct rig *r, bool is_renamed)
+{
+    char path[2 * RIG_PATH_MAX];
+    struct rig crashed;
+
+    rig_init(&crashed);
+    rig_copy_dir(r->dir, crashed.dir);
+    if (!is_renamed) {
+        assert_true(rig_file(&crashed, "snap-", -1, path));
+        assert_int_equal(unlink(path), 0);
+    }
+    rig_start(&crashed);
+    assert_int_equal(crashed.snapshot->index, is_renamed ? 30 : 20);
+    expect_replaced_tail(&crashed);
+    rig_fini(&crashed);
+}
+
+static void test_truncation_during_snapshot_is_kept(void **state)
+{
+    enum { SNAPSHOT_BYTES = 9 << 20 };
+    struct rig *r = *state;
+
+    rig_start(r);
+    assert_int_equal(r->io->set_term(r->io, 2), 0);
+    for (uint64_t i = 1; i <= 50; i++) {
+        rig_append(r, i, 1, 1, WIDE_BYTES);
+        rig_wait(r);
+    }
+    assert_int_equal(rig_snapshot(r, 20, 1, 2, 100), 0);
+    r->during_snapshot = replace_tail;
+    assert_int_equal(rig_snapshot(r, 30, 1, 2, SNAPSHOT_BYTES), 0);
+    crash_with_replaced_tail(r, false);
+    crash_with_replaced_tail(r, true);
+    restart(r);
+    assert_false(storage_suspect(r->s));
+    rig_expect_snapshot(r, 30, 1, SNAPSHOT_BYTES);
+    expect_replaced_tail(r);
+}
+
 /* What a long life leaves is no more than a short one, and as quick to open.
  * CALLSIGN_ENTRIES=10000000 makes it a really long one. */
 static void test_long_life(void **state)
@@ -514,6 +573,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_truncate, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_snapshot_trailing, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_appends_during_snapshot, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_truncation_during_snapshot_is_kept, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_install, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_install_holds_appends, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_close_with_appends_in_flight, set_up, tear_down),
