@@ -4,7 +4,9 @@
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/param.h>
+#include <unistd.h>
 
 #include "check.h"
 
@@ -49,4 +51,17 @@ void *mem_copy(const void *from, size_t size)
 char *mem_string(const char *from)
 {
     return mem_copy(from, strlen(from) + 1);
+}
+
+void mem_discard(void *buffer, size_t from, size_t to)
+{
+    const size_t page = (size_t)sysconf(_SC_PAGESIZE);
+    size_t begin = (page - (uintptr_t)buffer % page) % page; /* offset of the first whole page */
+
+    if (from > begin) {
+        begin += (from - begin) / page * page;
+    }
+    if (to >= begin + page) {
+        (void)madvise((char *)buffer + begin, (to - begin) / page * page, MADV_DONTNEED);
+    }
 }

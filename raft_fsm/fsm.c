@@ -312,14 +312,26 @@ bool fsm_reclaim(struct fsm *f)
     return has_buffers || has_registries;
 }
 
+void fsm_prepare(struct fsm *f, const struct raft_buffer *buffer)
+{
+    registry_free(f->prepared);
+    f->prepared = NULL;
+    /* After an error, restore() reads the bytes again and reports it. */
+    (void)snapshot_read(buffer->base, buffer->len, f->hash_key, &f->prepared);
+}
+
 /* Replaces the registry by a snapshot. Frees the buffer on success; otherwise libraft still owns
  * it. */
 static int restore(struct raft_fsm *raft_fsm, struct raft_buffer *buffer)
 {
     struct fsm *f = raft_fsm->data;
-    struct registry *restored;
-    enum err err = snapshot_read(buffer->base, buffer->len, f->hash_key, &restored);
+    struct registry *restored = f->prepared;
+    enum err err = ERR_OK;
 
+    f->prepared = NULL;
+    if (restored == NULL) {
+        err = snapshot_read(buffer->base, buffer->len, f->hash_key, &restored);
+    }
     if (err == ERR_VERSION) {
         fail(f, err, "a snapshot was made by a newer program");
     }
@@ -335,6 +347,7 @@ static int restore(struct raft_fsm *raft_fsm, struct raft_buffer *buffer)
     history_set_stamp(f->history, &(struct history_stamp){.time_ms = 0});
     restart_history(f);
     f->restores++;
+    f->snapshot_bytes = buffer->len;
     raft_free(buffer->base);
     return 0;
 }
@@ -371,6 +384,7 @@ void fsm_fini(struct fsm *f)
     discard(f->snapshot);
     discard(f->written);
     registry_free(f->registry);
+    registry_free(f->prepared);
     restore_fini(&f->restore);
     history_free(f->history);
     clear_verdicts(f);

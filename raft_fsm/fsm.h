@@ -18,7 +18,7 @@
  *                      history begins again. If the bytes are not valid, it returns RAFT_MALFORMED
  *                      and the old registry stays
  *
- * Threads: the core thread, except for snapshot_async.
+ * Threads: the core thread, except for snapshot_async and fsm_prepare().
  */
 #ifndef CALLSIGN_RAFT_FSM_FSM_H
 #define CALLSIGN_RAFT_FSM_FSM_H
@@ -50,6 +50,7 @@ typedef void (*fsm_ordered_cb)(void *data, const struct command *c, const struct
 struct fsm {
     struct raft_fsm raft_fsm;  /* pass &fsm->raft_fsm to raft_init() */
     struct registry *registry; /* owned; replaced by restore */
+    struct registry *prepared; /* owned; the result of fsm_prepare(), or NULL */
     struct history *history;   /* owned; begins again after a restore */
     struct restore restore;    /* restores a backup, which also replaces the registry */
     struct fsm_result result;
@@ -65,7 +66,7 @@ struct fsm {
     /* Statistics. */
     uint64_t commands_applied;
     uint64_t snapshots_taken;
-    uint64_t snapshot_bytes; /* size of the last snapshot that was written */
+    uint64_t snapshot_bytes; /* size of the last snapshot that was written or loaded */
     uint64_t restores;       /* snapshots that were loaded */
     uint64_t backups;        /* backups that were restored */
 };
@@ -73,6 +74,9 @@ struct fsm {
 void fsm_init(struct fsm *f, const uint8_t hash_key[16], fsm_fatal_cb fatal,
               fsm_may_snapshot_cb may_snapshot, void *data);
 void fsm_fini(struct fsm *f);
+
+/* Does the slow part of `restore` in advance, in any thread. The next `restore` must come after this call has returned, and must get the same bytes. */
+void fsm_prepare(struct fsm *f, const struct raft_buffer *buffer);
 
 /* Frees some buffers of the last snapshot, in about 0.1 ms, and a part of the registries that a
  * backup replaced, in 0.3 ms. Returns true if there is more to free. To be called in each iteration

@@ -1,5 +1,6 @@
 #include "consensus/consensus.h"
 
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,9 +15,6 @@
 #include "raft_fsm/state/origin.h"
 
 enum {
-    /* raftio reports a snapshot that was lost with its connection, and does not restart one that is
-     * in transfer. This timeout covers all other cases. */
-    INSTALL_SNAPSHOT_TIMEOUT_MS = 10000,
     CATCH_UP_ROUNDS_MAX = 10,
     CATCH_UP_ROUND_MS = 10000,
 };
@@ -43,9 +41,8 @@ static void tune(struct consensus *c)
 
     raft_set_election_timeout(&c->raft, k->election_timeout_ms);
     raft_set_heartbeat_timeout(&c->raft, k->heartbeat_ms);
-    raft_set_snapshot_threshold(&c->raft, k->snapshot_threshold);
-    raft_set_snapshot_trailing(&c->raft, k->snapshot_trailing);
-    raft_set_install_snapshot_timeout(&c->raft, INSTALL_SNAPSHOT_TIMEOUT_MS);
+    consensus_bound_log(c);
+    raft_set_install_snapshot_timeout(&c->raft, UINT_MAX); /* see catchup.h */
     raft_set_max_catch_up_rounds(&c->raft, CATCH_UP_ROUNDS_MAX);
     raft_set_max_catch_up_round_duration(&c->raft, CATCH_UP_ROUND_MS);
     raft_set_pre_vote(&c->raft, true);
@@ -55,7 +52,7 @@ enum err consensus_init(struct consensus *c, const struct consensus_config *conf
                         const struct consensus_env *env, char *errmsg, size_t errmsg_len)
 {
     struct raftio_env rio = {
-        .disk = env->disk, .net = env->net, .fatal = env->fatal, .data = env->data};
+        .disk = env->disk, .net = env->net, .fsm = &c->fsm, .fatal = env->fatal, .data = env->data};
     char address[RAFTIO_ADDRESS_MAX];
     int rv;
 
@@ -190,18 +187,12 @@ void consensus_take_queue(struct consensus *c, struct list *ret_queue)
 
 void consensus_bound_log(struct consensus *c)
 {
-    const struct consensus_config *k = &c->config;
-    unsigned threshold = k->snapshot_threshold;
+    struct logbound *l = &c->raftio.log_bound;
 
-    /* The number of trailing entries must not change while a snapshot is being taken. */
-    if (c->raft.snapshot.pending.term != 0) {
-        return;
-    }
-    if (logbound_is_due(&c->log_bound, c->raftio.snapshot_index, c->fsm.snapshot_bytes)) {
-        threshold = 1;
-    }
-    raft_set_snapshot_threshold(&c->raft, threshold);
-    raft_set_snapshot_trailing(&c->raft, logbound_trailing(&c->log_bound, k->snapshot_trailing));
+    l->threshold = c->config.snapshot_threshold;
+    l->trailing = c->config.snapshot_trailing;
+    l->bytes_max = c->config.log_bytes_max;
+    raft_set_snapshot_threshold(&c->raft, logbound_threshold(l));
 }
 
 void consensus_observe(struct consensus *c)
@@ -381,4 +372,9 @@ uint64_t consensus_match_index(const struct consensus *c, uint64_t id)
         return 0;
     }
     return guard_match_index(&c->raft, id);
+}
+
+void consensus_catchup(const struct consensus *c, uint64_t id, struct catchup_report *ret)
+{
+    raftio_describe_catchup(&c->raftio, id, ret);
 }

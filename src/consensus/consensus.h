@@ -34,7 +34,6 @@
 #include "base/histogram.h"
 #include "base/list.h"
 #include "base/log_end.h"
-#include "consensus/logbound.h"
 #include "consensus/logclock.h"
 #include "consensus/proposal.h"
 #include "consensus/raftio.h"
@@ -53,8 +52,8 @@ struct consensus_config {
     uint64_t id;
     unsigned election_timeout_ms; /* libraft picks a random timeout of 1 to 2 times this value */
     unsigned heartbeat_ms;        /* also the interval between libraft's ticks */
-    unsigned snapshot_threshold;  /* log entries between snapshots */
-    unsigned snapshot_trailing;   /* log entries kept before a snapshot */
+    unsigned snapshot_threshold;  /* log entries between snapshots; 0: the sizes decide */
+    unsigned snapshot_trailing;   /* log entries kept before a snapshot; 0: the sizes decide */
     /* Limits the two numbers above by the size of the entries (logbound.h). */
     uint64_t log_bytes_max;
     uint64_t names_bytes_max;  /* at most REGISTRY_ENTRIES_BYTES_MAX; 0 means that maximum */
@@ -138,7 +137,6 @@ struct consensus {
     guard_fatal_cb fatal;
     uint64_t (*wall_ms)(void *data);
     struct logclock clock;
-    struct logbound log_bound;
     void (*closed)(void *data);
     void *data;
     struct consensus_stats stats;
@@ -261,5 +259,7 @@ unsigned consensus_voters(const struct consensus *c);
 bool consensus_is_voter(const struct consensus *c, uint64_t id);
 /* As leader: the highest entry that member `id` is known to hold; otherwise 0. */
 uint64_t consensus_match_index(const struct consensus *c, uint64_t id);
+/* Describes how member `id` catches up. The leader knows that of all members. A follower only knows of a snapshot that it receives itself. */
+void consensus_catchup(const struct consensus *c, uint64_t id, struct catchup_report *ret);
 
 #endif

@@ -19,7 +19,7 @@ static int apply(struct raft_fsm *raft_fsm, const struct raft_buffer *buffer, vo
     uint64_t began_ns = consensus_stats_now_ns();
     int rv = c->fsm.raft_fsm.apply(&c->fsm.raft_fsm, buffer, ret_result);
 
-    logbound_add(&c->log_bound, raft_last_applied(&c->raft) + 1, buffer->len);
+    c->raftio.log_bound.applied_bytes += buffer->len;
     histogram_add(&c->stats.apply, consensus_stats_now_ns() - began_ns);
     return rv;
 }
@@ -28,7 +28,6 @@ void consensus_stats_init(struct consensus *c)
 {
     c->timed_fsm = c->fsm.raft_fsm;
     c->timed_fsm.apply = apply;
-    logbound_init(&c->log_bound, c->config.log_bytes_max);
 }
 
 /* libraft does not report its snapshots, so this function polls. A snapshot lasts many loop

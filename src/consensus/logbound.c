@@ -1,64 +1,106 @@
 #include "consensus/logbound.h"
 
+#include <limits.h>
 #include <sys/param.h>
 
-/* A size sample is taken whenever the log has grown by bytes_max / PARTS. */
-enum { PARTS = 32 };
+#include "consensus/raftio_guard.h"
 
-void logbound_init(struct logbound *l, uint64_t bytes_max)
+/* Replicas wait 0 to 4 twentieths longer, by their id, so that they take snapshots at different
+ * times. */
+enum { STAGGER_STEPS = 5, STAGGER_PARTS = 20 };
+
+static uint64_t interval_bytes(const struct logbound *l)
 {
-    *l = (struct logbound){.bytes_max = bytes_max};
+    return MAX(l->snapshot_bytes, l->bytes_max);
 }
 
-static const struct logbound_mark *mark(const struct logbound *l, uint64_t number)
+uint64_t logbound_count(const struct raft *r, raft_index first, raft_index last)
 {
-    return &l->marks[number % LOGBOUND_MARKS];
-}
+    uint64_t bytes = 0;
 
-void logbound_add(struct logbound *l, uint64_t index, uint64_t bytes)
-{
-    if (l->marks_made == 0 ||
-        l->bytes - mark(l, l->marks_made - 1)->bytes >= l->bytes_max / PARTS) {
-        l->marks[l->marks_made++ % LOGBOUND_MARKS] = (struct logbound_mark){index - 1, l->bytes};
+    for (raft_index index = MAX(first, r->log.offset + 1); index <= last; index++) {
+        const struct raft_entry *e = guard_entry_of(r, index);
+
+        if (e == NULL) {
+            break;
+        }
+        bytes += e->buf.len;
     }
-    l->index = index;
-    l->bytes += bytes;
-    while (l->kept < l->marks_made - 1 && l->bytes - mark(l, l->kept)->bytes > l->bytes_max / 2) {
-        l->kept++;
-    }
+    return bytes;
 }
 
-/* Returns the total bytes of the entries up to `index`. The result may be slightly too low. */
-static uint64_t bytes_up_to(const struct logbound *l, uint64_t index)
+void logbound_note_snapshot(struct logbound *l, raft_index index, uint64_t bytes)
 {
-    const uint64_t oldest = l->marks_made - MIN(l->marks_made, LOGBOUND_MARKS);
+    l->snapshot_bytes = bytes;
+    l->applied_bytes = logbound_count(l->raft, index + 1, l->raft->last_applied);
+}
 
-    for (uint64_t at = l->marks_made; at > oldest; at--) {
-        if (mark(l, at - 1)->index <= index) {
-            return mark(l, at - 1)->bytes;
+unsigned logbound_threshold(const struct logbound *l)
+{
+    const uint64_t stagger_bytes =
+        l->snapshot_bytes / STAGGER_PARTS * (l->raft->id % STAGGER_STEPS);
+    const uint64_t due_bytes = l->snapshot_bytes + stagger_bytes;
+    const uint64_t padding_bytes = due_bytes - MIN(due_bytes, l->applied_bytes);
+
+    if (l->applied_bytes >= interval_bytes(l)) {
+        return 1;
+    }
+    if (l->threshold != 0) {
+        return l->threshold;
+    }
+    /* The log then takes about as much disk as the snapshot. */
+    return (unsigned)MAX(padding_bytes / LOGBOUND_ENTRY_DISK_BYTES, LOGBOUND_THRESHOLD_MIN);
+}
+
+/* Counts the entries from `index` back that fit into `bytes` of memory, up to `most`. */
+static unsigned count_fitting(const struct logbound *l, raft_index index, uint64_t bytes,
+                              unsigned most)
+{
+    unsigned count = 0;
+    uint64_t used = 0;
+
+    while (count < most) {
+        const struct raft_entry *e = guard_entry_of(l->raft, index - count);
+
+        if (e == NULL) {
+            break;
+        }
+        used += e->buf.len + LOGBOUND_ENTRY_MEMORY_BYTES;
+        if (used > bytes) {
+            break;
+        }
+        count++;
+    }
+    return count;
+}
+
+unsigned logbound_trailing_on_disk(const struct logbound *l, raft_index index)
+{
+    const unsigned most = l->trailing != 0 ? l->trailing : LOGBOUND_TRAILING_MIN;
+    const unsigned count = count_fitting(l, index, l->bytes_max / 2, most);
+
+    return MAX(count, 1); /* 0 would mean that the snapshot replaces the log */
+}
+
+unsigned logbound_trailing(const struct logbound *l, raft_index index, raft_index needed)
+{
+    unsigned trailing = logbound_trailing_on_disk(l, index);
+
+    /* Keep the entries that are cheaper to send than the snapshot. */
+    if (l->trailing == 0) {
+        const uint64_t bytes = MIN(l->snapshot_bytes, l->bytes_max / 2);
+        const unsigned count = count_fitting(l, index, bytes, UINT_MAX);
+
+        trailing = MAX(trailing, count);
+    }
+    /* A part of the needed entries would be useless. */
+    if (needed != 0 && needed <= index) {
+        const unsigned wanted = (unsigned)(index - needed + 1);
+
+        if (count_fitting(l, index, 5 * interval_bytes(l) / 2, wanted) == wanted) {
+            /* The term of the entry before them is needed too. */
+            trailing = MAX(trailing, wanted + 1);
         }
     }
-    if (l->marks_made == 0) {
-        return 0;
-    }
-    return mark(l, oldest)->bytes;
-}
-
-bool logbound_is_due(struct logbound *l, uint64_t index, uint64_t bytes)
-{
-    if (index != l->snapshot.index) {
-        l->snapshot = (struct logbound_mark){index, bytes_up_to(l, index)};
-    }
-    return l->bytes - l->snapshot.bytes >= MAX(bytes, l->bytes_max);
-}
-
-unsigned logbound_trailing(const struct logbound *l, unsigned most)
-{
-    uint64_t entries;
-
-    if (l->kept == 0) {
-        return most; /* the whole log is within the size limit */
-    }
-    entries = l->index - mark(l, l->kept)->index;
-    return (unsigned)MIN(entries, most);
+    return trailing;
 }

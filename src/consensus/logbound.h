@@ -1,57 +1,56 @@
 /*
- * logbound.h - limits the log by its size in bytes.
+ * logbound.h - decides when a snapshot is due, and which entries remain before it.
  *
- * libraft takes a snapshot after a number of entries, and keeps in memory what it
- * keeps on disk: the entries since the last snapshot and some before it. An entry
- * has between a few bytes and half a mebibyte, so the default of 16,384 entries may
- * take 8 GiB on every replica. Therefore a snapshot is also due when the entries
- * since the last one take `bytes_max`, or the size of that snapshot if it is larger:
- * a large table is not written again for every small piece of log. The entries that
- * are kept before a snapshot take at most half of `bytes_max`.
+ * libraft only counts entries, which have between a few bytes and half a mebibyte. These rules use
+ * their size, and the size of the last snapshot (docs/decisions/0090-bytes-of-the-log.md).
  *
  * Invariants
- *   1. Each entry is counted once, when it is applied; after a restart, from the
- *      snapshot on.
- *   2. The count may be too high by 1/32 of `bytes_max`, and is never too low.
+ *   1. A snapshot is due at the latest when the entries after the last one take `bytes_max`, or the
+ *      size of that snapshot if it is larger. That amount is called an interval.
+ *   2. The entries before a snapshot take at most half of `bytes_max`, or two and a half intervals
+ *      while a follower catches up. One entry always remains.
  *
- * Threads: the core thread. Memory: 8 KiB.
+ * Threads: the core thread.
  */
 #ifndef CALLSIGN_LOGBOUND_H
 #define CALLSIGN_LOGBOUND_H
 
-#include <stdbool.h>
+#include <raft.h>
 #include <stdint.h>
 
-/* Number of size samples that are kept. They cover 16 times `bytes_max`, which is more than a
- * snapshot needs. */
-enum { LOGBOUND_MARKS = 512 };
-
-/* Total bytes up to and including entry `index`. */
-struct logbound_mark {
-    uint64_t index;
-    uint64_t bytes;
+enum {
+    /* Lower limits for `threshold` and `trailing` if the sizes decide. */
+    LOGBOUND_THRESHOLD_MIN = 16384,
+    LOGBOUND_TRAILING_MIN = 4096,
+    /* The disk that a small entry takes if it is written alone. */
+    LOGBOUND_ENTRY_DISK_BYTES = 4096,
+    /* The memory that libraft and the allocator need for an entry, without its content. */
+    LOGBOUND_ENTRY_MEMORY_BYTES = 128,
 };
 
 struct logbound {
+    const struct raft *raft; /* borrowed */
+    unsigned threshold;      /* entries between snapshots; 0: the sizes decide */
+    unsigned trailing;       /* entries that remain before a snapshot; 0: the sizes decide */
     uint64_t bytes_max;
-    uint64_t index;                             /* index of the last entry that was counted */
-    uint64_t bytes;                             /* total of all counted entries */
-    struct logbound_mark marks[LOGBOUND_MARKS]; /* a ring */
-    uint64_t marks_made;
-    uint64_t kept;                 /* oldest size sample within the last bytes_max / 2 bytes */
-    struct logbound_mark snapshot; /* the newest snapshot passed to logbound_is_due() */
+    uint64_t snapshot_bytes; /* size of the newest snapshot */
+    uint64_t applied_bytes;  /* size of the applied entries after it */
 };
 
-void logbound_init(struct logbound *l, uint64_t bytes_max);
+/* The size of the entries `first` to `last`, as far as they are in the log. Takes linear time. */
+uint64_t logbound_count(const struct raft *r, raft_index first, raft_index last);
 
-/* Counts an applied entry. */
-void logbound_add(struct logbound *l, uint64_t index, uint64_t bytes);
+/* Records that the newest snapshot now covers the log up to `index`, and has `bytes` bytes. */
+void logbound_note_snapshot(struct logbound *l, raft_index index, uint64_t bytes);
 
-/* Whether a snapshot is due. The last one covers the log up to entry `index` (0: there is none) and
- * has `bytes` bytes. */
-bool logbound_is_due(struct logbound *l, uint64_t index, uint64_t bytes);
+/* The number of entries after the newest snapshot at which the next one is due; at least 1. */
+unsigned logbound_threshold(const struct logbound *l);
 
-/* How many entries to keep before a snapshot that is taken now: 1 to `most`. */
-unsigned logbound_trailing(const struct logbound *l, unsigned most);
+/* How many entries remain on the disk before a snapshot at `index`; at least 1. */
+unsigned logbound_trailing_on_disk(const struct logbound *l, raft_index index);
+
+/* The same for the memory. `needed` is the oldest entry that a follower needs to catch up, or 0.
+ * That entry remains if invariant 2 permits it. */
+unsigned logbound_trailing(const struct logbound *l, raft_index index, raft_index needed);
 
 #endif

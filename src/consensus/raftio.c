@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "consensus/raftio_election.h"
 #include "consensus/raftio_net.h"
+#include "consensus/raftio_snapshot.h"
 #include "peer/frame.h"
 
 /* Room for the largest frame, a single entry larger than WIRE_ENTRIES_BYTES. */
@@ -29,16 +30,6 @@ struct append {
     bool leading;
 };
 
-struct put {
-    struct raft_io_snapshot_put req;
-    struct raftio *x;
-    struct raft_io_snapshot_put *user;
-    raft_io_snapshot_put_cb cb;
-    raft_term term;
-    raft_index index;
-    bool install;
-};
-
 static struct raftio *of_io(struct raft_io *io)
 {
     return io->impl;
@@ -54,6 +45,14 @@ void raftio_turn(struct raftio *x)
     raftio_net_turn(x);
     guard_watch_snapshot(&x->guard, x->disk->time(x->disk));
     guard_start_leadership(&x->guard);
+}
+
+raft_term raftio_term_of(const struct raftio *x, raft_index index)
+{
+    if (index == x->log_base.index && index == x->raft->log.offset) {
+        return x->log_base.term;
+    }
+    return guard_term_of(x->raft, index);
 }
 
 /* --- Ticks ---------------------------------------------------------------- */
@@ -119,9 +118,7 @@ static int on_start(struct raft_io *io, unsigned msecs, raft_io_tick_cb tick, ra
 
 /* --- The disk half -------------------------------------------------------- */
 
-/* Exits the process if `status` is an error (GUARD_EXIT_ON_ERROR). Adds the disk's message, which
- * names the file and the reason. */
-static void stop_on_error(struct raftio *x, const char *what, int status)
+void raftio_stop_on_error(struct raftio *x, const char *what, int status)
 {
     char detail[2 * RAFT_ERRMSG_BUF_SIZE];
     bool more = x->disk->errmsg[0] != '\0';
@@ -150,7 +147,7 @@ static void on_appended(struct raft_io_append *req, int status)
     free(req->data);
     CHECK(g->appends > 0);
     g->appends--;
-    stop_on_error(x, "writing the log failed", status);
+    raftio_stop_on_error(x, "writing the log failed", status);
     if (status == 0 && a.leading && x->raft->state == RAFT_LEADER &&
         x->raft->current_term == a.term) {
         g->durable_term = a.term;
@@ -184,11 +181,14 @@ static int on_append(struct raft_io *io, struct raft_io_append *req,
     a->last = x->next_index + n - 1;
     a->req.data = a;
     x->next_index += n;
+    for (unsigned i = 0; i < n; i++) {
+        x->appended_bytes += entries[i].buf.len;
+    }
     x->last_term = entries[n - 1].term;
     x->guard.appends++;
     rv = x->disk->append(x->disk, &a->req, entries, n, on_appended);
     if (rv != 0) {
-        stop_on_error(x, "handing entries to the log failed", rv);
+        raftio_stop_on_error(x, "handing entries to the log failed", rv);
         x->guard.appends--;
         x->next_index -= n;
         free(a);
@@ -201,85 +201,10 @@ static int on_truncate(struct raft_io *io, raft_index index)
     struct raftio *x = of_io(io);
     int rv;
 
-    guard_stop_on_truncate(&x->guard);
     x->next_index = index;
     x->last_term = 0;
     rv = x->disk->truncate(x->disk, index);
-    stop_on_error(x, "truncating the log failed", rv);
-    return rv;
-}
-
-/* Exits the process if the state machine could not read the leader's snapshot
- * (GUARD_EXIT_ON_ERROR). The snapshot has already replaced the log, and libraft would continue
- * without applying anything. */
-static void stop_without_state(struct raftio *x, raft_index index)
-{
-    if (x->raft->state != RAFT_UNAVAILABLE && x->raft->last_applied < index) {
-        guard_stop_on_error(&x->guard, "the leader's snapshot cannot be read", RAFT_MALFORMED);
-    }
-}
-
-static void on_put(struct raft_io_snapshot_put *req, int status)
-{
-    struct put p = *(struct put *)req->data;
-    struct raftio *x = p.x;
-    struct guard *g = &x->guard;
-
-    free(req->data);
-    if (status == 0) {
-        x->snapshot_index = p.index;
-    }
-    if (p.install) {
-        g->installing = false;
-        stop_on_error(x, "writing the leader's snapshot failed", status);
-        g->context = GUARD_INSTALLED;
-        g->context_term = p.term;
-        g->context_max = p.index;
-    } else {
-        g->snapshotting = false;
-    }
-    p.cb(p.user, status);
-    g->context = GUARD_NONE;
-    if (p.install && status == 0) {
-        stop_without_state(x, p.index);
-        x->raft->configuration_uncommitted_index = 0;
-        g->committed_index = 0;
-        guard_track_configuration(g);
-    }
-}
-
-static int on_snapshot_put(struct raft_io *io, unsigned trailing, struct raft_io_snapshot_put *req,
-                           const struct raft_snapshot *snapshot, raft_io_snapshot_put_cb cb)
-{
-    struct raftio *x = of_io(io);
-    struct guard *g = &x->guard;
-    struct put *p = mem_alloc(sizeof *p);
-    int rv;
-
-    p->x = x;
-    p->user = req;
-    p->cb = cb;
-    p->install = trailing == 0;
-    p->term = x->raft->current_term;
-    p->index = snapshot->index;
-    p->req.data = p;
-    if (p->install) {
-        g->installing = true;
-        x->next_index = snapshot->index + 1;
-        x->last_term = snapshot->term;
-    } else {
-        g->snapshotting = true;
-        g->snapshot_started_ms = x->disk->time(x->disk);
-    }
-    rv = x->disk->snapshot_put(x->disk, trailing, &p->req, snapshot, on_put);
-    if (rv != 0) {
-        g->snapshotting = g->snapshotting && p->install;
-        if (p->install) {
-            stop_on_error(x, "handing the leader's snapshot to the disk failed", rv);
-            g->installing = false;
-        }
-        free(p);
-    }
+    raftio_stop_on_error(x, "truncating the log failed", rv);
     return rv;
 }
 
@@ -301,6 +226,7 @@ static int on_load(struct raft_io *io, raft_term *term, raft_id *voted_for,
         x->snapshot_index = 0;
         if (*snapshot != NULL) {
             x->snapshot_index = (*snapshot)->index;
+            x->log_bound.snapshot_bytes = (*snapshot)->bufs[0].len;
         }
         guard_note_loaded(&x->boot, *snapshot, *start_index, *entries, *n_entries);
         if (x->gate.no_votes) {
@@ -315,7 +241,7 @@ static int on_set_term(struct raft_io *io, raft_term term)
     struct raftio *x = of_io(io);
     int rv = x->disk->set_term(x->disk, term);
 
-    stop_on_error(x, "writing the term failed", rv);
+    raftio_stop_on_error(x, "writing the term failed", rv);
     return rv;
 }
 
@@ -324,7 +250,7 @@ static int on_set_vote(struct raft_io *io, raft_id id)
     struct raftio *x = of_io(io);
     int rv = x->disk->set_vote(x->disk, id);
 
-    stop_on_error(x, "writing the vote failed", rv);
+    raftio_stop_on_error(x, "writing the vote failed", rv);
     return rv;
 }
 
@@ -375,12 +301,14 @@ static int on_recover(struct raft_io *io, const struct raft_configuration *conf)
     return rv;
 }
 
+/* libraft sends no snapshot. Its follower is taken over in this iteration (catchup.h). */
 static int on_snapshot_get(struct raft_io *io, struct raft_io_snapshot_get *req,
                            raft_io_snapshot_get_cb cb)
 {
-    struct raftio *x = of_io(io);
-
-    return x->disk->snapshot_get(x->disk, req, cb);
+    (void)io;
+    (void)req;
+    (void)cb;
+    return RAFT_BUSY;
 }
 
 static raft_time on_time(struct raft_io *io)
@@ -413,6 +341,8 @@ void raftio_init(struct raftio *x, struct raft *raft, const struct raftio_env *e
     x->raft = raft;
     x->disk = env->disk;
     x->net = env->net;
+    x->fsm = env->fsm;
+    x->log_bound.raft = raft;
     env->disk->data = x;
     guard_init(&x->guard, raft, env->fatal, env->data);
     list_init(&x->sent);
@@ -431,7 +361,7 @@ void raftio_init(struct raftio *x, struct raft *raft, const struct raftio_env *e
         .send = raftio_net_send,
         .append = on_append,
         .truncate = on_truncate,
-        .snapshot_put = on_snapshot_put,
+        .snapshot_put = raftio_snapshot_put,
         .snapshot_get = on_snapshot_get,
         .time = on_time,
         .random = on_random,

@@ -24,23 +24,16 @@
 #include "base/buf.h"
 #include "base/clock.h"
 #include "base/list.h"
+#include "base/log_end.h"
+#include "consensus/catchup.h"
+#include "consensus/logbound.h"
 #include "consensus/raftio_guard.h"
 
+struct fsm;
 struct net;
 struct frame;
 
 enum { RAFTIO_PEERS_MAX = 16, RAFTIO_ADDRESS_MAX = 32 };
-
-/* A snapshot in transfer to a peer, until the peer confirms that it has it. libraft owns the
- * data. */
-struct raftio_outgoing {
-    struct raft_io_send *req; /* NULL if no snapshot is being sent */
-    uint64_t id;              /* identifies the transfer */
-    uint64_t term, last_index, last_term, conf_index;
-    struct raft_buffer conf; /* the snapshot's configuration, encoded */
-    struct raft_buffer data;
-    uint64_t offset;
-};
 
 /* A snapshot that arrives from a peer. */
 struct raftio_incoming {
@@ -52,7 +45,7 @@ struct raftio_incoming {
 
 struct raftio_peer {
     raft_id id; /* 0 if the slot is free */
-    struct raftio_outgoing outgoing;
+    struct catchup catchup;
     struct raftio_incoming incoming;
     raft_index commit_sent; /* highest commit index sent to this peer */
     raft_index commit_owed; /* commit index to send after the peer's next acknowledgement, or 0 */
@@ -76,6 +69,8 @@ struct raftio {
     struct raft *raft;
     struct raft_io *disk;  /* borrowed */
     const struct net *net; /* borrowed */
+    struct fsm *fsm;       /* borrowed */
+    struct logbound log_bound;
     struct guard guard;
     struct guard_boot boot;
     struct raftio_gate gate;
@@ -89,7 +84,13 @@ struct raftio {
     raft_index next_index;     /* index of the next entry that is written */
     raft_term last_term;       /* term of the last entry; 0: unknown after a truncation */
     raft_index snapshot_index; /* last index in the newest snapshot on disk, or 0 */
-    uint64_t transfers;        /* counts the snapshot transfers, and provides their ids */
+    /* The last entry of an earlier snapshot, directly after which the log may still begin. libraft only remembers that of the newest one. */
+    struct log_end log_base;
+    uint64_t appended_bytes; /* size of all entries that this process has appended */
+    uint64_t snapshots_sent; /* counts the transfers that were begun, and provides their ids */
+    uint64_t catchup_bytes;  /* size of the snapshots and entries that were sent to catch up */
+    uint64_t incoming_bytes; /* size of the last snapshot that began to arrive */
+    raft_time incoming_ms;   /* when it began */
     /* The highest entry acknowledged to the leader of `verified_term`. */
     raft_term verified_term;
     raft_index verified_index;
@@ -102,6 +103,7 @@ struct raftio {
 struct raftio_env {
     struct raft_io *disk;
     const struct net *net;
+    struct fsm *fsm;
     guard_fatal_cb fatal; /* must not return */
     void *data;
 };
@@ -118,7 +120,16 @@ enum err raftio_receive(struct raftio *x, uint64_t from, const struct frame *f);
 void raftio_link_down(struct raftio *x, uint64_t id);
 /* Frees the slot of a peer that is no longer a member. */
 void raftio_forget(struct raftio *x, unsigned slot);
-void raftio_drained(struct raftio *x, uint64_t id);
+
+/* See consensus_catchup(). */
+void raftio_describe_catchup(const struct raftio *x, uint64_t id, struct catchup_report *ret);
+
+/* The term of an entry, or 0 unless it is known and the log has all entries after it. */
+raft_term raftio_term_of(const struct raftio *x, raft_index index);
+
+/* Exits the process if `status` is an error (GUARD_EXIT_ON_ERROR). Adds the disk's message, which
+ * names the file and the reason. */
+void raftio_stop_on_error(struct raftio *x, const char *what, int status);
 
 /* Reports completed sends and runs the guard's periodic checks. Once per loop iteration. */
 void raftio_turn(struct raftio *x);

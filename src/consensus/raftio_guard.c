@@ -9,8 +9,6 @@
 /* A snapshot that takes longer will not finish (GUARD_EXIT_DURING_SNAPSHOT), and the log would
  * never be compacted again without a restart. */
 enum { SNAPSHOT_STUCK_MS = 5 * 60 * 1000 };
-/* State of a raft_progress while libraft searches the follower's next index. */
-enum { PROGRESS_PROBE = 0 };
 
 void guard_init(struct guard *g, struct raft *raft, guard_fatal_cb fatal, void *data)
 {
@@ -211,8 +209,10 @@ void guard_forget_follower(struct guard *g, const struct raft_message *m)
     p = &r->leader_state.progress[guard_server_at(r, m->server_id)];
     p->match_index = 0;
     p->next_index = a->last_log_index + 1;
-    p->snapshot_index = 0;
-    p->state = PROGRESS_PROBE;
+    /* A follower that installs a snapshot also reports an empty log. catchup.c handles both. */
+    if (p->state != GUARD_PROGRESS_SNAPSHOT) {
+        p->state = GUARD_PROGRESS_PROBE;
+    }
     guard_hit(g, GUARD_RESET_LOST_PROGRESS);
 }
 
@@ -258,15 +258,6 @@ void guard_stop_on_error(struct guard *g, const char *what, int status)
     }
     guard_hit(g, GUARD_EXIT_ON_ERROR);
     g->fatal(g->data, ERR_STORAGE, what);
-}
-
-void guard_stop_on_truncate(struct guard *g)
-{
-    if (!g->snapshotting || !guard_on(g, GUARD_EXIT_DURING_SNAPSHOT)) {
-        return;
-    }
-    guard_hit(g, GUARD_EXIT_DURING_SNAPSHOT);
-    g->fatal(g->data, ERR_STORAGE, "the log has to be truncated while a snapshot is written");
 }
 
 void guard_watch_snapshot(struct guard *g, raft_time now_ms)

@@ -22,8 +22,8 @@
  *   R6   takes part in elections while    restarts the election timer, delays
  *        entries or a snapshot are not    TimeoutNow, drops disruptive votes, sends no
  *        yet on disk                      RequestVote
- *   R7   loses a truncation of the log    ends the process; the restart repairs it
- *        while it writes a snapshot
+ *   R7   waits forever for a snapshot     ends the process; the restart repairs it
+ *        that the disk does not finish
  *   R8   crashes if an InstallSnapshot    delays it until the own snapshot is written
  *        arrives while it writes one
  *   R9   forgets the committed            keeps it and restores it; permits no snapshot
@@ -87,6 +87,9 @@ enum guard_rule {
 };
 
 enum { GUARD_RULES = GUARD_ADVANCE_COMMIT + 1, GUARD_PARKED_MAX = 16 };
+
+/* The states of libraft's struct raft_progress. */
+enum { GUARD_PROGRESS_PROBE, GUARD_PROGRESS_PIPELINE, GUARD_PROGRESS_SNAPSHOT };
 
 /* Reports a fatal error. The callback must not return. */
 typedef void (*guard_fatal_cb)(void *data, enum err err, const char *what);
@@ -168,8 +171,6 @@ void guard_hide_vote(const struct guard *g, struct guard_boot *boot, struct raft
 
 /* R4: exits the process if `status` reports a failure. */
 void guard_stop_on_error(struct guard *g, const char *what, int status);
-/* R7: exits the process if the log is truncated while a snapshot is being written. */
-void guard_stop_on_truncate(struct guard *g);
 /* R7: ends the process if a local snapshot takes too long. */
 void guard_watch_snapshot(struct guard *g, raft_time now_ms);
 

@@ -15,13 +15,6 @@
 #include "peer/frame.h"
 #include "peer/net.h"
 
-/* An index that no peer ever rejects, because it is the highest possible one. */
-#define REJECTED_NOTHING UINT64_MAX
-
-/* No more pieces of a snapshot are queued while this many bytes wait, so that heartbeats are not
- * delayed. */
-enum { SNAPSHOT_QUEUE_BYTES = 1 << 20 };
-
 struct completion {
     struct list link;
     struct raft_io_send *req;
@@ -47,6 +40,7 @@ static struct raftio_peer *peer_of(struct raftio *x, raft_id id)
     }
     if (free_slot != NULL) {
         free_slot->id = id;
+        free_slot->catchup = (struct catchup){.raftio = x, .id = id};
     }
     return free_slot;
 }
@@ -71,120 +65,24 @@ static enum err send_frame(struct raftio *x, raft_id to, enum frame_type type, u
     return x->net->send(x->net->impl, to, &f);
 }
 
-static void end_outgoing(struct raftio *x, struct raftio_outgoing *o, int status)
+enum err raftio_net_send_chunk(struct raftio *x, raft_id to, uint64_t transfer,
+                               const struct wire_chunk *chunk)
 {
-    struct raft_io_send *req = o->req;
-
-    raft_free(o->conf.base);
-    memset(o, 0, sizeof *o);
-    complete(x, req, status);
+    buf_reset(&x->frame);
+    wire_put_chunk(&x->frame, chunk);
+    return send_frame(x, to, FRAME_INSTALL_SNAPSHOT, transfer);
 }
 
-/* A snapshot transfer lasts until the peer confirms that it has the snapshot. libraft must be told
- * if the connection is lost before, or it waits for its timeout. And it must not see a rejected
- * heartbeat with the same index as the snapshot, or it takes it for a rejection of the snapshot. */
-static void watch_snapshot(struct raftio *x, struct raft_message *m)
+enum err raftio_net_send_entries(struct raftio *x, raft_id to, const struct raft_append_entries *a)
 {
-    struct raft_append_entries_result *r = &m->append_entries_result;
-    struct raftio_peer *p = peer_of(x, m->server_id);
-
-    if (p == NULL || p->outgoing.req == NULL || r->term != p->outgoing.term) {
-        return;
-    }
-    if (r->rejected == 0 && r->last_log_index >= p->outgoing.last_index) {
-        end_outgoing(x, &p->outgoing, 0);
-    } else if (r->rejected == p->outgoing.last_index) {
-        r->rejected = REJECTED_NOTHING;
-    }
-}
-
-/* Ends transfers that this replica started as leader of an earlier term. */
-static void give_up_snapshots(struct raftio *x)
-{
-    for (unsigned i = 0; i < RAFTIO_PEERS_MAX; i++) {
-        struct raftio_outgoing *o = &x->peers[i].outgoing;
-
-        if (o->req != NULL && (x->raft->state != RAFT_LEADER || x->raft->current_term != o->term)) {
-            end_outgoing(x, o, RAFT_CANCELED);
-        }
-    }
-}
-
-/* Queues pieces until SNAPSHOT_QUEUE_BYTES wait. */
-static void pump_snapshot(struct raftio *x, struct raftio_peer *p)
-{
-    struct raftio_outgoing *o = &p->outgoing;
-
-    while (o->req != NULL && o->offset < o->data.len &&
-           x->net->queued(x->net->impl, p->id) < SNAPSHOT_QUEUE_BYTES) {
-        uint64_t left = o->data.len - o->offset;
-        struct wire_chunk c = {
-            .term = o->term,
-            .last_index = o->last_index,
-            .last_term = o->last_term,
-            .conf_index = o->conf_index,
-            .total = o->data.len,
-            .offset = o->offset,
-            .conf = o->conf.base,
-            .conf_len = o->offset == 0 ? (uint32_t)o->conf.len : 0,
-            .data = (const uint8_t *)o->data.base + o->offset,
-            .data_len = (uint32_t)MIN(left, WIRE_CHUNK_BYTES),
-        };
-
-        buf_reset(&x->frame);
-        wire_put_chunk(&x->frame, &c);
-        if (send_frame(x, p->id, FRAME_INSTALL_SNAPSHOT, o->id) != ERR_OK) {
-            end_outgoing(x, o, RAFT_NOCONNECTION);
-            return;
-        }
-        o->offset += c.data_len;
-    }
-}
-
-static int send_snapshot(struct raftio *x, struct raft_io_send *req, const struct raft_message *m)
-{
-    const struct raft_install_snapshot *s = &m->install_snapshot;
-    struct raftio_peer *p = peer_of(x, m->server_id);
-    struct raftio_outgoing *o;
-
-    if (p == NULL || s->data.len == 0 || s->data.len > WIRE_SNAPSHOT_BYTES_MAX) {
-        return RAFT_TOOBIG;
-    }
-    o = &p->outgoing;
-    if (o->req != NULL && o->offset < o->data.len) {
-        /* libraft's timeout expired, but a restart would take even longer. Report success, as an
-         * error would abort the transfer. */
-        complete(x, req, 0);
-        return 0;
-    }
-    if (o->req != NULL) {
-        end_outgoing(x, o, 0);
-    }
-    if (raft_configuration_encode(&s->conf, &o->conf) != 0) {
-        return RAFT_NOMEM;
-    }
-    o->req = req;
-    o->id = ++x->transfers;
-    o->term = s->term;
-    o->last_index = s->last_index;
-    o->last_term = s->last_term;
-    o->conf_index = s->conf_index;
-    o->data = s->data;
-    pump_snapshot(x, p);
-    return 0;
-}
-
-static enum err send_append_entries(struct raftio *x, const struct raft_message *m)
-{
-    const struct raft_append_entries *a = &m->append_entries;
-    struct raftio_peer *p = peer_of(x, m->server_id);
+    struct raftio_peer *p = peer_of(x, to);
     unsigned from = 0;
     enum err e;
 
     do {
         buf_reset(&x->frame);
         wire_put_append_entries(&x->frame, a, &from);
-        e = send_frame(x, m->server_id, FRAME_APPEND_ENTRIES, 0);
+        e = send_frame(x, to, FRAME_APPEND_ENTRIES, 0);
     } while (e == ERR_OK && from < a->n_entries);
     if (e == ERR_OK && p != NULL) {
         raft_index compared = a->prev_log_index + a->n_entries;
@@ -192,6 +90,17 @@ static enum err send_append_entries(struct raftio *x, const struct raft_message 
         p->commit_sent = MIN(a->leader_commit, compared);
     }
     return e;
+}
+
+static enum err send_append_entries(struct raftio *x, const struct raft_message *m)
+{
+    struct raftio_peer *p = peer_of(x, m->server_id);
+
+    if (p != NULL && catchup_update(&p->catchup)) {
+        catchup_heartbeat(&p->catchup);
+        return ERR_OK;
+    }
+    return raftio_net_send_entries(x, m->server_id, &m->append_entries);
 }
 
 static enum err send_small(struct raftio *x, const struct raft_message *m)
@@ -219,8 +128,7 @@ static void note_verified(struct raftio *x, const struct raft_append_entries_res
 
 /* A follower that rejects AppendEntries also acknowledges its own snapshot. The snapshot contains
  * only committed entries, which every leader of this or a later term has. Without this message, a
- * leader whose snapshot was installed, but which missed the confirmation, would wait for its
- * timeout. */
+ * leader whose snapshot was installed, but which missed the confirmation, might send another one. */
 static void acknowledge_snapshot(struct raftio *x, const struct raft_message *rejection)
 {
     const struct raft *r = x->raft;
@@ -257,9 +165,6 @@ int raftio_net_send(struct raft_io *io, struct raft_io_send *req,
     req->cb = cb;
     if (!raftio_gate_sends(&x->gate, &m) || !guard_adjust_outgoing(&x->guard, &m)) {
         return refuse_send(x, req, &m);
-    }
-    if (m.type == RAFT_IO_INSTALL_SNAPSHOT) {
-        return send_snapshot(x, req, &m);
     }
     if (m.type == RAFT_IO_APPEND_ENTRIES_RESULT) {
         note_verified(x, &m.append_entries_result);
@@ -301,7 +206,7 @@ void raftio_push_commit(struct raftio *x, uint64_t to)
     m.append_entries.prev_log_term = guard_term_of(r, match);
     m.append_entries.leader_commit = r->commit_index;
     if (m.append_entries.prev_log_term != 0) {
-        send_append_entries(x, &m);
+        (void)raftio_net_send_entries(x, to, &m.append_entries);
     }
 }
 
@@ -391,6 +296,11 @@ void raftio_net_hand_over(struct raftio *x, struct raft_message *m)
         g->context_term = m->install_snapshot.term;
         g->context_max = m->install_snapshot.last_index;
     } else if (m->type == RAFT_IO_APPEND_ENTRIES_RESULT) {
+        struct raftio_peer *p = peer_of(x, m->server_id);
+
+        if (p != NULL && !catchup_on_result(&p->catchup, &m->append_entries_result)) {
+            return;
+        }
         guard_advance_commit(g, m);
     }
     receive(x, m);
@@ -405,7 +315,6 @@ void raftio_net_hand_over(struct raftio *x, struct raft_message *m)
 static void deliver(struct raftio *x, struct raft_message *m)
 {
     if (m->type == RAFT_IO_APPEND_ENTRIES_RESULT) {
-        watch_snapshot(x, m);
         guard_forget_follower(&x->guard, m);
     }
     if (!raftio_gate_takes(&x->gate, m) || guard_keeps(x, m)) {
@@ -489,6 +398,8 @@ static enum err receive_chunk(struct raftio *x, uint64_t from, const struct fram
         if (e != ERR_OK) {
             return e;
         }
+        x->incoming_bytes = c.total;
+        x->incoming_ms = x->disk->time(x->disk);
     } else if (in->id != f->id || in->received != c.offset || s->data.len != c.total) {
         /* A piece was lost with its connection; the leader restarts the transfer. */
         drop_incoming(in);
@@ -500,12 +411,30 @@ static enum err receive_chunk(struct raftio *x, uint64_t from, const struct fram
     return ERR_OK;
 }
 
+/* Whether the sender has lost its leadership, or this replica has caught up in another way. */
+static bool is_obsolete(const struct raftio *x, const struct raftio_incoming *in)
+{
+    const struct raft_install_snapshot *s = &in->message.install_snapshot;
+
+    return s->term < x->raft->current_term || s->last_index <= x->raft->commit_index;
+}
+
 void raftio_net_turn(struct raftio *x)
 {
-    give_up_snapshots(x);
     for (unsigned i = 0; i < RAFTIO_PEERS_MAX; i++) {
-        if (x->peers[i].incoming.id != 0) {
-            deliver_whole(x, &x->peers[i].incoming);
+        struct raftio_peer *p = &x->peers[i];
+
+        if (p->id == 0) {
+            continue;
+        }
+        (void)catchup_update(&p->catchup);
+        if (p->incoming.id == 0) {
+            continue;
+        }
+        if (is_obsolete(x, &p->incoming)) {
+            drop_incoming(&p->incoming);
+        } else {
+            deliver_whole(x, &p->incoming);
         }
     }
     raftio_net_complete(x, false);
@@ -539,28 +468,49 @@ void raftio_link_down(struct raftio *x, uint64_t id)
         return;
     }
     p->commit_sent = 0;
-    if (p->outgoing.req != NULL) {
-        end_outgoing(x, &p->outgoing, RAFT_NOCONNECTION);
-    }
+    catchup_on_link_down(&p->catchup);
 }
 
 void raftio_forget(struct raftio *x, unsigned slot)
 {
     struct raftio_peer *p = &x->peers[slot];
 
-    if (p->outgoing.req != NULL) {
-        end_outgoing(x, &p->outgoing, RAFT_NOCONNECTION);
-    }
+    catchup_cancel(&p->catchup);
     drop_incoming(&p->incoming);
     memset(p, 0, sizeof *p);
 }
 
-void raftio_drained(struct raftio *x, uint64_t id)
+static void describe_incoming(const struct raftio *x, struct catchup_report *ret)
 {
-    struct raftio_peer *p = peer_of(x, id);
+    for (unsigned i = 0; i < RAFTIO_PEERS_MAX; i++) {
+        const struct raftio_incoming *in = &x->peers[i].incoming;
 
-    if (p != NULL) {
-        pump_snapshot(x, p);
+        if (in->id != 0) {
+            ret->phase = in->held ? CATCHUP_INSTALLING : CATCHUP_SENDING;
+            ret->done_bytes = in->received;
+        }
+    }
+    if (x->guard.installing) {
+        ret->phase = CATCHUP_INSTALLING;
+        ret->done_bytes = x->incoming_bytes;
+    }
+    if (ret->phase != CATCHUP_NONE) {
+        ret->total_bytes = x->incoming_bytes;
+        ret->elapsed_ms = x->disk->time(x->disk) - x->incoming_ms;
+    }
+}
+
+void raftio_describe_catchup(const struct raftio *x, uint64_t id, struct catchup_report *ret)
+{
+    *ret = (struct catchup_report){.phase = CATCHUP_NONE};
+    if (id == x->raft->id) {
+        describe_incoming(x, ret);
+        return;
+    }
+    for (unsigned i = 0; i < RAFTIO_PEERS_MAX; i++) {
+        if (x->peers[i].id == id) {
+            catchup_describe(&x->peers[i].catchup, ret);
+        }
     }
 }
 
@@ -585,9 +535,7 @@ void raftio_net_complete(struct raftio *x, bool closing)
 void raftio_net_close(struct raftio *x)
 {
     for (unsigned i = 0; i < RAFTIO_PEERS_MAX; i++) {
-        if (x->peers[i].outgoing.req != NULL) {
-            end_outgoing(x, &x->peers[i].outgoing, RAFT_CANCELED);
-        }
+        catchup_cancel(&x->peers[i].catchup);
         drop_incoming(&x->peers[i].incoming);
     }
 }

@@ -213,8 +213,6 @@ bool core_admit(struct core *c, uint64_t id, const char *address);
 bool core_knows(const struct core *c, uint64_t id);
 /* Whether this replica was removed from its cluster, so that its process should exit. */
 bool core_removed(const struct core *c);
-/* Fewer than PEER_DRAIN_BYTES wait for replica `id` again, so more can be sent. */
-void core_on_drain(struct core *c, uint64_t id);
 
 /* Does all work that is due. Call it after each batch of events, and at least once per heartbeat.
  */

@@ -110,11 +110,6 @@ bool core_removed(const struct core *c)
     return c->members.removed;
 }
 
-void core_on_drain(struct core *c, uint64_t id)
-{
-    raftio_drained(&c->consensus.raftio, id);
-}
-
 /* --- Members -------------------------------------------------------------------- */
 
 /* Frees the records of removed members, so that there is room for new ones. */

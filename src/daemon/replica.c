@@ -98,15 +98,6 @@ static void on_inbound(void *data, uint64_t id, bool up)
     }
 }
 
-static void on_drain(void *data, uint64_t id)
-{
-    struct replica *r = data;
-
-    if (r->state != CLOSING) {
-        core_on_drain(&r->core, id);
-    }
-}
-
 static uint64_t committed_configuration(void *data)
 {
     const struct replica *r = data;
@@ -499,7 +490,6 @@ static int start(struct replica *r)
         .on_frame = on_frame,
         .on_link = on_link,
         .on_inbound = on_inbound,
-        .on_drain = on_drain,
         .on_greeting = replica_on_greeting,
         .admit = replica_admit,
         .configuration = committed_configuration,

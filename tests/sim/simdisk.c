@@ -194,7 +194,6 @@ static int on_truncate(struct raft_io *io, raft_index index)
     struct simdisk_op *op = make_op(OP_TRUNCATE);
 
     op->index = index;
-    op->lost = d->writing_snapshot;
     enqueue(d, op);
     return 0;
 }

@@ -93,40 +93,15 @@ static void give_frame(struct node *n, void *arg)
     }
 }
 
-static void tell_drained(struct node *n, void *arg)
-{
-    struct simnet_line *l = arg;
-
-    if (!n->closing) {
-        core_on_drain(n->core, l->to + 1);
-    }
-}
-
 static size_t weigh(const struct simnet_line *l)
 {
     return l->bytes * l->world->tuning.queue_scale;
-}
-
-static void on_drained(struct world *w, struct node *n, void *data)
-{
-    struct simnet_line *l = data;
-
-    (void)w;
-    if (l->state == LINE_UP) {
-        node_run(n, tell_drained, l);
-    }
 }
 
 /* The frame leaves the queue of its sender. */
 static void leave_queue(struct simnet_line *l, const struct simnet_frame *f)
 {
     l->bytes -= f->n + FRAME_HEADER_BYTES;
-    if (l->full && weigh(l) < PEER_DRAIN_BYTES) {
-        l->full = false;
-        if (sender(l)->up) {
-            node_after(sender(l), 1, on_drained, l);
-        }
-    }
 }
 
 struct arrival {
@@ -251,9 +226,6 @@ enum err simnet_send(void *impl, uint64_t to, const struct frame *sent)
         w->seen[SEEN_FRAME_DOUBLE]++;
         transmit(l, &f, true);
     }
-    if (weigh(l) >= PEER_DRAIN_BYTES) {
-        l->full = true;
-    }
     return ERR_OK;
 }
 
@@ -352,7 +324,6 @@ static void on_dial(struct world *w, struct node *n, void *data)
     drop_frames(l);
     l->state = LINE_UP;
     l->inbound = true;
-    l->full = false;
     l->epoch++;
     l->last_arrival_us = 0;
 }

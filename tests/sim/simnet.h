@@ -47,7 +47,6 @@ struct simnet_line {
     enum simnet_state state;
     unsigned epoch;     /* number of the connection */
     bool inbound;       /* the receiver considers the connection open */
-    bool full;          /* the sender waits until the queue is shorter */
     struct list frames; /* in flight, by time of arrival */
     size_t bytes;
     unsigned sent; /* number of frames so far */

@@ -1,4 +1,4 @@
-/* When a snapshot is due by the bytes of the log, and what stays behind it. */
+/* When a snapshot is due, and which entries remain before it. */
 #include "consensus/logbound.h"
 
 #include <setjmp.h>
@@ -7,105 +7,111 @@
 
 #include <cmocka.h>
 
-enum { MAX = 32000, MOST = 100000 };
+enum { MIB = 1 << 20, LAST = 100000 };
 
-static uint64_t add(struct logbound *l, unsigned entries, uint64_t bytes)
+static struct raft_entry entries[LAST + 1];
+static struct raft raft;
+
+/* Makes an applied log whose entries take `memory_bytes` each. */
+static struct logbound make_log(size_t memory_bytes, uint64_t snapshot_bytes)
 {
-    for (unsigned i = 0; i < entries; i++) {
-        logbound_add(l, l->index + 1, bytes);
+    for (unsigned i = 0; i < LAST; i++) {
+        entries[i].buf.len = memory_bytes - LOGBOUND_ENTRY_MEMORY_BYTES;
     }
-    return l->index;
+    raft = (struct raft){.id = 5, .last_applied = LAST};
+    raft.log = (struct raft_log){.entries = entries, .size = LAST + 1, .back = LAST};
+    return (struct logbound){
+        .raft = &raft, .bytes_max = 16 * MIB, .snapshot_bytes = snapshot_bytes};
 }
 
-static void few_bytes_are_never_due(void **state)
+static void a_larger_snapshot_is_taken_less_often(void **state)
 {
-    struct logbound l;
+    struct logbound l = make_log(256, MIB);
 
     (void)state;
-    logbound_init(&l, MAX);
-    assert_false(logbound_is_due(&l, 0, 0));
-    add(&l, 500, 31);
-    assert_int_equal(logbound_trailing(&l, 700), 700);
-    add(&l, 500, 31);
-    assert_false(logbound_is_due(&l, 0, 0));
-    add(&l, 1, 1000);
-    assert_true(logbound_is_due(&l, 0, 0));
+    assert_int_equal(logbound_threshold(&l), LOGBOUND_THRESHOLD_MIN);
+    l.snapshot_bytes = 400 * MIB;
+    assert_int_equal(logbound_threshold(&l), 102400);
+    l.applied_bytes = 200 * MIB;
+    assert_int_equal(logbound_threshold(&l), 51200);
 }
 
-static void only_what_came_since_the_snapshot_counts(void **state)
+static void replicas_take_snapshots_at_different_times(void **state)
 {
-    struct logbound l;
-    uint64_t index;
+    struct logbound l = make_log(256, 400 * MIB);
 
     (void)state;
-    logbound_init(&l, MAX);
-    for (unsigned round = 0; round < 100; round++) {
-        index = add(&l, 400, 100);
-        assert_true(logbound_is_due(&l, index - 400, 0));
-        /* While it was written, the log went on. */
-        add(&l, 100, 100);
-        assert_false(logbound_is_due(&l, index, 0));
-        add(&l, 190, 100);
-        assert_false(logbound_is_due(&l, index, 0));
-        add(&l, 30, 100);
-        assert_true(logbound_is_due(&l, index, 0));
+    for (raft.id = 1; raft.id <= 4; raft.id++) {
+        assert_int_equal(logbound_threshold(&l), 102400 + raft.id * 5120);
     }
 }
 
-static void a_large_snapshot_is_not_repeated_for_little_log(void **state)
+static void configured_numbers_keep_their_meaning(void **state)
 {
-    struct logbound l;
+    struct logbound l = make_log(256, 400 * MIB);
 
     (void)state;
-    logbound_init(&l, MAX);
-    add(&l, 1000, 100);
-    assert_true(logbound_is_due(&l, 0, MAX / 2));
-    assert_true(logbound_is_due(&l, 0, 100000));
-    assert_false(logbound_is_due(&l, 0, 100001));
+    l.threshold = 16384;
+    l.trailing = 5;
+    assert_int_equal(logbound_threshold(&l), 16384);
+    assert_int_equal(logbound_trailing(&l, LAST, 0), 5);
+    assert_int_equal(logbound_trailing_on_disk(&l, LAST), 5);
 }
 
-static void half_of_the_log_remains(void **state)
+static void the_bytes_after_a_snapshot_make_the_next_one_due(void **state)
 {
-    struct logbound l;
+    struct logbound l = make_log(MIB + LOGBOUND_ENTRY_MEMORY_BYTES, 0);
 
     (void)state;
-    logbound_init(&l, MAX);
-    add(&l, 5000, 100);
-    assert_in_range(logbound_trailing(&l, MOST), MAX / 2 / 100 - 10, MAX / 2 / 100);
-    assert_int_equal(logbound_trailing(&l, 5), 5);
-    /* Entries that are each too large: one has to stay, as none means something else to libraft. */
-    add(&l, 3, 10 * MAX);
-    assert_int_equal(logbound_trailing(&l, MOST), 1);
-    add(&l, 5000, 1);
-    assert_int_equal(logbound_trailing(&l, 4000), 4000);
+    l.threshold = 1000;
+    logbound_note_snapshot(&l, LAST - 15, MIB);
+    assert_int_equal(logbound_threshold(&l), 1000);
+    logbound_note_snapshot(&l, LAST - 16, MIB);
+    assert_int_equal(logbound_threshold(&l), 1);
+    logbound_note_snapshot(&l, LAST - 16, 17 * MIB);
+    assert_int_equal(logbound_threshold(&l), 1000);
+    /* An installed snapshot is ahead of all applied entries. */
+    logbound_note_snapshot(&l, 2 * LAST, MIB);
+    assert_int_equal(l.applied_bytes, 0);
 }
 
-/* An installed snapshot is ahead of everything that was applied; one that is older than
- * what is remembered was long ago. */
-static void snapshots_from_elsewhere(void **state)
+static void entries_remain_while_they_are_cheaper_than_the_snapshot(void **state)
 {
-    struct logbound l;
+    struct logbound l = make_log(256, 1000);
 
     (void)state;
-    logbound_init(&l, MAX);
-    add(&l, 1000, 100);
-    l.index = 1000000;
-    assert_false(logbound_is_due(&l, 1000000, 0));
-    add(&l, 100, 100);
-    assert_false(logbound_is_due(&l, 1000000, 0));
-    add(&l, 100000, 100);
-    assert_true(logbound_is_due(&l, 3, 0));
-    assert_true(logbound_is_due(&l, 1000000, 0));
+    assert_int_equal(logbound_trailing(&l, LAST, 0), LOGBOUND_TRAILING_MIN);
+    l.snapshot_bytes = 4 * MIB;
+    assert_int_equal(logbound_trailing(&l, LAST, 0), 4 * MIB / 256);
+    l.snapshot_bytes = 400 * MIB;
+    assert_int_equal(logbound_trailing(&l, LAST, 0), 8 * MIB / 256);
+    assert_int_equal(logbound_trailing_on_disk(&l, LAST), LOGBOUND_TRAILING_MIN);
+    l = make_log(9 * MIB, MIB);
+    assert_int_equal(logbound_trailing(&l, LAST, 0), 1);
+}
+
+static void needed_entries_remain_up_to_their_bound(void **state)
+{
+    struct logbound l = make_log(MIB, MIB);
+
+    (void)state;
+    l.trailing = 2;
+    assert_int_equal(logbound_trailing(&l, LAST, LAST + 1), 2);
+    assert_int_equal(logbound_trailing(&l, LAST, LAST - 39), 41);
+    assert_int_equal(logbound_trailing(&l, LAST, LAST - 40), 2);
+    l.snapshot_bytes = 100 * MIB;
+    assert_int_equal(logbound_trailing(&l, LAST, LAST - 249), 251);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(few_bytes_are_never_due),
-        cmocka_unit_test(only_what_came_since_the_snapshot_counts),
-        cmocka_unit_test(a_large_snapshot_is_not_repeated_for_little_log),
-        cmocka_unit_test(half_of_the_log_remains),
-        cmocka_unit_test(snapshots_from_elsewhere),
+        cmocka_unit_test(a_larger_snapshot_is_taken_less_often),
+        cmocka_unit_test(replicas_take_snapshots_at_different_times),
+        cmocka_unit_test(configured_numbers_keep_their_meaning),
+        cmocka_unit_test(the_bytes_after_a_snapshot_make_the_next_one_due),
+        cmocka_unit_test(entries_remain_while_they_are_cheaper_than_the_snapshot),
+        cmocka_unit_test(needed_entries_remain_up_to_their_bound),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

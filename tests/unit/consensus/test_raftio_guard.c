@@ -237,20 +237,16 @@ static void test_r6_holds_elections_while_unpersisted(void **state)
     assert_true(guard_adjust_outgoing(&w->guard, &vote));
 }
 
-static void test_r7_stops_on_truncate_during_snapshot(void **state)
+static void test_r7_stops_if_a_snapshot_is_stuck(void **state)
 {
     struct world *w = *state;
 
-    guard_stop_on_truncate(&w->guard);
-    assert_int_equal(w->fatals, 0);
     w->guard.snapshotting = true;
     w->guard.snapshot_started_ms = 1000;
     guard_watch_snapshot(&w->guard, 1000 + 299000);
     assert_int_equal(w->fatals, 0);
-    guard_stop_on_truncate(&w->guard);
-    assert_int_equal(w->fatals, 1);
     guard_watch_snapshot(&w->guard, 1000 + 301000);
-    assert_int_equal(w->fatals, 2);
+    assert_int_equal(w->fatals, 1);
 }
 
 /* Nothing was written while this replica did not run, and nothing was received. */
@@ -573,8 +569,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_r5_refuses_a_second_vote, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_r6_holds_elections_while_unpersisted, set_up,
                                         tear_down),
-        cmocka_unit_test_setup_teardown(test_r7_stops_on_truncate_during_snapshot, set_up,
-                                        tear_down),
+        cmocka_unit_test_setup_teardown(test_r7_stops_if_a_snapshot_is_stuck, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_a_pause_is_left_out, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_r8_refuses_install_during_snapshot, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_r9_rolls_back_to_the_committed_configuration, set_up,

@@ -176,8 +176,8 @@ static void test_defaults(void **state)
     assert_int_equal(config.request_timeout_ms, 3000);
     assert_int_equal(config.election_timeout_ms, 400);
     assert_int_equal(config.heartbeat_ms, 40);
-    assert_int_equal(config.snapshot_threshold, 16384);
-    assert_int_equal(config.snapshot_trailing, 4096);
+    assert_int_equal(config.snapshot_threshold, 0);
+    assert_int_equal(config.snapshot_trailing, 0);
     assert_int_equal(config.snapshot_log_mib, 128);
     assert_int_equal(config.log_level, LOG_INFO);
     assert_false(config.insecure);

@@ -147,7 +147,9 @@ groups:
             Find out which other programs use this disk, and move them or the replica to another one.
             See docs/operations/alerts.md#callsigndiskslow
       - alert: CallsignSnapshotsOverdue
-        expr: callsign_applied_index - callsign_snapshot_index > 200000
+        expr: >-
+          callsign_applied_index - callsign_snapshot_index > 200000
+          unless callsign_applied_index - callsign_snapshot_index < callsign_snapshot_bytes / 2048
         for: 10m
         labels: {severity: ticket}
         annotations:

@@ -1,0 +1,188 @@
+#include "consensus/raftio_snapshot.h"
+
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "base/mem.h"
+#include "consensus/raftio.h"
+#include "raft_fsm/fsm.h"
+
+struct put {
+    struct raft_io_snapshot_put req;
+    struct raft_io_async_work work;
+    struct raftio *x;
+    struct raft_io_snapshot_put *user;
+    raft_io_snapshot_put_cb cb;
+    const struct raft_snapshot *snapshot; /* borrowed until `cb` */
+    raft_term term;
+    unsigned jobs; /* unfinished parts of an installation: `req` and `work` */
+    int status;    /* of `req` */
+};
+
+static void note_stored(struct raftio *x, const struct raft_snapshot *snapshot)
+{
+    uint64_t bytes = 0;
+
+    for (unsigned i = 0; i < snapshot->n_bufs; i++) {
+        bytes += snapshot->bufs[i].len;
+    }
+    x->snapshot_index = snapshot->index;
+    logbound_note_snapshot(&x->log_bound, snapshot->index, bytes);
+}
+
+/* --- A snapshot of this replica ------------------------------------------------- */
+
+/* Tells libraft which entries to keep in memory before the new snapshot. */
+static void set_trailing(struct raftio *x)
+{
+    const struct raft_log *log = &x->raft->log;
+    unsigned trailing = logbound_trailing(&x->log_bound, x->snapshot_index, 0);
+
+    for (unsigned i = 0; i < RAFTIO_PEERS_MAX; i++) {
+        const raft_index needed = catchup_needed(&x->peers[i].catchup);
+
+        if (needed != 0) {
+            const unsigned count = logbound_trailing(&x->log_bound, x->snapshot_index, needed);
+
+            trailing = MAX(trailing, count);
+        }
+    }
+    raft_set_snapshot_trailing(x->raft, trailing);
+    if (log->offset == log->snapshot.last_index) {
+        x->log_base = (struct log_end){.term = log->snapshot.last_term, .index = log->offset};
+    }
+}
+
+static void on_own_written(struct raft_io_snapshot_put *req, int status)
+{
+    struct put *p = req->data;
+    struct raftio *x = p->x;
+
+    x->guard.snapshotting = false;
+    if (status == 0) {
+        note_stored(x, p->snapshot);
+        set_trailing(x);
+    }
+    p->cb(p->user, status);
+    free(p);
+}
+
+static int put_own(struct put *p)
+{
+    struct raftio *x = p->x;
+    const unsigned trailing = logbound_trailing_on_disk(&x->log_bound, p->snapshot->index);
+    const int rv = x->disk->snapshot_put(x->disk, trailing, &p->req, p->snapshot, on_own_written);
+
+    x->guard.snapshotting = rv == 0;
+    x->guard.snapshot_started_ms = x->disk->time(x->disk);
+    return rv;
+}
+
+/* --- A snapshot from the leader -------------------------------------------------- */
+
+/* Exits the process if the state machine could not read the leader's snapshot
+ * (GUARD_EXIT_ON_ERROR). The snapshot has already replaced the log, and libraft would continue
+ * without applying anything. */
+static void stop_without_state(struct raftio *x)
+{
+    if (x->raft->state != RAFT_UNAVAILABLE && x->raft->last_applied < x->snapshot_index) {
+        guard_stop_on_error(&x->guard, "the leader's snapshot cannot be read", RAFT_MALFORMED);
+    }
+}
+
+/* Completes the installation after its last job. */
+static void finish_install_job(struct put *p)
+{
+    struct raftio *x = p->x;
+    struct guard *g = &x->guard;
+
+    p->jobs--;
+    if (p->jobs > 0) {
+        return;
+    }
+    g->installing = false;
+    if (p->status == 0) {
+        note_stored(x, p->snapshot);
+    }
+    g->context = GUARD_INSTALLED;
+    g->context_term = p->term;
+    g->context_max = p->snapshot->index;
+    p->cb(p->user, p->status);
+    g->context = GUARD_NONE;
+    if (p->status == 0) {
+        stop_without_state(x);
+        x->raft->configuration_uncommitted_index = 0;
+        g->committed_index = 0;
+        guard_track_configuration(g);
+    }
+    free(p);
+}
+
+static void on_install_written(struct raft_io_snapshot_put *req, int status)
+{
+    struct put *p = req->data;
+
+    raftio_stop_on_error(p->x, "writing the leader's snapshot failed", status);
+    p->status = status;
+    finish_install_job(p);
+}
+
+/* Runs in the pool. */
+static int prepare_state(struct raft_io_async_work *work)
+{
+    const struct put *p = work->data;
+
+    fsm_prepare(p->x->fsm, &p->snapshot->bufs[0]);
+    return 0;
+}
+
+static void on_state_prepared(struct raft_io_async_work *work, int status)
+{
+    (void)status; /* libraft's call of `restore` reports a fault */
+    finish_install_job(work->data);
+}
+
+static int put_installed(struct put *p)
+{
+    struct raftio *x = p->x;
+    int rv;
+
+    x->next_index = p->snapshot->index + 1;
+    x->last_term = p->snapshot->term;
+    rv = x->disk->snapshot_put(x->disk, 0, &p->req, p->snapshot, on_install_written);
+    if (rv != 0) {
+        raftio_stop_on_error(x, "handing the leader's snapshot to the disk failed", rv);
+        return rv;
+    }
+    x->guard.installing = true;
+    p->jobs = 1;
+    p->work = (struct raft_io_async_work){.data = p, .work = prepare_state};
+    if (x->disk->async_work(x->disk, &p->work, on_state_prepared) == 0) {
+        p->jobs++;
+    }
+    return 0;
+}
+
+int raftio_snapshot_put(struct raft_io *io, unsigned trailing, struct raft_io_snapshot_put *req,
+                        const struct raft_snapshot *snapshot, raft_io_snapshot_put_cb cb)
+{
+    struct raftio *x = io->impl;
+    struct put *p = mem_zalloc(1, sizeof *p);
+    int rv;
+
+    p->req.data = p;
+    p->x = x;
+    p->user = req;
+    p->cb = cb;
+    p->snapshot = snapshot;
+    p->term = x->raft->current_term;
+    if (trailing == 0) {
+        rv = put_installed(p);
+    } else {
+        rv = put_own(p);
+    }
+    if (rv != 0) {
+        free(p);
+    }
+    return rv;
+}
