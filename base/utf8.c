@@ -2,7 +2,6 @@
 
 #include <stdint.h>
 #include <string.h>
-#include <sys/param.h>
 
 /* The lead bytes of a longer form, from Unicode's table of well-formed byte
  * sequences (3-7). Limits on the second byte are what excludes overlong forms
@@ -24,7 +23,7 @@ static const struct form forms[] = {
 /* Eight bytes are all ASCII if none of these bits is set. */
 static const uint64_t high_bits = 0x8080808080808080;
 
-/* Returns the number of leading ASCII bytes, rounded down to a multiple of eight. */
+/* Returns the number of leading ASCII bytes. */
 static size_t skip_ascii(const uint8_t *at, size_t n)
 {
     size_t skipped = 0;
@@ -36,6 +35,9 @@ static size_t skip_ascii(const uint8_t *at, size_t n)
             break;
         }
         skipped += sizeof eight;
+    }
+    while (skipped < n && at[skipped] < 0x80) {
+        skipped++;
     }
     return skipped;
 }
@@ -120,8 +122,7 @@ bool utf8_valid(const void *bytes, size_t n)
         size_t step;
 
         if (text[at] < 0x80) {
-            step = skip_ascii(text + at, n - at);
-            at += MAX(step, 1);
+            at += skip_ascii(text + at, n - at);
             continue;
         }
         step = match_sequence(text + at, n - at);

@@ -548,11 +548,15 @@ enum err registry_load_entry(struct registry *r, const struct entry *e)
         return ERR_MALFORMED;
     }
     next.hash = registry_hash_value(&r->hash, &key);
-    registry_hash_prefetch(&r->hash, next.hash);
     next.record = registry_make_record(r, &key, &e->owner);
     registry_tree_append(&r->tree, next.record);
-    index_loaded(r, next);
-    mix = registry_mix_record(next.record);
+    if (r->loads_in_bulk) {
+        registry_hash_collect(&r->hash, next.hash, next.record);
+    } else {
+        registry_hash_prefetch(&r->hash, next.hash);
+        index_loaded(r, next);
+    }
+    mix = registry_mix_entry(e);
     nodes_add(&r->nodes, next.record, mix);
     r->entries_digest += mix;
     r->count++;
@@ -578,6 +582,10 @@ enum err registry_load_end(struct registry *r, uint64_t revision, uint64_t log_t
     }
     for (unsigned i = 0; i < REGISTRY_LOADING_MAX; i++) {
         index_loaded(r, (struct registry_loading){0});
+    }
+    if (r->loads_in_bulk) {
+        registry_hash_arrange(&r->hash);
+        r->loads_in_bulk = false;
     }
     nodes_load_end(&r->nodes);
     r->revision = revision;

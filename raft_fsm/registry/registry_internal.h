@@ -70,6 +70,9 @@ struct registry {
     int64_t counted_bytes;   /* the same for the size */
     uint64_t entries_digest; /* the sum of the entries' hashes, modulo 2^64 */
     uint64_t loaded_max;     /* the highest revision of anything loaded */
+    /* registry_load_end() builds the whole hash table. That is faster, but too long a pause for the
+     * restore of a backup. */
+    bool loads_in_bulk;
     /* A ring of loaded entries that are not in the hash table yet. */
     struct registry_loading loading[REGISTRY_LOADING_MAX];
     unsigned loading_at; /* index of the oldest entry in `loading` */

@@ -43,7 +43,8 @@ enum err snapshot_write_backup(const struct registry_view *v, unsigned with, sna
                                void *data);
 
 /* Reads a whole snapshot into a new registry, which the caller owns. Returns ERR_MALFORMED and
- * changes nothing if the snapshot is damaged. Returns ERR_VERSION if a newer program made it. */
+ * changes nothing if the snapshot is damaged. Returns ERR_VERSION if a newer program made it.
+ * Any thread may call it: registries share no state. */
 enum err snapshot_read(const void *bytes, size_t n, const uint8_t hash_key[16],
                        struct registry **ret_registry);
 

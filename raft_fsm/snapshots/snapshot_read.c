@@ -337,6 +337,7 @@ enum err snapshot_read(const void *bytes, size_t n, const uint8_t hash_key[16],
     struct cursor in;
     enum err err;
 
+    r->loads_in_bulk = true;
     cursor_init(&in, bytes, n);
     err = read_all(&in, r);
     if (err != ERR_OK) {

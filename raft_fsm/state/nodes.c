@@ -113,13 +113,15 @@ const struct node_lease *nodes_find_running_lease(const struct nodes *n, uint64_
 static struct node *find_or_make(struct nodes *n, uint64_t id)
 {
     struct node *node = nodes_find(n, id);
-    uint64_t hash = hash_of(n, id);
-    struct nodes_shard *s = &n->shards[hash >> SHARD_SHIFT];
+    struct nodes_shard *s;
     struct node **bucket;
+    uint64_t hash;
 
     if (node != NULL) {
         return node;
     }
+    hash = hash_of(n, id);
+    s = &n->shards[hash >> SHARD_SHIFT];
     if (s->used >= s->capacity) {
         resize(n, s, MAX(2 * s->capacity, CAPACITY_MIN));
     }

@@ -10,6 +10,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/check.h"
 #include "base/mem.h"
@@ -151,14 +152,47 @@ uint64_t registry_hash_count(const struct registry_hash *h)
     return count;
 }
 
+static bool is_full(const struct registry_shard *s)
+{
+    return s->used + 1 > s->capacity * 13 / 16;
+}
+
+static uint32_t next_capacity(const struct registry_shard *s)
+{
+    return MAX(s->capacity * 2, CAPACITY_MIN);
+}
+
+void registry_hash_collect(struct registry_hash *h, uint64_t value, struct record *r)
+{
+    struct registry_shard *s = shard_of(h, value);
+
+    if (is_full(s)) {
+        s->capacity = next_capacity(s);
+        s->slots = mem_resize(s->slots, s->capacity, sizeof *s->slots);
+    }
+    s->slots[s->used++] = slot_of(value, r);
+    __builtin_prefetch(&s->slots[s->used]);
+}
+
+void registry_hash_arrange(struct registry_hash *h)
+{
+    for (unsigned i = 0; i < REGISTRY_HASH_SHARDS; i++) {
+        struct registry_shard *s = &h->shards[i];
+        const uint32_t capacity = s->capacity;
+
+        if (capacity > 0) {
+            s->capacity = s->used; /* the other slots are not initialized */
+            resize(s, capacity);
+        }
+    }
+}
+
 void registry_hash_insert(struct registry_hash *h, uint64_t value, struct record *r)
 {
     struct registry_shard *s = shard_of(h, value);
 
-    if (s->capacity == 0) {
-        resize(s, CAPACITY_MIN);
-    } else if (s->used + 1 > s->capacity * 13 / 16) {
-        resize(s, s->capacity * 2);
+    if (is_full(s)) {
+        resize(s, next_capacity(s));
     }
     place(s->slots, s->capacity, slot_of(value, r));
     s->used++;

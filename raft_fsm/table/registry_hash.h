@@ -53,6 +53,11 @@ uint64_t registry_hash_count(const struct registry_hash *h);
 /* Adds a record. Its key must not be in the table. */
 void registry_hash_insert(struct registry_hash *h, uint64_t value, struct record *r);
 
+/* Fill an empty table faster than registry_hash_insert(): collect all records, then arrange them,
+ * each shard within the CPU cache. In between, the table must not be searched or changed. */
+void registry_hash_collect(struct registry_hash *h, uint64_t value, struct record *r);
+void registry_hash_arrange(struct registry_hash *h);
+
 /* Replaces `old`, which must be in the table, by `r`, which has the same key. */
 void registry_hash_replace(struct registry_hash *h, uint64_t value, const struct record *old,
                            struct record *r);

@@ -74,6 +74,9 @@ static int common_part(const struct record *a, const struct record *b)
     if (a->env_id != b->env_id) {
         return COMMON_NONE;
     }
+    while (i + 8 <= n && memcmp(a->name + i, b->name + i, 8) == 0) {
+        i += 8;
+    }
     while (i < n && a->name[i] == b->name[i]) {
         i++;
     }
@@ -93,10 +96,12 @@ static uint64_t hint_of(const struct record_key *k, int common)
     left = k->name_len - (size_t)common;
     if (left >= sizeof bytes) {
         memcpy(&bytes, k->name + common, sizeof bytes);
-    } else {
-        memcpy(&bytes, k->name + common, left);
+        return be64toh(bytes);
     }
-    return be64toh(bytes);
+    for (size_t i = 0; i < left; i++) {
+        bytes |= (uint64_t)(uint8_t)k->name[(size_t)common + i] << (56 - 8 * i);
+    }
+    return bytes;
 }
 
 /* Sets the longest common part and all hints. The slots are in order, so the common part of the
@@ -200,7 +205,9 @@ static void insert_slot(struct registry_node *n, unsigned at, struct record *r,
                         struct registry_node *child)
 {
     CHECK(n->count < FANOUT && at <= n->count);
-    move_slots(n, at + 1, n, at, n->count - at);
+    if (at < n->count) {
+        move_slots(n, at + 1, n, at, n->count - at);
+    }
     n->count++;
     if (n->height > 0) {
         n->children[at] = child;
@@ -490,10 +497,25 @@ void registry_tree_insert(struct registry_tree *t, struct record *r)
     insert_at(t, &p, r);
 }
 
+static struct registry_node *last_leaf(const struct registry_tree *t)
+{
+    struct registry_node *n = t->root;
+
+    while (n->height > 0) {
+        n = n->children[n->count - 1];
+    }
+    return n;
+}
+
 void registry_tree_append(struct registry_tree *t, struct record *r)
 {
+    struct registry_node *leaf = last_leaf(t);
     struct tree_path p;
 
+    if (leaf->count < FANOUT && !registry_heap_shared(t->heap, leaf->birth)) {
+        insert_slot(leaf, leaf->count, r, NULL); /* no node above it changes */
+        return;
+    }
     descend_last(t, r->revision, &p);
     insert_at(t, &p, r);
 }
@@ -544,11 +566,8 @@ const struct record *registry_tree_first(const struct registry_tree *t,
 
 const struct record *registry_tree_last(const struct registry_tree *t)
 {
-    const struct registry_node *n = t->root;
+    const struct registry_node *n = last_leaf(t);
 
-    while (n->height > 0) {
-        n = n->children[n->count - 1];
-    }
     return n->count > 0 ? n->records[n->count - 1] : NULL;
 }
 

@@ -12,8 +12,9 @@ static inline uint64_t rotate(uint64_t x, unsigned bits)
     return (x << bits) | (x >> (64 - bits));
 }
 
-static void scramble(struct state *s, unsigned rounds)
+static inline void scramble(struct state *s, unsigned rounds)
 {
+#pragma GCC unroll 3
     for (unsigned i = 0; i < rounds; i++) {
         s->v0 += s->v1;
         s->v2 += s->v3;
@@ -35,18 +36,34 @@ static inline void absorb(struct state *s, uint64_t word, unsigned rounds)
     s->v0 ^= word;
 }
 
-static inline uint64_t load_word(const uint8_t *p, size_t n)
+static inline uint64_t load_word(const uint8_t *p)
 {
+    uint64_t word;
+
+    memcpy(&word, p, sizeof word);
+    return le64toh(word);
+}
+
+/* Returns the bytes after the last whole word of an input of `len` bytes. Copying them into a word
+ * in memory would stall the CPU when it loads that word. */
+static inline uint64_t load_tail(const uint8_t *p, size_t len)
+{
+    const size_t n = len % 8;
     uint64_t word = 0;
 
-    memcpy(&word, p, n);
-    return le64toh(word);
+    if (n > 0 && len > 8) {
+        return load_word(p + len - 8) >> (64 - 8 * n);
+    }
+    for (size_t i = 0; i < n; i++) {
+        word |= (uint64_t)p[i] << (8 * i);
+    }
+    return word;
 }
 
 static inline struct state seed(const uint8_t key[16])
 {
-    uint64_t k0 = load_word(key, 8);
-    uint64_t k1 = load_word(key + 8, 8);
+    uint64_t k0 = load_word(key);
+    uint64_t k1 = load_word(key + 8);
 
     /* The paper's constants: "somepseudorandomlygeneratedbytes". */
     return (struct state){
@@ -57,20 +74,18 @@ static inline struct state seed(const uint8_t key[16])
     };
 }
 
-/* Absorbs the last `len` bytes of the input. `n` is the length of the whole input. */
-static void absorb_bytes(struct state *s, const uint8_t *at, size_t len, size_t n)
+/* Absorbs the last `len` bytes of the input. `n` is the length of the whole input. Inlining keeps
+ * the state in registers. */
+__attribute__((always_inline)) static inline void absorb_bytes(struct state *s, const uint8_t *at,
+                                                               size_t len, size_t n)
 {
-    const uint8_t *tail = at + (len & ~(size_t)7);
-    struct state copy = *s; /* stays in registers, because the input cannot alias it */
-
-    for (; at != tail; at += 8) {
-        absorb(&copy, load_word(at, 8), 1);
+    for (size_t i = 0; i + 8 <= len; i += 8) {
+        absorb(s, load_word(at + i), 1);
     }
-    *s = copy;
-    absorb(s, load_word(tail, len & 7) | (uint64_t)n << 56, 1);
+    absorb(s, load_tail(at, len) | (uint64_t)n << 56, 1);
 }
 
-static uint64_t finish(struct state *s)
+static inline uint64_t finish(struct state *s)
 {
     scramble(s, 3);
     return s->v0 ^ s->v1 ^ s->v2 ^ s->v3;

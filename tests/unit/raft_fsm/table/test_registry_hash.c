@@ -128,11 +128,41 @@ static void the_key_decides_where_names_go(void **state)
     registry_hash_fini(&b);
 }
 
+static void finds_and_removes_collected_records(void **state)
+{
+    struct registry_hash h;
+    struct record **records = calloc(NAMES, sizeof(void *));
+
+    (void)state;
+    registry_hash_init(&h, key);
+    for (unsigned i = 0; i < NAMES; i++) {
+        struct record_key k;
+
+        records[i] = make_record(i);
+        k = record_key(records[i]);
+        registry_hash_collect(&h, registry_hash_value(&h, &k), records[i]);
+    }
+    registry_hash_arrange(&h);
+    assert_int_equal(registry_hash_count(&h), NAMES);
+    for (unsigned i = 0; i < NAMES; i++) {
+        const struct record_key k = record_key(records[i]);
+        const uint64_t value = registry_hash_value(&h, &k);
+
+        assert_ptr_equal(registry_hash_find(&h, value, &k), records[i]);
+        registry_hash_remove(&h, value, records[i]);
+        assert_null(registry_hash_find(&h, value, &k));
+        free(records[i]);
+    }
+    registry_hash_fini(&h);
+    free(records);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(holds_what_was_put_into_it),
         cmocka_unit_test(survives_collisions),
+        cmocka_unit_test(finds_and_removes_collected_records),
         cmocka_unit_test(the_key_decides_where_names_go),
     };
 
