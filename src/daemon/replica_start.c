@@ -203,6 +203,7 @@ static enum err open_storage(struct replica *r, const char *path, char *errmsg, 
         .path = path,
         .replica_id = r->config->id,
         .low_space_bytes = (uint64_t)r->config->disk_low_mib << 20,
+        .trailing = r->config->snapshot_trailing,
     };
 
     config_cluster_id(r->config, config.cluster_id);

@@ -7,7 +7,7 @@
  *                     their full length (recovery_log.c)
  *   at its end        the watermark names a batch that must be there. Later batches were written
  *                     within the interval of the watermark
- *   at its start      a snapshot contains the entries before the first one
+ *   at its start      a snapshot contains the entries before the first one that is read
  *   snapshots         the log and the watermark name the generation that the snapshot began
  *   ballot            there are two copies. The watermark and every batch name a counter that the
  *                     ballot must have reached, and no entry has a later term
@@ -445,13 +445,14 @@ static enum err run(struct recovery *r, const struct listing *l)
 }
 
 enum err recovery_run(struct recovery *r, int dir, const char *path,
-                      const struct sector_owner *owner)
+                      const struct sector_owner *owner, uint64_t trailing)
 {
     struct listing l = {.raft_uv = false};
     enum err err;
     int rv;
 
-    *r = (struct recovery){.path = path, .dir = dir, .owner = owner};
+    CHECK(trailing > 0);
+    *r = (struct recovery){.path = path, .dir = dir, .owner = owner, .trailing = trailing};
     rv = list(dir, &l);
     if (rv != 0) {
         err = recovery_refuse(r, ERR_STORAGE, recovery_at("", 0), "cannot list: %s", strerror(rv));

@@ -15,8 +15,8 @@
  *      and recovery_settle() does it.
  *   2. Entries have the same content and index as when they were appended.
  *
- * Threads: one; functions block. Memory: the log and the snapshot, once each,
- * from raft_malloc, and the largest segment while reading.
+ * Threads: one; functions block. Memory: the records that are read, without padding, and the
+ * snapshot, once each, from raft_malloc, and the largest segment while reading.
  */
 #ifndef CALLSIGN_STORAGE_RECOVERY_H
 #define CALLSIGN_STORAGE_RECOVERY_H
@@ -53,7 +53,7 @@ struct recovery_segment {
     uint64_t bytes;
     uint64_t generation;
     /* The lowest log index in this segment. Entries from this index on are in this segment or a
-     * later one. */
+     * later one. It may be too high in a segment that was skipped, which only delays deletions. */
     uint64_t low;
     bool blank; /* the segment is prepared, but has no batch yet */
 };
@@ -62,6 +62,7 @@ struct recovery {
     const char *path;                 /* for messages; borrowed */
     int dir;                          /* borrowed */
     const struct sector_owner *owner; /* borrowed; NULL: accepts the files of any replica */
+    uint64_t trailing;                /* see recovery_run() */
     bool fresh;                       /* the directory has none of our files */
     struct pair_state ballot;
     struct pair_state mark;
@@ -99,15 +100,16 @@ struct recovery {
 };
 
 /*
- * Reads everything. On ERR_OK the caller frees the result with recovery_fini(). On failure there is
- * nothing to free, and `r->why` has the reason.
+ * Reads the newest intact snapshot, its last `trailing` entries (at least 1) and the log after it.
+ * Earlier segments are only listed; with UINT64_MAX, all are read. On ERR_OK the caller frees the
+ * result with recovery_fini(). On failure there is nothing to free, and `r->why` has the reason.
  *
  * ERR_STORAGE   damaged, or reading failed
  * ERR_IDENTITY  of another cluster or replica
  * ERR_VERSION   written by a newer release, or by raft_uv
  */
 enum err recovery_run(struct recovery *r, int dir, const char *path,
-                      const struct sector_owner *owner);
+                      const struct sector_owner *owner, uint64_t trailing);
 
 void recovery_fini(struct recovery *r);
 

@@ -5,6 +5,9 @@
  * because a crash interrupted their removal), the log, and blank ones that were prepared. Within
  * the log the batches follow each other without a gap. logscan.h classifies the bytes after the
  * last one. Later files must not contain batches.
+ *
+ * Segments long before the end of the snapshot are skipped. The rest is judged as if they had been
+ * deleted, which would have lost nothing.
  */
 #include "storage/recovery_log.h"
 
@@ -406,6 +409,74 @@ static enum err walk_file(struct recovery *r, struct segment_walk *w, struct loa
     return walk_segment(r, w, seg);
 }
 
+/* Describes a segment by its head and that of its first batch. Returns false if either is not
+ * intact; the walk then finds the reason. */
+static bool peek_segment(const struct recovery *r, uint64_t number, struct recovery_segment *ret)
+{
+    uint8_t bytes[DISK_BLOCK_BYTES + LOGFMT_BATCH_HEAD_BYTES];
+    char name[DISK_NAME_MAX];
+    struct logfmt_segment head;
+    struct logfmt_batch first;
+    size_t got = 0;
+    int fd;
+    int rv;
+
+    recovery_segment_name(number, name);
+    fd = openat(r->dir, name, O_RDONLY | O_CLOEXEC);
+    if (fd < 0) {
+        return false;
+    }
+    (void)posix_fadvise(fd, 0, 0, POSIX_FADV_RANDOM); /* no readahead */
+    rv = disk_read(fd, bytes, sizeof bytes, 0, &got);
+    (void)close(fd);
+    if (rv != 0 || got != sizeof bytes) {
+        return false;
+    }
+    if (logfmt_segment_decode(bytes, r->owner, &head) != SECTOR_GOOD || head.number != number) {
+        return false;
+    }
+    if (!logscan_first(bytes, sizeof bytes, head.nonce, &first)) {
+        return false;
+    }
+    *ret = (struct recovery_segment){
+        .number = number,
+        .nonce = head.nonce,
+        .bytes = head.bytes,
+        .generation = first.generation,
+        .low = first.next_index,
+    };
+    return true;
+}
+
+/* Lists the segments from files->numbers[first] on that need not be read, and returns their count.
+ * If a segment begins at or before an index, it and the later ones have all entries from that index
+ * on, whatever was truncated. */
+static size_t skip_segments(struct recovery *r, const struct recovery_numbers *files, size_t first)
+{
+    const struct snapfile_head *snapshot = &r->snapshot_head;
+    struct recovery_segment info;
+    uint64_t first_needed;
+
+    CHECK(r->n_segments == 0);
+    if (!r->has_snapshot || snapshot->index <= r->trailing) {
+        return 0;
+    }
+    first_needed = snapshot->index - r->trailing + 1;
+    for (size_t i = first; i < files->n; i++) {
+        if (!peek_segment(r, files->numbers[i], &info)) {
+            break;
+        }
+        if (info.generation != snapshot->generation || info.low > first_needed) {
+            break;
+        }
+        add_segment(r, &info);
+    }
+    if (r->n_segments > 0) {
+        r->n_segments--; /* the walk begins with this one */
+    }
+    return r->n_segments;
+}
+
 enum err recovery_log_walk(struct recovery *r, const struct recovery_numbers *files)
 {
     struct loaded seg = {.bytes = NULL};
@@ -428,6 +499,7 @@ enum err recovery_log_walk(struct recovery *r, const struct recovery_numbers *fi
         r->position.next_index = r->snapshot_head.index + 1;
     }
     r->start_index = r->position.next_index;
+    first += skip_segments(r, files, first);
     for (size_t i = first; i < files->n && err == ERR_OK; i++) {
         err = walk_file(r, &w, &seg, files->numbers[i]);
     }

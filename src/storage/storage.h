@@ -44,6 +44,7 @@
 enum { STORAGE_CLUSTER_ID_BYTES = 16, STORAGE_WHY_MAX = 2048 };
 
 #define STORAGE_SEGMENT_BYTES   (UINT64_C(8) << 20) /* default */
+#define STORAGE_TRAILING        UINT64_C(2048)      /* default */
 #define STORAGE_LOW_SPACE_BYTES (UINT64_C(256) << 20)
 
 struct storage_config {
@@ -52,6 +53,7 @@ struct storage_config {
     uint64_t replica_id;
     uint64_t segment_bytes;   /* multiple of 4096, at least 64 KiB; 0: default */
     uint64_t low_space_bytes; /* less free space than this counts as low; 0: default */
+    uint64_t trailing;        /* entries to load although the snapshot has them; 0: default */
     bool thread_only;         /* do not use io_submit, as if the kernel refused it; for tests */
 };
 
@@ -145,7 +147,7 @@ void storage_stats(struct storage *s, struct storage_stats *ret);
 
 /*
  * Prints the content of the directory, file by file, and what is wrong with it. Changes nothing.
- * Returns what storage_open() would, without a check of the identity.
+ * Returns what storage_open() would, without a check of the identity, if it read the whole log.
  */
 enum err storage_inspect(const char *path, FILE *out);
 

@@ -160,11 +160,20 @@ static uint64_t last_term(const struct recovery *r)
 static enum err print_verdict(FILE *out, int dir, const char *path)
 {
     struct recovery r;
-    enum err err = recovery_run(&r, dir, path, NULL);
+    char why[RECOVERY_WHY_MAX];
+    const enum err err = recovery_run(&r, dir, path, NULL, UINT64_MAX);
 
     if (err != ERR_OK) {
-        fprintf(out, "verdict: a replica refuses to start: %s\n", r.why);
-        return err;
+        /* The fault may be in a segment that a start skips. */
+        memcpy(why, r.why, sizeof why);
+        if (recovery_run(&r, dir, path, NULL, STORAGE_TRAILING) != ERR_OK) {
+            fprintf(out, "verdict: a replica refuses to start: %s\n", r.why);
+            return err;
+        }
+        fprintf(out,
+                "the log before the snapshot is damaged. A replica reads it only if the snapshot "
+                "is damaged or snapshot-trailing reaches that far, and then reports: %s\n",
+                why);
     }
     if (r.has_snapshot) {
         fprintf(out, "it starts from the snapshot up to entry %" PRIu64 "\n",
@@ -188,7 +197,7 @@ static enum err print_verdict(FILE *out, int dir, const char *path)
                 r.n_snapshots_damaged > 0 ? "; a damaged snapshot is not needed" : "");
     }
     recovery_fini(&r);
-    return ERR_OK;
+    return err;
 }
 
 enum err storage_inspect(const char *path, FILE *out)

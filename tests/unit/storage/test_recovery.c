@@ -221,6 +221,96 @@ static void test_damage(void **state)
     assert_true(w->table[SEGMENT][FLIP][REFUSED] > 50);
 }
 
+/* With this, a start from the newest snapshot skips the first segment. */
+static int use_short_trailing(void **state)
+{
+    struct world *w = *state;
+
+    restore(w);
+    memset(w->table, 0, sizeof w->table);
+    w->rig.config.trailing = 1;
+    return 0;
+}
+
+static int use_default_trailing(void **state)
+{
+    struct world *w = *state;
+
+    w->rig.config.trailing = 0;
+    return 0;
+}
+
+static void test_damage_with_skipped_segment(void **state)
+{
+    test_damage(state);
+}
+
+/* Segments begin with the entries 16, 31 and 46; the snapshot ends with 45. */
+static void test_trailing_entries_are_loaded(void **state)
+{
+    struct world *w = *state;
+    struct rig *r = &w->rig;
+
+    r->config.trailing = 15;
+    rig_start(r);
+    assert_int_equal(r->start_index, 31);
+    rig_stop(r);
+    r->config.trailing = 16;
+    rig_start(r);
+    assert_int_equal(r->start_index, 16);
+    rig_stop(r);
+}
+
+static void test_skipped_segment_is_checked_when_needed(void **state)
+{
+    struct world *w = *state;
+    char path[2 * RIG_PATH_MAX];
+
+    assert_true(rig_file(&w->rig, "log-", 0, path));
+    rig_flip(path, 10 * DISK_BLOCK_BYTES + 100);
+    assert_int_equal(judge(&w->rig), WHOLE);
+    assert_true(rig_file(&w->rig, "snap-", -1, path));
+    rig_flip(path, 1000);
+    assert_int_equal(judge(&w->rig), REFUSED);
+    assert_non_null(strstr(w->rig.errmsg, "(entry 25), which was acknowledged, is damaged"));
+}
+
+static void test_skipped_segment_is_deleted_by_next_snapshot(void **state)
+{
+    struct world *w = *state;
+    struct rig *r = &w->rig;
+    char path[2 * RIG_PATH_MAX];
+
+    assert_true(rig_file(r, "log-", 0, path));
+    rig_start(r);
+    assert_int_equal(access(path, F_OK), 0);
+    assert_int_equal(rig_snapshot(r, 60, 1, 5, 20000), 0);
+    assert_int_equal(access(path, F_OK), -1);
+    rig_stop(r);
+    assert_int_equal(judge(r), WHOLE);
+}
+
+static void test_truncation_into_skipped_segment(void **state)
+{
+    struct world *w = *state;
+    struct rig *r = &w->rig;
+
+    rig_restore_dir(w->old, r->dir);
+    rig_start(r);
+    assert_int_equal(r->io->set_term(r->io, 2), 0);
+    assert_int_equal(r->io->truncate(r->io, 25), 0);
+    rig_append(r, 25, 20, 2, 10);
+    rig_wait(r);
+    assert_int_equal(rig_snapshot(r, 35, 2, 5, 100), 0);
+    rig_stop(r);
+    rig_start(r);
+    assert_int_equal(r->start_index, 25);
+    assert_int_equal(r->n_entries, 20);
+    rig_expect_entry(r, 25, 2, 10);
+    rig_expect_entry(r, 44, 2, 10);
+    rig_stop(r);
+}
+
 /* A healed ballot is whole again: the other copy may rot next. */
 static void test_ballot_heals(void **state)
 {
@@ -448,6 +538,35 @@ static void test_inspect(void **state)
     restore(w);
 }
 
+static void test_inspect_checks_skipped_segment(void **state)
+{
+    struct world *w = *state;
+    struct rig *r = &w->rig;
+    char path[2 * RIG_PATH_MAX];
+    char *text = NULL;
+    size_t n = 0;
+    FILE *out = open_memstream(&text, &n);
+
+    restore(w);
+    rig_start(r);
+    rig_append(r, LAST + 1, STORAGE_TRAILING, 2, 8);
+    rig_wait(r);
+    assert_int_equal(rig_snapshot(r, LAST + STORAGE_TRAILING, 2, 5, 100), 0);
+    rig_stop(r);
+    assert_true(rig_file(r, "log-", 0, path));
+    rig_flip(path, 8192 + 100);
+    assert_int_equal(storage_inspect(r->dir, out), ERR_STORAGE);
+    (void)fclose(out);
+    assert_non_null(strstr(text, "the log before the snapshot is damaged"));
+    assert_null(strstr(text, "refuses to start"));
+    free(text);
+    rig_start(r);
+    rig_stop(r);
+}
+
+#define SKIPPING_TEST(f)                                                                           \
+    cmocka_unit_test_setup_teardown(f, use_short_trailing, use_default_trailing)
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -459,6 +578,12 @@ int main(void)
         cmocka_unit_test(test_half_installed),
         cmocka_unit_test(test_newer_copy),
         cmocka_unit_test(test_inspect),
+        cmocka_unit_test(test_inspect_checks_skipped_segment),
+        SKIPPING_TEST(test_damage_with_skipped_segment),
+        SKIPPING_TEST(test_trailing_entries_are_loaded),
+        SKIPPING_TEST(test_skipped_segment_is_checked_when_needed),
+        SKIPPING_TEST(test_skipped_segment_is_deleted_by_next_snapshot),
+        SKIPPING_TEST(test_truncation_into_skipped_segment),
     };
 
     return cmocka_run_group_tests(tests, set_up, tear_down);

@@ -189,6 +189,7 @@ static void test_random(void **state)
 
         assert_non_null(m);
         rig_init(&r);
+        r.config.trailing = 1; /* skips as many segments as possible */
         m->rig = &r;
         m->rand.state = rig_next(&seeds);
         rig_start(&r);
