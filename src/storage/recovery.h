@@ -15,8 +15,9 @@
  *      and recovery_settle() does it.
  *   2. Entries have the same content and index as when they were appended.
  *
- * Threads: one; functions block. Memory: the records that are read, without padding, and the
- * snapshot, once each, from raft_malloc, and the largest segment while reading.
+ * Threads: one, and another reads the log during `preview`; functions block.
+ * Memory: the records that are read, without padding, and the snapshot, once each, from
+ * raft_malloc, and the largest segment while reading.
  */
 #ifndef CALLSIGN_STORAGE_RECOVERY_H
 #define CALLSIGN_STORAGE_RECOVERY_H
@@ -58,12 +59,21 @@ struct recovery_segment {
     bool blank; /* the segment is prepared, but has no batch yet */
 };
 
+struct recovery_options {
+    /* Entries to read although the snapshot has them; at least 1. Earlier segments are only listed.
+     * With UINT64_MAX, all are read. */
+    uint64_t trailing;
+    /* See storage_config. */
+    void (*preview)(void *data, const struct raft_buffer *snapshot);
+    void *data;
+};
+
 struct recovery {
     const char *path;                 /* for messages; borrowed */
     int dir;                          /* borrowed */
     const struct sector_owner *owner; /* borrowed; NULL: accepts the files of any replica */
-    uint64_t trailing;                /* see recovery_run() */
-    bool fresh;                       /* the directory has none of our files */
+    struct recovery_options options;
+    bool fresh; /* the directory has none of our files */
     struct pair_state ballot;
     struct pair_state mark;
 
@@ -100,16 +110,15 @@ struct recovery {
 };
 
 /*
- * Reads the newest intact snapshot, its last `trailing` entries (at least 1) and the log after it.
- * Earlier segments are only listed; with UINT64_MAX, all are read. On ERR_OK the caller frees the
- * result with recovery_fini(). On failure there is nothing to free, and `r->why` has the reason.
+ * Reads the newest intact snapshot and the log. On ERR_OK the caller frees the result with
+ * recovery_fini(). On failure there is nothing to free, and `r->why` has the reason.
  *
  * ERR_STORAGE   damaged, or reading failed
  * ERR_IDENTITY  of another cluster or replica
  * ERR_VERSION   written by a newer release, or by raft_uv
  */
 enum err recovery_run(struct recovery *r, int dir, const char *path,
-                      const struct sector_owner *owner, uint64_t trailing);
+                      const struct sector_owner *owner, const struct recovery_options *options);
 
 void recovery_fini(struct recovery *r);
 

@@ -458,10 +458,10 @@ static size_t skip_segments(struct recovery *r, const struct recovery_numbers *f
     uint64_t first_needed;
 
     CHECK(r->n_segments == 0);
-    if (!r->has_snapshot || snapshot->index <= r->trailing) {
+    if (!r->has_snapshot || snapshot->index <= r->options.trailing) {
         return 0;
     }
-    first_needed = snapshot->index - r->trailing + 1;
+    first_needed = snapshot->index - r->options.trailing + 1;
     for (size_t i = first; i < files->n; i++) {
         if (!peek_segment(r, files->numbers[i], &info)) {
             break;

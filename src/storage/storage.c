@@ -278,6 +278,7 @@ static int write_configuration(struct storage *s, const struct raft_configuratio
 
 static int bootstrap(struct raft_io *io, const struct raft_configuration *configuration)
 {
+    const struct recovery_options whole_log = {.trailing = UINT64_MAX};
     struct storage *s = io->impl;
     int rv;
 
@@ -289,7 +290,7 @@ static int bootstrap(struct raft_io *io, const struct raft_configuration *config
         return rv;
     }
     recovery_fini(&s->recovery);
-    if (recovery_run(&s->recovery, s->dir, s->path, &s->owner, s->trailing) != ERR_OK) {
+    if (recovery_run(&s->recovery, s->dir, s->path, &s->owner, &whole_log) != ERR_OK) {
         return fail(io, RAFT_CORRUPT, "%.250s", s->recovery.why);
     }
     storage_note_found(s);
@@ -467,6 +468,11 @@ static enum err check_config(const struct storage_config *c, char *errmsg, size_
 enum err storage_open(uv_loop_t *loop, const struct storage_config *config, char *errmsg,
                       size_t errmsg_len, struct storage **ret)
 {
+    const struct recovery_options options = {
+        .trailing = config->trailing != 0 ? config->trailing : STORAGE_TRAILING,
+        .preview = config->preview,
+        .data = config->data,
+    };
     struct storage *s;
     enum err err = check_config(config, errmsg, errmsg_len);
     ssize_t got;
@@ -487,7 +493,6 @@ enum err storage_open(uv_loop_t *loop, const struct storage_config *config, char
     memcpy(s->owner.cluster_id, config->cluster_id, sizeof s->owner.cluster_id);
     s->owner.replica_id = config->replica_id;
     s->segment_bytes = config->segment_bytes != 0 ? config->segment_bytes : STORAGE_SEGMENT_BYTES;
-    s->trailing = config->trailing != 0 ? config->trailing : STORAGE_TRAILING;
     s->thread_only = config->thread_only;
     s->low_space_bytes =
         config->low_space_bytes != 0 ? config->low_space_bytes : STORAGE_LOW_SPACE_BYTES;
@@ -495,7 +500,7 @@ enum err storage_open(uv_loop_t *loop, const struct storage_config *config, char
     got = getrandom(&s->random, sizeof s->random, 0);
     CHECK(got == sizeof s->random);
     init_io(s);
-    err = recovery_run(&s->recovery, dir, s->path, &s->owner, s->trailing);
+    err = recovery_run(&s->recovery, dir, s->path, &s->owner, &options);
     if (err != ERR_OK) {
         (void)snprintf(errmsg, errmsg_len, "%s", s->recovery.why);
         storage_close(s);

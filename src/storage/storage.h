@@ -55,6 +55,10 @@ struct storage_config {
     uint64_t low_space_bytes; /* less free space than this counts as low; 0: default */
     uint64_t trailing;        /* entries to load although the snapshot has them; 0: default */
     bool thread_only;         /* do not use io_submit, as if the kernel refused it; for tests */
+    /* Optional. storage_open() calls it in the calling thread while the log is being read, with the
+     * payload that load will return, if there is a snapshot. The open may still fail. */
+    void (*preview)(void *data, const struct raft_buffer *snapshot);
+    void *data;
 };
 
 /* What storage_open found. */

@@ -159,14 +159,16 @@ static uint64_t last_term(const struct recovery *r)
 
 static enum err print_verdict(FILE *out, int dir, const char *path)
 {
+    const struct recovery_options whole_log = {.trailing = UINT64_MAX};
+    const struct recovery_options as_at_start = {.trailing = STORAGE_TRAILING};
     struct recovery r;
     char why[RECOVERY_WHY_MAX];
-    const enum err err = recovery_run(&r, dir, path, NULL, UINT64_MAX);
+    const enum err err = recovery_run(&r, dir, path, NULL, &whole_log);
 
     if (err != ERR_OK) {
         /* The fault may be in a segment that a start skips. */
         memcpy(why, r.why, sizeof why);
-        if (recovery_run(&r, dir, path, NULL, STORAGE_TRAILING) != ERR_OK) {
+        if (recovery_run(&r, dir, path, NULL, &as_at_start) != ERR_OK) {
             fprintf(out, "verdict: a replica refuses to start: %s\n", r.why);
             return err;
         }

@@ -24,7 +24,6 @@ struct storage {
     char *path;
     int dir;
     struct sector_owner owner;
-    uint64_t trailing;
     uint64_t segment_bytes;
     uint64_t low_space_bytes;
     bool thread_only;

@@ -311,6 +311,35 @@ static void test_truncation_into_skipped_segment(void **state)
     rig_stop(r);
 }
 
+static void on_preview(void *data, const struct raft_buffer *snapshot)
+{
+    *(uint32_t *)data = crc32c(0, snapshot->base, snapshot->len);
+}
+
+static void test_preview_gets_the_intact_snapshot(void **state)
+{
+    struct world *w = *state;
+    struct rig *r = &w->rig;
+    char path[2 * RIG_PATH_MAX];
+    void *older = rig_payload(20, 1, 20000);
+    uint32_t crc = 0;
+
+    restore(w);
+    r->config.preview = on_preview;
+    r->config.data = &crc;
+    assert_true(rig_file(r, "snap-", -1, path));
+    rig_flip(path, 1000);
+    assert_int_equal(judge(r), WHOLE);
+    assert_int_equal(crc, crc32c(0, older, 20000));
+    assert_true(rig_file(r, "log-", 2, path));
+    rig_flip(path, 8192 + 100);
+    assert_int_equal(judge(r), REFUSED);
+    assert_non_null(strstr(r->errmsg, "which was acknowledged, is damaged"));
+    r->config.preview = NULL;
+    r->config.data = NULL;
+    free(older);
+}
+
 /* A healed ballot is whole again: the other copy may rot next. */
 static void test_ballot_heals(void **state)
 {
@@ -578,6 +607,7 @@ int main(void)
         cmocka_unit_test(test_half_installed),
         cmocka_unit_test(test_newer_copy),
         cmocka_unit_test(test_inspect),
+        cmocka_unit_test(test_preview_gets_the_intact_snapshot),
         cmocka_unit_test(test_inspect_checks_skipped_segment),
         SKIPPING_TEST(test_damage_with_skipped_segment),
         SKIPPING_TEST(test_trailing_entries_are_loaded),
