@@ -615,6 +615,40 @@ static void put_label(FILE *out, enum print_form form, const char *label)
     }
 }
 
+void print_describe_catchup(const struct call_catchup *k, char ret_text[PRINT_CATCHUP_MAX])
+{
+    const double done_mb = (double)k->done_bytes / 1e6;
+    const double total_mb = (double)k->total_bytes / 1e6;
+    const char *activity = "waits for the leader";
+
+    if (strcmp(k->phase, "snapshot") == 0) {
+        activity = "receives a snapshot";
+    } else if (strcmp(k->phase, "installing") == 0) {
+        activity = "installs a snapshot";
+    } else if (strcmp(k->phase, "entries") == 0) {
+        activity = "receives missed entries";
+    }
+    if (k->total_bytes == 0) {
+        (void)snprintf(ret_text, PRINT_CATCHUP_MAX, "%s", activity);
+        return;
+    }
+    (void)snprintf(ret_text, PRINT_CATCHUP_MAX, "%s: %.1f of %.1f MB (%.0f%%) after %" PRIu64 " s",
+                   activity, done_mb, total_mb, 100 * done_mb / total_mb, k->elapsed_ms / 1000);
+}
+
+static void print_catchup(FILE *out, enum print_form form, const struct call_catchup *k)
+{
+    char progress[PRINT_CATCHUP_MAX];
+
+    print_describe_catchup(k, progress);
+    put_label(out, form, "transfer");
+    (void)fprintf(out, "replica %" PRIu64 " %s", k->id, progress);
+    if (k->is_too_slow) {
+        (void)fputs("; it cannot catch up", out);
+    }
+    (void)fputc('\n', out);
+}
+
 static void print_state(FILE *out, enum print_form form, const struct callsign_cluster *cluster,
                         const struct call_levels *levels)
 {
@@ -641,8 +675,12 @@ static void print_state(FILE *out, enum print_form form, const struct callsign_c
     }
     (void)fputc('\n', out);
     put_label(out, form, "log");
-    (void)fprintf(out, "applied %" PRIu64 ", committed %" PRIu64 "\n\n", cluster->applied_index,
+    (void)fprintf(out, "applied %" PRIu64 ", committed %" PRIu64 "\n", cluster->applied_index,
                   cluster->commit_index);
+    for (unsigned i = 0; i < levels->catchups_count; i++) {
+        print_catchup(out, form, &levels->catchups[i]);
+    }
+    (void)fputc('\n', out);
 }
 
 void print_cluster(FILE *out, enum print_form form, const struct callsign_cluster *cluster,

@@ -14,6 +14,7 @@
 #include <stdint.h>
 #include <stdio.h>
 
+struct call_catchup;
 struct call_levels;
 struct callsign_answer;
 struct callsign_cluster;
@@ -80,6 +81,11 @@ void print_folder_row(FILE *out, enum print_form form, struct print_rows *rows, 
 
 /* Prints a table. Not for PRINT_JSON. */
 void print_rows_of(FILE *out, enum print_form form, const struct print_table *t);
+
+enum { PRINT_CATCHUP_MAX = 160 };
+
+/* Writes what the replica does, as in "receives a snapshot: 1.0 of 4.0 MB (25%) after 2 s". */
+void print_describe_catchup(const struct call_catchup *k, char ret_text[PRINT_CATCHUP_MAX]);
 
 /* Prints the state of the cluster. `form` must not be PRINT_JSON: for that form, the caller prints
  * the replica's response. */

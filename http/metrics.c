@@ -78,6 +78,10 @@ static const struct {
     CORE("callsign_snapshots_taken_total", COUNTER, snapshots_taken, "Snapshots taken."),
     CORE("callsign_snapshots_restored_total", COUNTER, snapshots_restored,
          "Snapshots restored, from disk or from the leader."),
+    CORE("callsign_snapshots_sent_total", COUNTER, snapshots_sent,
+         "Snapshots that this replica began to send to others."),
+    CORE("callsign_catchup_sent_bytes_total", COUNTER, catchup_bytes,
+         "Bytes of snapshots and missed log entries sent to replicas that were far behind."),
     CORE("callsign_snapshot_bytes", GAUGE, snapshot_bytes, "Size of the last snapshot."),
     CORE("callsign_snapshot_index", GAUGE, snapshot_index,
          "Last log index in the newest snapshot on disk."),
@@ -282,6 +286,32 @@ static void put_core(struct buf *out, const struct service_metrics *core)
     }
 }
 
+static void put_of_replica(struct buf *out, const char *name, uint64_t id, uint64_t value)
+{
+    buf_printf(out, "%s{receiver=\"%" PRIu64 "\"} %" PRIu64 "\n", name, id, value);
+}
+
+static void put_catchup_gauges(struct buf *out, const struct service_catchups *all)
+{
+    const struct service_catchup *end = all->at + all->count;
+
+    metrics_put_head(out, "callsign_catchup_done_bytes", "gauge",
+                     "Bytes that a replica has received of its current transfer.");
+    for (const struct service_catchup *k = all->at; k < end; k++) {
+        put_of_replica(out, "callsign_catchup_done_bytes", k->id, k->report.done_bytes);
+    }
+    metrics_put_head(out, "callsign_catchup_size_bytes", "gauge",
+                     "Size of the current transfer; on the leader, it grows with each write.");
+    for (const struct service_catchup *k = all->at; k < end; k++) {
+        put_of_replica(out, "callsign_catchup_size_bytes", k->id, k->report.total_bytes);
+    }
+    metrics_put_head(out, "callsign_catchup_too_slow", "gauge",
+                     "1 on the leader while a replica cannot catch up.");
+    for (const struct service_catchup *k = all->at; k < end; k++) {
+        put_of_replica(out, "callsign_catchup_too_slow", k->id, k->report.is_too_slow);
+    }
+}
+
 static void put_requests(struct buf *out, const struct metrics_http *const *threads, unsigned count)
 {
     metrics_put_head(out, "callsign_http_requests_total", "counter",
@@ -421,6 +451,7 @@ void metrics_put(struct buf *out, const struct service_metrics *core,
     metrics_put_head(out, "callsign_build_info", "gauge", "1, with the version as a label.");
     buf_put_string(out, "callsign_build_info{version=\"" PACKAGE_VERSION "\"} 1\n");
     put_core(out, core);
+    put_catchup_gauges(out, &core->catchups);
     put_core_histograms(out, core);
     put_requests(out, threads, count);
     put_histogram(out, threads, count);

@@ -540,3 +540,21 @@ bool service_claim_return(struct service_request *r)
     r->since_ms = 0;
     return true;
 }
+
+const char *service_catchup_phase(enum catchup_phase phase)
+{
+    switch (phase) {
+    case CATCHUP_NONE:
+        break;
+    case CATCHUP_SEARCHING:
+    case CATCHUP_READING:
+        return "preparing";
+    case CATCHUP_SENDING:
+        return "snapshot";
+    case CATCHUP_INSTALLING:
+        return "installing";
+    case CATCHUP_ENTRIES:
+        return "entries";
+    }
+    return "";
+}

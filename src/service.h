@@ -36,6 +36,7 @@
 #include "base/histogram.h"
 #include "base/link_fault.h"
 #include "base/list.h"
+#include "consensus/catchup_report.h"
 #include "consensus/proposal.h"
 #include "raft_fsm/commands/command.h"
 #include "raft_fsm/registry/registry.h"
@@ -327,6 +328,7 @@ enum service_trouble {
     SERVICE_SECOND_CLUSTER,  /* another cluster may own this replica: an operator has to decide */
     SERVICE_STALE_STATE,     /* this replica knows a leader, but not whether it is up to date */
     SERVICE_RESTORE_DUE, /* this replica has a lost cluster's credentials, but not yet its names */
+    SERVICE_MEMBER_TOO_SLOW, /* a member cannot catch up with this leader */
     SERVICE_TROUBLES
 };
 
@@ -347,6 +349,20 @@ struct service_member {
     bool clock_known;
     int64_t clock_offset_ms; /* by how much its wall clock is ahead of this replica's */
 };
+
+struct service_catchup {
+    uint64_t id; /* the replica that receives */
+    struct catchup_report report;
+};
+
+/* The transfers that a leader sends, or the one that another replica receives. */
+struct service_catchups {
+    unsigned count;
+    struct service_catchup at[SERVICE_MEMBERS_MAX];
+};
+
+/* Returns the name of a phase in the API and the log, as a static string. */
+const char *service_catchup_phase(enum catchup_phase phase);
 
 /* The facts in the description of a problem. Each is valid only with the problem that it names. */
 struct service_details {
@@ -387,6 +403,7 @@ struct service_cluster {
     struct service_details details;
     unsigned members_count;
     struct service_member members[SERVICE_MEMBERS_MAX];
+    struct service_catchups catchups;
 };
 
 enum service_members_op { SERVICE_MEMBERS_ADD, SERVICE_MEMBERS_REMOVE, SERVICE_MEMBERS_TRANSFER };
@@ -428,6 +445,8 @@ struct service_metrics {
     uint64_t reads_linearizable, reads_local, read_confirmations;
     uint64_t outcomes_unknown, refused_no_leader, refused_overloaded;
     uint64_t snapshots_taken, snapshots_restored, snapshot_bytes, snapshot_index;
+    uint64_t snapshots_sent, catchup_bytes;
+    struct service_catchups catchups;
     uint64_t history_changes, history_begin;
     uint64_t restoring, backups_restored;
     uint64_t guard_hits[19];      /* by enum guard_rule; [0] is unused */

@@ -480,6 +480,25 @@ bool call_parse_cluster(const struct json_doc *doc, struct callsign_cluster *c)
            json_doc_string(doc, 0, "health", c->health, sizeof(c->health));
 }
 
+static void parse_catchups(const struct json_doc *doc, struct call_levels *levels)
+{
+    const unsigned all = json_doc_member(doc, 0, "catchups");
+    unsigned item = json_doc_first(doc, all);
+
+    while (item != JSON_DOC_NONE && levels->catchups_count < CALLSIGN_MEMBERS_MAX) {
+        struct call_catchup *k = &levels->catchups[levels->catchups_count];
+
+        (void)json_doc_u64(doc, item, "id", &k->id);
+        (void)json_doc_string(doc, item, "phase", k->phase, sizeof(k->phase));
+        (void)json_doc_u64(doc, item, "done_bytes", &k->done_bytes);
+        (void)json_doc_u64(doc, item, "total_bytes", &k->total_bytes);
+        (void)json_doc_u64(doc, item, "elapsed_ms", &k->elapsed_ms);
+        (void)json_doc_bool(doc, item, "too_slow", &k->is_too_slow);
+        levels->catchups_count++;
+        item = json_doc_after(doc, all, item);
+    }
+}
+
 void call_parse_levels(const struct json_doc *doc, struct call_levels *ret_levels)
 {
     unsigned members = json_doc_member(doc, 0, "members");
@@ -491,6 +510,7 @@ void call_parse_levels(const struct json_doc *doc, struct call_levels *ret_level
     (void)json_doc_string(doc, 0, "identity", ret_levels->identity, sizeof(ret_levels->identity));
     (void)json_doc_u64(doc, 0, "id", &answering);
     (void)json_doc_u64(doc, 0, "values", &ret_levels->values);
+    parse_catchups(doc, ret_levels);
     for (unsigned i = json_doc_first(doc, members); i != JSON_DOC_NONE && at < CALLSIGN_MEMBERS_MAX;
          i = json_doc_after(doc, members, i)) {
         (void)json_doc_u64(doc, i, "level", &ret_levels->members[at]);

@@ -131,6 +131,14 @@ bool call_parse_named(const struct json_doc *doc, unsigned node, uint64_t env_id
 /* Reads /api/cluster. *ret_cluster is changed even on failure. */
 bool call_parse_cluster(const struct json_doc *doc, struct callsign_cluster *ret_cluster);
 
+/* An item of `catchups` in /api/cluster. */
+struct call_catchup {
+    uint64_t id;
+    char phase[16];
+    uint64_t done_bytes, total_bytes, elapsed_ms;
+    bool is_too_slow;
+};
+
 /* Members of /api/cluster that are not in the public struct callsign_cluster. */
 struct call_levels {
     char identity[33]; /* the identity of the cluster, or "" if it is not known yet */
@@ -138,6 +146,8 @@ struct call_levels {
     uint64_t cluster;  /* the feature level of the cluster */
     uint64_t members[CALLSIGN_MEMBERS_MAX]; /* highest level that each member supports,
                                                in the order of callsign_cluster; 0: not known */
+    unsigned catchups_count;
+    struct call_catchup catchups[CALLSIGN_MEMBERS_MAX];
 };
 
 /* Reads the levels from /api/cluster. Release 0.1.0 does not send them, and supports level 1. */

@@ -7,6 +7,7 @@
  *   doctor_judge    derives the findings                      (doctor_judge.c,
  *                                                              doctor_ca.c,
  *                                                              doctor_capacity.c,
+ *                                                              doctor_catchup.c,
  *                                                              doctor_clock.c,
  *                                                              doctor_level.c,
  *                                                              doctor_link.c,
@@ -72,6 +73,7 @@ enum doctor_metric {
     DOCTOR_TOKENS_DIGEST,
     DOCTOR_APPLIED,
     DOCTOR_SNAPSHOT,
+    DOCTOR_SNAPSHOT_BYTES,
     DOCTOR_WRITES,
     DOCTOR_WRITES_FAST,
     DOCTOR_VALUES_BYTES,
@@ -293,6 +295,12 @@ unsigned doctor_judge_links(struct doctor *d, const struct doctor_view *v);
  * Otherwise returns false. */
 bool doctor_advise_dns(const struct doctor *d, const char *address, bool is_unresolved,
                        struct doctor_finding *f);
+/* Reports a transfer to this member. Returns false if there is none. */
+bool doctor_judge_catchup(struct doctor *d, const struct doctor_view *v,
+                          const struct callsign_member *m);
+/* Whether its leader reports a transfer to `l`. That explains why `l` is not ready, and why it may
+ * know neither the members nor the tokens. */
+bool doctor_is_catching_up(const struct doctor *d, const struct doctor_look *l);
 /* Finds problems of one replica. */
 void doctor_judge_replica(struct doctor *d, const struct doctor_look *l);
 /* Finds problems with the certificates and tokens of one replica. */

@@ -161,6 +161,9 @@ static void judge_member(struct doctor *d, const struct doctor_view *v,
     } else if (l != NULL && l->reach == DOCTOR_SILENT) {
         judge_silent(d, l, v, m);
     }
+    if (doctor_judge_catchup(d, v, m)) {
+        return;
+    }
     judge_role(d, v, m);
     judge_lag(d, v, m);
 }
@@ -199,6 +202,9 @@ static void judge_readiness(struct doctor *d, const struct doctor_view *v,
     bool doubt = strcmp(c->state, "without_a_past") == 0;
     struct doctor_finding *f;
 
+    if (doctor_is_catching_up(d, l)) {
+        return;
+    }
     if (c->members_count == 0 && v->led) {
         doctor_judge_outsider(d, l, true);
         return;

@@ -27,6 +27,7 @@ static const char *const metric_names[DOCTOR_METRICS_N] = {
     [DOCTOR_TOKENS_DIGEST] = "callsign_tokens_digest",
     [DOCTOR_APPLIED] = "callsign_applied_index",
     [DOCTOR_SNAPSHOT] = "callsign_snapshot_index",
+    [DOCTOR_SNAPSHOT_BYTES] = "callsign_snapshot_bytes",
     [DOCTOR_VALUES_BYTES] = "callsign_values_bytes",
     [DOCTOR_VALUES_BYTES_MAX] = "callsign_values_max_bytes",
     [DOCTOR_NAMES_BYTES] = "callsign_names_bytes",

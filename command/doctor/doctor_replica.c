@@ -2,6 +2,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "client/c/net/loopback.h"
 #include "command/doctor/doctor.h"
@@ -11,6 +12,8 @@ enum {
     /* A snapshot is overdue after this many log entries, which is about twelve missed snapshots.
      * The monitoring alert uses the same limit. */
     SNAPSHOT_OVERDUE = 200000,
+    /* A large snapshot is due after one entry for each 4 KiB of it, and overdue after two. */
+    SNAPSHOT_BYTES_PER_ENTRY = 2048,
     WRITES_MIN = 100, /* fewer writes are not enough to judge the speed of the disk */
 };
 
@@ -268,7 +271,7 @@ void doctor_judge_tokens(struct doctor *d)
     for (unsigned i = 0; i < d->looks_count; i++) {
         const struct doctor_look *l = &d->looks[i];
 
-        if (!refuses_token(l)) {
+        if (!refuses_token(l) || doctor_is_catching_up(d, l)) {
             continue;
         }
         if (f == NULL) {
@@ -311,6 +314,9 @@ static void judge_access(struct doctor *d, const struct doctor_look *l)
     struct doctor_finding *f;
 
     if (l->reach != DOCTOR_ANSWERS || l->first.known || refuses_token(l)) {
+        return;
+    }
+    if (doctor_is_catching_up(d, l)) {
         return;
     }
     if (doctor_judge_mute_outsider(d, l)) {
@@ -404,6 +410,7 @@ static void judge_disk(struct doctor *d, const struct doctor_look *l)
 {
     const uint64_t *m = l->first.metrics;
     uint64_t slow = m[DOCTOR_WRITES] - m[DOCTOR_WRITES_FAST];
+    uint64_t overdue = MAX(SNAPSHOT_OVERDUE, m[DOCTOR_SNAPSHOT_BYTES] / SNAPSHOT_BYTES_PER_ENTRY);
     struct doctor_finding *f;
 
     if (m[DOCTOR_STORAGE_SPACE] > 0) {
@@ -433,7 +440,7 @@ static void judge_disk(struct doctor *d, const struct doctor_look *l)
         doctor_say(f->advice, "find other programs that use the disk");
         doctor_add_job(d, f->command, DOCTOR_LOAD, l->url);
     }
-    if (m[DOCTOR_APPLIED] > m[DOCTOR_SNAPSHOT] + SNAPSHOT_OVERDUE) {
+    if (m[DOCTOR_APPLIED] > m[DOCTOR_SNAPSHOT] + overdue) {
         f = doctor_find(d, DOCTOR_NOTE, "snapshot_overdue");
         doctor_say(f->what, "%s has made no snapshot for %" PRIu64 " log entries", doctor_name(l),
                    m[DOCTOR_APPLIED] - m[DOCTOR_SNAPSHOT]);

@@ -138,6 +138,31 @@ tests:
                 Unless it is catching up, give it a faster disk or network, or reduce the writes.
                 See docs/operations/alerts.md#callsignreplicabehind
 
+  - name: a transfer that stays too slow alerts, also if it restarts, but a short burst of writes does not
+    interval: 1m
+    input_series:
+      - {series: 'callsign_catchup_too_slow{job="callsign", instance="a", receiver="2"}', values: '1 1 1 0 1 1 1'}
+      - {series: 'callsign_catchup_too_slow{job="callsign", instance="a", receiver="3"}', values: '0 0 0 0 1 1 0'}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: CallsignReplicaCannotCatchUp
+        exp_alerts:
+          - exp_labels: {severity: ticket, job: callsign, receiver: "2"}
+            exp_annotations:
+              summary: Replica 2 of callsign cannot catch up.
+              action: >-
+                Give it a faster link or disk, or reduce the writes. Stop no other replica meanwhile.
+                See docs/operations/alerts.md#callsignreplicacannotcatchup
+
+  - name: a large snapshot is due later
+    interval: 1m
+    input_series:
+      - {series: 'callsign_applied_index{job="callsign", instance="a"}', values: '250000x20'}
+      - {series: 'callsign_snapshot_index{job="callsign", instance="a"}', values: '1x20'}
+      - {series: 'callsign_snapshot_bytes{job="callsign", instance="a"}', values: '900000000x20'}
+    alert_rule_test:
+      - {eval_time: 20m, alertname: CallsignSnapshotsOverdue, exp_alerts: []}
+
   - name: unknown outcomes alert when they continue, not when a leader died
     interval: 1m
     input_series:

@@ -25,6 +25,7 @@ static const char *const troubles[SERVICE_TROUBLES] = {
     [SERVICE_SECOND_CLUSTER] = "second_cluster",
     [SERVICE_STALE_STATE] = "stale",
     [SERVICE_RESTORE_DUE] = "restore_due",
+    [SERVICE_MEMBER_TOO_SLOW] = "member_too_slow",
 };
 
 static const char *const roles[] = {[SERVICE_ROLE_VOTER] = "voter",
@@ -92,6 +93,31 @@ static void put_member(struct buf *out, const struct service_cluster *c,
     buf_put_char(out, '}');
 }
 
+static void put_catchups(struct buf *out, const struct service_catchups *all)
+{
+    if (all->count == 0) {
+        return;
+    }
+    put_key(out, "catchups");
+    buf_put_char(out, '[');
+    for (unsigned i = 0; i < all->count; i++) {
+        const struct catchup_report *report = &all->at[i].report;
+
+        if (i > 0) {
+            buf_put_char(out, ',');
+        }
+        buf_put_string(out, "{\"id\":");
+        buf_put_decimal(out, all->at[i].id);
+        put_string(out, "phase", service_catchup_phase(report->phase));
+        put_number(out, "done_bytes", report->done_bytes);
+        put_number(out, "total_bytes", report->total_bytes);
+        put_number(out, "elapsed_ms", report->elapsed_ms);
+        put_bool(out, "too_slow", report->is_too_slow);
+        buf_put_char(out, '}');
+    }
+    buf_put_char(out, ']');
+}
+
 void api_cluster_put_trouble(struct buf *out, enum service_trouble trouble, const char *why)
 {
     put_string(out, "why", why);
@@ -155,6 +181,7 @@ void api_cluster_get_answer(struct exchange *x)
     put_string(out, "health", healths[c->health]);
     api_cluster_put_trouble(out, c->trouble, c->why);
     api_cluster_put_details(out, c);
+    put_catchups(out, &c->catchups);
     put_key(out, "members");
     buf_put_char(out, '[');
     for (unsigned i = 0; i < c->members_count; i++) {

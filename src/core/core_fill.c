@@ -192,6 +192,8 @@ static void fill_metrics(const struct core *c, struct service_metrics *ret_metri
     m->snapshots_restored = k->fsm.restores;
     m->snapshot_bytes = k->fsm.snapshot_bytes;
     m->snapshot_index = consensus_snapshot_index(k);
+    m->snapshots_sent = k->raftio.snapshots_sent;
+    m->catchup_bytes = k->raftio.catchup_bytes;
     m->history_changes = history_count(k->fsm.history);
     m->history_begin = history_begin(k->fsm.history);
     m->restoring = restore_is_open(&k->fsm.restore);

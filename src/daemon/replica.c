@@ -325,6 +325,7 @@ static void on_beat(uv_timer_t *handle)
     replica_presence_beat(r);
     replica_clocks_beat(r);
     replica_usage_beat(r);
+    replica_catchup_beat(r);
     replica_vault_beat(r);
     replica_reload_beat(r);
     replica_confirm_beat(r);

@@ -65,6 +65,14 @@ struct replica_vault {
     } job;
 };
 
+/* A transfer whose beginning was logged (replica_catchup.c). */
+struct replica_catchup {
+    uint64_t id;       /* the replica that receives, or 0 in a free slot */
+    uint64_t restores; /* snapshots that this replica had loaded before */
+    uint64_t elapsed_ms;
+    uint64_t progress_ms, complained_ms; /* times of the last log lines */
+};
+
 /* replica_clocks.c */
 struct replica_reading {
     uint64_t id;       /* the member whose clock was read, or 0 in a free slot */
@@ -153,6 +161,7 @@ struct replica {
     struct replica_modules seen_modules;
     struct replica_vault vault;
     struct replica_clocks clocks;
+    struct replica_catchup catchups[SERVICE_MEMBERS_MAX];
     uint64_t usage_sent_ms;
     struct replica_duties duties;
     struct core core;
@@ -364,6 +373,11 @@ void replica_measure_turn(struct replica *r);
 void replica_publish_roster(void *data, struct roster *made);
 /* Warns if two running lunatic nodes have the same address. */
 void replica_log_rivals(struct replica *r);
+
+/* replica_catchup.c: lists the current transfers, except those to members that are down. */
+void replica_list_catchups(const struct replica *r, struct service_catchups *ret_all);
+/* Logs the beginning, the progress and the end of long transfers. */
+void replica_catchup_beat(struct replica *r);
 
 /* replica_usage.c: sends and receives what the clients use. */
 void replica_usage_beat(struct replica *r);

@@ -79,6 +79,16 @@ static void judge_health(const struct replica *r, struct service_cluster *k)
                      k->members[i].id);
         }
     }
+    for (unsigned i = 0; i < k->catchups.count; i++) {
+        if (k->catchups.at[i].report.is_too_slow && k->health == SERVICE_OK) {
+            k->health = SERVICE_DEGRADED;
+            k->trouble = SERVICE_MEMBER_TOO_SLOW;
+            snprintf(k->why, sizeof k->why,
+                     "replica %" PRIu64 " cannot catch up: give it a faster link or disk, or "
+                     "reduce the writes",
+                     k->catchups.at[i].id);
+        }
+    }
     if (k->leader_id == 0) {
         k->health = SERVICE_NO_QUORUM;
         explain_no_leader(r, k);
@@ -92,6 +102,7 @@ static void fill_cluster(struct replica *r, struct service_cluster *k)
     for (unsigned i = 0; i < k->members_count; i++) {
         fill_member(r, &k->members[i]);
     }
+    replica_list_catchups(r, &k->catchups);
     judge_health(r, k);
     replica_explain_held(r, k);
 }
@@ -156,6 +167,7 @@ void replica_answer(void *data, struct service_request *request)
     } else if (request->op == SERVICE_METRICS) {
         fill_metrics(r, request->metrics);
         fill_clocks(r, request->metrics);
+        replica_list_catchups(r, &request->metrics->catchups);
     }
     service_answer(request);
 }

@@ -275,7 +275,8 @@ def names_in(text):
 
 
 def names_exposed(page):
-    return set(re.findall(r"^((?:callsign|process)_[a-z_]+)", page, re.M))
+    """Includes metrics that have samples only at times."""
+    return set(re.findall(r"^(?:# TYPE )?((?:callsign|process)_[a-z_]+)", page, re.M))
 
 
 def test_the_metrics_are_as_promtool_wants_them(exposed):

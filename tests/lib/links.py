@@ -1,9 +1,10 @@
-"""TCP links on loopback that can be cut."""
+"""TCP links on loopback that can be cut or slowed down."""
 
 import contextlib
 import queue
 import socket
 import threading
+import time
 
 import api
 from cluster import WAIT_S, eventually
@@ -27,6 +28,9 @@ class Link:
         self._whole = threading.Event()
         self._whole.set()
         self._tap = None
+        self.rate: int | None = None  # bytes per second towards the target, over all connections
+        self.delivered_bytes = 0  # towards the target
+        self._wire = threading.Lock()
         self._listener = socket.create_server(address)
         self.port = self._listener.getsockname()[1]
         threading.Thread(target=self._accept, daemon=True).start()
@@ -65,14 +69,22 @@ class Link:
             return
         back = threading.Thread(target=self._pass, args=(server, client), daemon=True)
         back.start()
-        self._pass(client, server)
+        self._pass(client, server, is_inbound=True)
         back.join()
         client.close()
         server.close()
 
-    def _pass(self, source, target):
+    def _occupy(self, size: int) -> None:
+        with self._wire:
+            if rate := self.rate:
+                time.sleep(size / rate)
+            self.delivered_bytes += size
+
+    def _pass(self, source, target, is_inbound=False):
         with contextlib.suppress(OSError):
-            while data := source.recv(1 << 16):
+            while data := source.recv(1 << 13 if self.rate else 1 << 16):
+                if is_inbound:
+                    self._occupy(len(data))
                 self._whole.wait()
                 target.sendall(data)
                 if tap := self._tap:

@@ -78,6 +78,15 @@ groups:
           action: >-
             Unless it is catching up, give it a faster disk or network, or reduce the writes.
             See docs/operations/alerts.md#callsignreplicabehind
+      - alert: CallsignReplicaCannotCatchUp
+        expr: max by (job, receiver) (max_over_time(callsign_catchup_too_slow[2m])) == 1
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: Replica {{ $labels.receiver }} of {{ $labels.job }} cannot catch up.
+          action: >-
+            Give it a faster link or disk, or reduce the writes. Stop no other replica meanwhile.
+            See docs/operations/alerts.md#callsignreplicacannotcatchup
       - alert: CallsignOutcomesUnknown
         expr: increase(callsign_outcomes_unknown_total[5m]) > 0
         for: 10m

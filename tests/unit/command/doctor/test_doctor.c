@@ -372,6 +372,8 @@ static void reads_the_numbers(void **state)
     make_healthy();
     m[DOCTOR_APPLIED] = 200001;
     expect("snapshot_overdue", DOCTOR_NOTE, "200001");
+    m[DOCTOR_SNAPSHOT_BYTES] = 900000000;
+    assert_null(judge("snapshot_overdue"));
     m[DOCTOR_OPEN_FILES] = 81;
     m[DOCTOR_MAX_FILES] = 100;
     expect("files_short", DOCTOR_WARNING, "LimitNOFILE");

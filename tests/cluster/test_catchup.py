@@ -1,0 +1,212 @@
+"""Replicas that catch up through a slow link, and what the operator sees of it."""
+
+import contextlib
+import json
+import os
+import re
+import shutil
+import threading
+
+import pytest
+
+import api
+import cluster as clusters
+import links
+import test_doctor as doctor
+from cluster import LONG_WAIT_S, eventually
+from test_openapi import validate
+
+VALUE_BYTES = 32768
+SLOW = 200_000  # bytes per second
+LARGE = 500  # values; their snapshot needs 80 s on a slow link
+FREQUENT_SNAPSHOTS = ["--snapshot-threshold", "64", "--snapshot-trailing", "8"]
+
+
+def write_values(replica, count, size=VALUE_BYTES, prefix="value"):
+    with replica.api() as client:
+        for i in range(count):
+            answer = client.request("PUT", f"/api/values/{prefix}-{i}", os.urandom(size))
+            assert answer.status in (200, 201), answer
+
+
+class Scene:
+    """A cluster with a follower `away`, which receives through `link`."""
+
+    def __init__(self, cluster, link_to):
+        self.cluster = cluster.start().wait_healthy()
+        self.leader = cluster.leader()
+        self.away = cluster.followers()[0]
+        self.link = link_to[self.away.id]
+        self.term = self.leader.state()["term"]
+
+    @contextlib.contextmanager
+    def writing(self, size):
+        """Writes up to 50 values a second."""
+        def run():
+            while not stopping.wait(0.02):
+                write_values(self.leader, 1, size, "load")
+
+        stopping = threading.Event()
+        thread = threading.Thread(target=run)
+        thread.start()
+        try:
+            yield
+        finally:
+            stopping.set()
+            thread.join()
+
+    def await_snapshots(self, count):
+        def taken():
+            write_values(self.leader, 16, 10, "small")
+            return self.leader.metric("callsign_snapshots_taken_total")
+        target = taken() + count
+        eventually("the leader takes snapshots", lambda: taken() >= target)
+
+    def replace_behind_slow_link(self):
+        self.away.kill()
+        shutil.rmtree(self.away.data_dir)
+        write_values(self.leader, LARGE)
+        self.await_snapshots(2)
+        self.link.rate = SLOW
+        self.link.delivered_bytes = 0
+        self.away.start()
+
+    def await_event(self, replica, event, rest=""):
+        line = f"event={event} replica={self.away.id} {rest}"
+        eventually(f"replica {replica.id} logs {line}", lambda: line in replica.log, LONG_WAIT_S)
+
+    def gauge(self, replica, name):
+        return replica.metric(f'callsign_catchup_{name}{{receiver="{self.away.id}"}}')
+
+    def check_caught_up(self):
+        self.cluster.wait_healthy().wait_same()
+        eventually("no transfer is shown", lambda: not any(map(transfer, self.cluster)))
+        assert self.leader.state()["term"] == self.term
+
+
+@pytest.fixture
+def new_scene(new_cluster):
+    with contextlib.ExitStack() as stack:
+        def make(flags=()):
+            cluster = new_cluster(3, ["--fixed-peers", *flags])
+            return Scene(cluster, stack.enter_context(links.interposed(cluster)))
+        yield make
+
+
+def transfer(replica):
+    return replica.state().get("catchups", [{}])[0]
+
+
+def await_progress(replica):
+    before = transfer(replica).get("done_bytes", 0)
+    eventually("the transfer advances", lambda: transfer(replica).get("done_bytes", 0) > before)
+
+
+def codes(diagnosis):
+    """On a loaded machine, any disk may seem slow."""
+    return {finding["code"] for finding in diagnosis["findings"]} - {"disk_slow"}
+
+
+def await_finding(replica, code):
+    eventually(f"doctor reports only {code}", lambda: codes(doctor.ask(replica)[2]) == {code})
+
+
+def status(replica):
+    return clusters.run(clusters.COMMAND, "status", "--headers", "--endpoint",
+                        doctor.url(replica)).stdout
+
+
+def test_an_empty_replica_gets_one_snapshot_and_shows_its_progress(new_scene):
+    scene = new_scene(FREQUENT_SNAPSHOTS)
+    leader, away = scene.leader, scene.away
+    scene.replace_behind_slow_link()
+    with scene.writing(10):
+        for replica in leader, away:
+            scene.await_event(replica, "catchup_began", "phase=snapshot")
+            await_progress(replica)
+            validate(replica.state(), {"$ref": "#/components/schemas/Cluster"})
+            assert 0 < scene.gauge(replica, "done_bytes") < scene.gauge(replica, "size_bytes")
+            assert re.search(rf"replica {away.id} receives a snapshot: \S+ of 16\.\d MB \(\d+%\)",
+                             status(replica))
+        scene.await_snapshots(3)
+        await_finding(leader, "replica_catching_up")
+        assert away.ask("GET", "/livez").status == 200
+        assert not away.is_ready()
+        scene.link.rate = None
+        away.wait_ready()
+    scene.check_caught_up()
+    for replica in leader, away:
+        scene.await_event(replica, "catchup_ended", "result=done")
+    assert leader.metric("callsign_snapshots_sent_total") == 1
+    assert away.metric("callsign_snapshots_restored_total") == 1
+    assert scene.link.delivered_bytes < 1.2 * LARGE * VALUE_BYTES
+
+
+def test_a_short_absence_costs_only_the_missed_bytes(new_scene):
+    scene = new_scene()
+    write_values(scene.leader, 100)
+    scene.cluster.wait_same()
+    scene.away.kill()
+    write_values(scene.leader, 500, 8000, "missed")
+    assert not transfer(scene.leader)
+    assert "event=catchup" not in scene.leader.log
+    scene.link.rate = 10 * SLOW
+    scene.link.delivered_bytes = 0
+    scene.away.start()
+    with scene.writing(10):
+        scene.away.wait_ready()
+    scene.check_caught_up()
+    assert scene.leader.metric("callsign_snapshots_sent_total") == 0
+    assert scene.link.delivered_bytes < 1.25 * 500 * 8000
+
+
+def test_a_link_that_is_slower_than_the_writes_is_reported(new_scene):
+    scene = new_scene(FREQUENT_SNAPSHOTS)
+    leader = scene.leader
+    scene.replace_behind_slow_link()
+    with scene.writing(VALUE_BYTES):
+        scene.await_event(leader, "catchup_too_slow")
+        scene.await_event(leader, "catchup_progress")
+        assert leader.state()["code"] == "member_too_slow"
+        assert leader.is_ready()
+        assert scene.gauge(leader, "too_slow") == 1
+        assert "; it cannot catch up" in status(leader)
+        await_finding(leader, "replica_too_slow")
+        scene.link.rate = None
+        scene.away.wait_ready(LONG_WAIT_S)
+    scene.check_caught_up()
+    assert leader.metric("callsign_snapshots_sent_total") == 1
+
+
+def test_a_receiver_that_dies_is_reported_as_down(new_scene):
+    scene = new_scene(FREQUENT_SNAPSHOTS)
+    scene.replace_behind_slow_link()
+    scene.await_event(scene.leader, "catchup_began")
+    scene.away.kill()
+    scene.await_event(scene.leader, "catchup_ended", "result=interrupted")
+    assert not transfer(scene.leader)
+    assert scene.leader.state()["code"] == "member_unreachable"
+    scene.link.rate = None
+    scene.away.start()
+    scene.check_caught_up()
+
+
+def test_a_host_joins_through_a_slow_link(new_managed):
+    """Until it has the snapshot, the host knows neither the members nor the tokens."""
+    cluster = new_managed(flags=FREQUENT_SNAPSHOTS).init()
+    write_values(cluster[1], LARGE)
+    invitation, host = cluster.invite(), cluster.new_host()
+    assert host.prepare("join", invitation).returncode == 0
+    host.flags += ["--peer", f"{links.BEHIND}:{host.peer_port}",
+                   "--advertise-peer", host.peer_address]
+    link = links.Link((api.HOST, host.peer_port), (links.BEHIND, host.peer_port))
+    with contextlib.closing(link):
+        link.rate = SLOW
+        host.start()
+        eventually("the host logs its progress", lambda: host.events("catchup_progress"),
+                   LONG_WAIT_S)
+        diagnosis = json.loads(cluster.run("doctor", "--json").stdout)
+        assert codes(diagnosis) == {"replica_catching_up", "single_voter"}
+        link.rate = None
+        eventually("the host votes", lambda: cluster.roles().get(host.id) == "voter")
+        assert cluster[1].metric("callsign_snapshots_sent_total") == 1
