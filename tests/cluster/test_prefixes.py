@@ -234,7 +234,15 @@ def test_a_log_entry_has_few_large_operations(new_cluster):
     revision = fill(replica, numbered("a/"))
     ops = [check("a/", PREFIX_MAX, revision)] * 5
     answers = []
-    threads = [threading.Thread(target=lambda: answers.append(batch(replica, *ops)))
+
+    def send():
+        # Large writes of one client wait for each other, and are refused if that takes too long.
+        answer = batch(replica, *ops)
+        answers.append(answer)
+        return answer.code != "overloaded"
+
+    threads = [threading.Thread(target=clusters.eventually,
+                                args=("the batch is started", send, clusters.LONG_WAIT_S))
                for _ in range(100)]
     before = replica.state()["commit_index"]
     replica.pause()
@@ -243,7 +251,8 @@ def test_a_log_entry_has_few_large_operations(new_cluster):
     replica.resume()
     for thread in threads:
         thread.join()
-    assert [refusal(answer) for answer in answers] == [("prefix_too_large", 4)] * 100
+    refusals = [refusal(answer) for answer in answers if answer.code != "overloaded"]
+    assert refusals == [("prefix_too_large", 4)] * 100
     assert replica.state()["commit_index"] >= before + 100
 
 
