@@ -355,7 +355,8 @@ def test_first_lock_publishes_host_and_pid_if_they_fit(client):
         session.set_attributes({"zone": "b"})
         assert set(client.node(session.node_id).attributes) == {"zone", "callsign.host",
                                                                 "callsign.pid"}
-        for full in dict.fromkeys("abcdefghijklmno", ""), dict.fromkeys("abcd", "x" * 243):
+        # The second leaves 32 bytes, and the shortest host name and pid need 33.
+        for full in dict.fromkeys("abcdefghijklmno", ""), dict.fromkeys("abcd", "x" * 244):
             session.set_attributes(full)
             assert client.node(session.node_id).attributes == full
 
