@@ -119,13 +119,13 @@ def slow_put_ms(kind, folder):
     """The median time of a put, once the leader's disk has been slow for ten seconds."""
     system = kind(folder)
     with contextlib.ExitStack() as stack:
-        flushes = [stack.enter_context(slowdisk.mounted(folder / f"{kind.name}-disk-{m.index}"))
-                   for m in system.members]
+        disks = [stack.enter_context(slowdisk.mounted(folder / f"{kind.name}-disk-{m.index}"))
+                 for m in system.members]
         for member in system.members:
             member.folder = folder / f"{kind.name}-disk-{member.index}"
         with system, Writer(system, 5) as writer:
             writer.wait_past(time.monotonic() + 1)
-            flushes[system.leader().index].value = SLOW_FLUSH_S
+            disks[system.leader().index].flush_s = SLOW_FLUSH_S
             end = time.monotonic() + SLOW_FOR_S
             writer.wait_past(end)
     return 1000 * report.median([b - a for a, b in writer.taken if b > end - SLOW_LAST_S])

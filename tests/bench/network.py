@@ -53,32 +53,23 @@ def route(devices, state):
             os.write(devices[target], packet)
 
 
-class Network:
-    """Within this context, the calling thread and those that it starts are on machine 0."""
+class Namespaces:
+    """Machines without links. Within this context, the calling thread and those that it starts are
+    on machine 0."""
 
     def __enter__(self):
         self.outside = own_namespace()
-        self.namespaces, self.devices = [], []
-        self.state = mmap.mmap(-1, LINKS)
-        for machine in range(MACHINES):
+        self.namespaces = []
+        for _ in range(MACHINES):
             must(libc.unshare(CLONE_NEWNET))
             self.namespaces.append(own_namespace())
-            self.devices.append(os.open("/dev/net/tun", os.O_RDWR))
-            fcntl.ioctl(self.devices[-1], TUNSETIFF, struct.pack("16sH22x", b"tun", IFF_TUN_NO_PI))
-            subprocess.run(["ip", "-batch", "-"], check=True, text=True, input=(
-                f"link set lo up\naddress add {address(machine)}/24 dev tun\n"
-                "link set dev tun up txqueuelen 10000\n"))
+            subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
         must(libc.setns(self.namespaces[0], CLONE_NEWNET))
-        self.router = multiprocessing.get_context("fork").Process(
-            target=route, args=(self.devices, self.state), daemon=True)
-        self.router.start()
         return self
 
     def __exit__(self, *_):
-        self.router.kill()
-        self.router.join()
         must(libc.setns(self.outside, CLONE_NEWNET))
-        for descriptor in (self.outside, *self.namespaces, *self.devices):
+        for descriptor in (self.outside, *self.namespaces):
             os.close(descriptor)
 
     @contextlib.contextmanager
@@ -89,6 +80,34 @@ class Network:
             yield
         finally:
             must(libc.setns(self.namespaces[0], CLONE_NEWNET))
+
+
+class Network(Namespaces):
+    """Machines whose links can be cut."""
+
+    def __enter__(self):
+        super().__enter__()
+        self.devices = []
+        self.state = mmap.mmap(-1, LINKS)
+        for machine in range(MACHINES):
+            with self.on(machine):
+                device = os.open("/dev/net/tun", os.O_RDWR)
+                self.devices.append(device)
+                fcntl.ioctl(device, TUNSETIFF, struct.pack("16sH22x", b"tun", IFF_TUN_NO_PI))
+                subprocess.run(["ip", "-batch", "-"], check=True, text=True, input=(
+                    f"address add {address(machine)}/24 dev tun\n"
+                    "link set dev tun up txqueuelen 10000\n"))
+        self.router = multiprocessing.get_context("fork").Process(
+            target=route, args=(self.devices, self.state), daemon=True)
+        self.router.start()
+        return self
+
+    def __exit__(self, *_):
+        self.router.kill()
+        self.router.join()
+        for device in self.devices:
+            os.close(device)
+        super().__exit__()
 
     def cut(self, machine, others):
         for other in others:

@@ -7,6 +7,7 @@ Modes, up to gap by default:
     jobs          what applications do, through the Go and Python clients
     gap           how long no write gets through when the leader ends, is silent or slow (as root)
     fleet         3,000 programs with locks while one member fails, next to etcd
+    size          millions of names, with the disks and links of rented machines (as root)
     consul        the gateway next to Consul, also under Vault (as root); has --rows and --systems
     lunatic       nodes that join and ask for the list, a guest's lookups, a large module
     mirror        lookups from memory, next to Erlang's ETS and a table with a lock
@@ -36,12 +37,14 @@ import memory  # noqa: E402
 import mirror  # noqa: E402
 import nodes  # noqa: E402
 import report  # noqa: E402
+import size  # noqa: E402
 import systems  # noqa: E402
 
 MODES = {
     "jobs": jobs.run,
     "gap": gaps.run,
     "fleet": fleet.run,
+    "size": size.run,
     "consul": consul_jobs.run,
     "lunatic": nodes.run,
     "mirror": mirror.run,
@@ -49,7 +52,8 @@ MODES = {
     "memory": memory.run,
 }
 BY_DEFAULT = ("jobs", "gap")
-PEERS = {"jobs": ("etcd", "zookeeper"), "fleet": ("etcd",), "gap": ("etcd",), "consul": ("consul",)}
+PEERS = {"jobs": ("etcd", "zookeeper"), "fleet": ("etcd",), "gap": ("etcd",), "consul": ("consul",),
+         "size": ("etcd",)}
 RUN_S = 5
 RUNS = {"gap": 5, "fleet": 2}  # the other modes have three
 
@@ -69,6 +73,7 @@ def arguments():
                         help="of consul: another Consul than the one that ./bench builds")
     jobs.add_options(parser, consul_jobs.ROWS, consul_jobs.SYSTEMS)
     fleet.add_options(parser)
+    size.add_options(parser)
     parser.add_argument("--let-idle", action="store_true", help="has no effect")
     parser.add_argument("--publish", action="store_true")
     parser.add_argument("--results", type=pathlib.Path, default=systems.BUILD / "results")
