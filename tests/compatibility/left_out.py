@@ -1,23 +1,29 @@
-"""The tests of release 0.7.0 that depend on internals or expect a corrected bug, with reasons."""
+"""The tests of release 0.8.0 that depend on internals or expect a corrected bug, with reasons."""
 
-MOVES = "expects that one response moves a client to another cluster, which gave two holders"
+RESENDS = "expects that a write with an unknown outcome is sent to another cluster"
 
 # Files of client/go, and tests in the other files.
 GO = {
     "address_order_test.go": "is part of the package, and calls private functions",
+    "json_decode_test.go": "is part of the package, and calls private functions",
     "members_test.go": "is part of the package, and calls private functions",
+    "survey_test.go": "is part of the package, and calls private functions",
     "transport_test.go": "is part of the package, and calls private functions",
 }
-GO_TESTS = {
-    "TestLocksAndWatchesWhileMembersChange": "its imitation of an old replica passes a new header",
-}
+GO_TESTS = {}
 
 # In client/python/tests.
-PYTHON = {"test_members.py::test_only_a_given_endpoint_changes_the_cluster": MOVES}
+PYTHON = {
+    "test_locks.py::test_first_lock_publishes_host_and_pid_if_they_fit":
+        "fails if the host name and the pid are short",
+}
 
 # Modules of client/erlang/test, and functions of the other modules.
-ERLANG_MODULES = {"callsign_roster_tests": "calls the private list of members"}
-ERLANG_FUNCTIONS = {}
+ERLANG_MODULES = {
+    "callsign_evidence_tests": "calls the private rules for a move",
+    "callsign_roster_tests": "calls the private list of members",
+}
+ERLANG_FUNCTIONS = {"a_change_stays_unknown_if_the_new_cluster_refuses_it": RESENDS}
 
 # In tests/cluster.
 C = {
@@ -29,11 +35,9 @@ C = {
 # In tests/conformance.
 CONFORMANCE = {
     "test_bench_jobs.py": "tests the benchmark",
-    "test_released_clients.py": "tests the clients of 0.6.0",
+    "test_released_clients.py": "tests the clients of 0.7.0",
 }
-CONFORMANCE_TESTS = {
-    "test_member_rules.py::test_another_cluster_at_a_given_address_ends_the_learned_ones": MOVES,
-}
+CONFORMANCE_TESTS = {}
 
 # Programs of the release that call private functions. Those of this version replace them.
 PROGRAMS = {
