@@ -18,6 +18,7 @@
 #include "daemon/replica_copy.h"
 #include "daemon/replica_internal.h"
 #include "peer/peer_tls.h"
+#include "raft_fsm/snapshots/snapshot.h"
 #include "raft_fsm/state/history.h"
 
 /* This marker keeps the term of REPLICA_MARKER_VOTER while the replica is "in doubt": its log may
@@ -196,8 +197,23 @@ int replica_refuse(const struct replica *r, const char *step, enum err e, const 
     return e == ERR_CONFIG ? REPLICA_EXIT_CONFIG : REPLICA_EXIT_BROKEN;
 }
 
-static enum err open_storage(struct replica *r, const char *path, char *errmsg, size_t errmsg_len,
-                             struct storage **ret_storage)
+/* The registry of the newest snapshot, which is built while the storage reads the log. */
+struct preview {
+    const uint8_t *hash_key;
+    struct registry *registry; /* owned, or NULL */
+};
+
+static void on_preview(void *data, const struct raft_buffer *snapshot)
+{
+    struct preview *p = data;
+
+    /* After an error, the state machine reads the bytes again and reports it. */
+    (void)snapshot_read(snapshot->base, snapshot->len, p->hash_key, &p->registry);
+}
+
+/* Sets r->storage. `preview` may be NULL. */
+static enum err open_storage(struct replica *r, const char *path, struct preview *preview,
+                             char *errmsg, size_t errmsg_len)
 {
     struct storage_config config = {
         .path = path,
@@ -206,8 +222,12 @@ static enum err open_storage(struct replica *r, const char *path, char *errmsg, 
         .trailing = r->config->snapshot_trailing,
     };
 
+    if (preview != NULL) {
+        config.preview = on_preview;
+        config.data = preview;
+    }
     config_cluster_id(r->config, config.cluster_id);
-    return storage_open(&r->loop, &config, errmsg, errmsg_len, ret_storage);
+    return storage_open(&r->loop, &config, errmsg, errmsg_len, &r->storage);
 }
 
 /* Calls `change` on the open storage. In that call, k->data points to the replica. */
@@ -237,7 +257,7 @@ static enum err change_log(struct replica *r, replica_change_fn change, char *er
 enum err replica_change_log(struct replica *r, const char *path, replica_change_fn change,
                             char *errmsg, size_t errmsg_len)
 {
-    enum err e = open_storage(r, path, errmsg, errmsg_len, &r->storage);
+    enum err e = open_storage(r, path, NULL, errmsg, errmsg_len);
 
     if (e != ERR_OK) {
         return e;
@@ -473,7 +493,7 @@ static int give_up_vote(struct replica *r, struct core_config *config)
     return REPLICA_EXIT_OK;
 }
 
-static int open_log(struct replica *r, struct core_config *config)
+static int open_log(struct replica *r, struct core_config *config, struct preview *preview)
 {
     char why[STORAGE_WHY_MAX] = "";
     enum err e = read_markers(r, config);
@@ -481,7 +501,7 @@ static int open_log(struct replica *r, struct core_config *config)
     if (e != ERR_OK) {
         return replica_refuse(r, "data_directory", e, datadir_why(r->datadir));
     }
-    e = open_storage(r, datadir_log_path(r->datadir), why, sizeof why, &r->storage);
+    e = open_storage(r, datadir_log_path(r->datadir), preview, why, sizeof why);
     if (e != ERR_OK) {
         return replica_refuse(r, "log", e, why);
     }
@@ -489,6 +509,32 @@ static int open_log(struct replica *r, struct core_config *config)
     if (storage_suspect(r->storage) || config->doubt.in_doubt) {
         return give_up_vote(r, config);
     }
+    return REPLICA_EXIT_OK;
+}
+
+static int open_core(struct replica *r, struct core_config *config, struct core_env *env)
+{
+    struct preview preview = {.hash_key = config->consensus.hash_key};
+    char why[DATADIR_WHY_MAX] = "";
+    const int rc = open_log(r, config, &preview);
+    enum err e;
+
+    if (rc != REPLICA_EXIT_OK) {
+        registry_free(preview.registry);
+        return rc;
+    }
+    if (!config->voter) {
+        /* Reserve space now, because the disk may be full when this replica becomes a voter. */
+        datadir_marker_reserve(r->datadir, REPLICA_MARKER_VOTER);
+    }
+    env->disk = storage_raft_io(r->storage);
+    e = core_init(&r->core, config, env, why, sizeof why);
+    if (e != ERR_OK) {
+        registry_free(preview.registry);
+        return replica_refuse(r, "log", e, why);
+    }
+    r->core.consensus.fsm.prepared = preview.registry; /* core_start() restores that snapshot */
+    r->core_open = true;
     return REPLICA_EXIT_OK;
 }
 
@@ -553,20 +599,10 @@ int replica_start_core(struct replica *r)
     config.members_count = get_contacts(r->config, ids);
     config.joining = r->config->join.count > 0;
     r->net = (struct net){.impl = r, .send = net_send, .queued = net_queued};
-    rc = open_log(r, &config);
+    rc = open_core(r, &config, &env);
     if (rc != REPLICA_EXIT_OK) {
         return rc;
     }
-    if (!config.voter) {
-        /* Reserve space now, because the disk may be full when this replica becomes a voter. */
-        datadir_marker_reserve(r->datadir, REPLICA_MARKER_VOTER);
-    }
-    env.disk = storage_raft_io(r->storage);
-    e = core_init(&r->core, &config, &env, why, sizeof why);
-    if (e != ERR_OK) {
-        return replica_refuse(r, "log", e, why);
-    }
-    r->core_open = true;
     e = read_used_revision(r);
     if (e != ERR_OK) {
         return replica_refuse(r, "data_directory", e, datadir_why(r->datadir));
