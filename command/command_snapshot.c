@@ -24,7 +24,9 @@ enum {
     WHY_MAX = 256,
     WHEN_MAX = 32,
     US_PER_S = 1000000,
-    RESTORE_BEGIN_MS = 10000, /* the timeout for finding a replica that accepts the backup */
+    RESTORE_BEGIN_MS = 10000,     /* the timeout for finding a replica that accepts the backup */
+    APPLY_BYTES_PER_MS_MIN = 500, /* replicas that are 130 ms apart restore at this rate */
+    LARGE_BYTES = 1 << 20,        /* restoring more takes a noticeable time */
     /* The restored revision may differ this much from the clock without a warning. This allows for
      * the duration of a restore, and for the revision jumps of a few restores in a row. */
     CLOCK_SLACK_S = 3 * 3600,
@@ -61,6 +63,7 @@ static bool on_bytes(void *data, const char *bytes, size_t n)
     struct backup_target *out = data;
 
     if (bytes == NULL) {
+        out->progress->count = 0;
         return rewind_target(out);
     }
     progress_add(out->progress, n);
@@ -98,12 +101,28 @@ static void explain_old_replica(struct command_state *r, const char *option)
     }
 }
 
+/* Like callsign_fetch(), but does not time out while bytes arrive. */
+static void download(struct command_state *r, struct backup_target *out)
+{
+    struct call call;
+
+    if (!call_check(r->c, &r->answer, NULL, 0) || !call_begin(&call, r->c, 0, &r->answer)) {
+        return;
+    }
+    text_put_string(call.target, choose_path(r->o));
+    call.request.http.sink = on_bytes;
+    call.request.http.data = out;
+    call.request.http.renews = true;
+    (void)call_send(&call, "GET", TRANSPORT_READ, NULL, NULL);
+    (void)call_end(&call);
+}
+
 /* Writes the snapshot of a replica to out->fd. */
 static enum callsign_result fetch(struct command_state *r, struct backup_target *out)
 {
     out->progress = &r->progress;
     progress_begin(&r->progress, "bytes", r->form != PRINT_JSON);
-    (void)callsign_fetch(r->c, choose_path(r->o), on_bytes, out, &r->answer);
+    download(r, out);
     progress_end(&r->progress);
     if (out->failure != 0) {
         return command_fail_here(r, r->o->name, strerror(out->failure));
@@ -300,6 +319,7 @@ enum callsign_result command_snapshot_save(struct command_state *r)
 struct backup_source {
     const struct restore_terms *how;
     int fd;
+    uint64_t bytes;
     int failure; /* the errno of a failed read, or 0 */
     struct progress *progress;
 };
@@ -316,6 +336,8 @@ static size_t on_source(void *data, char *bytes, size_t n)
         if (lseek(in->fd, 0, SEEK_SET) != 0) {
             return SIZE_MAX;
         }
+        progress_end(in->progress);
+        in->progress->count = 0;
         return 0;
     }
     do {
@@ -326,12 +348,14 @@ static size_t on_source(void *data, char *bytes, size_t n)
         return SIZE_MAX;
     }
     progress_add(in->progress, (uint64_t)got);
+    if (in->progress->count == in->bytes && in->bytes > LARGE_BYTES) {
+        progress_say(in->progress, "sent; the cluster is restoring the backup");
+    }
     return (size_t)got;
 }
 
-/* Like callsign_restore(), but with --above and a key. The ABI fixes its struct. */
-static void restore_above(struct command_state *r, const struct callsign_restore *request,
-                          const char *key)
+/* Like callsign_restore(), but with --above and a key, and does not time out while it advances. */
+static void upload(struct command_state *r, struct backup_source *in)
 {
     struct call call;
 
@@ -340,14 +364,19 @@ static void restore_above(struct command_state *r, const struct callsign_restore
         return;
     }
     call_hold(&call, r->c->timeout_ms);
-    call_put_number(call.target, "/api/snapshot?above=", r->o->above);
-    if (request->replace) {
-        text_put_string(call.target, "&replace=true");
+    text_put_string(call.target, "/api/snapshot");
+    if (in->how->replace) {
+        text_put_string(call.target, "?replace=true");
     }
-    call.request.http.key = key;
-    call.request.http.source = request->source;
-    call.request.http.source_bytes = request->bytes;
-    call.request.http.data = request->data;
+    if (r->o->above != 0) {
+        call_put_number(call.target, in->how->replace ? "&above=" : "?above=", r->o->above);
+    }
+    call.request.http.key = in->how->key;
+    call.request.http.source = on_source;
+    call.request.http.source_bytes = in->bytes;
+    call.request.http.data = in;
+    call.request.http.renews = in->how->may_send == NULL; /* a Job keeps its time limit */
+    call.request.http.apply_ms = in->bytes / APPLY_BYTES_PER_MS_MIN;
     (void)call_send(&call, "PUT", TRANSPORT_KEYED, NULL, NULL);
     (void)call_end(&call);
 }
@@ -371,16 +400,13 @@ static void compare_with_clock(const struct command_state *r)
 static enum callsign_result send_file(struct command_state *r, const struct restore_terms *how,
                                       int fd, const struct backup_file *file)
 {
-    struct backup_source in = {.how = how, .fd = fd, .progress = &r->progress};
-    const struct callsign_restore request = {
-        .source = on_source, .data = &in, .bytes = file->bytes, .replace = how->replace};
+    struct backup_source in = {
+        .how = how, .fd = fd, .bytes = file->bytes, .progress = &r->progress};
+    char unit[sizeof("of 18446744073709551615 bytes sent")];
 
-    progress_begin(&r->progress, "bytes sent", r->form != PRINT_JSON);
-    if (r->o->above != 0 || how->key != NULL) {
-        restore_above(r, &request, how->key);
-    } else {
-        (void)callsign_restore(r->c, &request, &r->answer);
-    }
+    (void)snprintf(unit, sizeof(unit), "of %" PRIu64 " bytes sent", file->bytes);
+    progress_begin(&r->progress, unit, r->form != PRINT_JSON);
+    upload(r, &in);
     progress_end(&r->progress);
     if (in.failure != 0) {
         return command_fail_here(r, how->path, strerror(in.failure));

@@ -597,8 +597,9 @@ const struct options_spec options_specs[] = {
      "or "
      "the\nsection [default]); see callsign(1)"},
     {"timeout", "SECONDS", ON_ALL, set_timeout, 0,
-     "for the command, over all endpoints (5; 600 to\nsave or restore); doctor: for each "
-     "request;\nthe gateway ignores it"},
+     "for the command, over all endpoints (5; to save\nor restore: 600 without progress); doctor: "
+     "for\n"
+     "each request; the gateway ignores it"},
     {"token-file", "FILE", ON_ALL, NULL, TO(token_file),
      "file with the bearer token (CALLSIGN_TOKEN_FILE)"},
     {"insecure-token", NULL, ON_ALL, NULL, TO(insecure_token),

@@ -32,6 +32,14 @@ void progress_add(struct progress *p, uint64_t count)
     }
 }
 
+void progress_say(struct progress *p, const char *text)
+{
+    if (p->shown) {
+        p->drawn = true;
+        (void)fprintf(stderr, "\r\x1b[K%s ", text);
+    }
+}
+
 void progress_end(struct progress *p)
 {
     if (p->drawn) {

@@ -21,6 +21,8 @@ struct progress {
 /* Shows nothing if `wanted` is false. */
 void progress_begin(struct progress *p, const char *unit, bool wanted);
 void progress_add(struct progress *p, uint64_t count);
+/* Replaces the line with `text` immediately. */
+void progress_say(struct progress *p, const char *text);
 /* Erases the progress line. A later progress_add() draws it again. */
 void progress_end(struct progress *p);
 

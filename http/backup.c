@@ -8,23 +8,22 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/buf.h"
 #include "base/check.h"
 #include "base/file.h"
 #include "base/mem.h"
 #include "base/thread.h"
 #include "base/wakeup.h"
+#include "http/spool.h"
 #include "raft_fsm/registry/registry.h"
 #include "raft_fsm/snapshots/snapshot.h"
-
-enum { PATH_BYTES_MAX = 4096 };
 
 struct backup {
     pthread_t thread;
     struct registry_view *view; /* owned; only the backup thread uses it until it is done */
     unsigned with;              /* SNAPSHOT_WITH_* */
     const struct wakeup *wake;  /* borrowed */
-    int fd;                     /* owned; -1 after backup_take_fd() */
+    struct spool file;
+    int fd; /* a copy of its descriptor; owned; -1 after backup_take_fd() */
     uint64_t bytes;
     int failure; /* the errno of the failure, or 0 */
     atomic_bool cancelled;
@@ -58,27 +57,6 @@ static void *run(void *data)
     return NULL;
 }
 
-int backup_open_file(const char *directory)
-{
-    struct buf path;
-    int fd;
-
-    buf_init(&path, PATH_BYTES_MAX);
-    buf_put_string(&path, directory);
-    buf_put(&path, "/.backup-XXXXXX", sizeof("/.backup-XXXXXX"));
-    if (path.overflow) {
-        buf_fini(&path);
-        errno = ENAMETOOLONG;
-        return -1;
-    }
-    fd = mkostemp((char *)path.data, O_CLOEXEC);
-    if (fd >= 0) {
-        (void)unlink((const char *)path.data);
-    }
-    buf_fini(&path);
-    return fd;
-}
-
 struct backup *backup_start(const struct backup_options *options, const struct wakeup *wake,
                             int *ret_errno)
 {
@@ -88,7 +66,14 @@ struct backup *backup_start(const struct backup_options *options, const struct w
     b->view = options->view;
     b->with = options->with;
     b->wake = wake;
-    b->fd = backup_open_file(options->directory);
+    failure = spool_open(&b->file, options->directory);
+    if (failure != 0) {
+        *ret_errno = failure;
+        registry_view_free(options->view);
+        free(b);
+        return NULL;
+    }
+    b->fd = fcntl(b->file.fd, F_DUPFD_CLOEXEC, 0);
     if (b->fd < 0) {
         failure = errno;
     } else {
@@ -144,6 +129,7 @@ void backup_free(struct backup *b)
         if (b->fd >= 0) {
             (void)close(b->fd);
         }
+        spool_close(&b->file);
         free(b);
     }
 }

@@ -20,9 +20,6 @@ struct backup;
 struct registry_view;
 struct wakeup;
 
-/* Opens an unnamed file in `directory`. Returns its descriptor, or -1 and sets errno. */
-int backup_open_file(const char *directory);
-
 struct backup_options {
     struct registry_view *view;
     const char *directory; /* where the file is created */

@@ -17,7 +17,7 @@
 #include "base/mem.h"
 #include "base/thread.h"
 #include "base/wakeup.h"
-#include "http/backup.h"
+#include "http/spool.h"
 #include "raft_fsm/snapshots/restore_floor.h"
 #include "raft_fsm/snapshots/snapshot_scan.h"
 #include "service.h"
@@ -31,7 +31,7 @@ enum {
 };
 
 struct upload {
-    int fd;         /* owned */
+    struct spool file;
     int read_errno; /* errno of a read that failed; 0: none did */
     pthread_t thread;
     struct upload_options options;
@@ -49,21 +49,20 @@ struct upload {
 
 struct upload *upload_new(const char *directory, int *ret_errno)
 {
-    int fd = backup_open_file(directory);
-    struct upload *u;
+    struct upload *u = mem_zalloc(1, sizeof(*u));
+    const int failure = spool_open(&u->file, directory);
 
-    if (fd < 0) {
-        *ret_errno = errno;
+    if (failure != 0) {
+        *ret_errno = failure;
+        free(u);
         return NULL;
     }
-    u = mem_zalloc(1, sizeof(*u));
-    u->fd = fd;
     return u;
 }
 
 int upload_write(struct upload *u, const void *bytes, size_t n)
 {
-    if (!file_write_all(u->fd, bytes, n)) {
+    if (!file_write_all(u->file.fd, bytes, n)) {
         return errno;
     }
     return 0;
@@ -136,7 +135,7 @@ static enum err submit_with_retries(struct upload *u, const struct command *c)
 static bool on_read(void *data, void *bytes, size_t n)
 {
     struct upload *u = data;
-    ssize_t got = file_read_up_to(u->fd, bytes, n);
+    ssize_t got = file_read_up_to(u->file.fd, bytes, n);
 
     if (got < 0) {
         u->read_errno = errno;
@@ -295,7 +294,7 @@ static bool send_parts(struct upload *u)
     struct snapshot_summary summary;
     enum err err;
 
-    if (lseek(u->fd, 0, SEEK_SET) != 0) {
+    if (lseek(u->file.fd, 0, SEEK_SET) != 0) {
         return false;
     }
     err = snapshot_scan(&scan, &summary);
@@ -346,7 +345,7 @@ static void restore(struct upload *u)
 {
     struct snapshot_summary summary;
 
-    if (lseek(u->fd, 0, SEEK_SET) != 0) {
+    if (lseek(u->file.fd, 0, SEEK_SET) != 0) {
         fail(u, ERR_BACKUP_FAILED, strerror(errno));
         return;
     }
@@ -440,7 +439,7 @@ void upload_finish(struct upload *u, struct upload_result *ret_result)
 void upload_free(struct upload *u)
 {
     if (u != NULL) {
-        (void)close(u->fd);
+        spool_close(&u->file);
         free(u);
     }
 }

@@ -37,6 +37,12 @@ enum { TRIM_AFTER_MS = 100 };
 /* The same for a long poll. A session would otherwise fault its pages in with each heartbeat. */
 enum { TRIM_POLL_AFTER_MS = 3000 };
 
+/* A limited connection has QUEUE_BYTES in flight, which take 5 ms at 100 Mbit/s, and what 1 Gbit/s
+ * needs for its round trip. Beyond QUEUE_RTT_MAX_US, the kernel would not grant that much. */
+enum { QUEUE_BYTES = 64 * 1024, QUEUE_BYTES_PER_US = 125, QUEUE_RTT_MAX_US = 2500 };
+/* With fewer segments in flight, as on loopback, TCP waits for delayed acknowledgments. */
+enum { QUEUE_SEGMENTS_MIN = 6 };
+
 void conn_table_init(struct conn_table *t, uint32_t request_timeout_ms, uint32_t idle_timeout_ms)
 {
     *t = (struct conn_table){
@@ -322,6 +328,19 @@ static bool get_tcp_info(int fd, struct tcp_info *ret_info)
     return getsockopt(fd, IPPROTO_TCP, TCP_INFO, ret_info, &len) == 0 &&
            len >= offsetof(struct tcp_info, tcpi_bytes_received) +
                       sizeof(ret_info->tcpi_bytes_received);
+}
+
+void conn_limit_queue(const struct conn *c)
+{
+    struct tcp_info info = {.tcpi_min_rtt = UINT32_MAX};
+    int half; /* the kernel doubles the value */
+
+    if (!get_tcp_info(c->fd, &info) || info.tcpi_min_rtt > QUEUE_RTT_MAX_US ||
+        info.tcpi_snd_mss > QUEUE_BYTES / QUEUE_SEGMENTS_MIN) {
+        return;
+    }
+    half = (QUEUE_BYTES + (int)info.tcpi_min_rtt * QUEUE_BYTES_PER_US) / 2;
+    (void)setsockopt(c->fd, SOL_SOCKET, SO_SNDBUF, &half, sizeof(half));
 }
 
 void conn_set_clock(struct conn_table *t, uint64_t now_ms, uint64_t suspended_ms)

@@ -154,6 +154,10 @@ void conn_note_renewal(struct conn_table *t, struct conn *c);
 /* Enters IDLE or SESSION. Call it when libmicrohttpd has sent the response or given up. */
 void conn_end_request(struct conn_table *t, struct conn *c);
 
+/* Limits the bytes in flight to a nearby client, for the rest of the connection. A long response
+ * would otherwise fill the queue of this host's link, in which messages to peers wait too. */
+void conn_limit_queue(const struct conn *c);
+
 /* Begins to look for connections that have timed out. */
 void conn_sweep_begin(struct conn_table *t);
 

@@ -27,8 +27,8 @@
 #include "http/watch/watches.h"
 
 enum {
-    /* A client that reads its backup at less than 1 MB/s is disconnected. */
-    BACKUP_BYTES_PER_MS_MIN = 1000,
+    /* A client that reads its backup at less than 100 kB/s is disconnected. */
+    BACKUP_BYTES_PER_MS_MIN = 100,
 };
 
 /* Called when libmicrohttpd no longer refers to the exchange. */
@@ -296,6 +296,7 @@ static enum MHD_Result send_answer(struct exchange *x)
         x->conn->large_ms = 0;
         if (b != NULL) {
             x->conn->large_ms = backup_bytes(b) / BACKUP_BYTES_PER_MS_MIN;
+            conn_limit_queue(x->conn);
         }
         x->state = EXCHANGE_SENT;
     }

@@ -89,6 +89,9 @@ struct channel_request {
      * call with NULL, 0. */
     size_t (*source)(void *data, char *bytes, size_t n);
     uint64_t source_bytes;
+    /* The timeout of an attempt restarts with each piece for `sink` or from `source`. */
+    bool renews;
+    uint64_t apply_ms; /* with `renews`: additional time after the last piece from `source` */
     /* Nonzero for a stream, whose timeout applies only to the first byte. The stream then ends
      * after idle_ms without a byte, or after 3 s if the replica has promised pings. */
     uint64_t idle_ms;

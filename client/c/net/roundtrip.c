@@ -27,7 +27,8 @@ static const char not_of_cluster[] = CHANNEL_FOREIGN;
 /* The state of a round trip. */
 struct talk {
     struct roundtrip *x;
-    size_t out_sent; /* bytes of `out` that were sent */
+    size_t out_sent;     /* bytes of `out` that were sent */
+    uint64_t timeout_ms; /* the time that was left at the beginning */
     uint64_t source_left;
     uint64_t source_ms; /* when the body is sent, if no 100 arrives before */
     bool send_failed;   /* the server does not read any more */
@@ -131,6 +132,19 @@ static void on_header(void *data, const char *name, const char *value)
     }
 }
 
+static void renew_timeout(const struct talk *t)
+{
+    struct roundtrip *x = t->x;
+
+    if (!x->request->renews) {
+        return;
+    }
+    x->until_ms = clock_now_ms() + t->timeout_ms;
+    if (t->source_left == 0) {
+        x->until_ms += x->request->apply_ms;
+    }
+}
+
 static const char *on_body(void *data, const char *bytes, size_t n)
 {
     const struct talk *t = data;
@@ -145,6 +159,7 @@ static const char *on_body(void *data, const char *bytes, size_t n)
         if (a->unwanted) {
             return "the client stopped reading the response";
         }
+        renew_timeout(t);
     } else {
         text_put(&a->body, bytes, n);
         if (a->body.failed) {
@@ -191,6 +206,7 @@ static bool refill(struct talk *t)
     if (n > 0 && n <= wanted) {
         text_put(x->out, bytes, n);
         t->source_left -= n;
+        renew_timeout(t);
     }
     if (x->out->len == 0) {
         x->why = "the request body cannot be read";
@@ -295,6 +311,11 @@ bool roundtrip_run(struct roundtrip *x)
     struct talk t = {.x = x, .source_left = x->request->source_bytes};
     bool is_complete, sent_all;
 
+    if (x->request->renews) {
+        const uint64_t now_ms = clock_now_ms();
+
+        t.timeout_ms = x->until_ms - MIN(now_ms, x->until_ms);
+    }
     if (t.source_left > 0) {
         t.source_ms = clock_now_ms() + CONTINUE_MS;
     }

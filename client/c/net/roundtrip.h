@@ -23,7 +23,7 @@ struct roundtrip {
     const struct channel_request *request;
     struct text_buf *out;          /* headers and body; reused for the bytes of a source */
     struct channel_answer *answer; /* filled in as the response arrives; `status` is set last */
-    uint64_t until_ms;             /* deadline; extended for a stream that sends */
+    uint64_t until_ms;             /* deadline; extended for `idle_ms` and `renews` */
     /* Results */
     bool sent;       /* a part of the request may have been sent */
     bool heard;      /* a part of a response was received */
