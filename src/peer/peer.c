@@ -193,7 +193,7 @@ static void on_idle(uv_idle_t *idle)
     (void)idle; /* only keeps the loop from sleeping */
 }
 
-/* Sends all frames of a loop iteration, in one write per link. Frames that on_drain adds are sent
+/* Sends all frames of a loop iteration, in one write per link. Frames that remain are sent
  * in the next iteration, which then starts immediately. */
 static void flush(struct peers *p)
 {
@@ -205,9 +205,6 @@ static void flush(struct peers *p)
         peer_link_flush(q->out);
         peer_link_flush(q->in);
         has_more = has_more || (q->out != NULL && peer_link_has_more(q->out));
-    }
-    if (p->stopping) {
-        return; /* on_drain may have called peers_stop */
     }
     if (has_more) {
         (void)uv_idle_start(&p->idle, on_idle);

@@ -53,7 +53,6 @@
 
 enum {
     PEER_QUEUE_BYTES_MAX = 64 << 20,
-    PEER_DRAIN_BYTES = 1 << 20, /* on_drain is called when the queue falls below this */
     PEER_HANDSHAKE_MS = 3000,
     PEER_STRANGERS_MAX = 32,
     PEER_PING_MS = 1000,
@@ -94,8 +93,6 @@ struct peers_events {
     /* Peer `by` of this cluster refused this replica as a non-member. `index` is the log index of
      * the peer's committed configuration. */
     void (*on_stranger)(void *data, uint64_t by, uint64_t index);
-    /* The queue for peer `id` has fallen below PEER_DRAIN_BYTES. */
-    void (*on_drain)(void *data, uint64_t id);
     void *data;
 };
 

@@ -320,11 +320,6 @@ static void on_in_frame(struct peer_link *l, const struct frame *f)
     }
 }
 
-static void on_in_drain(struct peer_link *l)
-{
-    (void)l; /* only pings are sent on incoming connections */
-}
-
 static void on_stranger_closed(struct peer_link *l)
 {
     struct peers *p = l->data;
@@ -363,7 +358,6 @@ static void on_in_closed(struct peer_link *l)
 
 static const struct peer_link_events in_events = {
     .frame = on_in_frame,
-    .drain = on_in_drain,
     .closed = on_in_closed,
 };
 

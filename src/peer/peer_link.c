@@ -16,9 +16,9 @@ enum {
     GREET_BYTES = 4 << 10,   /* bytes read in one call during a TLS handshake */
     KEEP_BYTES = 1 << 20,    /* larger buffers are freed when they are empty */
     EARLY_BYTES = 256 << 10, /* a queue this long is sent before the loop iteration ends */
-    /* The most bytes that libuv gets in one write. It reports only complete writes, and the queue
-     * should be refilled before it is empty. */
-    PIECE_BYTES = PEER_DRAIN_BYTES / 2,
+    /* The most bytes that libuv gets in one write. It reports only complete writes, and only those
+     * make room in the queue. */
+    PIECE_BYTES = 512 << 10,
     USER_TIMEOUT_MS = 3000, /* how long data may stay unacknowledged */
     KEEPALIVE_S = 5,
 };
@@ -241,26 +241,17 @@ void peer_link_finish(struct peer_link *l, const char *why)
     peer_link_close(l, why);
 }
 
-static bool is_drained(const struct peer_link *l)
-{
-    return l->was_full && !l->closing && peer_link_queued(l) < PEER_DRAIN_BYTES;
-}
-
 void peer_link_flush(struct peer_link *l)
 {
     if (l == NULL) {
         return;
     }
     push(l);
-    if (is_drained(l)) {
-        l->was_full = false;
-        l->events->drain(l);
-    }
 }
 
 bool peer_link_has_more(const struct peer_link *l)
 {
-    return is_open(l) && !l->writing && (l->out.len != 0 || is_drained(l));
+    return is_open(l) && !l->writing && l->out.len != 0;
 }
 
 enum err peer_link_send(struct peer_link *l, const struct frame *f)
@@ -272,14 +263,10 @@ enum err peer_link_send(struct peer_link *l, const struct frame *f)
     }
     queued = peer_link_queued(l) + FRAME_HEADER_BYTES + f->payload_len;
     if (queued > l->limits.queue_max) {
-        l->was_full = true;
         return ERR_OVERLOADED;
     }
     frame_encode(&l->out, f);
     CHECK(!l->out.overflow);
-    if (queued >= PEER_DRAIN_BYTES) {
-        l->was_full = true;
-    }
     if (l->out.len >= EARLY_BYTES) {
         push(l);
     }

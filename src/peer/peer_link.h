@@ -47,7 +47,6 @@ struct peer_link_limits {
 
 struct peer_link_events {
     void (*frame)(struct peer_link *l, const struct frame *f);
-    void (*drain)(struct peer_link *l); /* the queue has fallen below PEER_DRAIN_BYTES */
     void (*closed)(struct peer_link *l);
 };
 
@@ -62,7 +61,7 @@ struct peer_link {
     uint64_t since_ms; /* for use by the owner */
     /* For use by the owner: the version of the last greeting sent, or 0. */
     uint64_t greeting_version;
-    bool begun, closing, writing, was_full;
+    bool begun, closing, writing;
     const char *why;       /* why the link was closed; a static string */
     enum link_fault fault; /* the kind of `why` */
     struct peer_link_limits limits;
@@ -97,9 +96,9 @@ void peer_link_begin(struct peer_link *l);
 /* Queues a frame; calls no event. ERR_AGAIN: the link is closing; ERR_OVERLOADED: the queue is
  * full. */
 enum err peer_link_send(struct peer_link *l, const struct frame *f);
-/* Sends the queued frames; may call `drain`. NULL-safe. */
+/* Sends the queued frames; calls no event. NULL-safe. */
 void peer_link_flush(struct peer_link *l);
-/* Whether peer_link_flush must be called again immediately, because `drain` queued more frames: the
+/* Whether peer_link_flush must be called again immediately, because frames are still queued: the
  * loop must not sleep. */
 bool peer_link_has_more(const struct peer_link *l);
 /* Bytes that are queued or being written. */

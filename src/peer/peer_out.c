@@ -271,16 +271,6 @@ static void on_out_frame(struct peer_link *l, const struct frame *f)
     }
 }
 
-static void on_out_drain(struct peer_link *l)
-{
-    const struct peer *q = l->data;
-    const struct peers_events *events = &q->peers->events;
-
-    if (events->on_drain != NULL) {
-        events->on_drain(events->data, q->id);
-    }
-}
-
 static void on_out_closed(struct peer_link *l)
 {
     struct peer *q = l->data;
@@ -319,7 +309,6 @@ static const struct peer_link_limits out_limits = {
 
 static const struct peer_link_events out_events = {
     .frame = on_out_frame,
-    .drain = on_out_drain,
     .closed = on_out_closed,
 };
 

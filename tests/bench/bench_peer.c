@@ -75,12 +75,6 @@ static void on_inbound(void *data, uint64_t id, bool up)
     (void)up;
 }
 
-static void on_drain(void *data, uint64_t id)
-{
-    (void)data;
-    (void)id;
-}
-
 static void on_idle(uv_idle_t *idle)
 {
     struct bench *b = idle->data;
@@ -134,7 +128,10 @@ static void start(struct bench *b, const char *folder)
             .id = i + 1,
             .listen_address = address[i],
             .http_address = "127.0.0.1:1",
-            .events = {on_frame, on_link, on_inbound, on_drain, b},
+            .events = {.on_frame = on_frame,
+                       .on_link = on_link,
+                       .on_inbound = on_inbound,
+                       .data = b},
             .tls = load_tls(folder, i + 1),
         };
 

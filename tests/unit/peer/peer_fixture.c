@@ -58,18 +58,6 @@ static void on_inbound(void *data, uint64_t id, bool up)
     }
 }
 
-static void on_drain(void *data, uint64_t id)
-{
-    struct rig_end *e = data;
-
-    assert_false(e->stopping);
-    assert_true(peers_queued(e->peers, id) < PEER_DRAIN_BYTES);
-    e->drains[id]++;
-    if (e->on_drain != NULL) {
-        e->on_drain(e, id);
-    }
-}
-
 static void on_stranger(void *data, uint64_t by, uint64_t index)
 {
     struct rig_end *e = data;
@@ -137,7 +125,6 @@ struct rig_end *rig_start(struct rig *r, unsigned i)
         .events = {.on_frame = on_frame,
                    .on_link = on_link,
                    .on_inbound = on_inbound,
-                   .on_drain = on_drain,
                    .on_stranger = on_stranger,
                    .data = e},
     };

@@ -31,7 +31,6 @@ struct rig_end {
     /* By id of the other side. */
     bool link[RIG_IDS], inbound[RIG_IDS];
     unsigned links[RIG_IDS], inbounds[RIG_IDS]; /* how often up */
-    unsigned drains[RIG_IDS];
     unsigned frames[RIG_IDS];
     unsigned strangers[RIG_IDS]; /* how often it said that this end is no member */
     uint64_t last_id[RIG_IDS];
@@ -39,7 +38,6 @@ struct rig_end {
     void (*on_frame)(struct rig_end *e, uint64_t from, const struct frame *f);
     void (*on_link)(struct rig_end *e, uint64_t id, bool up);
     void (*on_inbound)(struct rig_end *e, uint64_t id, bool up);
-    void (*on_drain)(struct rig_end *e, uint64_t id);
 };
 
 struct peertls;

@@ -250,7 +250,6 @@ static void test_slow_reader(void **state)
         read_slowly(&s, READ_BYTES);
     }
     RIG_WAIT(&r, peers_queued(e->peers, 2) == 0);
-    assert_true(e->drains[2] > 0);
     assert_int_equal(e->links[2], 1);
     assert_true(e->link[2]);
     close(listener);
@@ -376,12 +375,6 @@ static void remove_all_on_down(struct rig_end *e, uint64_t id, bool up)
     }
 }
 
-static void remove_all_on_drain(struct rig_end *e, uint64_t id)
-{
-    (void)id;
-    remove_all(e);
-}
-
 static void move_peers(struct rig_end *e, uint64_t id, bool up)
 {
     (void)up;
@@ -391,18 +384,18 @@ static void move_peers(struct rig_end *e, uint64_t id, bool up)
 
 static void test_remove_inside_the_other_events(void **state)
 {
-    static const size_t n = 2 << 20; /* enough to be drained */
+    static const size_t n = 2 << 20; /* more than one write takes */
     uint8_t *payload = calloc(1, n);
     struct rig r;
 
     (void)state;
     rig_init(&r);
     rig_connect(&r, 3);
-    r.ends[0].on_drain = remove_all_on_drain;
     r.ends[1].on_link = remove_all_on_down;
     r.ends[1].on_inbound = remove_all_on_down;
     assert_int_equal(send_to(&r.ends[0], 2, 1, payload, n), ERR_OK);
     assert_int_equal(send_to(&r.ends[0], 3, 1, payload, n), ERR_OK);
+    remove_all(&r.ends[0]);
     RIG_WAIT(&r, !r.ends[0].link[2] && !r.ends[0].link[3] && !r.ends[0].inbound[2]);
     RIG_WAIT(&r, !r.ends[1].link[1] && !r.ends[1].link[3] && !r.ends[1].inbound[3]);
     free(payload);

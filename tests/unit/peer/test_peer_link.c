@@ -21,12 +21,11 @@ struct bench {
     struct raw raw;         /* the other end */
     struct peer_link *link; /* NULL once it has closed */
     uint64_t bytes_in, bytes_out;
-    unsigned frames, drains, closed;
+    unsigned frames, closed;
     uint64_t last_id;
     size_t payload_len;
     const char *why;
     void (*on_frame)(struct bench *b, const struct frame *f);
-    void (*on_drain)(struct bench *b);
 };
 
 static void on_frame(struct peer_link *l, const struct frame *f)
@@ -42,17 +41,6 @@ static void on_frame(struct peer_link *l, const struct frame *f)
     }
 }
 
-static void on_drain(struct peer_link *l)
-{
-    struct bench *b = l->data;
-
-    assert_false(l->closing);
-    b->drains++;
-    if (b->on_drain != NULL) {
-        b->on_drain(b);
-    }
-}
-
 static void on_closed(struct peer_link *l)
 {
     struct bench *b = l->data;
@@ -63,8 +51,7 @@ static void on_closed(struct peer_link *l)
     b->link = NULL;
 }
 
-static const struct peer_link_events events = {
-    .frame = on_frame, .drain = on_drain, .closed = on_closed};
+static const struct peer_link_events events = {.frame = on_frame, .closed = on_closed};
 
 static void set_up(struct bench *b, size_t queue_max, size_t payload_max)
 {
@@ -357,7 +344,6 @@ static void test_writes(void **state)
         assert_int_equal(f.id, id);
         assert_int_equal(f.payload_len, 5);
     }
-    assert_int_equal(b.drains, 0); /* it was never full */
     tear_down(&b);
 }
 
@@ -389,7 +375,6 @@ static void test_overload(void **state)
 {
     enum { QUEUE = 8 << 20, FRAME_BYTES = 100000 };
     uint64_t last_id = 0, next_id = 0;
-    unsigned drains;
     struct bench b;
     struct frame f;
 
@@ -403,7 +388,6 @@ static void test_overload(void **state)
     assert_true(peer_link_queued(b.link) > QUEUE - 2 * FRAME_BYTES);
     assert_true(b.link->out.capacity <= QUEUE + 1);
     assert_true(b.link->written.capacity <= QUEUE + 1);
-    drains = b.drains; /* while the kernel's buffers filled */
     while (next_id < last_id) {
         assert_true(raw_receive(&b.raw, &f));
         assert_int_equal(f.id, ++next_id);
@@ -411,7 +395,6 @@ static void test_overload(void **state)
         assert_int_equal(f.payload[FRAME_BYTES - 1], 0x77);
         peer_link_flush(b.link);
     }
-    assert_int_equal(b.drains, drains + 1);
     assert_int_equal(peer_link_queued(b.link), 0);
     assert_int_equal(b.bytes_out, last_id * (FRAME_HEADER_BYTES + FRAME_BYTES));
     /* Idle again, the memory goes with the next frames. */
@@ -420,44 +403,6 @@ static void test_overload(void **state)
         peer_link_flush(b.link);
     }
     assert_true(b.link->out.capacity + b.link->written.capacity <= 2 << 20);
-    tear_down(&b);
-}
-
-static void send_more(struct bench *b)
-{
-    static uint8_t payload[1 << 20];
-
-    if (b->drains < 3) {
-        while (send_frame(b, 9, payload, sizeof payload) == ERR_OK) {
-        }
-        peer_link_flush(b->link);
-    } else {
-        peer_link_close(b->link, "closed inside drain");
-    }
-}
-
-static void test_sends_and_closes_inside_drain(void **state)
-{
-    uint64_t deadline_ns = rig_deadline_ns();
-    struct bench b;
-    struct frame f;
-
-    (void)state;
-    set_up(&b, 4 << 20, FRAME_PAYLOAD_MAX);
-    b.on_drain = send_more;
-    (void)fill(&b, 0, 1 << 20);
-    peer_link_flush(b.link);
-    while (b.link != NULL) {
-        rig_turn(&b.rig, deadline_ns);
-        (void)raw_read(&b.raw, 1 << 20);
-        while (raw_take(&b.raw, &f)) {
-        }
-        if (b.link != NULL) {
-            peer_link_flush(b.link); /* as its owner does, every turn */
-        }
-    }
-    assert_int_equal(b.drains, 3);
-    assert_string_equal(b.why, "closed inside drain");
     tear_down(&b);
 }
 
@@ -474,7 +419,6 @@ static void test_closed_while_writing(void **state)
     assert_int_equal(send_frame(&b, 1, "x", 1), ERR_AGAIN);
     RIG_WAIT(&b.rig, b.closed == 1);
     assert_string_equal(b.why, "enough");
-    assert_int_equal(b.drains, 0);
     tear_down(&b);
 }
 
@@ -522,7 +466,6 @@ int main(void)
         cmocka_unit_test(test_ends),
         cmocka_unit_test(test_writes),
         cmocka_unit_test(test_overload),
-        cmocka_unit_test(test_sends_and_closes_inside_drain),
         cmocka_unit_test(test_closed_while_writing),
         cmocka_unit_test(test_reader_goes_while_writing),
         cmocka_unit_test(test_closed_before_it_began),

@@ -291,7 +291,7 @@ static void test_frames(void **state)
     drop_tls(&r);
 }
 
-/* More than the socket takes, then the drain; nothing is lost. */
+/* More than the socket takes; nothing is lost. */
 static void test_a_full_queue(void **state)
 {
     uint8_t *payload = calloc(1, 1 << 20);
@@ -311,8 +311,7 @@ static void test_a_full_queue(void **state)
     for (unsigned count = 1; count < sent; count++) {
         RIG_WAIT(&r, r.ends[1].frames[1] >= count);
     }
-    RIG_WAIT(&r, r.ends[1].frames[1] == sent && r.ends[0].drains[2] == 1);
-    assert_int_equal(peers_queued(r.ends[0].peers, 2), 0);
+    RIG_WAIT(&r, r.ends[1].frames[1] == sent && peers_queued(r.ends[0].peers, 2) == 0);
     free(payload);
     rig_fini(&r);
     drop_tls(&r);

@@ -85,11 +85,10 @@ static void read_and_discard(struct raw *w, size_t n)
     w->taken = 0;
 }
 
-/* What has left counts no longer, however much was handed over at once; the
- * drain is told while the last of it still waits. */
+/* What has left counts no longer, however much was handed over at once. */
 static void test_queue_shrinks_steadily(void **state)
 {
-    enum { FRAMES = 24, STEP_BYTES = 256 << 10, FALL_MAX = 8 << 20 };
+    enum { FRAMES = 24, STEP_BYTES = 256 << 10, FALL_MAX = 8 << 20, REST_BYTES = 1 << 20 };
     size_t queued, read = 0;
     uint64_t deadline_ns;
     struct rig_end *e;
@@ -105,8 +104,8 @@ static void test_queue_shrinks_steadily(void **state)
         read_and_discard(&w, STEP_BYTES);
     }
     queued = peers_queued(e->peers, 2);
-    assert_true(queued > PEER_DRAIN_BYTES);
-    while (e->drains[2] == 0) {
+    assert_true(queued > REST_BYTES);
+    while (queued >= REST_BYTES) {
         size_t now;
 
         rig_turn(&r, rig_deadline_ns());
@@ -118,13 +117,11 @@ static void test_queue_shrinks_steadily(void **state)
         queued = now;
     }
     assert_true(read < FRAMES * sizeof payload);
-    assert_int_equal(e->drains[2], 1);
     deadline_ns = rig_deadline_ns();
     while (peers_queued(e->peers, 2) > 0) {
         rig_turn(&r, deadline_ns);
         read_and_discard(&w, STEP_BYTES);
     }
-    assert_int_equal(e->drains[2], 1);
     assert_true(e->link[2]);
     close(listener);
     raw_close(&w);
@@ -164,7 +161,6 @@ struct lone {
     struct peer_link *link;
     uv_connect_t connect;
     bool is_connected, is_closed;
-    unsigned drains;
 };
 
 static void on_lone_frame(struct peer_link *l, const struct frame *f)
@@ -175,16 +171,6 @@ static void on_lone_frame(struct peer_link *l, const struct frame *f)
 }
 
 static const struct frame small = {.type = FRAME_FORWARD, .id = 2};
-
-static void on_lone_drain(struct peer_link *l)
-{
-    struct lone *a = l->data;
-
-    a->drains++;
-    assert_int_equal(peer_link_send(l, &small), ERR_OK);
-    /* While libuv writes, its callback is what goes on with the rest. */
-    assert_true(peer_link_has_more(l) == !l->writing);
-}
 
 static void on_lone_closed(struct peer_link *l)
 {
@@ -202,14 +188,14 @@ static void on_lone_connected(uv_connect_t *connect, int status)
     peer_link_begin(a->link);
 }
 
-/* What on_drain sends waits for the next pass, and the link says so. */
+/* A small frame waits for the next pass, and the link says so. */
 static void test_restless(void **state)
 {
-    static const struct peer_link_events events = {on_lone_frame, on_lone_drain, on_lone_closed};
+    static const struct peer_link_events events = {on_lone_frame, on_lone_closed};
     static const struct peer_link_limits limits = {.queue_max = 8 << 20, .payload_max = 100};
     const struct frame large = {
         .type = FRAME_FORWARD, .id = 1, .payload = payload, .payload_len = sizeof payload};
-    struct lone a = {.drains = 0};
+    struct lone a = {0};
     struct sockaddr_in to = {.sin_family = AF_INET};
     socklen_t to_len = sizeof to;
     struct frame f;
@@ -232,8 +218,7 @@ static void test_restless(void **state)
     for (unsigned i = 0; i < 3; i++) {
         assert_int_equal(peer_link_send(a.link, &large), ERR_OK);
     }
-    assert_int_equal(a.drains, 0); /* nothing is called back while sending */
-    while (a.drains == 0) {
+    while (peer_link_queued(a.link) > 0) {
         rig_turn(&r, rig_deadline_ns());
         assert_true(raw_read(&w, 1 << 20));
         peer_link_flush(a.link);
@@ -242,8 +227,6 @@ static void test_restless(void **state)
     peer_link_flush(a.link);
     assert_false(peer_link_has_more(a.link));
     assert_int_equal(peer_link_queued(a.link), 0);
-    assert_int_equal(a.drains, 1);
-    /* Gathered and not written yet: the same, without a drain. */
     assert_int_equal(peer_link_send(a.link, &small), ERR_OK);
     assert_true(peer_link_has_more(a.link));
     peer_link_flush(a.link);
@@ -252,10 +235,8 @@ static void test_restless(void **state)
         assert_true(raw_receive(&w, &f));
         assert_true(f.id == 1);
     }
-    for (unsigned i = 0; i < 2; i++) {
-        assert_true(raw_receive(&w, &f));
-        assert_true(f.id == 2);
-    }
+    assert_true(raw_receive(&w, &f));
+    assert_true(f.id == 2);
     peer_link_close(a.link, "the test is over");
     RIG_WAIT(&r, a.is_closed);
     close(listener);
