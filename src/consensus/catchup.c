@@ -32,13 +32,16 @@
 enum { RECEIPT_TRANSFER_MASK = (1 << 30) - 1, RECEIPT_OFFSET_BITS = 32 };
 
 enum {
-    /* A follower is far behind if it exceeds one of these three limits. */
+    /* A follower is far behind if it exceeds one of these four limits. */
     UNSENT_ENTRIES_MAX = 64,
     PROBE_BYTES_MAX = 64 << 10, /* libraft repeats a probe with each heartbeat */
     UNACKNOWLEDGED_BYTES_MAX = 16 << 20,
+    UNACKNOWLEDGED_MS_MAX = 10000,
 
     PIECE_ENTRIES_MAX = 512,
-    RETRY_MS = 10000,
+    RETRY_MS = 10000,   /* until a snapshot counts as lost, or a failed read is retried */
+    READS_MAX = 2,      /* further attempts to send a snapshot are reported */
+    STUCK_MS = 60000,   /* a longer wait for a disk is reported */
     SAMPLE_MS = 10000,  /* the period over which the progress is judged */
     SILENCE_MS = 60000, /* nothing is kept for a follower that is silent for this long */
 };
@@ -95,7 +98,7 @@ static void enter_phase(struct catchup *c, enum catchup_phase phase, raft_index 
     c->snapshot = NULL;
     c->phase = phase;
     c->next = next;
-    c->retry_ms = disk_time(c) + RETRY_MS;
+    c->phase_ms = disk_time(c);
 }
 
 /* --- Progress ---------------------------------------------------------------- */
@@ -295,6 +298,7 @@ static void read_snapshot(struct catchup *c)
     if (c->read != NULL) {
         return;
     }
+    c->reads++;
     c->read = mem_zalloc(1, sizeof *c->read);
     c->read->catchup = c;
     c->read->req.data = c->read;
@@ -359,6 +363,7 @@ static void on_receipt(struct catchup *c, const struct raft_append_entries_resul
 
 static void on_rejection(struct catchup *c, const struct raft_append_entries_result *result)
 {
+    const bool may_retry = c->read == NULL && disk_time(c) - c->phase_ms >= RETRY_MS;
     bool is_current = false;
 
     switch (c->phase) {
@@ -369,8 +374,8 @@ static void on_rejection(struct catchup *c, const struct raft_append_entries_res
         is_current = result->rejected < c->next;
         break;
     case CATCHUP_READING:
-    case CATCHUP_INSTALLING: /* the follower may still write a snapshot of its own */
-        is_current = result->rejected == c->next - 1 && disk_time(c) >= c->retry_ms;
+    case CATCHUP_INSTALLING: /* a follower of 0.8.0 may still write a snapshot of its own */
+        is_current = result->rejected == c->next - 1 && may_retry;
         break;
     case CATCHUP_NONE:
     case CATCHUP_SENDING:
@@ -389,6 +394,11 @@ static void on_success(struct catchup *c, raft_index index)
     if (c->phase != CATCHUP_ENTRIES || index >= c->next) {
         const bool may_have_more = c->phase == CATCHUP_SEARCHING && index < c->next - 1;
 
+        /* Keep the log while the follower stores what it has already received. */
+        if (may_have_more && !c->has_begun) {
+            enter_phase(c, CATCHUP_SEARCHING, c->next);
+            begin_flow(c, 0, 0);
+        }
         if (may_have_more || !continues_after(c, index)) {
             return;
         }
@@ -418,6 +428,13 @@ static bool is_far_behind(const struct catchup *c, const struct raft_progress *p
     if (!continues_after(c, p->next_index - 1)) {
         return true;
     }
+    /* libraft cannot continue after an earlier snapshot, because it has forgotten its term. */
+    if (p->next_index > 1 && guard_term_of(x->raft, p->next_index - 1) == 0) {
+        return true;
+    }
+    if (disk_time(c) - c->awaited_ms > UNACKNOWLEDGED_MS_MAX) {
+        return true;
+    }
     if (p->state == GUARD_PROGRESS_PROBE) {
         return logbound_count(x->raft, p->next_index, x->next_index - 1) > PROBE_BYTES_MAX;
     }
@@ -439,6 +456,7 @@ bool catchup_update(struct catchup *c)
     if (p->match_index >= c->awaited) {
         c->awaited = c->raftio->next_index - 1;
         c->awaited_log_bytes = c->raftio->appended_bytes;
+        c->awaited_ms = disk_time(c);
     }
     if (c->phase == CATCHUP_NONE && (is_taken || is_far_behind(c, p))) {
         take_over(c, p);
@@ -462,6 +480,8 @@ void catchup_heartbeat(struct catchup *c)
     }
     if (c->phase == CATCHUP_SENDING || c->phase == CATCHUP_ENTRIES) {
         judge_speed(c);
+    } else if (c->has_begun && c->heard_ms > c->phase_ms + STUCK_MS) {
+        c->is_too_slow = true;
     }
     ask_follower(c);
 }
@@ -505,6 +525,9 @@ raft_index catchup_needed(const struct catchup *c)
 void catchup_describe(const struct catchup *c, struct catchup_report *ret)
 {
     *ret = (struct catchup_report){.phase = c->phase, .is_too_slow = c->is_too_slow};
+    if (c->reads > READS_MAX && c->phase != CATCHUP_ENTRIES) {
+        ret->is_too_slow = true;
+    }
     if (c->has_begun) {
         ret->done_bytes = c->flow.done_bytes;
         ret->total_bytes = count_total(c);

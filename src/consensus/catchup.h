@@ -42,7 +42,8 @@ struct catchup {
     struct raft_snapshot *snapshot; /* owned; NULL unless the phase is CATCHUP_SENDING */
     uint64_t transfer;              /* the id of that snapshot's frames */
     raft_time heard_ms;             /* when the last response arrived */
-    raft_time retry_ms;             /* when a snapshot counts as lost, or is read again */
+    raft_time phase_ms;             /* when the phase began */
+    unsigned reads;                 /* how often a snapshot was requested from the disk */
 
     bool has_begun; /* the follower has responded, so the log is kept for it */
     bool is_too_slow;
@@ -53,9 +54,10 @@ struct catchup {
     uint64_t sampled_left_bytes;
 
     /* While libraft has the follower: an entry that it has not acknowledged yet, and
-     * `appended_bytes` when that was the last one. */
+     * `appended_bytes` and the time when that was the last one. */
     raft_index awaited;
     uint64_t awaited_log_bytes;
+    raft_time awaited_ms;
 };
 
 /* Takes the follower over if it is far behind, and cancels if this replica is no longer its leader.

@@ -144,6 +144,21 @@ static void acknowledge_snapshot(struct raftio *x, const struct raft_message *re
     (void)send_small(x, &m);
 }
 
+/* The leader would conclude from a rejection that its snapshot was lost. So a follower that holds it back responds as during the installation: it accepts, but acknowledges no entry. */
+static void report_held_snapshot(struct raftio *x, struct raft_message *m)
+{
+    const struct raftio_peer *p = peer_of(x, m->server_id);
+    struct raft_append_entries_result *result = &m->append_entries_result;
+
+    if (p == NULL || !p->incoming.held) {
+        return;
+    }
+    if (result->rejected == p->incoming.message.install_snapshot.last_index) {
+        result->rejected = 0;
+        result->last_log_index = 0;
+    }
+}
+
 /* libraft 0.15 frees the entries of a request before it sends the result, and frees them again if
  * send fails. So for results the failure is reported later. */
 static int refuse_send(struct raftio *x, struct raft_io_send *req, const struct raft_message *m)
@@ -168,6 +183,7 @@ int raftio_net_send(struct raft_io *io, struct raft_io_send *req,
     }
     if (m.type == RAFT_IO_APPEND_ENTRIES_RESULT) {
         note_verified(x, &m.append_entries_result);
+        report_held_snapshot(x, &m);
     }
     if (m.type == RAFT_IO_APPEND_ENTRIES) {
         e = send_append_entries(x, &m);
