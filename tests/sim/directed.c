@@ -42,7 +42,6 @@ static void calm(struct world *w)
         .burst_max = 1,
         .op_gap_us = 1000,
         .queue_bytes_max = 64 << 20,
-        .queue_scale = 1,
     };
 }
 

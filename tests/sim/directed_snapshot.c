@@ -62,14 +62,14 @@ static bool ends_badly(bool (*violated)(void))
     return !WIFEXITED(status) || WEXITSTATUS(status) != 0;
 }
 
-/* --- R7: a truncation while an own snapshot is written ------------------------------ */
+/* --- A truncation while an own snapshot is written ------------------------------ */
 
 /* The leader of term 3 replaces an uncommitted entry while replica 1 writes a snapshot. */
-static void truncate_under_snapshot(uint32_t off)
+static void truncate_under_snapshot(void)
 {
     struct node *n = directed_node(w);
 
-    directed_begin(w, off);
+    directed_begin(w, 0);
     snapshot_every(5, 2);
     fill_log(7);
     directed_settle(w);
@@ -94,27 +94,16 @@ static void truncate_under_snapshot(uint32_t off)
     directed_settle(w);
 }
 
-static void r7_on_ends_the_process(void **state)
+static void a_truncation_during_a_snapshot_is_kept(void **state)
 {
     (void)state;
-    truncate_under_snapshot(0);
-    assert_false(w->failed);
-    assert_int_equal(directed_node(w)->fatals, 1);
-    node_start(directed_node(w));
-    assert_false(w->failed);
-    directed_end(w);
-}
-
-static void r7_off_cannot_start_again(void **state)
-{
-    (void)state;
-    truncate_under_snapshot(RULE(GUARD_EXIT_DURING_SNAPSHOT));
-    assert_false(w->failed);
+    truncate_under_snapshot();
     assert_int_equal(directed_node(w)->fatals, 0);
     directed_restart(w);
-    assert_true(w->failed);
-    assert_non_null(strstr(w->why, "cannot start"));
-    directed_end(w);
+    assert_int_equal(directed_raft(w)->log.snapshot.last_index, 13);
+    assert_int_equal(directed_raft(w)->last_stored, 14);
+    assert_int_equal(guard_term_of(directed_raft(w), 14), 3);
+    directed_end_checked(w);
 }
 
 /* --- R8: an installed snapshot while an own one is written ------------------------------ */
@@ -318,12 +307,6 @@ static void r13_off_appends_old_entries_behind_new_ones(void **state)
 
 /* --- A snapshot that is lost with its connection ---------------------------------------------- */
 
-static bool snapshot_sent(struct world *of, void *data)
-{
-    (void)data;
-    return directed_take_id(of, 2, FRAME_INSTALL_SNAPSHOT) != 0;
-}
-
 /* Replica 1 leads, and its log begins after the last entry of replica 2. */
 static void lead_ahead(void)
 {
@@ -337,57 +320,67 @@ static void lead_ahead(void)
                         &(struct raft_append_entries_result){.term = 3, .last_log_index = 11});
 }
 
-static void reject(void)
+/* For `ms`, replica 2 rejects every request. Returns the id of the last transfer to it, or 0. */
+static uint64_t reject_for(uint64_t ms)
 {
-    directed_say_result(w, 2,
-                        &(struct raft_append_entries_result){
-                            .term = 3,
-                            .rejected = directed_raft(w)->leader_state.progress[1].next_index - 1,
-                            .last_log_index = 1});
+    const uint64_t end_us = w->now_us + MS(ms);
+    struct raft_append_entries_result result = {.term = 3, .last_log_index = 1};
+    struct raft_message m = {0};
+
+    while (w->now_us < end_us) {
+        while (directed_take(w, 2, RAFT_IO_APPEND_ENTRIES, &m)) {
+            result.rejected = m.append_entries.prev_log_index;
+            directed_say_result(w, 2, &result);
+        }
+        directed_acknowledge(w, 3);
+    }
+    return directed_take_id(w, 2, FRAME_INSTALL_SNAPSHOT);
 }
 
 static void lost_snapshot_is_sent_again(void **state)
 {
     (void)state;
     lead_ahead();
-    for (unsigned i = 0; i < 20 && !snapshot_sent(w, NULL); i++) {
-        reject();
-        world_pass(w, MS(20));
-    }
-    assert_int_equal(directed_raft(w)->leader_state.progress[1].state, 2);
+    assert_int_equal(reject_for(400), 1);
     simnet_reset(simnet_line(w, 0, 1));
-    world_pass(w, MS(300)); /* until the link is open again */
-    for (unsigned i = 0; i < 10 && directed_raft(w)->leader_state.progress[1].state == 0; i++) {
-        reject();
-        world_pass(w, MS(20));
-    }
-    assert_true(world_run(w, MS(500), snapshot_sent, NULL));
-    assert_false(w->failed);
-    directed_end(w);
+    assert_int_equal(reject_for(800), 2);
+    directed_end_checked(w);
 }
 
 static void rejected_heartbeats_do_not_restart_the_snapshot(void **state)
 {
-    unsigned sent = 0;
-
     (void)state;
     lead_ahead();
-    for (unsigned i = 0; i < 20 && !snapshot_sent(w, NULL); i++) {
-        reject();
-        world_pass(w, MS(20));
+    assert_int_equal(reject_for(400), 1);
+    assert_int_equal(reject_for(5000), 0);
+    directed_end_checked(w);
+}
+
+/* The log begins directly after an earlier snapshot, whose term libraft has forgotten. */
+static void a_follower_at_an_earlier_snapshot_gets_entries(void **state)
+{
+    struct raft_message m = {0};
+
+    (void)state;
+    directed_begin(w, 0);
+    snapshot_every(1, 100);
+    directed_install(w, 2, 50, 2);
+    directed_settle(w);
+    directed_elect(w);
+    directed_settle(w);
+    directed_acknowledge(w, 3);
+    directed_settle(w);
+    assert_int_equal(directed_raft(w)->log.offset, 50);
+    assert_true(directed_raft(w)->log.snapshot.last_index > 50);
+    directed_forget(w);
+    directed_say_result(w, 2,
+                        &(struct raft_append_entries_result){.term = 3, .last_log_index = 50});
+    world_pass(w, MS(100));
+    while (m.append_entries.n_entries == 0) {
+        assert_true(directed_take(w, 2, RAFT_IO_APPEND_ENTRIES, &m));
     }
-    for (unsigned i = 0; i < 20; i++) {
-        directed_say_result(w, 2,
-                            &(struct raft_append_entries_result){
-                                .term = 3,
-                                .rejected = directed_raft(w)->log.snapshot.last_index,
-                                .last_log_index = 1});
-        world_pass(w, MS(40));
-        sent += snapshot_sent(w, NULL);
-    }
-    assert_int_equal(sent, 0);
-    assert_int_equal(directed_raft(w)->leader_state.progress[1].state, 2);
-    directed_end(w);
+    assert_int_equal(m.append_entries.prev_log_index, 50);
+    directed_end_checked(w);
 }
 
 /* A leader that did not receive the result of its snapshot learns from the next rejection that it
@@ -416,8 +409,7 @@ static void rejections_tell_the_snapshot(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(r7_on_ends_the_process),
-        cmocka_unit_test(r7_off_cannot_start_again),
+        cmocka_unit_test(a_truncation_during_a_snapshot_is_kept),
         cmocka_unit_test(r8_on_holds_it),
         cmocka_unit_test(r8_off_loses_it),
         cmocka_unit_test(r9_on_rolls_back),
@@ -429,6 +421,7 @@ int main(void)
         cmocka_unit_test(r4_off_continues_without_a_state),
         cmocka_unit_test(lost_snapshot_is_sent_again),
         cmocka_unit_test(rejected_heartbeats_do_not_restart_the_snapshot),
+        cmocka_unit_test(a_follower_at_an_earlier_snapshot_gets_entries),
         cmocka_unit_test(rejections_tell_the_snapshot),
     };
 

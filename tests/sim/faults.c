@@ -300,12 +300,15 @@ static void fail_disk(struct world *w)
 {
     struct node *n = some_node(w);
 
-    switch (rng_below(&w->rng, 6)) {
+    switch (rng_below(&w->rng, 7)) {
     case 0:
         n->disk.fail_metadata = true;
         break;
     case 1:
         n->disk.fail_install = true;
+        break;
+    case 2:
+        n->disk.fail_reads = 1;
         break;
     default:
         n->disk.fail_appends = 1 + rng_below(&w->rng, 2);
@@ -446,6 +449,45 @@ static void overload(struct world *w)
     world_after(w, some_while_us(w), on_overload_over, NULL);
 }
 
+/* --- Followers that catch up ------------------------------------------------------ */
+
+static void on_interruption(struct world *w, struct node *n, void *follower)
+{
+    const uint64_t chance = rng_below(&w->rng, 4);
+
+    if (!w->faults.on) {
+        return;
+    }
+    if (chance == 0) {
+        crash(n);
+    } else if (chance == 1) {
+        crash(follower);
+    } else {
+        transfer(w);
+    }
+}
+
+/* A replica is down long enough to miss several snapshots. */
+static void on_absence(struct world *w, struct node *n, void *data)
+{
+    (void)data;
+    if (w->faults.on && n->up) {
+        node_crash(n);
+        node_after_any(n, rng_between(&w->rng, SECONDS(1), SECONDS(3)), on_restart, NULL);
+    }
+}
+
+void faults_on_catchup(struct node *leader, struct node *follower)
+{
+    struct world *w = leader->world;
+    /* Few followers lack more entries than the first window takes. */
+    const uint64_t per_mille = leader->phases[follower->index] == CATCHUP_ENTRIES ? 500 : 200;
+
+    if (w->tuning.slow_transfers && rng_chance(&w->rng, per_mille)) {
+        node_after(leader, rng_below(&w->rng, MS(30)), on_interruption, follower);
+    }
+}
+
 /* --- Choosing faults ---------------------------------------------------------------------- */
 
 static void let_go_wrong(struct world *w, enum fault f)
@@ -552,6 +594,9 @@ void faults_begin(struct world *w)
     if (!has(w, FAULT_ERROR)) {
         w->tuning.snapshot_error_per_mille = 0;
     }
+    if (w->tuning.slow_transfers) {
+        node_after_any(&w->nodes[0], SECONDS(3), on_absence, NULL);
+    }
     world_after(w, w->tuning.calm_us + 1, on_fault, NULL);
 }
 
@@ -567,6 +612,7 @@ void faults_heal(struct world *w)
 
         n->disk.slow_until_us = 0;
         n->disk.fail_appends = 0;
+        n->disk.fail_reads = 0;
         n->disk.trap = false;
         n->disk.fail_metadata = n->disk.fail_install = false;
         if (n->paused_until_us > w->healed_us) {

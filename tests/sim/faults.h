@@ -31,6 +31,7 @@ struct world;
     X(MEMBERS, "members")     /* replicas are added and removed (operator.h) */                    \
     X(LATE_TURN, "lateturn")  /* one turn for several events */                                    \
     X(DOUBT, "doubt")         /* all crash, and most logs are damaged at the end */                \
+    X(CATCHUP, "catchup")     /* followers catch up slowly, and are interrupted */                 \
     X(HALF, "half")           /* one of two voters loses its disk (losses.h) */
 
 enum fault {
@@ -56,6 +57,9 @@ const char *faults_name(enum fault f);
 
 /* An event in which `n` crashes. */
 void faults_on_trap(struct world *w, struct node *n, void *data);
+
+/* `follower` has entered a phase of catching up. Soon one of the two may crash, or the leader may change. */
+void faults_on_catchup(struct node *leader, struct node *follower);
 
 /* Begins to inject faults at random times. */
 void faults_begin(struct world *w);

@@ -162,12 +162,46 @@ static void count_difference(struct world *w, enum coverage what, uint64_t *seen
     *seen = now;
 }
 
+/* `first` is the row for CATCHUP_SEARCHING. Those for the other phases follow it. */
+static void count_phase(struct world *w, enum coverage first, enum catchup_phase phase)
+{
+    if (phase != CATCHUP_NONE) {
+        w->seen[(unsigned)first + phase - CATCHUP_SEARCHING]++;
+    }
+}
+
+/* Call it before the snapshots of this step are counted. */
+static void follow_catchups(struct node *n)
+{
+    const struct consensus *c = &n->core->consensus;
+    struct world *w = n->world;
+
+    for (unsigned i = 0; i < w->size; i++) {
+        const enum catchup_phase before = n->phases[i];
+        struct catchup_report report = {.phase = CATCHUP_NONE};
+
+        if (!node_leads(n)) {
+            count_phase(w, SEEN_DEPOSED_SEARCHING, before);
+        } else {
+            consensus_catchup(c, w->nodes[i].id, &report);
+        }
+        n->phases[i] = report.phase;
+        if (report.phase != before && report.phase != CATCHUP_NONE) {
+            faults_on_catchup(n, &w->nodes[i]);
+        }
+        if (report.phase == CATCHUP_SENDING) {
+            w->seen[SEEN_SNAPSHOT_WHILE_SENDING] += c->fsm.snapshots_taken - n->snapshots;
+        }
+    }
+}
+
 /* Adds what the replica did to the coverage table. */
 static void count(struct node *n)
 {
     struct world *w = n->world;
     const struct core *c = n->core;
 
+    follow_catchups(n);
     for (unsigned i = 1; i < GUARD_RULES; i++) {
         count_difference(w, (enum coverage)(SEEN_GUARD_OWN_TERM_BARRIER + i - 1), &n->guard_hits[i],
                          c->consensus.raftio.guard.hits[i]);
@@ -193,6 +227,7 @@ static void go_down(struct node *n)
 {
     n->world->seen[SEEN_WINDOW_LOST] += n->in_flight > 1;
     n->in_flight = 0;
+    memset(n->phases, 0, sizeof n->phases);
     n->up = false;
     n->draining = n->closing = n->closed = false;
     n->turn_due = false;
@@ -211,6 +246,10 @@ void node_crash(struct node *n)
 {
     CHECK(n->up && !n->inside);
     world_trace(n->world, "%u crashes", n->index + 1);
+    for (unsigned i = 0; i < n->world->size; i++) {
+        count_phase(n->world, SEEN_LEADER_CRASH_SEARCHING, n->phases[i]);
+        count_phase(n->world, SEEN_FOLLOWER_CRASH_SEARCHING, n->world->nodes[i].phases[n->index]);
+    }
     go_down(n);
     simdisk_crash(&n->disk);
 }
@@ -431,6 +470,16 @@ static void start(struct node *n, void *arg)
     n->restores = n->core->consensus.fsm.restores;
 }
 
+static void draw_speeds(struct node *n)
+{
+    struct rng *rng = &n->world->rng;
+
+    simnet_limit(n, rng_between(rng, 200000, 800000));
+    n->disk.read_us = rng_below(rng, MS(400));
+    n->disk.write_us = rng_below(rng, MS(400));
+    n->disk.work_us = rng_below(rng, MS(400));
+}
+
 void node_start(struct node *n)
 {
     CHECK(!n->up && !n->puppet);
@@ -443,6 +492,9 @@ void node_start(struct node *n)
     n->core = mem_zalloc(1, sizeof *n->core);
     n->seen_members = 0;
     reset_counts(n);
+    if (n->world->tuning.slow_transfers) {
+        draw_speeds(n);
+    }
     simdisk_open(&n->disk);
     simnet_node_up(n);
     node_run(n, start, NULL);

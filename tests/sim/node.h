@@ -23,6 +23,7 @@
 #include "peer/net.h"
 #include "rng.h"
 #include "simdisk.h"
+#include "simnet.h"
 
 struct node {
     struct world *world;
@@ -64,6 +65,7 @@ struct node {
     bool judged_leader;
     uint64_t guard_hits[GUARD_RULES];
     unsigned in_flight;
+    enum catchup_phase phases[SIMNET_NODES_MAX]; /* of its followers */
     uint64_t restores, snapshots, duplicates, forwarded, batched;
     bool was_without_past;
 };

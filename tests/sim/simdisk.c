@@ -40,8 +40,14 @@ static void on_written(struct world *w, struct node *n, void *data);
 static void write_next(struct simdisk *d)
 {
     if (!d->busy && !d->hold && !list_empty(&d->queue)) {
+        const struct simdisk_op *op = LIST_ENTRY(d->queue.next, struct simdisk_op, link);
+        uint64_t us = latency(d);
+
+        if (op->kind == OP_INSTALL) {
+            us += d->write_us;
+        }
         d->busy = true;
-        node_after(d->node, latency(d), on_written, d);
+        node_after(d->node, us, on_written, d);
     }
 }
 
@@ -242,7 +248,7 @@ static int on_snapshot_put(struct raft_io *io, unsigned trailing, struct raft_io
     d->own++;
     d->writing_snapshot = true;
     d->snapshot_op = op;
-    us = latency(d);
+    us = latency(d) + d->write_us;
     us += rng_below(rng(d), 20 * d->node->world->tuning.disk_us);
     node_after(d->node, us, on_snapshot_written, op);
     return 0;
@@ -284,7 +290,8 @@ static void finish_get(struct node *n, void *arg)
 {
     struct simdisk_op *op = arg;
 
-    op->req.get->cb(op->req.get, simdisk_load_snapshot(&n->disk), 0);
+    n->world->seen[SEEN_SNAPSHOT_UNREAD] += op->fails;
+    op->req.get->cb(op->req.get, op->loaded, op->fails ? RAFT_IOERR : 0);
     free(op);
 }
 
@@ -310,7 +317,13 @@ static int on_snapshot_get(struct raft_io *io, struct raft_io_snapshot_get *req,
     req->cb = cb;
     op->req.get = req;
     d->own++;
-    node_after(d->node, latency(d), on_got, op);
+    if (d->fail_reads > 0) {
+        d->fail_reads--;
+        op->fails = true;
+    } else {
+        op->loaded = simdisk_load_snapshot(d);
+    }
+    node_after(d->node, latency(d) + d->read_us, on_got, op);
     return 0;
 }
 
@@ -353,7 +366,7 @@ static int on_async_work(struct raft_io *io, struct raft_io_async_work *req,
     req->cb = cb;
     op->req.work = req;
     d->own++;
-    node_after(d->node, latency(d), on_work, op);
+    node_after(d->node, latency(d) + d->work_us, on_work, op);
     return 0;
 }
 

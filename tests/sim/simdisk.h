@@ -10,10 +10,6 @@
  *
  * Damage at the end of the log removes the last write, and nothing before it. As in src/storage, a
  * write is a batch, which may hold several appends and a truncation before them.
- *
- * As in raft_uv, a truncation is lost if it comes while an own snapshot is being written
- * (GUARD_EXIT_DURING_SNAPSHOT prevents this). The entries stay, new ones overlap them, and the next
- * start fails.
  */
 #ifndef CALLSIGN_TESTS_SIM_SIMDISK_H
 #define CALLSIGN_TESTS_SIM_SIMDISK_H
@@ -62,7 +58,6 @@ struct simdisk {
     raft_index start; /* index of the first entry */
     struct simdisk_entry *entries;
     size_t count, capacity;
-    bool overlaps; /* a truncation was lost, so the next start fails */
     bool voter;
     bool doubt; /* entries at the end may be lost (doubt.h); set instead of voter */
     uint64_t vote_floor;
@@ -85,6 +80,9 @@ struct simdisk {
     /* Faults. */
     uint64_t slow_us; /* added to the time of every write */
     uint64_t slow_until_us;
+    /* Added to the time of reading and of writing a snapshot, and of a background job, which encodes or loads one. */
+    uint64_t read_us, write_us, work_us;
+    unsigned fail_reads;   /* number of next reads of the snapshot that fail */
     uint64_t fail_appends; /* number of next appends that fail */
     bool fail_metadata;    /* the next set_term or set_vote fails */
     bool fail_install;     /* the next installed snapshot fails */

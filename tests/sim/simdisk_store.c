@@ -77,10 +77,6 @@ static void note_change(struct simdisk *d, raft_index from)
 
 static void cut_log(struct simdisk *d, const struct simdisk_op *op)
 {
-    if (op->lost) {
-        d->overlaps = true;
-        d->node->world->seen[SEEN_TRUNCATION_LOST]++;
-    }
     note_change(d, op->index);
     d->undo.goes_on = true; /* libraft appends in the same turn */
     if (op->index <= d->start) {
@@ -169,9 +165,6 @@ int simdisk_load(const struct simdisk *d, struct raft_snapshot **snapshot,
     size_t bytes = 0;
     char *batch;
 
-    if (d->overlaps) {
-        return RAFT_CORRUPT;
-    }
     *snapshot = d->snapshot.index == 0 ? NULL : simdisk_load_snapshot(d);
     *entries = NULL;
     if (d->count == 0) {

@@ -20,8 +20,8 @@ struct simdisk_op {
     struct simdisk_entry *entries; /* APPEND */
     unsigned count;
     raft_index index; /* TRUNCATE */
-    bool lost;        /* TRUNCATE: lost, because an own snapshot was being written */
     bool fails;
+    struct raft_snapshot *loaded; /* GET: the newest snapshot when the read began */
     unsigned trailing;
     struct simdisk_snapshot snapshot; /* INSTALL, SNAPSHOT */
     int status;                       /* WORK */

@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/mem.h"
 #include "consensus/raftio_wire.h"
@@ -52,6 +53,7 @@ static void drop_frames(struct simnet_line *l)
         free_frame(LIST_ENTRY(link, struct simnet_frame, link));
     }
     l->bytes = 0;
+    l->busy_until_us = 0;
     l->held = 0;
 }
 
@@ -91,11 +93,6 @@ static void give_frame(struct node *n, void *arg)
         world_fail(n->world, "replica %u finds a frame of type %d from replica %u malformed",
                    n->index + 1, in->type, (unsigned)in->from);
     }
-}
-
-static size_t weigh(const struct simnet_line *l)
-{
-    return l->bytes * l->world->tuning.queue_scale;
 }
 
 /* The frame leaves the queue of its sender. */
@@ -170,6 +167,11 @@ static void transmit(struct simnet_line *l, const struct simnet_frame *from, boo
     if (w->tuning.jitter_us > 0) {
         us += rng_below(&w->rng, w->tuning.jitter_us);
     }
+    if (l->bytes_per_s != 0) {
+        l->busy_until_us = MAX(l->busy_until_us, w->now_us);
+        l->busy_until_us += SECONDS(f->n + FRAME_HEADER_BYTES) / l->bytes_per_s;
+        us += l->busy_until_us - w->now_us;
+    }
     f->payload = mem_copy(from->payload, from->n);
     f->arrive_us = w->now_us + us;
     if (late) {
@@ -181,6 +183,7 @@ static void transmit(struct simnet_line *l, const struct simnet_frame *from, boo
     }
     l->bytes += f->n + FRAME_HEADER_BYTES;
     l->sent++;
+    l->sent_bytes += f->n + FRAME_HEADER_BYTES;
     insert(l, f);
     expect(l, f->arrive_us - w->now_us);
 }
@@ -233,7 +236,7 @@ size_t simnet_queued(void *impl, uint64_t to)
 {
     struct node *node = impl;
 
-    return weigh(simnet_line(node->world, node->index, (unsigned)to - 1));
+    return simnet_line(node->world, node->index, (unsigned)to - 1)->bytes;
 }
 
 /* --- Connections -------------------------------------------------------------------- */
@@ -494,6 +497,13 @@ void simnet_cut_pair(struct world *w, unsigned a, unsigned b)
 {
     simnet_cut(simnet_line(w, a, b));
     simnet_cut(simnet_line(w, b, a));
+}
+
+void simnet_limit(struct node *n, uint64_t bytes_per_s)
+{
+    for (unsigned i = 0; i < n->world->size; i++) {
+        simnet_line(n->world, i, n->index)->bytes_per_s = bytes_per_s;
+    }
 }
 
 void simnet_mend_all(struct world *w)

@@ -52,10 +52,13 @@ struct simnet_line {
     unsigned sent; /* number of frames so far */
     unsigned held; /* number of frames that wait for the end of a cut */
     uint64_t last_arrival_us;
-    bool cut;          /* no frame passes */
-    bool lame;         /* frames pass without acknowledgement, so the connection will time out */
-    unsigned cuts;     /* number of cuts so far */
-    uint64_t extra_us; /* additional delay */
+    bool cut;             /* no frame passes */
+    bool lame;            /* frames pass without acknowledgement, so the connection will time out */
+    unsigned cuts;        /* number of cuts so far */
+    uint64_t extra_us;    /* additional delay */
+    uint64_t bytes_per_s; /* 0: unlimited */
+    uint64_t busy_until_us; /* when the frames so far have left at that rate */
+    uint64_t sent_bytes;
     bool dialling;
 };
 
@@ -84,6 +87,8 @@ void simnet_cut(struct simnet_line *l);
 void simnet_lame(struct simnet_line *l);
 void simnet_mend(struct simnet_line *l);
 void simnet_cut_pair(struct world *w, unsigned a, unsigned b);
+/* Limits the rate of all links to `n`; 0 ends the limit. */
+void simnet_limit(struct node *n, uint64_t bytes_per_s);
 void simnet_mend_all(struct world *w);
 void simnet_reset(struct simnet_line *l);
 

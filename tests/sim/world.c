@@ -152,7 +152,6 @@ static void draw_tuning(struct world *w)
     t->burst_max = (unsigned)CHOOSE(w, 1, 5, 40);
     t->names = (unsigned)CHOOSE(w, 1, 3, 12);
     t->queue_bytes_max = PEER_QUEUE_BYTES_MAX;
-    t->queue_scale = all_kinds ? CHOOSE(w, 1, 1, 256, 4096) : 1;
     t->late_turn_per_mille = CHOOSE(w, 0, 0, 100, 700);
     t->snapshot_error_per_mille = CHOOSE(w, 0, 20, 200);
     t->drift = (w->options.faults & (1u << FAULT_CLOCK)) != 0 && rng_chance(&w->rng, 300);
@@ -176,6 +175,17 @@ static void draw_tuning(struct world *w)
         t->burst_max = 1;
         t->calm_us = MS(3500);
         t->ops_begin_us = SECONDS(3); /* the election would outlast most requests */
+    } else if ((w->options.faults & (1u << FAULT_CATCHUP)) != 0 && rng_chance(&w->rng, 100)) {
+        t->slow_transfers = true;
+        t->long_names = true;
+        t->names = 300;
+        t->election_timeout_ms = 400;
+        t->heartbeat_ms = 40;
+        t->fault_gap_us = SECONDS(1);
+        t->op_gap_us = 10000;
+        t->burst_max = 1;
+        t->snapshot_threshold = 20;
+        t->snapshot_trailing = (unsigned)CHOOSE(w, 0, 0, 1, 10);
     }
     /* An entry with a few commands is smaller than 200 bytes, and a full one is larger. */
     t->log_bytes_max = 200 * (uint64_t)t->snapshot_threshold;

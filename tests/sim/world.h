@@ -77,11 +77,11 @@ struct world_tuning {
     unsigned names;                 /* number of names */
     bool long_names;                /* names have about 1000 bytes */
     size_t queue_bytes_max;         /* of a connection */
-    size_t queue_scale;             /* each queued byte counts as this many */
     uint64_t late_turn_per_mille;
     uint64_t snapshot_error_per_mille;
-    bool drift;    /* monotonic clocks run up to a tenth too fast or slow */
-    bool released; /* some replicas begin as the released program */
+    bool slow_transfers; /* links have a limited rate, and snapshots take long */
+    bool drift;          /* monotonic clocks run up to a tenth too fast or slow */
+    bool released;       /* some replicas begin as the released program */
 };
 
 struct world {

@@ -1,0 +1,456 @@
+/*
+ * A follower catches up (consensus/catchup.h) while a client writes. All replicas are real.
+ */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+
+#include <cmocka.h>
+#include <stdio.h>
+
+#include "directed.h"
+
+enum {
+    NAMES = 300,
+    NAME_BYTES = 1000,
+    WRITE_GAP_MS = 50, /* so the log grows by about 20 KB/s */
+    LINK_BYTES_PER_S = 80000,
+    SNAPSHOT_ENTRIES = 20,
+    LOG_BYTES = 512 << 10,
+};
+
+static struct world world;
+static struct world *const w = &world;
+static struct node *leader, *follower;
+static uint64_t first_term;
+static unsigned writes;
+
+static struct consensus *consensus_of(struct node *n)
+{
+    return &n->core->consensus;
+}
+
+static struct catchup_report get_report(void)
+{
+    struct catchup_report report;
+
+    consensus_catchup(consensus_of(leader), follower->id, &report);
+    return report;
+}
+
+static uint64_t count_transfers(void)
+{
+    return consensus_of(leader)->raftio.snapshots_sent;
+}
+
+static uint64_t count_log_bytes(struct node *n)
+{
+    return logbound_count(&consensus_of(n)->raft, 1, consensus_last_index(consensus_of(n)));
+}
+
+static void snapshot_every(struct node *n, unsigned entries)
+{
+    struct consensus *c = consensus_of(n);
+
+    c->config.snapshot_threshold = entries;
+    c->config.snapshot_trailing = 1;
+    c->config.log_bytes_max = LOG_BYTES;
+    consensus_bound_log(c);
+}
+
+static void write_names(unsigned count)
+{
+    char name[NAME_BYTES + 1];
+
+    for (unsigned i = 0; i < count; i++) {
+        snprintf(name, sizeof name, "%0*u", NAME_BYTES, writes % NAMES);
+        writes++;
+        assert_int_equal(directed_write(leader, name), ERR_OK);
+        world_pass(w, MS(WRITE_GAP_MS));
+    }
+}
+
+#define WRITE_UNTIL(condition, seconds)                                                            \
+    do {                                                                                           \
+        const uint64_t end_us = w->now_us + SECONDS(seconds);                                      \
+        while (!(condition)) {                                                                     \
+            assert_true(w->now_us < end_us);                                                       \
+            write_names(1);                                                                        \
+        }                                                                                          \
+    } while (0)
+
+static void begin(void)
+{
+    directed_begin_real(w, 3);
+    world_pass(w, SECONDS(1));
+    leader = world_leader(w);
+    follower = &w->nodes[(leader->index + 1) % 3];
+    first_term = consensus_term(consensus_of(leader));
+    writes = 0;
+}
+
+/* The follower starts again, and needs a snapshot. Each phase lasts for several writes. */
+static void begin_behind(void)
+{
+    begin();
+    node_crash(follower);
+    write_names(NAMES);
+    snapshot_every(leader, SNAPSHOT_ENTRIES);
+    write_names(2);
+    leader->disk.read_us = SECONDS(1);
+    follower->disk.work_us = SECONDS(2);
+    simnet_limit(follower, LINK_BYTES_PER_S);
+    node_start(follower);
+}
+
+static void reach(enum catchup_phase phase)
+{
+    WRITE_UNTIL(get_report().phase == phase, 30);
+}
+
+static bool has_caught_up(void)
+{
+    const struct consensus *c = consensus_of(leader);
+
+    return consensus_match_index(c, follower->id) == consensus_last_index(c);
+}
+
+/* The follower catches up without an election, and serves. */
+static void catch_up(void)
+{
+    WRITE_UNTIL(has_caught_up(), 60);
+    assert_int_equal(get_report().phase, CATCHUP_NONE);
+    assert_false(get_report().is_too_slow);
+    assert_int_equal(directed_write(follower, "served"), ERR_OK);
+    assert_int_equal(consensus_term(consensus_of(leader)), first_term);
+}
+
+/* --- Everything is sent once ---------------------------------------------------------- */
+
+static void one_snapshot_is_sent_while_the_leader_takes_several(void **state)
+{
+    (void)state;
+    begin_behind();
+    WRITE_UNTIL(has_caught_up() || get_report().is_too_slow, 20);
+    assert_false(get_report().is_too_slow);
+    catch_up();
+    assert_true(w->seen[SEEN_SNAPSHOT_WHILE_SENDING] >= 2);
+    assert_int_equal(count_transfers(), 1);
+    directed_end_checked(w);
+}
+
+static void missed_entries_are_sent_once(void **state)
+{
+    uint64_t log_bytes;
+
+    (void)state;
+    begin();
+    node_crash(follower);
+    write_names(NAMES);
+    simnet_limit(follower, LINK_BYTES_PER_S);
+    node_start(follower);
+    catch_up();
+    log_bytes = count_log_bytes(leader);
+    assert_in_range(simnet_line(w, leader->index, follower->index)->sent_bytes, log_bytes,
+                    log_bytes * 5 / 4);
+    assert_int_equal(count_transfers(), 0);
+    directed_end_checked(w);
+}
+
+static void a_long_read_keeps_the_entries_after_its_snapshot(void **state)
+{
+    (void)state;
+    begin_behind();
+    leader->disk.read_us = SECONDS(15);
+    catch_up();
+    assert_int_equal(count_transfers(), 1);
+    directed_end_checked(w);
+}
+
+static void a_long_installation_is_awaited(void **state)
+{
+    (void)state;
+    begin_behind();
+    follower->disk.work_us = SECONDS(25);
+    WRITE_UNTIL(has_caught_up() || get_report().is_too_slow, 60);
+    assert_false(get_report().is_too_slow);
+    catch_up();
+    assert_int_equal(count_transfers(), 1);
+    directed_end_checked(w);
+}
+
+static void a_follower_may_finish_its_own_snapshot_first(void **state)
+{
+    (void)state;
+    begin();
+    snapshot_every(leader, SNAPSHOT_ENTRIES);
+    snapshot_every(follower, SNAPSHOT_ENTRIES);
+    follower->disk.write_us = SECONDS(30);
+    WRITE_UNTIL(follower->disk.writing_snapshot, 5);
+    follower->disk.write_us = 0;
+    simnet_cut_pair(w, leader->index, follower->index);
+    write_names(4 * SNAPSHOT_ENTRIES);
+    simnet_mend_all(w);
+    catch_up();
+    assert_int_equal(count_transfers(), 1);
+    directed_end_checked(w);
+}
+
+/* --- Followers that cannot catch up ----------------------------------------------------- */
+
+static void assert_memory_stays_bounded(void)
+{
+    const struct simnet_line *line = simnet_line(w, leader->index, follower->index);
+
+    snapshot_every(leader, 5 * SNAPSHOT_ENTRIES);
+    for (unsigned bytes = 0; bytes < 4 * LOG_BYTES; bytes += 10 * NAME_BYTES) {
+        write_names(10);
+        assert_in_range(count_log_bytes(leader), 0, 3 * LOG_BYTES);
+        assert_in_range(count_log_bytes(follower), 0, LOG_BYTES);
+        assert_in_range(line->bytes, 0, LOG_BYTES);
+    }
+}
+
+static void a_stuck_disk_fills_no_memory(void **state)
+{
+    (void)state;
+    begin();
+    follower->disk.hold = true;
+    assert_memory_stays_bounded();
+    assert_true(get_report().is_too_slow);
+    simdisk_release(&follower->disk);
+    catch_up();
+    directed_end_checked(w);
+}
+
+static void assert_stuck_disk_is_reported(void)
+{
+    follower->disk.hold = true;
+    write_names(1);
+    world_pass(w, SECONDS(75));
+    assert_true(get_report().is_too_slow);
+    simdisk_release(&follower->disk);
+    catch_up();
+    directed_end_checked(w);
+}
+
+static void a_stuck_disk_is_reported_without_further_writes(void **state)
+{
+    (void)state;
+    begin();
+    assert_stuck_disk_is_reported();
+}
+
+static void a_stuck_installation_is_reported(void **state)
+{
+    (void)state;
+    begin_behind();
+    assert_stuck_disk_is_reported();
+}
+
+static void a_slow_link_is_reported_and_fills_no_memory(void **state)
+{
+    (void)state;
+    begin_behind();
+    simnet_limit(follower, 5000);
+    WRITE_UNTIL(get_report().is_too_slow, 15);
+    assert_memory_stays_bounded();
+    assert_true(get_report().is_too_slow);
+    simnet_limit(follower, 10 * LINK_BYTES_PER_S);
+    catch_up();
+    directed_end_checked(w);
+}
+
+static void transfers_that_keep_restarting_are_reported(void **state)
+{
+    (void)state;
+    begin_behind();
+    for (unsigned i = 0; i < 3; i++) {
+        reach(CATCHUP_SENDING);
+        assert_int_equal(get_report().is_too_slow, i == 2);
+        simnet_reset(simnet_line(w, leader->index, follower->index));
+        reach(CATCHUP_READING);
+    }
+    catch_up();
+    directed_end_checked(w);
+}
+
+static void a_follower_that_is_down_is_not_too_slow(void **state)
+{
+    (void)state;
+    begin_behind();
+    reach(CATCHUP_SENDING);
+    node_crash(follower);
+    for (unsigned i = 0; i < 90; i++) {
+        world_pass(w, SECONDS(1));
+        assert_false(get_report().is_too_slow);
+    }
+    write_names(3 * SNAPSHOT_ENTRIES);
+    assert_in_range(count_log_bytes(leader), 0, 2 * SNAPSHOT_ENTRIES * NAME_BYTES);
+    directed_end_checked(w);
+}
+
+/* --- Interruptions ---------------------------------------------------------------------- */
+
+static void a_lost_piece_restarts_the_transfer(void **state)
+{
+    struct simnet_line *line;
+    struct simnet_frame *piece;
+
+    (void)state;
+    begin_behind();
+    reach(CATCHUP_SENDING);
+    line = simnet_line(w, leader->index, follower->index);
+    piece = LIST_ENTRY(line->frames.prev, struct simnet_frame, link);
+    while (piece->type != FRAME_INSTALL_SNAPSHOT) {
+        assert_ptr_not_equal(piece->link.prev, &line->frames);
+        piece = LIST_ENTRY(piece->link.prev, struct simnet_frame, link);
+    }
+    list_remove(&piece->link);
+    catch_up();
+    assert_int_equal(count_transfers(), 2);
+    directed_end_checked(w);
+}
+
+static void failed_reads_are_retried_and_reported(void **state)
+{
+    (void)state;
+    begin_behind();
+    leader->disk.fail_reads = 2;
+    WRITE_UNTIL(get_report().is_too_slow, 30);
+    catch_up();
+    assert_int_equal(w->seen[SEEN_SNAPSHOT_UNREAD], 2);
+    assert_int_equal(count_transfers(), 1);
+    directed_end_checked(w);
+}
+
+static void remove_follower(struct node *n, void *arg)
+{
+    (void)arg;
+    assert_int_equal(consensus_remove(consensus_of(n), follower->id), ERR_OK);
+}
+
+static void nothing_is_kept_for_a_removed_member(void **state)
+{
+    (void)state;
+    for (enum catchup_phase phase = CATCHUP_SEARCHING; phase <= CATCHUP_ENTRIES; phase++) {
+        begin_behind();
+        reach(phase);
+        node_run(leader, remove_follower, NULL);
+        write_names(3 * SNAPSHOT_ENTRIES);
+        assert_int_equal(get_report().phase, CATCHUP_NONE);
+        assert_in_range(count_log_bytes(leader), 0, 2 * SNAPSHOT_ENTRIES * NAME_BYTES);
+        directed_end_checked(w);
+    }
+}
+
+static void shut_down_in_each_phase(bool is_leader)
+{
+    for (enum catchup_phase phase = CATCHUP_READING; phase <= CATCHUP_ENTRIES; phase++) {
+        struct node *n;
+
+        begin_behind();
+        reach(phase);
+        n = is_leader ? leader : follower;
+        node_drain(n);
+        world_pass(w, SECONDS(6));
+        assert_false(n->up);
+        node_start(n);
+        world_pass(w, SECONDS(2));
+        leader = world_leader(w);
+        assert_non_null(leader);
+        first_term = consensus_term(consensus_of(leader));
+        catch_up();
+        directed_end_checked(w);
+    }
+}
+
+static void the_leader_shuts_down_in_each_phase(void **state)
+{
+    (void)state;
+    shut_down_in_each_phase(true);
+}
+
+static void the_follower_shuts_down_in_each_phase(void **state)
+{
+    (void)state;
+    shut_down_in_each_phase(false);
+}
+
+/* --- Roles ------------------------------------------------------------------------------ */
+
+static void transfer_to_follower(struct node *n, void *arg)
+{
+    (void)arg;
+    assert_int_equal(consensus_transfer(consensus_of(n), follower->id), ERR_OK);
+}
+
+static void a_follower_leads_only_after_it_has_caught_up(void **state)
+{
+    (void)state;
+    begin_behind();
+    for (enum catchup_phase phase = CATCHUP_READING; phase <= CATCHUP_ENTRIES; phase++) {
+        reach(phase);
+        node_run(leader, transfer_to_follower, NULL);
+        write_names(1);
+    }
+    catch_up();
+    assert_int_equal(count_transfers(), 1);
+    node_run(leader, transfer_to_follower, NULL);
+    world_pass(w, SECONDS(1));
+    assert_ptr_equal(world_leader(w), follower);
+    directed_end_checked(w);
+}
+
+static void add_follower(struct node *n, void *arg)
+{
+    (void)arg;
+    assert_int_equal(consensus_add(consensus_of(n), follower->id, "10.0.0.1:1"), ERR_OK);
+}
+
+static void a_learner_is_promoted_only_after_its_snapshot(void **state)
+{
+    (void)state;
+    begin_behind();
+    node_crash(follower);
+    node_run(leader, remove_follower, NULL);
+    write_names(2);
+    node_run(leader, add_follower, NULL);
+    write_names(2);
+    simdisk_wipe(&follower->disk);
+    follower->disk.work_us = SECONDS(15);
+    follower->joins = true;
+    node_start(follower);
+    reach(CATCHUP_ENTRIES);
+    assert_false(consensus_is_voter(consensus_of(leader), follower->id));
+    WRITE_UNTIL(consensus_is_voter(consensus_of(leader), follower->id), 30);
+    catch_up();
+    assert_int_equal(count_transfers(), 1);
+    directed_end_checked(w);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(one_snapshot_is_sent_while_the_leader_takes_several),
+        cmocka_unit_test(missed_entries_are_sent_once),
+        cmocka_unit_test(a_long_read_keeps_the_entries_after_its_snapshot),
+        cmocka_unit_test(a_long_installation_is_awaited),
+        cmocka_unit_test(a_follower_may_finish_its_own_snapshot_first),
+        cmocka_unit_test(a_stuck_disk_fills_no_memory),
+        cmocka_unit_test(a_stuck_disk_is_reported_without_further_writes),
+        cmocka_unit_test(a_stuck_installation_is_reported),
+        cmocka_unit_test(a_slow_link_is_reported_and_fills_no_memory),
+        cmocka_unit_test(transfers_that_keep_restarting_are_reported),
+        cmocka_unit_test(a_follower_that_is_down_is_not_too_slow),
+        cmocka_unit_test(a_lost_piece_restarts_the_transfer),
+        cmocka_unit_test(failed_reads_are_retried_and_reported),
+        cmocka_unit_test(nothing_is_kept_for_a_removed_member),
+        cmocka_unit_test(the_leader_shuts_down_in_each_phase),
+        cmocka_unit_test(the_follower_shuts_down_in_each_phase),
+        cmocka_unit_test(a_follower_leads_only_after_it_has_caught_up),
+        cmocka_unit_test(a_learner_is_promoted_only_after_its_snapshot),
+    };
+
+    return cmocka_run_group_tests_name("catching up, directed", tests, NULL, NULL);
+}
