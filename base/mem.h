@@ -26,7 +26,8 @@ void *mem_copy(const void *from, size_t size);
 /* A copy of the string `from`; freed with free(). */
 char *mem_string(const char *from);
 
-/* Returns memory of a large buffer to the system, and destroys its contents. The first `to` bytes of `buffer` are no longer needed; the previous call said so of the first `from`. */
+/* Returns memory of a large buffer to the system, and destroys its contents. The first `to` bytes
+ * of `buffer` are no longer needed; the previous call said so of the first `from`. */
 void mem_discard(void *buffer, size_t from, size_t to);
 
 #endif

@@ -75,7 +75,8 @@ void fsm_init(struct fsm *f, const uint8_t hash_key[16], fsm_fatal_cb fatal,
               fsm_may_snapshot_cb may_snapshot, void *data);
 void fsm_fini(struct fsm *f);
 
-/* Does the slow part of `restore` in advance, in any thread. The next `restore` must come after this call has returned, and must get the same bytes. */
+/* Does the slow part of `restore` in advance, in any thread. The next `restore` must come after
+ * this call has returned, and must get the same bytes. */
 void fsm_prepare(struct fsm *f, const struct raft_buffer *buffer);
 
 /* Frees some buffers of the last snapshot, in about 0.1 ms, and a part of the registries that a

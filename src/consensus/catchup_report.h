@@ -25,7 +25,9 @@ struct catchup_report {
      * only the size of the snapshot. 0 while it is unknown. */
     uint64_t total_bytes;
     uint64_t elapsed_ms; /* since the first of these bytes was sent */
-    /* The remaining bytes have not decreased for 10 s, a disk has not finished a step in 60 s, the snapshot needs a third attempt, or the leader had to drop entries that the replica still needed. Only the leader knows this. */
+    /* The remaining bytes have not decreased for 10 s, a disk has not finished a step in 60 s, the
+     * snapshot needs a third attempt, or the leader had to drop entries that the replica still
+     * needed. Only the leader knows this. */
     bool is_too_slow;
 };
 

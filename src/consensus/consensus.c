@@ -42,7 +42,7 @@ static void tune(struct consensus *c)
     raft_set_election_timeout(&c->raft, k->election_timeout_ms);
     raft_set_heartbeat_timeout(&c->raft, k->heartbeat_ms);
     consensus_bound_log(c);
-    raft_set_install_snapshot_timeout(&c->raft, UINT_MAX); /* see catchup.h */
+    raft_set_install_snapshot_timeout(&c->raft, UINT_MAX); /* see raftio_catchup.h */
     raft_set_max_catch_up_rounds(&c->raft, CATCH_UP_ROUNDS_MAX);
     raft_set_max_catch_up_round_duration(&c->raft, CATCH_UP_ROUND_MS);
     raft_set_pre_vote(&c->raft, true);

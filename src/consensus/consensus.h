@@ -54,7 +54,7 @@ struct consensus_config {
     unsigned heartbeat_ms;        /* also the interval between libraft's ticks */
     unsigned snapshot_threshold;  /* log entries between snapshots; 0: the sizes decide */
     unsigned snapshot_trailing;   /* log entries kept before a snapshot; 0: the sizes decide */
-    /* Limits the two numbers above by the size of the entries (logbound.h). */
+    /* Limits the two numbers above by the size of the entries (raftio_logbound.h). */
     uint64_t log_bytes_max;
     uint64_t names_bytes_max;  /* at most REGISTRY_ENTRIES_BYTES_MAX; 0 means that maximum */
     uint64_t values_bytes_max; /* at most VALUES_BYTES_MAX; 0 means that maximum */
@@ -183,7 +183,7 @@ bool consensus_take_back(struct consensus *c, struct proposal *p);
 /* Completes sends and checks the state of libraft. Called first in each loop iteration. */
 void consensus_observe(struct consensus *c);
 /* Sets when libraft takes its next snapshot and how many entries before it are kept: libraft counts
- * entries, callsign also counts their bytes (logbound.h). Once per loop iteration. */
+ * entries, callsign also counts their bytes (raftio_logbound.h). Once per loop iteration. */
 void consensus_bound_log(struct consensus *c);
 /* Submits the next batch if possible. Called last in each loop iteration. Returns true if it must
  * be called again in a millisecond, even if nothing happens. */
@@ -259,7 +259,8 @@ unsigned consensus_voters(const struct consensus *c);
 bool consensus_is_voter(const struct consensus *c, uint64_t id);
 /* As leader: the highest entry that member `id` is known to hold; otherwise 0. */
 uint64_t consensus_match_index(const struct consensus *c, uint64_t id);
-/* Describes how member `id` catches up. The leader knows that of all members. A follower only knows of a snapshot that it receives itself. */
+/* Describes how member `id` catches up. The leader knows that of all members. A follower only knows
+ * of a snapshot that it receives itself. */
 void consensus_catchup(const struct consensus *c, uint64_t id, struct catchup_report *ret);
 
 #endif

@@ -301,7 +301,7 @@ static int on_recover(struct raft_io *io, const struct raft_configuration *conf)
     return rv;
 }
 
-/* libraft sends no snapshot. Its follower is taken over in this iteration (catchup.h). */
+/* libraft sends no snapshot. Its follower is taken over in this iteration (raftio_catchup.h). */
 static int on_snapshot_get(struct raft_io *io, struct raft_io_snapshot_get *req,
                            raft_io_snapshot_get_cb cb)
 {

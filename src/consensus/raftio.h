@@ -25,9 +25,9 @@
 #include "base/clock.h"
 #include "base/list.h"
 #include "base/log_end.h"
-#include "consensus/catchup.h"
-#include "consensus/logbound.h"
+#include "consensus/raftio_catchup.h"
 #include "consensus/raftio_guard.h"
+#include "consensus/raftio_logbound.h"
 
 struct fsm;
 struct net;
@@ -84,7 +84,8 @@ struct raftio {
     raft_index next_index;     /* index of the next entry that is written */
     raft_term last_term;       /* term of the last entry; 0: unknown after a truncation */
     raft_index snapshot_index; /* last index in the newest snapshot on disk, or 0 */
-    /* The last entry of an earlier snapshot, directly after which the log may still begin. libraft only remembers that of the newest one. */
+    /* The last entry of an earlier snapshot, directly after which the log may still begin. libraft
+     * only remembers that of the newest one. */
     struct log_end log_base;
     uint64_t appended_bytes; /* size of all entries that this process has appended */
     uint64_t snapshots_sent; /* counts the transfers that were begun, and provides their ids */

@@ -209,7 +209,8 @@ void guard_forget_follower(struct guard *g, const struct raft_message *m)
     p = &r->leader_state.progress[guard_server_at(r, m->server_id)];
     p->match_index = 0;
     p->next_index = a->last_log_index + 1;
-    /* A follower that installs a snapshot also reports an empty log. catchup.c handles both. */
+    /* A follower that installs a snapshot also reports an empty log. raftio_catchup.c handles
+     * both. */
     if (p->state != GUARD_PROGRESS_SNAPSHOT) {
         p->state = GUARD_PROGRESS_PROBE;
     }

@@ -128,7 +128,8 @@ static void note_verified(struct raftio *x, const struct raft_append_entries_res
 
 /* A follower that rejects AppendEntries also acknowledges its own snapshot. The snapshot contains
  * only committed entries, which every leader of this or a later term has. Without this message, a
- * leader whose snapshot was installed, but which missed the confirmation, might send another one. */
+ * leader whose snapshot was installed, but which missed the confirmation, might send another
+ * one. */
 static void acknowledge_snapshot(struct raftio *x, const struct raft_message *rejection)
 {
     const struct raft *r = x->raft;
@@ -144,7 +145,8 @@ static void acknowledge_snapshot(struct raftio *x, const struct raft_message *re
     (void)send_small(x, &m);
 }
 
-/* The leader would conclude from a rejection that its snapshot was lost. So a follower that holds it back responds as during the installation: it accepts, but acknowledges no entry. */
+/* The leader would conclude from a rejection that its snapshot was lost. So a follower that holds
+ * it back responds as during the installation: it accepts, but acknowledges no entry. */
 static void report_held_snapshot(struct raftio *x, struct raft_message *m)
 {
     const struct raftio_peer *p = peer_of(x, m->server_id);

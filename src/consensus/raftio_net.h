@@ -1,6 +1,6 @@
 /*
  * raftio_net.h - the network half of raftio.h. Outgoing messages pass gate, guard
- * and wire; incoming ones pass wire, gate and guard. Used by raftio.c and catchup.c.
+ * and wire; incoming ones pass wire, gate and guard. Used by raftio.c and raftio_catchup.c.
  */
 #ifndef CALLSIGN_RAFTIO_NET_H
 #define CALLSIGN_RAFTIO_NET_H

@@ -1,5 +1,5 @@
 /*
- * A follower catches up (consensus/catchup.h) while a client writes. All replicas are real.
+ * A follower catches up (consensus/raftio_catchup.h) while a client writes. All replicas are real.
  */
 #include <setjmp.h>
 #include <stdarg.h>

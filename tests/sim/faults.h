@@ -58,7 +58,8 @@ const char *faults_name(enum fault f);
 /* An event in which `n` crashes. */
 void faults_on_trap(struct world *w, struct node *n, void *data);
 
-/* `follower` has entered a phase of catching up. Soon one of the two may crash, or the leader may change. */
+/* `follower` has entered a phase of catching up. Soon one of the two may crash, or the leader may
+ * change. */
 void faults_on_catchup(struct node *leader, struct node *follower);
 
 /* Begins to inject faults at random times. */

@@ -80,7 +80,8 @@ struct simdisk {
     /* Faults. */
     uint64_t slow_us; /* added to the time of every write */
     uint64_t slow_until_us;
-    /* Added to the time of reading and of writing a snapshot, and of a background job, which encodes or loads one. */
+    /* Added to the time of reading and of writing a snapshot, and of a background job, which
+     * encodes or loads one. */
     uint64_t read_us, write_us, work_us;
     unsigned fail_reads;   /* number of next reads of the snapshot that fail */
     uint64_t fail_appends; /* number of next appends that fail */

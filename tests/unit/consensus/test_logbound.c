@@ -1,5 +1,5 @@
 /* When a snapshot is due, and which entries remain before it. */
-#include "consensus/logbound.h"
+#include "consensus/raftio_logbound.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

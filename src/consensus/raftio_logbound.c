@@ -1,4 +1,4 @@
-#include "consensus/logbound.h"
+#include "consensus/raftio_logbound.h"
 
 #include <limits.h>
 #include <sys/param.h>

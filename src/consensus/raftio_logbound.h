@@ -1,5 +1,5 @@
 /*
- * logbound.h - decides when a snapshot is due, and which entries remain before it.
+ * raftio_logbound.h - decides when a snapshot is due, and which entries remain before it.
  *
  * libraft only counts entries, which have between a few bytes and half a mebibyte. These rules use
  * their size, and the size of the last snapshot (docs/decisions/0090-bytes-of-the-log.md).
@@ -12,8 +12,8 @@
  *
  * Threads: the core thread.
  */
-#ifndef CALLSIGN_LOGBOUND_H
-#define CALLSIGN_LOGBOUND_H
+#ifndef CALLSIGN_RAFTIO_LOGBOUND_H
+#define CALLSIGN_RAFTIO_LOGBOUND_H
 
 #include <raft.h>
 #include <stdint.h>

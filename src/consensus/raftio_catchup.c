@@ -13,7 +13,7 @@
  * receipt: an AppendEntries whose previous index lies beyond any log, and encodes the transfer and
  * the offset. The follower's rejection repeats that index.
  */
-#include "consensus/catchup.h"
+#include "consensus/raftio_catchup.h"
 
 #include <stdlib.h>
 #include <sys/param.h>

@@ -1,6 +1,6 @@
 /*
- * catchup.h - sends a follower that is far behind what it lacks: a snapshot if necessary, and then
- * the missed entries.
+ * raftio_catchup.h - sends a follower that is far behind what it lacks: a snapshot if necessary,
+ * and then the missed entries.
  *
  * libraft would send all missed entries again with each heartbeat, copy them at each write while
  * the follower is down, and repeat a snapshot after a fixed time. So this module takes the follower
@@ -16,8 +16,8 @@
  *
  * Threads: the core thread. Memory: for each follower, the part of a snapshot that is not yet sent.
  */
-#ifndef CALLSIGN_CATCHUP_H
-#define CALLSIGN_CATCHUP_H
+#ifndef CALLSIGN_RAFTIO_CATCHUP_H
+#define CALLSIGN_RAFTIO_CATCHUP_H
 
 #include <raft.h>
 #include <stdbool.h>
