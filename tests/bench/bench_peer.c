@@ -107,7 +107,7 @@ static unsigned free_port(void)
 static struct peertls *load_tls(const char *folder, uint64_t id)
 {
     char cert[256], key[256], ca[256], why[512];
-    struct peertls_files files = {cert, key, ca, "callsign", id};
+    struct peertls_files files = {cert, key, ca, "callsign", id, false};
     struct peertls *tls = NULL;
 
     if (folder != NULL) {
