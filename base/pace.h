@@ -19,7 +19,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-enum { PACE_PIECE_BYTES = 256 * 1024 };
+enum { PACE_PIECE_BYTES = 128 * 1024 };
 
 /* Whether a transfer that has reached `offset` must hurry. It is also called during pauses. */
 typedef bool (*pace_urgent_cb)(void *data, uint64_t offset);
