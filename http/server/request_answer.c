@@ -75,6 +75,8 @@ void request_answer_core(struct exchange *x)
             x, r->err,
             "the write was proposed and its outcome is not known: it may still be applied; retry "
             "it with its Idempotency-Key, or read the name, to find out");
+    } else if (r->op == SERVICE_MEMBERS && r->err == ERR_TRANSFER_FAILED) {
+        route_get(x->route)->answer(x); /* adds the reason that the leader gave */
     } else {
         exchange_refuse(x, r->err, NULL);
     }

@@ -106,6 +106,14 @@ static bool answers(const struct members *m, uint64_t id)
             now(m) - heard_ms <= (uint64_t)SILENCE * m->config.election_timeout_ms);
 }
 
+static bool receives_snapshot(const struct members *m, uint64_t id)
+{
+    struct catchup_report report;
+
+    consensus_catchup(m->config.consensus, id, &report);
+    return report.phase >= CATCHUP_READING && report.phase <= CATCHUP_INSTALLING;
+}
+
 /* H1: whether a majority of the voters that remain without ask->id answers. H3: if only one voter
  * remains, ask->id has to answer too. If the result is false, ask->why says why. */
 static bool may_lose(const struct members *m, struct service_members *ask)
@@ -269,6 +277,13 @@ static enum err judge_transfer(struct members *m, struct service_members *ask)
     if (!answers(m, ask->id)) {
         return ERR_TRANSFER_FAILED;
     }
+    /* The attempt would stop all writes for an election timeout. */
+    if (receives_snapshot(m, ask->id)) {
+        snprintf(ask->why, sizeof ask->why,
+                 "replica %" PRIu64 " is receiving a snapshot; retry when it has caught up",
+                 ask->id);
+        return ERR_TRANSFER_FAILED;
+    }
     if (consensus_transfer(c, ask->id) == ERR_OK) {
         ask->step = MEMBERS_HANDING_OVER;
     }
@@ -290,6 +305,7 @@ static bool may_judge(const struct members *m)
  * has to wait for the next iteration. */
 static enum err judge(struct members *m, struct service_members *ask)
 {
+    bool is_silent;
     enum err e;
 
     switch (ask->op) {
@@ -302,7 +318,8 @@ static enum err judge(struct members *m, struct service_members *ask)
         e = judge_transfer(m, ask);
         break;
     }
-    if ((e == ERR_WOULD_LOSE_QUORUM || e == ERR_TRANSFER_FAILED) && is_new_leader(m)) {
+    is_silent = e == ERR_TRANSFER_FAILED && !answers(m, ask->id);
+    if ((e == ERR_WOULD_LOSE_QUORUM || is_silent) && is_new_leader(m)) {
         ask->why[0] = '\0';
         return ERR_AGAIN;
     }

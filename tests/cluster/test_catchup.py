@@ -191,6 +191,20 @@ def test_a_receiver_that_dies_is_reported_as_down(new_scene):
     scene.check_caught_up()
 
 
+def test_a_receiver_is_refused_as_the_leader(new_scene):
+    scene = new_scene(FREQUENT_SNAPSHOTS)
+    other = scene.cluster.followers()[1]
+    scene.replace_behind_slow_link()
+    scene.await_event(scene.leader, "catchup_began", "phase=snapshot")
+    for replica in scene.leader, other:
+        answer = replica.ask("POST", "/api/cluster/transfer-leader", {"to": scene.away.id})
+        assert answer.code == "transfer_failed"
+        assert b"is receiving a snapshot" in answer.body
+    scene.link.rate = None
+    scene.check_caught_up()
+    scene.cluster.lead(scene.away)
+
+
 def test_a_host_joins_through_a_slow_link(new_managed):
     """Until it has the snapshot, the host knows neither the members nor the tokens."""
     cluster = new_managed(flags=FREQUENT_SNAPSHOTS).init()
