@@ -35,6 +35,7 @@ enum {
      * that the members of a new cluster first learn its identity. A removed member without the
      * identity would be refused as an unknown peer, and never learn of its removal. */
     SETTLE_MS = 800,
+    SHORT_TRANSFER_MS = 1000, /* a removal waits this long for a snapshot to arrive */
     PROMOTE_AGAIN_MS = 1000,
     /* A standby that lacks at most this many entries is promoted. libraft then waits until it has
      * the rest. */
@@ -114,6 +115,12 @@ static bool receives_snapshot(const struct members *m, uint64_t id)
     return report.phase >= CATCHUP_READING && report.phase <= CATCHUP_INSTALLING;
 }
 
+static void explain_receiver(struct service_members *ask, uint64_t id)
+{
+    snprintf(ask->why, sizeof ask->why,
+             "replica %" PRIu64 " is receiving a snapshot; retry when it has caught up", id);
+}
+
 /* H1: whether a majority of the voters that remain without ask->id answers. H3: if only one voter
  * remains, ask->id has to answer too. If the result is false, ask->why says why. */
 static bool may_lose(const struct members *m, struct service_members *ask)
@@ -158,6 +165,44 @@ static bool may_lose(const struct members *m, struct service_members *ask)
                  ask->id, there, voters, voters / 2 + 1, away);
     }
     return false;
+}
+
+/* H1: a receiver of a snapshot answers, but acknowledges no entries. Returns one that a majority of
+ * the voters without `removed` needs, or 0. */
+static uint64_t find_needed_receiver(const struct members *m, uint64_t removed)
+{
+    const struct consensus *c = m->config.consensus;
+    unsigned voters = 0, acknowledging = 0;
+    uint64_t receiver = 0;
+    int role;
+
+    for (unsigned i = 0; i < consensus_members(c); i++) {
+        const uint64_t id = consensus_member(c, i, &role);
+
+        if (role != RAFT_VOTER || id == removed) {
+            continue;
+        }
+        voters++;
+        if (receives_snapshot(m, id)) {
+            receiver = id;
+        } else if (answers(m, id)) {
+            acknowledging++;
+        }
+    }
+    return acknowledging > voters / 2 ? 0 : receiver;
+}
+
+/* Lets a removal wait for a short transfer, and refuses it during a long one. */
+static enum err await_receiver(const struct members *m, struct service_members *ask, uint64_t id)
+{
+    struct catchup_report report;
+
+    consensus_catchup(m->config.consensus, id, &report);
+    if (report.elapsed_ms < SHORT_TRANSFER_MS) {
+        return ERR_AGAIN;
+    }
+    explain_receiver(ask, id);
+    return ERR_WOULD_LOSE_QUORUM;
 }
 
 /* H2: whether `id` may become a voter. */
@@ -241,6 +286,7 @@ static bool other_voter_agrees(struct members *m)
 static enum err judge_remove(struct members *m, struct service_members *ask)
 {
     struct consensus *c = m->config.consensus;
+    const uint64_t receiver = find_needed_receiver(m, ask->id);
     struct member_set set;
 
     consensus_get_members(c, &set);
@@ -249,6 +295,9 @@ static enum err judge_remove(struct members *m, struct service_members *ask)
     }
     if (!may_lose(m, ask)) {
         return ERR_WOULD_LOSE_QUORUM;
+    }
+    if (receiver != 0) {
+        return await_receiver(m, ask, receiver);
     }
     if (ask->id == m->config.id) {
         /* The next leader removes this one: the request is sent to it. */
@@ -279,9 +328,7 @@ static enum err judge_transfer(struct members *m, struct service_members *ask)
     }
     /* The attempt would stop all writes for an election timeout. */
     if (receives_snapshot(m, ask->id)) {
-        snprintf(ask->why, sizeof ask->why,
-                 "replica %" PRIu64 " is receiving a snapshot; retry when it has caught up",
-                 ask->id);
+        explain_receiver(ask, ask->id);
         return ERR_TRANSFER_FAILED;
     }
     if (consensus_transfer(c, ask->id) == ERR_OK) {

@@ -6,7 +6,7 @@
  *
  *   R10  Every change: the leader has applied the barrier of its own term, and no other change is
  *        under way (GUARD_BARRIER_BEFORE_CHANGE, consensus.h).
- *   H1   Removal of a voter: a majority of the remaining voters answers.
+ *   H1   Removal of a voter: a majority of the remaining voters answers, and needs no snapshot.
  *   H2   Promotion to voter: all voters answer, the new one answers too, it has caught up, and its
  *        probation is over. Voters on probation could not help to elect the next leader.
  *   H3   Removal of one of two voters, or promotion of a third one: the voter that does not lead

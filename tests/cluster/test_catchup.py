@@ -205,6 +205,19 @@ def test_a_receiver_is_refused_as_the_leader(new_scene):
     scene.cluster.lead(scene.away)
 
 
+def test_no_removal_makes_the_majority_depend_on_a_receiver(new_scene):
+    scene = new_scene(FREQUENT_SNAPSHOTS)
+    leader, other = scene.leader, scene.cluster.followers()[1]
+    scene.replace_behind_slow_link()
+    scene.await_event(leader, "catchup_progress")
+    for replica in other, leader:
+        answer = leader.ask("DELETE", f"/api/cluster/members/{replica.id}")
+        assert answer.code == "would_lose_quorum"
+        assert b"is receiving a snapshot" in answer.body
+    write_values(leader, 1)
+    assert leader.ask("DELETE", f"/api/cluster/members/{scene.away.id}").status == 200
+
+
 def test_a_host_joins_through_a_slow_link(new_managed):
     """Until it has the snapshot, the host knows neither the members nor the tokens."""
     cluster = new_managed(flags=FREQUENT_SNAPSHOTS).init()
