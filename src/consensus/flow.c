@@ -5,6 +5,9 @@
 /* A window is sent in this many pieces, and grows or shrinks by one of them in each round. */
 enum { PIECES = 4 };
 
+/* With a round trip this long, the window doubles until the first delay. */
+enum { DISTANT_MS = 20 };
+
 void flow_init(struct flow *f, uint64_t done_bytes)
 {
     *f = (struct flow){
@@ -46,6 +49,13 @@ static void end_round(struct flow *f, uint64_t now_ms, uint64_t log_bytes)
     /* A delay that remains with the smallest window has another cause than this flow. */
     if (round_ms < f->shortest_ms || f->window_bytes == FLOW_WINDOW_BYTES_MIN) {
         f->shortest_ms = round_ms;
+    }
+    if (round_ms > f->shortest_ms + f->shortest_ms / 8) {
+        f->was_delayed = true;
+    }
+    if (f->shortest_ms >= DISTANT_MS && !f->was_delayed) {
+        f->window_bytes = MIN(2 * f->window_bytes, FLOW_WINDOW_BYTES_MAX);
+        return;
     }
     /* Round trips over long distances vary by more than a few milliseconds. */
     if (round_ms <= f->shortest_ms + MAX(queue_ms, f->shortest_ms / 2)) {

@@ -25,6 +25,7 @@ struct flow {
     uint64_t done_bytes; /* what the receiver has confirmed */
     uint64_t window_bytes;
     uint64_t shortest_ms;
+    bool was_delayed;
     /* A round lasts until all bytes that were in flight at its beginning are confirmed. */
     struct flow_round {
         uint64_t began_ms, sent_bytes, done_bytes, log_bytes;

@@ -28,7 +28,7 @@ static void check_link(uint64_t bytes_per_ms, unsigned round_trip_ms, uint64_t q
         passed_bytes[now_ms] = MIN(passed_bytes[now_ms - 1] + bytes_per_ms, f.sent_bytes);
         assert_in_range((f.sent_bytes - passed_bytes[now_ms]) / bytes_per_ms, 0, queue_ms_max);
     }
-    assert_in_range(f.done_bytes / DURATION_MS, bytes_per_ms * 9 / 10, bytes_per_ms);
+    assert_in_range(f.done_bytes / DURATION_MS, bytes_per_ms * 98 / 100, bytes_per_ms);
 }
 
 static void near_links_have_short_queues(void **state)
