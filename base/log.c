@@ -25,13 +25,13 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
-#include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
 
 #include "check.h"
 #include "clock.h"
 #include "file.h"
+#include "journal.h"
 #include "recent.h"
 #include "redact.h"
 #include "thread.h"
@@ -99,21 +99,9 @@ uint64_t log_dropped(void)
     return atomic_load_explicit(&dropped, memory_order_relaxed);
 }
 
-/* systemd sets JOURNAL_STREAM to device:inode of the stream it connected; a
- * child that was given another standard error inherits the variable too, so
- * the two have to match. */
 static void detect_journal(void)
 {
-    const char *stream = getenv("JOURNAL_STREAM");
-    bool matches = false;
-    struct stat st;
-    char *end;
-
-    if (stream != NULL && fstat(STDERR_FILENO, &st) == 0) {
-        matches = strtoull(stream, &end, 10) == st.st_dev && *end == ':' &&
-                  strtoull(end + 1, NULL, 10) == st.st_ino;
-    }
-    atomic_store(&to_journal, matches);
+    atomic_store(&to_journal, journal_is_stderr());
 }
 
 /* --- A line ------------------------------------------------------------- */

@@ -130,6 +130,7 @@ bool call_begin(struct call *call, struct callsign *c, uint32_t timeout_ms,
         return false;
     }
     *call = (struct call){.c = c, .answer = a, .request.session = c->session};
+    call->request.http.ending = c->ending;
     call->request.moves = transport_moves(c->transport);
     call->channel = transport_take(c->transport, &c->session);
     if (call->channel == NULL) {

@@ -37,9 +37,10 @@ struct callsign {
     bool is_branch;        /* does not own `transport`, `local`, `troubles` and `leftovers` */
     struct cancel *cancel; /* NULL if the calls of this handle cannot be cancelled */
     uint64_t until_ms;     /* the latest deadline of any request, or 0 for no limit */
-    struct transport_session session; /* set in a copy of the handle, for one request */
-    struct leftovers *leftovers;      /* the nodes that callsign_lead() could not remove */
-    unsigned forks;                   /* call_count_forks() when the handle was created */
+    struct transport_session session;    /* set in a copy of the handle, for one request */
+    const struct channel_ending *ending; /* the same, for a release */
+    struct leftovers *leftovers;         /* the nodes that callsign_lead() could not remove */
+    unsigned forks;                      /* call_count_forks() when the handle was created */
 };
 
 /* Returns the number of forks between the process that first called this and the current one. */

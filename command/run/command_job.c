@@ -17,6 +17,7 @@
 #include "command/run/job_health.h"
 #include "command/run/remote_work.h"
 #include "command/run/run_signals.h"
+#include "command/shell.h"
 
 enum {
     ASK_AT = 3,              /* SIGTERM when a third of the lease is left */
@@ -67,6 +68,7 @@ static void forward_signal(struct command_job *j, int number)
     }
     if (number == SIGTERM || number == SIGINT || number == SIGQUIT) {
         j->is_last = true;
+        job_ending_note_signal(&j->ending, number);
     }
     if (number == SIGTERM && j->got_sigterm) {
         terminate_job(j); /* the sender has repeated it */
@@ -180,6 +182,24 @@ static const char *describe_loss(enum callsign_loss loss)
     return "the lock was not confirmed in time, so others may get the name";
 }
 
+/* An operator removes a name on purpose. Any other loss is a failure of the job. */
+static void record_loss(struct command_job *j, enum callsign_loss loss)
+{
+    switch (loss) {
+    case CALLSIGN_LOSS_REMOVED:
+        job_ending_note_stop(&j->ending, "the name was removed or replaced");
+        break;
+    case CALLSIGN_LOSS_LEASE_ENDED:
+        job_ending_note_failure(&j->ending, "the lease expired or was revoked");
+        break;
+    case CALLSIGN_LOSS_NONE:
+    case CALLSIGN_LOSS_NO_PROOF:
+    case CALLSIGN_LOSS_STOPPED:
+        job_ending_note_failure(&j->ending, "lost contact with the cluster");
+        break;
+    }
+}
+
 static const char *describe_kill(const struct command_job *j)
 {
     if (remote_work_find_client(j->o->names + 1) != NULL) {
@@ -238,7 +258,10 @@ static uint64_t guard_deadline(struct command_job *j, const struct callsign_lead
 
     j->ttl_ms = MIN(j->ttl_ms, ttl_ms);
     if (left_ms <= j->ttl_ms / KILL_AT) {
-        kill_all(j, describe_loss(callsign_lead_loss(l)));
+        const enum callsign_loss loss = callsign_lead_loss(l);
+
+        record_loss(j, loss);
+        kill_all(j, describe_loss(loss));
     } else {
         reaper_send(&j->reaper, REAPER_DEADLINE, now_ms + left_ms - j->ttl_ms / KILL_AT);
     }
@@ -257,8 +280,10 @@ static uint64_t enforce(struct command_job *j, const struct callsign_leadership 
     }
     /* A short outage does not cut short a stop that a supervisor has begun, and limits. */
     if (loss != CALLSIGN_LOSS_NONE) {
+        record_loss(j, loss);
         stop_for_loss(j, "the entry was removed or replaced");
     } else if (left_ms <= ask_ms && !j->got_sigterm) {
+        record_loss(j, CALLSIGN_LOSS_NO_PROOF);
         stop_for_loss(j, "the lease cannot be renewed");
     }
     if (j->grace_end_ms != 0 && clock_now_ms() >= j->grace_end_ms) {
@@ -276,9 +301,22 @@ static uint64_t watch_health(struct command_job *j)
     }
     if (!job_health_step(j->health, j->continues)) {
         j->is_unhealthy = true;
+        job_ending_note_failure(&j->ending, j->health->why);
         begin_stop(j);
     }
     return HEALTH_RULES_STEP_MS;
+}
+
+/* Two requests to stop show only in the status: Ctrl-C goes directly to a command that has the
+ * terminal, and SIGHUP may also mean a reload. */
+static void record_exit(struct command_job *j)
+{
+    const int number = shell_status(j->status) - SHELL_SIGNALED;
+
+    if ((number == SIGINT && j->has_terminal) || (number == SIGHUP && j->is_interrupted)) {
+        job_ending_note_signal(&j->ending, number);
+    }
+    job_ending_note_exit(&j->ending, j->status);
 }
 
 static void on_status(struct command_job *j, int status)
@@ -289,6 +327,7 @@ static void on_status(struct command_job *j, int status)
     }
     j->status = status;
     j->has_ended = true;
+    record_exit(j);
     take_terminal(j);
     begin_stop(j);
     /* In mixed mode, as in systemd, no process is left that would tell the workers to exit. There
@@ -325,6 +364,7 @@ static bool take_reports(struct command_job *j)
         if (m.word == REAPER_STATUS) {
             on_status(j, (int)m.value);
         } else if (m.word == REAPER_EXPIRED) {
+            record_loss(j, CALLSIGN_LOSS_NO_PROOF);
             kill_all(j, describe_loss(CALLSIGN_LOSS_NO_PROOF));
         } else {
             command_warn("a process of the command belongs to another user or is hidden, and "
@@ -358,15 +398,18 @@ static bool start(struct command_job *j, const struct callsign_leadership *l)
     (void)guard_deadline(j, l);
     reaper_send(&j->reaper, REAPER_START, callsign_lead_token(l));
     if (!reaper_receive(&j->reaper, true, &m)) {
+        job_ending_note_failure(&j->ending, "the command could not be started");
         return false;
     }
     if (!run_signals_begin_job()) {
+        job_ending_note_stop(&j->ending, "stopped before the command started");
         return false;
     }
     job_health_begin(j->health, callsign_lead_token(l));
     command_notify_set(COMMAND_NOTIFY_HOLDS);
     j->pid = (pid_t)m.value;
     (void)signal(SIGTTOU, SIG_IGN);
+    job_ending_note_start(&j->ending, j->o->name, callsign_lead_token(l));
     j->terminal = open("/dev/tty", O_RDWR | O_CLOEXEC);
     j->wants_terminal = is_alone();
     j->continues = true;
@@ -444,6 +487,8 @@ void command_job_work(void *data, const struct callsign_leadership *l)
     if (!reaper_finish(&j->reaper) && !j->has_ended) {
         j->status = SIGKILL;
         command_warn("the process run-reaper was killed", "the command was killed as well");
+        job_ending_note_failure(&j->ending, "the process run-reaper was killed");
+        record_exit(j);
     }
     take_terminal(j);
     hold_name(j, l, hold_end_ms);

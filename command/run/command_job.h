@@ -30,6 +30,7 @@
 #include <stdint.h>
 #include <sys/types.h>
 
+#include "command/run/job_ending.h"
 #include "command/run/reaper.h"
 
 struct callsign_leadership;
@@ -57,6 +58,7 @@ struct command_job {
     bool wants_terminal;
     bool has_terminal;
     bool continues; /* this program was resumed, and has to resume the command */
+    struct job_ending ending;
 };
 
 /* The callsign_work_cb for the job in `data`. Returns when no descendant is left and --hold is

@@ -145,7 +145,7 @@ enum callsign_result command_lead(struct command_state *r)
                                  .wait_ms = o->has_wait && o->wait_ms == 0 ? 1 : o->wait_ms,
                                  .address = o->address,
                                  .on_lost = on_lost};
-    struct lead_task task = {.work = work_in_cluster, .data = &j};
+    struct lead_task task = {.work = work_in_cluster, .data = &j, .ending = &j.ending.report};
     struct callsign candidate = call_detach(r->c, &withdrawal);
     enum callsign_result result;
 

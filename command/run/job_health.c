@@ -10,8 +10,9 @@
 
 #define SLOW_START_HINT "if the command needs more time to start, raise --health-start-period"
 
-static void report_unhealthy(const char *why)
+static void report_unhealthy(struct job_health *h, const char *why)
 {
+    (void)snprintf(h->why, sizeof(h->why), "%s", why);
     command_warn("the command is unhealthy, and must exit", why);
     command_notify_explain(why);
 }
@@ -64,7 +65,7 @@ static bool judge_check(struct job_health *h, const struct checker_result *resul
         command_notify_explain(why);
         break;
     case HEALTH_RULES_UNHEALTHY:
-        report_unhealthy(why);
+        report_unhealthy(h, why);
         if (!h->rules.has_passed) {
             command_warn("no check has passed", advise_on_check(result->outcome));
         }
@@ -80,7 +81,7 @@ static bool judge_pings(struct job_health *h)
     char why[COMMAND_NOTIFY_DETAIL_BYTES];
 
     if (news.has_trigger) {
-        report_unhealthy("the command sent WATCHDOG=trigger");
+        report_unhealthy(h, "the command sent WATCHDOG=trigger");
         return false;
     }
     if (health_rules_take_pings(&h->rules, &news)) {
@@ -88,7 +89,7 @@ static bool judge_pings(struct job_health *h)
     }
     (void)snprintf(why, sizeof(why), "the watchdog got no ping for %g s",
                    (double)news.period_ms / 1000);
-    report_unhealthy(why);
+    report_unhealthy(h, why);
     if (!h->rules.has_pinged) {
         command_warn("the command has never sent WATCHDOG=1", SLOW_START_HINT);
     }
@@ -120,7 +121,7 @@ static bool judge_job(struct job_health *h, bool was_paused)
     /* Read the clock after the result, so that any pause during that check is noticed. */
     health_rules_advance(&h->rules, clock_now_ms(), was_paused);
     if (job_health_is_broken(h)) {
-        report_unhealthy("the process " CHECKER_NAME " has exited");
+        report_unhealthy(h, "the process " CHECKER_NAME " has exited");
         return false;
     }
     if (has_result && !judge_check(h, &result)) {

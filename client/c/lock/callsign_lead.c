@@ -158,6 +158,7 @@ enum callsign_result lead_run(struct callsign *c, const struct callsign_lead *le
         .lead = *lead,
         .work = task->work,
         .data = task->data,
+        .ending = task->ending,
         .past = task->past,
         .until_ms = UINT64_MAX,
     };

@@ -181,6 +181,9 @@ static struct leftover describe_node(const struct callsign_leadership *l)
         .had_lock = l->lock != NULL};
 
     (void)snprintf(node.entry.name, sizeof(node.entry.name), "%s", lead->name);
+    if (l->candidate->ending != NULL) {
+        node.ending = *l->candidate->ending;
+    }
     return node;
 }
 
@@ -196,6 +199,10 @@ void candidate_release(struct callsign_leadership *l, struct callsign_answer *a)
     cancel_set(&l->ending);
     if (locker_has_foreign(l->keeper->locker)) {
         /* Removing the node would release the locks of another program. */
+        if (node.had_lock && node.ending.outcome != NULL) {
+            c.timeout_ms = MIN(c.timeout_ms, CANDIDATE_WITHDRAW_MS); /* the keeper retries */
+            leftovers_release_ticket(&c, &node);
+        }
         (void)callsign_lock_release(l->lock, NULL);
         callsign_keeper_stop(l->keeper);
         cancel_fini(&l->ending);

@@ -39,6 +39,7 @@ struct candidate {
     struct callsign_lead lead;
     callsign_work_cb work;
     void *data;
+    const struct channel_ending *ending; /* see struct lead_task */
     uint64_t until_ms;
     uint64_t unanswered_node_id; /* see struct lead_task */
     struct tickets_past past;

@@ -9,9 +9,13 @@
 #include "client/c/lock/tickets.h"
 #include "client/callsign.h"
 
+struct channel_ending;
+
 struct lead_task {
     callsign_work_cb work;
     void *data;
+    /* Sent with the release; may be NULL. It is zero before each call, and `work` fills it in. */
+    const struct channel_ending *ending;
     struct tickets_past past; /* zero before the first call */
     /* After a call: the last node whose creation got no response, or 0. It has no ticket. */
     uint64_t unanswered_node_id;

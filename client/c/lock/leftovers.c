@@ -24,32 +24,36 @@ struct leftovers {
     bool has_thread;
 };
 
-/* Releases the lock explicitly, because older replicas keep a ticket that has outlasted its lease
- * when the node is removed. */
-static void release_ticket(struct callsign *c, const struct callsign_entry *entry)
+void leftovers_release_ticket(const struct callsign *c, const struct leftover *node)
 {
+    const struct callsign_entry *entry = &node->entry;
     const struct lock_call_item item = {
         .env_id = entry->env_id, .name = entry->name, .process_id = entry->process_id};
+    struct callsign releaser = *c;
     struct lock_call_batch batch;
     struct callsign_answer a;
 
+    releaser.ending = &node->ending;
     lock_call_init(&batch, entry->node_id, 0);
     lock_call_add_release(&batch, &item);
-    (void)lock_call_send(c, &batch, NULL, NULL, &a);
+    (void)lock_call_send(&releaser, &batch, NULL, NULL, &a);
     lock_call_fini(&batch);
 }
 
 /* Returns whether a replica has decided. */
 static bool remove_node(struct callsign *c, const struct leftover *node, struct callsign_answer *a)
 {
+    struct callsign remover = *c;
     uint64_t removed = 0;
 
-    (void)lease_drop(c, node->entry.node_id, 0, &removed, a);
+    remover.ending = &node->ending;
+    (void)lease_drop(&remover, node->entry.node_id, 0, &removed, a);
     if (callsign_outcome(a->result) != CALLSIGN_OUTCOME_DECIDED) {
         return false;
     }
+    /* Older replicas keep a ticket that has outlasted its lease when the node is removed. */
     if (node->had_lock && removed == 0) {
-        release_ticket(c, &node->entry);
+        leftovers_release_ticket(c, node);
     }
     return true;
 }

@@ -14,6 +14,7 @@
 
 #include <stdbool.h>
 
+#include "client/c/net/attempt.h"
 #include "client/callsign.h"
 
 struct leftovers;
@@ -22,6 +23,7 @@ struct leftovers;
 struct leftover {
     struct callsign_entry entry; /* without `had_lock`, only node_id is used */
     bool had_lock;
+    struct channel_ending ending;
 };
 
 /* The thread uses a copy of the handle. Returns NULL if out of memory. */
@@ -29,6 +31,8 @@ struct leftovers *leftovers_new(const struct callsign *c);
 /* Cancels the removals: the remaining leases are left to expire. NULL-safe. */
 void leftovers_free(struct leftovers *s);
 
+/* Sends one release of the node's lock, with its ending, and keeps the node. */
+void leftovers_release_ticket(const struct callsign *c, const struct leftover *node);
 /* Removes the node with `c`. If `a` is not a decision, the thread continues to try. */
 void leftovers_remove(struct leftovers *s, struct callsign *c, const struct leftover *node,
                       struct callsign_answer *a);

@@ -22,6 +22,7 @@ enum {
     CHANNEL_KEY_MAX = 40,
     CHANNEL_TYPE_MAX = 64,
     CHANNEL_DATE_MAX = 32,
+    CHANNEL_REASON_MAX = 120, /* replicas keep no more */
 };
 
 enum { CHANNEL_STATUS_LIMITED = 429 }; /* a gateway limits the requests; nothing was done */
@@ -65,16 +66,25 @@ struct channel_alarm {
     void *data;
 };
 
+/* How the work under a lock ended. A release sends it in headers, which older replicas ignore. */
+struct channel_ending {
+    const char *outcome;                 /* a static string; NULL: nothing is sent */
+    char reason[CHANNEL_REASON_MAX + 1]; /* without control characters */
+    bool has_duration;
+    uint64_t duration_ms;
+};
+
 struct channel_request {
     const char *method;
     const char *target; /* path and query, encoded */
     const char *body;   /* JSON; NULL: none */
     const void *value;  /* sent instead of JSON; NULL: none */
     size_t value_size;
-    const char *condition; /* a complete header line, or NULL */
-    bool keys_only;        /* asks for a stream without the contents of values */
-    const char *key;       /* Idempotency-Key, or NULL */
-    uint64_t sequence;     /* Callsign-Sequence, or 0 */
+    const char *condition;               /* a complete header line, or NULL */
+    bool keys_only;                      /* asks for a stream without the contents of values */
+    const char *key;                     /* Idempotency-Key, or NULL */
+    uint64_t sequence;                   /* Callsign-Sequence, or 0 */
+    const struct channel_ending *ending; /* may be NULL */
     /* If set, the request is sent once, on a new connection. Otherwise it is sent again if a kept
      * connection turns out to be closed. */
     bool fresh;

@@ -222,6 +222,20 @@ static void put_header(struct text_buf *t, const char *name, const char *value)
     }
 }
 
+static void put_ending(struct text_buf *t, const struct channel_ending *ending)
+{
+    if (ending == NULL || ending->outcome == NULL) {
+        return;
+    }
+    put_header(t, "Callsign-Outcome: ", ending->outcome);
+    put_header(t, "Callsign-Reason: ", ending->reason);
+    if (ending->has_duration) {
+        text_put_string(t, "Callsign-Duration-Ms: ");
+        text_put_u64(t, ending->duration_ms);
+        text_put(t, "\r\n", 2);
+    }
+}
+
 static void put_token(struct channel *ch)
 {
     const char *token = ch->config->token;
@@ -273,6 +287,7 @@ static bool set_out(struct channel *ch, const struct channel_request *request)
         text_put_u64(t, request->sequence);
         text_put(t, "\r\n", 2);
     }
+    put_ending(t, request->ending);
     if (request->keys_only) {
         put_header(t, "Callsign-Keys-Only: ", "1");
     }
