@@ -204,8 +204,8 @@ static bool wait_for_level(struct upload *u, unsigned needed)
     }
     if (u->result.err == ERR_OK) {
         fail(u, ERR_UPGRADE_IN_PROGRESS,
-             "the backup has values, lunatic nodes or incarnations, which not all replicas "
-             "support yet");
+             "the backup has values, singletons, lunatic nodes or incarnations, which not all "
+             "replicas support yet");
     }
     return false;
 }

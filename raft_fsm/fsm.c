@@ -140,6 +140,7 @@ static int apply(struct raft_fsm *raft_fsm, const struct raft_buffer *buffer, vo
             fail(f, err, "a command in a log entry cannot be decoded");
         }
         stamp_history(f, &command, &stamp);
+        command.author.time_ms = stamp.time_ms; /* for the records of singletons */
         apply_command(f, &command, reader.now_ms, &f->verdicts[i]);
         history_set_mark(f->history, registry_marks_current(f->registry));
         history_commit(f->history, registry_revision(f->registry));

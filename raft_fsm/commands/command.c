@@ -4,10 +4,11 @@
  *   u8 version = 2, u8 op, u8 flags
  *   u8 key_len, key                only with KEYED
  *   u8 flags (AUTHOR_*), with AUTHOR_BYTES u64 values_bytes_max,
+ *   with AUTHOR_REPORT the report (command_singleton.c), with AUTHOR_SILENCE u32 silence_ms,
  *   u8 has_time, with it u64 time_ms, u8 name_len, name
  *                                only with AUTHORED
  *   u64 incarnation                only with INCARNATION
- *   then, of a put, a remove, a get, a set, an unset, a check and a guard:
+ *   then, of a put, a remove, a get, a set, an unset, a check, a guard and a locks forget:
  *     u16 name_len, u64 env_id
  *     u64 node_id, u64 process_id  only for a put, or with IF_OWNER
  *     u64 if_revision              only with IF_REVISION
@@ -54,10 +55,12 @@ enum {
     AUTHOR_ADDRESS = 1 << 1,
     AUTHOR_OWN_LEASES = 1 << 2,
     AUTHOR_BYTES = 1 << 3,
+    AUTHOR_REPORT = 1 << 4,
+    AUTHOR_SILENCE = 1 << 5,
 };
 
-_Static_assert(3 + 1 + COMMAND_KEY_MAX + 19 + COMMAND_AUTHOR_MAX + 8 + 8 + 8 + 1 +
-                       sizeof(struct command_limits) + COMMAND_OPS_BYTES_MAX <=
+_Static_assert(3 + 1 + COMMAND_KEY_MAX + 34 + SINGLETON_REASON_MAX + COMMAND_AUTHOR_MAX + 8 + 8 +
+                       8 + 1 + sizeof(struct command_limits) + COMMAND_OPS_BYTES_MAX <=
                    COMMAND_ENCODED_MAX,
                "the largest batch fits");
 
@@ -141,6 +144,7 @@ static unsigned flags_of_op(enum command_op op)
     case COMMAND_LOCKS_AWAY:
     case COMMAND_LOCKS_BACK:
     case COMMAND_LOCKS_SKIP:
+    case COMMAND_LOCKS_FORGET:
         return 0;
     }
     return 0;
@@ -186,6 +190,7 @@ static bool op_known(unsigned op)
     case COMMAND_LOCKS_AWAY:
     case COMMAND_LOCKS_BACK:
     case COMMAND_LOCKS_SKIP:
+    case COMMAND_LOCKS_FORGET:
     case COMMAND_VALUES:
         return true;
     case COMMAND_GET:
@@ -239,6 +244,9 @@ static enum err check_named(const struct command *c)
         if (c->name_len == 0) {
             return ERR_OK;
         }
+    }
+    if (c->op == COMMAND_LOCKS_FORGET && c->name_len == 0) {
+        return ERR_OK;
     }
     return command_name_valid(c->name, c->name_len) ? ERR_OK : ERR_BAD_NAME;
 }
@@ -417,8 +425,11 @@ bool command_author_valid(const char *name, size_t len)
 
 static bool is_author_valid(const struct command *c)
 {
-    return (c->flags & COMMAND_AUTHORED) == 0 ||
-           command_author_valid(c->author.name, c->author.name_len);
+    if ((c->flags & COMMAND_AUTHORED) == 0) {
+        return true;
+    }
+    return command_author_valid(c->author.name, c->author.name_len) &&
+           command_report_valid(&c->author.report);
 }
 
 static unsigned flags_of_author(const struct command_author *a)
@@ -437,6 +448,12 @@ static unsigned flags_of_author(const struct command_author *a)
     if (a->values_bytes_max != 0) {
         flags |= AUTHOR_BYTES;
     }
+    if (singleton_report_any(&a->report)) {
+        flags |= AUTHOR_REPORT;
+    }
+    if (a->silence_ms != 0) {
+        flags |= AUTHOR_SILENCE;
+    }
     return flags;
 }
 
@@ -449,6 +466,12 @@ static void code_author_flags(struct codec x, struct command_author *a)
     a->own_leases = (flags & AUTHOR_OWN_LEASES) != 0;
     if ((flags & AUTHOR_BYTES) != 0) {
         a->values_bytes_max = codec_u64(x, a->values_bytes_max);
+    }
+    if ((flags & AUTHOR_REPORT) != 0) {
+        command_code_report(x, &a->report);
+    }
+    if ((flags & AUTHOR_SILENCE) != 0) {
+        a->silence_ms = codec_u32(x, a->silence_ms);
     }
     if (x.in != NULL && flags != flags_of_author(a)) {
         x.in->bad = true;
@@ -501,6 +524,8 @@ static enum err check_members(const struct command *c)
     case COMMAND_LOCKS_BACK:
     case COMMAND_LOCKS_SKIP:
         return ERR_OK;
+    case COMMAND_LOCKS_FORGET:
+        return check_named(c);
     case COMMAND_NODE_UP:
         valid = c->env_id == 0 && command_node_valid(&c->node);
         break;
@@ -601,6 +626,7 @@ static void code_members(struct codec x, struct command *c)
     case COMMAND_GUARD:
     case COMMAND_CHECK_PREFIX:
     case COMMAND_UNSET_PREFIX:
+    case COMMAND_LOCKS_FORGET:
         code_named(x, c);
         break;
     case COMMAND_BATCH:

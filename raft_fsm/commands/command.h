@@ -31,6 +31,7 @@
 #include "raft_fsm/commands/command_origin.h"
 #include "raft_fsm/commands/command_range.h"
 #include "raft_fsm/commands/command_restore.h"
+#include "raft_fsm/commands/command_singleton.h"
 #include "raft_fsm/vault.h"
 
 struct buf;
@@ -88,6 +89,10 @@ enum command_op {
     COMMAND_LOCKS_AWAY = 58, /* a connection of the node's client has ended */
     COMMAND_LOCKS_BACK = 59, /* the node's client is connected again */
     COMMAND_LOCKS_SKIP = 60, /* FEATURE_ROLL_CALLS: it is not back; its waiters are passed over */
+    /* With FEATURE_SINGLETONS: forgets the record of a name, except for a holder without an end.
+     * With an empty name, it does so for some records of the environment. `removed` in the result
+     * counts the records that have changed. */
+    COMMAND_LOCKS_FORGET = 61,
     /* With FEATURE_VALUES. In the operations on a value, `name` is its key. */
     COMMAND_VALUES = 64, /* a batch that may also have the following operations */
     COMMAND_SET = 65,    /* as put, for a value */
@@ -159,6 +164,9 @@ struct command_author {
     bool is_address;           /* the cluster has no tokens, and `name` is the client's address */
     bool own_leases;           /* only leases that were begun under `name` may be changed */
     uint64_t values_bytes_max; /* limit on the values of each environment; 0: none */
+    /* The next members need FEATURE_SINGLETONS. Without it, registry_writable() removes them. */
+    struct singleton_report report; /* for the holders that a LOCKS or NODE_DOWN ends */
+    uint32_t silence_ms; /* an expiry: time since the last heartbeat that the leader saw, or 0 */
 };
 
 struct command {
@@ -178,7 +186,7 @@ struct command {
      * the scope of the idempotency key. */
     uint64_t env_id;
 
-    /* PUT, REMOVE and GET use the following members. CLAIM also uses the name. */
+    /* PUT, REMOVE and GET use the following members. CLAIM and LOCKS_FORGET also use the name. */
     const char *name;     /* not NUL-terminated; borrowed */
     size_t name_len;      /* 1 to COMMAND_NAME_MAX */
     uint64_t node_id;     /* put: the new owner; remove, get: the owner with IF_OWNER, else
@@ -225,7 +233,7 @@ static inline bool command_originates(unsigned op)
 /* Whether the operation is about locks. */
 static inline bool command_locks(unsigned op)
 {
-    return op >= COMMAND_LOCKS && op <= COMMAND_LOCKS_SKIP;
+    return op >= COMMAND_LOCKS && op <= COMMAND_LOCKS_FORGET;
 }
 
 /* Whether all operations of the command are applied, or none. */

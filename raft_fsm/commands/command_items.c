@@ -10,6 +10,7 @@
 
 #include "raft_fsm/commands/command_name.h"
 #include "raft_fsm/commands/command_node.h"
+#include "raft_fsm/commands/command_singleton.h"
 #include "raft_fsm/control/authority.h"
 #include "raft_fsm/control/runtimes.h"
 #include "raft_fsm/state_types.h"
@@ -96,7 +97,7 @@ void command_code_value(struct codec x, struct value *v)
 bool command_carries_items(unsigned kind)
 {
     return kind == SNAPSHOT_ENTRIES || kind == SNAPSHOT_NODES || kind == SNAPSHOT_AUTHORITY ||
-           kind == SNAPSHOT_RUNTIMES || kind == SNAPSHOT_VALUES;
+           kind == SNAPSHOT_RUNTIMES || kind == SNAPSHOT_VALUES || kind == SNAPSHOT_SINGLETONS;
 }
 
 void command_skip_item(unsigned kind, struct cursor *in)
@@ -115,6 +116,10 @@ void command_skip_item(unsigned kind, struct cursor *in)
         runtimes_code(codec_reader(in), &r);
     } else if (kind == SNAPSHOT_VALUES) {
         command_code_value(codec_reader(in), &v);
+    } else if (kind == SNAPSHOT_SINGLETONS) {
+        struct singleton_item item = {0};
+
+        command_code_singleton(codec_reader(in), &item);
     } else {
         command_code_entry(codec_reader(in), &e);
         in->bad = in->bad || !command_name_valid(e.name, e.name_len);

@@ -87,13 +87,17 @@ uint64_t locks_digest(const struct locks *k)
 
 static uint64_t mix_session(const struct lock_session_terms *t)
 {
-    const uint64_t words[] = {t->node_id, t->number, t->incarnation, t->news,
-                              t->ttl_ms,  t->state,  t->presence,    t->client};
+    const uint64_t words[] = {t->node_id,    t->number,        t->incarnation,       t->news,
+                              t->ttl_ms,     t->state,         t->presence,          t->client,
+                              t->loss.cause, t->loss.revision, t->loss.last_alive_ms};
     size_t count = sizeof words / sizeof words[0];
 
-    /* Client 0 is left out, so that older releases compute the same digest. */
-    if (t->client == 0) {
-        count--;
+    /* A missing loss and client 0 are left out, so that older releases compute the same digest. */
+    if (t->loss.cause == SINGLETON_NO_CAUSE) {
+        count -= 3;
+        if (t->client == 0) {
+            count--;
+        }
     }
     return siphash_1_3(digest_key, words, count, "", 0);
 }

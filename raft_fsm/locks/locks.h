@@ -19,7 +19,7 @@
  *
  * Threads: one changes and finds; any other may walk a view at the same time.
  * Memory: about 190 bytes and the name for each ticket, 170 bytes and the name for each name with
- * tickets, and 170 bytes for each session.
+ * tickets, and 200 bytes for each session.
  */
 #ifndef CALLSIGN_RAFT_FSM_LOCKS_H
 #define CALLSIGN_RAFT_FSM_LOCKS_H
@@ -30,6 +30,7 @@
 
 #include "base/err.h"
 #include "base/list.h"
+#include "raft_fsm/commands/command_singleton.h"
 #include "raft_fsm/shares.h"
 #include "raft_fsm/table/record.h"
 #include "raft_fsm/table/registry_hash.h"
@@ -99,7 +100,8 @@ struct lock_session_terms {
     uint32_t ttl_ms; /* the longest that a holder may count with; 0: the node has no lease */
     enum lock_session_state state;
     enum lock_presence presence;
-    uint64_t client; /* once it lingers: nodes_client_of() its lease; otherwise 0 */
+    uint64_t client;            /* once it lingers: nodes_client_of() its lease; otherwise 0 */
+    struct singleton_loss loss; /* with FEATURE_SINGLETONS: why it is not live */
 };
 
 /* When the leader ends a session that is not live, or skips one whose client is missed.

@@ -107,7 +107,7 @@ enum err locks_load_session(struct locks *k, const struct lock_session_terms *te
 {
     if (terms->number == 0 || terms->state >= LOCK_SESSION_STATES ||
         terms->presence >= LOCK_PRESENCES || terms->ttl_ms > COMMAND_TTL_MAX_MS ||
-        !is_last_session(k, terms)) {
+        terms->loss.cause >= SINGLETON_CAUSES || !is_last_session(k, terms)) {
         return ERR_MALFORMED;
     }
     locks_make_session(k, terms);

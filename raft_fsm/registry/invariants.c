@@ -264,6 +264,8 @@ static void verify_rules(const struct registry *r, struct findings *f)
     }
     claims_walk(&claims, on_verify_unregistered, &w);
     registry_tree_walk(r->locks->tree.root, NULL, on_verify_queue, &w);
+    findings_expect(f, registry_recording_matches_locks(r),
+                    "singletons: the holder without an end is the ticket that blocks");
 }
 
 const char *invariants_find_broken(const struct registry *r)
@@ -276,6 +278,7 @@ const char *invariants_find_broken(const struct registry *r)
     keys_verify(&r->keys, &f);
     claims_verify(&r->claims, &f);
     locks_verify(r->locks, &f);
+    singletons_verify(&r->singletons, &f);
     runtimes_verify(&r->control.runtimes, &f);
     modules_verify(&r->control.modules, &f);
     vault_verify(&r->vault, &f);

@@ -59,6 +59,7 @@ struct registry *registry_new(const uint8_t hash_key[16])
     claims_init(&r->claims, r->kept, hash_key);
     r->locks = locks_new(r->kept, hash_key);
     buf_init(&r->locking.due, REGISTRY_LOCKS_NAMES_BYTES_MAX);
+    singletons_init(&r->singletons, &r->heap, hash_key);
     nodes_init(&r->nodes, &r->heap, hash_key);
     origin_init(&r->origin);
     marks_init(&r->marks);
@@ -78,6 +79,7 @@ void registry_free(struct registry *r)
     claims_fini(&r->claims);
     locks_free(r->locks);
     buf_fini(&r->locking.due);
+    singletons_fini(&r->singletons);
     nodes_fini(&r->nodes);
     control_fini(&r->control);
     vault_fini(&r->vault);
@@ -240,7 +242,7 @@ uint64_t registry_digest(const struct registry *r)
     return r->entries_digest + r->keys.digest + r->claims.digest + r->nodes.digest +
            origin_digest(&r->origin) + marks_digest(&r->marks, r->revision) +
            control_digest(&r->control) + r->vault.digest + locks_digest(r->locks) +
-           r->values.digest + mix_revision(r->revision);
+           r->values.digest + r->singletons.digest + mix_revision(r->revision);
 }
 
 bool registry_has(const struct registry *r, enum feature f)
@@ -260,6 +262,9 @@ const struct vault *registry_vault(const struct registry *r)
 
 bool registry_permits(const struct registry *r, const struct command *c)
 {
+    if (c->op == COMMAND_LOCKS_FORGET) {
+        return registry_has(r, FEATURE_SINGLETONS);
+    }
     if (command_has_bound_author(c) || command_spares_names(c)) {
         return registry_has(r, FEATURE_CLIENTS);
     }
@@ -295,6 +300,8 @@ bool registry_permits(const struct registry *r, const struct command *c)
 const struct command *registry_writable(const struct registry *r, const struct command *c,
                                         struct command *copy)
 {
+    const bool has_details = singleton_report_any(&c->author.report) || c->author.silence_ms != 0;
+    const bool drops_details = has_details && !registry_has(r, FEATURE_SINGLETONS);
     unsigned unknown = 0;
 
     if (!registry_has(r, FEATURE_BOUND_CLAIMS)) {
@@ -306,11 +313,15 @@ const struct command *registry_writable(const struct registry *r, const struct c
     if (command_is_ordered(c) && !registry_has(r, FEATURE_SEQUENCES)) {
         unknown |= COMMAND_ORDERED;
     }
-    if ((c->flags & unknown) == 0) {
+    if ((c->flags & unknown) == 0 && !drops_details) {
         return c;
     }
     *copy = *c;
     copy->flags &= ~unknown;
+    if (drops_details) {
+        copy->author.report = (struct singleton_report){.outcome = SINGLETON_NO_OUTCOME};
+        copy->author.silence_ms = 0;
+    }
     return copy;
 }
 
@@ -431,6 +442,7 @@ struct registry_view *registry_view_new(struct registry *r)
     registry_heap_pin(r->kept, v->kept, r->revision);
     v->root = r->tree.root;
     v->values_root = r->values.tree.root;
+    v->singletons_root = r->singletons.tree.root;
     keys_view_init(&r->keys, &v->keys, memory);
     v->claims = claims_view(&r->claims);
     nodes_view_init(&r->nodes, &v->nodes, memory + keys_bytes);
@@ -645,6 +657,8 @@ void registry_keep(struct registry *r, struct registry *old)
     old->kept = kept;
     old->keys = keys;
     old->locks = locks;
+    r->recording = old->recording;
+    singletons_merge(&r->singletons, &old->singletons);
     claims_swap(&r->claims, &old->claims);
     r->claims.changes++;
     end_claims_on_names(r, old->revision);

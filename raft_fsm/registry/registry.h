@@ -92,8 +92,8 @@ const struct vault *registry_vault(const struct registry *r);
  * registered. Otherwise the state could become too large for a snapshot; then the log would grow
  * until the disk is full, and not even a removal would be possible. A snapshot has room for 1.5 GiB
  * (fsm.c). The rest is for values, at most 272 MiB, nodes, 108 MiB, claims, 67 MiB, locks, 36 MiB
- * and up to twice as much for the plain entries that they wait for, and idempotency keys. Only the
- * keys can exceed it, after many large batches and for ten minutes. */
+ * and up to twice as much for the plain entries that they wait for, singletons, 42 MiB, and
+ * idempotency keys. Only the keys can exceed it, after many large batches and for ten minutes. */
 enum { REGISTRY_ENTRIES_BYTES_MAX = 768 << 20 };
 uint64_t registry_entries_bytes(const struct registry *r);
 

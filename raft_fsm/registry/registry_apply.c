@@ -199,6 +199,7 @@ enum err registry_judge_with_limit(const struct registry *r, const struct comman
     case COMMAND_LOCKS_AWAY:
     case COMMAND_LOCKS_BACK:
     case COMMAND_LOCKS_SKIP:
+    case COMMAND_LOCKS_FORGET:
         break;
     }
     CHECK(!"the command must be about one name or value");
@@ -329,7 +330,9 @@ void registry_change_entry(struct registry *r, const struct registry_change *cha
 
 void registry_carry_out(struct registry *r, const struct registry_change *change, uint64_t revision)
 {
-    registry_locks_note_change(r, &change->key);
+    const struct singleton_loss loss = registry_recording_loss_by(r, change->command, revision);
+
+    registry_locks_note_change(r, &change->key, &loss);
     registry_change_entry(r, change, revision);
 }
 
@@ -395,6 +398,24 @@ static void apply_named(struct registry *r, const struct command *c, struct verd
     }
 }
 
+static void apply_origin(struct registry *r, const struct command *c)
+{
+    const bool had_singletons = registry_has(r, FEATURE_SINGLETONS);
+
+    origin_apply(&r->origin, c);
+    if (!had_singletons && registry_has(r, FEATURE_SINGLETONS)) {
+        registry_recording_adopt_all(r);
+    }
+}
+
+static enum err apply_vault_set(struct registry *r, const struct command *c)
+{
+    if (!registry_has(r, FEATURE_VAULT)) {
+        return ERR_PRECONDITION_FAILED;
+    }
+    return vault_set(&r->vault, &c->record);
+}
+
 static void apply_op(struct registry *r, const struct command *c, struct verdict *v)
 {
     switch (c->op) {
@@ -425,12 +446,15 @@ static void apply_op(struct registry *r, const struct command *c, struct verdict
     case COMMAND_LOCKS_SKIP:
         registry_locks_apply(r, c, v);
         break;
+    case COMMAND_LOCKS_FORGET:
+        registry_recording_forget(r, c, v);
+        break;
     case COMMAND_MARK:
         marks_begin(&r->marks, c->origin.mark, r->revision);
         break;
     case COMMAND_LEVEL:
     case COMMAND_FOUND:
-        origin_apply(&r->origin, c);
+        apply_origin(r, c);
         break;
     case COMMAND_RUNTIME_JOIN:
     case COMMAND_RUNTIME_REMOVE:
@@ -441,11 +465,7 @@ static void apply_op(struct registry *r, const struct command *c, struct verdict
         registry_control_apply(r, c, v);
         break;
     case COMMAND_VAULT_SET:
-        if (registry_has(r, FEATURE_VAULT)) {
-            v->err = vault_set(&r->vault, &c->record);
-        } else {
-            v->err = ERR_PRECONDITION_FAILED;
-        }
+        v->err = apply_vault_set(r, c);
         break;
     case COMMAND_RESTORE_BEGIN:
     case COMMAND_RESTORE_PART:
@@ -479,6 +499,9 @@ static void apply(struct registry *r, const struct command *c, struct verdict *v
     }
     if (releases_formers) {
         registry_locks_release_formers(r, c, v);
+    }
+    if (c->op == COMMAND_NODE_DOWN && v->err != ERR_FORBIDDEN) {
+        registry_recording_report_deletion(r);
     }
     v->revision = r->revision;
 }
@@ -523,7 +546,7 @@ static void apply_once(struct registry *r, const struct command *c, struct verdi
     }
 }
 
-void registry_begin(struct registry *r, uint64_t now_ms)
+void registry_begin(struct registry *r, const struct command *c, uint64_t now_ms)
 {
     registry_heap_sweep(&r->heap, REGISTRY_SWEEP_OBJECTS);
     registry_heap_sweep(r->kept, REGISTRY_SWEEP_OBJECTS);
@@ -535,6 +558,7 @@ void registry_begin(struct registry *r, uint64_t now_ms)
     r->keys.fair = registry_has(r, FEATURE_FAIR_SHARES);
     keys_expire(&r->keys, r->log_time_ms);
     r->claims.offers = registry_has(r, FEATURE_CLAIM_OFFERS);
+    registry_recording_begin(r, c);
 }
 
 void registry_apply(struct registry *r, const struct command *c, uint64_t now_ms,
@@ -544,7 +568,7 @@ void registry_apply(struct registry *r, const struct command *c, uint64_t now_ms
 
     DCHECK(command_check(c) == ERR_OK);
     CHECK(!command_restores(c->op));
-    registry_begin(r, now_ms);
+    registry_begin(r, c, now_ms);
     apply_once(r, c, &v);
     registry_locks_settle(r);
     *ret_verdict = v;

@@ -9,8 +9,10 @@
 
 #include "raft_fsm/control/control.h"
 #include "raft_fsm/locks/claims.h"
+#include "raft_fsm/locks/singletons.h"
 #include "raft_fsm/registry/registry.h"
 #include "raft_fsm/registry/registry_locks_internal.h"
+#include "raft_fsm/registry/registry_recording.h"
 #include "raft_fsm/shares.h"
 #include "raft_fsm/state/keys.h"
 #include "raft_fsm/state/marks.h"
@@ -52,6 +54,8 @@ struct registry {
     struct claims claims;
     struct locks *locks; /* owned */
     struct registry_locking locking;
+    struct singletons singletons;
+    struct registry_recording recording;
     struct origin origin;
     struct marks marks;
     struct vault vault;
@@ -84,6 +88,7 @@ struct registry_view {
     struct registry_pin *kept;
     const struct registry_node *root;
     const struct registry_node *values_root;
+    const struct registry_node *singletons_root;
     struct keys_view keys;
     struct claims_view claims;
     struct locks_view locks;
@@ -117,7 +122,7 @@ static inline struct entry registry_entry_of(const struct record *r)
 }
 
 /* To be called before each command: frees some old objects and advances the log time. */
-void registry_begin(struct registry *r, uint64_t now_ms);
+void registry_begin(struct registry *r, const struct command *c, uint64_t now_ms);
 
 /* Whether the key of a command was used before; *v is then the result of the command. */
 bool registry_key_decides(const struct registry *r, const struct keys_use *use, struct verdict *v);
@@ -127,8 +132,8 @@ struct record *registry_make_record(struct registry *r, const struct record_key 
 uint64_t registry_mix_entry(const struct entry *e);
 uint64_t registry_mix_record(const struct record *r);
 
-/* Moves the keys, claims and locks of `old` to `r`, which was loaded and replaces it. Claims on
- * names that are registered in `r` end. */
+/* Moves the keys, claims, locks and singletons of `old` to `r`, which was loaded and replaces it.
+ * Claims on names that are registered in `r` end. */
 void registry_keep(struct registry *r, struct registry *old);
 
 /* Looks up the name of the command. */

@@ -148,6 +148,7 @@ void registry_locks_drop(struct registry *r, struct lock *l)
     const struct record_key name = ticket_key_name(&l->record);
 
     add_due(r, &name, vacant_since_ms(r, l));
+    registry_recording_note_drop(r, l);
     remove_ticket(r, l);
 }
 
@@ -205,7 +206,8 @@ static void take_from_plain(struct registry *r, const struct record_key *name,
     }
 }
 
-void registry_locks_note_change(struct registry *r, const struct record_key *name)
+void registry_locks_note_change(struct registry *r, const struct record_key *name,
+                                const struct singleton_loss *loss)
 {
     const struct lock_queue q = registry_locks_queue(r, name);
     struct lock *lost;
@@ -224,6 +226,7 @@ void registry_locks_note_change(struct registry *r, const struct record_key *nam
     lost = registry_locks_set_stage(r, q.holder, LOCK_LOST);
     lost->lost_ms = r->log_time_ms;
     registry_locks_tell(r, lost);
+    registry_recording_note_loss(r, lost, loss);
     r->locking.stats.lost++;
 }
 
@@ -240,13 +243,15 @@ void registry_locks_grant(struct registry *r, struct lock *l)
                                 .name_len = name.name_len,
                                 .node_id = held->record.node_id,
                                 .process_id = held->record.process_id};
+    const bool has_waited = held->number <= r->locking.answered;
     struct registry_change change;
 
     registry_change_init(r, &put, &change);
     registry_change_entry(r, &change, terms.token);
     registry_heap_sweep(&r->heap, REGISTRY_SWEEP_OBJECTS);
     registry_heap_sweep(r->kept, REGISTRY_SWEEP_OBJECTS);
-    if (held->number <= r->locking.answered) {
+    registry_recording_note_grant(r, held, has_waited);
+    if (has_waited) {
         registry_locks_tell(r, held);
     }
     r->locking.stats.granted++;
@@ -377,12 +382,10 @@ void registry_locks_grant_touched(struct registry *r)
 
 void registry_locks_settle(struct registry *r)
 {
-    if (r->locking.due.len == 0) {
-        return;
-    }
-    if (r->history != NULL) {
+    if (r->locking.due.len > 0 && r->history != NULL) {
         history_forget_cause(r->history);
     }
     r->locking.answered = UINT64_MAX;
     registry_locks_grant_touched(r);
+    singletons_settle(&r->singletons);
 }

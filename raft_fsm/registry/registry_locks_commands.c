@@ -104,6 +104,7 @@ static enum err release(struct locking *k, const struct command *op)
         k->releases = true;
         err = ERR_OK;
     }
+    registry_recording_report_release(k->registry, op);
     return err;
 }
 
@@ -224,6 +225,7 @@ static void pass_on(struct locking *k, const struct command *op, struct lock *ho
     if (own == NULL) {
         own = add_ticket(r, op);
     }
+    registry_recording_note_pass(r, holder);
     registry_locks_drop(r, holder);
     registry_locks_grant(r, own);
     k->changes = true;
@@ -291,6 +293,8 @@ static void finish_acquire(struct registry *r, const struct command *op,
     } else if (is_new_try) {
         registry_locks_drop(r, own);
         refuse_try(r, op, result);
+    } else {
+        registry_recording_note_waiter(r, own);
     }
 }
 

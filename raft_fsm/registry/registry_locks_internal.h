@@ -36,7 +36,8 @@ struct registry_locking {
 void registry_locks_apply(struct registry *r, const struct command *c, struct verdict *v);
 
 /* Call this before a command other than COMMAND_LOCKS puts or removes the name. */
-void registry_locks_note_change(struct registry *r, const struct record_key *name);
+void registry_locks_note_change(struct registry *r, const struct record_key *name,
+                                const struct singleton_loss *loss);
 
 /* Whether the name waits for a former holder, or is free although it is the turn of a waiter. */
 bool registry_locks_await_former(const struct registry *r, const struct record_key *name);

@@ -205,6 +205,9 @@ unsigned registry_locks_estimate(const struct registry *r, const struct command 
     if (c->op == COMMAND_LOCKS) {
         return estimate_items(r, c);
     }
+    if (c->op == COMMAND_LOCKS_FORGET && c->name_len == 0) {
+        return REGISTRY_LOCKS_STEP;
+    }
     if (c->op == COMMAND_LOCKS_END) {
         return estimate_step(locks_find_session(r->locks, c->node_id, c->session));
     }

@@ -145,6 +145,7 @@ static void close_session(struct registry *r, struct lock_session *s,
                           const struct node_lease *lease, bool may_work)
 {
     add_news(r, s->terms.node_id);
+    registry_recording_note_close(r, s);
     if (may_work && s->terms.ttl_ms > 0 && has_blockers(s)) {
         touch_reserved(r, s);
         set_state(r, s, LOCK_SESSION_LINGERS);
@@ -291,6 +292,7 @@ void registry_locks_note_lease(struct registry *r, const struct node_lease *leas
     if (s == NULL) {
         return;
     }
+    registry_recording_note_lease(r, s);
     if (s->terms.ttl_ms < longest_ms) {
         struct lock_session_terms terms = s->terms;
 
@@ -422,6 +424,7 @@ static bool on_ticket(void *data, const struct record *record)
 
 static void take_all_away(struct registry *r)
 {
+    const struct singleton_loss loss = {.cause = SINGLETON_RESTORE, .revision = r->revision};
     struct name_list all = {.last.name_len = 0};
     struct cursor in;
 
@@ -436,7 +439,7 @@ static void take_all_away(struct registry *r)
 
         name.name_len = cursor_u16(&in);
         name.name = (const char *)cursor_bytes(&in, name.name_len);
-        registry_locks_note_change(r, &name);
+        registry_locks_note_change(r, &name, &loss);
     }
     buf_fini(&all.names);
 }

@@ -71,7 +71,7 @@ bool registry_raise(struct registry *r, const struct command *c, uint64_t now_ms
     const uint64_t highest = MAX(c->origin.revision, r->revision);
 
     CHECK(c->op == COMMAND_RAISE);
-    registry_begin(r, now_ms);
+    registry_begin(r, c, now_ms);
     *ret_verdict = (struct verdict){.revision = r->revision};
     if (!registry_has(r, FEATURE_RAISES) || !log_end_is_after(c->origin.end, r->origin.raised)) {
         return false;

@@ -144,6 +144,18 @@ static enum err load_value(struct restore *s, struct cursor *in)
     return registry_load_value(s->table, &v);
 }
 
+static enum err load_singleton(struct restore *s, const struct registry *r, struct cursor *in)
+{
+    struct singleton_item item = {0};
+
+    if (!registry_has(r, FEATURE_SINGLETONS)) {
+        return ERR_MALFORMED;
+    }
+    command_code_singleton(codec_reader(in), &item);
+    registry_recording_end_restored(r, &item, s->revision);
+    return singletons_load(&s->table->singletons, &item, s->revision);
+}
+
 static enum err load_authority(struct restore *s, struct cursor *in)
 {
     struct authority_terms t = {0};
@@ -163,7 +175,8 @@ static enum err load_runtime(struct restore *s, struct cursor *in)
     return registry_control_load_runtime(s->table, &item);
 }
 
-static enum err load_item(struct restore *s, unsigned kind, struct cursor *in)
+static enum err load_item(struct restore *s, const struct registry *r, unsigned kind,
+                          struct cursor *in)
 {
     switch (kind) {
     case SNAPSHOT_ENTRIES:
@@ -172,6 +185,8 @@ static enum err load_item(struct restore *s, unsigned kind, struct cursor *in)
         return load_node(s, in);
     case SNAPSHOT_VALUES:
         return load_value(s, in);
+    case SNAPSHOT_SINGLETONS:
+        return load_singleton(s, r, in);
     case SNAPSHOT_AUTHORITY:
         return load_authority(s, in);
     default:
@@ -196,7 +211,7 @@ static enum err apply_part(struct restore *s, const struct registry *r, const st
     }
     cursor_init(&in, part->items, part->items_len);
     while (err == ERR_OK && cursor_left(&in) > 0) {
-        err = load_item(s, part->kind, &in);
+        err = load_item(s, r, part->kind, &in);
     }
     if (err != ERR_OK || part->number > s->next) {
         restore_drop(s); /* a backup that was checked cannot cause this */
@@ -299,7 +314,7 @@ bool restore_apply(struct restore *s, struct registry **registry, const struct c
     bool replaced = false;
 
     DCHECK(command_check(c) == ERR_OK);
-    registry_begin(r, now_ms);
+    registry_begin(r, c, now_ms);
     if (c->op == COMMAND_RESTORE_COMMIT) {
         replaced = apply_commit(s, registry, c, &v);
     } else if (c->op == COMMAND_RESTORE_BEGIN) {

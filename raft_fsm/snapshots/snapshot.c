@@ -35,6 +35,7 @@
  *   MARKS        only if there is a mark: u64 mark of the revision, u64 the revision after which
  *                it begins, then the same of the next mark, or zeros
  *   VALUES       rising by (env_id, key)
+ *   SINGLETONS   their records, rising by (env_id, name) (command_singleton.c)
  *   AUTHORITY    the secrets by which lunatic nodes are recognised, one item (authority.c)
  *   RUNTIMES     lunatic nodes, rising by id (runtimes.c)
  *   MODULES      their modules, rising by id (modules.c)
@@ -272,6 +273,19 @@ static bool on_value(void *data, const struct record *r)
     return can_write;
 }
 
+static bool on_singleton(void *data, const struct record *r)
+{
+    struct snapshot_writer *w = data;
+    struct singleton_item item;
+    bool can_write = begin_item(w, SNAPSHOT_SINGLETONS, SINGLETON_BYTES_MAX);
+
+    if (can_write) {
+        singletons_unpack(singletons_of_record(r), &item);
+        command_code_singleton(codec_writer(&w->section), &item);
+    }
+    return can_write;
+}
+
 static void write_secrets(struct snapshot_writer *w, const struct control_view *k)
 {
     if (k->authority.kind != AUTHORITY_NONE &&
@@ -384,6 +398,9 @@ static enum err write_view(const struct registry_view *v, const struct selection
     }
     if (w.err == ERR_OK) {
         registry_tree_walk(v->values_root, NULL, on_value, &w);
+    }
+    if (w.err == ERR_OK) {
+        registry_tree_walk(v->singletons_root, NULL, on_singleton, &w);
     }
     if (w.err == ERR_OK && s->with_secrets) {
         write_secrets(&w, &v->control);

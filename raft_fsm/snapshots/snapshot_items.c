@@ -17,7 +17,7 @@
 #include "raft_fsm/locks/locks.h"
 #include "raft_fsm/state/keys.h"
 
-enum { HAS_NUMBER = 0x80 };
+enum { HAS_NUMBER = 0x80, HAS_LOSS = 0x80 };
 
 void snapshot_code_key(struct codec x, struct keys_entry *e)
 {
@@ -69,6 +69,25 @@ static unsigned code_byte_with_number(struct codec x, unsigned byte, uint64_t *n
     return byte & ~(unsigned)HAS_NUMBER;
 }
 
+/* With HAS_LOSS in the byte of the presence (FEATURE_SINGLETONS), a loss with a cause follows. */
+static void code_presence_and_loss(struct codec x, struct lock_session_terms *t)
+{
+    unsigned byte = t->presence;
+
+    if (t->loss.cause != SINGLETON_NO_CAUSE) {
+        byte |= HAS_LOSS;
+    }
+    byte = codec_u8(x, byte);
+    t->presence = (enum lock_presence)(byte & ~(unsigned)HAS_LOSS);
+    if ((byte & HAS_LOSS) == 0) {
+        return;
+    }
+    command_code_loss(x, &t->loss);
+    if (t->loss.cause == SINGLETON_NO_CAUSE && x.in != NULL) {
+        x.in->bad = true;
+    }
+}
+
 void snapshot_code_lock_session(struct codec x, struct lock_session_terms *t)
 {
     t->node_id = codec_u64(x, t->node_id);
@@ -77,7 +96,7 @@ void snapshot_code_lock_session(struct codec x, struct lock_session_terms *t)
     t->news = codec_u64(x, t->news);
     t->ttl_ms = codec_u32(x, t->ttl_ms);
     t->state = (enum lock_session_state)code_byte_with_number(x, t->state, &t->client);
-    t->presence = (enum lock_presence)codec_u8(x, t->presence);
+    code_presence_and_loss(x, t);
 }
 
 void snapshot_code_lock(struct codec x, struct lock_terms *t)

@@ -22,7 +22,7 @@ enum {
     SNAPSHOT_KEY_HEAD_BYTES = 35,
     SNAPSHOT_CLAIM_HEAD_BYTES = 38,
     SNAPSHOT_CLAIM_TURN_HEAD_BYTES = 26,
-    SNAPSHOT_LOCK_SESSION_BYTES = 46, /* with a client */
+    SNAPSHOT_LOCK_SESSION_BYTES = 63, /* with a client and a loss */
     SNAPSHOT_LOCK_HEAD_BYTES = 67,    /* with a sequence number */
 };
 

@@ -170,6 +170,17 @@ static enum err read_value(struct cursor *in, struct registry *r)
     return registry_load_value(r, &v);
 }
 
+static enum err read_singleton(struct cursor *in, struct registry *r, uint64_t revision)
+{
+    struct singleton_item item = {0};
+
+    command_code_singleton(codec_reader(in), &item);
+    if (in->bad) {
+        return ERR_MALFORMED;
+    }
+    return singletons_load(&r->singletons, &item, revision);
+}
+
 static enum err read_authority(struct cursor *in, struct registry *r)
 {
     struct authority_terms t = {0};
@@ -230,6 +241,8 @@ static enum err read_item(struct snapshot_reader *r, struct cursor *in)
         return read_marks(in, r->registry, r->head.revision);
     case SNAPSHOT_VALUES:
         return read_value(in, r->registry);
+    case SNAPSHOT_SINGLETONS:
+        return read_singleton(in, r->registry, r->head.revision);
     case SNAPSHOT_AUTHORITY:
         return read_authority(in, r->registry);
     case SNAPSHOT_RUNTIMES:

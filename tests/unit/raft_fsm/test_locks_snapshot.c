@@ -104,7 +104,7 @@ static struct command draw(struct testrandom *g, struct registry *r, struct buf 
     }
     if (chance < 95) {
         c = testlocks_put(c.name, 0, 0);
-        c.op = COMMAND_REMOVE;
+        c.op = chance < 94 ? COMMAND_REMOVE : COMMAND_LOCKS_FORGET;
     }
     return c;
 }
@@ -156,8 +156,12 @@ static void a_loaded_registry_behaves_alike_and_a_view_stays(void **state)
 
         testsnapshot_of(loaded, &before);
         for (unsigned i = 0; i < STEPS_A_SNAPSHOT; i++) {
-            const struct command c = draw(&g, r, &ops);
+            struct command c = draw(&g, r, &ops);
 
+            c.flags |= COMMAND_AUTHORED;
+            c.author.time_ms = testrandom_below(&g, 1000);
+            c.author.silence_ms = (uint32_t)testrandom_below(&g, 100);
+            c.author.report.outcome = (enum singleton_outcome)testrandom_below(&g, 3);
             apply_to_both(r, loaded, &c);
         }
         testsnapshot_of_view(view, &after);
@@ -232,7 +236,7 @@ static enum err read_bytes(const struct buf *b)
 }
 
 static const enum snapshot_kind kinds[] = {SNAPSHOT_LOCKS_VERSION, SNAPSHOT_LOCK_SESSIONS,
-                                           SNAPSHOT_LOCKS};
+                                           SNAPSHOT_LOCKS, SNAPSHOT_SINGLETONS};
 enum { KINDS = sizeof kinds / sizeof kinds[0] };
 
 static void each_changed_bit_is_refused_despite_its_checksum(void **state)

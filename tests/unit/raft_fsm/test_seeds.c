@@ -375,6 +375,43 @@ static void settle_locks(const struct command *items)
     registry_free(r);
 }
 
+static void settle_singletons(const struct command *items)
+{
+    static const uint8_t key[16] = "test_seeds";
+    static const char lead[] = "\15\1\0callsign.lead1";
+    const struct command all[] = {
+        {.op = COMMAND_LEVEL, .origin.level = 16},
+        {.op = COMMAND_NODE_UP, .node_id = 1, .node = {10000, "h:1", 3, lead, sizeof lead - 1}},
+        {.op = COMMAND_NODE_UP, .node_id = 2, .node.ttl_ms = 10000},
+        *items,
+        {.op = COMMAND_NODE_DOWN,
+         .flags = COMMAND_IF_REVISION | COMMAND_EARLY | COMMAND_AUTHORED,
+         .author = {.time_ms = 20000, .silence_ms = 9000},
+         .node_id = 1,
+         .if_revision = 1},
+        {.op = COMMAND_NODE_DOWN,
+         .flags = COMMAND_AUTHORED,
+         .author.report = {SINGLETON_FAILED, true, 41000, {"signal 9", 8}},
+         .node_id = 1},
+        {.op = COMMAND_LOCKS_FORGET, .env_id = 1, .name = "a", .name_len = 1},
+        {.op = COMMAND_LOCKS_FORGET, .env_id = 1, .name = ""},
+    };
+    const unsigned count = sizeof all / sizeof all[0];
+    struct registry *r = registry_new(key);
+    struct buf b;
+
+    settle_commands("singleton", all, count);
+    for (unsigned i = 0; i < count; i++) {
+        testlocks_apply(r, &all[i]);
+        if (all[i].op == COMMAND_NODE_DOWN) {
+            testsnapshot_of(r, &b);
+            settle("snapshot", all[i].if_revision != 0 ? "singletons-stopping" : "singletons", &b);
+            buf_fini(&b);
+        }
+    }
+    registry_free(r);
+}
+
 static void seeds_of_locks(void **state)
 {
     struct command items;
@@ -384,6 +421,7 @@ static void seeds_of_locks(void **state)
     buf_init(&ops, COMMAND_ENCODED_MAX);
     items = lock_items(&ops);
     settle_locks(&items);
+    settle_singletons(&items);
     buf_fini(&ops);
 }
 

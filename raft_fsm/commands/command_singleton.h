@@ -1,0 +1,131 @@
+/*
+ * command_singleton.h - the record of a singleton, a client's report on its work, and their bytes
+ * in commands and snapshots (docs/internals/protocol.md).
+ *
+ * Times are the leader's wall clock in ms since 1970, and may step back. 0 means unknown.
+ *
+ * Threads: pure functions. Memory: none of its own; strings that were read point into the input.
+ */
+#ifndef CALLSIGN_RAFT_FSM_COMMAND_SINGLETON_H
+#define CALLSIGN_RAFT_FSM_COMMAND_SINGLETON_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "base/codec.h"
+
+enum {
+    SINGLETON_HOLDERS_MAX = 20,
+    /* Bytes of the strings. A longer host or pid counts as unknown. */
+    SINGLETON_HOST_MAX = 128,
+    SINGLETON_PID_MAX = 20,
+    SINGLETON_BY_MAX = 64,
+    SINGLETON_REASON_MAX = 120,
+    /* Limits on the encoded bytes. */
+    SINGLETON_HOLDER_BYTES_MAX = 512,
+    SINGLETON_BYTES_MAX = 12 * 1024,
+};
+
+/* The numbers are part of the format. */
+enum singleton_outcome {
+    SINGLETON_NO_OUTCOME = 0,
+    SINGLETON_SUCCEEDED = 1,
+    SINGLETON_FAILED = 2,
+    SINGLETON_STOPPED = 3,
+    SINGLETON_OUTCOMES,
+};
+
+/* Why a holder lost its entry. The numbers are part of the format. */
+enum singleton_cause {
+    SINGLETON_NO_CAUSE = 0,
+    SINGLETON_RELEASED = 1,
+    SINGLETON_NODE_DELETED = 2,
+    SINGLETON_LEASE_EXPIRED = 3,
+    SINGLETON_NEW_INCARNATION = 4,
+    SINGLETON_REMOVED = 5,
+    SINGLETON_REPLACED = 6,
+    SINGLETON_ENVIRONMENT_REMOVED = 7,
+    SINGLETON_RESTORE = 8,
+    SINGLETON_CAUSES,
+};
+
+/* UTF-8 that is borrowed and not NUL-terminated. If it is empty, `at` may be NULL. */
+struct singleton_text {
+    const char *at;
+    size_t len;
+};
+
+/* What a client says about the end of its work. Each member is optional. */
+struct singleton_report {
+    enum singleton_outcome outcome;
+    bool has_duration;
+    uint64_t duration_ms;
+    struct singleton_text reason; /* has no character for which utf8_is_control() is true */
+};
+
+/* How a holder lost its entry. All zero while it has the entry. */
+struct singleton_loss {
+    enum singleton_cause cause;
+    uint64_t revision;      /* of the change that took the entry */
+    uint64_t last_alive_ms; /* the last heartbeat, if the lease has expired */
+};
+
+struct singleton_holder {
+    uint64_t node_id;
+    uint64_t process_id;
+    uint64_t token;
+    uint64_t incarnation; /* of its lease, or 0 */
+    uint64_t client;      /* nodes_client_of() its lease */
+    uint64_t start_ms;
+    uint64_t end_ms;  /* 0 while it holds or stops */
+    bool held_before; /* it began at an unknown time before start_ms */
+    bool is_declared; /* its lease has the attribute callsign.lead */
+    struct singleton_loss loss;
+    struct singleton_report report;
+    struct singleton_text host; /* host and pid may have control characters */
+    struct singleton_text pid;
+    struct singleton_text by; /* the name of the token that caused the loss */
+};
+
+/* A record without its holders. */
+struct singleton_head {
+    uint64_t env_id;
+    const char *name; /* not NUL-terminated; borrowed */
+    size_t name_len;
+    uint64_t since_ms;        /* when the record began */
+    uint64_t last_success_ms; /* the end of the last holder with SINGLETON_SUCCEEDED */
+    uint64_t last_failure_ms; /* the end of the last holder that singleton_ended_badly() */
+    uint64_t used_ms;         /* log time of the last end of a holder, or else of since_ms */
+    uint64_t omitted;         /* holders that were dropped */
+    unsigned count;           /* 0 to SINGLETON_HOLDERS_MAX */
+    bool is_declared;         /* one of its holders was */
+};
+
+/* A whole record. Tokens rise, and only the last holder may lack an end. */
+struct singleton_item {
+    struct singleton_head head;
+    struct singleton_holder holders[SINGLETON_HOLDERS_MAX];
+};
+
+static inline bool singleton_report_any(const struct singleton_report *r)
+{
+    return r->outcome != SINGLETON_NO_OUTCOME || r->has_duration || r->reason.len > 0;
+}
+
+static inline bool singleton_ended_badly(const struct singleton_holder *h)
+{
+    return h->report.outcome == SINGLETON_FAILED || h->loss.cause == SINGLETON_LEASE_EXPIRED ||
+           h->loss.cause == SINGLETON_NEW_INCARNATION;
+}
+
+bool command_report_valid(const struct singleton_report *r);
+bool command_singleton_valid(const struct singleton_item *item);
+
+/* Write or read, without validating the input. To read, pass an object that is all zero. */
+void command_code_report(struct codec x, struct singleton_report *r);
+void command_code_loss(struct codec x, struct singleton_loss *loss);
+void command_code_holder(struct codec x, struct singleton_holder *h);
+void command_code_singleton(struct codec x, struct singleton_item *item);
+
+#endif

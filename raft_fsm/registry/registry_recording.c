@@ -1,0 +1,646 @@
+/*
+ * A holder in a record follows its ticket:
+ *
+ *   (none) -> holds    registry_recording_note_grant, or adopt_holder for a lock that is held
+ *   holds  -> stops    registry_recording_note_loss, registry_recording_note_close
+ *   holds, stops -> ended    end_holder
+ *
+ * A command touches only REGISTRY_LOCKS_STEP tickets of a session. So the session keeps the cause,
+ * and its other holders get that when they end.
+ */
+#include "raft_fsm/registry/registry_recording.h"
+
+#include <sys/param.h>
+
+#include "raft_fsm/commands/command.h"
+#include "raft_fsm/locks/ticket_key.h"
+#include "raft_fsm/registry/registry_internal.h"
+#include "raft_fsm/registry/registry_singletons.h"
+
+/* --- The present command --------------------------------------------------------------- */
+
+void registry_recording_begin(struct registry *r, const struct command *c)
+{
+    r->recording.command = c;
+    r->recording.time_ms = c->author.time_ms;
+    if (r->recording.time_ms == 0) {
+        r->recording.time_ms = MAX(r->log_time_ms, 1);
+    }
+    r->singletons.birth = r->revision;
+    singletons_expire(&r->singletons, r->log_time_ms);
+}
+
+static const struct command_author *present_author(const struct registry *r)
+{
+    static const struct command_author none;
+    const struct command *c = r->recording.command;
+
+    return (c->flags & COMMAND_AUTHORED) != 0 ? &c->author : &none;
+}
+
+/* The name of the command's token, which is empty in a cluster without tokens. */
+static struct singleton_text present_token(const struct registry *r)
+{
+    const struct command_author *author = present_author(r);
+
+    if (author->is_address) {
+        return (struct singleton_text){.len = 0};
+    }
+    return (struct singleton_text){author->name, author->name_len};
+}
+
+/* --- Holders ------------------------------------------------------------------------- */
+
+static bool has_held(const struct lock *l)
+{
+    return l->stage == LOCK_HOLDS || l->stage == LOCK_LOST;
+}
+
+static struct singleton *find_record_of(const struct registry *r, const struct lock *l)
+{
+    const struct record_key name = ticket_key_name(&l->record);
+
+    return singletons_find(&r->singletons, &name);
+}
+
+static struct singleton_holder last_holder(const struct singleton *s)
+{
+    return singletons_holder(s, s->head.count - 1);
+}
+
+/* Returns the record in which the ticket is the holder without an end, or NULL. */
+static struct singleton *find_held(const struct registry *r, const struct lock *l,
+                                   struct singleton_holder *ret_holder)
+{
+    struct singleton_holder h;
+    struct singleton *s;
+
+    if (!has_held(l)) {
+        return NULL;
+    }
+    s = find_record_of(r, l);
+    if (s == NULL || !singletons_is_held(s)) {
+        return NULL;
+    }
+    h = last_holder(s);
+    if (h.token != l->token) {
+        return NULL;
+    }
+    *ret_holder = h;
+    return s;
+}
+
+/* Updates the times of success and failure. Only the newest holder may set them back. */
+static void count_result(struct singleton_head *head, const struct singleton_holder *h,
+                         bool is_newest)
+{
+    if (h->report.outcome == SINGLETON_SUCCEEDED &&
+        (is_newest || h->end_ms > head->last_success_ms)) {
+        head->last_success_ms = h->end_ms;
+    }
+    if (singleton_ended_badly(h) && (is_newest || h->end_ms > head->last_failure_ms)) {
+        head->last_failure_ms = h->end_ms;
+    }
+}
+
+static struct singleton *store_holder(struct registry *r, struct singleton *s, unsigned index,
+                                      const struct singleton_holder *h)
+{
+    s = singletons_edit(&r->singletons, s);
+    if (h->is_declared) {
+        s->head.is_declared = true;
+    }
+    if (h->end_ms != 0) {
+        count_result(&s->head, h, index + 1 == s->head.count);
+    }
+    singletons_set(&r->singletons, s, index, h);
+    registry_heap_sweep(&r->heap, REGISTRY_SWEEP_OBJECTS);
+    return s;
+}
+
+static void end_holder(struct registry *r, struct singleton *s, struct singleton_holder *h)
+{
+    h->end_ms = r->recording.time_ms;
+    s = store_holder(r, s, s->head.count - 1, h);
+    s->head.used_ms = r->log_time_ms;
+}
+
+/* The first cause stays. */
+static void add_loss(struct singleton_holder *h, const struct singleton_loss *loss,
+                     struct singleton_text by)
+{
+    if (h->loss.cause == SINGLETON_NO_CAUSE) {
+        h->loss = *loss;
+        h->by = by;
+    } else if (h->loss.last_alive_ms == 0) {
+        h->loss.last_alive_ms = loss->last_alive_ms;
+    }
+}
+
+/* For a session that an earlier command has closed. If that was before FEATURE_SINGLETONS, the
+ * session has no cause, and this assumes the usual one of a session that lingers. */
+static void add_session_loss(struct singleton_holder *h, const struct lock_session *session)
+{
+    struct singleton_loss loss = session->terms.loss;
+
+    if (loss.cause == SINGLETON_NO_CAUSE) {
+        loss.cause = SINGLETON_NEW_INCARNATION;
+    }
+    add_loss(h, &loss, (struct singleton_text){.len = 0});
+}
+
+/* --- Beginning ----------------------------------------------------------------------- */
+
+/* `lease` may be NULL. */
+static struct singleton_place place_of(const struct node_lease *lease)
+{
+    struct node_info node = {.node_id = 0};
+
+    if (lease != NULL) {
+        const struct nodes_terms terms = nodes_terms_of(lease);
+
+        node.address = terms.address;
+        node.address_len = terms.address_len;
+        node.attributes = terms.attributes;
+        node.attributes_len = terms.attributes_len;
+    }
+    return registry_singletons_place(&node);
+}
+
+static bool is_declared(const struct registry *r, uint64_t node_id)
+{
+    return place_of(nodes_find_running_lease(&r->nodes, node_id)).is_declared;
+}
+
+/* Keeps what the holder has and the place lacks. */
+static void add_place(struct singleton_holder *h, const struct singleton_place *place)
+{
+    if (place->host.len > 0) {
+        h->host = place->host;
+    }
+    if (place->pid.len > 0) {
+        h->pid = place->pid;
+    }
+    if (place->is_declared) {
+        h->is_declared = true;
+    }
+}
+
+static void push_holder(struct registry *r, struct singleton *s, const struct lock *l,
+                        bool held_before)
+{
+    const struct node_lease *lease = nodes_find_running_lease(&r->nodes, l->record.node_id);
+    struct singleton_holder h = {.node_id = l->record.node_id,
+                                 .process_id = l->record.process_id,
+                                 .token = l->token,
+                                 .incarnation = l->session->terms.incarnation,
+                                 .client = l->session->terms.client,
+                                 .start_ms = r->recording.time_ms,
+                                 .held_before = held_before};
+
+    if (l->stage == LOCK_LOST) {
+        h.loss.cause = SINGLETON_REMOVED; /* the ticket does not say how or when */
+    }
+    if (!lock_is_live(l)) {
+        add_session_loss(&h, l->session);
+    } else if (lease != NULL) {
+        const struct singleton_place place = place_of(lease);
+
+        add_place(&h, &place);
+        h.client = nodes_client_of(lease);
+    }
+    s = singletons_edit(&r->singletons, s);
+    if (h.is_declared) {
+        s->head.is_declared = true;
+    }
+    singletons_push(&r->singletons, s, &h);
+}
+
+static struct singleton *begin_record(struct registry *r, const struct lock *l)
+{
+    const struct record_key name = ticket_key_name(&l->record);
+    const struct singleton_head head = {.env_id = name.env_id,
+                                        .name = name.name,
+                                        .name_len = name.name_len,
+                                        .since_ms = r->recording.time_ms,
+                                        .used_ms = r->log_time_ms};
+
+    return singletons_add(&r->singletons, &head);
+}
+
+/* Begins a record for the name of the ticket with its present holder, unless it has one. */
+static void adopt_holder(struct registry *r, const struct lock *l)
+{
+    struct lock_span holders;
+    struct singleton *s;
+
+    if (find_record_of(r, l) != NULL) {
+        return;
+    }
+    s = begin_record(r, l);
+    holders = locks_find_holders(l->index);
+    for (unsigned i = 0; i < holders.count; i++) {
+        if (has_held(holders.at[i]) && lock_blocks(holders.at[i])) {
+            push_holder(r, s, holders.at[i], true);
+            return;
+        }
+    }
+}
+
+/* A name can be granted before the tickets of an ended session are removed. */
+static void end_unswept(struct registry *r, const struct lock *granted)
+{
+    const struct lock_span holders = locks_find_holders(granted->index);
+
+    for (unsigned i = 0; i < holders.count; i++) {
+        struct singleton_holder h;
+        struct singleton *s = find_held(r, holders.at[i], &h);
+
+        if (s != NULL) {
+            add_session_loss(&h, holders.at[i]->session);
+            end_holder(r, s, &h);
+        }
+    }
+}
+
+void registry_recording_note_grant(struct registry *r, const struct lock *l, bool has_waited)
+{
+    struct singleton *s;
+
+    if (!registry_has(r, FEATURE_SINGLETONS)) {
+        return;
+    }
+    s = find_record_of(r, l);
+    if (s == NULL) {
+        if (!has_waited && !is_declared(r, l->record.node_id)) {
+            return;
+        }
+        s = begin_record(r, l);
+    } else if (singletons_is_held(s)) {
+        s = singletons_edit(&r->singletons, s);
+        end_unswept(r, l);
+    }
+    push_holder(r, s, l, false);
+}
+
+void registry_recording_note_waiter(struct registry *r, const struct lock *l)
+{
+    if (registry_has(r, FEATURE_SINGLETONS)) {
+        adopt_holder(r, l);
+    }
+}
+
+void registry_recording_note_lease(struct registry *r, const struct lock_session *session)
+{
+    const struct list *at = session->tickets.next;
+    struct singleton_place place;
+
+    if (!registry_has(r, FEATURE_SINGLETONS)) {
+        return;
+    }
+    place = place_of(nodes_find_lease(&r->nodes, session->terms.node_id));
+    for (unsigned i = 0; i < MIN(session->count, REGISTRY_LOCKS_STEP); i++, at = at->next) {
+        const struct lock *l = LIST_ENTRY(at, struct lock, record.link);
+        struct singleton_holder h;
+        struct singleton *s = find_held(r, l, &h);
+
+        if (s != NULL) {
+            add_place(&h, &place);
+            store_holder(r, s, s->head.count - 1, &h);
+        } else if (place.is_declared && has_held(l)) {
+            adopt_holder(r, l);
+        }
+    }
+}
+
+static bool on_ticket_adopted(void *data, const struct record *record)
+{
+    struct registry *r = data;
+    const struct lock *l = locks_of_record(record);
+
+    if (!lock_is_live(l) || lock_is_plain(l)) {
+        return true;
+    }
+    if (lock_is_waiter(l) || is_declared(r, record->node_id)) {
+        adopt_holder(r, l);
+    }
+    return true;
+}
+
+void registry_recording_adopt_all(struct registry *r)
+{
+    registry_tree_walk(r->locks->tree.root, NULL, on_ticket_adopted, r);
+}
+
+/* --- Ending -------------------------------------------------------------------------- */
+
+struct singleton_loss registry_recording_loss_by(const struct registry *r, const struct command *op,
+                                                 uint64_t revision)
+{
+    struct singleton_loss loss = {.cause = SINGLETON_REMOVED, .revision = revision};
+
+    if (r->recording.command->op == COMMAND_RAISE) {
+        loss.cause = SINGLETON_RESTORE;
+    } else if (op->op == COMMAND_PUT) {
+        loss.cause = SINGLETON_REPLACED;
+    } else if (present_author(r)->removes_environment) {
+        loss.cause = SINGLETON_ENVIRONMENT_REMOVED;
+    }
+    return loss;
+}
+
+void registry_recording_note_loss(struct registry *r, const struct lock *l,
+                                  const struct singleton_loss *loss)
+{
+    struct singleton_holder h;
+    struct singleton *s = find_held(r, l, &h);
+
+    if (s != NULL) {
+        add_loss(&h, loss, present_token(r));
+        store_holder(r, s, s->head.count - 1, &h);
+    }
+}
+
+/* Whether it is known that the holder itself deletes its node. */
+static bool deletes_itself(const struct registry *r, const struct command *c)
+{
+    if (singleton_report_any(&present_author(r)->report)) {
+        return true;
+    }
+    return (c->flags & COMMAND_INCARNATION) != 0 && is_declared(r, c->node_id);
+}
+
+static struct singleton_loss loss_of_lease(const struct registry *r)
+{
+    const struct command *c = r->recording.command;
+    const uint32_t silence_ms = present_author(r)->silence_ms;
+    struct singleton_loss loss = {.cause = SINGLETON_NODE_DELETED, .revision = r->revision + 1};
+
+    if (c->op == COMMAND_RESTORE_COMMIT) {
+        loss.cause = SINGLETON_RESTORE;
+        loss.revision = r->revision;
+    } else if (c->op == COMMAND_NODE_UP) {
+        loss.cause = SINGLETON_NEW_INCARNATION;
+    } else if ((c->flags & (COMMAND_IF_REVISION | COMMAND_EARLY)) != 0) {
+        loss.cause = SINGLETON_LEASE_EXPIRED;
+        if (silence_ms != 0 && silence_ms < r->recording.time_ms) {
+            loss.last_alive_ms = r->recording.time_ms - silence_ms;
+        }
+    } else if (deletes_itself(r, c)) {
+        loss.cause = SINGLETON_RELEASED;
+    }
+    return loss;
+}
+
+void registry_recording_note_close(struct registry *r, struct lock_session *session)
+{
+    struct lock_session_terms terms = session->terms;
+    const struct list *at = session->tickets.next;
+
+    if (!registry_has(r, FEATURE_SINGLETONS)) {
+        return;
+    }
+    terms.loss = loss_of_lease(r);
+    locks_set_session(r->locks, session, &terms);
+    for (unsigned i = 0; i < MIN(session->count, REGISTRY_LOCKS_STEP); i++, at = at->next) {
+        registry_recording_note_loss(r, LIST_ENTRY(at, struct lock, record.link), &terms.loss);
+    }
+}
+
+void registry_recording_note_drop(struct registry *r, const struct lock *l)
+{
+    const struct singleton_loss loss = {.cause = SINGLETON_RELEASED, .revision = r->revision + 1};
+    struct singleton_holder h;
+    struct singleton *s = find_held(r, l, &h);
+
+    if (s == NULL) {
+        return;
+    }
+    if (lock_is_live(l)) {
+        add_loss(&h, &loss, present_token(r));
+    } else {
+        add_session_loss(&h, l->session);
+    }
+    if (!singleton_report_any(&h.report)) {
+        h.report = present_author(r)->report;
+    }
+    end_holder(r, s, &h);
+}
+
+void registry_recording_note_pass(struct registry *r, const struct lock *l)
+{
+    const struct singleton_loss loss = {.cause = SINGLETON_REPLACED, .revision = r->revision + 1};
+    struct singleton_holder h;
+    struct singleton *s = find_held(r, l, &h);
+
+    if (s != NULL) {
+        add_loss(&h, &loss, present_token(r));
+        end_holder(r, s, &h);
+    }
+}
+
+void registry_recording_end_restored(const struct registry *r, struct singleton_item *item,
+                                     uint64_t revision)
+{
+    const struct singleton_loss loss = {.cause = SINGLETON_RESTORE, .revision = revision};
+    struct singleton_holder *h;
+
+    if (item->head.count == 0) {
+        return;
+    }
+    h = &item->holders[item->head.count - 1];
+    if (h->end_ms == 0) {
+        add_loss(h, &loss, (struct singleton_text){.len = 0});
+        h->end_ms = r->recording.time_ms;
+        count_result(&item->head, h, true);
+        item->head.used_ms = r->log_time_ms;
+    }
+}
+
+/* --- Reports that come after the loss --------------------------------------------------- */
+
+/* `op` is a release within the present command, or that command if it deletes a node. */
+static bool is_meant(const struct registry *r, const struct command *op,
+                     const struct singleton_holder *h)
+{
+    const struct command *c = r->recording.command;
+
+    if ((c->flags & COMMAND_INCARNATION) != 0 && c->incarnation != h->incarnation) {
+        return false;
+    }
+    if ((op->flags & COMMAND_IF_REVISION) != 0 && op->if_revision != h->token) {
+        return false;
+    }
+    if (op->op == COMMAND_REMOVE && op->process_id != h->process_id) {
+        return false;
+    }
+    return op->node_id == h->node_id;
+}
+
+/* A deletion names no environment, so nothing else keeps a token from the records of others. */
+static bool may_report(const struct registry *r, const struct singleton_holder *h)
+{
+    const struct command_author *author = present_author(r);
+    const bool is_deletion = r->recording.command->op == COMMAND_NODE_DOWN;
+
+    if (h->loss.cause == SINGLETON_NO_CAUSE || h->loss.cause == SINGLETON_RELEASED ||
+        singleton_report_any(&h->report)) {
+        return false;
+    }
+    if (author->own_leases || (is_deletion && present_token(r).len > 0)) {
+        return h->client == shares_user_of(author->name, author->name_len);
+    }
+    return true;
+}
+
+/* Only the newest holder that is meant can get the report, so a retry changes nothing. */
+static void report_late(struct registry *r, struct singleton *s, const struct command *op)
+{
+    for (unsigned i = s->head.count; i > 0; i--) {
+        struct singleton_holder h = singletons_holder(s, i - 1);
+
+        if (!is_meant(r, op, &h)) {
+            continue;
+        }
+        if (may_report(r, &h)) {
+            h.report = present_author(r)->report;
+            store_holder(r, s, i - 1, &h);
+        }
+        return;
+    }
+}
+
+void registry_recording_report_release(struct registry *r, const struct command *op)
+{
+    const struct record_key name = {op->env_id, op->name, op->name_len};
+    struct singleton *s;
+
+    if (!singleton_report_any(&present_author(r)->report)) {
+        return;
+    }
+    s = singletons_find(&r->singletons, &name);
+    if (s != NULL) {
+        report_late(r, s, op);
+    }
+}
+
+void registry_recording_report_deletion(struct registry *r)
+{
+    const struct command *c = r->recording.command;
+    struct singleton *records[SINGLETONS_UNREPORTED_MAX];
+    unsigned count;
+
+    if (!singleton_report_any(&present_author(r)->report)) {
+        return;
+    }
+    count = singletons_find_unreported(&r->singletons, c->node_id, records);
+    for (unsigned i = 0; i < count; i++) {
+        report_late(r, records[i], c);
+    }
+}
+
+/* --- Forgetting ---------------------------------------------------------------------- */
+
+static bool has_past(const struct singleton *s)
+{
+    return !singletons_is_held(s) || s->head.count > 1 || s->head.omitted > 0;
+}
+
+static void forget_past(struct registry *r, struct singleton *s)
+{
+    if (!singletons_is_held(s)) {
+        singletons_remove(&r->singletons, s);
+        return;
+    }
+    s = singletons_edit(&r->singletons, s);
+    singletons_trim(&r->singletons, s);
+    s->head.since_ms = last_holder(s).start_ms;
+    s->head.last_success_ms = 0;
+    s->head.last_failure_ms = 0;
+    s->head.omitted = 0;
+    singletons_settle(&r->singletons);
+}
+
+void registry_recording_forget(struct registry *r, const struct command *c, struct verdict *v)
+{
+    struct singleton *s;
+
+    if (c->name_len > 0) {
+        s = singletons_find(&r->singletons, &(struct record_key){c->env_id, c->name, c->name_len});
+        if (s != NULL && has_past(s)) {
+            forget_past(r, s);
+            v->removed = 1;
+        }
+        return;
+    }
+    while (v->removed < REGISTRY_LOCKS_STEP) {
+        s = singletons_find_past(&r->singletons, c->env_id);
+        if (s == NULL) {
+            return;
+        }
+        forget_past(r, s);
+        v->removed++;
+    }
+}
+
+/* --- Invariants ---------------------------------------------------------------------- */
+
+static bool is_holder_of(const struct singleton_holder *h, const struct lock *l)
+{
+    const bool has_cause = h->loss.cause != SINGLETON_NO_CAUSE;
+
+    if (lock_is_live(l) && has_cause != (l->stage == LOCK_LOST)) {
+        return false;
+    }
+    return h->node_id == l->record.node_id && h->process_id == l->record.process_id;
+}
+
+static bool matches_tickets(const struct registry *r, const struct singleton *s)
+{
+    const struct record_key name = record_key(&s->record);
+    const struct lock_index *index = locks_find_index(r->locks, &name);
+    struct lock_span holders = {.count = 0};
+    bool has_ticket = false;
+
+    if (index != NULL) {
+        holders = locks_find_holders(index);
+    }
+    for (unsigned i = 0; i < holders.count; i++) {
+        const struct lock *l = holders.at[i];
+        struct singleton_holder h;
+
+        if (find_held(r, l, &h) != NULL) {
+            has_ticket = is_holder_of(&h, l);
+        } else if (has_held(l) && lock_blocks(l)) {
+            return false;
+        }
+    }
+    return has_ticket == singletons_is_held(s);
+}
+
+struct tickets_match {
+    const struct registry *registry;
+    bool holds;
+};
+
+static bool on_record_matched(void *data, const struct record *record)
+{
+    struct tickets_match *m = data;
+
+    m->holds = matches_tickets(m->registry, singletons_of_record(record));
+    return m->holds;
+}
+
+bool registry_recording_matches_locks(const struct registry *r)
+{
+    struct tickets_match m = {r, true};
+
+    if (!registry_has(r, FEATURE_SINGLETONS)) {
+        return r->singletons.count == 0;
+    }
+    if (r->locks->version == 0) {
+        return true; /* this is a backup, which has no tickets */
+    }
+    registry_tree_walk(r->singletons.tree.root, NULL, on_record_matched, &m);
+    return m.holds;
+}

@@ -1,0 +1,70 @@
+/*
+ * registry_recording.h - how the rest of the registry keeps the records of singletons up to date.
+ *
+ * registry_singletons.h has the invariants. Without FEATURE_SINGLETONS, nothing is recorded.
+ *
+ * Threads: as registry.h.
+ */
+#ifndef CALLSIGN_RAFT_FSM_REGISTRY_RECORDING_H
+#define CALLSIGN_RAFT_FSM_REGISTRY_RECORDING_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "raft_fsm/commands/command_singleton.h"
+
+struct command;
+struct lock;
+struct lock_session;
+struct registry;
+struct verdict;
+
+/* The command that is being applied. This is not part of the replicated state. */
+struct registry_recording {
+    const struct command *command; /* borrowed */
+    uint64_t time_ms;              /* the leader's wall clock; never 0 */
+};
+
+/* Call this before each command, after the log time was advanced. */
+void registry_recording_begin(struct registry *r, const struct command *c);
+
+/* The ticket has got its name. */
+void registry_recording_note_grant(struct registry *r, const struct lock *l, bool has_waited);
+/* The ticket still waits at the end of its acquire. */
+void registry_recording_note_waiter(struct registry *r, const struct lock *l);
+/* The live session's lease was replaced, and may have other attributes. */
+void registry_recording_note_lease(struct registry *r, const struct lock_session *session);
+
+/* Describes the loss of an entry by `op`, a put or remove of the present command. */
+struct singleton_loss registry_recording_loss_by(const struct registry *r, const struct command *op,
+                                                 uint64_t revision);
+/* The ticket has lost its entry, and its holder may still work. */
+void registry_recording_note_loss(struct registry *r, const struct lock *l,
+                                  const struct singleton_loss *loss);
+/* The live session is about to be closed. Stores in it why its holders lose their entries. */
+void registry_recording_note_close(struct registry *r, struct lock_session *session);
+
+/* The ticket is about to be removed. */
+void registry_recording_note_drop(struct registry *r, const struct lock *l);
+/* The same, if its node passes the lock to another of its processes. */
+void registry_recording_note_pass(struct registry *r, const struct lock *l);
+
+/* Call these after a release or a COMMAND_NODE_DOWN with any result. They add the report to a
+ * holder that had lost its lock before. */
+void registry_recording_report_release(struct registry *r, const struct command *op);
+void registry_recording_report_deletion(struct registry *r);
+
+/* Begins records for the locks that are singletons when FEATURE_SINGLETONS begins. */
+void registry_recording_adopt_all(struct registry *r);
+
+/* Applies a COMMAND_LOCKS_FORGET. */
+void registry_recording_forget(struct registry *r, const struct command *c, struct verdict *v);
+
+/* Ends the last holder in a record of a backup, if it has no end. */
+void registry_recording_end_restored(const struct registry *r, struct singleton_item *item,
+                                     uint64_t revision);
+
+/* Whether invariants 2 and 3 of registry_singletons.h hold. */
+bool registry_recording_matches_locks(const struct registry *r);
+
+#endif

@@ -1,0 +1,105 @@
+#include "raft_fsm/registry/registry_singletons.h"
+
+#include <string.h>
+
+#include "raft_fsm/commands/command_node.h"
+#include "raft_fsm/registry/registry_internal.h"
+
+const struct singleton *registry_singletons_find(const struct registry *r, const struct entry *name)
+{
+    const struct record_key key = {name->env_id, name->name, name->name_len};
+
+    return singletons_find(&r->singletons, &key);
+}
+
+struct records_walk {
+    registry_singletons_visit_cb visit;
+    void *data;
+};
+
+static bool on_singleton(void *data, const struct record *record)
+{
+    const struct records_walk *w = data;
+
+    return w->visit(w->data, singletons_of_record(record));
+}
+
+void registry_singletons_walk(const struct registry *r, const struct entry *from,
+                              registry_singletons_visit_cb visit, void *data)
+{
+    const char *name = from->name_len > 0 ? from->name : "";
+    const struct record_key key = {from->env_id, name, from->name_len};
+    struct records_walk w = {visit, data};
+
+    registry_tree_walk(r->singletons.tree.root, &key, on_singleton, &w);
+}
+
+const struct singleton_head *registry_singletons_head(const struct singleton *s)
+{
+    return &s->head;
+}
+
+struct singleton_holder registry_singletons_holder(const struct singleton *s, unsigned index)
+{
+    return singletons_holder(s, index);
+}
+
+uint64_t registry_singletons_count(const struct registry *r)
+{
+    return r->singletons.count;
+}
+
+uint64_t registry_singletons_bytes(const struct registry *r)
+{
+    return r->singletons.bytes;
+}
+
+/* --- Where a node runs. Records depend on this, so it is part of the format. --------- */
+
+/* Returns HOST of "HOST:PORT" or "[HOST]:PORT". Any other address stands for its host. */
+static struct singleton_text host_of_address(const char *address, size_t len)
+{
+    const char *colon = memrchr(address, ':', len);
+    size_t host_len;
+
+    if (colon == NULL) {
+        return (struct singleton_text){address, len};
+    }
+    host_len = (size_t)(colon - address);
+    if (host_len > 2 && address[0] == '[' && colon[-1] == ']') {
+        return (struct singleton_text){address + 1, host_len - 2};
+    }
+    if (memchr(address, ':', host_len) != NULL || memchr(address, '/', len) != NULL) {
+        return (struct singleton_text){address, len};
+    }
+    return (struct singleton_text){address, host_len};
+}
+
+static bool has_key(const struct command_attribute *a, const char *key)
+{
+    return a->key_len == strlen(key) && memcmp(a->key, key, a->key_len) == 0;
+}
+
+struct singleton_place registry_singletons_place(const struct node_info *node)
+{
+    struct singleton_place place = {.host = {"", 0}, .pid = {"", 0}};
+    struct command_attribute a;
+    size_t at = 0;
+
+    while (command_node_next_attribute(node->attributes, node->attributes_len, &at, &a)) {
+        if (has_key(&a, "callsign.host")) {
+            place.host = (struct singleton_text){a.value, a.value_len};
+        } else if (has_key(&a, "callsign.pid") && a.value_len <= SINGLETON_PID_MAX) {
+            place.pid = (struct singleton_text){a.value, a.value_len};
+        } else if (has_key(&a, "callsign.lead")) {
+            place.is_declared = true;
+        }
+    }
+    if (place.host.len == 0 && node->address_len > 0) {
+        place.host = host_of_address(node->address, node->address_len);
+    }
+    if (place.host.len > SINGLETON_HOST_MAX) {
+        place.host.len = 0;
+    }
+    return place;
+}

@@ -1,0 +1,60 @@
+/*
+ * registry_singletons.h - reads the records of singletons: the last holders of each lock that was
+ * held by a lease with the attribute callsign.lead, or that has had a waiter.
+ *
+ * registry_locks_walk_name() gives the present tickets of a name. A record has no holder while its
+ * waiters have only waited for a plain entry.
+ *
+ * Invariants
+ *   1. Records change no revision, no grant, and no result except that of COMMAND_LOCKS_FORGET.
+ *   2. A holder without an end has a ticket. Each ticket that blocks a name with a record is its
+ *      last holder, unless the ticket is plain.
+ *   3. There are no records without FEATURE_SINGLETONS.
+ *
+ * Threads: the one that applies commands. Records and strings are valid until the next command.
+ * Memory: see singletons.h.
+ */
+#ifndef CALLSIGN_RAFT_FSM_REGISTRY_SINGLETONS_H
+#define CALLSIGN_RAFT_FSM_REGISTRY_SINGLETONS_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "raft_fsm/commands/command_singleton.h"
+#include "raft_fsm/state_types.h"
+
+struct registry;
+struct singleton;
+
+/* Returns NULL if the name has no record. name->owner is ignored. */
+const struct singleton *registry_singletons_find(const struct registry *r,
+                                                 const struct entry *name);
+
+/* Return false to end the walk. */
+typedef bool (*registry_singletons_visit_cb)(void *data, const struct singleton *s);
+
+/* Visits the records of all environments in the order of (env_id, name), beginning with the first
+ * one that is not before `from`. Its name may be empty. */
+void registry_singletons_walk(const struct registry *r, const struct entry *from,
+                              registry_singletons_visit_cb visit, void *data);
+
+const struct singleton_head *registry_singletons_head(const struct singleton *s);
+
+/* `index` must be below the count in the head; 0 is the oldest holder. */
+struct singleton_holder registry_singletons_holder(const struct singleton *s, unsigned index);
+
+/* Where a node runs, as a record would say it. The strings are borrowed from the node. */
+struct singleton_place {
+    struct singleton_text host; /* callsign.host, or else the host of the address */
+    struct singleton_text pid;
+    bool is_declared;
+};
+
+struct singleton_place registry_singletons_place(const struct node_info *node);
+
+/* The number of records, and how much of their budget they take. */
+uint64_t registry_singletons_count(const struct registry *r);
+uint64_t registry_singletons_bytes(const struct registry *r);
+
+#endif
