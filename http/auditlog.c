@@ -26,6 +26,8 @@
 #include "base/wakeup.h"
 #include "http/change.h"
 #include "http/config.h"
+#include "http/holder.h"
+#include "raft_fsm/registry/registry_singletons.h"
 #include "raft_fsm/state/history.h"
 #include "service.h"
 
@@ -290,11 +292,18 @@ static bool write_lines(struct auditlog *a)
 
 static void put_change(struct buf *out, const struct history_change *c)
 {
+    const struct singleton_report report = {.outcome = c->stamp.outcome, .reason = c->stamp.reason};
     size_t brace;
 
     buf_printf(out, "{\"event\":\"%s\"", change_type(c));
     brace = out->len;
     change_put(out, c);
+    if (c->node != NULL) {
+        const struct singleton_place place = registry_singletons_place(c->node);
+
+        holder_put_place(out, place.host, place.pid);
+    }
+    holder_put_report(out, &report);
     buf_put_string(out, "}\n");
     CHECK(!out->overflow);
     out->data[brace] = ',';

@@ -515,6 +515,11 @@ bool auth_permits_read(const struct exchange *x, const struct token *t)
     return token_has_env(t, x->request.command.env_id);
 }
 
+bool auth_permits_singletons(const struct exchange *x, const struct token *t)
+{
+    return x->query.all_envs || auth_permits_read(x, t);
+}
+
 static bool permits_one(const struct command *c, const struct token *t)
 {
     bool of_node =
@@ -578,7 +583,7 @@ static bool is_administrative(const struct exchange *x)
     const enum role role = route_get(x->route)->role;
 
     return role == ROLE_ADMIN || role == ROLE_BACKUP || x->route == ROUTE_JOIN ||
-           x->route == ROUTE_ENVIRONMENT_DELETE;
+           x->route == ROUTE_ENVIRONMENT_DELETE || x->route == ROUTE_SINGLETON_FORGET;
 }
 
 void auth_audit(struct exchange *x)

@@ -96,6 +96,8 @@ bool auth_permits_all(const struct exchange *x, const struct token *t);
 bool auth_permits_nodes(const struct exchange *x, const struct token *t);
 /* Permits reads in the environments of the token. Reads are not limited by node. */
 bool auth_permits_read(const struct exchange *x, const struct token *t);
+/* Also all_envs=true, which the core limits to the environments of request.tenant. */
+bool auth_permits_singletons(const struct exchange *x, const struct token *t);
 /* Permits writes in the environments of the token. A token that is bound to a node may only
  * register processes of that node, and remove names on the condition that the node owns them. */
 bool auth_permits_write(const struct exchange *x, const struct token *t);

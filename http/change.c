@@ -8,14 +8,6 @@
 #include "http/value.h"
 #include "raft_fsm/state/history.h"
 
-static void put_time(struct buf *out, uint64_t time_ms)
-{
-    if (time_ms != 0) {
-        buf_put_string(out, ",\"time\":");
-        json_put_time(out, time_ms);
-    }
-}
-
 void change_put_stamp(struct buf *out, const struct history_stamp *stamp)
 {
     static const char *const causes[] = {[HISTORY_BY_REQUEST] = "request",
@@ -24,7 +16,7 @@ void change_put_stamp(struct buf *out, const struct history_stamp *stamp)
                                          [HISTORY_BY_ENVIRONMENT] = "environment_removed",
                                          [HISTORY_BY_RESTORE] = "restore"};
 
-    put_time(out, stamp->time_ms);
+    json_put_known_time(out, ",\"time\":", stamp->time_ms);
     buf_put_string(out, ",\"cause\":");
     json_put_string(out, causes[stamp->cause]);
     if (stamp->author_len > 0) {
@@ -36,10 +28,14 @@ void change_put_stamp(struct buf *out, const struct history_stamp *stamp)
 void change_put_start(struct buf *out, const struct history_start *start)
 {
     if (start->is_restore) {
-        change_put_stamp(out, &(struct history_stamp){start->time_ms, HISTORY_BY_RESTORE,
-                                                      start->author, strlen(start->author)});
+        const struct history_stamp stamp = {.time_ms = start->time_ms,
+                                            .cause = HISTORY_BY_RESTORE,
+                                            .author = start->author,
+                                            .author_len = strlen(start->author)};
+
+        change_put_stamp(out, &stamp);
     } else {
-        put_time(out, start->time_ms);
+        json_put_known_time(out, ",\"time\":", start->time_ms);
     }
 }
 

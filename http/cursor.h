@@ -12,6 +12,7 @@
 
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdint.h>
 
 struct buf;
 
@@ -22,5 +23,9 @@ void cursor_put_next(struct buf *out, const char *name, size_t len);
 /* Decodes in place: then the first *ret_len bytes of `text` are the name. Returns false if this is
  * not a cursor of this version, or its name is invalid. */
 bool cursor_text_read(char *text, size_t len, size_t *ret_len);
+
+/* The same for a list of several environments. Its cursor ends with "." and the environment. */
+void cursor_put_next_in_env(struct buf *out, const char *name, size_t len, uint64_t env_id);
+bool cursor_text_read_in_env(char *text, size_t len, size_t *ret_len, uint64_t *ret_env_id);
 
 #endif

@@ -109,6 +109,8 @@ void json_put_bool(struct buf *out, bool value);
 void json_put_number(struct buf *out, const char *before, uint64_t value);
 /* Appends milliseconds since 1970 as "2026-12-17T20:00:00.000Z". */
 void json_put_time(struct buf *out, uint64_t time_ms);
+/* Appends `before` and the time, or nothing if the time is 0. */
+void json_put_known_time(struct buf *out, const char *before, uint64_t time_ms);
 
 /* Quotes the numeric values of "id", "leader" and all members that end in "_id", because many
  * parsers round numbers above 2^53 (RFC 8259, 6). `text` must be JSON without spaces, as this

@@ -77,3 +77,11 @@ void json_put_time(struct buf *out, uint64_t time_ms)
     buf_printf(out, "\"%04d-%02d-%02dT%02d:%02d:%02d.%03uZ\"", t.tm_year + 1900, t.tm_mon + 1,
                t.tm_mday, t.tm_hour, t.tm_min, t.tm_sec, (unsigned)(time_ms % 1000));
 }
+
+void json_put_known_time(struct buf *out, const char *before, uint64_t time_ms)
+{
+    if (time_ms != 0) {
+        buf_put_string(out, before);
+        json_put_time(out, time_ms);
+    }
+}

@@ -77,6 +77,12 @@ static const struct param params[] = {
     {"client", QUERY_CLIENT, ERR_BAD_QUERY, 0, "client= is not the name of a token or an address"},
     {"attributes", QUERY_NODE_ATTRIBUTES, ERR_BAD_QUERY, FIELD(with_attributes),
      "attributes= is neither true nor false"},
+    {"all_envs", QUERY_ALL_ENVS, ERR_BAD_QUERY, FIELD(all_envs),
+     "all_envs= is neither true nor false"},
+    {"attention", QUERY_ATTENTION, ERR_BAD_QUERY, FIELD(attention),
+     "attention= is neither true nor false"},
+    {"host", QUERY_HOST, ERR_BAD_QUERY, 0,
+     "host= is not 1 to 1024 bytes of percent-encoded UTF-8 without NUL"},
     {"cursor", QUERY_CURSOR, ERR_BAD_QUERY, 0,
      "cursor= is not the `next` of a response of this version"},
 };
@@ -161,6 +167,10 @@ static bool read_string(const struct param *p, const char *value, size_t len, st
         q->lock = value;
         q->lock_len = len;
         return is_name;
+    case QUERY_HOST:
+        q->host = value;
+        q->host_len = len;
+        return is_name;
     case QUERY_PREFIX:
         q->prefix = value;
         q->prefix_len = len;
@@ -184,7 +194,8 @@ static bool read_string(const struct param *p, const char *value, size_t len, st
     }
 }
 
-static bool read_value(const struct param *p, char *value, size_t len, struct query *q)
+static bool read_value(const struct param *p, char *value, size_t len, uint64_t taken,
+                       struct query *q)
 {
     uint64_t number;
 
@@ -199,9 +210,13 @@ static bool read_value(const struct param *p, char *value, size_t len, struct qu
     case QUERY_SEPARATOR:
     case QUERY_LINKED:
     case QUERY_CLIENT:
+    case QUERY_HOST:
         return read_string(p, value, len, q);
     case QUERY_CURSOR:
         q->after = value;
+        if ((taken & QUERY_ALL_ENVS) != 0) {
+            return cursor_text_read_in_env(value, len, &q->after_len, &q->after_env_id);
+        }
         return cursor_text_read(value, len, &q->after_len);
     case QUERY_LIMIT:
         return decimal_parse(value, len, &q->limit) && q->limit >= 1 &&
@@ -234,6 +249,8 @@ static bool read_value(const struct param *p, char *value, size_t len, struct qu
     case QUERY_CREDENTIALS:
     case QUERY_VALUES:
     case QUERY_KEYS_ONLY:
+    case QUERY_ALL_ENVS:
+    case QUERY_ATTENTION:
         return read_boolean(value, len, (bool *)((char *)q + p->offset));
     case QUERY_STATE:
         q->is_up = uri_equals(value, len, "up");
@@ -289,7 +306,7 @@ static enum err read_pair(struct uri_pair *pair, uint64_t taken, struct query *q
         *ret_why = "a query parameter appears twice";
         return ERR_BAD_QUERY;
     }
-    if (!read_value(p, pair->value, pair->value_len, q) || (q->seen & ~taken) != 0) {
+    if (!read_value(p, pair->value, pair->value_len, taken, q) || (q->seen & ~taken) != 0) {
         *ret_why = p->why;
         return p->err;
     }

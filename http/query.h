@@ -63,6 +63,9 @@ enum {
 #define QUERY_NAMES     (UINT64_C(1) << 34) /* with QUERY_NAME: it may be repeated */
 #define QUERY_CLIENT    (UINT64_C(1) << 35)
 #define QUERY_IF_UNUSED (UINT64_C(1) << 36)
+#define QUERY_ALL_ENVS  (UINT64_C(1) << 37)
+#define QUERY_HOST      (UINT64_C(1) << 38)
+#define QUERY_ATTENTION (UINT64_C(1) << 39)
 
 enum { QUERY_WAIT_MAX = 30 };
 
@@ -82,12 +85,15 @@ struct query {
     size_t prefix_len;
     const char *after; /* the name in cursor= */
     size_t after_len;
+    uint64_t after_env_id; /* its environment, if the route takes QUERY_ALL_ENVS */
     const char *separator;
     size_t separator_len;
     const char *linked;
     size_t linked_len;
     const char *client;
     size_t client_len;
+    const char *host;
+    size_t host_len;
     const char *lock; /* the name of the lock that guards a write */
     size_t lock_len;
     uint64_t token;          /* its fencing token */
@@ -102,6 +108,8 @@ struct query {
     bool replace;
     bool if_unlocked;
     bool if_unused;
+    bool all_envs;
+    bool attention;
     bool with_node; /* node=true: each entry of the response has its node */
     bool with_attributes;
     bool with_values;

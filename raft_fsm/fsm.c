@@ -95,6 +95,8 @@ static void stamp_history(struct fsm *f, const struct command *c, struct history
     stamp->cause = cause_of(c);
     stamp->author = c->author.name;
     stamp->author_len = c->author.is_address ? 0 : c->author.name_len;
+    stamp->outcome = c->author.report.outcome;
+    stamp->reason = c->author.report.reason;
     history_set_stamp(f->history, stamp);
 }
 

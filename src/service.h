@@ -63,6 +63,7 @@ enum service_op {
     SERVICE_LAST,       /* as READ, but also finds the name of a dead node (registry_find_last()) */
     SERVICE_CATCH_UP,   /* reads nothing; afterwards service_vault() is as new as a read would be */
     SERVICE_CENSUS,     /* the holder and the standbys of each lock in `census` */
+    SERVICE_SINGLETONS, /* a page of singletons, as command.env_id and `list` say */
     SERVICE_LOCKS,      /* a page of tickets: those on command.name, or without a name those of
                         * command.node_id after locks_after */
     SERVICE_LOCKS_WAIT, /* waits up to wait_ms until the ticket of that name, node and process
@@ -76,7 +77,7 @@ static inline bool service_op_reads(enum service_op op)
     return op == SERVICE_READ || op == SERVICE_LIST || op == SERVICE_WATCH || op == SERVICE_NODES ||
            op == SERVICE_ENVS || op == SERVICE_LAST || op == SERVICE_CATCH_UP ||
            op == SERVICE_LOCKS || op == SERVICE_LOCKS_WAIT || op == SERVICE_VALUES ||
-           op == SERVICE_CENSUS;
+           op == SERVICE_CENSUS || op == SERVICE_SINGLETONS;
 }
 
 /* Whether the request is about this replica itself. Such a request has no deadline, and is answered
@@ -196,7 +197,7 @@ struct service_list {
     bool unleased;        /* only names of nodes that never had a lease */
     bool with_addresses;  /* LIST: the page includes the address of each entry's node */
     bool with_attributes; /* LIST, with with_addresses: also its attributes */
-    bool is_exact;        /* VALUES: only the key that equals `prefix` */
+    bool is_exact;        /* VALUES, SINGLETONS: only the key that equals `prefix` */
     bool keys_only;       /* VALUES: without their bytes */
     size_t bytes_max;     /* VALUES: limit on the keys and contents; enough for any one value */
     bool by_state;        /* NODES: only those in `state` */
@@ -204,6 +205,13 @@ struct service_list {
     bool by_client;  /* NODES: only those whose lease `client` has begun */
     uint64_t client; /* shares_user_of() its name */
     unsigned limit;  /* 1 to SERVICE_PAGE_MAX */
+
+    /* Only for SINGLETONS. */
+    uint64_t after_env_id; /* the environment of `after` */
+    const char *host;      /* of the last holder or of a waiter */
+    size_t host_len;
+    bool all_envs;  /* those of the request's tenant, instead of command.env_id */
+    bool attention; /* only those whose last end was bad */
 };
 
 enum {
@@ -302,13 +310,53 @@ struct service_lock_count {
     bool is_plain;     /* the holder has registered the name without a lock */
     uint64_t holder;   /* changes with the holder; below 2^53 */
     unsigned standbys; /* waiters that are connected */
+    uint64_t last_success_ms, last_failure_ms; /* as in struct singleton_head */
 };
 
 /* Up to SERVICE_LOOKUP_MAX locks to examine together. */
 struct service_census {
+    bool is_recorded; /* the cluster has FEATURE_SINGLETONS */
     unsigned count;
     struct service_lock_count at[];
 };
+
+enum {
+    SERVICE_STANDBYS_MAX = 8,
+    /* The space on a page for a singleton with its holders, standbys and strings. */
+    SERVICE_SINGLETON_BYTES_USUAL = 1024,
+    SERVICE_SINGLETON_BYTES_MAX = 16 * 1024,
+};
+
+struct service_standby {
+    uint64_t node_id;
+    struct singleton_text host, pid;
+    bool is_away;
+};
+
+struct service_singleton {
+    struct singleton_head head;
+    const struct singleton_holder *holders; /* the last holders_count, the oldest first */
+    const struct service_standby *standbys; /* only the first SERVICE_STANDBYS_MAX */
+    unsigned holders_count;
+    unsigned standbys_count;
+};
+
+/* A page of singletons, in one allocation. Even an empty one may not be the last: see `more`. */
+struct service_singletons {
+    bool is_recorded; /* the cluster has FEATURE_SINGLETONS */
+    bool more;
+    unsigned count;
+    uint64_t last_env_id; /* with `more`: the next page begins after this environment and name */
+    size_t last_len;
+    char last[COMMAND_NAME_MAX];
+    struct service_singleton at[];
+};
+
+static inline size_t service_singletons_bytes(unsigned limit)
+{
+    return sizeof(struct service_singletons) + limit * (size_t)SERVICE_SINGLETON_BYTES_USUAL +
+           SERVICE_SINGLETON_BYTES_MAX;
+}
 
 enum service_health { SERVICE_OK, SERVICE_DEGRADED, SERVICE_NO_QUORUM };
 
@@ -538,6 +586,8 @@ struct service_request {
      * wait, the page has the awaited ticket if that still exists. A wait without a name has a
      * page only if that is empty. */
     struct service_locks *locks;
+    /* Result of a successful SINGLETONS, or of LAST for a singleton. The caller calls free(). */
+    struct service_singletons *singletons;
     struct service_metrics *metrics; /* result of METRICS; the caller calls free() */
 
     /* For the service and the core. */

@@ -163,6 +163,12 @@ static void add_own(struct head *h, const char *name, const char *value)
         h->names_only = true;
     } else if (strcasecmp(name, "Callsign-Keys-Only") == 0) {
         h->keys_only = true;
+    } else if (strcasecmp(name, "Callsign-Outcome") == 0) {
+        h->outcome = value;
+    } else if (strcasecmp(name, "Callsign-Reason") == 0) {
+        h->reason = value;
+    } else if (strcasecmp(name, "Callsign-Duration-Ms") == 0) {
+        h->duration_ms = value;
     }
 }
 

@@ -3,8 +3,8 @@
  * one.
  *
  * A removal alternates between two requests to the core: one lists a page of names, and the next
- * removes them in a batch. The values follow, when no lock is left to guard a write. It ends when
- * nothing is left or its time limit is reached.
+ * removes them in a batch. The values follow, when no lock is left to guard a write. The records
+ * of singletons are the last. It ends when nothing is left or its time limit is reached.
  */
 #include <string.h>
 
@@ -154,14 +154,40 @@ static void reply_removed(struct exchange *x, bool more)
     reply(x, x->request.revision);
 }
 
+static bool is_removal_late(const struct exchange *x)
+{
+    const uint64_t spent_ms = x->host->conns.now_ms - x->waits_ms;
+
+    return spent_ms >= x->host->config->request_timeout_ms / TIMEOUT_DIVISOR;
+}
+
+/* Looks for a record first, because a cluster that keeps none would refuse to forget them. */
+static void ask_records(struct exchange *x)
+{
+    x->request.command = (struct command){.op = COMMAND_REMOVE, .env_id = x->path_id};
+    x->request.list = (struct service_list){.limit = 1};
+    exchange_prepare(x, SERVICE_SINGLETONS);
+}
+
+static void forget_records(struct exchange *x, bool has_more)
+{
+    const bool must_stop = is_removal_late(x) && x->request.op == SERVICE_WRITE;
+
+    if (!has_more || must_stop) {
+        reply_removed(x, has_more);
+        return;
+    }
+    x->request.command =
+        (struct command){.op = COMMAND_LOCKS_FORGET, .env_id = x->path_id, .name = ""};
+    exchange_prepare(x, SERVICE_WRITE);
+}
+
 /* Continues after a page whose names or values are gone. */
 static void end_page(struct exchange *x)
 {
-    const uint64_t spent_ms = x->host->conns.now_ms - x->waits_ms;
-    const bool is_late = spent_ms >= x->host->config->request_timeout_ms / TIMEOUT_DIVISOR;
     const bool has_more_pages = x->name_len > 0;
 
-    if (has_more_pages && is_late && x->request.op == SERVICE_WRITE) {
+    if (has_more_pages && is_removal_late(x) && x->request.op == SERVICE_WRITE) {
         reply_removed(x, true);
     } else if (has_more_pages) {
         ask_page(x);
@@ -169,7 +195,7 @@ static void end_page(struct exchange *x)
         x->removes_values = true;
         ask_page(x);
     } else {
-        reply_removed(x, false);
+        ask_records(x);
     }
 }
 
@@ -245,6 +271,10 @@ void api_environments_delete_answer(struct exchange *x)
         take_names(x);
     } else if (x->request.op == SERVICE_VALUES) {
         take_values(x);
+    } else if (x->request.op == SERVICE_SINGLETONS) {
+        forget_records(x, x->request.singletons->count > 0);
+    } else if (x->request.command.op == COMMAND_LOCKS_FORGET) {
+        forget_records(x, x->request.verdict.removed > 0);
     } else {
         take_removal(x);
     }

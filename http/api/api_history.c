@@ -6,6 +6,8 @@
  * the history begins, its holder is in the registry, or among the departed names (history.h).
  *
  * Host and pid are those that the holder's node had when it got the name: node ids are reused.
+ *
+ * The record of a singleton supplies older changes, and what its holders said about their ends.
  */
 #include <inttypes.h>
 #include <stdlib.h>
@@ -15,6 +17,7 @@
 #include "base/mem.h"
 #include "http/api/api.h"
 #include "http/change.h"
+#include "http/holder.h"
 #include "http/json.h"
 #include "http/server/exchange.h"
 #include "raft_fsm/commands/command.h"
@@ -45,7 +48,8 @@ struct history_line {
 
 struct history_scan {
     const struct command *name;
-    bool is_of_value; /* `name` is the key of a value */
+    bool is_of_value;                       /* `name` is the key of a value */
+    const struct service_singleton *record; /* NULL unless the name is a singleton */
     struct history_start start;
     struct owner holder;          /* its revision is 0 if no holder is known */
     struct history_origin origin; /* the host and pid of the holder */
@@ -171,12 +175,57 @@ static bool ends_holder(const struct history_scan *s, const struct history_chang
            c->node_id == s->holder.node_id && c->revision <= s->held_until;
 }
 
+/* Released commands know only the causes of the history. */
+static enum history_cause convert_cause(enum singleton_cause cause)
+{
+    switch (cause) {
+    case SINGLETON_LEASE_EXPIRED:
+        return HISTORY_BY_EXPIRY;
+    case SINGLETON_NEW_INCARNATION:
+        return HISTORY_BY_INCARNATION;
+    case SINGLETON_ENVIRONMENT_REMOVED:
+        return HISTORY_BY_ENVIRONMENT;
+    case SINGLETON_RESTORE:
+        return HISTORY_BY_RESTORE;
+    default:
+        return HISTORY_BY_REQUEST;
+    }
+}
+
+/* Adds the grant and the loss of a recorded holder, as far as they precede the history. */
+static void add_recorded_lines(struct history_scan *s, const struct singleton_holder *h)
+{
+    struct history_line line = {
+        .kind = HISTORY_PUT, .revision = h->token, .owner = {h->node_id, h->process_id, h->token}};
+
+    if (h->token > s->start.revision) {
+        return;
+    }
+    if (!h->held_before) {
+        line.stamp.time_ms = h->start_ms;
+    }
+    s->ring[s->count++ % s->limit] = line;
+    if (h->loss.cause == SINGLETON_NO_CAUSE || h->loss.revision > s->start.revision) {
+        return;
+    }
+    line.kind = HISTORY_REMOVE;
+    line.revision = h->loss.revision;
+    line.stamp = (struct history_stamp){.time_ms = h->end_ms,
+                                        .cause = convert_cause(h->loss.cause),
+                                        .author = h->by.at,
+                                        .author_len = h->by.len};
+    s->ring[s->count++ % s->limit] = line;
+}
+
 static void scan(struct history_scan *s, struct history *h, const struct service_request *r)
 {
     struct history_cursor cursor;
     struct history_change c;
 
     seek_start(h, &s->start, &cursor);
+    for (unsigned i = 0; s->record != NULL && i < s->record->holders_count; i++) {
+        add_recorded_lines(s, &s->record->holders[i]);
+    }
     if (!s->is_of_value && r->err == ERR_OK) {
         consider_holder(s, &r->found, UINT64_MAX);
     }
@@ -197,24 +246,39 @@ static void scan(struct history_scan *s, struct history *h, const struct service
 
 static void put_origin(struct buf *out, const struct history_origin *origin)
 {
-    if (origin->host[0] != '\0') {
-        buf_put_string(out, ",\"host\":");
-        json_put_string(out, origin->host);
-    }
-    if (origin->pid[0] != '\0') {
-        buf_put_string(out, ",\"pid\":");
-        json_put_string(out, origin->pid);
-    }
+    holder_put_place(out, (struct singleton_text){origin->host, strlen(origin->host)},
+                     (struct singleton_text){origin->pid, strlen(origin->pid)});
 }
 
-static void put_name_change(struct buf *out, const struct history_line *line)
+static const struct singleton_holder *find_recorded(const struct history_scan *s, uint64_t token)
 {
+    for (unsigned i = 0; s->record != NULL && i < s->record->holders_count; i++) {
+        if (s->record->holders[i].token == token) {
+            return &s->record->holders[i];
+        }
+    }
+    return NULL;
+}
+
+static void put_name_change(struct buf *out, const struct history_scan *s,
+                            const struct history_line *line)
+{
+    const struct singleton_holder *h = find_recorded(s, line->owner.revision);
+
     buf_printf(out,
                "{\"event\":\"%s\",\"revision\":%" PRIu64 ",\"node_id\":%" PRIu64
                ",\"process_id\":%" PRIu64,
                line->kind == HISTORY_PUT ? "put" : "remove", line->revision, line->owner.node_id,
                line->owner.process_id);
-    put_origin(out, &line->origin);
+    if (h == NULL) {
+        put_origin(out, &line->origin);
+        return;
+    }
+    holder_put_place(out, h->host, h->pid);
+    if (line->kind != HISTORY_PUT) {
+        holder_put_report(out, &h->report);
+        json_put_known_time(out, ",\"last_alive\":", h->loss.last_alive_ms);
+    }
 }
 
 static void put_value_change(struct buf *out, const struct history_line *line)
@@ -241,12 +305,25 @@ static void put_lines(struct buf *out, const struct history_scan *s)
         if (s->is_of_value) {
             put_value_change(out, line);
         } else {
-            put_name_change(out, line);
+            put_name_change(out, s, line);
         }
         change_put_stamp(out, &line->stamp);
         buf_put_char(out, '}');
     }
     buf_printf(out, "],\"omitted\":%" PRIu64, first);
+}
+
+static void put_recorded_holders(struct buf *out, const struct service_singleton *record)
+{
+    buf_put_string(out, ",\"holders\":[");
+    for (unsigned i = 0; i < record->holders_count; i++) {
+        if (i > 0) {
+            buf_put_char(out, ',');
+        }
+        holder_put(out, record, i);
+    }
+    json_put_number(out, "],\"holders_omitted\":", record->head.omitted);
+    json_put_known_time(out, ",\"holders_since\":", record->head.since_ms);
 }
 
 void api_history_get_answer(struct exchange *x)
@@ -259,12 +336,19 @@ void api_history_get_answer(struct exchange *x)
     s->name = &r->command;
     s->limit = limit;
     s->is_of_value = x->query.with_values;
+    if (!s->is_of_value && r->singletons != NULL) {
+        s->record = &r->singletons->at[0];
+    }
     scan(s, service_history(x->host->service), r);
     buf_put_string(out, "{\"name\":");
     json_put_text(out, x->name, x->name_len);
     buf_printf(out, ",\"env_id\":%" PRIu64 ",\"revision\":%" PRIu64, r->command.env_id,
                r->revision);
     put_lines(out, s);
+    if (s->record != NULL) {
+        put_recorded_holders(out, s->record);
+    }
+    json_put_known_time(out, ",\"now\":", service_time_ms(x->host->service));
     buf_printf(out, ",\"since\":{\"revision\":%" PRIu64, s->start.revision);
     change_put_start(out, &s->start);
     buf_put_string(out, "}}\n");

@@ -87,6 +87,18 @@ static bool sample_holder(const struct service_lock_count *count, uint64_t *ret_
     return count->is_held;
 }
 
+static bool sample_success(const struct service_lock_count *count, uint64_t *ret_value)
+{
+    *ret_value = count->last_success_ms / 1000;
+    return true;
+}
+
+static bool sample_failure(const struct service_lock_count *count, uint64_t *ret_value)
+{
+    *ret_value = count->last_failure_ms / 1000;
+    return true;
+}
+
 static void put_lock_gauge(struct exchange *x, const char *gauge, const char *help,
                            lock_sample_cb sample)
 {
@@ -124,5 +136,11 @@ void api_locks_metrics_answer(struct exchange *x)
                    sample_standbys);
     put_lock_gauge(x, "callsign_lock_holder", "A number that changes with the holder.",
                    sample_holder);
+    if (x->request.census->is_recorded) {
+        put_lock_gauge(x, "callsign_lock_last_success_timestamp_seconds",
+                       "When a holder last ended with success, or 0.", sample_success);
+        put_lock_gauge(x, "callsign_lock_last_failure_timestamp_seconds",
+                       "When a holder last failed or went silent, or 0.", sample_failure);
+    }
     exchange_reply(x, MHD_HTTP_OK, METRICS_CONTENT_TYPE);
 }

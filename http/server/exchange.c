@@ -5,6 +5,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "http/holder.h"
 #include "http/json.h"
 #include "http/problem.h"
 #include "http/server/exchange_pool.h"
@@ -156,6 +157,16 @@ void exchange_refuse_entry(struct exchange *x, enum err err, const struct entry 
     exchange_refuse_with(x, &p);
 }
 
+static bool has_report(const struct exchange *x)
+{
+    const struct head *h = &x->head;
+
+    if (x->route != ROUTE_LOCKS && x->route != ROUTE_NODE_DELETE) {
+        return false;
+    }
+    return h->outcome != NULL || h->reason != NULL || h->duration_ms != NULL;
+}
+
 /* Copies the name, because the token may be freed before the core is done. */
 struct command_author exchange_author(struct exchange *x)
 {
@@ -173,13 +184,16 @@ struct command_author exchange_author(struct exchange *x)
     }
     author.name_len = (uint8_t)strlen(name);
     author.name = memcpy(x->author, name, author.name_len);
+    if (has_report(x)) {
+        author.report = holder_read_report(&x->head, x->reason);
+    }
     return author;
 }
 
 static bool has_author(const struct exchange *x)
 {
     return x->token != NULL || x->route == ROUTE_ENVIRONMENT_DELETE ||
-           x->request.command.op == COMMAND_NODE_UP;
+           x->request.command.op == COMMAND_NODE_UP || has_report(x);
 }
 
 void exchange_prepare(struct exchange *x, enum service_op op)

@@ -240,6 +240,7 @@ struct exchange {
 
     char name_buffer[COMMAND_NAME_MAX]; /* a name from a JSON body */
     char author[COMMAND_AUTHOR_MAX];    /* the author's name in request.command */
+    char reason[SINGLETON_REASON_MAX];  /* the reason in the author's report */
     char short_uri[EXCHANGE_SHORT_URI_BYTES];
 };
 

@@ -4,6 +4,7 @@
 
 #include "base/check.h"
 #include "http/entry.h"
+#include "http/holder.h"
 #include "http/json.h"
 #include "http/server/exchange.h"
 #include "http/server/exchange_pool.h"
@@ -20,8 +21,11 @@ enum {
     ENVIRONMENT_BYTES = 96,
     CHANGE_BYTES = 500, /* one change in a name's history, with its author, host and pid */
     TICKET_BYTES = 200, /* one lock ticket in a list */
-    SAMPLE_BYTES = 96,  /* one line of the metrics of a lock */
-    LOCK_GAUGES_N = 3,
+    SAMPLE_BYTES = 112, /* one line of the metrics of a lock */
+    LOCK_GAUGES_N = 5,
+    SINGLETON_JSON_USUAL = 1200, /* with its strings; longer ones make a page end early */
+    SINGLETON_JSON_MAX = 24 * 1024,
+    SINGLETON_QUOTES = 26, /* what ids=string adds to one */
     FRAME_BYTES = 1024,
     HOLDER_BYTES = 64,
     METRICS_BYTES = 96 * 1024, /* the metrics page with the longest names of tokens */
@@ -177,6 +181,18 @@ static size_t census_bytes(const struct query *q)
            FRAME_BYTES;
 }
 
+bool exchange_budget_for_singleton(const struct exchange *x)
+{
+    return x->out.len <= x->request.list.limit * (size_t)SINGLETON_JSON_USUAL;
+}
+
+static size_t singletons_page_bytes(unsigned limit)
+{
+    return service_singletons_bytes(limit) +
+           limit * (size_t)(SINGLETON_JSON_USUAL + SINGLETON_QUOTES) + SINGLETON_JSON_MAX +
+           2 * COMMAND_NAME_MAX + FRAME_BYTES;
+}
+
 static size_t cluster_bytes(void)
 {
     return sizeof(struct service_cluster) + escaped(SERVICE_WHY_MAX) + FRAME_BYTES +
@@ -222,7 +238,11 @@ static size_t answer_bytes(const struct exchange *x)
         }
         break;
     case SERVICE_LAST:
-        return (size_t)SERVICE_PAGE_MAX * CHANGE_BYTES;
+        /* A recorded holder appears twice: by itself, and in its changes. */
+        return (size_t)SERVICE_PAGE_MAX * CHANGE_BYTES + service_singletons_bytes(1) +
+               SINGLETON_HOLDERS_MAX * (size_t)HOLDER_JSON_BYTES_MAX * 2;
+    case SERVICE_SINGLETONS:
+        return singletons_page_bytes(r->list.limit);
     case SERVICE_CATCH_UP:
     case SERVICE_LOCKS_WAIT:
     case SERVICE_WATCH:

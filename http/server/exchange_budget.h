@@ -46,6 +46,7 @@ bool exchange_budget_overtake(struct exchange *x);
  * at least one. */
 bool exchange_budget_for_entry(const struct exchange *x);
 bool exchange_budget_for_node(const struct exchange *x);
+bool exchange_budget_for_singleton(const struct exchange *x);
 bool exchange_budget_for_value(const struct exchange *x, const struct value *v);
 
 /* Shrinks the reservation to the real size, once the response is formatted and the core's data is

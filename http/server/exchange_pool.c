@@ -54,6 +54,7 @@ void exchange_pool_drop_answer(struct exchange *x)
     free(x->request.values);
     free(x->request.nodes);
     free(x->request.locks);
+    free(x->request.singletons);
     free(x->request.environments);
     free(x->request.cluster);
     free(x->request.metrics);
@@ -62,6 +63,7 @@ void exchange_pool_drop_answer(struct exchange *x)
     x->request.values = NULL;
     x->request.nodes = NULL;
     x->request.locks = NULL;
+    x->request.singletons = NULL;
     x->request.environments = NULL;
     x->request.cluster = NULL;
     x->request.metrics = NULL;

@@ -242,6 +242,7 @@ static void add_remove_to_history(struct registry *r, const struct record *held,
 
     if (r->history != NULL) {
         history_remove(r->history, &e, revision);
+        registry_nodes_add_to_history(r, nodes_find(&r->nodes, held->node_id));
     }
 }
 

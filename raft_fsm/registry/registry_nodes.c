@@ -86,6 +86,7 @@ static void end_lease(struct registry *r, struct node *node, enum lock_end end, 
     if (r->history != NULL) {
         history_node_down(r->history, node->id, node->count, terms.revision);
         history_add_absent_bits(r->history, find_absent_bits(node));
+        registry_nodes_add_to_history(r, node);
     }
     v->changed = true;
     end_names(r, node, terms.revision);

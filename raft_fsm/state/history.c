@@ -49,9 +49,11 @@ struct item {
     uint8_t last;
     uint8_t cause;
     uint8_t author_len;
-    bool is_quiet;
-    bool node_has_names;
-    char name[]; /* the name, followed by the author */
+    uint8_t reason_len;
+    unsigned outcome : 2;
+    bool is_quiet : 1;
+    bool node_has_names : 1;
+    char name[]; /* the name, followed by the author and the reason */
 };
 
 /* Flag in the low bits of `published`: the chunk is complete, and the next one is published. */
@@ -99,10 +101,12 @@ struct history {
     uint64_t parked_at;           /* under mutex: the number of the newest chunk at that time */
 };
 
-_Static_assert(offsetof(struct item, name) + COMMAND_NAME_MAX + COMMAND_AUTHOR_MAX <=
+_Static_assert(offsetof(struct item, name) + COMMAND_NAME_MAX + COMMAND_AUTHOR_MAX +
+                           SINGLETON_REASON_MAX <=
                        HISTORY_ITEM_MAX &&
                    (int)COMMAND_AUTHOR_MAX == (int)HISTORY_AUTHOR_MAX,
                "the longest change fits HISTORY_ITEM_MAX");
+_Static_assert(SINGLETON_OUTCOMES <= 4, "an outcome fits its two bits");
 
 static size_t item_bytes(size_t texts_len)
 {
@@ -266,7 +270,7 @@ static void add_chunk(struct history *h, uint64_t first_revision)
 
 static void append(struct history *h, const struct item *item, const char *name)
 {
-    size_t bytes = item_bytes(item->name_len + h->stamp.author_len);
+    size_t bytes = item_bytes(item->name_len + h->stamp.author_len + item->reason_len);
     struct history_chunk *c = h->newest;
     struct item *to;
 
@@ -285,6 +289,10 @@ static void append(struct history *h, const struct item *item, const char *name)
     memcpy(to->name, name, item->name_len);
     if (h->stamp.author_len > 0) {
         memcpy(to->name + item->name_len, h->stamp.author, h->stamp.author_len);
+    }
+    if (item->reason_len > 0) {
+        memcpy(to->name + item->name_len + h->stamp.author_len, h->stamp.reason.at,
+               item->reason_len);
     }
     to->author_len = (uint8_t)h->stamp.author_len;
     to->time_ms = h->stamp.time_ms;
@@ -314,7 +322,7 @@ static struct item make_item(enum history_kind kind, const struct entry *e, uint
 
 void history_set_stamp(struct history *h, const struct history_stamp *stamp)
 {
-    CHECK(stamp->author_len <= HISTORY_AUTHOR_MAX);
+    CHECK(stamp->author_len <= HISTORY_AUTHOR_MAX && stamp->reason.len <= SINGLETON_REASON_MAX);
     h->stamp = *stamp;
 }
 
@@ -335,12 +343,19 @@ void history_put(struct history *h, const struct entry *e, const struct owner *p
     append(h, &item, e->name);
 }
 
+static void append_with_report(struct history *h, struct item *item, const char *name)
+{
+    item->outcome = h->stamp.outcome & 3U;
+    item->reason_len = (uint8_t)h->stamp.reason.len;
+    append(h, item, name);
+}
+
 void history_remove(struct history *h, const struct entry *e, uint64_t revision)
 {
     struct item item = make_item(HISTORY_REMOVE, e, revision);
 
     item.previous = e->owner;
-    append(h, &item, e->name);
+    append_with_report(h, &item, e->name);
 }
 
 static size_t ring_bytes(const struct history *h)
@@ -379,14 +394,14 @@ void history_change_value(struct history *h, enum history_kind kind, const struc
 void history_node_down(struct history *h, uint64_t node_id, uint64_t names_removed,
                        uint64_t revision)
 {
-    const struct item item = {
+    struct item item = {
         .revision = revision,
         .node_id = node_id,
         .previous = {.process_id = names_removed},
         .kind = HISTORY_NODE_DOWN,
     };
 
-    append(h, &item, "");
+    append_with_report(h, &item, "");
 }
 
 void history_node_up(struct history *h, uint64_t node_id, uint64_t revision)
@@ -610,7 +625,12 @@ static void read_change(const struct item *i, struct history_change *ret_change)
 {
     *ret_change = (struct history_change){
         .kind = i->kind,
-        .stamp = {i->time_ms, i->cause, i->name + i->name_len, i->author_len},
+        .stamp = {.time_ms = i->time_ms,
+                  .cause = i->cause,
+                  .author = i->name + i->name_len,
+                  .author_len = i->author_len,
+                  .outcome = i->outcome,
+                  .reason = {i->name + i->name_len + i->author_len, i->reason_len}},
         .revision = i->revision,
         .last = i->last != 0,
         .has_previous = i->previous.revision != 0,
@@ -690,7 +710,7 @@ enum history_next history_next(struct history_cursor *c, struct history_change *
         }
         item = (const struct item *)(const void *)(c->chunk->bytes + c->at);
         place = c->chunk->number << PLACE_OFFSET_BITS | c->at;
-        c->at += item_bytes((size_t)item->name_len + item->author_len);
+        c->at += item_bytes((size_t)item->name_len + item->author_len + item->reason_len);
         if (item->revision > c->after && (c->with_quiet || !item->is_quiet)) {
             read_change(item, ret_change);
             ret_change->place = place;

@@ -33,6 +33,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "raft_fsm/commands/command_singleton.h"
 #include "raft_fsm/state_types.h"
 
 struct history;
@@ -44,8 +45,8 @@ enum {
     HISTORY_CHUNK_BYTES = 256 * 1024, /* used by the daemon; tests use smaller chunks */
     HISTORY_RING_CHUNKS = 128,        /* 32 MiB in the daemon */
     HISTORY_AUTHOR_MAX = 64,
-    HISTORY_ITEM_MAX =
-        80 + 1024 + HISTORY_AUTHOR_MAX, /* bytes of a change with the longest texts */
+    /* Bytes of a change with the longest texts. */
+    HISTORY_ITEM_MAX = 80 + 1024 + HISTORY_AUTHOR_MAX + SINGLETON_REASON_MAX,
 };
 
 /* The limits of history_park(), in chunks. */
@@ -79,6 +80,9 @@ struct history_stamp {
     enum history_cause cause;
     const char *author; /* the name of a token, not NUL-terminated; borrowed */
     size_t author_len;  /* 0: there is none */
+    /* The report of a release. It is kept only for REMOVE and NODE_DOWN. */
+    enum singleton_outcome outcome;
+    struct singleton_text reason; /* lives as long as the author */
 };
 
 struct history_change {
@@ -101,7 +105,7 @@ struct history_change {
     size_t value_size;
     /* The lease of the owner (PUT) or of the node (NODE_UP, NODE_CHANGED) after this change,
      * without the number of its names. It is NULL if there is no lease. It lives as long as the
-     * name. */
+     * name. For REMOVE and NODE_DOWN, it and node_has_names are as before the change. */
     const struct node_info *node;
 };
 

@@ -187,8 +187,8 @@ static bool add_limits(struct core *c, struct service_request *r)
  * up. */
 static bool has_fallback(const struct command *k)
 {
-    return k->op == COMMAND_LOCKS || k->op == COMMAND_VALUES || command_spares_locks(k) ||
-           command_has_bound_author(k);
+    return k->op == COMMAND_LOCKS || k->op == COMMAND_VALUES || k->op == COMMAND_LOCKS_FORGET ||
+           command_spares_locks(k) || command_has_bound_author(k);
 }
 
 /* After a start this replica does not know yet how many names there are, and whether the cluster

@@ -6,6 +6,7 @@
  */
 #include "core/core_locks.h"
 #include "raft_fsm/registry/registry_locks.h"
+#include "raft_fsm/registry/registry_singletons.h"
 #include "service.h"
 
 #define EXACT_IN_DOUBLE ((UINT64_C(1) << 53) - 1) /* Prometheus has no integers */
@@ -55,9 +56,21 @@ static void count_lock(const struct registry *registry, struct service_lock_coun
     count->holder = identify_owner(&owner, &node);
 }
 
+static void find_last_ends(const struct registry *registry, struct service_lock_count *count)
+{
+    const struct singleton *s = registry_singletons_find(registry, &count->name);
+
+    if (s != NULL) {
+        count->last_success_ms = registry_singletons_head(s)->last_success_ms;
+        count->last_failure_ms = registry_singletons_head(s)->last_failure_ms;
+    }
+}
+
 void core_locks_census(const struct registry *registry, struct service_census *census)
 {
+    census->is_recorded = registry_has(registry, FEATURE_SINGLETONS);
     for (unsigned i = 0; i < census->count; i++) {
         count_lock(registry, &census->at[i]);
+        find_last_ends(registry, &census->at[i]);
     }
 }

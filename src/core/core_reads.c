@@ -3,6 +3,7 @@
 #include "core/core_internal.h"
 #include "core/core_list.h"
 #include "core/core_nodelist.h"
+#include "core/core_singletons.h"
 #include "core/core_values.h"
 #include "raft_fsm/registry/registry.h"
 
@@ -66,10 +67,13 @@ static void look_up(struct core *c, struct service_request *r)
         registry_environments_list(registry(c), k->env_id, r->list.limit, r->environments);
     } else if (r->op == SERVICE_CENSUS) {
         core_locks_census(registry(c), r->census);
+    } else if (r->op == SERVICE_SINGLETONS) {
+        r->singletons = core_singletons_page(registry(c), r);
     } else if (r->op == SERVICE_LAST) {
         const struct entry name = {.env_id = k->env_id, .name = k->name, .name_len = k->name_len};
 
         found = registry_find_last(registry(c), &name, &r->found);
+        r->singletons = core_singletons_find(registry(c), &name);
     } else if (r->lookup != NULL) {
         look_up_many(c, r);
     } else if (r->op != SERVICE_CATCH_UP) {
@@ -129,7 +133,7 @@ void core_reads_open(struct core *c, struct service_request *r)
     const bool is_filtered = r->op == SERVICE_LIST && (r->list.by_node || r->list.unleased);
     enum core_lane lane = CORE_LANE_LOOKUP;
 
-    if (is_filtered || r->op == SERVICE_CENSUS) {
+    if (is_filtered || r->op == SERVICE_CENSUS || r->op == SERVICE_SINGLETONS) {
         lane = CORE_LANE_SCAN;
     } else if (r->op == SERVICE_LIST || r->op == SERVICE_WATCH || r->op == SERVICE_ENVS ||
                r->op == SERVICE_LOCKS || (r->op == SERVICE_NODES && !r->list.by_node) ||

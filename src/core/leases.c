@@ -172,6 +172,7 @@ static void settle(struct leases *l, struct lease_ask *a)
         return;
     }
     if (a->renew) {
+        clock->heard_ms = MAX(clock->heard_ms, a->arrived_ms);
         if (a->arrived_ms > clock->granted_ms) {
             clock->granted_ms = a->arrived_ms;
         }
@@ -251,6 +252,12 @@ static void propose_end(struct leases *l, const struct node_info *lease, struct 
         e->session = registry_locks_session_number(registry(l), lease->node_id);
         e->ttl_ms = lease->ttl_ms;
         e->expiry = (struct lock_clock){.term = l->term, .due_ms = expiry_ms};
+    }
+    if (clock->heard_ms != 0 && registry_has(registry(l), FEATURE_SINGLETONS)) {
+        const uint64_t silence_ms = now(l) - clock->heard_ms;
+
+        e->command.flags |= COMMAND_AUTHORED;
+        e->command.author.silence_ms = (uint32_t)MIN(silence_ms, UINT32_MAX);
     }
     e->command.node_id = lease->node_id;
     e->command.if_revision = lease->revision;

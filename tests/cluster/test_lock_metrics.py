@@ -39,7 +39,9 @@ def verdict(replica, name, *options):
 
 def test_the_life_of_a_lock(shared, name):
     def state():
-        return verdict(shared[2], name), gauges(shared[3], name)
+        present = {gauge: value for gauge, value in gauges(shared[3], name).items()
+                   if not gauge.startswith("last_")}
+        return verdict(shared[2], name), present
 
     holder, standby = Node(shared[1]), Node(shared[1])
     assert state() == ("no_holder", {"held": 0, "standbys": 0})

@@ -192,6 +192,7 @@ def contradicts_itself(request):
             or (method == "GET" and "name" in query
                 and {"prefix", "node_id", "unleased", "limit"} & query.keys())
             or misuses_values(query)
+            or (query.get("all_envs") == "true" and "env_id" in query)
             or (query.get("attributes") == "true" and query.get("node") != "true")
             or "cursor" in query  # a valid cursor can only come from an answer
             or (query.get("incarnation") == "new" and "Idempotency-Key" not in headers)

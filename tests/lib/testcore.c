@@ -1,6 +1,7 @@
 #include "tests/lib/testcore.h"
 #include "core/core_list.h"
 #include "core/core_nodelist.h"
+#include "core/core_singletons.h"
 #include "core/core_values.h"
 #include "core/core_view.h"
 #include "raft_fsm/state/history.h"
@@ -185,6 +186,9 @@ static void respond(struct testcore *core, struct service_request *r, enum err f
         break;
     case SERVICE_READ:
         find_name(core, r);
+        break;
+    case SERVICE_SINGLETONS:
+        r->singletons = core_singletons_page(core->registry, r);
         break;
     case SERVICE_LAST:
     case SERVICE_CENSUS:

@@ -1,0 +1,185 @@
+/*
+ * /api/singletons: lists what runs where and how it last ended, and forgets the record of a name.
+ */
+#include <sys/param.h>
+
+#include "base/buf.h"
+#include "http/api/api.h"
+#include "http/cursor.h"
+#include "http/holder.h"
+#include "http/json.h"
+#include "http/server/exchange.h"
+#include "http/server/exchange_budget.h"
+#include "http/write.h"
+
+/* --- Listing ------------------------------------------------------------------------- */
+
+void api_singletons_list(struct exchange *x)
+{
+    const struct query *q = &x->query;
+    struct service_request *r = &x->request;
+
+    if (q->all_envs && (q->seen & QUERY_ENV_ID) != 0) {
+        exchange_refuse(x, ERR_BAD_QUERY, "all_envs=true and env_id= exclude each other");
+        return;
+    }
+    if (x->name != NULL && (q->seen & QUERY_PREFIX) != 0) {
+        exchange_refuse(x, ERR_BAD_QUERY, "name= and prefix= exclude each other");
+        return;
+    }
+    r->list = (struct service_list){
+        .prefix = q->prefix,
+        .prefix_len = q->prefix_len,
+        .after = q->after,
+        .after_len = q->after_len,
+        .after_env_id = q->after_env_id,
+        .host = q->host,
+        .host_len = q->host_len,
+        .all_envs = q->all_envs,
+        .attention = q->attention,
+        .limit = query_limit(q),
+    };
+    if (x->name != NULL) {
+        r->list.prefix = x->name;
+        r->list.prefix_len = x->name_len;
+        r->list.is_exact = true;
+    }
+    r->command.env_id = query_env_id(q);
+    r->consistency = q->consistency;
+    r->at_least = q->at_least;
+    exchange_prepare(x, SERVICE_SINGLETONS);
+}
+
+static void put_standbys(struct buf *out, const struct service_singleton *s)
+{
+    buf_put_string(out, ",\"standbys\":[");
+    for (unsigned i = 0; i < MIN(s->standbys_count, (unsigned)SERVICE_STANDBYS_MAX); i++) {
+        const struct service_standby *standby = &s->standbys[i];
+
+        if (i > 0) {
+            buf_put_char(out, ',');
+        }
+        json_put_number(out, "{\"node_id\":", standby->node_id);
+        holder_put_place(out, standby->host, standby->pid);
+        buf_put_string(out, ",\"connected\":");
+        json_put_bool(out, !standby->is_away);
+        buf_put_char(out, '}');
+    }
+    json_put_number(out, "],\"standby_count\":", s->standbys_count);
+}
+
+static void put_singleton_state(struct buf *out, const struct service_singleton *s)
+{
+    const char *state = "free";
+    uint64_t since_ms = 0;
+
+    if (s->holders_count > 0) {
+        const struct singleton_holder *last = &s->holders[s->holders_count - 1];
+
+        since_ms = last->end_ms;
+        if (last->end_ms == 0) {
+            state = last->loss.cause == SINGLETON_NO_CAUSE ? "running" : "stopping";
+            since_ms = last->start_ms;
+        }
+    }
+    buf_put_string(out, ",\"state\":");
+    json_put_string(out, state);
+    json_put_known_time(out, ",\"since\":", since_ms);
+}
+
+static void put_singleton(struct buf *out, const struct service_singleton *s)
+{
+    unsigned ended = s->holders_count;
+
+    json_put_number(out, "{\"env_id\":", s->head.env_id);
+    buf_put_string(out, ",\"name\":");
+    json_put_text(out, s->head.name, s->head.name_len);
+    put_singleton_state(out, s);
+    if (ended > 0 && s->holders[ended - 1].end_ms == 0) {
+        ended--;
+        buf_put_string(out, ",\"holder\":");
+        holder_put(out, s, ended);
+    }
+    put_standbys(out, s);
+    if (ended > 0) {
+        buf_put_string(out, ",\"last_end\":");
+        holder_put(out, s, ended - 1);
+    }
+    json_put_known_time(out, ",\"last_success\":", s->head.last_success_ms);
+    json_put_known_time(out, ",\"last_failure\":", s->head.last_failure_ms);
+    buf_put_char(out, '}');
+}
+
+static void put_singletons(struct exchange *x)
+{
+    const struct service_singletons *page = x->request.singletons;
+    struct buf *out = &x->out;
+    unsigned count = 0;
+
+    buf_put_string(out, "{\"singletons\":[");
+    while (count < page->count && (count == 0 || exchange_budget_for_singleton(x))) {
+        if (count > 0) {
+            buf_put_char(out, ',');
+        }
+        put_singleton(out, &page->at[count]);
+        count++;
+    }
+    buf_put_char(out, ']');
+    if (count < page->count) {
+        const struct singleton_head *last = &page->at[count - 1].head;
+
+        cursor_put_next_in_env(out, last->name, last->name_len, last->env_id);
+    } else if (page->more) {
+        cursor_put_next_in_env(out, page->last, page->last_len, page->last_env_id);
+    }
+    json_put_known_time(out, ",\"now\":", service_time_ms(x->host->service));
+    json_put_number(out, ",\"revision\":", x->request.revision);
+    buf_put_string(out, "}\n");
+}
+
+void api_singletons_list_answer(struct exchange *x)
+{
+    const struct service_request *r = &x->request;
+
+    if (!exchange_has_succeeded(x)) {
+        return;
+    }
+    if (!r->singletons->is_recorded) {
+        exchange_refuse(x, ERR_UPGRADE_IN_PROGRESS, NULL);
+        return;
+    }
+    x->no_cache = true;
+    x->has_staleness = r->consistency == SERVICE_STALE;
+    x->staleness_ms = r->staleness_ms;
+    put_singletons(x);
+    exchange_reply(x, MHD_HTTP_OK, "application/json");
+}
+
+/* --- Forgetting ---------------------------------------------------------------------- */
+
+/* The request needs no idempotency key: a retry leaves the name forgotten. */
+void api_singletons_forget(struct exchange *x)
+{
+    if (x->name == NULL) {
+        exchange_refuse(x, ERR_BAD_QUERY, "this request takes name=");
+        return;
+    }
+    x->request.command = (struct command){.op = COMMAND_LOCKS_FORGET,
+                                          .env_id = query_env_id(&x->query),
+                                          .name = x->name,
+                                          .name_len = x->name_len};
+    if (write_take_no_conditions(x)) {
+        exchange_prepare(x, SERVICE_WRITE);
+    }
+}
+
+void api_singletons_forget_answer(struct exchange *x)
+{
+    if (!exchange_has_succeeded(x)) {
+        return;
+    }
+    buf_put_string(&x->out, "{\"forgotten\":");
+    json_put_bool(&x->out, x->request.verdict.removed > 0);
+    buf_put_string(&x->out, "}\n");
+    exchange_reply(x, MHD_HTTP_OK, "application/json");
+}

@@ -1,0 +1,28 @@
+/*
+ * holder.h - the holder of a singleton as JSON, and the report that it sends with its release.
+ *
+ * Threads: pure functions. Memory: none of its own.
+ */
+#ifndef CALLSIGN_HTTP_HOLDER_H
+#define CALLSIGN_HTTP_HOLDER_H
+
+#include "raft_fsm/commands/command_singleton.h"
+
+struct buf;
+struct head;
+struct service_singleton;
+
+enum { HOLDER_JSON_BYTES_MAX = 4096 };
+
+/* Reads the report from the headers, and leaves out what is invalid. Its reason is in `storage`. */
+struct singleton_report holder_read_report(const struct head *head,
+                                           char storage[SINGLETON_REASON_MAX]);
+
+/* Appends s->holders[index] as a JSON object. Its neighbours determine the gaps. */
+void holder_put(struct buf *out, const struct service_singleton *s, unsigned index);
+
+/* Append members to a non-empty JSON object. Unknown values are omitted. */
+void holder_put_place(struct buf *out, struct singleton_text host, struct singleton_text pid);
+void holder_put_report(struct buf *out, const struct singleton_report *report);
+
+#endif

@@ -1,0 +1,320 @@
+#include "core/core_singletons.h"
+
+#include <string.h>
+#include <sys/param.h>
+
+#include "base/check.h"
+#include "base/mem.h"
+#include "raft_fsm/registry/registry_singletons.h"
+#include "service.h"
+
+enum {
+    EXAMINED_MAX = 5000, /* records and tickets after which a page ends */
+    /* The present holder, the last one that has ended, and the one at which its gap began. */
+    LISTED_HOLDERS = 3,
+};
+
+/* A page, and the free space at its end. */
+struct singleton_copy {
+    struct service_singletons *page;
+    size_t used;
+    size_t size;
+};
+
+struct singleton_paging {
+    const struct registry *registry;
+    const struct service_list *list;
+    const uint64_t *envs;
+    unsigned envs_count; /* 0: all */
+    struct singleton_copy copy;
+    unsigned examined;
+    const struct singleton_head *last; /* the last record that was examined */
+    bool seeks;                        /* the walk continues at `from` */
+    struct entry from;
+};
+
+/* The waiters for one name. Their strings are borrowed from the registry. */
+struct standby_search {
+    struct singleton_paging *paging;
+    unsigned count;
+    bool has_host; /* one of them is on the host that the list selects */
+    struct service_standby first[SERVICE_STANDBYS_MAX];
+};
+
+/* --- Copying ----------------------------------------------------------------------- */
+
+static struct singleton_copy begin_copy(unsigned limit)
+{
+    struct singleton_copy c = {.size = service_singletons_bytes(limit)};
+
+    c.page = mem_alloc(c.size);
+    memset(c.page, 0, sizeof *c.page);
+    c.used = sizeof *c.page + limit * sizeof c.page->at[0];
+    return c;
+}
+
+static void *copy_bytes(struct singleton_copy *c, const void *bytes, size_t len)
+{
+    char *to = (char *)c->page + c->used;
+
+    c->used += roundup(len, sizeof(uint64_t));
+    CHECK(c->used <= c->size);
+    if (len > 0) {
+        memcpy(to, bytes, len);
+    }
+    return to;
+}
+
+static void move_text(struct singleton_copy *c, struct singleton_text *text)
+{
+    text->at = copy_bytes(c, text->at, text->len);
+}
+
+static struct service_singleton *copy_record(struct singleton_copy *c, const struct singleton *s,
+                                             unsigned holders_max)
+{
+    const struct singleton_head *head = registry_singletons_head(s);
+    const unsigned count = MIN(head->count, holders_max);
+    struct service_singleton *to = &c->page->at[c->page->count++];
+    struct singleton_holder holders[SINGLETON_HOLDERS_MAX];
+
+    for (unsigned i = 0; i < count; i++) {
+        holders[i] = registry_singletons_holder(s, head->count - count + i);
+        move_text(c, &holders[i].host);
+        move_text(c, &holders[i].pid);
+        move_text(c, &holders[i].by);
+        move_text(c, &holders[i].report.reason);
+    }
+    *to = (struct service_singleton){.head = *head, .holders_count = count};
+    to->head.name = copy_bytes(c, head->name, head->name_len);
+    to->holders = copy_bytes(c, holders, count * sizeof holders[0]);
+    return to;
+}
+
+static void copy_standbys(struct singleton_copy *c, struct standby_search *found,
+                          struct service_singleton *to)
+{
+    const unsigned count = MIN(found->count, (unsigned)SERVICE_STANDBYS_MAX);
+
+    for (unsigned i = 0; i < count; i++) {
+        move_text(c, &found->first[i].host);
+        move_text(c, &found->first[i].pid);
+    }
+    to->standbys = copy_bytes(c, found->first, count * sizeof found->first[0]);
+    to->standbys_count = found->count;
+}
+
+struct service_singletons *core_singletons_find(const struct registry *registry,
+                                                const struct entry *name)
+{
+    const struct singleton *s = registry_singletons_find(registry, name);
+    struct singleton_copy c;
+
+    if (s == NULL) {
+        return NULL;
+    }
+    c = begin_copy(1);
+    c.page->is_recorded = true;
+    (void)copy_record(&c, s, SINGLETON_HOLDERS_MAX);
+    return c.page;
+}
+
+/* --- Selecting --------------------------------------------------------------------- */
+
+static bool selects_host(const struct service_list *list, struct singleton_text host)
+{
+    if (list->host_len == 0) {
+        return true;
+    }
+    return host.len == list->host_len && memcmp(host.at, list->host, host.len) == 0;
+}
+
+static bool note_standby(void *data, const struct lock_info *i)
+{
+    struct standby_search *found = data;
+    const uint64_t node_id = i->entry.owner.node_id;
+    const bool is_listed = found->count < SERVICE_STANDBYS_MAX;
+    struct singleton_place place = {.is_declared = false};
+    struct node_info node;
+
+    found->paging->examined++;
+    if (i->state != LOCK_STATE_WAITING) {
+        return true;
+    }
+    found->count++;
+    if (!is_listed && found->has_host) {
+        return true;
+    }
+    if (registry_nodes_find(found->paging->registry, node_id, &node)) {
+        place = registry_singletons_place(&node);
+    }
+    found->has_host |= selects_host(found->paging->list, place.host);
+    if (is_listed) {
+        found->first[found->count - 1] = (struct service_standby){
+            .node_id = node_id, .host = place.host, .pid = place.pid, .is_away = i->is_away};
+    }
+    return true;
+}
+
+static bool needs_attention(const struct singleton *s)
+{
+    for (unsigned i = registry_singletons_head(s)->count; i > 0; i--) {
+        const struct singleton_holder holder = registry_singletons_holder(s, i - 1);
+
+        if (holder.end_ms != 0) {
+            return singleton_ended_badly(&holder);
+        }
+    }
+    return false;
+}
+
+/* Copies the record if the list selects it. Returns false if the page has no space for that. */
+static bool offer_record(struct singleton_paging *g, const struct singleton *s)
+{
+    const struct singleton_head *head = registry_singletons_head(s);
+    const struct entry name = {
+        .env_id = head->env_id, .name = head->name, .name_len = head->name_len};
+    struct standby_search found = {.paging = g};
+    struct singleton_text host = {.len = 0};
+    struct singleton_copy *c = &g->copy;
+    struct service_singleton *to;
+
+    if (g->list->attention && !needs_attention(s)) {
+        return true;
+    }
+    if (head->count > 0) {
+        host = registry_singletons_holder(s, head->count - 1).host;
+    }
+    registry_locks_walk_name(g->registry, &name, note_standby, &found);
+    if (!found.has_host && !selects_host(g->list, host)) {
+        return true;
+    }
+    if (c->page->count == g->list->limit || c->size - c->used < SERVICE_SINGLETON_BYTES_MAX) {
+        return false;
+    }
+    to = copy_record(c, s, LISTED_HOLDERS);
+    copy_standbys(c, &found, to);
+    return true;
+}
+
+/* --- Walking ----------------------------------------------------------------------- */
+
+/* Finds the lowest environment of the request that is not below `from`. */
+static bool find_environment(const struct singleton_paging *g, uint64_t from, uint64_t *ret_env_id)
+{
+    bool is_found = false;
+
+    if (g->envs_count == 0) {
+        *ret_env_id = from;
+        return true;
+    }
+    for (unsigned i = 0; i < g->envs_count; i++) {
+        if (g->envs[i] >= from && (!is_found || g->envs[i] < *ret_env_id)) {
+            *ret_env_id = g->envs[i];
+            is_found = true;
+        }
+    }
+    return is_found;
+}
+
+static void seek_prefix(struct singleton_paging *g, uint64_t env_id)
+{
+    g->seeks = true;
+    g->from = (struct entry){.env_id = env_id, .name = "", .name_len = g->list->prefix_len};
+    if (g->list->prefix_len > 0) {
+        g->from.name = g->list->prefix;
+    }
+}
+
+/* Whether the name is before (< 0), among (0) or after (> 0) those that the list selects. */
+static int compare_with_prefix(const struct service_list *list, const struct singleton_head *head)
+{
+    int order;
+
+    if (list->prefix_len == 0) {
+        return 0;
+    }
+    order = memcmp(head->name, list->prefix, MIN(head->name_len, list->prefix_len));
+    if (order != 0) {
+        return order;
+    }
+    if (head->name_len < list->prefix_len) {
+        return -1;
+    }
+    return list->is_exact && head->name_len > list->prefix_len;
+}
+
+static bool is_at_cursor(const struct service_list *list, const struct singleton_head *head)
+{
+    return head->env_id == list->after_env_id && head->name_len == list->after_len &&
+           memcmp(head->name, list->after, list->after_len) == 0;
+}
+
+static void end_early(struct singleton_paging *g)
+{
+    struct service_singletons *page = g->copy.page;
+
+    CHECK(g->last != NULL);
+    page->more = true;
+    page->last_env_id = g->last->env_id;
+    page->last_len = g->last->name_len;
+    memcpy(page->last, g->last->name, page->last_len);
+}
+
+static bool on_singleton(void *data, const struct singleton *s)
+{
+    struct singleton_paging *g = data;
+    const struct singleton_head *head = registry_singletons_head(s);
+    const int order = compare_with_prefix(g->list, head);
+    uint64_t env_id = 0;
+
+    if (!find_environment(g, head->env_id, &env_id)) {
+        return false;
+    }
+    if (env_id != head->env_id) {
+        seek_prefix(g, env_id);
+        return false;
+    }
+    if (is_at_cursor(g->list, head)) {
+        return true;
+    }
+    if (g->examined >= EXAMINED_MAX || (order == 0 && !offer_record(g, s))) {
+        end_early(g);
+        return false;
+    }
+    g->examined++;
+    g->last = head;
+    if (order < 0) {
+        seek_prefix(g, env_id);
+    } else if (order > 0 && env_id < UINT64_MAX) {
+        seek_prefix(g, env_id + 1);
+    }
+    return order == 0;
+}
+
+struct service_singletons *core_singletons_page(const struct registry *registry,
+                                                const struct service_request *r)
+{
+    const struct service_list *list = &r->list;
+    struct singleton_paging g = {
+        .registry = registry, .list = list, .envs = &r->command.env_id, .envs_count = 1};
+
+    if (list->all_envs) {
+        g.envs = r->tenant.envs;
+        g.envs_count = r->tenant.envs_count;
+    }
+    g.copy = begin_copy(list->limit);
+    g.copy.page->is_recorded = registry_has(registry, FEATURE_SINGLETONS);
+    seek_prefix(&g, list->after_env_id);
+    if (list->after_len > 0) {
+        g.from.name = list->after;
+        g.from.name_len = list->after_len;
+    }
+    while (g.seeks) {
+        const struct entry from = g.from;
+
+        g.seeks = false;
+        registry_singletons_walk(registry, &from, on_singleton, &g);
+    }
+    return g.copy.page;
+}
