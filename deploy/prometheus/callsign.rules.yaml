@@ -302,11 +302,12 @@ groups:
 
   # These need a job whose name begins with "callsign-locks", and which names the locks: see
   # docs/operations/alerts.md#alerts-for-your-services. A replica that cannot know the state of the
-  # locks fails that scrape, so an outage gives no samples.
+  # locks fails that scrape, so an outage gives no samples. The label runs_every marks the locks of
+  # scheduled jobs, which are free most of the time.
   - name: callsign-locks
     rules:
       - alert: CallsignLockNoHolder
-        expr: max by (job, env_id, lock) (callsign_lock_held) == 0
+        expr: max by (job, env_id, lock) (callsign_lock_held{runs_every=""}) == 0
         for: 1m
         labels: {severity: page}
         annotations:
@@ -317,8 +318,8 @@ groups:
       - alert: CallsignLockUnstable
         # The second part finds a process that keeps losing a name and returns with the same ids.
         expr: >-
-          max by (job, env_id, lock) (changes(callsign_lock_holder[15m])) > 5
-          or max by (job, env_id, lock) (resets(callsign_lock_held[15m])) > 5
+          max by (job, env_id, lock) (changes(callsign_lock_holder{runs_every=""}[15m])) > 5
+          or max by (job, env_id, lock) (resets(callsign_lock_held{runs_every=""}[15m])) > 5
         labels: {severity: page}
         annotations:
           summary: The holder of the lock {{ $labels.lock }} keeps changing.
@@ -326,7 +327,7 @@ groups:
             Run "callsign history" with its name, and read the logs of the hosts that it shows.
             See docs/operations/alerts.md#callsignlockunstable
       - alert: CallsignLockNoStandby
-        expr: max by (job, env_id, lock) (callsign_lock_standbys) == 0
+        expr: max by (job, env_id, lock) (callsign_lock_standbys{runs_every=""}) == 0
         for: 5m
         labels: {severity: page}
         annotations:
@@ -334,6 +335,30 @@ groups:
           action: >-
             Start the service on another host, or repair that host's connection to the cluster.
             See docs/operations/alerts.md#callsignlocknostandby
+      - alert: CallsignJobFailed
+        expr: >-
+          max by (job, env_id, lock) (callsign_lock_last_failure_timestamp_seconds{runs_every!=""})
+          > max by (job, env_id, lock) (callsign_lock_last_success_timestamp_seconds)
+        labels: {severity: ticket}
+        annotations:
+          summary: The scheduled job {{ $labels.lock }} has failed, and has not succeeded since.
+          action: >-
+            Run "callsign history" with its name, which shows the host and the reason.
+            See docs/operations/alerts.md#callsignjobfailed
+      - alert: CallsignJobOverdue
+        # A misspelt period gets the shortest limit, so that it cannot turn the alert off.
+        expr: >-
+          time() > max by (job, env_id, lock) (
+          callsign_lock_last_success_timestamp_seconds{runs_every="month"} + 32 * 86400
+          or callsign_lock_last_success_timestamp_seconds{runs_every="week"} + 8 * 86400
+          or callsign_lock_last_success_timestamp_seconds{runs_every="day"} + 26 * 3600
+          or callsign_lock_last_success_timestamp_seconds{runs_every!=""} + 90 * 60)
+        labels: {severity: ticket}
+        annotations:
+          summary: The scheduled job {{ $labels.lock }} has not succeeded in time.
+          action: >-
+            Run "callsign history" with its name. If it has not started, check cron on its hosts.
+            See docs/operations/alerts.md#callsignjoboverdue
       - alert: CallsignLocksUnknown
         expr: max by (job) (up{job=~"callsign-locks.*"}) == 0
         for: 5m

@@ -18,6 +18,7 @@ import api
 import certs
 import cluster as clusters
 from cluster import eventually
+from command import callsign, url
 from test_deploy import needs
 from test_locks import Node
 from test_metrics import ALERTS, RULES, blocks
@@ -32,9 +33,9 @@ def configure(folder, cluster):
     interval = f"{min(500 * MINUTE_S, 10000)}ms"
     config["global"] = {"evaluation_interval": interval}
     for job in config["scrape_configs"]:
-        job["static_configs"] = [{"targets": [f"{api.HOST}:{r.http_port}" for r in cluster]}]
-    locks = config["scrape_configs"][1]
-    locks["scrape_interval"] = interval
+        job["static_configs"][0]["targets"] = [f"{api.HOST}:{r.http_port}" for r in cluster]
+    _, locks, jobs = config["scrape_configs"]
+    locks["scrape_interval"] = jobs["scrape_interval"] = interval
     locks["params"].update(name=[LOCK], env_id=["1"])
     (folder / "prometheus.yml").write_text(yaml.dump(config))
 
@@ -143,3 +144,20 @@ def test_neither_a_hand_over_nor_an_outage_is_a_missing_holder(service, cluster)
     cluster[2].start()
     service.expect()
     assert service.query('ALERTS{alertname=~"CallsignLock(NoHolder|Unstable)"}[1h]') == []
+
+
+def test_a_scheduled_job_has_not_run_succeeds_and_fails(cluster, folder):
+    def run(program):
+        callsign("run", "report", "--endpoint", url(cluster[1]), "--ca", folder / "ca.crt",
+                 "--token-file", folder / "job.token", "--", program)
+
+    (folder / "job.token").write_text(cluster[1].access.token)
+    with prometheus(folder) as query:
+        def active():
+            return {alert["metric"]["alertname"] for alert in query('ALERTS{lock="report"}')}
+
+        eventually("it is overdue", lambda: active() == {"CallsignJobOverdue"}, WAIT_S)
+        run("true")
+        eventually("no alert", lambda: not active(), WAIT_S)
+        run("false")
+        eventually("it has failed", lambda: active() == {"CallsignJobFailed"}, WAIT_S)

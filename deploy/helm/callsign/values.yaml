@@ -52,6 +52,7 @@ monitoring:
   rules: false
   interval: 15s
   # Locks that must have a holder and a standby, as in [{names: [mailer]}, {env: "7", names: [a, b]}].
+  # For scheduled jobs, add their period, as in {names: [report], runsEvery: day}.
   locks: []
   labels: {}
 

@@ -34,6 +34,9 @@ spec:
       relabelings:
         - {action: replace, targetLabel: job, replacement: {{ $label }}}
         - {action: replace, targetLabel: instance, sourceLabels: [__meta_kubernetes_pod_name]}
+        {{- with $locks.runsEvery }}
+        - {action: replace, targetLabel: runs_every, replacement: {{ . }}}
+        {{- end }}
     {{- end }}
 {{- end }}
 {{- if .Values.monitoring.rules }}
