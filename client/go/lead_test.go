@@ -2,6 +2,7 @@ package callsign_test
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"io"
 	"net/http"
@@ -55,6 +56,21 @@ func newProxy(t *testing.T, box *callsigntest.Sandbox) http.Handler {
 	return proxyTo(t, box.Endpoints[0])
 }
 
+// singletonHost returns the host of the only singleton's holder.
+func singletonHost(t *testing.T, box *callsigntest.Sandbox) string {
+	t.Helper()
+	resp := ok(http.Get(box.Endpoints[0] + "/api/singletons"))(t)
+	defer resp.Body.Close()
+	var body struct {
+		Singletons []struct{ Holder struct{ Host string } }
+	}
+	result(nil, json.NewDecoder(resp.Body).Decode(&body))(t, "ok")
+	if len(body.Singletons) != 1 {
+		t.Fatal(resp.Status, body)
+	}
+	return body.Singletons[0].Holder.Host
+}
+
 func TestLeadWaitsForRemovedLeader(t *testing.T) {
 	t.Parallel()
 	box := callsigntest.Start(t, callsigntest.Replicas(1))
@@ -70,6 +86,9 @@ func TestLeadWaitsForRemovedLeader(t *testing.T) {
 		attributes := ok(c.Node(testContext(t), entry.NodeID))(t).Attributes
 		if attributes["callsign.lead"] != "1" || attributes["callsign.pid"] != strconv.Itoa(os.Getpid()) {
 			t.Fatal(attributes)
+		}
+		if host := singletonHost(t, box); host != ok(os.Hostname())(t) {
+			t.Fatalf("the singleton runs on %q", host)
 		}
 		takeAway()
 		receive(t, "the cancellation", first.ctx.Done())

@@ -61,6 +61,9 @@ def test_waiters_lead_in_order_and_the_node_outlives_them(alone, new_leader):
     for count in (2, 4, 6):
         nodes.append(new_leader(alone))
         wait_tickets(alone, count)
+    [singleton] = alone.ask("GET", "/api/singletons?name=leader").json()["singletons"]
+    candidates = [singleton["holder"], *singleton["standbys"]]
+    assert [candidate["host"] for candidate in candidates] == [api.HOST] * 6
     tokens = []
     for node in nodes:
         for count in (1, 2):

@@ -42,6 +42,8 @@ nodes_take_over_in_order() ->
     Top = supervise(1, a),
     First = await_other(undefined),
     [{Second, SecondNode}, {_, ThirdNode}] = [standby(Tickets) || Tickets <- [2, 3]],
+    Host = list_to_binary(net_adm:localhost()),
+    ?assertEqual([Host, Host, Host], listed_hosts()),
     exit(First, kill),
     Restarted = await_other(First),
     ?assertEqual(node(), node(Restarted)),
@@ -399,6 +401,13 @@ await_tickets(Tickets) ->
     Target = ["/api/locks?name=:a&env_id=", integer_to_list(callsign_config:get(env_id))],
     Request = #{target => Target, expect => <<"locks">>},
     eventually(fun() -> length(map_get(<<"locks">>, ask(Request))) =:= Tickets end).
+
+%% The hosts of the holder and the standbys, as an operator sees them.
+listed_hosts() ->
+    Target = ["/api/singletons?name=:a&env_id=", integer_to_list(callsign_config:get(env_id))],
+    #{<<"singletons">> := [Singleton]} = ask(#{target => Target, expect => <<"singletons">>}),
+    #{<<"holder">> := Holder, <<"standbys">> := Standbys} = Singleton,
+    [map_get(<<"host">>, Candidate) || Candidate <- [Holder | Standbys]].
 
 await_other(Former) ->
     eventually(fun() -> not lists:member(callsign:whereis_name(a), [undefined, Former]) end),

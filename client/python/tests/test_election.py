@@ -12,7 +12,18 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from support import DRIVER, LIMIT, command, has_locks, holder, spawn, tickets_on, until, warnings_of
+from support import (
+    DRIVER,
+    LIMIT,
+    command,
+    has_locks,
+    holder,
+    http_json,
+    spawn,
+    tickets_on,
+    until,
+    warnings_of,
+)
 
 from callsign import Client, Refused
 from callsign._transport import Transport
@@ -81,12 +92,15 @@ def test_wait_zero_tries_once(client):
         assert second.token > first.token
 
 
-def test_node_tells_who_leads(client):
+def test_node_tells_who_leads(shared, env_id, client):
     with client.lead("job") as leader:
         assert client.node(leader.node_id).attributes == {
             "callsign.lead": "1", "callsign.host": socket.gethostname(),
             "callsign.pid": str(os.getpid()),
         }
+        [job] = http_json(shared, f"/api/singletons?env_id={env_id}")["singletons"]
+        assert job["holder"]["host"] == socket.gethostname()
+        assert job["holder"]["pid"] == str(os.getpid())
 
 
 def test_cancelled_wait_leaves_no_ticket(shared, env_id, client):
