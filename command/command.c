@@ -62,6 +62,8 @@ static const char *where_to_look(enum options_command command)
         return "value get";
     case OPTIONS_VALUE_REMOVE:
         return "value list";
+    case OPTIONS_FORGET:
+        return "ps";
     case OPTIONS_ENV_REMOVE:
         return "env list";
     case OPTIONS_SNAPSHOT_RESTORE:
@@ -178,6 +180,9 @@ static void show_entry(struct command_state *r, const struct callsign_entry *ent
     struct command_lease lease;
 
     if (command_lease_find(r, entry->node_id, &lease)) {
+        if (r->rows.host != NULL) {
+            r->rows.host = ""; /* the column of the node has the session's host */
+        }
         print_labelled_entry(stdout, &r->rows, entry, lease.host,
                              lease.has_ended ? "lock delay" : "session");
     } else {
@@ -401,6 +406,31 @@ static bool on_entry(void *data, const struct callsign_entry *entry)
     return ferror(stdout) == 0;
 }
 
+static bool on_located_entry(void *data, const struct callsign_entry *entry,
+                             const struct callsign_node_info *node)
+{
+    struct command_state *r = data;
+    const char *host = callsign_node_attribute(node, "callsign.host");
+    bool wants_more;
+
+    r->rows.host = host != NULL ? host : node->address;
+    wants_more = on_entry(r, entry);
+    r->rows.host = NULL;
+    return wants_more;
+}
+
+/* A terminal also shows hosts, unless the replica is too old to list them. */
+static void show_entries(struct command_state *r, const struct callsign_list *l)
+{
+    if (r->form == PRINT_TABLE) {
+        (void)callsign_locate_all(r->c, l, on_located_entry, r, &r->answer);
+        if (r->answer.result != CALLSIGN_INVALID || r->rows.begun) {
+            return;
+        }
+    }
+    (void)callsign_list(r->c, l, on_entry, r, &r->answer);
+}
+
 enum callsign_result command_list(struct command_state *r)
 {
     const struct options *o = r->o;
@@ -415,7 +445,7 @@ enum callsign_result command_list(struct command_state *r)
         return command_list_unleased(r);
     }
     progress_begin(&r->progress, "names", isatty(STDOUT_FILENO) == 0);
-    (void)callsign_list(r->c, &l, on_entry, r, &r->answer);
+    show_entries(r, &l);
     progress_end(&r->progress);
     if (r->answer.result != CALLSIGN_DONE) {
         return command_fail(r);
@@ -542,6 +572,8 @@ enum callsign_result command_run(struct callsign *c, const struct callsign_confi
         [OPTIONS_CLAIM_CONFIRM] = claim_confirm,
         [OPTIONS_CLAIM_ABORT] = claim_abort,
         [OPTIONS_LEAD] = command_lead,
+        [OPTIONS_PS] = command_ps,
+        [OPTIONS_FORGET] = command_forget,
         [OPTIONS_VALUE_GET] = command_value_get,
         [OPTIONS_VALUE_SET] = command_value_set,
         [OPTIONS_VALUE_REMOVE] = command_value_remove,

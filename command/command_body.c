@@ -8,6 +8,7 @@
 
 enum {
     TEXT_BYTES_MAX = 8192,
+    TIME_BYTES = 32,
     CURSOR_MAX = 2 * CALLSIGN_NAME_MAX + 8, /* a cursor is a name and some numbers in base64 */
     TARGET_BYTES_MAX = 16 << 10,            /* enough for a percent-encoded prefix and cursor */
 };
@@ -29,9 +30,14 @@ bool command_change(struct command_state *r, const char *method, const char *pat
     if (json[0] != '\0') {
         text_put_string(call.body, json);
     }
+    call.request.http.is_optional = r->needs_upgrade != NULL;
     if (call_send(&call, method, kind, NULL, NULL) == CALLSIGN_DONE) {
         text_put_string(&ret_body->text, text_string(&call.from->body));
         (void)json_doc_read(&ret_body->doc, text_string(&ret_body->text), ret_body->text.len);
+    }
+    if (r->needs_upgrade != NULL && strcmp(r->answer.code, "upgrade_in_progress") == 0) {
+        (void)call_finish(&r->answer, CALLSIGN_UNAVAILABLE, "upgrade_in_progress",
+                          r->needs_upgrade);
     }
     return call_end(&call) == CALLSIGN_DONE;
 }
@@ -45,6 +51,18 @@ void command_free_body(struct command_body *body)
 {
     json_doc_fini(&body->doc);
     text_fini(&body->text);
+}
+
+time_t command_read_time(const struct json_doc *doc, unsigned object, const char *member)
+{
+    char text[TIME_BYTES] = "";
+    struct tm when = {.tm_year = 0};
+
+    (void)json_doc_string(doc, object, member, text, sizeof(text));
+    if (strptime(text, "%Y-%m-%dT%H:%M:%S", &when) == NULL) {
+        return 0;
+    }
+    return timegm(&when);
 }
 
 enum callsign_result command_fetch_list(struct command_state *r, const char *path, const char *name,

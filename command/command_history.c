@@ -142,6 +142,7 @@ struct history_table {
     unsigned list;
     unsigned next; /* the first change in `list` that has no row yet */
     struct print_table *rows;
+    bool is_recorded; /* the last put was the grant to a recorded holder */
 };
 
 static uint64_t revision_of_change(const struct json_doc *doc, unsigned change)
@@ -154,6 +155,39 @@ static uint64_t revision_of_change(const struct json_doc *doc, unsigned change)
     return revision;
 }
 
+/* Whether a put is the grant to a recorded holder. */
+static bool is_recorded_grant(const struct json_doc *doc, unsigned change)
+{
+    const unsigned list = json_doc_member(doc, 0, "holders");
+
+    for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE;
+         i = json_doc_after(doc, list, i)) {
+        uint64_t token = 0;
+
+        (void)json_doc_u64(doc, i, "token", &token);
+        if (token == revision_of_change(doc, change)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Skips the next change if the table of holders shows it, and returns whether it did. */
+static bool skip_recorded(struct history_table *h)
+{
+    char event[sizeof("remove")] = "";
+
+    (void)json_doc_string(h->doc, h->next, "event", event, sizeof(event));
+    if (strcmp(event, "put") == 0) {
+        h->is_recorded = is_recorded_grant(h->doc, h->next);
+    }
+    if (h->r->form != PRINT_TABLE || !h->is_recorded) {
+        return false;
+    }
+    h->next = json_doc_after(h->doc, h->list, h->next);
+    return true;
+}
+
 /* Adds the rows of the changes before a revision. */
 static void add_changes(struct history_table *h, uint64_t end)
 {
@@ -161,6 +195,9 @@ static void add_changes(struct history_table *h, uint64_t end)
         struct command_lease lease;
         uint64_t node_id = 0;
 
+        if (skip_recorded(h)) {
+            continue;
+        }
         for (unsigned k = 0; k < h->rows->columns; k++) {
             h->columns[k].set(h->rows, k, h->doc, h->next, h->columns[k].member);
         }
@@ -282,7 +319,7 @@ static const struct print_table *tabulate_changes(const struct command_state *r,
                                                   bool of_value)
 {
     static struct print_table t;
-    struct history_table h = {r, name_columns, doc, list, json_doc_first(doc, list), &t};
+    struct history_table h = {r, name_columns, doc, list, json_doc_first(doc, list), &t, false};
     const char *headings[NAME_COLUMNS_N + 1] = {NULL};
     unsigned count = NAME_COLUMNS_N;
 
@@ -342,9 +379,26 @@ static void mention_value(const struct command_state *r)
     command_free_body(&body);
 }
 
+/* Scripts expect only changes, so they get the holders on standard error. A terminal shows only
+ * the changes that the holders do not explain. */
+static void print_singleton(const struct command_state *r, const struct json_doc *doc,
+                            unsigned list)
+{
+    const struct print_table *t = tabulate_changes(r, doc, list, false);
+    FILE *out = r->form == PRINT_TABLE ? stdout : stderr;
+
+    if (r->form != PRINT_TABLE || t->rows > 1) {
+        print_rows_of(stdout, r->form, t);
+        print_reach(r, doc);
+        (void)fputc('\n', out);
+    }
+    command_print_holders(out, doc);
+}
+
 static void print_history(const struct command_state *r, const struct command_body *body,
                           unsigned list)
 {
+    const unsigned holders = json_doc_member(&body->doc, 0, "holders");
     const bool is_empty = json_doc_first(&body->doc, list) == JSON_DOC_NONE;
 
     if (r->form == PRINT_JSON) {
@@ -352,6 +406,9 @@ static void print_history(const struct command_state *r, const struct command_bo
     } else if (r->o->with_values) {
         print_changes(r, &body->doc, list, true);
         print_reach(r, &body->doc);
+    } else if (json_doc_first(&body->doc, holders) != JSON_DOC_NONE) {
+        print_singleton(r, &body->doc, list);
+        command_holder_explain(r, NULL);
     } else {
         print_changes(r, &body->doc, list, false);
         print_reach(r, &body->doc);

@@ -2,11 +2,13 @@
  * callsign health --lock: the verdict of the alerts for locks in callsign.rules.yaml.
  *
  * It reads the same metrics. Prometheus counts the changes of the holder in its own samples; this
- * command has none, and counts them in the history of the name.
+ * command has none, and counts them in the record of the singleton. The changes of the name count
+ * if they show more: a record has only 20 holders, and other locks and older replicas have none.
  */
 #include <curl/curl.h>
 #include <inttypes.h>
 #include <string.h>
+#include <sys/param.h>
 #include <time.h>
 
 #include "base/clock.h"
@@ -21,7 +23,6 @@ enum {
     WINDOW_MINUTES = 15,
     PATH_BYTES_MAX = 8192,
     RETRY_MS = 500, /* with --wait */
-    TIME_BYTES = 32,
 };
 
 struct lock_health {
@@ -90,16 +91,27 @@ static bool fetch_samples(struct command_state *r, struct lock_health *h)
     return call_end(&call) == CALLSIGN_DONE;
 }
 
-static bool is_recent(const struct json_doc *doc, unsigned change, time_t now)
+static bool is_recent(const struct json_doc *doc, unsigned object, const char *member, time_t now)
 {
-    char text[TIME_BYTES] = "";
-    struct tm when = {.tm_year = 0};
+    return now - command_read_time(doc, object, member) < (time_t)WINDOW_MINUTES * 60;
+}
 
-    (void)json_doc_string(doc, change, "time", text, sizeof(text));
-    if (strptime(text, "%Y-%m-%dT%H:%M:%S", &when) == NULL) {
-        return false;
+/* The first holder of a singleton is no change. */
+static unsigned count_new_holders(const struct json_doc *doc, time_t now)
+{
+    const unsigned list = json_doc_member(doc, 0, "holders");
+    uint64_t earlier = 0;
+    unsigned changes = 0;
+
+    (void)json_doc_u64(doc, 0, "holders_omitted", &earlier);
+    for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE;
+         i = json_doc_after(doc, list, i)) {
+        if (earlier > 0 && is_recent(doc, i, "start", now)) {
+            changes++;
+        }
+        earlier++;
     }
-    return now - timegm(&when) < (time_t)WINDOW_MINUTES * 60;
+    return changes;
 }
 
 /* Neither the first holder nor a process that repeats its registration is a change. */
@@ -121,7 +133,7 @@ static unsigned count_changes(const struct json_doc *doc, time_t now)
         (void)json_doc_u64(doc, i, "process_id", &process_id);
         is_held = strcmp(event, "put") == 0;
         is_repeated = was_held && node_id == last_node_id && process_id == last_process_id;
-        if (is_held && i != first && !is_repeated && is_recent(doc, i, now)) {
+        if (is_held && i != first && !is_repeated && is_recent(doc, i, "time", now)) {
             changes++;
         }
         was_held = is_held;
@@ -138,11 +150,15 @@ static bool fetch_changes(struct command_state *r, struct lock_health *h)
     bool is_done;
 
     text_init(&path, PATH_BYTES_MAX);
-    call_put_text(&path, "/api/history?limit=1000&name=", r->o->lock);
+    /* More changes may not fit into JSON_DOC_NODES_MAX. */
+    call_put_text(&path, "/api/history?limit=500&name=", r->o->lock);
     call_put_number(&path, "&env_id=", r->o->env_id);
     is_done = command_fetch(r, text_string(&path), &body);
     if (is_done) {
-        h->changes = count_changes(&body.doc, h->now);
+        const unsigned recorded = count_new_holders(&body.doc, h->now);
+        const unsigned remembered = count_changes(&body.doc, h->now);
+
+        h->changes = MAX(recorded, remembered);
     }
     command_free_body(&body);
     text_fini(&path);

@@ -1,6 +1,7 @@
 /* Commands for nodes and their leases. */
 #include <inttypes.h>
 #include <signal.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "client/c/keeper/keeper.h"
@@ -18,62 +19,105 @@ static void put_json_number(struct print_table *t, unsigned column, const struct
     print_table_number(t, column, known, value);
 }
 
-static void print_nodes(struct command_state *r, const struct command_body *page, bool first)
+static void put_json_text(struct print_table *t, unsigned column, const struct json_doc *doc,
+                          unsigned object, const char *name)
 {
-    static const char *const headings[] = {"NODE",  "STATE",   "TTL MS", "LEFT MS",
-                                           "NAMES", "ADDRESS", NULL};
-    static struct print_table t;
-    const struct json_doc *doc = &page->doc;
-    unsigned nodes = json_doc_member(doc, 0, "nodes");
+    char text[COMMAND_LEASE_TEXT_SIZE] = "";
 
+    (void)json_doc_string(doc, object, name, text, sizeof(text));
+    print_table_text(t, column, text);
+}
+
+/* A terminal only counts dead nodes, because each `callsign run` leaves one. */
+static void add_node(struct command_state *r, struct print_table *t, const struct json_doc *doc,
+                     unsigned node)
+{
+    const bool is_long = json_doc_member(doc, node, "long_ttl_ms") != JSON_DOC_NONE;
+    const unsigned attributes = json_doc_member(doc, node, "attributes");
+    char text[PRINT_TABLE_CELL_MAX] = "";
+    struct command_lease lease;
+    const bool is_of_gateway = r->form == PRINT_TABLE && command_lease_parse(doc, node, &lease);
+
+    (void)json_doc_string(doc, node, "state", text, sizeof(text));
+    if (r->form == PRINT_TABLE && strcmp(text, "down") == 0) {
+        r->dead_nodes++;
+        return;
+    }
+    if (is_of_gateway && !lease.is_session) {
+        r->hidden++;
+        return;
+    }
+    put_json_number(t, 0, doc, node, "node_id");
+    print_table_text(t, 1, text);
+    put_json_number(t, 2, doc, node, is_long ? "long_ttl_ms" : "ttl_ms");
+    put_json_number(t, 3, doc, node, "lease_left_ms");
+    put_json_number(t, 4, doc, node, "names");
+    put_json_text(t, 5, doc, node, "address");
+    put_json_text(t, 6, doc, attributes, "callsign.pid");
+    put_json_text(t, 7, doc, attributes, "callsign.host");
+    if (is_of_gateway) {
+        (void)snprintf(text, sizeof(text), "session %.200s", lease.name);
+        print_table_text(t, 0, text);
+        print_table_text(t, 4, ""); /* the number would count internal names, and not keys */
+        print_table_text(t, 7, lease.host);
+    }
+    print_table_row(t);
+}
+
+static void begin_nodes(const struct command_state *r, struct print_table *t)
+{
+    const char *headings[] = {"NODE",    "STATE", "TTL MS", "LEFT MS", "NAMES",
+                              "ADDRESS", "PID",   "HOST",   NULL};
+
+    if (r->form != PRINT_TABLE) {
+        headings[6] = NULL; /* scripts rely on the number of columns */
+    }
+    print_table_begin(t, headings);
+}
+
+/* A table spans pages, because a page may have few live nodes. */
+static void take_nodes(struct command_state *r, const struct command_body *page, bool first)
+{
+    struct print_table *t = r->page_data;
+    const struct json_doc *doc = &page->doc;
+    const unsigned nodes = json_doc_member(doc, 0, "nodes");
+
+    (void)first;
     if (r->form == PRINT_JSON) {
         print_foreign_json(stdout, text_string(&page->text));
         return;
     }
-    print_use_headers(r->o->headers && first); /* only the first page has headings */
-    if (json_doc_first(doc, nodes) == JSON_DOC_NONE && r->form == PRINT_TABLE) {
-        (void)printf("no node has a lease\n");
-        return;
-    }
-    print_table_begin(&t, headings);
-    for (unsigned i = json_doc_first(doc, nodes); i != JSON_DOC_NONE && !print_table_is_full(&t);
+    for (unsigned i = json_doc_first(doc, nodes); i != JSON_DOC_NONE;
          i = json_doc_after(doc, nodes, i)) {
-        const bool is_long = json_doc_member(doc, i, "long_ttl_ms") != JSON_DOC_NONE;
-        char text[PRINT_TABLE_CELL_MAX] = "";
-        struct command_lease lease;
-        const bool is_of_gateway = r->form == PRINT_TABLE && command_lease_parse(doc, i, &lease);
-
-        if (is_of_gateway && (!lease.is_session || lease.has_ended)) {
-            r->hidden++;
-            continue;
+        add_node(r, t, doc, i);
+        if (print_table_is_full(t)) {
+            print_rows_of(stdout, r->form, t);
+            print_use_headers(false);
+            r->rows.begun = true;
+            begin_nodes(r, t);
         }
-        put_json_number(&t, 0, doc, i, "node_id");
-        (void)json_doc_string(doc, i, "state", text, sizeof(text));
-        print_table_text(&t, 1, text);
-        put_json_number(&t, 2, doc, i, is_long ? "long_ttl_ms" : "ttl_ms");
-        put_json_number(&t, 3, doc, i, "lease_left_ms");
-        put_json_number(&t, 4, doc, i, "names");
-        text[0] = '\0';
-        (void)json_doc_string(doc, i, "address", text, sizeof(text));
-        print_table_text(&t, 5, text);
-        if (is_of_gateway) {
-            (void)snprintf(text, sizeof(text), "session %.200s", lease.name);
-            print_table_text(&t, 0, text);
-            print_table_text(&t, 4, ""); /* the number would count internal names, and not keys */
-            print_table_text(&t, 5, lease.host);
-        }
-        print_table_row(&t);
-    }
-    if (t.rows > 1 || r->form != PRINT_TABLE) {
-        print_rows_of(stdout, r->form, &t);
     }
 }
 
 enum callsign_result command_node_list(struct command_state *r)
 {
-    (void)command_fetch_list(r, "/api/nodes?limit=100", "nodes", print_nodes);
-    command_mention_hidden(r, "or ended leases");
-    return command_finish_quietly(r);
+    static struct print_table t;
+
+    begin_nodes(r, &t);
+    r->page_data = &t;
+    if (command_fetch_list(r, "/api/nodes?limit=100", "nodes", take_nodes) != CALLSIGN_DONE) {
+        return command_fail(r);
+    }
+    if (t.rows > 1 || r->form == PRINT_PLAIN) {
+        print_rows_of(stdout, r->form, &t);
+    } else if (r->form == PRINT_TABLE && !r->rows.begun && r->hidden == 0) {
+        (void)printf("no node has a lease\n");
+    }
+    if (r->dead_nodes > 0) {
+        (void)printf("nodes that are down: %" PRIu64 "; --json shows them\n", r->dead_nodes);
+    }
+    command_mention_hidden(r, "leases");
+    return CALLSIGN_DONE;
 }
 
 /* --- Signals --------------------------------------------------------------------------------- */

@@ -7,6 +7,8 @@
 #ifndef CALLSIGN_CLIENT_COMMAND_STATE_H
 #define CALLSIGN_CLIENT_COMMAND_STATE_H
 
+#include <time.h>
+
 #include "client/c/json_doc.h"
 #include "client/c/text.h"
 #include "client/callsign.h"
@@ -26,8 +28,11 @@ struct command_state {
     struct callsign_answer answer;
     uint64_t values_removed; /* so far, by a command that needs several requests */
     uint64_t hidden;         /* records of gateways that a list on a terminal has left out */
+    uint64_t dead_nodes;     /* those that `node list` on a terminal has left out */
     uint64_t leases_ended, leases_kept; /* so far, by `node sweep` */
-    const char *new_bindings; /* borrowed: those of the token that `token create` has made */
+    const char *new_bindings;  /* borrowed: those of the token that `token create` has made */
+    const char *needs_upgrade; /* the message if the cluster lacks a route, or NULL */
+    void *page_data;           /* for the callback of command_fetch_list() */
 };
 
 /* Prints the failure in the chosen form, and returns the result. */
@@ -62,6 +67,8 @@ bool command_fetch(struct command_state *r, const char *path, struct command_bod
 bool command_change(struct command_state *r, const char *method, const char *path, const char *json,
                     struct command_body *ret_body);
 void command_free_body(struct command_body *body);
+/* Reads a member in RFC 3339, without its fraction. Returns 0 if there is none. */
+time_t command_read_time(const struct json_doc *doc, unsigned object, const char *member);
 /* Prints the member "warning" of the response, if it has one, on standard error. */
 void command_pass_warning(const struct command_body *body);
 /* Sets r->answer to a failure, for a malformed response. */
@@ -93,6 +100,11 @@ void command_holder_explain(const struct command_state *r, const struct callsign
 enum callsign_result command_list(struct command_state *r);
 enum callsign_result command_watch(struct command_state *r);
 enum callsign_result command_history(struct command_state *r);
+
+enum callsign_result command_ps(struct command_state *r);
+enum callsign_result command_forget(struct command_state *r);
+/* Prints the holders in a response of /api/history, and how far back they reach. */
+void command_print_holders(FILE *out, const struct json_doc *doc);
 
 enum callsign_result command_batch(struct command_state *r);
 enum callsign_result command_remove_names(struct command_state *r);

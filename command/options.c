@@ -40,6 +40,7 @@ static const struct {
 } shortened[] = {{"h", "help"},
                  {"he", "help"},
                  {"hea", "headers"},
+                 {"ho", "hold"},
                  {"p", "prefix"},
                  {"pr", "prefix"},
                  {"v", "version"},
@@ -317,8 +318,10 @@ static enum options_action check_given(const struct options *o, char *ret_why)
 {
     for (unsigned i = 0; i < options_specs_count; i++) {
         if (o->given[i] && (options_specs[i].commands & OPTIONS_BIT(o->command)) == 0) {
-            return wrong(ret_why, "%s does not take --%s", options_commands[o->command].name,
-                         options_specs[i].name);
+            const bool is_host = strcmp(options_specs[i].name, "host") == 0;
+
+            return wrong(ret_why, "%s does not take --%s%s", options_commands[o->command].name,
+                         options_specs[i].name, is_host ? ": did you mean '--endpoint'?" : "");
         }
     }
     return OPTIONS_RUN;
@@ -438,7 +441,7 @@ static bool is_selection(const struct options_spec *spec)
     return strcmp(spec->name, "prefix") == 0 || strcmp(spec->name, "node") == 0 ||
            strcmp(spec->name, "listen") == 0 || strcmp(spec->name, "allow-checks-to") == 0 ||
            strcmp(spec->name, "http-name") == 0 || strcmp(spec->name, "health-cmd") == 0 ||
-           strcmp(spec->name, "health-url") == 0;
+           strcmp(spec->name, "health-url") == 0 || strcmp(spec->name, "host") == 0;
 }
 
 /* Applies the long option that getopt_long() has returned, and records it in o->given. */

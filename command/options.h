@@ -33,6 +33,8 @@ enum options_command {
     OPTIONS_CLAIM_CONFIRM,
     OPTIONS_CLAIM_ABORT,
     OPTIONS_LEAD, /* callsign run */
+    OPTIONS_PS,
+    OPTIONS_FORGET,
     OPTIONS_VALUE_GET,
     OPTIONS_VALUE_SET,
     OPTIONS_VALUE_REMOVE,
@@ -215,6 +217,7 @@ struct options {
     uint64_t if_process_id;
     const char *separator; /* NULL: a list has no folders */
     const char *prefix;    /* NULL selects all names */
+    const char *host;      /* NULL selects all hosts */
     bool has_node;
     bool unleased;
     const char *address; /* the node's address from --address, or NULL */

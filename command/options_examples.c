@@ -17,6 +17,9 @@ const char *const options_examples[OPTIONS_COMMANDS_N] = {
     [OPTIONS_CLAIM_CONFIRM] = "  callsign claim confirm \"$claim\" 44\n",
     [OPTIONS_LEAD] = ("  callsign run report --wait 0 -- date -u\n"
                       "  callsign run import --env 7 -- callsign value set offset 100 --if-held\n"),
+    [OPTIONS_PS] = ("  callsign ps\n"
+                    "  callsign ps --host host-a --json\n"),
+    [OPTIONS_FORGET] = "  callsign forget report\n",
     [OPTIONS_VALUE_GET] = "  callsign value get owner\n",
     [OPTIONS_VALUE_SET] = ("  callsign value set shard/7 offset=100\n"
                            "  date | callsign value set todo/1 -\n"),

@@ -25,6 +25,8 @@ static const struct own_help {
      "how long to wait for the name (default: without a\nlimit); 0 tries once"},
     {OPTIONS_BIT(OPTIONS_HEALTH), "env", "the environment of the lock (1)"},
     {OPTIONS_BIT(OPTIONS_HEALTH), "wait", "how long to wait until the lock is ok"},
+    {OPTIONS_BIT(OPTIONS_PS), "env",
+     "only this environment (default: all that the token\nmay read)"},
     {~NODE_RUNS, "incarnation", "only if this is the node's current incarnation"},
 };
 
@@ -172,6 +174,12 @@ static void print_notes(FILE *out, uint64_t commands)
             "the environment of the lock, and names in environment 1.\n",
             out);
     }
+    if ((commands & (OPTIONS_BIT(OPTIONS_PS) | OPTIONS_BIT(OPTIONS_FORGET))) != 0) {
+        (void)fputs(
+            "\nA singleton is a lock of 'callsign run' or of an election, or any lock that has\n"
+            "had a waiter. 'callsign history NAME' shows its last 20 holders.\n",
+            out);
+    }
     if ((commands & OPTIONS_BIT(OPTIONS_GATEWAY)) != 0) {
         (void)fputs(
             "\nThe gateway runs until SIGTERM or SIGINT, also while the cluster is unavailable.\n"
@@ -209,6 +217,10 @@ static void print_statuses(FILE *out, uint64_t commands)
                 (void)fprintf(out, "     %s\n", rest + 1);
             }
         }
+    }
+    if (commands == OPTIONS_COMMANDS_ALL) {
+        (void)fputs("run, doctor and health --lock have their own: see their help.\n", out);
+        return;
     }
     if ((commands & doctor) != 0) {
         (void)fprintf(out, "Exit status of doctor: %s\n", options_doctor_statuses);

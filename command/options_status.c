@@ -8,11 +8,11 @@
      ON(SNAPSHOT_RESTORE) | ON(MEMBER_INVITE) | ON(INVITATION_REVOKE) | ON(TOKEN_CREATE) |         \
      ON(TOKEN_REVOKE) | ON(CA_ROTATE) | ON(KUBERNETES_PREPARE) | ON(KUBERNETES_SHRINK) |           \
      ON(KUBERNETES_RESTORE) | ON(VALUE_SET) | ON(VALUE_REMOVE) | ON(VALUE_IMPORT) |                \
-     ON(NODE_SWEEP))
+     ON(NODE_SWEEP) | ON(FORGET))
 #define ON_FINDS                                                                                   \
     (ON(GET) | ON(REMOVE) | ON(CLAIM_CONFIRM) | ON(CLAIM_ABORT) | ON(GROUP_LEAVE) |                \
      ON(NODE_DOWN) | ON(MEMBER_REMOVE) | ON(MEMBER_INVITE) | ON(INVITATION_REVOKE) |               \
-     ON(TOKEN_REVOKE) | ON(VALUE_GET) | ON(VALUE_REMOVE))
+     ON(TOKEN_REVOKE) | ON(VALUE_GET) | ON(VALUE_REMOVE) | ON(FORGET))
 #define ON_OTHERS (OPTIONS_COMMANDS_ALL & ~ON(DOCTOR))
 
 /* The texts are also in client/callsign.h and docs/libcallsign.3. */

@@ -8,7 +8,7 @@
 #include "command/options.h"
 #include "command/run/health_url.h"
 
-enum { TIMEOUT_MAX_MS = 3600000, RETRIES_MAX = 1000 };
+enum { TIMEOUT_MAX_MS = 3600000, RETRIES_MAX = 1000, HOST_BYTES_MAX = 256 };
 
 /* Bits of the commands that take an option. */
 #define ON(command)    OPTIONS_BIT(OPTIONS_##command)
@@ -19,9 +19,9 @@ enum { TIMEOUT_MAX_MS = 3600000, RETRIES_MAX = 1000 };
 #define ON_ENV                                                                                     \
     (ON(PUT) | ON(GET) | ON(REMOVE) | ON(LIST) | ON(BATCH) | ON(WATCH) | ON(CLAIM) | ON(LEAD) |    \
      ON(HISTORY) | ON_GROUP | ON_VALUE_READ | ON_VALUE_WRITE | ON(VALUE_EXPORT) |                  \
-     ON(VALUE_IMPORT) | ON(GATEWAY) | ON(SERVICE_LIST) | ON(HEALTH))
+     ON(VALUE_IMPORT) | ON(GATEWAY) | ON(SERVICE_LIST) | ON(HEALTH) | ON(PS) | ON(FORGET))
 #define ON_READ                                                                                    \
-    (ON(GET) | ON(LIST) | ON(GROUP_LIST) | ON(HISTORY) | ON_VALUE_READ | ON(SERVICE_LIST))
+    (ON(GET) | ON(LIST) | ON(GROUP_LIST) | ON(HISTORY) | ON_VALUE_READ | ON(SERVICE_LIST) | ON(PS))
 #define ON_WATCH (ON(WATCH) | ON(GROUP_WATCH))
 
 const struct options_command_spec options_commands[OPTIONS_COMMANDS_N] = {
@@ -37,7 +37,7 @@ const struct options_command_spec options_commands[OPTIONS_COMMANDS_N] = {
                        "run lines such as 'put NAME 3 42', all or none"},
     [OPTIONS_WATCH] = {"watch", NULL, "[NAME]", 0, 1, "print every change until interrupted"},
     [OPTIONS_HISTORY] = {"history", NULL, "NAME", 1, 1,
-                         "show who changed a name or value, when and why"},
+                         "show who held or changed a name or value, and why"},
     [OPTIONS_CLAIM] = {"claim", "take", "NAME NODE_ID", 2, 2,
                        "show the process, or get the right to start it"},
     [OPTIONS_CLAIM_CONFIRM] = {"claim", "confirm", "CLAIM_ID PROCESS_ID", 2, 2,
@@ -46,6 +46,9 @@ const struct options_command_spec options_commands[OPTIONS_COMMANDS_N] = {
                              "give up the claim; the next client gets it"},
     [OPTIONS_LEAD] = {"run", NULL, "NAME -- COMMAND...", 2, OPTIONS_ARGUMENTS_ANY,
                       "wait for the name, and run a command that holds it"},
+    [OPTIONS_PS] = {"ps", NULL, "[PREFIX]", 0, 1,
+                    "show where singletons run, and how they last ended"},
+    [OPTIONS_FORGET] = {"forget", NULL, "NAME", 1, 1, "forget the former holders of a singleton"},
     [OPTIONS_VALUE_GET] = {"value", "get", "KEY", 1, 1, "print the bytes of a value"},
     [OPTIONS_VALUE_SET] = {"value", "set", "KEY TEXT", 2, 2,
                            "store up to 32 KiB; - is standard input"},
@@ -155,6 +158,13 @@ static bool set_node(struct options *o, char *value)
 {
     o->has_node = true;
     return to_u64(value, &o->node_id);
+}
+
+/* An empty variable in a script must not select all hosts. */
+static bool set_host(struct options *o, char *value)
+{
+    o->host = value;
+    return value[0] != '\0' && strlen(value) <= HOST_BYTES_MAX;
 }
 
 static bool set_incarnation(struct options *o, char *value)
@@ -462,7 +472,7 @@ static bool set_color(struct options *o, char *value)
 
 const struct options_spec options_specs[] = {
     {"env", "N", ON_ENV, set_env, 0,
-     "the environment (1; for values inside 'callsign\nrun': that of the lock)"},
+     "the environment (1; for values inside 'callsign\nrun': that of the lock; ps: all)"},
     {"if-absent", NULL, ON(PUT) | ON(VALUE_SET), NULL, TO(if_absent),
      "only if the name is free, or the key has no value"},
     {"if-held", NULL, ON_VALUE_WRITE | ON(BATCH) | ON(VALUE_IMPORT), NULL, TO(if_held),
@@ -505,6 +515,8 @@ const struct options_spec options_specs[] = {
      "--env"},
     {"node", "NODE_ID", ON(LIST) | ON(GROUP_LIST) | ON_WATCH, set_node, 0,
      "only names of that node"},
+    {"host", "HOST", ON(PS), set_host, 0,
+     "only singletons that run or wait on that host, or\nare free and last ran there"},
     {"consistency", "LEVEL", ON_READ, set_consistency, 0,
      "linearizable (default), or stale: served\nimmediately, even without a quorum"},
     {"at-least", "REVISION", ON_READ, set_at_least, 0, "read at that revision or a later one"},

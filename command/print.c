@@ -11,6 +11,7 @@
 #include "client/c/mark.h"
 #include "client/c/text.h"
 #include "client/callsign.h"
+#include "command/print_sheet.h"
 #include "command/print_table.h"
 
 #define BOLD   "\x1b[1m"
@@ -117,7 +118,7 @@ static void print_entry_json(FILE *out, const struct callsign_entry *e)
     print_line(out, &t);
 }
 
-enum { CELLS_N = 4 }; /* columns before the name, which is the last because it may be long */
+enum { CELLS_N = 5 }; /* columns before the name, which is the last because it may be long */
 
 struct print_row {
     const char *const *headings; /* one for each cell; NULL after the last if there are fewer */
@@ -216,6 +217,18 @@ static void format_cell(struct print_row *row, unsigned column, uint64_t value)
     (void)snprintf(row->cells[column], sizeof(row->cells[column]), "%" PRIu64, value);
 }
 
+static void add_host_cell(struct print_rows *rows, struct print_row *row)
+{
+    static const char *const headings[CELLS_N] = {"NODE", "PROCESS", "REVISION", "ENV", "HOST"};
+    enum { HOST_WIDTH_MIN = 15 }; /* so that later rows rarely widen the column */
+
+    if (rows->host != NULL) {
+        row->headings = headings;
+        print_table_format_cell(rows->host, row->cells[4]);
+        rows->widths[4] = MAX(rows->widths[4], HOST_WIDTH_MIN);
+    }
+}
+
 static void put_entry_row(FILE *out, enum print_form form, struct print_rows *rows,
                           const struct callsign_entry *entry, const struct callsign_node_info *node)
 {
@@ -225,6 +238,7 @@ static void put_entry_row(FILE *out, enum print_form form, struct print_rows *ro
     format_cell(&row, 1, entry->process_id);
     format_cell(&row, 2, entry->revision);
     format_cell(&row, 3, entry->env_id);
+    add_host_cell(rows, &row);
     put_row(out, form, rows, &row);
 }
 
@@ -247,6 +261,7 @@ void print_labelled_entry(FILE *out, struct print_rows *rows, const struct calls
     print_table_format_cell(process, row.cells[1]);
     format_cell(&row, 2, entry->revision);
     format_cell(&row, 3, entry->env_id);
+    add_host_cell(rows, &row);
     put_row(out, PRINT_TABLE, rows, &row);
 }
 
@@ -542,6 +557,15 @@ void print_rows_of(FILE *out, enum print_form form, const struct print_table *t)
         print_table_plain(out, t, headers);
     } else {
         print_table_padded(out, t, colors);
+    }
+}
+
+void print_whole_sheet(FILE *out, enum print_form form, const struct print_sheet *s)
+{
+    if (form == PRINT_PLAIN) {
+        print_sheet_plain(out, s, headers);
+    } else {
+        print_sheet_padded(out, s, colors);
     }
 }
 

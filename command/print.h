@@ -23,6 +23,7 @@ struct callsign_event;
 struct callsign_node_info;
 struct callsign_op;
 struct callsign_op_result;
+struct print_sheet;
 struct print_table;
 struct text_buf;
 
@@ -41,7 +42,8 @@ void print_entry(FILE *out, enum print_form form, const struct callsign_entry *e
 /* State of a table that is printed row by row, with one line of headings. Zero at first. */
 struct print_rows {
     bool begun;
-    int widths[4];
+    int widths[5];
+    const char *host;   /* the next entry's cell in the column HOST; NULL: no such column */
     const char *holder; /* the next value's cell in the column HOLDER; NULL: no such column */
 };
 
@@ -81,6 +83,7 @@ void print_folder_row(FILE *out, enum print_form form, struct print_rows *rows, 
 
 /* Prints a table. Not for PRINT_JSON. */
 void print_rows_of(FILE *out, enum print_form form, const struct print_table *t);
+void print_whole_sheet(FILE *out, enum print_form form, const struct print_sheet *s);
 
 enum { PRINT_CATCHUP_MAX = 160 };
 

@@ -53,8 +53,7 @@ bool print_table_is_full(const struct print_table *t)
     return t->rows == PRINT_TABLE_ROWS_MAX;
 }
 
-/* The approximate width on a terminal: one column for each code point. */
-static size_t width(const char *s)
+size_t print_table_width(const char *s)
 {
     size_t n = 0;
 
@@ -72,7 +71,7 @@ void print_table_padded(FILE *out, const struct print_table *t, bool colors)
 
     for (unsigned r = 0; r < t->rows; r++) {
         for (unsigned c = 0; c < t->columns; c++) {
-            size_t w = width(t->cells[r][c]);
+            size_t w = print_table_width(t->cells[r][c]);
 
             widths[c] = MAX(w, widths[c]);
         }
@@ -84,7 +83,7 @@ void print_table_padded(FILE *out, const struct print_table *t, bool colors)
             (void)fputs("\x1b[1m", out);
         }
         for (unsigned c = 0; c < t->columns; c++) {
-            size_t pad = widths[c] - width(t->cells[r][c]);
+            size_t pad = widths[c] - print_table_width(t->cells[r][c]);
             bool last = c + 1 == t->columns;
 
             (void)fprintf(out, "%s%*s", t->cells[r][c], last ? 0 : (int)pad + 2, "");

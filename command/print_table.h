@@ -26,6 +26,9 @@ struct print_table {
 /* Clears the table and sets its headings, which end with NULL. */
 void print_table_begin(struct print_table *t, const char *const *headings);
 
+/* The approximate width on a terminal: one column for each code point. */
+size_t print_table_width(const char *s);
+
 /* Formats a text for a cell, with escaped control characters. An empty one becomes "-". */
 void print_table_format_cell(const char *value, char ret_cell[PRINT_TABLE_CELL_MAX]);
 

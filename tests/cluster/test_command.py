@@ -133,8 +133,8 @@ def test_a_list_on_a_terminal(shared):
     for name, process in (("a", 12345678901), ("b", 7)):
         callsign("put", name, 3, process, "--env", "4712", endpoints=[shared[1]])
     heading, *rows = on_terminal(shared[1], "list", "--env", "4712", "--color", "never")
-    assert heading.split() == ["NODE", "PROCESS", "REVISION", "ENV", "NAME"]
-    assert [row.split()[1::3] for row in rows] == [["12345678901", "a"], ["7", "b"]]
+    assert heading.split() == ["NODE", "PROCESS", "REVISION", "ENV", "HOST", "NAME"]
+    assert [row.split()[1::4] for row in rows] == [["12345678901", "a"], ["7", "b"]]
     assert {row.index("4712") for row in rows} == {heading.index("ENV")}
 
 
