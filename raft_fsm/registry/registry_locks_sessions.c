@@ -150,6 +150,7 @@ static void close_session(struct registry *r, struct lock_session *s,
         touch_reserved(r, s);
         set_state(r, s, LOCK_SESSION_LINGERS);
         keep_client(r, s, lease);
+        registry_recording_note_lingering(r, s);
     } else {
         sweep(r, s);
     }
@@ -446,6 +447,7 @@ static void take_all_away(struct registry *r)
 
 void registry_locks_note_restore(struct registry *r, const struct registry *old)
 {
+    registry_recording_note_restore(r);
     close_unleased(r, old);
     for (unsigned i = 0; i < r->nodes.leases_count; i++) {
         const struct node_lease *lease = r->nodes.leases[i];

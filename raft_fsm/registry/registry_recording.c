@@ -2,7 +2,7 @@
  * A holder in a record follows its ticket:
  *
  *   (none) -> holds    registry_recording_note_grant, or adopt_holder for a lock that is held
- *   holds  -> stops    registry_recording_note_loss, registry_recording_note_close
+ *   holds  -> stops    registry_recording_note_loss, registry_recording_note_lingering
  *   holds, stops -> ended    end_holder
  *
  * A command touches only REGISTRY_LOCKS_STEP tickets of a session. So the session keeps the cause,
@@ -248,19 +248,21 @@ static void adopt_holder(struct registry *r, const struct lock *l)
 }
 
 /* A name can be granted before the tickets of an ended session are removed. */
-static void end_unswept(struct registry *r, const struct lock *granted)
+static void end_unswept(struct registry *r, struct singleton *s, const struct lock *granted)
 {
     const struct lock_span holders = locks_find_holders(granted->index);
+    struct singleton_holder h = last_holder(s);
 
     for (unsigned i = 0; i < holders.count; i++) {
-        struct singleton_holder h;
-        struct singleton *s = find_held(r, holders.at[i], &h);
-
-        if (s != NULL) {
+        if (has_held(holders.at[i]) && holders.at[i]->token == h.token) {
             add_session_loss(&h, holders.at[i]->session);
-            end_holder(r, s, &h);
         }
     }
+    /* The holder has no ticket if a backup was loaded as a snapshot. */
+    if (h.loss.cause == SINGLETON_NO_CAUSE) {
+        h.loss.cause = SINGLETON_RESTORE;
+    }
+    end_holder(r, s, &h);
 }
 
 void registry_recording_note_grant(struct registry *r, const struct lock *l, bool has_waited)
@@ -278,7 +280,7 @@ void registry_recording_note_grant(struct registry *r, const struct lock *l, boo
         s = begin_record(r, l);
     } else if (singletons_is_held(s)) {
         s = singletons_edit(&r->singletons, s);
-        end_unswept(r, l);
+        end_unswept(r, s, l);
     }
     push_holder(r, s, l, false);
 }
@@ -330,6 +332,33 @@ static bool on_ticket_adopted(void *data, const struct record *record)
 void registry_recording_adopt_all(struct registry *r)
 {
     registry_tree_walk(r->locks->tree.root, NULL, on_ticket_adopted, r);
+}
+
+static bool on_ticket_kept(void *data, const struct record *record)
+{
+    struct registry *r = data;
+    const struct lock *l = locks_of_record(record);
+    struct singleton *s;
+
+    if (!has_held(l) || !lock_blocks(l)) {
+        return true;
+    }
+    s = find_record_of(r, l);
+    if (s == NULL || singletons_is_held(s)) {
+        return true;
+    }
+    /* Tokens in a record must rise, but the backup may be of another cluster. */
+    if (s->head.count > 0 && last_holder(s).token >= l->token) {
+        singletons_remove(&r->singletons, s);
+        s = begin_record(r, l);
+    }
+    push_holder(r, s, l, true);
+    return true;
+}
+
+void registry_recording_note_restore(struct registry *r)
+{
+    registry_tree_walk(r->locks->tree.root, NULL, on_ticket_kept, r);
 }
 
 /* --- Ending -------------------------------------------------------------------------- */
@@ -395,15 +424,21 @@ static struct singleton_loss loss_of_lease(const struct registry *r)
 void registry_recording_note_close(struct registry *r, struct lock_session *session)
 {
     struct lock_session_terms terms = session->terms;
-    const struct list *at = session->tickets.next;
 
     if (!registry_has(r, FEATURE_SINGLETONS)) {
         return;
     }
     terms.loss = loss_of_lease(r);
     locks_set_session(r->locks, session, &terms);
+}
+
+void registry_recording_note_lingering(struct registry *r, const struct lock_session *session)
+{
+    const struct list *at = session->tickets.next;
+
     for (unsigned i = 0; i < MIN(session->count, REGISTRY_LOCKS_STEP); i++, at = at->next) {
-        registry_recording_note_loss(r, LIST_ENTRY(at, struct lock, record.link), &terms.loss);
+        registry_recording_note_loss(r, LIST_ENTRY(at, struct lock, record.link),
+                                     &session->terms.loss);
     }
 }
 
@@ -418,6 +453,8 @@ void registry_recording_note_drop(struct registry *r, const struct lock *l)
     }
     if (lock_is_live(l)) {
         add_loss(&h, &loss, present_token(r));
+    } else if (l->session->terms.loss.revision > r->revision) {
+        add_loss(&h, &l->session->terms.loss, present_token(r)); /* this command has closed it */
     } else {
         add_session_loss(&h, l->session);
     }

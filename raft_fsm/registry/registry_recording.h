@@ -43,6 +43,8 @@ void registry_recording_note_loss(struct registry *r, const struct lock *l,
                                   const struct singleton_loss *loss);
 /* The live session is about to be closed. Stores in it why its holders lose their entries. */
 void registry_recording_note_close(struct registry *r, struct lock_session *session);
+/* That session lingers, so its holders do not end yet. */
+void registry_recording_note_lingering(struct registry *r, const struct lock_session *session);
 
 /* The ticket is about to be removed. */
 void registry_recording_note_drop(struct registry *r, const struct lock *l);
@@ -56,6 +58,9 @@ void registry_recording_report_deletion(struct registry *r);
 
 /* Begins records for the locks that are singletons when FEATURE_SINGLETONS begins. */
 void registry_recording_adopt_all(struct registry *r);
+
+/* Adds the present holders to the records that a backup has brought, before they lose their locks. */
+void registry_recording_note_restore(struct registry *r);
 
 /* Applies a COMMAND_LOCKS_FORGET. */
 void registry_recording_forget(struct registry *r, const struct command *c, struct verdict *v);

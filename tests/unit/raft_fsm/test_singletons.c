@@ -554,6 +554,42 @@ static void a_restore_adds_the_missing_records_within_the_budget(void **state)
     registry_free(older);
 }
 
+static void a_restored_record_gets_the_present_holder(void **state)
+{
+    struct registry *source = new_cluster_at(FEATURE_LEVEL_MAX);
+    struct registry *r = *state;
+
+    run_job(source, "earlier", 1);
+    run_job(source, "later", 3);
+    acquire(r, "later", WORKER);
+    acquire(r, "earlier", WORKER);
+    assert_true(restore_from(&r, source));
+    *state = r;
+    assert_int_equal(holder(r, "earlier", 1).loss.cause, SINGLETON_RESTORE);
+    assert_int_equal(holder(r, "later", 0).node_id, WORKER);
+    registry_free(source);
+}
+
+static void a_grant_ends_a_holder_that_has_no_ticket(void **state)
+{
+    struct registry *r = *state;
+    struct registry_view *view;
+    struct buf backup;
+
+    acquire(r, "a", LEADER);
+    view = registry_view_new(r);
+    buf_init(&backup, SNAPSHOT_PIECE_MAX);
+    assert_int_equal(snapshot_write_backup(view, 0, testsnapshot_collect, &backup), ERR_OK);
+    registry_view_free(view);
+    registry_free(r);
+    assert_int_equal(snapshot_read(backup.data, backup.len, (const uint8_t *)"a third key    ", &r),
+                     ERR_OK);
+    *state = r;
+    acquire(r, "a", WORKER);
+    assert_int_equal(holder(r, "a", 0).loss.cause, SINGLETON_RESTORE);
+    buf_fini(&backup);
+}
+
 static void a_raise_counts_as_a_restore(void **state)
 {
     const struct command raise = {.op = COMMAND_RAISE, .origin.end = {1, 1}};
@@ -586,6 +622,8 @@ int main(void)
         TEST(forgetting_keeps_present_holders_and_other_environments),
         TEST(the_new_level_adopts_present_singletons),
         TEST(a_restore_adds_the_missing_records_within_the_budget),
+        TEST(a_restored_record_gets_the_present_holder),
+        TEST(a_grant_ends_a_holder_that_has_no_ticket),
         TEST(a_raise_counts_as_a_restore),
     };
 
