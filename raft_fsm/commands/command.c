@@ -505,6 +505,18 @@ static bool is_incarnation_valid(const struct command *c)
     return c->incarnation != 0;
 }
 
+/* For the commands about a claim that exists. */
+static bool is_claim_step_valid(const struct command *c)
+{
+    if (c->claim.id == 0) {
+        return false;
+    }
+    if (c->op == COMMAND_CLAIM_CONFIRM || c->op == COMMAND_CLAIM_ABORT) {
+        return command_binding_valid(c);
+    }
+    return c->op != COMMAND_CLAIM_TAKE || c->claim.by != 0;
+}
+
 /* Checks the members that the operation uses. */
 static enum err check_members(const struct command *c)
 {
@@ -513,6 +525,7 @@ static enum err check_members(const struct command *c)
     switch (c->op) {
     case COMMAND_PUT:
     case COMMAND_REMOVE:
+    case COMMAND_LOCKS_FORGET:
         return check_named(c);
     case COMMAND_BATCH:
     case COMMAND_VALUES:
@@ -524,8 +537,6 @@ static enum err check_members(const struct command *c)
     case COMMAND_LOCKS_BACK:
     case COMMAND_LOCKS_SKIP:
         return ERR_OK;
-    case COMMAND_LOCKS_FORGET:
-        return check_named(c);
     case COMMAND_NODE_UP:
         valid = c->env_id == 0 && command_node_valid(&c->node);
         break;
@@ -536,14 +547,10 @@ static enum err check_members(const struct command *c)
         return command_claim_check(c);
     case COMMAND_CLAIM_CONFIRM:
     case COMMAND_CLAIM_ABORT:
-        valid = c->claim.id != 0 && command_binding_valid(c);
-        break;
     case COMMAND_CLAIM_WITHDRAW:
     case COMMAND_CLAIM_OPEN:
-        valid = c->claim.id != 0;
-        break;
     case COMMAND_CLAIM_TAKE:
-        valid = c->claim.id != 0 && c->claim.by != 0;
+        valid = is_claim_step_valid(c);
         break;
     case COMMAND_RESTORE_BEGIN:
     case COMMAND_RESTORE_PART:
@@ -612,6 +619,18 @@ static void code_incarnation(struct codec x, struct command *c)
     }
 }
 
+static void code_of_node(struct codec x, struct command *c)
+{
+    c->node_id = codec_u64(x, c->node_id);
+    if (c->op == COMMAND_NODE_UP) {
+        command_node_code(x, &c->node);
+    } else if (c->op == COMMAND_NODE_DOWN) {
+        code_if_revision(x, c);
+    } else if (c->op == COMMAND_LOCKS_END) {
+        c->session = codec_u64(x, c->session);
+    }
+}
+
 /* Writes or reads the members that the operation has. */
 static void code_members(struct codec x, struct command *c)
 {
@@ -635,21 +654,12 @@ static void code_members(struct codec x, struct command *c)
         code_ops(x, c);
         break;
     case COMMAND_NODE_UP:
-        c->node_id = codec_u64(x, c->node_id);
-        command_node_code(x, &c->node);
-        break;
     case COMMAND_NODE_DOWN:
-        c->node_id = codec_u64(x, c->node_id);
-        code_if_revision(x, c);
-        break;
     case COMMAND_LOCKS_END:
-        c->node_id = codec_u64(x, c->node_id);
-        c->session = codec_u64(x, c->session);
-        break;
     case COMMAND_LOCKS_AWAY:
     case COMMAND_LOCKS_BACK:
     case COMMAND_LOCKS_SKIP:
-        c->node_id = codec_u64(x, c->node_id);
+        code_of_node(x, c);
         break;
     case COMMAND_CLAIM:
     case COMMAND_CLAIM_CONFIRM:

@@ -59,7 +59,7 @@ void registry_recording_report_deletion(struct registry *r);
 /* Begins records for the locks that are singletons when FEATURE_SINGLETONS begins. */
 void registry_recording_adopt_all(struct registry *r);
 
-/* Adds the present holders to the records that a backup has brought, before they lose their locks. */
+/* Adds the present holders to the records from a backup, before they lose their locks. */
 void registry_recording_note_restore(struct registry *r);
 
 /* Applies a COMMAND_LOCKS_FORGET. */

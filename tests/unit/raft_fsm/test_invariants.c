@@ -128,6 +128,7 @@ static void finds_a_grant_before_the_former_holder_has_stopped(void **state)
     testlocks_remove(r, "held");
     registry_locks_grant(r, registry_locks_queue(r, &held).waiter);
     r->revision++;
+    singletons_settle(&r->singletons);
     assert_broken(r, "locks: no lock is held while a former holder may work");
 }
 
@@ -188,6 +189,25 @@ static void finds_a_wrong_share_of_locks(void **state)
     assert_broken(r, "locks: each environment is charged for its tickets");
 }
 
+static void finds_a_wrong_share_of_singletons(void **state)
+{
+    struct registry *r = *state;
+
+    shares_add(&r->singletons.shares, held.env_id, 1);
+    assert_broken(r, "singletons: each environment is charged for its records");
+}
+
+static void finds_a_recorded_end_of_a_present_holder(void **state)
+{
+    struct registry *r = *state;
+
+    r->recording.command = &(struct command){.op = COMMAND_LOCKS};
+    registry_recording_note_drop(r, registry_locks_queue(r, &held).holder);
+    singletons_settle(&r->singletons);
+    r->recording.command = NULL;
+    assert_broken(r, "singletons: the holder without an end is the ticket that blocks");
+}
+
 static void finds_a_wrong_digest_of_keys(void **state)
 {
     struct registry *r = *state;
@@ -242,6 +262,8 @@ int main(void)
         TEST(finds_a_wrong_quota_of_an_environment),
         TEST(finds_a_wrong_quota_of_values),
         TEST(finds_a_wrong_share_of_locks),
+        TEST(finds_a_wrong_share_of_singletons),
+        TEST(finds_a_recorded_end_of_a_present_holder),
         TEST(finds_a_wrong_digest_of_keys),
         TEST(a_snapshot_with_two_holders_is_caught_without_a_crash),
     };
