@@ -165,7 +165,7 @@ def test_users_text_stays_text(browser, replica, gateway):
     assert browser.find_elements("css selector", "td img") == []
     keys = [line.split()[-1] for line in shown(replica, "value", "list")[1:]]
     assert keys == ["\\x1Eown", "a", "a\\x1F", "a\\x1Fb"]
-    assert re.fullmatch(rf"{own_node} 1 \d+ 1 - \\x1Eown", shown(replica, "list")[1])
+    assert re.fullmatch(rf"{own_node} 1 \d+ 1 mine \\x1Eown", shown(replica, "list")[1])
     _, malformed, tagged = shown(replica, "service", "list")
     assert " unknown " in malformed
     assert "ü\\x1B[2J" in tagged
