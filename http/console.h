@@ -21,6 +21,9 @@
     CONSOLE_FILE(console_services_js, "services.js", "text/javascript; charset=utf-8")             \
     CONSOLE_FILE(console_lock_js, "lock.js", "text/javascript; charset=utf-8")                     \
     CONSOLE_FILE(console_log_js, "log.js", "text/javascript; charset=utf-8")                       \
+    CONSOLE_FILE(console_singletons_js, "singletons.js", "text/javascript; charset=utf-8")         \
+    CONSOLE_FILE(console_timeline_js, "timeline.js", "text/javascript; charset=utf-8")             \
+    CONSOLE_FILE(console_views_js, "views.js", "text/javascript; charset=utf-8")                   \
     CONSOLE_FILE(console_usage_js, "usage.js", "text/javascript; charset=utf-8")                   \
     CONSOLE_FILE(console_values_js, "values.js", "text/javascript; charset=utf-8")                 \
     CONSOLE_FILE(console_nodes_js, "nodes.js", "text/javascript; charset=utf-8")                   \

@@ -65,7 +65,7 @@ function concerns(event, change, isSingle) {
 // The new holder, with the host that its node had at that time.
 function newOwner(change) {
   const where = origin(change.node);
-  return where === "" ? owner(change) : `${owner(change)} (${where})`;
+  return where === "" ? owner(change) : `${where} (${owner(change)})`;
 }
 
 function describe(event, change) {

@@ -1,12 +1,14 @@
 // The replicas, as the one that serves this page sees them.
 
-import {byId, duration, fill} from "./dom.js";
+import {byId, duration, fill, say} from "./dom.js";
 
 const HEALTH = {ok: "good", degraded: "warn", no_quorum: "bad"};
 const EVERYWHERE = ["0.0.0.0", "[::]"];
 
 export let cluster; // the last answer
 let answered; // when that was
+let health; // [text, class, why] in the header
+let nowhere; // how many singletons run nowhere after a bad end; undefined: not known
 
 function stateOf(member) {
   if (member.leader) {
@@ -48,10 +50,30 @@ function showFacts() {
 }
 
 function showHealth(text, className, why) {
-  byId("health").textContent = text;
-  byId("health").className = `badge ${className}`;
+  const alarm = nowhere > 0 ? `${nowhere} ${nowhere === 1 ? "singleton runs" : "singletons run"} nowhere` : "";
+  const isPartlyGood = className === "good" && nowhere !== 0;
+  health = [text, className, why];
+  byId("health").textContent = isPartlyGood && alarm !== "" ? "replicas ok" : text;
+  byId("health").className = `badge ${isPartlyGood ? "quiet" : className}`;
+  say("attention", alarm);
   byId("why").textContent = why;
-  document.title = `callsign · ${cluster === undefined ? "" : `replica ${cluster.id} · `}${text}`;
+  document.title = [alarm, "callsign", cluster && `replica ${cluster.id}`, text].filter(Boolean).join(" · ");
+}
+
+// The header is green only if the count is known to be 0.
+export function showAttention(count) {
+  nowhere = count;
+  showHealth(...health);
+}
+
+function showCatchups({catchups = []}) {
+  const size = (bytes) => `${(bytes / 1e6).toFixed(1)} MB`;
+  byId("catching-up").hidden = catchups.length === 0;
+  fill("catchups", catchups.map(({id, phase, too_slow, done_bytes, total_bytes, elapsed_ms}) => [
+    [id],
+    too_slow ? [`${phase}, too slow to catch up`, "bad"] : [phase],
+    [total_bytes > 0 ? `${size(done_bytes)} of ${size(total_bytes)}` : size(done_bytes)],
+    [duration(elapsed_ms), "number"]]));
 }
 
 export function showCluster(answer) {
@@ -60,7 +82,13 @@ export function showCluster(answer) {
   document.body.className = "";
   showHealth(cluster.health.replace("_", " "), HEALTH[cluster.health] ?? "warn", cluster.why);
   showFacts();
-  fill("members", cluster.members.map((m) => [
+  showCatchups(cluster);
+  showMembers();
+}
+
+// Their links depend on the address of the page.
+export function showMembers() {
+  fill("members", (cluster?.members ?? []).map((m) => [
     [m.id, "", consoleOf(m)], [m.role], stateOf(m), [m.http_address], [m.peer_address],
     [m.lag === null ? "–" : String(m.lag), "number"],
     [m.id === cluster.id ? "–" : duration(m.last_contact_ms), "number"]]));
@@ -71,7 +99,7 @@ export function showUnreachable(why) {
     ? `This replica does not answer${why}`
     : `This replica has not answered for ${duration(Date.now() - answered)}${why}. `
       + `Its last state is below${cluster.members.length > 1 ? ", with links to the other replicas" : ""}.`);
-  document.body.className = "old";
+  document.body.className = "old lost";
 }
 
 // Withdraws a state that is older than this, even while its next request still waits.

@@ -1,16 +1,20 @@
-// The page of one replica: what it sees of the cluster, and the live registry.
+// The page of one replica: the singletons, what it sees of the cluster, and the live registry.
 
 import {getCluster, getText, getUsage, hasToken, setToken} from "./api.js";
 import {showMetrics} from "./charts.js";
-import {expireCluster, showCluster, showDenied, showUnreachable} from "./cluster.js";
+import {cluster, expireCluster, showCluster, showDenied, showMembers, showUnreachable} from "./cluster.js";
 import {byId, duration, say} from "./dom.js";
 import {getLock, showLock} from "./lock.js";
 import {showLog} from "./log.js";
 import {getNodes, showNodes} from "./nodes.js";
-import {namesAreOld, redraw, search, show, showMore} from "./registry.js";
+import {namesAreOld, redraw, search, show, showIfChanged, showMore} from "./registry.js";
 import {drawServices, expireServices} from "./services.js";
+import {
+  filterSingletons, getSingletons, showSingletons, startSingletons, surveySingletons, wantMoreSingletons,
+} from "./singletons.js";
 import {showUsage} from "./usage.js";
 import {getValues, showValues} from "./values.js";
+import {showView} from "./views.js";
 
 const PERIOD_MS = 1000;
 const HIDDEN_PERIOD_MS = 10000;
@@ -23,7 +27,9 @@ let wake = () => {}; // ends the pause before the next turn
 
 // The parts of the page besides the cluster and the names. `show` returns what to
 // say about the part; `every`: asked for in each such turn.
+const singletons = {id: "singletons", every: 1, ask: getSingletons, show: showSingletons};
 const parts = [
+  singletons,
   {id: "nodes", every: 1, ask: askForNodes, show: showNodes},
   {id: "lock", every: 1, ask: getLock, show: showLock},
   {id: "values", every: 1, ask: getValues, show: showValues},
@@ -62,7 +68,7 @@ function showAge() {
   const age = heard === undefined ? 0 : Date.now() - heard;
   const text = age === Infinity ? "It has not heard from a leader since it started, and cannot tell what is registered."
     : `The data below is ${duration(age)} old and may have changed.`;
-  for (const id of ["names-age", "services-age", "values-age", "nodes-age", "usage-age"]) {
+  for (const id of ["singletons-age", "names-age", "services-age", "values-age", "nodes-age", "usage-age"]) {
     say(id, age > OLD_MS ? `${reason} ${text}` : "");
   }
   expireServices(heard === undefined || age > OLD_MS);
@@ -82,6 +88,7 @@ async function poll(turn) {
   try {
     showCluster(await getCluster(AbortSignal.timeout(TIMEOUT_MS)));
     reason = "This replica may not be up to date.";
+    surveySingletons();
     for (const part of parts.filter((p) => turn % p.every === 0 && !p.denied)) {
       await refresh(part);
     }
@@ -106,8 +113,20 @@ function start() {
   byId("token-form").hidden = true;
   say("notice", "");
   parts.forEach((part) => { part.denied = false; });
+  showView();
+  startSingletons();
   show();
   poll(0);
+}
+
+function onNavigation() {
+  showView();
+  showMembers();
+  showIfChanged();
+  startSingletons();
+  if (cluster !== undefined) {
+    refresh(singletons);
+  }
 }
 
 // A page from this machine is secure, too.
@@ -130,10 +149,19 @@ byId("token-form").addEventListener("submit", (event) => {
 byId("search").addEventListener("submit", (event) => {
   event.preventDefault();
   search();
+  onNavigation();
+});
+byId("filter").addEventListener("submit", (event) => {
+  event.preventDefault();
+  filterSingletons();
+});
+byId("singletons-more").addEventListener("click", () => {
+  wantMoreSingletons();
+  refresh(singletons);
 });
 byId("services-filter").addEventListener("input", drawServices);
 byId("more").addEventListener("click", showMore);
-window.addEventListener("hashchange", show);
+window.addEventListener("hashchange", onNavigation);
 document.addEventListener("visibilitychange", () => {
   showAge();
   wake();

@@ -59,3 +59,10 @@ export function clock(time) {
   const at = rest.slice(0, 8);
   return date === new Date().toISOString().slice(0, 10) ? at : `${date} ${at}`;
 }
+
+// A time in its largest unit. It is never negative, even if a clock has stepped back.
+export function span(ms) {
+  const units = [[1000, 1, "ms"], [120e3, 1000, "s"], [7200e3, 60e3, "m"], [172800e3, 3600e3, "h"]];
+  const [, unit, name] = units.find(([below]) => ms < below) ?? [Infinity, 86400e3, "d"];
+  return `${Math.round(Math.max(ms, 0) / unit)}${name}`;
+}

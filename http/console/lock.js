@@ -14,6 +14,7 @@ const isWaiting = (ticket) => ticket.state === "waiting";
 export function startLock({env, name}) {
   wanted = {env, name};
   byId("lock").hidden = true;
+  byId("to-timeline").href = `#${new URLSearchParams({view: "singletons", env, name})}`;
   say("lock-note", "");
 }
 
@@ -89,6 +90,6 @@ export function showLock({of, tickets, waiters, isDeserted}) {
   byId("lock").hidden = tickets.length === 0;
   say("lock-why", reasons.length === 0 ? "" : `The lock is not granted yet. ${reasons.join(" ")}`);
   fill("tickets", tickets.map((t, i) => [
-    describe(t, i - first + 1), ...ownerCells(t, t.node), [originOf(t), "pairs"]]));
+    describe(t, i - first + 1), [originOf(t), "pairs"], ...ownerCells(t, t.node)]));
   return waiters > WAITERS_MAX ? `${waiters - WAITERS_MAX} more wait.` : "";
 }

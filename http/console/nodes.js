@@ -46,10 +46,11 @@ export function showNodes({up, down}) {
   const nodes = [...up.nodes, ...down.nodes.filter((n) => !live.has(n.node_id))];
   const shown = nodes.filter((n) => !isOfGateway(n) || (isSession(n) && n.state === "up"));
   fill("nodes", shown.map((n) => [
+    [origin(n), "pairs"],
     [isOfGateway(n) ? `session ${n.attributes["consul.name"] ?? ""}` : n.node_id],
     [n.state, n.state === "up" ? "good" : "bad"],
     [duration(n.lease_left_ms), "number"], [isOfGateway(n) ? "–" : String(n.names), "number"],
-    [n.address ?? ""], [origin(n), "pairs"]]));
+    [n.address ?? ""]]));
   if (nodes.length === 0) {
     return cluster.ready ? "No node has taken a lease." : "This replica cannot tell which nodes have a lease.";
   }

@@ -15,6 +15,7 @@ import {startLock} from "./lock.js";
 import {liveNode, origin, ownerCells} from "./nodes.js";
 import {startServices} from "./services.js";
 import {startValues} from "./values.js";
+import {address, currentView} from "./views.js";
 
 const PAGE = 500;
 const DRAW_MS = 200;
@@ -94,8 +95,8 @@ function draw() {
   scheduled = false;
   fill("entries", [...entries.values()].sort((a, b) => order(a.name, b.name)).map((e) => {
     const node = liveNode(e.node_id) ?? e.node;
-    const cells = [[e.name, "name", historyOf(e.name)], ...ownerCells(e, node),
-      [String(e.revision), "number"], [origin(node), "pairs"]];
+    const cells = [[e.name, "name", historyOf(e.name)], [origin(node), "pairs"], ...ownerCells(e, node),
+      [String(e.revision), "number"]];
     cells.className = now - e.at < FRESH_MS ? "fresh" : "";
     return cells;
   }));
@@ -262,10 +263,25 @@ window.addEventListener("focus", () => {
   }
 });
 
-// Shows what the address of the page says.
+// The names that the address of the page selects. Other views keep the last selection.
+function selection() {
+  if (wanted !== undefined && currentView() !== "names" && location.hash !== "") {
+    return wanted;
+  }
+  const query = currentView() === "names" ? address() : new URLSearchParams();
+  return {env: query.get("env") ?? "1", prefix: query.get("prefix") ?? "", name: query.get("name")};
+}
+
+// A change of the view alone keeps the names, which cannot be read again during an outage.
+export function showIfChanged() {
+  if (addressOf(selection()) !== addressOf(wanted)) {
+    show();
+  }
+}
+
 export function show() {
-  const address = new URLSearchParams(location.hash.slice(1));
-  wanted = {env: address.get("env") ?? "1", prefix: address.get("prefix") ?? "", name: address.get("name")};
+  wanted = selection();
+  byId("to-names").href = addressOf(wanted);
   byId("env").value = wanted.env;
   byId("prefix").value = wanted.prefix;
   byId("all").hidden = wanted.name === null;
@@ -286,9 +302,9 @@ export function show() {
 }
 
 export function search() {
-  const address = addressOf({env: byId("env").value.trim() || "1", prefix: byId("prefix").value});
-  if (address !== location.hash) {
-    history.pushState(null, "", address);
+  const target = addressOf({env: byId("env").value.trim() || "1", prefix: byId("prefix").value});
+  if (target !== location.hash) {
+    history.pushState(null, "", target);
   }
   show();
 }

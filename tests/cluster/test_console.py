@@ -45,7 +45,7 @@ def browser():
 def page(browser, shared):
     """The console of replica 2, without the state of the test before."""
     browser.get_log("browser")
-    browser.get(f"http://{api.HOST}:{shared[2].http_port}/")
+    look_at(browser, shared[2])
     yield browser
     # The page of the test before may have tried to reach its stopped cluster until the last moment.
     ports = "|".join(str(replica.http_port) for replica in shared)
@@ -68,7 +68,7 @@ def rows(page, identifier):
 
 def owners(page):
     """Returns the names with their node and process from the table of the registry."""
-    return [row[:3] for row in rows(page, "entries")]
+    return [[row[0], *row[2:4]] for row in rows(page, "entries")]
 
 
 def marked(page):
@@ -77,9 +77,16 @@ def marked(page):
                                ".map(cell => cell.textContent)")
 
 
-def look_at(browser, replica):
-    browser.get(f"http://{api.HOST}:{replica.http_port}/")
+def look_at(browser, replica, address="#view=names"):
+    browser.get("about:blank")  # another fragment alone would not load the page again
+    browser.get(f"http://{api.HOST}:{replica.http_port}/{address}")
     return browser
+
+
+def open_view(page, view):
+    link = page.find_element("id", f"to-{view}")
+    link.click()
+    clusters.eventually("the view is open", lambda: link.get_attribute("aria-current") == "page")
 
 
 def search(page, env, prefix):
@@ -117,6 +124,7 @@ def shown_names(page):
 
 
 def test_the_replicas(page, shared):
+    open_view(page, "replicas")
     leader = shared.leader().id
     clusters.eventually("the page says ok", lambda: text(page, "health") == "ok")
     table = clusters.eventually("the replicas are there", lambda: rows(page, "members"))
@@ -127,7 +135,7 @@ def test_the_replicas(page, shared):
     assert shared[2].state()["identity"] in text(page, "facts")
     links = page.execute_script("return [...document.querySelectorAll('#members a')]"
                                 ".map(a => a.href)")
-    assert links == [f"http://{api.HOST}:{shared[i].http_port}/" for i in (1, 3)]
+    assert links == [f"http://{api.HOST}:{shared[i].http_port}/#view=replicas" for i in (1, 3)]
     page.find_element("link text", "3").click()
     clusters.eventually("it is the console of the other one", lambda: "replica 3" in page.title)
 
@@ -150,7 +158,7 @@ def test_it_shows_changes(page, shared):
         told = [row[2:4] for row in rows(page, "changes")]
         assert told == [["live/0", "removed: 5 / 100"], ["live/3", "registered: 7 / 1"],
                         ["live/1", "5 / 101 → 6 / 18446744073709551615"]]
-    screenshot(page, "console.png")
+    screenshot(page, "console-names.png")
 
 
 def test_values_are_shown_without_contents(page, shared):
@@ -169,7 +177,6 @@ def test_it_is_live_at_the_seventh_visit(browser, shared, where):
         for visit in range(7):
             if where is not None:
                 browser.switch_to.new_window(where)
-            browser.get("about:blank")
             search(look_at(browser, shared[2]), 52, f"{where}/{visit}")
         shared[1].ask("PUT", f"/api/registry/{where}/6?env_id=52", {"node_id": 1, "process_id": 1})
         clusters.eventually("the name is shown", lambda: shown_names(browser) == [f"{where}/6"])
@@ -266,6 +273,7 @@ def test_events_and_charts(page, shared):
                 assert a.get("chart").status == 200
         return all(text(page, i)[0].isdigit() for i in ("read", "write", "readTime", "writeTime"))
 
+    open_view(page, "replicas")
     clusters.eventually("there are rates and latencies", moment)
     drawn = page.execute_script("return [...document.querySelectorAll('svg path')]"
                                 ".map(path => path.getAttribute('d'))")
@@ -283,13 +291,13 @@ def test_a_node_goes_with_its_names(page, shared):
         assert a.put("of/78", 78, 1, env_id=11).status == 201
         search(page, 11, "of/")
         clusters.eventually("the node is there", lambda: ["77", "up", "1", "h:1"] in [
-            row[:2] + row[3:5] for row in rows(page, "nodes")])
+            row[1:3] + row[4:6] for row in rows(page, "nodes")])
         clusters.eventually("the names are there", lambda: owners(page)
                             == [["of/77", "77", "1"], ["of/78", "78", "1"]])
         assert a.request("DELETE", "/api/nodes/77").status == 200
     clusters.eventually("its names are gone", lambda: owners(page) == [["of/78", "78", "1"]])
     clusters.eventually("it is down", lambda: ["77", "down"] in [
-        row[:2] for row in rows(page, "nodes")])
+        row[1:3] for row in rows(page, "nodes")])
     assert "node 77 down: 1 name removed" in text(page, "changes")
     assert not page.find_element("id", "token-form").is_displayed()
 
@@ -327,8 +335,8 @@ def test_live_nodes_come_first(browser, new_cluster):
     lease(only, 900, "web")
     look_at(browser, only)
     table = clusters.eventually("the nodes are there", lambda: rows(browser, "nodes"))
-    assert [row[1] for row in table] == ["up"] + ["down"] * 100
-    assert (table[0][0], table[0][5]) == ("900", "web, pid 9000")
+    assert [row[2] for row in table] == ["up"] + ["down"] * 100
+    assert table[0][:2] == ["web, pid 9000", "900"]
     assert "the first 100 ended nodes" in text(browser, "nodes-note")
     browser.get("about:blank")
     browser.get_log("browser")
@@ -339,7 +347,7 @@ def test_usage_is_shown(browser, new_cluster):
     wait_switched(cluster)
     lease(cluster[1], 900, "web")
     assert cluster[1].ask("PUT", f"/api/values/offset?env_id={2**64 - 1}", b"9").status == 201
-    look_at(browser, cluster[1])
+    look_at(browser, cluster[1], "#view=usage")
     (client,) = clusters.eventually("the client is there", lambda: rows(browser, "usage-clients"))
     assert (client[0], client[-1]) == ("127.0.0.1", "1")
     assert rows(browser, "usage-environments") == [[str(2**64 - 1), "0", "0", "1", "135", "0", "0"]]
@@ -353,13 +361,13 @@ def test_a_lock_with_its_waiters(page, shared):
         lease(shared[1], node, host)
         acquire(shared[1], "locked", node)
     search(page, 1, "locked")
-    clusters.eventually("the holder has its host", lambda: [row[4] for row in rows(page, "entries")]
+    clusters.eventually("the holder has its host", lambda: [row[1] for row in rows(page, "entries")]
                         == ["one, pid 810"])
     page.find_element("link text", "locked").click()
-    waiters = [["waiter 1", "82", "1", f"{HOSTILE[0]}, pid 820"],
-               ["waiter 2", "83", "1", "three, pid 830"]]
+    waiters = [["waiter 1", f"{HOSTILE[0]}, pid 820", "82", "1"],
+               ["waiter 2", "three, pid 830", "83", "1"]]
     clusters.eventually("the queue is there", lambda: rows(page, "tickets")
-                        == [["held", "81", "1", "one, pid 810"], *waiters])
+                        == [["held", "one, pid 810", "81", "1"], *waiters])
     assert text(page, "lock-why") == ""
     assert shared[1].ask("DELETE", "/api/registry/locked").status == 200
     clusters.eventually("it says why", lambda: "Node 81 has lost the" in text(page, "lock-why"))
@@ -368,8 +376,8 @@ def test_a_lock_with_its_waiters(page, shared):
     lease(shared[1], 81, "another")
     page.refresh()
     clusters.eventually("the history has the host of that time", lambda: [
-        row[3] for row in rows(page, "changes")][-1:] == ["registered: 81 / 1 (one, pid 810)"])
-    clusters.eventually("the next one holds", lambda: [row[:2] for row in rows(page, "tickets")]
+        row[3] for row in rows(page, "changes")][-1:] == ["registered: one, pid 810 (81 / 1)"])
+    clusters.eventually("the next one holds", lambda: [row[::2] for row in rows(page, "tickets")]
                         == [["held", "82"], ["waiter 1", "83"]])
     assert "owned" not in page.title
     page.find_element("id", "all").click()
@@ -490,7 +498,7 @@ def test_without_a_quorum(browser, new_cluster):
             clusters.eventually("and how old all is", lambda: "This replica may not be up to date. "
                                 "The data below is" in text(browser, part))  # noqa: B023
         clusters.eventually("the name is there", lambda: owners(browser) == [["known", "5", "1"]])
-        assert [r[:2] for r in rows(browser, "nodes")] == [["5", "up"]]
+        assert [r[1:3] for r in rows(browser, "nodes")] == [["5", "up"]]
     screenshot(browser, "console-no-quorum.png")
     three[1].restart()
     clusters.eventually("it does not know", lambda: "not watching: this replica does not have"
@@ -532,7 +540,9 @@ def test_tokens_that_are_refused(browser, folder):
         clusters.eventually("it asks", lambda: "needs a token" in text(browser, "notice"))
         # A bound token shows only its environment, and no events.
         enter(tokens["write"], "stream", "this is outside of the environments")
+        open_view(browser, "replicas")
         clusters.eventually("no events", lambda: "Unavailable" in text(browser, "log-note"))
+        open_view(browser, "names")
         search(browser, 7, "")
         browser.get("about:blank")
     browser.get_log("browser")  # drops the errors about 401

@@ -95,7 +95,7 @@ def test_a_hundred_instances_and_a_dead_host(browser, replica, gateway, new_gate
     piped = callsign("service", "list", "cache", "--json", endpoints=[replica]).stdout
     assert json.loads(piped).items() >= {"health": "warning", "failing": "ready"}.items()
     wait_for_table(browser, "values", (0,), [["app/bundle"], ["leader"]])
-    wait_for_table(browser, "changes", (2, 3), [["leader", "registered: session (db-17)"]])
+    wait_for_table(browser, "changes", (2, 3), [["leader", "registered: db-17 (session)"]])
     assert_no_records(browser, replica)
     screenshot(browser, "console-services.png")
 
@@ -111,8 +111,8 @@ def test_each_key_is_shown_once_with_its_holder(browser, replica, gateway):
     look_at(browser, replica)
     large = ["large", "100000", ""]
     wait_for_table(browser, "values", (0, 1, 3), [large, ["leader", "7", "db-17"]])
-    wait_for_table(browser, "entries", (0, 1, 4), [["leader", "session", "db-17"]])
-    wait_for_table(browser, "nodes", (0, 5), [["session patroni", "db-17"]])
+    wait_for_table(browser, "entries", (0, 2, 1), [["leader", "session", "db-17"]])
+    wait_for_table(browser, "nodes", (1, 0), [["session patroni", "db-17"]])
     assert re.fullmatch(r"100000 \d+ 1 - large,7 \d+ 1 db-17 leader",
                         ",".join(shown(replica, "value", "list")[1:]))
     assert shown(replica, "list")[1].startswith("db-17 session ")
@@ -126,8 +126,8 @@ def test_each_key_is_shown_once_with_its_holder(browser, replica, gateway):
     lease(replica, 5, "waiter")
     acquire(replica, "leader", 5)
     browser.find_element("link text", "leader").click()
-    wait_for_table(browser, "tickets", (1,), [["session"], ["5"]])
-    wait_for_table(browser, "changes", (3,), [["registered: session (db-17)"]])
+    wait_for_table(browser, "tickets", (2,), [["session"], ["5"]])
+    wait_for_table(browser, "changes", (3,), [["registered: db-17 (session)"]])
     assert gateway.call("PUT", f"session/destroy/{session}")
     wait_for_table(browser, "values", (0, 3), [["leader", ""]])
     assert shown(replica, "list")[1].startswith("db-17 lock delay ")
@@ -159,7 +159,7 @@ def test_users_text_stays_text(browser, replica, gateway):
                     {"op": "put", "name": "\x1eown", "node_id": own_node, "process_id": 1}])
     look_at(browser, replica)
     wait_for_table(browser, "values", (0,), [["\\u001Eown"], ["a"], ["a\\u001F"], ["a\\u001Fb"]])
-    wait_for_table(browser, "entries", (0, 1), [["\\u001Eown", str(own_node)]])
+    wait_for_table(browser, "entries", (0, 2), [["\\u001Eown", str(own_node)]])
     wait_for_table(browser, "instances", (2, 5),
                    [["unknown", ""], ["passing", f"{HOSTILE[0]}, ü\\u001B[2J"]])
     assert browser.find_elements("css selector", "td img") == []

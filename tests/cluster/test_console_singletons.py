@@ -1,0 +1,259 @@
+"""The console's singletons, their timelines, and the links between its views."""
+
+import re
+import time
+
+import pytest
+
+import certs
+import cluster as clusters
+import test_catchup
+import test_console
+from cluster import eventually
+from test_console import HOSTILE, look_at, open_view, rows, screenshot, shown_names, text
+from test_upgrade import wait_switched
+
+browser = test_console.browser
+new_scene = test_catchup.new_scene
+
+FAILED = {"Callsign-Outcome": "failed", "Callsign-Reason": "exit status 9"}
+SUCCEEDED = {"Callsign-Outcome": "succeeded", "Callsign-Reason": "exit status 0"}
+
+
+@pytest.fixture
+def page(browser):
+    yield browser
+    browser.get("about:blank")
+    assert [e for e in browser.get_log("browser") if e["source"] != "network"] == []
+
+
+@pytest.fixture
+def replica(new_cluster):
+    one = new_cluster(count=1).start().wait_ready()
+    wait_switched(one)
+    return one[1]
+
+
+class Runner:
+    """A node whose locks are singletons."""
+
+    def __init__(self, replica, node, host, headers=None, ttl_ms=600000):
+        self.replica, self.node, self.host, self.headers = replica, node, host, headers or {}
+        attributes = {"callsign.lead": "1", "callsign.host": self.host,
+                      "callsign.pid": str(4700 + self.node)}
+        self.lease = {"ttl_ms": ttl_ms, "attributes": attributes}
+        self.renew()
+
+    def renew(self):
+        answer = self.replica.ask("PUT", f"/api/nodes/{self.node}", self.lease, self.headers)
+        assert answer.status == 200, answer
+
+    def send(self, verb, *names, env=1, outcome=None):
+        for i in range(0, len(names), 100):
+            items = [{"name": name, "process_id": 1} for name in names[i:i + 100]]
+            body = {"node_id": self.node, "env_id": env, verb: items}
+            answer = self.replica.ask("POST", "/api/locks", body, self.headers | (outcome or {}))
+            assert answer.status == 200, answer
+
+    def run(self, name, outcome, env=1):
+        self.send("acquire", name, env=env)
+        self.send("release", name, env=env, outcome=outcome)
+
+
+def await_names(page, names):
+    eventually(f"the table has {len(names)} names: {names[:5]}",
+               lambda: [row[0] for row in rows(page, "singletons")] == names)
+
+
+def await_text(page, identifier, part):
+    eventually(f"{identifier} has {part}", lambda: part in text(page, identifier))
+
+
+def is_green(page):
+    return "good" in page.find_element("id", "health").get_attribute("class")
+
+
+def lanes(page):
+    """The texts of the bars in each lane, by their place on the screen."""
+    return page.execute_script("""
+        const all = (kind) => [...document.querySelectorAll(kind)];
+        return all(".lane").map((lane) => [lane.textContent, ...all(".bar")
+            .filter((bar) => bar.offsetTop === lane.offsetTop).map((bar) => bar.textContent)])""")
+
+
+def check_fits(page, name):
+    for device, width, height in ("desktop", 1200, 480), ("phone", 390, 844):
+        page.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", {
+            "width": width, "height": height, "deviceScaleFactor": 1, "mobile": True})
+        try:
+            screenshot(page, f"{name}-{device}.png")
+            assert page.execute_script("return document.documentElement.scrollWidth") == width
+        finally:
+            page.execute_cdp_cmd("Emulation.clearDeviceMetricsOverride", {})
+
+
+def test_bad_ends_come_first_and_have_a_timeline(page, replica):
+    a, b, c = (Runner(replica, i + 1, f"host-{letter}") for i, letter in enumerate("abc"))
+    c.run("backup", SUCCEEDED | {"Callsign-Duration-Ms": "754000"})
+    a.run("report", FAILED | {"Callsign-Duration-Ms": "41000"}, env=2)
+    a.run("scheduler", SUCCEEDED)
+    c.run("scheduler", FAILED)
+    silent = Runner(replica, 4, "host-a", ttl_ms=5000)
+    silent.renew()
+    for runner in silent, b, a, c:
+        runner.send("acquire", "scheduler")
+    for runner in c, b:
+        runner.send("acquire", "mailer")
+    look_at(page, replica, "")
+    eventually("host-b takes over", lambda: len(rows(page, "singletons")) == 4
+               and rows(page, "singletons")[1][2] == "host-b")
+    assert [row[:3] for row in rows(page, "singletons")] == [
+        ["report", "runs nowhere", ""], ["scheduler", "running", "host-b"],
+        ["backup", "free", ""], ["mailer", "running", "host-c"]]
+    report, scheduler, *_ = rows(page, "singletons")
+    assert "exit status 9 on host-a" in report[5]
+    assert scheduler[4] == "host-a, host-c"
+    await_text(page, "attention", "1 singleton runs nowhere")
+    assert not is_green(page)
+    assert text(page, "registry-title") == ""
+    check_fits(page, "singletons")
+
+    page.find_element("link text", "scheduler").click()
+    page.refresh()
+    await_text(page, "holders", "host-a went silent")
+    *hosts, gaps = lanes(page)
+    assert hosts == [["host-a", "1", "3"], ["host-c", "2"], ["host-b", "4"]]
+    assert gaps[:2] == ["no holder", ""]
+    assert rows(page, "holders")[1][1] == "no holder"
+    assert "exit status 9" in text(page, "holders")
+    await_text(page, "attention", "1 singleton runs nowhere")
+    check_fits(page, "timeline")
+    page.find_element("id", "to-lock").click()
+    await_text(page, "tickets", "host-b")
+    check_fits(page, "names")
+
+    open_view(page, "singletons")
+    page.find_element("name", "host").send_keys("host-b\n")
+    await_names(page, ["scheduler", "mailer"])
+    page.refresh()
+    await_names(page, ["scheduler", "mailer"])
+    a.run("report", SUCCEEDED, env=2)
+    eventually("the header is green", lambda: is_green(page))
+    assert text(page, "attention") == ""
+
+
+def test_foreign_text_stays_text(page, replica):
+    name = HOSTILE[1] + "&view=usage#" + "x" * 100
+    runner = Runner(replica, 1, HOSTILE[0] + "\u202e")
+    for _ in range(23):
+        runner.run(name, FAILED | {"Callsign-Reason": HOSTILE[1]}, env=2**64 - 1)
+    look_at(page, replica, "")
+    await_names(page, [name])
+    page.find_element("css selector", "#singletons a").click()
+    await_text(page, "holders", HOSTILE[1])
+    assert lanes(page)[0][0].startswith(HOSTILE[0])
+    assert "no longer kept: 3" in text(page, "timeline-note")
+    assert "\u202e" not in page.page_source
+    assert page.find_elements("css selector", "main img, main script") == []
+    check_fits(page, "foreign")
+
+
+def test_ten_thousand_singletons(page, replica):
+    """pytest -s prints the times."""
+    def timed(what, address, attention, first):
+        began = time.monotonic()
+        look_at(page, replica, address)
+        await_text(page, "attention", attention)
+        eventually(what, lambda: any(first in row for row in rows(page, "singletons")))
+        print(f"{what}: {time.monotonic() - began:.2f} s")
+
+    names = [f"job/{i:04}" for i in range(10000)]
+    runner = Runner(replica, 1, "host-a")
+    runner.send("acquire", *names)
+    runner.send("release", names[-1], outcome=FAILED)
+    timed("one has failed", "", "1 singleton runs", names[-1])
+    await_names(page, [names[-1], *names[:199]])
+    page.find_element("id", "singletons-more").click()
+    await_names(page, [names[-1], *names[:399]])
+    timed("a prefix", "#view=singletons&prefix=job/777", "1 singleton runs", "job/7770")
+    runner.send("release", *names[:-1], outcome=FAILED)
+    timed("all have failed", "", "10000 singletons run", "runs nowhere")
+    assert len(rows(page, "singletons")) == 200
+
+
+def test_each_view_keeps_its_state_during_an_outage(page, new_cluster):
+    three = new_cluster().start().wait_ready()
+    wait_switched(three)
+    runner = Runner(three[1], 1, "host-a")
+    runner.run("report", FAILED)
+    runner.send("acquire", "mailer")
+    three[2].kill()
+    three[3].kill()
+    look_at(page, three[1], "")
+    await_names(page, ["report", "mailer"])
+    await_text(page, "singletons-age", "may not be up to date")
+    await_text(page, "attention", "1 singleton")
+    eventually("the names are read", lambda: shown_names(page) == ["mailer"])
+    three[1].kill()
+    await_text(page, "health", "no response")
+    open_view(page, "names")
+    assert "mailer" in text(page, "entries")
+    open_view(page, "singletons")
+    await_names(page, ["report", "mailer"])
+    assert "1 singleton" in text(page, "attention")
+    assert page.find_element("link text", "3").get_attribute("hash") == "#view=singletons"
+    check_fits(page, "outage")
+
+
+def test_a_bound_token_sees_its_environment(page, folder):
+    writer = certs.new_token(clusters.DAEMON, folder / "tokens", "writer", "write")
+    reader = certs.new_token(clusters.DAEMON, folder / "tokens", "reader", "read", "env=7")
+    headers = {"Authorization": f"Bearer {writer}"}
+    with clusters.Cluster(folder, count=1, flags=["--tokens", str(folder / "tokens")]) as one:
+        one.start()[1].wait_ready()
+        eventually("it has records",
+                   lambda: one[1].ask("GET", "/api/singletons", None, headers).status == 200)
+        runner = Runner(one[1], 1, "host-a", headers)
+        runner.run("theirs", FAILED)
+        runner.run("ours", FAILED, env=7)
+        look_at(page, one[1], "#view=singletons&env=1")
+        await_text(page, "notice", "needs a token")
+        page.find_element("id", "token").send_keys(reader, "\n")
+        await_text(page, "singletons-note", "outside of the environments")
+        open_view(page, "singletons")
+        await_names(page, ["ours"])
+        await_text(page, "attention", "1 singleton runs")
+
+
+@pytest.mark.until_release("0.8.0")
+def test_during_an_upgrade_it_begins_with_the_names(page, released_cluster):
+    three = released_cluster()
+    three[1].daemon = clusters.DAEMON
+    three.start().wait_ready()
+    with three[1].api() as a:
+        assert a.put("printer", 1, 1).status == 201
+    look_at(page, three[1], "")
+    await_text(page, "singletons-note", "Finish the upgrade")
+    await_text(page, "entries", "printer")
+    eventually("the header is green", lambda: is_green(page))
+
+
+def test_links_without_a_view_show_names(page, replica):
+    with replica.api() as a:
+        assert a.put("printer", 1, 1).status == 201
+    for address in "", "#env=1&prefix=pr", "#env=1&prefix=&name=printer":
+        look_at(page, replica, address)
+        await_text(page, "entries", "printer")
+    assert text(page, "changes-title") == "History of printer"
+    assert text(page, "singletons-title") == ""
+
+
+def test_a_replica_that_catches_up(page, new_scene):
+    scene = new_scene(test_catchup.FREQUENT_SNAPSHOTS)
+    look_at(page, scene.leader, "#view=replicas")
+    scene.replace_behind_slow_link()
+    progress = rf"{scene.away.id} snapshot \S+ MB of 16\.\d MB"
+    eventually("it shows the progress", lambda: re.match(progress, text(page, "catchups")))
+    check_fits(page, "replicas")
+    scene.link.rate = None
+    eventually("the transfer has ended", lambda: text(page, "catching-up") == "")
