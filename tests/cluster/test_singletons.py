@@ -88,7 +88,8 @@ def test_the_life_of_a_service(follower, name):
         job.acquire(name)
     holder.acquire(name + "-longer")
     item = singleton(follower, name)
-    assert (item["state"], item["holder"]["host"], item["standby_count"]) == ("running", "host-a", 10)
+    assert (item["state"], item["holder"]["host"]) == ("running", "host-a")
+    assert item["standby_count"] == 10
     assert [standby["host"] for standby in item["standbys"]] == hosts[:8]
     assert keys(follower, host=hosts[9]) == [(1, name)]
     assert keys(follower, name=name, attention="true") == []
@@ -122,7 +123,7 @@ def test_the_last_failure_outlasts_20_holders(follower, name):
 
 
 @pytest.mark.parametrize("has_new_leader", [False, True])
-def test_only_a_leader_that_heard_the_holder_knows_its_last_sign_of_life(new_cluster, has_new_leader):
+def test_only_a_leader_that_heard_the_holder_knows_when_it_lived(new_cluster, has_new_leader):
     cluster = start(new_cluster, 3)
     follower = cluster.followers()[0]
     silent = Job(follower, ttl_ms=8000)
@@ -149,7 +150,8 @@ def test_only_a_leader_that_heard_the_holder_knows_its_last_sign_of_life(new_clu
     (("a" + "ü" * 2000).encode(), "a" + "ü" * 59), (b"", None)], ids=range(5))
 def test_bad_headers_do_not_stop_a_release(follower, name, sent, kept):
     job = Job(follower, "\x1b[2J\n\u202e" + '"ü' * 80)
-    job.run(name, {"Callsign-Reason": sent, "Callsign-Outcome": "fail", "Callsign-Duration-Ms": "-1"})
+    job.run(name, {"Callsign-Reason": sent, "Callsign-Outcome": "fail",
+                   "Callsign-Duration-Ms": "-1"})
     end = singleton(follower, name)["last_end"]
     assert end.get("reason") == kept and not {"outcome", "duration_ms", "bad"} & end.keys()
     assert end["summary"].isprintable()
@@ -180,7 +182,8 @@ def test_pages_of_10000_singletons_and_their_removal(new_cluster):
     retired.acquire_all(names, 8)
     retired.delete()
     eventually("all are free", lambda: all("holder" not in s for s in listed(replica, env_id=8)))
-    eventually("the removal", lambda: "more" not in replica.ask("DELETE", "/api/environments/8").json())
+    eventually("the removal",
+               lambda: "more" not in replica.ask("DELETE", "/api/environments/8").json())
     assert keys(replica, all_envs="true", limit=1000) == everything
 
 
@@ -200,7 +203,8 @@ def test_bound_tokens(new_cluster, folder):
     replica = new_cluster(1, ["--tokens", str(folder / "tokens")]).start()[1]
     replica.wait_ready()
     eventually("the level", lambda: ask(replica, headers=admin).status == 200)
-    replica.ask("PUT", "/api/nodes/5", {"ttl_ms": TTL_MS, "attributes": {"callsign.lead": "a"}}, admin)
+    terms = {"ttl_ms": TTL_MS, "attributes": {"callsign.lead": "a"}}
+    replica.ask("PUT", "/api/nodes/5", terms, admin)
     items = [{"name": "a", "process_id": 1, "env_id": env_id} for env_id in range(6, 11)]
     replica.ask("POST", "/api/locks", {"node_id": 5, "acquire": items}, admin)
     assert keys(replica, headers=team, all_envs="true", limit=1) == [(7, "a"), (9, "a")]
@@ -208,7 +212,8 @@ def test_bound_tokens(new_cluster, folder):
     assert keys(replica, headers=team, env_id=7, cursor="0130.8") == []
     assert ask(replica, headers=team, env_id=8).status == 403
     assert ask(replica, "DELETE", team, env_id=8, name="a").status == 403
-    assert [ask(replica, "DELETE", other, env_id=7, name="a").status for other in others] == [403] * 2
+    for other in others:
+        assert ask(replica, "DELETE", other, env_id=7, name="a").status == 403
     assert ask(replica, "DELETE", team, env_id=7, name="a").status == 200
     assert listed(replica, headers=team, env_id=7)[0]["state"] == "running"
 
@@ -257,7 +262,8 @@ def test_the_audit_log_has_hosts_and_reasons(new_cluster, folder):
     first.finish("a", FAILURE)
     second.ask("DELETE", f"/api/nodes/{second.id}", None, {"Callsign-Reason": "done"})
     eventually("all lines", lambda: len(lines(path)) == 6)
-    assert [(line["event"], line["host"], line["pid"], line.get("reason")) for line in lines(path)[2:]] == [
+    logged = lines(path)[2:]
+    assert [(line["event"], line["host"], line["pid"], line.get("reason")) for line in logged] == [
         ("put", "host-a", "77", None), ("remove", "host-a", "77", "exit status 9"),
         ("put", "host-b", "77", None), ("node_down", "host-b", "77", "done")]
 
