@@ -458,7 +458,9 @@ void history_add_node(struct history *h, const struct node_info *node, struct hi
     /* Only this thread changes `oldest`. The copy of a chunk that was dropped may be freed. */
     if (hint->chunk < h->oldest->number) {
         hint->copy = make_copy(node);
-        h->weight += sizeof *hint->copy + node->address_len + node->attributes_len;
+        if (h->open->kind != HISTORY_REMOVE) {
+            h->weight += sizeof *hint->copy + node->address_len + node->attributes_len;
+        }
     }
     if (hint->chunk != h->newest->number) {
         hold_copy(h->newest, hint->copy);
