@@ -6,7 +6,7 @@
 #ifndef CALLSIGN_HTTP_HOLDER_H
 #define CALLSIGN_HTTP_HOLDER_H
 
-#include "raft_fsm/commands/command_singleton.h"
+#include "raft_fsm/commands/command.h"
 
 struct buf;
 struct head;

@@ -194,6 +194,15 @@ static bool read_string(const struct param *p, const char *value, size_t len, st
     }
 }
 
+static bool read_cursor(char *value, size_t len, uint64_t taken, struct query *q)
+{
+    q->after = value;
+    if ((taken & QUERY_ALL_ENVS) != 0) {
+        return cursor_text_read_in_env(value, len, &q->after_len, &q->after_env_id);
+    }
+    return cursor_text_read(value, len, &q->after_len);
+}
+
 static bool read_value(const struct param *p, char *value, size_t len, uint64_t taken,
                        struct query *q)
 {
@@ -213,11 +222,7 @@ static bool read_value(const struct param *p, char *value, size_t len, uint64_t 
     case QUERY_HOST:
         return read_string(p, value, len, q);
     case QUERY_CURSOR:
-        q->after = value;
-        if ((taken & QUERY_ALL_ENVS) != 0) {
-            return cursor_text_read_in_env(value, len, &q->after_len, &q->after_env_id);
-        }
-        return cursor_text_read(value, len, &q->after_len);
+        return read_cursor(value, len, taken, q);
     case QUERY_LIMIT:
         return decimal_parse(value, len, &q->limit) && q->limit >= 1 &&
                q->limit <= SERVICE_PAGE_MAX;

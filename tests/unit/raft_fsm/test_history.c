@@ -409,7 +409,7 @@ static void test_copies_a_lease_again_after_its_changes_are_dropped(void **state
     history_free(h);
 }
 
-enum { SMALL_CHUNK_BYTES = 16 * 80, SMALL_CHUNK_CHANGES = 16 };
+enum { SMALL_CHUNK_BYTES = 17 * 80, SMALL_CHUNK_CHANGES = 17 };
 
 /* Returns a history whose cursor is parked at its beginning. */
 static struct history *new_parked(void)
