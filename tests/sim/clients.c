@@ -132,6 +132,20 @@ static void fill_vault(struct world *w, struct client_call *c)
                    .version = rng_chance(&w->rng, 100) ? 0 : w->history.vault.versions[key]}};
 }
 
+static struct singleton_report choose_report(struct world *w)
+{
+    static const char reason[] = "exit 9";
+    struct singleton_report r = {.reason.at = reason};
+
+    r.outcome = (enum singleton_outcome)rng_below(&w->rng, SINGLETON_OUTCOMES);
+    r.reason.len = rng_below(&w->rng, sizeof reason);
+    r.has_duration = rng_chance(&w->rng, 500);
+    if (r.has_duration) {
+        r.duration_ms = rng_below(&w->rng, 1000);
+    }
+    return r;
+}
+
 static void fill_author(struct world *w, struct client_call *c)
 {
     static const char name[] = "an-author";
@@ -141,6 +155,9 @@ static void fill_author(struct world *w, struct client_call *c)
         k->flags |= COMMAND_AUTHORED;
         k->author = (struct command_author){.name = name,
                                             .name_len = (uint8_t)rng_below(&w->rng, sizeof name)};
+        if (k->op == COMMAND_LOCKS || k->op == COMMAND_NODE_DOWN) {
+            k->author.report = choose_report(w);
+        }
     }
 }
 
@@ -271,6 +288,8 @@ void clients_submit(struct client_call *c)
         CHECK(command_check(&c->request.command) == ERR_OK);
         c->key = history_key(&w->history, &c->request.command);
         history_submitted(&w->history, c->key);
+    } else if (c->request.op == SERVICE_HEARTBEAT && !model_spare_covers(&c->asked)) {
+        model_nodes_beat_sent(&w->history.nodes, c->asked.node_id);
     }
     list_push_back(&w->clients.open, &c->link);
     node_run(n, submit, c);
@@ -303,6 +322,9 @@ static void submit_any(struct world *w)
     }
     c = clients_call(n, (uint32_t)rng_between(&w->rng, TIMEOUT_MIN_MS, TIMEOUT_MAX_MS));
     if (rng_chance(&w->rng, LOCKS_PER_MILLE) && !w->tuning.long_names && clients_locks_fill(c)) {
+        if (c->request.op == SERVICE_WRITE && !c->is_own) {
+            fill_author(w, c);
+        }
         clients_submit(c);
         return;
     }

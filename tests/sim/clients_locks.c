@@ -18,7 +18,7 @@ enum {
 };
 
 /* Node 3 is a leader of release 0.3.0, and nodes 4 and 5 never have a lease. */
-const uint64_t clients_locks_nodes[CLIENTS_SESSIONS] = {1, 2, 6, 7};
+const uint64_t clients_locks_nodes[CLIENTS_SESSIONS] = {1, 2, 6, MODEL_NODES_DECLARED};
 
 struct client_session *clients_locks_session(struct world *w, uint64_t node_id)
 {
@@ -231,6 +231,27 @@ void clients_locks_fill_list(struct client_call *c, uint64_t node_id, uint64_t a
     c->request.locks_after = after;
 }
 
+/* Lets most leases say where their client runs, and declares some of them. */
+static void fill_place(struct world *w, struct command *k)
+{
+    static const char declared[] =
+        "\15\1\0callsign.hosta\15\1\0callsign.lead1\14\2\0callsign.pid17";
+    static const char placed[] = "\15\1\0callsign.hostb\14\2\0callsign.pid18";
+    static const char address[] = "c:1";
+
+    if (k->node_id == MODEL_NODES_DECLARED && rng_chance(&w->rng, 800)) {
+        k->node.attributes = declared;
+        k->node.attributes_len = sizeof declared - 1;
+    } else if (rng_chance(&w->rng, 500)) {
+        k->node.attributes = placed;
+        k->node.attributes_len = sizeof placed - 1;
+    }
+    if (rng_chance(&w->rng, 500)) {
+        k->node.address = address;
+        k->node.address_len = sizeof address - 1;
+    }
+}
+
 static void fill_beat(struct client_call *c, uint64_t node_id)
 {
     struct world *w = c->node->world;
@@ -244,8 +265,18 @@ static void fill_beat(struct client_call *c, uint64_t node_id)
         return;
     }
     c->request.op = SERVICE_WRITE;
+    if (node_id == MODEL_NODES_DECLARED && lease_of(w, node_id)->leased &&
+        rng_chance(&w->rng, 400)) {
+        /* As `callsign run` does after an outage. */
+        k->op = COMMAND_NODE_DOWN;
+        k->flags = COMMAND_AUTHORED;
+        k->author.report.outcome = SINGLETON_FAILED;
+        clients_nodes_sign(w, k);
+        return;
+    }
     c->is_own = true;
     clients_nodes_fill_lease(w, k);
+    fill_place(w, k);
     if (rng_chance(&w->rng, 500)) {
         k->flags = COMMAND_INCARNATION;
     }
@@ -260,11 +291,27 @@ static void fill_plain(struct client_call *c, const struct holder *t)
     c->request.op = SERVICE_WRITE;
     *k = model_name_command(&w->history, t->name);
     k->op = COMMAND_REMOVE;
-    if (rng_chance(&w->rng, 500)) {
+    if (t->owner.node_id != MODEL_NODES_DECLARED && rng_chance(&w->rng, 500)) {
         k->op = COMMAND_PUT;
         k->flags = rng_chance(&w->rng, 300) ? COMMAND_IF_ABSENT : 0;
         k->node_id = t->owner.node_id;
         k->process_id = t->owner.process_id;
+    }
+}
+
+/* An operator forgets a singleton, or a client ends by deleting its node. */
+static void fill_cleanup(struct client_call *c, uint64_t node_id)
+{
+    struct world *w = c->node->world;
+    struct command *k = &c->request.command;
+
+    c->request.op = SERVICE_WRITE;
+    if (rng_chance(&w->rng, 500)) {
+        *k = model_name_command(&w->history, choose_name(c));
+        k->op = COMMAND_LOCKS_FORGET;
+    } else {
+        *k = (struct command){.op = COMMAND_NODE_DOWN, .node_id = node_id};
+        clients_nodes_sign(w, k);
     }
 }
 
@@ -291,6 +338,8 @@ bool clients_locks_fill(struct client_call *c)
         clients_locks_fill_list(c, node_id, s->after);
     } else if (chance < 34 && t != NULL) {
         fill_plain(c, t);
+    } else if (chance == 34 || chance == 99) {
+        fill_cleanup(c, node_id);
     } else {
         fill_items(c, node_id);
     }

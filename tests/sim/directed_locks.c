@@ -353,6 +353,22 @@ static void commands_about_many_tickets_are_spread_over_entries(void **state)
     end();
 }
 
+/* Random runs rarely grant one name this often. */
+static void a_full_record_drops_its_oldest_holder(void **state)
+{
+    (void)state;
+    begin(TTL_MS);
+    for (size_t i = 0; i < MODEL_HOLDERS_MAX; i++) {
+        struct client_call *c = clients_call(follower(0), TIMEOUT_MS);
+
+        acquire(HOLDER);
+        clients_locks_fill_release(c, &w->holders.rows[i]);
+        ask(c);
+    }
+    assert_int_equal(w->seen[SEEN_SINGLETON_OMITTED], 1);
+    end();
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -366,6 +382,7 @@ int main(void)
         cmocka_unit_test(the_order_outlasts_the_leader),
         cmocka_unit_test(a_new_leader_restarts_a_timer_and_heartbeats_do_not),
         cmocka_unit_test(commands_about_many_tickets_are_spread_over_entries),
+        cmocka_unit_test(a_full_record_drops_its_oldest_holder),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -216,7 +216,8 @@ static void apply_first(struct history *h, const struct command *c, const struct
     row_of->by_replicas =
         (c->flags & COMMAND_KEYED) == 0 && c->op >= COMMAND_CLAIM_ABORT && command_claims(c->op);
     h->claims.by_leader = row_of->by_replicas && row_of->submitted == 0;
-    row_of->by_replicas |= command_locks(c->op) && c->op != COMMAND_LOCKS;
+    row_of->by_replicas |=
+        command_locks(c->op) && c->op != COMMAND_LOCKS && c->op != COMMAND_LOCKS_FORGET;
     call->verdict = model_apply(h, c);
     if (h->claims.wrong != NULL) {
         world_fail(h->world, "entry %" PRIu64 ": %s", index, h->claims.wrong);
@@ -249,13 +250,16 @@ static void extend(struct history *h, struct node *n, uint64_t index, struct com
     }
     h->last_index = index;
     h->world->seen[SEEN_BATCHED] += reader->count > 1;
+    h->singletons.time_ms = reader->now_ms;
     model_keys_advance(&h->keys, reader->now_ms);
     for (unsigned i = 0; command_reader_next(reader, &command) == ERR_OK; i++) {
+        model_singletons_begin(h, &command);
         if (command_originates(command.op)) { /* proposed by a leader */
             model_originate(h, &command);
         } else {
             apply_first(h, &command, &verdicts[i], index);
         }
+        model_singletons_settle(h);
         if (reader->left == 0) {
             break;
         }
@@ -310,6 +314,7 @@ void history_applied(struct history *h, struct node *n, uint64_t index, const vo
         world_fail(h->world, "entry %" PRIu64 ": the vault differs from the model", index);
     }
     model_locks_compare(h, f->registry);
+    model_singletons_compare(h, f->registry);
     *entry_row(h, index) = now;
 }
 
@@ -348,6 +353,10 @@ void history_committed(struct history *h, struct node *n, uint64_t index, uint64
     }
     if (term == 0) {
         return; /* already compacted */
+    }
+    if (term > h->nodes.term) {
+        h->nodes.term = term;
+        h->nodes.term_us = h->world->now_us;
     }
     if (c->term == 0) {
         c->term = term;

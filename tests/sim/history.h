@@ -27,6 +27,7 @@
 #include "model_locks.h"
 #include "model_nodes.h"
 #include "model_restore.h"
+#include "model_singletons.h"
 #include "model_spare.h"
 #include "model_vault.h"
 #include "raft_fsm/commands/command.h"
@@ -78,6 +79,7 @@ struct history_name {
     uint64_t guard_sequence; /* the highest number under that lock */
     bool had_tickets;        /* of locks */
     bool queue_changed;      /* the present command has added or removed one */
+    struct model_singleton singleton;
 };
 
 struct history_table {
@@ -95,6 +97,7 @@ struct history {
     struct model_keys keys;
     struct model_claims claims;
     struct model_locks locks;
+    struct model_singletons singletons;
     struct model_restore restore;
     struct history_command *commands; /* open hash table */
     size_t commands_count, commands_capacity;

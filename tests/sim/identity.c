@@ -37,12 +37,24 @@ void identity_start(struct node *n)
     w->seen[SEEN_RELEASED] += n->released;
 }
 
+/* In some runs the records of singletons begin late, when there already are locks. */
+static unsigned offered_level(const struct world *w)
+{
+    const bool is_early = w->clients.submitted < w->options.ops / 3;
+
+    if (w->options.seed % 3 == 0 && is_early) {
+        return feature_level(FEATURE_SINGLETONS) - 1;
+    }
+    return FEATURE_LEVEL_MAX;
+}
+
 /* Does the same as replica_sync_identity(). */
 static void learn(struct node *n, struct greeting *ret_own)
 {
     struct greeting *kept = &n->disk.identity;
 
-    *ret_own = (struct greeting){.level = FEATURE_LEVEL_MAX, .has_data = core_has_data(n->core)};
+    *ret_own =
+        (struct greeting){.level = offered_level(n->world), .has_data = core_has_data(n->core)};
     if (n->released) {
         *ret_own = greeting_released;
         return;

@@ -512,6 +512,7 @@ static struct verdict apply_deletion(struct history *h, const struct command *c)
     if (!spares && model_locks_end_formers(h, c)) {
         v.err = ERR_OK;
     }
+    model_singletons_report_deletion(h, c);
     return v;
 }
 
@@ -538,6 +539,7 @@ static void replace_all(struct history *h)
                (struct owner){row->node_id, row->process_id, r->revision});
         model_claims_end_all(&h->claims, &c);
     }
+    model_singletons_restore(h);
     if (!r->keyed) {
         model_keys_forget(&h->keys);
         model_claims_clear(&h->claims);
@@ -556,7 +558,8 @@ static void replace_all(struct history *h)
 
 static struct verdict apply_restore(struct history *h, const struct command *c)
 {
-    struct model_present now = {.revision = h->revision, .now_ms = h->keys.now_ms};
+    struct model_present now = {
+        .revision = h->revision, .now_ms = h->keys.now_ms, .wall_ms = h->singletons.time_ms};
     struct verdict v = {0};
 
     for (size_t i = 0; i < h->names_count; i++) {
@@ -628,6 +631,9 @@ void model_originate(struct history *h, const struct command *c)
         !h->locks.enabled) {
         h->locks.enabled = true;
         model_nodes_forget_ttls(&h->nodes);
+    }
+    if (c->op == COMMAND_LEVEL && c->origin.level >= feature_level(FEATURE_SINGLETONS)) {
+        model_singletons_enable(h);
     }
 }
 

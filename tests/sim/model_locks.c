@@ -90,6 +90,7 @@ static void drop(struct history *h, struct model_lock *t)
 {
     struct model_locks *k = &h->locks;
 
+    model_singletons_ended(h, t);
     h->names[t->name].queue_changed = true;
     k->count--;
     memmove(t, t + 1, (size_t)(k->rows + k->count - t) * sizeof *t);
@@ -139,6 +140,7 @@ void model_locks_end_node(struct history *h, uint64_t node_id, uint32_t linger_m
         if (t->owner.node_id != node_id || t->expiring) {
             continue;
         }
+        model_singletons_lease_ended(h, t);
         if (lingers) {
             start_timer(h, t, linger_ms);
             t->since_us = since_us;
@@ -239,6 +241,17 @@ static void take_from_plain(struct history *h, struct model_lock *t)
     add(h, timer);
 }
 
+/* The change that follows the grant decides, also if a batch has made several. */
+static enum singleton_cause find_cause(const struct history_name *n, uint64_t token)
+{
+    size_t i = n->count - 1;
+
+    while (n->changes[i - 1].revision > token) {
+        i--;
+    }
+    return n->changes[i].held ? SINGLETON_REPLACED : SINGLETON_REMOVED;
+}
+
 static void notice_loss(struct history *h, size_t name)
 {
     const struct history_change now = model_now(h, name);
@@ -251,6 +264,7 @@ static void notice_loss(struct history *h, size_t name)
     if (t->plain) {
         take_from_plain(h, t);
     } else {
+        model_singletons_lost(h, t, find_cause(&h->names[name], t->owner.revision));
         h->world->seen[SEEN_LOCK_LOST]++;
     }
 }
@@ -284,6 +298,7 @@ static void grant(struct history *h, struct model_lock *t, uint64_t revision)
     t->owner.revision = revision;
     model_change(h, t->name, (struct history_change){revision, true, t->owner});
     model_claims_end_all(&h->claims, &name);
+    model_singletons_granted(h, t);
     holders_granted(h->world, t->name, &t->owner);
 }
 
@@ -398,6 +413,7 @@ static enum err release(struct request *q, const struct command *op)
         drop(h, t);
         err = ERR_OK;
     }
+    model_singletons_report_late(h, name, op);
     return err;
 }
 
@@ -424,7 +440,8 @@ static struct model_lock *enqueue(struct history *h, size_t name, const struct c
 
     return add(h, (struct model_lock){.name = name,
                                       .owner = {op->node_id, op->process_id, 0},
-                                      .incarnation = n->incarnation});
+                                      .incarnation = n->incarnation,
+                                      .client = n->client});
 }
 
 /* False: no other process of the node holds the lock with the token of `op`. */
@@ -443,6 +460,7 @@ static bool pass_on(struct request *q, size_t name, const struct command *op)
     if (op->if_revision > h->revision || (own != NULL && !waits(own))) {
         return false;
     }
+    model_singletons_passed(h, holder);
     drop(h, holder);
     own = find_own(h, name, op);
     grant(h, own != NULL ? own : enqueue(h, name, op), h->revision + 1);
@@ -510,6 +528,8 @@ static struct verdict_result conclude(struct history *h, const struct command *o
             .err = holds(own) ? ERR_OK : ERR_NOT_OWNER, .has_owner = true, .owner = own->owner};
     }
     if (own != NULL && !(added && (op->flags & COMMAND_IF_ABSENT) != 0)) {
+        own->has_waited = true;
+        model_singletons_adopt(h, own->name);
         return (struct verdict_result){.err = ERR_OK};
     }
     if (own != NULL) {
@@ -559,6 +579,8 @@ struct verdict model_locks_apply(struct history *h, const struct command *c)
         v.err = ERR_PRECONDITION_FAILED;
     } else if (c->op == COMMAND_LOCKS) {
         v = apply_items(h, c);
+    } else if (c->op == COMMAND_LOCKS_FORGET) {
+        v.removed = model_singletons_forget(h, model_name(h, c));
     } else if (c->op == COMMAND_LOCKS_END) {
         end_timer(h, c);
     } else {

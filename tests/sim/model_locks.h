@@ -3,8 +3,9 @@
  * state machine. It has one list of tickets, in the order of their arrival. After each command it
  * looks at all of them: a holder whose entry has changed has lost it, and a free name is granted.
  *
- * No run reaches a limit, has more tickets than one command removes, or gives a ticket to a node
- * with the attribute callsign.lead. tests/unit/raft_fsm/test_locks*.c have these cases.
+ * No run reaches a limit, has more tickets than one command removes, or gives both a ticket and a
+ * plain entry to a node with the attribute callsign.lead. tests/unit/raft_fsm/test_locks*.c have
+ * these cases.
  */
 #ifndef CALLSIGN_TESTS_SIM_MODEL_LOCKS_H
 #define CALLSIGN_TESTS_SIM_MODEL_LOCKS_H
@@ -13,6 +14,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "model_singletons.h"
 #include "raft_fsm/commands/verdict.h"
 
 struct command;
@@ -33,11 +35,14 @@ struct model_lock {
     uint64_t timer; /* the number by which the leader ends it; 0: not known yet */
     uint64_t lease; /* the same for tickets that began to expire with the same lease; or 0 */
     uint64_t since_us;
-    uint32_t ttl_ms; /* of the timer */
+    uint32_t ttl_ms;              /* of the timer */
+    bool has_waited;              /* beyond the command that made it */
+    uint64_t client;              /* of its lease */
+    struct model_loss lease_loss; /* why that has ended */
 };
 
 struct model_locks {
-    bool enabled; /* the cluster has FEATURE_LOCKS; in a run, it then has the highest level */
+    bool enabled; /* the cluster has FEATURE_LOCKS; in a run, it then has level 15 or higher */
     struct model_lock *rows;
     size_t count, capacity;
     uint64_t leases_ended;

@@ -1,9 +1,11 @@
 #include "model_nodes.h"
 
 #include <inttypes.h>
+#include <string.h>
 
 #include "base/check.h"
 #include "core/leases.h"
+#include "node.h"
 #include "raft_fsm/commands/command.h"
 #include "roster.h"
 #include "world.h"
@@ -98,6 +100,34 @@ static void judge_end(struct model_nodes *m, struct model_node *n, uint64_t id)
     }
 }
 
+/* Checks the last sign of life that the expiry `c` gives, if all clocks show the simulated time. */
+static void judge_silence(struct model_nodes *m, const struct model_node *n,
+                          const struct command *c)
+{
+    struct world *w = m->world;
+    /* A leader only knows the heartbeats of its own term and of the present lease. */
+    const bool knows_last = n->renewed_us > m->term_us && n->renewed_us > n->taken_us;
+    uint64_t alive_us;
+
+    if (c->author.silence_ms == 0 || w->tuning.drift || w->seen[SEEN_CLOCK_JUMP] > 0) {
+        return;
+    }
+    alive_us = MS(w->history.singletons.time_ms - c->author.silence_ms - NODE_EPOCH_MS);
+    if (knows_last && alive_us + GRAIN_US < n->renewed_us) {
+        world_fail(w, "node %" PRIu64 " was alive %" PRIu64 " us after its last sign of life",
+                   c->node_id, n->renewed_us - alive_us);
+    }
+    /* The late copy of a frame looks like another heartbeat. */
+    if (n->beats_open > 0 || w->seen[SEEN_FRAME_DOUBLE] > 0) {
+        return;
+    }
+    w->seen[SEEN_SILENCE_CHECKED]++;
+    if (alive_us > n->answered_us + GRAIN_US) {
+        world_fail(w, "node %" PRIu64 " was silent for %" PRIu64 " us before its last sign of life",
+                   c->node_id, alive_us - n->answered_us);
+    }
+}
+
 static enum err refusal(const struct model_node *n, const struct command *c, uint64_t names)
 {
     if ((c->flags & COMMAND_IF_REVISION) != 0) {
@@ -144,6 +174,39 @@ void model_nodes_forget_inherited(struct model_nodes *m, uint64_t id)
     }
 }
 
+/* Returns 0 if the lease lacks the attribute. No value in a run has more than 255 bytes. */
+static uint64_t hash_attribute(const struct command *c, const char *key)
+{
+    const char *bytes = c->node.attributes;
+    size_t at = 0;
+
+    while (at < c->node.attributes_len) {
+        const size_t key_len = (uint8_t)bytes[at];
+        const size_t value_len = (uint8_t)bytes[at + 1];
+
+        at += 3;
+        if (key_len == strlen(key) && memcmp(bytes + at, key, key_len) == 0) {
+            return model_singletons_hash(bytes + at + key_len, value_len);
+        }
+        at += key_len + value_len;
+    }
+    return 0;
+}
+
+static uint64_t hash_host(const struct command *c)
+{
+    const uint64_t host = hash_attribute(c, "callsign.host");
+    size_t len = 0;
+
+    if (host != 0) {
+        return host;
+    }
+    while (len < c->node.address_len && c->node.address[len] != ':') {
+        len++;
+    }
+    return model_singletons_hash(c->node.address, len);
+}
+
 static void take_lease(struct model_nodes *m, const struct command *c, uint64_t revision)
 {
     struct model_node *n = node(m, c->node_id);
@@ -159,11 +222,12 @@ static void take_lease(struct model_nodes *m, const struct command *c, uint64_t 
     }
     if (!n->up || model_nodes_begins(c)) {
         n->began_us = m->world->now_us;
-        n->has_client = m->clients && (c->flags & COMMAND_AUTHORED) != 0 && c->author.name_len > 0;
+        n->client = m->clients ? model_singletons_hash(c->author.name, c->author.name_len) : 0;
     }
     raise_longest(n, c->node.ttl_ms);
-    /* The other nodes have no other attribute. */
-    n->leads = c->node.attributes_len > 0 && c->node_id != MODEL_NODES_SPARE;
+    n->leads = hash_attribute(c, "callsign.lead") != 0;
+    n->host = hash_host(c);
+    n->pid = hash_attribute(c, "callsign.pid");
     n->incarnation = n->leased ? n->incarnation : 0;
     if (model_nodes_begins(c) || (n->incarnation != 0 && !n->up)) {
         n->ended = n->incarnation;
@@ -212,6 +276,7 @@ struct verdict model_nodes_apply(struct model_nodes *m, const struct command *c,
             set(m, n, false, ++*revision);
             if ((c->flags & COMMAND_IF_REVISION) != 0) {
                 judge_end(m, n, c->node_id);
+                judge_silence(m, n, c);
             }
         }
     }
@@ -274,7 +339,7 @@ bool model_nodes_continues(const struct model_nodes *m, uint64_t id, const struc
     const struct model_node *n = &m->rows[id];
     const uint64_t incarnation = n->leased ? n->incarnation : 0;
 
-    if (n->up && n->has_client) {
+    if (n->up && n->client != 0) {
         return false; /* the client changes, because the leases in these backups have none */
     }
     return l->ttl_ms != 0 && !model_nodes_outlived(m, id, l) && incarnation == l->incarnation;
@@ -294,7 +359,9 @@ void model_nodes_restore(struct model_nodes *m, const struct model_lease leases[
         }
         raise_longest(n, leases[i].ttl_ms);
         n->leads = false;
-        n->has_client = false;
+        n->host = 0;
+        n->pid = 0;
+        n->client = 0;
         if (!outlived) {
             n->incarnation = up ? leases[i].incarnation : 0;
             n->ttl_ms = leases[i].ttl_ms;
@@ -394,6 +461,11 @@ static void judge_revision(struct model_nodes *m, const struct service_request *
     }
 }
 
+void model_nodes_beat_sent(struct model_nodes *m, uint64_t id)
+{
+    node(m, id)->beats_open++;
+}
+
 void model_nodes_beat(struct model_nodes *m, const struct service_request *r, uint64_t since_us)
 {
     const uint64_t id = r->command.node_id;
@@ -403,6 +475,7 @@ void model_nodes_beat(struct model_nodes *m, const struct service_request *r, ui
 
     if (err == ERR_OK) {
         m->world->seen[SEEN_HEARTBEAT]++;
+        n->answered_us = m->world->now_us;
         if (since && !n->up) {
             world_fail(m->world, "a heartbeat of node %" PRIu64 " is granted, but it is down", id);
         }
@@ -426,6 +499,7 @@ void model_nodes_beat(struct model_nodes *m, const struct service_request *r, ui
         world_fail(m->world, "a heartbeat is answered %s", err_code(err));
     }
     if (err_class(err) != ERR_CLASS_DEFINITE) {
+        n->beats_open--;
         judge_revision(m, r);
     }
 }

@@ -5,6 +5,7 @@
  * rely on its lease: ttl after the client sent its latest successful heartbeat or PUT, in simulated
  * time. These are failures:
  *   - a leader's command ends a lease before that time, even if this is found out later;
+ *   - an expiry gives a last sign of life that is not the time of the last heartbeat;
  *   - a heartbeat succeeds although the node was down all the time;
  *   - a heartbeat is refused although the node was up all the time;
  *   - an answer is not true at the revision that it names, also about the incarnation of the node.
@@ -28,9 +29,10 @@ struct service_request;
 struct world;
 
 enum {
-    MODEL_NODES_MAX = 16,   /* node ids are below this */
-    MODEL_NODES_LEASED = 3, /* ids from 1 to this one take leases */
-    MODEL_NODES_SPARE = 12, /* the id of the node that takes long and other spare leases */
+    MODEL_NODES_MAX = 16,     /* node ids are below this */
+    MODEL_NODES_LEASED = 3,   /* ids from 1 to this one take leases */
+    MODEL_NODES_DECLARED = 7, /* the id of the node that takes locks as `callsign run` does */
+    MODEL_NODES_SPARE = 12,   /* the id of the node that takes long and other spare leases */
     MODEL_NODES_TTL_MAX_MS = 3000,
     MODEL_NODES_TURNS_MAX = 64, /* changes kept of each node */
     MODEL_RUNTIMES_MAX = 32,    /* lunatic nodes */
@@ -52,8 +54,9 @@ struct model_node {
     uint32_t ttl_ms;
     uint32_t longest_ms;  /* the longest ttl that a holder may count with */
     uint64_t began_us;    /* since when it has had a lease without a break, in one incarnation */
-    bool leads;           /* it has the attribute of a leader of release 0.3.0 */
-    bool has_client;      /* the lease began with a named author */
+    bool leads;           /* it has the attribute callsign.lead */
+    uint64_t host, pid;   /* model_singletons_hash() of these attributes */
+    uint64_t client;      /* the same of the author with which the lease began */
     uint64_t changed_us;  /* when the first replica applied its last change to up or down */
     uint64_t taken_us;    /* when its lease was granted or replaced */
     uint64_t taken;       /* revision of that change */
@@ -61,10 +64,13 @@ struct model_node {
     uint64_t expired;     /* revision of that change */
     uint64_t promised_us; /* a client relies on its names until then */
     uint64_t renewed_us;  /* when a client last asked for a ttl that it was promised */
-    uint64_t address;     /* hash of its address; 0: none */
-    uint64_t rival_us;    /* when another lunatic node last started with this address */
-    uint64_t id;          /* of a lunatic node; 0: it is none */
-    bool removed;         /* a lunatic node that never comes back */
+    uint64_t answered_us; /* when a heartbeat last succeeded */
+    unsigned
+        beats_open;    /* heartbeats that a leader may have seen, or may see, without a response */
+    uint64_t address;  /* hash of its address; 0: none */
+    uint64_t rival_us; /* when another lunatic node last started with this address */
+    uint64_t id;       /* of a lunatic node; 0: it is none */
+    bool removed;      /* a lunatic node that never comes back */
     uint64_t turns_count; /* number of changes so far; `turns` is a ring with the last ones */
     struct model_node_turn turns[MODEL_NODES_TURNS_MAX];
 };
@@ -74,11 +80,12 @@ struct model_nodes {
     struct model_node rows[MODEL_NODES_MAX + MODEL_RUNTIMES_MAX]; /* by id, then in the order in
                                                                      which they joined */
     unsigned runtimes;
-    bool control;      /* the cluster has FEATURE_CONTROL */
-    bool authority;    /* it was set */
-    bool incarnations; /* the cluster has FEATURE_INCARNATIONS */
-    bool long_leases;  /* the cluster has FEATURE_LONG_LEASES */
-    bool clients;      /* the cluster has FEATURE_CLIENTS */
+    uint64_t term, term_us; /* the last term with a committed entry, and since when it has one */
+    bool control;           /* the cluster has FEATURE_CONTROL */
+    bool authority;         /* it was set */
+    bool incarnations;      /* the cluster has FEATURE_INCARNATIONS */
+    bool long_leases;       /* the cluster has FEATURE_LONG_LEASES */
+    bool clients;           /* the cluster has FEATURE_CLIENTS */
 };
 
 /* NULL: the id is too high, and not that of a lunatic node. */
@@ -139,6 +146,8 @@ void model_nodes_restore(struct model_nodes *m, const struct model_lease leases[
 /* The lease that the command `c` requested at since_us was granted at `revision`. */
 void model_nodes_taken(struct model_nodes *m, const struct command *c, uint64_t revision,
                        uint64_t since_us);
+/* A client sends a heartbeat. */
+void model_nodes_beat_sent(struct model_nodes *m, uint64_t id);
 /* Checks the answer to a heartbeat that was sent at since_us. */
 void model_nodes_beat(struct model_nodes *m, const struct service_request *r, uint64_t since_us);
 

@@ -12,6 +12,7 @@ enum {
     NODE_FLAGS_AT = 16,
     TERMS_BYTES = 7, /* of a lease without address and attributes */
     KIND_ENTRIES = 1,
+    KIND_SINGLETONS = 44,
 };
 
 static const uint64_t step = 1000000000;
@@ -50,10 +51,36 @@ static void take_entry(struct model_restore *r, const uint8_t *at, size_t len)
     }
 }
 
-static void take_items(struct model_restore *r, const struct command_restore *part)
+static void take_singleton(struct model_restore *r, const struct command_restore *part,
+                           uint64_t wall_ms)
+{
+    struct singleton_item item = {0};
+    const struct singleton_holder *open = &item.holders[0];
+    struct cursor in;
+
+    cursor_init(&in, part->items, part->items_len);
+    command_code_singleton(codec_reader(&in), &item);
+    r->singleton_name.env_id = item.head.env_id;
+    r->singleton_name.len = item.head.name_len;
+    memcpy(r->singleton_name.name, item.head.name, item.head.name_len);
+    r->singleton =
+        (struct model_singleton){.exists = true, .since_ms = item.head.since_ms, .count = 1};
+    r->singleton.holders[0] = (struct model_holder){.node_id = open->node_id,
+                                                    .token = open->token,
+                                                    .start_ms = open->start_ms,
+                                                    .end_ms = wall_ms,
+                                                    .loss.cause = SINGLETON_RESTORE};
+}
+
+static void take_items(struct model_restore *r, const struct command_restore *part,
+                       uint64_t wall_ms)
 {
     const uint8_t *at = part->items, *end = at + part->items_len;
 
+    if (part->kind == KIND_SINGLETONS) {
+        take_singleton(r, part, wall_ms);
+        return;
+    }
     while (at < end && part->kind == KIND_ENTRIES) {
         size_t len = number(at, 2);
 
@@ -95,6 +122,7 @@ static enum err begin(struct model_restore *r, const struct command *c,
     r->next = 0;
     r->drivers = 1;
     r->count = 0;
+    r->singleton.exists = false;
     memset(r->leases, 0, sizeof r->leases);
     return ERR_OK;
 }
@@ -131,7 +159,7 @@ static enum err apply(struct model_restore *r, const struct command *c,
         r->drivers--;
         r->open = r->keyed && r->drivers > 0;
     } else if (c->restore.number == r->next) {
-        take_items(r, &c->restore);
+        take_items(r, &c->restore, now->wall_ms);
         r->next++;
     } else if (c->restore.number > r->next) {
         r->open = false; /* it has ended, and another driver has begun it again */

@@ -10,6 +10,7 @@
 #include <stdint.h>
 
 #include "model_nodes.h"
+#include "model_singletons.h"
 #include "raft_fsm/commands/command.h"
 
 struct model_restored {
@@ -27,11 +28,13 @@ struct model_restore {
     struct model_restored *rows;
     size_t count, capacity;
     struct model_lease leases[MODEL_NODES_MAX]; /* by node */
+    struct model_singleton singleton; /* a backup has at most one, with a holder without an end */
+    struct model_restored singleton_name;
 };
 
 /* The state that the backup would replace. */
 struct model_present {
-    uint64_t revision, names, now_ms;
+    uint64_t revision, names, now_ms, wall_ms;
 };
 
 void model_restore_fini(struct model_restore *r);

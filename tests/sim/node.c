@@ -54,7 +54,7 @@ static uint64_t wall_ms(void *data)
 {
     struct node *n = data;
 
-    return (uint64_t)((int64_t)(1000000000 + n->world->now_us / 1000) + n->wall_skew_ms);
+    return (uint64_t)((int64_t)(NODE_EPOCH_MS + n->world->now_us / 1000) + n->wall_skew_ms);
 }
 
 /* Each call advances the clock by the time limit of a lane (core_lanes.h), so that some steps have

@@ -25,6 +25,8 @@
 #include "simdisk.h"
 #include "simnet.h"
 
+enum { NODE_EPOCH_MS = 1000000000 }; /* the wall clocks at the start of a run */
+
 struct node {
     struct world *world;
     unsigned index; /* in world.nodes */

@@ -12,7 +12,7 @@
 enum {
     NAMES_A_PART = 4,
     PARTS_OF_NAMES = 3,
-    PARTS = PARTS_OF_NAMES + 1, /* the last part has the leases */
+    PARTS = PARTS_OF_NAMES + 1, /* the last part has the leases, or a singleton */
     TURN_MS = 5,
     TIMEOUT_MS = 1000,
 };
@@ -59,6 +59,18 @@ static void put_leases(struct buf *out, uint64_t id, bool incarnations)
     }
 }
 
+/* Writes the record of a singleton that was held, with a name that the clients also lock. */
+static void put_singleton(struct buf *out, uint64_t id)
+{
+    const char *name = id % 2 == 0 ? "name/0" : "lock/0";
+    struct singleton_item item = {
+        .head = {.env_id = 1, .name = name, .name_len = strlen(name), .since_ms = id, .count = 1},
+        .holders = {{.node_id = 1, .token = id * 100, .start_ms = id}},
+    };
+
+    command_code_singleton(codec_writer(out), &item);
+}
+
 /* The last command of a request. All drivers of the request propose the same one. */
 static void put_commit(struct client_call *c, uint64_t id)
 {
@@ -81,6 +93,9 @@ static void put_part(struct client_call *c, uint64_t id, unsigned part)
     if (part < PARTS_OF_NAMES) {
         r->kind = SNAPSHOT_ENTRIES;
         put_names(&c->ops, id, part);
+    } else if (id % 4 >= 2 && c->node->world->history.singletons.enabled) {
+        r->kind = SNAPSHOT_SINGLETONS;
+        put_singleton(&c->ops, id);
     } else {
         r->kind = SNAPSHOT_NODES;
         put_leases(&c->ops, id, c->node->world->history.nodes.incarnations);

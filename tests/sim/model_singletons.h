@@ -1,0 +1,97 @@
+/*
+ * model_singletons.h - a second implementation of the records of singletons, which shares no code
+ * with the state machine. model_locks.h tells it when a ticket is granted, loses its entry or ends.
+ *
+ * No run fills the budget, lasts until a record expires, or removes an environment. The unit tests
+ * have these cases.
+ */
+#ifndef CALLSIGN_TESTS_SIM_MODEL_SINGLETONS_H
+#define CALLSIGN_TESTS_SIM_MODEL_SINGLETONS_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "raft_fsm/commands/command_singleton.h"
+
+struct command;
+struct history;
+struct model_lock;
+struct registry;
+
+enum { MODEL_HOLDERS_MAX = 20 };
+
+/* In these structs, a string is represented by its model_singletons_hash(). */
+struct model_loss {
+    enum singleton_cause cause;
+    uint64_t by;
+    uint64_t last_alive_ms;
+};
+
+struct model_report {
+    enum singleton_outcome outcome;
+    bool has_duration;
+    uint64_t duration_ms;
+    uint64_t reason;
+};
+
+struct model_holder {
+    uint64_t node_id, process_id, token, incarnation;
+    uint64_t host, pid, client;
+    uint64_t start_ms, end_ms;
+    bool held_before;
+    bool is_declared;
+    struct model_loss loss;
+    struct model_report report;
+};
+
+struct model_singleton {
+    bool exists;
+    uint64_t since_ms, last_success_ms, last_failure_ms;
+    uint64_t omitted;
+    unsigned count;
+    struct model_holder holders[MODEL_HOLDERS_MAX]; /* the oldest first */
+};
+
+struct model_singletons {
+    bool enabled;                  /* the cluster has FEATURE_SINGLETONS */
+    uint64_t time_ms;              /* the leader's wall clock */
+    const struct command *command; /* borrowed while it is applied */
+    uint64_t author;               /* of that command */
+    struct model_report report;
+};
+
+/* Returns 0 for an empty string. */
+uint64_t model_singletons_hash(const char *text, size_t len);
+struct model_report model_singletons_report(const struct singleton_report *r);
+
+/* To be called before and after each command. */
+void model_singletons_begin(struct history *h, const struct command *c);
+void model_singletons_settle(struct history *h);
+
+/* The cluster has reached FEATURE_SINGLETONS. */
+void model_singletons_enable(struct history *h);
+/* Gives the name a record with its present holder, unless it has one. */
+void model_singletons_adopt(struct history *h, size_t name);
+
+/* What the present command does to a ticket. The first cause of a holder stays. */
+void model_singletons_granted(struct history *h, const struct model_lock *t);
+void model_singletons_lost(struct history *h, const struct model_lock *t,
+                           enum singleton_cause cause);
+void model_singletons_lease_ended(struct history *h, struct model_lock *t);
+void model_singletons_passed(struct history *h, const struct model_lock *t);
+void model_singletons_ended(struct history *h, const struct model_lock *t);
+
+/* These add the report of a release or a deletion to holders that had lost their locks before. */
+void model_singletons_report_late(struct history *h, size_t name, const struct command *op);
+void model_singletons_report_deletion(struct history *h, const struct command *c);
+
+/* Applies COMMAND_LOCKS_FORGET. Returns the number of records that have changed. */
+uint64_t model_singletons_forget(struct history *h, size_t name);
+/* Takes the record of the backup that is committed, unless its name has one. */
+void model_singletons_restore(struct history *h);
+
+/* Checks that the registry has the same records (model_singletons_compare.c). */
+void model_singletons_compare(struct history *h, const struct registry *r);
+
+#endif

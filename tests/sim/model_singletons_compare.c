@@ -1,0 +1,100 @@
+/*
+ * Compares the model's records of singletons with those of a registry.
+ */
+#include "model_singletons.h"
+
+#include <inttypes.h>
+
+#include "raft_fsm/registry/registry_singletons.h"
+#include "world.h"
+
+struct record_comparison {
+    struct world *world;
+    const struct history_name *name;
+    uint64_t token; /* of the holder that is compared, or 0 */
+};
+
+static void expect(const struct record_comparison *c, const char *member, uint64_t recorded,
+                   uint64_t modelled)
+{
+    if (recorded != modelled) {
+        world_fail(c->world,
+                   "the record of %.*s, token %" PRIu64 ": %s is %" PRIu64 ", and %" PRIu64
+                   " in the model",
+                   (int)c->name->len, c->name->name, c->token, member, recorded, modelled);
+    }
+}
+
+static void compare_end(const struct record_comparison *c, const struct singleton_holder *s,
+                        const struct model_holder *m)
+{
+    const struct model_report report = model_singletons_report(&s->report);
+
+    expect(c, "cause", s->loss.cause, m->loss.cause);
+    expect(c, "last_alive_ms", s->loss.last_alive_ms, m->loss.last_alive_ms);
+    expect(c, "by", model_singletons_hash(s->by.at, s->by.len), m->loss.by);
+    expect(c, "outcome", report.outcome, m->report.outcome);
+    expect(c, "has_duration", report.has_duration, m->report.has_duration);
+    expect(c, "duration_ms", report.duration_ms, m->report.duration_ms);
+    expect(c, "reason", report.reason, m->report.reason);
+}
+
+static void compare_holder(const struct record_comparison *c, const struct singleton_holder *s,
+                           const struct model_holder *m)
+{
+    expect(c, "token", s->token, m->token);
+    expect(c, "node_id", s->node_id, m->node_id);
+    expect(c, "process_id", s->process_id, m->process_id);
+    expect(c, "incarnation", s->incarnation, m->incarnation);
+    expect(c, "host", model_singletons_hash(s->host.at, s->host.len), m->host);
+    expect(c, "pid", model_singletons_hash(s->pid.at, s->pid.len), m->pid);
+    expect(c, "is_declared", s->is_declared, m->is_declared);
+    expect(c, "held_before", s->held_before, m->held_before);
+    expect(c, "start_ms", s->start_ms, m->start_ms);
+    expect(c, "end_ms", s->end_ms, m->end_ms);
+    compare_end(c, s, m);
+}
+
+static void compare_record(struct record_comparison *c, const struct singleton *s)
+{
+    const struct singleton_head *head = registry_singletons_head(s);
+    const struct model_singleton *m = &c->name->singleton;
+
+    expect(c, "count", head->count, m->count);
+    for (unsigned i = 0; i < m->count && !c->world->failed; i++) {
+        const struct singleton_holder holder = registry_singletons_holder(s, i);
+
+        c->token = holder.token;
+        compare_holder(c, &holder, &m->holders[i]);
+    }
+    c->token = 0;
+    expect(c, "omitted", head->omitted, m->omitted);
+    expect(c, "since_ms", head->since_ms, m->since_ms);
+    expect(c, "last_success_ms", head->last_success_ms, m->last_success_ms);
+    expect(c, "last_failure_ms", head->last_failure_ms, m->last_failure_ms);
+}
+
+void model_singletons_compare(struct history *h, const struct registry *r)
+{
+    uint64_t count = 0;
+
+    for (size_t i = 0; i < h->names_count; i++) {
+        const struct history_name *n = &h->names[i];
+        const struct entry e = {.env_id = n->env_id, .name = n->name, .name_len = n->len};
+        struct record_comparison c = {.world = h->world, .name = n};
+        const struct singleton *s;
+
+        if (!n->had_tickets && !n->singleton.exists) {
+            continue;
+        }
+        s = registry_singletons_find(r, &e);
+        expect(&c, "exists", s != NULL, n->singleton.exists);
+        if (s != NULL) {
+            compare_record(&c, s);
+            count++;
+        }
+    }
+    if (registry_singletons_count(r) != count) {
+        world_fail(h->world, "a name that never was a lock has the record of a singleton");
+    }
+}
