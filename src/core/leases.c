@@ -78,6 +78,7 @@ struct lease_end {
     struct command command;
     struct list link;
     struct leases *leases;
+    uint64_t heard_ms; /* the last heartbeat, or 0 if the command does not give it */
     /* Only with COMMAND_EARLY: */
     uint64_t session;         /* the number of the lease's session of locks, or 0 */
     uint32_t ttl_ms;          /* of the lease */
@@ -254,10 +255,8 @@ static void propose_end(struct leases *l, const struct node_info *lease, struct 
         e->expiry = (struct lock_clock){.term = l->term, .due_ms = expiry_ms};
     }
     if (clock->heard_ms != 0 && registry_has(registry(l), FEATURE_SINGLETONS)) {
-        const uint64_t silence_ms = now(l) - clock->heard_ms;
-
         e->command.flags |= COMMAND_AUTHORED;
-        e->command.author.silence_ms = (uint32_t)MIN(silence_ms, UINT32_MAX);
+        e->heard_ms = clock->heard_ms;
     }
     e->command.node_id = lease->node_id;
     e->command.if_revision = lease->revision;
@@ -273,6 +272,19 @@ static void propose_end(struct leases *l, const struct node_info *lease, struct 
     }
     list_push_back(&l->ending, &e->link);
     clock->ending = true;
+}
+
+/* The silence is subtracted from the time of the log entry, so it has to grow while an expiry waits
+ * in the queue. */
+static void update_silences(struct leases *l, uint64_t now_ms)
+{
+    for (struct list *link = l->ending.next; link != &l->ending; link = link->next) {
+        struct lease_end *e = LIST_ENTRY(link, struct lease_end, link);
+
+        if (e->heard_ms != 0) {
+            e->command.author.silence_ms = (uint32_t)MIN(now_ms - e->heard_ms, UINT32_MAX);
+        }
+    }
 }
 
 /* Withdraws proposed expiries that have not reached libraft yet (invariant 2). */
@@ -361,6 +373,7 @@ static void turn_as_leader(struct leases *l, uint64_t now_ms, uint64_t gap_ms)
         registry_nodes_walk_clocks(registry(l), on_pause, &gap_ms);
     }
     end_due(l, now_ms);
+    update_silences(l, now_ms);
     if (list_empty(&l->confirming) && !list_empty(&l->waiting)) {
         list_remove(&l->waiter.link);
         list_splice_back(&l->confirming, &l->waiting);
