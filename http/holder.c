@@ -90,24 +90,34 @@ struct singleton_report holder_read_report(const struct head *head,
 
 /* --- The summary --------------------------------------------------------------------- */
 
+/* Finds until when a former holder is known to have worked. False if that is unknown. */
+static bool find_end_of_work(const struct singleton_holder *h, uint64_t *ret_ms)
+{
+    const bool is_timed = h->report.has_duration && !h->held_before;
+
+    *ret_ms = h->end_ms;
+    if (h->loss.last_alive_ms != 0) {
+        *ret_ms = h->loss.last_alive_ms;
+    } else if (h->loss.cause != SINGLETON_RELEASED && !is_timed) {
+        return false; /* it may have died long before its end */
+    }
+    /* After an outage of the cluster, the release arrives long after the work has stopped. */
+    if (is_timed && h->start_ms < *ret_ms) {
+        *ret_ms = h->start_ms + MIN(h->report.duration_ms, *ret_ms - h->start_ms);
+    }
+    return true;
+}
+
 /* Finds for how long no holder may have worked before holders[index]. False if that is unknown. */
 static bool find_gap(const struct service_singleton *s, unsigned index, uint64_t *ret_gap_ms)
 {
-    const struct singleton_holder *former;
-    enum singleton_cause cause;
     uint64_t from_ms;
 
     if (index == 0 || index >= s->holders_count || s->holders[index].held_before) {
         return false;
     }
-    former = &s->holders[index - 1];
-    cause = former->loss.cause;
-    from_ms = former->end_ms;
-    if (former->loss.last_alive_ms != 0) {
-        from_ms = former->loss.last_alive_ms;
-    } else if (cause == SINGLETON_LEASE_EXPIRED || cause == SINGLETON_NEW_INCARNATION ||
-               cause == SINGLETON_RESTORE) {
-        return false; /* it may have died long before its end */
+    if (!find_end_of_work(&s->holders[index - 1], &from_ms)) {
+        return false;
     }
     if (s->holders[index].start_ms < from_ms) {
         return false; /* the clock has stepped back */

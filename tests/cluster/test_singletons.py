@@ -1,6 +1,7 @@
 """The records of singletons over HTTP: their list, history, metrics and audit log."""
 
 import urllib.parse
+from datetime import datetime, timedelta
 
 import pytest
 
@@ -103,6 +104,29 @@ def test_the_life_of_a_service(follower, name):
     assert keys(follower, name=name, host="host-a") == []
     assert [c["event"] for c in history(follower, name)["changes"]] == ["put", "remove", "put"]
     check_answer("getHistory", "", follower.ask("GET", f"/api/history?name={name}"))
+
+
+def test_a_gap_begins_when_the_work_ends_and_not_with_a_late_release(follower, name):
+    job = Job(follower)
+    job.acquire(name)
+    since = singleton(follower, name)["since"]
+    eventually("time has passed", lambda: ask(follower, name=name).json()["now"] > since)
+    job.finish(name, FAILURE | {"Callsign-Duration-Ms": "0"})
+    job.acquire(name)
+    holder = singleton(follower, name)["holder"]
+    idle = datetime.fromisoformat(holder["start"]) - datetime.fromisoformat(since)
+    assert timedelta(milliseconds=holder["gap_ms"]) == idle
+
+
+@pytest.mark.parametrize("removes_name", [False, True])
+def test_the_gap_is_unknown_if_an_operator_ends_a_dead_holder(follower, name, removes_name):
+    dead = Job(follower)
+    dead.acquire(name)
+    if removes_name:
+        entry(follower, name, "DELETE")
+    assert follower.ask("DELETE", f"/api/nodes/{dead.id}").status == 200
+    Job(follower).acquire(name)
+    assert "gap_ms" not in singleton(follower, name)["holder"]
 
 
 def test_the_last_failure_outlasts_20_holders(follower, name):
