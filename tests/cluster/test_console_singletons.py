@@ -187,6 +187,7 @@ def test_each_view_keeps_its_state_during_an_outage(page, new_cluster):
     runner = Runner(three[1], 1, "host-a")
     runner.run("report", FAILED)
     runner.send("acquire", "mailer")
+    assert three[1].ask("GET", "/api/registry/mailer").status == 200  # it has applied the write
     three[2].kill()
     three[3].kill()
     look_at(page, three[1], "")
