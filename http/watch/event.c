@@ -69,6 +69,7 @@ static void put_node_of_change(struct buf *out, const struct history_change *c)
     case HISTORY_NODE_DOWN:
     case HISTORY_SET:
     case HISTORY_UNSET:
+    case HISTORY_STEER:
         break;
     }
 }

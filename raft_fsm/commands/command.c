@@ -15,6 +15,7 @@
  *     name_len bytes of name
  *     u16 size, the bytes          only for a set
  *   of operations on a prefix: the same, then the range (command_range.c)
+ *   of a locks steer: the same, then the steering (command_singleton.c)
  *   of commands about claims: command_claim.c
  *   of a batch:
  *     u64 env_id, u8 count
@@ -121,6 +122,8 @@ static unsigned flags_of_op(enum command_op op)
                COMMAND_EARLY | COMMAND_KEYED;
     case COMMAND_LOCKS:
         return COMMAND_INCARNATION;
+    case COMMAND_LOCKS_STEER:
+        return COMMAND_IF_REVISION | COMMAND_KEYED;
     case COMMAND_RUNTIME_REMOVE:
         return COMMAND_KEYED;
     case COMMAND_MODULE_REMOVE:
@@ -191,6 +194,7 @@ static bool op_known(unsigned op)
     case COMMAND_LOCKS_BACK:
     case COMMAND_LOCKS_SKIP:
     case COMMAND_LOCKS_FORGET:
+    case COMMAND_LOCKS_STEER:
     case COMMAND_VALUES:
         return true;
     case COMMAND_GET:
@@ -219,6 +223,14 @@ static bool has_owner(const struct command *c)
 
 /* --- Commands on one name or value ------------------------------------------ */
 
+static bool is_steering_valid(const struct command *c)
+{
+    if ((c->flags & COMMAND_IF_REVISION) != 0 && c->steering.action != SINGLETON_MOVE) {
+        return false;
+    }
+    return command_steering_valid(&c->steering);
+}
+
 static enum err check_named(const struct command *c)
 {
     const unsigned absent = c->flags & COMMAND_IF_ABSENT;
@@ -244,6 +256,9 @@ static enum err check_named(const struct command *c)
         if (c->name_len == 0) {
             return ERR_OK;
         }
+    }
+    if (c->op == COMMAND_LOCKS_STEER && !is_steering_valid(c)) {
+        return ERR_MALFORMED;
     }
     if (c->op == COMMAND_LOCKS_FORGET && c->name_len == 0) {
         return ERR_OK;
@@ -274,6 +289,8 @@ static void code_named(struct codec x, struct command *c)
         c->value.bytes = codec_bytes(x, c->value.bytes, c->value.size);
     } else if (command_is_of_prefix(c->op)) {
         command_range_code(x, &c->range, c->op == COMMAND_CHECK_PREFIX);
+    } else if (c->op == COMMAND_LOCKS_STEER) {
+        command_code_steering(x, &c->steering);
     }
 }
 
@@ -526,6 +543,7 @@ static enum err check_members(const struct command *c)
     case COMMAND_PUT:
     case COMMAND_REMOVE:
     case COMMAND_LOCKS_FORGET:
+    case COMMAND_LOCKS_STEER:
         return check_named(c);
     case COMMAND_BATCH:
     case COMMAND_VALUES:
@@ -646,6 +664,7 @@ static void code_members(struct codec x, struct command *c)
     case COMMAND_CHECK_PREFIX:
     case COMMAND_UNSET_PREFIX:
     case COMMAND_LOCKS_FORGET:
+    case COMMAND_LOCKS_STEER:
         code_named(x, c);
         break;
     case COMMAND_BATCH:

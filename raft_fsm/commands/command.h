@@ -90,9 +90,12 @@ enum command_op {
     COMMAND_LOCKS_BACK = 59, /* the node's client is connected again */
     COMMAND_LOCKS_SKIP = 60, /* FEATURE_ROLL_CALLS: it is not back; its waiters are passed over */
     /* With FEATURE_SINGLETONS: forgets the record of a name, except for a holder without an end.
-     * With an empty name, it does so for some records of the environment. `removed` in the result
-     * counts the records that have changed. */
+     * With an empty name, it does so for some records of the environment, and ends some of its
+     * pauses. `removed` in the result counts the records and pauses that have changed. */
     COMMAND_LOCKS_FORGET = 61,
+    /* With FEATURE_STEERING: moves, pauses or resumes the lock of a name (registry_steering.h). A
+     * move with IF_REVISION stops only the holder of that token. */
+    COMMAND_LOCKS_STEER = 62,
     /* With FEATURE_VALUES. In the operations on a value, `name` is its key. */
     COMMAND_VALUES = 64, /* a batch that may also have the following operations */
     COMMAND_SET = 65,    /* as put, for a value */
@@ -186,7 +189,8 @@ struct command {
      * the scope of the idempotency key. */
     uint64_t env_id;
 
-    /* PUT, REMOVE and GET use the following members. CLAIM and LOCKS_FORGET also use the name. */
+    /* PUT, REMOVE and GET use the following members. CLAIM, LOCKS_FORGET and LOCKS_STEER also use
+     * the name. */
     const char *name;     /* not NUL-terminated; borrowed */
     size_t name_len;      /* 1 to COMMAND_NAME_MAX */
     uint64_t node_id;     /* put: the new owner; remove, get: the owner with IF_OWNER, else
@@ -206,9 +210,10 @@ struct command {
         struct command_node node;   /* NODE_UP */
         struct command_claim claim; /* commands about claims */
         struct command_restore restore;
-        struct command_origin origin;   /* LEVEL, FOUND, MARK, RAISE */
-        struct command_control control; /* commands about lunatic nodes */
-        struct vault_record record;     /* VAULT_SET */
+        struct command_origin origin;     /* LEVEL, FOUND, MARK, RAISE */
+        struct command_control control;   /* commands about lunatic nodes */
+        struct vault_record record;       /* VAULT_SET */
+        struct command_steering steering; /* LOCKS_STEER */
     };
 };
 
@@ -233,7 +238,7 @@ static inline bool command_originates(unsigned op)
 /* Whether the operation is about locks. */
 static inline bool command_locks(unsigned op)
 {
-    return op >= COMMAND_LOCKS && op <= COMMAND_LOCKS_FORGET;
+    return op >= COMMAND_LOCKS && op <= COMMAND_LOCKS_STEER;
 }
 
 /* Whether all operations of the command are applied, or none. */

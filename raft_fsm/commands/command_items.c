@@ -97,7 +97,8 @@ void command_code_value(struct codec x, struct value *v)
 bool command_carries_items(unsigned kind)
 {
     return kind == SNAPSHOT_ENTRIES || kind == SNAPSHOT_NODES || kind == SNAPSHOT_AUTHORITY ||
-           kind == SNAPSHOT_RUNTIMES || kind == SNAPSHOT_VALUES || kind == SNAPSHOT_SINGLETONS;
+           kind == SNAPSHOT_RUNTIMES || kind == SNAPSHOT_VALUES || kind == SNAPSHOT_SINGLETONS ||
+           kind == SNAPSHOT_PAUSES;
 }
 
 void command_skip_item(unsigned kind, struct cursor *in)
@@ -120,6 +121,10 @@ void command_skip_item(unsigned kind, struct cursor *in)
         struct singleton_item item = {0};
 
         command_code_singleton(codec_reader(in), &item);
+    } else if (kind == SNAPSHOT_PAUSES) {
+        struct singleton_pause p = {0};
+
+        command_code_pause(codec_reader(in), &p);
     } else {
         command_code_entry(codec_reader(in), &e);
         in->bad = in->bad || !command_name_valid(e.name, e.name_len);

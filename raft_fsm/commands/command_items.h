@@ -36,6 +36,7 @@ enum snapshot_kind {
     /* With FEATURE_VALUES. It follows the level, by which older programs see that it is newer. */
     SNAPSHOT_VALUES = 40,
     SNAPSHOT_SINGLETONS = 44, /* with FEATURE_SINGLETONS */
+    SNAPSHOT_PAUSES = 45,     /* with FEATURE_STEERING */
     /* The next three kinds need FEATURE_CONTROL. Each has at most one section. */
     SNAPSHOT_AUTHORITY = 48,
     SNAPSHOT_RUNTIMES = 49,
@@ -51,8 +52,8 @@ void command_code_entry(struct codec x, struct entry *e);
 void command_code_node_info(struct codec x, struct node_info *i);
 void command_code_value(struct codec x, struct value *v);
 
-/* Whether a restore brings back items of that kind: entries, nodes, values, singletons, the
- * authority and lunatic nodes. */
+/* Whether a restore brings back items of that kind: entries, nodes, values, singletons, pauses,
+ * the authority and lunatic nodes. */
 bool command_carries_items(unsigned kind);
 
 /* Skips one item of a kind that a restore brings back. Sets in->bad if the item is incomplete or

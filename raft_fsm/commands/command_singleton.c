@@ -32,13 +32,38 @@ bool command_report_valid(const struct singleton_report *r)
     return r->outcome < SINGLETON_OUTCOMES && is_displayable(r->reason, SINGLETON_REASON_MAX);
 }
 
+static bool is_action_valid(enum singleton_action action, struct singleton_text text)
+{
+    switch (action) {
+    case SINGLETON_MOVE:
+        return is_text_valid(text, SINGLETON_HOST_MAX);
+    case SINGLETON_PAUSE:
+        return is_displayable(text, SINGLETON_REASON_MAX);
+    case SINGLETON_RESUME:
+        return text.len == 0;
+    }
+    return false;
+}
+
+bool command_steering_valid(const struct command_steering *s)
+{
+    return is_action_valid(s->action, s->text) && (!s->elsewhere || s->action == SINGLETON_MOVE);
+}
+
+bool command_pause_valid(const struct singleton_pause *p)
+{
+    return command_name_valid(p->name, p->name_len) && is_displayable(p->by, SINGLETON_BY_MAX) &&
+           is_displayable(p->reason, SINGLETON_REASON_MAX);
+}
+
 static bool is_holder_valid(const struct singleton_holder *h, bool is_last)
 {
     if (h->loss.cause >= SINGLETON_CAUSES || !command_report_valid(&h->report)) {
         return false;
     }
     if (!is_text_valid(h->host, SINGLETON_HOST_MAX) || !is_text_valid(h->pid, SINGLETON_PID_MAX) ||
-        !is_displayable(h->by, SINGLETON_BY_MAX)) {
+        !is_displayable(h->by, SINGLETON_BY_MAX) ||
+        !is_displayable(h->pause_reason, SINGLETON_REASON_MAX)) {
         return false;
     }
     if (h->end_ms == 0) {
@@ -58,6 +83,13 @@ bool command_singleton_valid(const struct singleton_item *item)
             return false;
         }
         token = h->token;
+    }
+    for (unsigned i = 0; i < item->operations.count; i++) {
+        const struct singleton_operation *op = &item->operations.at[i];
+
+        if (!is_action_valid(op->action, op->text) || !is_displayable(op->by, SINGLETON_BY_MAX)) {
+            return false;
+        }
     }
     return command_name_valid(item->head.name, item->head.name_len);
 }
@@ -103,6 +135,50 @@ void command_code_holder(struct codec x, struct singleton_holder *h)
     code_text(x, &h->host);
     code_text(x, &h->pid);
     code_text(x, &h->by);
+    if (h->loss.cause == SINGLETON_PAUSED) {
+        code_text(x, &h->pause_reason);
+    }
+}
+
+void command_code_steering(struct codec x, struct command_steering *s)
+{
+    s->action = (enum singleton_action)codec_u8(x, s->action);
+    s->elsewhere = codec_bool(x, s->elsewhere);
+    code_text(x, &s->text);
+}
+
+static unsigned code_count(struct codec x, unsigned count, unsigned count_max)
+{
+    count = codec_u8(x, count);
+    if (count > count_max) {
+        CHECK(x.in != NULL);
+        x.in->bad = true;
+        return 0;
+    }
+    return count;
+}
+
+void command_code_operations(struct codec x, struct singleton_operations *ops)
+{
+    ops->count = code_count(x, ops->count, SINGLETON_OPERATIONS_MAX);
+    for (unsigned i = 0; i < ops->count; i++) {
+        struct singleton_operation *op = &ops->at[i];
+
+        op->action = (enum singleton_action)codec_u8(x, op->action);
+        op->time_ms = codec_u64(x, op->time_ms);
+        code_text(x, &op->by);
+        code_text(x, &op->text);
+    }
+}
+
+void command_code_pause(struct codec x, struct singleton_pause *p)
+{
+    p->name_len = codec_u16(x, p->name_len);
+    p->env_id = codec_u64(x, p->env_id);
+    p->time_ms = codec_u64(x, p->time_ms);
+    p->name = codec_bytes(x, p->name, p->name_len);
+    code_text(x, &p->by);
+    code_text(x, &p->reason);
 }
 
 void command_code_singleton(struct codec x, struct singleton_item *item)
@@ -117,14 +193,10 @@ void command_code_singleton(struct codec x, struct singleton_item *item)
     head->used_ms = codec_u64(x, head->used_ms);
     head->omitted = codec_u64(x, head->omitted);
     head->is_declared = codec_bool(x, head->is_declared);
-    head->count = codec_u8(x, head->count);
+    head->count = code_count(x, head->count, SINGLETON_HOLDERS_MAX);
     head->name = codec_bytes(x, head->name, head->name_len);
-    if (head->count > SINGLETON_HOLDERS_MAX) {
-        CHECK(x.in != NULL);
-        x.in->bad = true;
-        head->count = 0;
-    }
     for (unsigned i = 0; i < head->count; i++) {
         command_code_holder(x, &item->holders[i]);
     }
+    command_code_operations(x, &item->operations);
 }

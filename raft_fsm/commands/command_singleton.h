@@ -1,6 +1,6 @@
 /*
- * command_singleton.h - the record of a singleton, a client's report on its work, and their bytes
- * in commands and snapshots (docs/internals/protocol.md).
+ * command_singleton.h - the record of a singleton, its pause, a client's report on its work, and
+ * their bytes in commands and snapshots (docs/internals/protocol.md).
  *
  * Times are the leader's wall clock in ms since 1970, and may step back. 0 means unknown.
  *
@@ -17,14 +17,17 @@
 
 enum {
     SINGLETON_HOLDERS_MAX = 20,
+    SINGLETON_OPERATIONS_MAX = 6,
     /* Bytes of the strings. A longer host or pid counts as unknown. */
     SINGLETON_HOST_MAX = 128,
     SINGLETON_PID_MAX = 20,
     SINGLETON_BY_MAX = 64,
     SINGLETON_REASON_MAX = 120,
     /* Limits on the encoded bytes. */
-    SINGLETON_HOLDER_BYTES_MAX = 512,
-    SINGLETON_BYTES_MAX = 12 * 1024,
+    SINGLETON_HOLDER_BYTES_MAX = 576,
+    SINGLETON_OPERATIONS_BYTES_MAX = 1280,
+    SINGLETON_PAUSE_BYTES_MAX = 1280,
+    SINGLETON_BYTES_MAX = 14 * 1024,
 };
 
 /* The numbers are part of the format. */
@@ -36,7 +39,7 @@ enum singleton_outcome {
     SINGLETON_OUTCOMES,
 };
 
-/* Why a holder lost its entry. The numbers are part of the format. */
+/* Why a holder lost its lock. The numbers are part of the format. */
 enum singleton_cause {
     SINGLETON_NO_CAUSE = 0,
     SINGLETON_RELEASED = 1,
@@ -47,6 +50,8 @@ enum singleton_cause {
     SINGLETON_REPLACED = 6,
     SINGLETON_ENVIRONMENT_REMOVED = 7,
     SINGLETON_RESTORE = 8,
+    SINGLETON_MOVED = 9,
+    SINGLETON_PAUSED = 10,
     SINGLETON_CAUSES,
 };
 
@@ -64,10 +69,10 @@ struct singleton_report {
     struct singleton_text reason; /* has no character for which utf8_is_control() is true */
 };
 
-/* How a holder lost its entry. All zero while it has the entry. */
+/* How a holder lost its lock. All zero while it holds it. */
 struct singleton_loss {
     enum singleton_cause cause;
-    uint64_t revision;      /* of the change that took the entry */
+    uint64_t revision; /* of the change that took the entry; 0 while a holder that stops has it */
     uint64_t last_alive_ms; /* the last heartbeat, if the lease has expired */
 };
 
@@ -85,7 +90,45 @@ struct singleton_holder {
     struct singleton_report report;
     struct singleton_text host; /* host and pid may have control characters */
     struct singleton_text pid;
-    struct singleton_text by; /* the name of the token that caused the loss */
+    struct singleton_text by;           /* the name of the token that caused the loss */
+    struct singleton_text pause_reason; /* only with SINGLETON_PAUSED */
+};
+
+/* The numbers are part of the format. */
+enum singleton_action {
+    SINGLETON_MOVE = 0,
+    SINGLETON_PAUSE = 1,
+    SINGLETON_RESUME = 2,
+};
+
+/* What a COMMAND_LOCKS_STEER requests. */
+struct command_steering {
+    enum singleton_action action;
+    bool elsewhere; /* only for a move: never choose a waiter on the holder's host */
+    /* Optional. A move: the host of the waiter. A pause: the reason, as in a report. */
+    struct singleton_text text;
+};
+
+/* A move, pause or resume that has changed something. */
+struct singleton_operation {
+    enum singleton_action action;
+    uint64_t time_ms;
+    struct singleton_text by;
+    struct singleton_text text; /* the host of the chosen waiter, or the reason of the pause */
+};
+
+struct singleton_operations {
+    unsigned count;
+    struct singleton_operation at[SINGLETON_OPERATIONS_MAX]; /* the oldest first */
+};
+
+struct singleton_pause {
+    uint64_t env_id;
+    const char *name; /* not NUL-terminated; borrowed */
+    size_t name_len;
+    uint64_t time_ms;
+    struct singleton_text by;
+    struct singleton_text reason;
 };
 
 /* A record without its holders. */
@@ -96,7 +139,7 @@ struct singleton_head {
     uint64_t since_ms;        /* when the record began */
     uint64_t last_success_ms; /* the end of the last holder with SINGLETON_SUCCEEDED */
     uint64_t last_failure_ms; /* the end of the last holder that singleton_ended_badly() */
-    uint64_t used_ms;         /* log time of the last end of a holder, or else of since_ms */
+    uint64_t used_ms;         /* log time of the last end or operation, or else of since_ms */
     uint64_t omitted;         /* holders that were dropped */
     unsigned count;           /* 0 to SINGLETON_HOLDERS_MAX */
     bool is_declared;         /* one of its holders was */
@@ -106,6 +149,7 @@ struct singleton_head {
 struct singleton_item {
     struct singleton_head head;
     struct singleton_holder holders[SINGLETON_HOLDERS_MAX];
+    struct singleton_operations operations;
 };
 
 static inline bool singleton_report_any(const struct singleton_report *r)
@@ -120,12 +164,17 @@ static inline bool singleton_ended_badly(const struct singleton_holder *h)
 }
 
 bool command_report_valid(const struct singleton_report *r);
+bool command_steering_valid(const struct command_steering *s);
+bool command_pause_valid(const struct singleton_pause *p);
 bool command_singleton_valid(const struct singleton_item *item);
 
 /* Write or read, without validating the input. To read, pass an object that is all zero. */
 void command_code_report(struct codec x, struct singleton_report *r);
 void command_code_loss(struct codec x, struct singleton_loss *loss);
 void command_code_holder(struct codec x, struct singleton_holder *h);
+void command_code_steering(struct codec x, struct command_steering *s);
+void command_code_operations(struct codec x, struct singleton_operations *ops);
+void command_code_pause(struct codec x, struct singleton_pause *p);
 void command_code_singleton(struct codec x, struct singleton_item *item);
 
 #endif

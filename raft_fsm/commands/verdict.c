@@ -80,6 +80,10 @@ static const struct {
     {68, ERR_SEQUENCE_TOO_LOW},
     {69, ERR_PREFIX_TOO_LARGE},
     {72, ERR_FORBIDDEN},
+    {80, ERR_PUT_PAUSED},
+    {81, ERR_NAME_PAUSED},
+    {82, ERR_NO_STANDBY},
+    {83, ERR_NOT_A_LOCK},
 };
 
 enum { OUTCOMES = sizeof outcomes / sizeof outcomes[0] };

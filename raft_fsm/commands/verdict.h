@@ -80,7 +80,8 @@ struct verdict {
     unsigned refused_at;
     enum err refused_by;
 
-    /* BATCH, VALUES and LOCKS with ERR_OK: one result for each operation, owned; else NULL. */
+    /* BATCH, VALUES and LOCKS with ERR_OK: one result for each operation, owned; else NULL.
+     * For LOCKS_STEER, see registry_steering.h. */
     struct verdict_results *results;
 };
 

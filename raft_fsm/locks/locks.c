@@ -29,7 +29,7 @@ struct lock_row {
 
 struct lock_index {
     struct lock_row by_owner; /* all tickets, sorted by (node, process, number) */
-    /* Sorted by (stage, number). Waiters whose session is not live may be missing. */
+    /* Sorted by (stage, not chosen, number). Waiters whose session is not live may be missing. */
     struct lock_row by_stage;
     struct record record; /* last, because the name follows; linked in locks.indexes */
 };
@@ -270,6 +270,9 @@ static bool precedes_by_stage(const struct lock *a, const struct lock *b)
     if (a->stage != b->stage) {
         return a->stage < b->stage;
     }
+    if (a->is_chosen != b->is_chosen) {
+        return a->is_chosen;
+    }
     return a->number < b->number;
 }
 
@@ -450,17 +453,22 @@ struct lock_terms locks_terms_of(const struct lock *l)
         .token = l->token,
         .sequence = l->sequence,
         .stage = l->stage,
+        .is_chosen = l->is_chosen,
     };
 }
 
 static uint64_t mix_ticket(const struct lock_terms *t)
 {
-    const uint64_t words[] = {t->name.env_id, t->number, t->version, t->session, t->node_id,
-                              t->process_id,  t->token,  t->stage,   t->sequence};
+    const uint64_t words[] = {t->name.env_id, t->number, t->version, t->session,  t->node_id,
+                              t->process_id,  t->token,  t->stage,   t->sequence, t->is_chosen};
     size_t count = sizeof words / sizeof words[0];
 
-    if (t->sequence == 0) {
-        count--; /* so that older releases have the same digest */
+    /* Zeros at the end are left out, so that older releases have the same digest. */
+    if (!t->is_chosen) {
+        count--;
+        if (t->sequence == 0) {
+            count--;
+        }
     }
     return siphash_1_3(digest_key, words, count, t->name.name, t->name.name_len);
 }
@@ -521,6 +529,7 @@ struct lock *locks_make(struct locks *k, const struct lock_terms *terms, uint64_
     l->sequence = terms->sequence;
     l->token = terms->token;
     l->stage = terms->stage;
+    l->is_chosen = terms->is_chosen;
     l->record.revision = birth;
     l->record.env_id = key.env_id;
     l->record.node_id = terms->node_id;
@@ -635,7 +644,10 @@ struct lock *locks_change(struct locks *k, struct lock *l, const struct lock_ter
     l->version = ++k->version;
     l->token = terms->token;
     l->stage = terms->stage;
-    l->sequence = 0;
+    l->is_chosen = terms->is_chosen;
+    if (l->stage != LOCK_STOPS) {
+        l->sequence = 0;
+    }
     l->lost_ms = 0;
 
     after = locks_terms_of(l);
@@ -650,7 +662,7 @@ void locks_set_sequence(struct locks *k, struct lock *l, uint64_t sequence, uint
 {
     struct lock_terms terms = locks_terms_of(l);
 
-    CHECK(l->stage == LOCK_HOLDS);
+    CHECK(lock_has_entry(l));
     k->digest -= mix_ticket(&terms);
     if (registry_heap_shared(k->heap, l->birth)) {
         struct list *before = l->record.link.prev;

@@ -11,8 +11,8 @@
  *   ENDED    no ticket counts any more. They are removed a few at a time
  *
  * Invariants
- *   1. Each change of a ticket's token or stage gives it the next version of the table. Numbers of
- *      tickets and sessions are versions too, so they rise and are never used again.
+ *   1. Each change of a ticket's token, stage or choice gives it the next version of the table.
+ *      Numbers of tickets and sessions are versions too, so they rise and are never used again.
  *   2. A ticket that a view can see never changes, except for the members that views do not read.
  *   3. A node has at most one live session.
  *   4. The lists of a session are in the order of the versions, also after a snapshot was loaded.
@@ -59,6 +59,7 @@ enum lock_stage {
     LOCK_LOST = 3,       /* its entry was taken away, and its holder may still work */
     LOCK_PLAIN = 4,      /* the ticket stands for an entry that is not a lock; no client knows it */
     LOCK_PLAIN_LOST = 5, /* the entry of a LOCK_PLAIN ticket was taken away */
+    LOCK_STOPS = 6,      /* its client is told that it is lost, but its entry stays */
     LOCK_STAGES,
 };
 
@@ -89,6 +90,7 @@ struct lock_terms {
     uint64_t token;    /* the revision of its entry; 0 while it waits */
     uint64_t sequence; /* the highest number of a change that it has guarded, or 0 */
     enum lock_stage stage;
+    bool is_chosen; /* only in LOCK_WAITS: a move has put it before all other waiters */
 };
 
 /* The replicated part of a session. */
@@ -145,8 +147,15 @@ struct lock {
     uint64_t token;
     uint64_t sequence;
     enum lock_stage stage;
+    bool is_chosen;
     struct record record; /* last, because the key follows (ticket_key.h) */
 };
+
+/* Whether the ticket is a lock that has the entry of its name as long as its session is live. */
+static inline bool lock_has_entry(const struct lock *l)
+{
+    return l->stage == LOCK_HOLDS || l->stage == LOCK_STOPS;
+}
 
 struct locks {
     struct registry_heap *heap; /* borrowed */
@@ -205,10 +214,10 @@ bool locks_fit(const struct locks *k, const struct record_key *name);
 /* Adds a ticket at the end of the queue. Uses name, process_id, token and stage of the terms. */
 struct lock *locks_add(struct locks *k, struct lock_session *s, const struct lock_terms *terms,
                        uint64_t birth);
-/* Replaces the ticket by one with the token and stage of the terms, and returns that. */
+/* Replaces the ticket by one with the token, stage and choice of the terms, and returns that. */
 struct lock *locks_change(struct locks *k, struct lock *l, const struct lock_terms *terms,
                           uint64_t birth);
-/* Replaces a ticket in LOCK_HOLDS by one with that sequence number. Clients do not see the number,
+/* Replaces a ticket with an entry by one with that sequence number. Clients do not see the number,
  * so the version stays. */
 void locks_set_sequence(struct locks *k, struct lock *l, uint64_t sequence, uint64_t birth);
 void locks_remove(struct locks *k, struct lock *l, uint64_t birth);
@@ -237,7 +246,7 @@ unsigned locks_count_tickets(const struct lock_index *x);
 /* The tickets that do not wait, sorted by (stage, number). */
 struct lock_span locks_find_holders(const struct lock_index *x);
 
-/* Of the tickets of live sessions, returns the first in LOCK_WAITS, or else the first in
+/* Of the tickets of live sessions, returns the chosen one, or else the first in LOCK_WAITS, or else the first in
  * LOCK_PASSED, or else NULL. Changes the index, so that other waiters are skipped only once. */
 struct lock *locks_first_waiter(struct lock_index *x);
 

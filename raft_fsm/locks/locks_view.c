@@ -65,7 +65,7 @@ static bool on_candidate(void *data, struct lock *l)
 {
     struct token_search *s = data;
 
-    s->is_found = l->stage == LOCK_HOLDS && l->token == s->token;
+    s->is_found = lock_has_entry(l) && l->token == s->token;
     return !s->is_found;
 }
 
@@ -123,6 +123,9 @@ enum err locks_load(struct locks *k, const struct lock_terms *terms)
 
     if (terms->stage >= LOCK_STAGES || terms->number == 0 || terms->number > terms->version ||
         !command_name_valid(terms->name.name, terms->name.name_len)) {
+        return ERR_MALFORMED;
+    }
+    if (terms->is_chosen && terms->stage != LOCK_WAITS) {
         return ERR_MALFORMED;
     }
     key = ticket_key_make(&terms->name, terms->number, bytes);

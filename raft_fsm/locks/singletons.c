@@ -20,6 +20,7 @@
 #include "raft_fsm/findings.h"
 #include "raft_fsm/table/registry_heap.h"
 #include "raft_fsm/table/siphash.h"
+#include "raft_fsm/table/slab.h"
 
 enum {
     MS_PER_DAY = 24 * 60 * 60 * 1000,
@@ -35,15 +36,20 @@ static const uint64_t unseen_birth = UINT64_MAX;
 /* This hash key is not secret. It is part of the format and must not change. */
 static const uint8_t digest_key[16] = "callsign single";
 
-struct packed_holder {
+/* A holder, or all operations of a record. */
+struct packed_part {
     uint64_t birth; /* must be first (registry_heap.h) */
     uint64_t digest;
     uint16_t charge;
     uint16_t len;
     bool has_end;
     bool awaits_report;
-    uint8_t bytes[]; /* command_code_holder() */
+    uint8_t bytes[]; /* command_code_holder() or command_code_operations() */
 };
+
+_Static_assert(sizeof(struct singleton) + COMMAND_NAME_MAX <= SLAB_OBJECT_MAX &&
+                   sizeof(struct packed_part) + SINGLETON_OPERATIONS_BYTES_MAX <= SLAB_OBJECT_MAX,
+               "a record and its parts fit the slab");
 
 /* The position of a record in an index. */
 struct singleton_position {
@@ -63,7 +69,7 @@ void singletons_init(struct singletons *t, struct registry_heap *heap, const uin
     registry_tree_init(&t->unreported, heap);
     list_init(&t->edited);
     shares_init(&t->shares, hash_key);
-    buf_init(&t->scratch, SINGLETON_HOLDER_BYTES_MAX);
+    buf_init(&t->scratch, MAX(SINGLETON_HOLDER_BYTES_MAX, SINGLETON_OPERATIONS_BYTES_MAX));
 }
 
 void singletons_fini(struct singletons *t)
@@ -182,7 +188,7 @@ static uint16_t charge_holder(const struct singleton *s, const struct singleton_
 {
     size_t bytes = SINGLETONS_HOLDER_BYTES;
 
-    bytes += h->host.len + h->pid.len + h->by.len + h->report.reason.len;
+    bytes += h->host.len + h->pid.len + h->by.len + h->report.reason.len + h->pause_reason.len;
     if (awaits_report(h)) {
         bytes += s->head.name_len;
     }
@@ -203,6 +209,7 @@ struct singleton_holder singletons_holder(const struct singleton *s, unsigned in
 void singletons_unpack(const struct singleton *s, struct singleton_item *ret_item)
 {
     ret_item->head = s->head;
+    ret_item->operations = singletons_operations(s);
     for (unsigned i = 0; i < s->head.count; i++) {
         ret_item->holders[i] = singletons_holder(s, i);
     }
@@ -213,22 +220,30 @@ bool singletons_is_held(const struct singleton *s)
     return s->head.count > 0 && !s->holders[s->head.count - 1]->has_end;
 }
 
-static struct packed_holder *pack_holder(struct singletons *t, const struct singleton *s,
-                                         struct singleton_holder h)
+static struct packed_part *pack_scratch(struct singletons *t, uint16_t charge)
 {
-    struct packed_holder *p;
+    struct packed_part *p;
+
+    CHECK(!t->scratch.overflow);
+    p = registry_heap_alloc(t->heap, offsetof(struct packed_part, bytes) + t->scratch.len);
+    p->birth = t->birth;
+    p->digest = siphash_1_3(digest_key, NULL, 0, t->scratch.data, t->scratch.len);
+    p->charge = charge;
+    p->len = (uint16_t)t->scratch.len;
+    memcpy(p->bytes, t->scratch.data, p->len);
+    return p;
+}
+
+static struct packed_part *pack_holder(struct singletons *t, const struct singleton *s,
+                                       struct singleton_holder h)
+{
+    struct packed_part *p;
 
     buf_reset(&t->scratch);
     command_code_holder(codec_writer(&t->scratch), &h);
-    CHECK(!t->scratch.overflow);
-    p = registry_heap_alloc(t->heap, offsetof(struct packed_holder, bytes) + t->scratch.len);
-    p->birth = t->birth;
-    p->digest = siphash_1_3(digest_key, NULL, 0, t->scratch.data, t->scratch.len);
-    p->charge = charge_holder(s, &h);
-    p->len = (uint16_t)t->scratch.len;
+    p = pack_scratch(t, charge_holder(s, &h));
     p->has_end = h.end_ms != 0;
     p->awaits_report = awaits_report(&h);
-    memcpy(p->bytes, t->scratch.data, p->len);
     return p;
 }
 
@@ -246,7 +261,7 @@ static void retire_holder(struct singletons *t, const struct singleton *s, unsig
 static void subtract_holder(struct singletons *t, struct singleton *s, unsigned index)
 {
     s->bytes -= s->holders[index]->charge;
-    s->holders_digest -= s->holders[index]->digest;
+    s->parts_digest -= s->holders[index]->digest;
     retire_holder(t, s, index);
 }
 
@@ -261,7 +276,7 @@ static void drop_oldest_holder(struct singletons *t, struct singleton *s)
 void singletons_set(struct singletons *t, struct singleton *s, unsigned index,
                     const struct singleton_holder *h)
 {
-    struct packed_holder *p = pack_holder(t, s, *h);
+    struct packed_part *p = pack_holder(t, s, *h);
 
     CHECK(list_linked(&s->record.link));
     if (index < s->head.count) {
@@ -269,7 +284,7 @@ void singletons_set(struct singletons *t, struct singleton *s, unsigned index,
     }
     s->holders[index] = p;
     s->bytes += p->charge;
-    s->holders_digest += p->digest;
+    s->parts_digest += p->digest;
     if (p->awaits_report) {
         add_position(&t->unreported, holder_position(s, h));
     }
@@ -329,6 +344,43 @@ unsigned singletons_find_unreported(const struct singletons *t, uint64_t node_id
     return search.count;
 }
 
+/* --- Operations -------------------------------------------------------------------- */
+
+struct singleton_operations singletons_operations(const struct singleton *s)
+{
+    struct singleton_operations ops = {0};
+    struct cursor in;
+
+    if (s->operations != NULL) {
+        cursor_init(&in, s->operations->bytes, s->operations->len);
+        command_code_operations(codec_reader(&in), &ops);
+    }
+    return ops;
+}
+
+void singletons_set_operations(struct singletons *t, struct singleton *s,
+                               const struct singleton_operations *ops)
+{
+    struct packed_part *old = s->operations;
+
+    CHECK(list_linked(&s->record.link));
+    s->operations = NULL;
+    if (ops->count > 0) {
+        struct singleton_operations coded = *ops;
+
+        buf_reset(&t->scratch);
+        command_code_operations(codec_writer(&t->scratch), &coded);
+        s->operations = pack_scratch(t, (uint16_t)t->scratch.len);
+        s->bytes += s->operations->charge;
+        s->parts_digest += s->operations->digest;
+    }
+    if (old != NULL) {
+        s->bytes -= old->charge;
+        s->parts_digest -= old->digest;
+        registry_heap_retire(t->heap, old);
+    }
+}
+
 /* --- Records ----------------------------------------------------------------------- */
 
 static uint32_t charge_head(const struct singleton_head *head)
@@ -340,7 +392,7 @@ static uint64_t mix_singleton(const struct singleton *s)
 {
     const struct singleton_head *h = &s->head;
     const uint64_t words[] = {h->env_id,  h->since_ms, h->last_success_ms, h->last_failure_ms,
-                              h->used_ms, h->omitted,  h->is_declared,     s->holders_digest};
+                              h->used_ms, h->omitted,  h->is_declared,     s->parts_digest};
 
     return siphash_1_3(digest_key, words, sizeof words / sizeof words[0], h->name, h->name_len);
 }
@@ -493,6 +545,9 @@ void singletons_remove(struct singletons *t, struct singleton *s)
     for (unsigned i = 0; i < s->head.count; i++) {
         retire_holder(t, s, i);
     }
+    if (s->operations != NULL) {
+        registry_heap_retire(t->heap, s->operations);
+    }
     remove_rank(t, s);
     recharge(t, s, 0);
     t->digest -= s->settled_digest;
@@ -563,6 +618,7 @@ static void add_item(struct singletons *t, const struct singleton_item *item)
     for (unsigned i = 0; i < item->head.count; i++) {
         singletons_push(t, s, &item->holders[i]);
     }
+    singletons_set_operations(t, s, &item->operations);
     settle_record(t, s);
 }
 
@@ -642,7 +698,11 @@ static void verify_holders(struct singletons_tally *tally, const struct singleto
             verify_position(tally, &tally->table->unreported, holder_position(s, h));
         }
     }
-    findings_expect(f, bytes == s->bytes && digest == s->holders_digest,
+    if (s->operations != NULL) {
+        bytes += s->operations->len;
+        digest += siphash_1_3(digest_key, NULL, 0, s->operations->bytes, s->operations->len);
+    }
+    findings_expect(f, bytes == s->bytes && digest == s->parts_digest,
                     "singletons: a record sums up its holders");
 }
 

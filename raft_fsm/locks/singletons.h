@@ -28,7 +28,7 @@
 #include "raft_fsm/table/registry_tree.h"
 
 struct findings;
-struct packed_holder;
+struct packed_part;
 
 /* All of these are part of the format. */
 enum {
@@ -59,8 +59,9 @@ struct singleton_rank {
 struct singleton {
     uint64_t birth; /* must be first (registry_heap.h) */
     struct singleton_head head;
-    struct packed_holder *holders[SINGLETON_HOLDERS_MAX]; /* owned; the oldest first */
-    uint64_t holders_digest;
+    struct packed_part *holders[SINGLETON_HOLDERS_MAX]; /* owned; the oldest first */
+    struct packed_part *operations;                     /* owned; NULL if there are none */
+    uint64_t parts_digest;
     uint32_t bytes;
     /* What the totals and indexes of the table have for this record. */
     uint32_t settled_bytes;
@@ -102,6 +103,7 @@ static inline struct singleton *singletons_of_record(const struct record *r)
 struct singleton *singletons_find(const struct singletons *t, const struct record_key *name);
 
 struct singleton_holder singletons_holder(const struct singleton *s, unsigned index);
+struct singleton_operations singletons_operations(const struct singleton *s);
 void singletons_unpack(const struct singleton *s, struct singleton_item *ret_item);
 
 /* Whether the last holder has no end. */
@@ -121,7 +123,7 @@ struct singleton *singletons_find_past(const struct singletons *t, uint64_t env_
 struct singleton *singletons_add(struct singletons *t, const struct singleton_head *head);
 
 /* Returns the record that takes the place of `s`. The caller may change its times and pass it to
- * the next three functions. */
+ * the next four functions. */
 struct singleton *singletons_edit(struct singletons *t, struct singleton *s);
 
 /* Appends a holder. If the record is full, this drops the oldest one. */
@@ -129,6 +131,9 @@ void singletons_push(struct singletons *t, struct singleton *s, const struct sin
 /* Replaces a holder. The strings of `h` may be those of the old one. */
 void singletons_set(struct singletons *t, struct singleton *s, unsigned index,
                     const struct singleton_holder *h);
+/* Replaces the operations. The strings of `ops` may be those of the old ones. */
+void singletons_set_operations(struct singletons *t, struct singleton *s,
+                               const struct singleton_operations *ops);
 /* Drops all holders except the last one. */
 void singletons_trim(struct singletons *t, struct singleton *s);
 

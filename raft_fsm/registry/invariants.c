@@ -154,8 +154,8 @@ struct rules_walk {
 /* Not registry_locks_queue(), which relies on the rules that are verified here. */
 struct queue_tally {
     const struct lock *holder;
-    const struct lock *waiter; /* the first live one that is not passed over */
-    unsigned holders, blockers, ended;
+    const struct lock *waiter; /* the chosen or first live one that is not passed over */
+    unsigned holders, blockers, ended, chosen;
 };
 
 static bool on_tally_queue(void *data, struct lock *l)
@@ -167,10 +167,11 @@ static bool on_tally_queue(void *data, struct lock *l)
     if (!lock_is_live(l)) {
         return true;
     }
-    if (l->stage == LOCK_HOLDS || l->stage == LOCK_PLAIN) {
+    q->chosen += l->is_chosen;
+    if (lock_has_entry(l) || l->stage == LOCK_PLAIN) {
         q->holder = l;
         q->holders++;
-    } else if (l->stage == LOCK_WAITS && q->waiter == NULL) {
+    } else if (l->stage == LOCK_WAITS && (q->waiter == NULL || l->is_chosen)) {
         q->waiter = l;
     }
     return true;
@@ -196,13 +197,16 @@ static void verify_queue(const struct registry *r, const struct record_key *name
 
     locks_walk_name(r->locks->tree.root, name, on_tally_queue, &q);
     findings_expect(f, q.holders <= 1, "locks: a name has at most one holder");
+    findings_expect(f, q.chosen <= 1, "locks: a name has at most one chosen waiter");
     if (q.holder != NULL) {
         findings_expect(f, owns_entry(r, q.holder), "locks: a holder owns the entry of its name");
         findings_expect(f, q.holder->stage == LOCK_PLAIN || q.blockers == 1,
                         "locks: no lock is held while a former holder may work");
+        findings_expect(f, q.holder->stage != LOCK_HOLDS || q.chosen == 0,
+                        "locks: a choice ends with the next grant");
     }
     /* Nothing can be granted at the last revision. */
-    if (q.waiter != NULL && r->revision != UINT64_MAX) {
+    if (q.waiter != NULL && r->revision != UINT64_MAX && pauses_find(&r->pauses, name) == NULL) {
         const bool is_reserved = q.waiter->session->terms.presence == LOCK_CLIENT_MISSED;
 
         findings_expect(f, q.blockers > 0 || q.ended > 0 || is_reserved,
@@ -250,6 +254,24 @@ static bool on_verify_unregistered(void *data, const struct claim_info *i)
     return true;
 }
 
+static bool on_verify_pause(void *data, const struct record *record)
+{
+    const struct rules_walk *w = data;
+    const struct registry *r = w->registry;
+    const struct record_key name = record_key(record);
+    struct queue_tally q = {.holders = 0};
+    struct owner owner;
+
+    locks_walk_name(r->locks->tree.root, &name, on_tally_queue, &q);
+    if (registry_find(r, name.env_id, name.name, name.name_len, &owner)) {
+        findings_expect(w->findings, q.holder != NULL && q.holder->stage == LOCK_STOPS,
+                        "pauses: only a holder that stops has a paused name");
+    }
+    findings_expect(w->findings, !claims_claimed(&r->claims, &name),
+                    "pauses: a paused name has no claim");
+    return true;
+}
+
 static void verify_rules(const struct registry *r, struct findings *f)
 {
     const struct claims_view claims = claims_view(&r->claims);
@@ -264,6 +286,7 @@ static void verify_rules(const struct registry *r, struct findings *f)
     }
     claims_walk(&claims, on_verify_unregistered, &w);
     registry_tree_walk(r->locks->tree.root, NULL, on_verify_queue, &w);
+    registry_tree_walk(r->pauses.tree.root, NULL, on_verify_pause, &w);
     findings_expect(f, registry_recording_matches_locks(r),
                     "singletons: the holder without an end is the ticket that blocks");
 }
@@ -279,6 +302,7 @@ const char *invariants_find_broken(const struct registry *r)
     claims_verify(&r->claims, &f);
     locks_verify(r->locks, &f);
     singletons_verify(&r->singletons, &f);
+    pauses_verify(&r->pauses, &f);
     runtimes_verify(&r->control.runtimes, &f);
     modules_verify(&r->control.modules, &f);
     vault_verify(&r->vault, &f);

@@ -60,6 +60,7 @@ struct registry *registry_new(const uint8_t hash_key[16])
     r->locks = locks_new(r->kept, hash_key);
     buf_init(&r->locking.due, REGISTRY_LOCKS_NAMES_BYTES_MAX);
     singletons_init(&r->singletons, &r->heap, hash_key);
+    pauses_init(&r->pauses, &r->heap);
     nodes_init(&r->nodes, &r->heap, hash_key);
     origin_init(&r->origin);
     marks_init(&r->marks);
@@ -242,7 +243,7 @@ uint64_t registry_digest(const struct registry *r)
     return r->entries_digest + r->keys.digest + r->claims.digest + r->nodes.digest +
            origin_digest(&r->origin) + marks_digest(&r->marks, r->revision) +
            control_digest(&r->control) + r->vault.digest + locks_digest(r->locks) +
-           r->values.digest + r->singletons.digest + mix_revision(r->revision);
+           r->values.digest + r->singletons.digest + r->pauses.digest + mix_revision(r->revision);
 }
 
 bool registry_has(const struct registry *r, enum feature f)
@@ -262,6 +263,9 @@ const struct vault *registry_vault(const struct registry *r)
 
 bool registry_permits(const struct registry *r, const struct command *c)
 {
+    if (c->op == COMMAND_LOCKS_STEER) {
+        return registry_has(r, FEATURE_STEERING);
+    }
     if (c->op == COMMAND_LOCKS_FORGET) {
         return registry_has(r, FEATURE_SINGLETONS);
     }
@@ -443,6 +447,7 @@ struct registry_view *registry_view_new(struct registry *r)
     v->root = r->tree.root;
     v->values_root = r->values.tree.root;
     v->singletons_root = r->singletons.tree.root;
+    v->pauses_root = r->pauses.tree.root;
     keys_view_init(&r->keys, &v->keys, memory);
     v->claims = claims_view(&r->claims);
     nodes_view_init(&r->nodes, &v->nodes, memory + keys_bytes);
@@ -659,6 +664,7 @@ void registry_keep(struct registry *r, struct registry *old)
     old->locks = locks;
     r->recording = old->recording;
     singletons_merge(&r->singletons, &old->singletons);
+    pauses_merge(&r->pauses, &old->pauses);
     claims_swap(&r->claims, &old->claims);
     r->claims.changes++;
     end_claims_on_names(r, old->revision);

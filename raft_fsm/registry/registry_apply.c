@@ -5,6 +5,7 @@
  *   batch         names, values; all or none     registry_batch.c
  *   claims                                       registry_claims.c
  *   locks                                        registry_locks*.c
+ *   move, pause                                  registry_steering.c
  *   node up, down a lease and the node's names   registry_nodes.c
  *   level, found  the cluster itself             origin.c
  *   mark          revisions of a new leader      marks.c
@@ -83,6 +84,11 @@ static enum err judge_bound(const struct registry *r, const struct command *c,
     return ERR_OK;
 }
 
+static bool is_paused(const struct registry *r, const struct command *c)
+{
+    return pauses_find(&r->pauses, &(struct record_key){c->env_id, c->name, c->name_len}) != NULL;
+}
+
 static enum err judge_put(const struct registry *r, const struct command *c,
                           const struct owner *held, uint64_t bytes_max)
 {
@@ -90,6 +96,11 @@ static enum err judge_put(const struct registry *r, const struct command *c,
 
     if (registry_nodes_is_down(r, c->node_id)) {
         return ERR_NODE_DOWN;
+    }
+    if (is_paused(r, c) && registry_changes(c, held)) {
+        const bool is_taken = held != NULL && (c->flags & COMMAND_IF_ABSENT) != 0;
+
+        return is_taken ? ERR_NAME_TAKEN : ERR_PUT_PAUSED;
     }
     if ((c->flags & COMMAND_IF_ABSENT) != 0) {
         err = judge_absent(r, c, held);
@@ -123,7 +134,7 @@ static enum err judge_value(const struct command *c, const struct owner *held)
     return (c->flags & COMMAND_IF_REVISION) != 0 ? ERR_PRECONDITION_FAILED : ERR_OK;
 }
 
-/* A lock is held exactly while its entry has the token (registry_locks.h, invariant 3). */
+/* A lock guards exactly while its entry has the token (registry_locks.h, invariant 3). */
 static enum err judge_guard(const struct registry *r, const struct command *c,
                             const struct owner *held)
 {
@@ -200,6 +211,7 @@ enum err registry_judge_with_limit(const struct registry *r, const struct comman
     case COMMAND_LOCKS_BACK:
     case COMMAND_LOCKS_SKIP:
     case COMMAND_LOCKS_FORGET:
+    case COMMAND_LOCKS_STEER:
         break;
     }
     CHECK(!"the command must be about one name or value");
@@ -445,10 +457,9 @@ static void apply_op(struct registry *r, const struct command *c, struct verdict
     case COMMAND_LOCKS_AWAY:
     case COMMAND_LOCKS_BACK:
     case COMMAND_LOCKS_SKIP:
-        registry_locks_apply(r, c, v);
-        break;
     case COMMAND_LOCKS_FORGET:
-        registry_recording_forget(r, c, v);
+    case COMMAND_LOCKS_STEER:
+        registry_locks_apply(r, c, v);
         break;
     case COMMAND_MARK:
         marks_begin(&r->marks, c->origin.mark, r->revision);

@@ -54,6 +54,9 @@ static void apply_claim(struct registry *r, const struct command *c, struct verd
         return;
     }
     v->err = registry_judge(r, &put, NULL);
+    if (v->err == ERR_PUT_PAUSED) {
+        v->err = ERR_CLAIM_LOCKED;
+    }
     if (v->err != ERR_OK) {
         return;
     }

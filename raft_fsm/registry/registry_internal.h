@@ -9,6 +9,7 @@
 
 #include "raft_fsm/control/control.h"
 #include "raft_fsm/locks/claims.h"
+#include "raft_fsm/locks/pauses.h"
 #include "raft_fsm/locks/singletons.h"
 #include "raft_fsm/registry/registry.h"
 #include "raft_fsm/registry/registry_locks_internal.h"
@@ -55,6 +56,7 @@ struct registry {
     struct locks *locks; /* owned */
     struct registry_locking locking;
     struct singletons singletons;
+    struct pauses pauses;
     struct registry_recording recording;
     struct origin origin;
     struct marks marks;
@@ -89,6 +91,7 @@ struct registry_view {
     const struct registry_node *root;
     const struct registry_node *values_root;
     const struct registry_node *singletons_root;
+    const struct registry_node *pauses_root;
     struct keys_view keys;
     struct claims_view claims;
     struct locks_view locks;
@@ -132,8 +135,8 @@ struct record *registry_make_record(struct registry *r, const struct record_key 
 uint64_t registry_mix_entry(const struct entry *e);
 uint64_t registry_mix_record(const struct record *r);
 
-/* Moves the keys, claims, locks and singletons of `old` to `r`, which was loaded and replaces it.
- * Claims on names that are registered in `r` end. */
+/* Moves the keys, claims, locks, singletons and pauses of `old` to `r`, which was loaded and
+ * replaces it. Claims on names that are registered in `r` end. */
 void registry_keep(struct registry *r, struct registry *old);
 
 /* Looks up the name of the command. */

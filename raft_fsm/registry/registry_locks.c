@@ -53,7 +53,7 @@ struct lock_queue registry_locks_queue(const struct registry *r, const struct re
     for (unsigned i = 0; i < holders.count; i++) {
         struct lock *l = holders.at[i];
 
-        if (lock_is_live(l) && (l->stage == LOCK_HOLDS || l->stage == LOCK_PLAIN)) {
+        if (lock_is_live(l) && (lock_has_entry(l) || l->stage == LOCK_PLAIN)) {
             q.holder = l;
         } else if (lock_blocks(l)) {
             note_former(&q, l);
@@ -285,12 +285,15 @@ static struct lock *choose_owner(struct registry *r, const struct entry *e,
 {
     struct lock *own;
 
-    if (q->formers > 0 || (q->holder != NULL && q->holder->stage == LOCK_HOLDS)) {
+    if (q->formers > 0 || (q->holder != NULL && lock_has_entry(q->holder))) {
         return NULL;
     }
     own = registry_locks_find_own(r, e);
     if (own != NULL && q->holder != NULL) {
         remove_ticket(r, q->holder);
+    }
+    if (own != NULL && q->waiter != NULL && q->waiter != own && q->waiter->is_chosen) {
+        registry_locks_set_stage(r, q->waiter, LOCK_WAITS); /* the choice ends with this grant */
     }
     return own;
 }
@@ -323,7 +326,7 @@ static struct lock *choose_next(struct registry *r, const struct record_key *nam
         start_timer(r, q.stray, q.timer);
         q = registry_locks_queue(r, name);
     }
-    if (r->revision == UINT64_MAX) {
+    if (r->revision == UINT64_MAX || pauses_find(&r->pauses, name) != NULL) {
         return NULL;
     }
     if (!registry_find(r, e.env_id, e.name, e.name_len, &e.owner)) {

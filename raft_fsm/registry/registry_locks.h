@@ -9,9 +9,9 @@
  *      blocks: one that holds or has held, and whose session has not ended.
  *   2. Between commands, each name with a waiter that is not passed over has a ticket that blocks,
  *      or one of an ended session. Removing that ticket grants the name. Or the name is reserved
- *      for its first waiter, until it is known whether its client is connected.
- *   3. A ticket of a live session is in LOCK_HOLDS or LOCK_PLAIN exactly if the entry of its name
- *      has its node, process and token.
+ *      for its first waiter, until it is known whether its client is connected. Or it is paused.
+ *   3. A ticket of a live session is in LOCK_HOLDS, LOCK_STOPS or LOCK_PLAIN exactly if the entry
+ *      of its name has its node, process and token.
  *   4. A name with a waiter has no claim.
  *   5. A session ends immediately only if its node was deleted, or if its lease has expired and was
  *      never longer. In all other cases a holder may have time left, so the session lingers.
@@ -55,6 +55,7 @@ struct lock_info {
     uint32_t ttl_ms;
     enum lock_state state;
     bool is_away;
+    bool is_chosen; /* a move has chosen this waiter for the next grant */
 };
 
 /* The tickets of a node's present lease. */

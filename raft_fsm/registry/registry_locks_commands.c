@@ -19,6 +19,7 @@
 #include "raft_fsm/commands/command.h"
 #include "raft_fsm/registry/registry_internal.h"
 #include "raft_fsm/registry/registry_nodes.h"
+#include "raft_fsm/registry/registry_steering.h"
 #include "raft_fsm/reserve.h"
 #include "raft_fsm/state/history.h"
 
@@ -97,7 +98,7 @@ static enum err release(struct locking *k, const struct command *op)
     enum err err = ERR_PROCESS_NOT_FOUND;
 
     for (struct lock *l = find_released(k, op); l != NULL; l = find_released(k, op)) {
-        if (l->stage == LOCK_HOLDS && lock_is_live(l)) {
+        if (lock_has_entry(l) && lock_is_live(l)) {
             remove_entry(k, op);
         }
         registry_locks_drop(k->registry, l);
@@ -362,6 +363,13 @@ void registry_locks_apply(struct registry *r, const struct command *c, struct ve
         v->err = ERR_PRECONDITION_FAILED;
     } else if (c->op == COMMAND_LOCKS) {
         apply_items(r, c, v);
+    } else if (c->op == COMMAND_LOCKS_STEER) {
+        registry_steering_apply(r, c, v);
+    } else if (c->op == COMMAND_LOCKS_FORGET) {
+        if (c->name_len == 0) {
+            registry_steering_resume_some(r, c->env_id, v);
+        }
+        registry_recording_forget(r, c, v);
     } else {
         registry_locks_apply_to_session(r, c);
     }

@@ -82,7 +82,7 @@ struct lock_queue {
     unsigned count;
     unsigned formers;    /* former holders: tickets that block but do not own the entry */
     struct lock *waiter; /* locks_first_waiter(), so it may be one that is passed over */
-    struct lock *holder; /* the ticket that has the entry, in LOCK_HOLDS or LOCK_PLAIN */
+    struct lock *holder; /* the ticket that has the entry, which may be plain or stop */
     struct lock *timer;  /* the last ticket in LOCK_PLAIN_LOST whose session lingers */
     struct lock *stray;  /* a ticket in LOCK_PLAIN_LOST whose live session also has real locks */
 };
@@ -153,7 +153,7 @@ void registry_locks_tell(struct registry *r, const struct lock *l);
 /* Marks the node's client as connected, and takes some passed tickets back into their queues. */
 void registry_locks_come_back(struct registry *r, uint64_t node_id);
 
-/* Applies a command about locks other than COMMAND_LOCKS. */
+/* Applies a command about locks that names only a node or a session. */
 void registry_locks_apply_to_session(struct registry *r, const struct command *c);
 
 /* Whether the session has former holders that a client can release. */

@@ -19,7 +19,7 @@ struct lock_proof registry_locks_proof(const struct registry *r, uint64_t node_i
     return (struct lock_proof){
         .held = s->counts[LOCK_HOLDS],
         .waiting = locks_count_waiters(s),
-        .lost = s->counts[LOCK_LOST],
+        .lost = s->counts[LOCK_LOST] + s->counts[LOCK_STOPS],
         .tokens = s->tokens,
     };
 }
@@ -51,6 +51,7 @@ static enum lock_state state_of(const struct lock *l)
         [LOCK_WAITS] = LOCK_STATE_WAITING,    [LOCK_PASSED] = LOCK_STATE_WAITING,
         [LOCK_HOLDS] = LOCK_STATE_HELD,       [LOCK_LOST] = LOCK_STATE_LOST,
         [LOCK_PLAIN] = LOCK_STATE_REGISTERED, [LOCK_PLAIN_LOST] = LOCK_STATE_LOST,
+        [LOCK_STOPS] = LOCK_STATE_LOST,
     };
 
     if (!lock_is_live(l)) {
@@ -71,6 +72,7 @@ static struct lock_info info_of(const struct lock *l)
         .ttl_ms = l->session->terms.ttl_ms,
         .state = state_of(l),
         .is_away = l->stage == LOCK_PASSED || (l->stage == LOCK_WAITS && is_away),
+        .is_chosen = l->is_chosen,
     };
 }
 
@@ -205,7 +207,8 @@ unsigned registry_locks_estimate(const struct registry *r, const struct command 
     if (c->op == COMMAND_LOCKS) {
         return estimate_items(r, c);
     }
-    if (c->op == COMMAND_LOCKS_FORGET && c->name_len == 0) {
+    /* A move may look at a whole queue. */
+    if (c->op == COMMAND_LOCKS_STEER || (c->op == COMMAND_LOCKS_FORGET && c->name_len == 0)) {
         return REGISTRY_LOCKS_STEP;
     }
     if (c->op == COMMAND_LOCKS_END) {
@@ -231,7 +234,7 @@ void registry_locks_get_stats(const struct registry *r, struct lock_stats *ret_s
 
     stats.held = counts[LOCK_HOLDS];
     stats.waiting = counts[LOCK_WAITS] + counts[LOCK_PASSED];
-    stats.blocking = counts[LOCK_LOST] + counts[LOCK_PLAIN_LOST];
+    stats.blocking = counts[LOCK_LOST] + counts[LOCK_PLAIN_LOST] + counts[LOCK_STOPS];
     for (const struct list *at = closing->next; at != closing; at = at->next) {
         const struct lock_session *s = LIST_ENTRY((uintptr_t)at, struct lock_session, link);
 
@@ -240,7 +243,8 @@ void registry_locks_get_stats(const struct registry *r, struct lock_stats *ret_s
         if (s->terms.state == LOCK_SESSION_LINGERS) {
             stats.blocking += s->counts[LOCK_HOLDS] + s->counts[LOCK_PLAIN];
         } else {
-            stats.blocking -= s->counts[LOCK_LOST] + s->counts[LOCK_PLAIN_LOST];
+            stats.blocking -=
+                s->counts[LOCK_LOST] + s->counts[LOCK_PLAIN_LOST] + s->counts[LOCK_STOPS];
         }
     }
     *ret_stats = stats;

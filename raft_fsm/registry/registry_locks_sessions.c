@@ -447,7 +447,7 @@ static void take_all_away(struct registry *r)
 
 void registry_locks_note_restore(struct registry *r, const struct registry *old)
 {
-    registry_recording_note_restore(r);
+    registry_recording_note_restore(r, old);
     close_unleased(r, old);
     for (unsigned i = 0; i < r->nodes.leases_count; i++) {
         const struct node_lease *lease = r->nodes.leases[i];

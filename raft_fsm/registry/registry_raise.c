@@ -43,7 +43,7 @@ static void renew_entry(struct registry *r, const struct record *record, uint64_
                         .process_id = record->process_id};
     struct registry_change change;
 
-    if (holder != NULL && holder->stage == LOCK_HOLDS) {
+    if (holder != NULL && lock_has_entry(holder)) {
         c.op = COMMAND_REMOVE;
     }
     registry_change_init(r, &c, &change);

@@ -2,7 +2,8 @@
  * A holder in a record follows its ticket:
  *
  *   (none) -> holds    registry_recording_note_grant, or adopt_holder for a lock that is held
- *   holds  -> stops    registry_recording_note_loss, registry_recording_note_lingering
+ *   holds  -> stops    registry_recording_note_loss, registry_recording_note_lingering,
+ *                      registry_recording_note_stop
  *   holds, stops -> ended    end_holder
  *
  * A command touches only REGISTRY_LOCKS_STEP tickets of a session. So the session keeps the cause,
@@ -10,6 +11,7 @@
  */
 #include "raft_fsm/registry/registry_recording.h"
 
+#include <string.h>
 #include <sys/param.h>
 
 #include "raft_fsm/commands/command.h"
@@ -53,7 +55,7 @@ static struct singleton_text present_token(const struct registry *r)
 
 static bool has_held(const struct lock *l)
 {
-    return l->stage == LOCK_HOLDS || l->stage == LOCK_LOST;
+    return lock_has_entry(l) || l->stage == LOCK_LOST;
 }
 
 static struct singleton *find_record_of(const struct registry *r, const struct lock *l)
@@ -125,6 +127,11 @@ static void end_holder(struct registry *r, struct singleton *s, struct singleton
     s->head.used_ms = r->log_time_ms;
 }
 
+static bool was_asked_to_stop(const struct singleton_holder *h)
+{
+    return h->loss.cause == SINGLETON_MOVED || h->loss.cause == SINGLETON_PAUSED;
+}
+
 /* The first cause stays. */
 static void add_loss(struct singleton_holder *h, const struct singleton_loss *loss,
                      struct singleton_text by)
@@ -132,8 +139,13 @@ static void add_loss(struct singleton_holder *h, const struct singleton_loss *lo
     if (h->loss.cause == SINGLETON_NO_CAUSE) {
         h->loss = *loss;
         h->by = by;
-    } else if (h->loss.last_alive_ms == 0) {
+        return;
+    }
+    if (h->loss.last_alive_ms == 0) {
         h->loss.last_alive_ms = loss->last_alive_ms;
+    }
+    if (was_asked_to_stop(h) && h->loss.revision == 0) {
+        h->loss.revision = loss->revision;
     }
 }
 
@@ -186,10 +198,12 @@ static void add_place(struct singleton_holder *h, const struct singleton_place *
     }
 }
 
+/* `nodes` has the lease of the ticket. */
 static void push_holder(struct registry *r, struct singleton *s, const struct lock *l,
-                        bool held_before)
+                        const struct nodes *nodes, bool held_before)
 {
-    const struct node_lease *lease = nodes_find_running_lease(&r->nodes, l->record.node_id);
+    const struct record_key name = ticket_key_name(&l->record);
+    const struct node_lease *lease = nodes_find_running_lease(nodes, l->record.node_id);
     struct singleton_holder h = {.node_id = l->record.node_id,
                                  .process_id = l->record.process_id,
                                  .token = l->token,
@@ -200,6 +214,8 @@ static void push_holder(struct registry *r, struct singleton *s, const struct lo
 
     if (l->stage == LOCK_LOST) {
         h.loss.cause = SINGLETON_REMOVED; /* the ticket does not say how or when */
+    } else if (l->stage == LOCK_STOPS) {
+        h.loss.cause = pauses_find(&r->pauses, &name) != NULL ? SINGLETON_PAUSED : SINGLETON_MOVED;
     }
     if (!lock_is_live(l)) {
         add_session_loss(&h, l->session);
@@ -216,9 +232,8 @@ static void push_holder(struct registry *r, struct singleton *s, const struct lo
     singletons_push(&r->singletons, s, &h);
 }
 
-static struct singleton *begin_record(struct registry *r, const struct lock *l)
+static struct singleton *begin_record(struct registry *r, struct record_key name)
 {
-    const struct record_key name = ticket_key_name(&l->record);
     const struct singleton_head head = {.env_id = name.env_id,
                                         .name = name.name,
                                         .name_len = name.name_len,
@@ -228,23 +243,34 @@ static struct singleton *begin_record(struct registry *r, const struct lock *l)
     return singletons_add(&r->singletons, &head);
 }
 
-/* Begins a record for the name of the ticket with its present holder, unless it has one. */
-static void adopt_holder(struct registry *r, const struct lock *l)
+static struct lock_span find_holders(const struct registry *r, const struct record_key *name)
 {
-    struct lock_span holders;
-    struct singleton *s;
+    const struct lock_index *index = locks_find_index(r->locks, name);
 
-    if (find_record_of(r, l) != NULL) {
-        return;
+    if (index == NULL) {
+        return (struct lock_span){.count = 0};
     }
-    s = begin_record(r, l);
-    holders = locks_find_holders(l->index);
+    return locks_find_holders(index);
+}
+
+/* Returns the record of the name. If there is none, it begins with the present holder. */
+static struct singleton *adopt_holder(struct registry *r, struct record_key name)
+{
+    struct singleton *s = singletons_find(&r->singletons, &name);
+    struct lock_span holders;
+
+    if (s != NULL) {
+        return s;
+    }
+    s = begin_record(r, name);
+    holders = find_holders(r, &name);
     for (unsigned i = 0; i < holders.count; i++) {
         if (has_held(holders.at[i]) && lock_blocks(holders.at[i])) {
-            push_holder(r, s, holders.at[i], true);
-            return;
+            push_holder(r, s, holders.at[i], &r->nodes, true);
+            break;
         }
     }
+    return s;
 }
 
 /* A name can be granted before the tickets of an ended session are removed. */
@@ -277,18 +303,18 @@ void registry_recording_note_grant(struct registry *r, const struct lock *l, boo
         if (!has_waited && !is_declared(r, l->record.node_id)) {
             return;
         }
-        s = begin_record(r, l);
+        s = begin_record(r, ticket_key_name(&l->record));
     } else if (singletons_is_held(s)) {
         s = singletons_edit(&r->singletons, s);
         end_unswept(r, s, l);
     }
-    push_holder(r, s, l, false);
+    push_holder(r, s, l, &r->nodes, false);
 }
 
 void registry_recording_note_waiter(struct registry *r, const struct lock *l)
 {
     if (registry_has(r, FEATURE_SINGLETONS)) {
-        adopt_holder(r, l);
+        adopt_holder(r, ticket_key_name(&l->record));
     }
 }
 
@@ -310,7 +336,7 @@ void registry_recording_note_lease(struct registry *r, const struct lock_session
             add_place(&h, &place);
             store_holder(r, s, s->head.count - 1, &h);
         } else if (place.is_declared && has_held(l)) {
-            adopt_holder(r, l);
+            adopt_holder(r, ticket_key_name(&l->record));
         }
     }
 }
@@ -324,7 +350,7 @@ static bool on_ticket_adopted(void *data, const struct record *record)
         return true;
     }
     if (lock_is_waiter(l) || is_declared(r, record->node_id)) {
-        adopt_holder(r, l);
+        adopt_holder(r, ticket_key_name(&l->record));
     }
     return true;
 }
@@ -334,9 +360,15 @@ void registry_recording_adopt_all(struct registry *r)
     registry_tree_walk(r->locks->tree.root, NULL, on_ticket_adopted, r);
 }
 
+struct kept_tickets {
+    struct registry *registry;
+    const struct nodes *nodes; /* the leases before the restore */
+};
+
 static bool on_ticket_kept(void *data, const struct record *record)
 {
-    struct registry *r = data;
+    const struct kept_tickets *kept = data;
+    struct registry *r = kept->registry;
     const struct lock *l = locks_of_record(record);
     struct singleton *s;
 
@@ -350,15 +382,68 @@ static bool on_ticket_kept(void *data, const struct record *record)
     /* Tokens in a record must rise, but the backup may be of another cluster. */
     if (s->head.count > 0 && last_holder(s).token >= l->token) {
         singletons_remove(&r->singletons, s);
-        s = begin_record(r, l);
+        s = begin_record(r, ticket_key_name(&l->record));
     }
-    push_holder(r, s, l, true);
+    push_holder(r, s, l, kept->nodes, true);
     return true;
 }
 
-void registry_recording_note_restore(struct registry *r)
+void registry_recording_note_restore(struct registry *r, const struct registry *old)
 {
-    registry_tree_walk(r->locks->tree.root, NULL, on_ticket_kept, r);
+    struct kept_tickets kept = {r, &old->nodes};
+
+    registry_tree_walk(r->locks->tree.root, NULL, on_ticket_kept, &kept);
+}
+
+/* --- Moves and pauses ---------------------------------------------------------------- */
+
+struct singleton_text registry_recording_host(const struct registry *r, const struct lock *l)
+{
+    return place_of(nodes_find_running_lease(&r->nodes, l->record.node_id)).host;
+}
+
+struct singleton_operation registry_recording_operation(const struct registry *r)
+{
+    const struct command_steering *steering = &r->recording.command->steering;
+
+    return (struct singleton_operation){.action = steering->action,
+                                        .time_ms = r->recording.time_ms,
+                                        .by = present_token(r),
+                                        .text = steering->text};
+}
+
+void registry_recording_note_operation(struct registry *r, const struct record_key *name,
+                                       const struct singleton_operation *op)
+{
+    struct singleton *s = adopt_holder(r, *name);
+    struct singleton_operations ops = singletons_operations(s);
+
+    if (ops.count == SINGLETON_OPERATIONS_MAX) {
+        ops.count--;
+        memmove(ops.at, ops.at + 1, ops.count * sizeof ops.at[0]);
+    }
+    ops.at[ops.count++] = *op;
+    s = singletons_edit(&r->singletons, s);
+    singletons_set_operations(&r->singletons, s, &ops);
+    s->head.used_ms = r->log_time_ms;
+}
+
+void registry_recording_note_stop(struct registry *r, const struct lock *l,
+                                  const struct singleton_operation *op)
+{
+    struct singleton_holder h;
+    struct singleton *s = find_held(r, l, &h);
+
+    if (s == NULL) {
+        return;
+    }
+    h.by = op->by;
+    h.loss.cause = SINGLETON_MOVED;
+    if (op->action == SINGLETON_PAUSE) {
+        h.loss.cause = SINGLETON_PAUSED;
+        h.pause_reason = op->text;
+    }
+    store_holder(r, s, s->head.count - 1, &h);
 }
 
 /* --- Ending -------------------------------------------------------------------------- */
@@ -580,7 +665,8 @@ void registry_recording_report_deletion(struct registry *r)
 
 static bool has_past(const struct singleton *s)
 {
-    return !singletons_is_held(s) || s->head.count > 1 || s->head.omitted > 0;
+    return !singletons_is_held(s) || s->head.count > 1 || s->head.omitted > 0 ||
+           s->operations != NULL;
 }
 
 static void forget_past(struct registry *r, struct singleton *s)
@@ -591,6 +677,7 @@ static void forget_past(struct registry *r, struct singleton *s)
     }
     s = singletons_edit(&r->singletons, s);
     singletons_trim(&r->singletons, s);
+    singletons_set_operations(&r->singletons, s, &(struct singleton_operations){.count = 0});
     s->head.since_ms = last_holder(s).start_ms;
     s->head.last_success_ms = 0;
     s->head.last_failure_ms = 0;
@@ -626,7 +713,7 @@ static bool is_holder_of(const struct singleton_holder *h, const struct lock *l)
 {
     const bool has_cause = h->loss.cause != SINGLETON_NO_CAUSE;
 
-    if (lock_is_live(l) && has_cause != (l->stage == LOCK_LOST)) {
+    if (lock_is_live(l) && has_cause == (l->stage == LOCK_HOLDS)) {
         return false;
     }
     return h->node_id == l->record.node_id && h->process_id == l->record.process_id;
@@ -635,13 +722,9 @@ static bool is_holder_of(const struct singleton_holder *h, const struct lock *l)
 static bool matches_tickets(const struct registry *r, const struct singleton *s)
 {
     const struct record_key name = record_key(&s->record);
-    const struct lock_index *index = locks_find_index(r->locks, &name);
-    struct lock_span holders = {.count = 0};
+    const struct lock_span holders = find_holders(r, &name);
     bool has_ticket = false;
 
-    if (index != NULL) {
-        holders = locks_find_holders(index);
-    }
     for (unsigned i = 0; i < holders.count; i++) {
         const struct lock *l = holders.at[i];
         struct singleton_holder h;

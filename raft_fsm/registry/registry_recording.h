@@ -16,6 +16,7 @@
 struct command;
 struct lock;
 struct lock_session;
+struct record_key;
 struct registry;
 struct verdict;
 
@@ -46,6 +47,17 @@ void registry_recording_note_close(struct registry *r, struct lock_session *sess
 /* That session lingers, so its holders do not end yet. */
 void registry_recording_note_lingering(struct registry *r, const struct lock_session *session);
 
+/* The host of a ticket in a live session, as a record would have it. */
+struct singleton_text registry_recording_host(const struct registry *r, const struct lock *l);
+/* Describes the present command, which must be a COMMAND_LOCKS_STEER. */
+struct singleton_operation registry_recording_operation(const struct registry *r);
+/* Adds the operation to the record of the name, which begins if there is none. */
+void registry_recording_note_operation(struct registry *r, const struct record_key *name,
+                                       const struct singleton_operation *op);
+/* That operation has asked the ticket's holder to stop. */
+void registry_recording_note_stop(struct registry *r, const struct lock *l,
+                                  const struct singleton_operation *op);
+
 /* The ticket is about to be removed. */
 void registry_recording_note_drop(struct registry *r, const struct lock *l);
 /* The same, if its node passes the lock to another of its processes. */
@@ -60,7 +72,7 @@ void registry_recording_report_deletion(struct registry *r);
 void registry_recording_adopt_all(struct registry *r);
 
 /* Adds the present holders to the records from a backup, before they lose their locks. */
-void registry_recording_note_restore(struct registry *r);
+void registry_recording_note_restore(struct registry *r, const struct registry *old);
 
 /* Applies a COMMAND_LOCKS_FORGET. */
 void registry_recording_forget(struct registry *r, const struct command *c, struct verdict *v);

@@ -16,7 +16,7 @@ struct lock *registry_sequence_find_lock(const struct registry *r, const struct 
     const struct record_key name = {guard->env_id, guard->name, guard->name_len};
     struct lock *holder = registry_locks_queue(r, &name).holder;
 
-    if (holder == NULL || holder->stage != LOCK_HOLDS || holder->token != guard->if_revision) {
+    if (holder == NULL || !lock_has_entry(holder) || holder->token != guard->if_revision) {
         return NULL;
     }
     if ((guard->flags & COMMAND_IF_OWNER) != 0 && holder->record.node_id != guard->node_id) {

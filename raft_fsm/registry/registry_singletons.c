@@ -44,6 +44,11 @@ struct singleton_holder registry_singletons_holder(const struct singleton *s, un
     return singletons_holder(s, index);
 }
 
+struct singleton_operations registry_singletons_operations(const struct singleton *s)
+{
+    return singletons_operations(s);
+}
+
 uint64_t registry_singletons_count(const struct registry *r)
 {
     return r->singletons.count;

@@ -1,6 +1,6 @@
 /*
  * registry_singletons.h - reads the records of singletons: the last holders of each lock that was
- * held by a lease with the attribute callsign.lead, or that has had a waiter.
+ * held by a lease with the attribute callsign.lead, that has had a waiter, or that was paused.
  *
  * registry_locks_walk_name() gives the present tickets of a name. A record has no holder while its
  * waiters have only waited for a plain entry.
@@ -43,6 +43,9 @@ const struct singleton_head *registry_singletons_head(const struct singleton *s)
 
 /* `index` must be below the count in the head; 0 is the oldest holder. */
 struct singleton_holder registry_singletons_holder(const struct singleton *s, unsigned index);
+
+/* The last moves, pauses and resumes of the name. */
+struct singleton_operations registry_singletons_operations(const struct singleton *s);
 
 /* Where a node runs, as a record would say it. The strings are borrowed from the node. */
 struct singleton_place {

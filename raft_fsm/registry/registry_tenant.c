@@ -45,7 +45,7 @@ static struct lock_proof sum_foreign(const struct lock_session *s, const struct 
         if (l->stage == LOCK_HOLDS) {
             sum.held++;
             sum.tokens += l->token;
-        } else if (l->stage == LOCK_LOST) {
+        } else if (l->stage == LOCK_LOST || l->stage == LOCK_STOPS) {
             sum.lost++;
         } else {
             sum.waiting++;

@@ -10,6 +10,7 @@
 #include "raft_fsm/registry/registry_control.h"
 #include "raft_fsm/registry/registry_internal.h"
 #include "raft_fsm/registry/registry_nodes.h"
+#include "raft_fsm/registry/registry_steering.h"
 
 void restore_init(struct restore *s, const uint8_t hash_key[16])
 {
@@ -187,6 +188,11 @@ static enum err load_item(struct restore *s, const struct registry *r, unsigned 
         return load_value(s, in);
     case SNAPSHOT_SINGLETONS:
         return load_singleton(s, r, in);
+    case SNAPSHOT_PAUSES:
+        if (!registry_has(r, FEATURE_STEERING)) {
+            return ERR_MALFORMED;
+        }
+        return pauses_read(&s->table->pauses, in);
     case SNAPSHOT_AUTHORITY:
         return load_authority(s, in);
     default:
@@ -236,6 +242,9 @@ static enum err judge_commit(const struct restore *s, const struct registry *r,
     if (is_prevented(r, c)) {
         return ERR_NOT_EMPTY;
     }
+    if (s->table->pauses.count + r->pauses.count > PAUSES_RESTORED_MAX) {
+        return ERR_TOO_MANY_LOCKS;
+    }
     return ERR_OK;
 }
 
@@ -263,6 +272,7 @@ static struct registry *finish_table(struct restore *s, struct registry *old)
     r->marks = old->marks;
     registry_control_keep(r, old);
     nodes_load_end(&r->nodes); /* sorts again, because more nodes may be down now */
+    registry_steering_note_restore(r);
     registry_locks_note_restore(r, old);
     s->table = NULL;
     return r;

@@ -10,7 +10,8 @@
  * restore brings back the names and values, all at one new revision, and the leases that were
  * running, which start again. The cluster keeps its own claims, idempotency keys, vault and table
  * of locks, in which all locks are lost; those of the backup are not restored.
- * It gets the records of singletons for the names that have none.
+ * It gets the records of singletons and the pauses for the names that have none. The entry of a
+ * paused name is not restored.
  * registry_control_keep() says what happens to lunatic nodes.
  *
  * If a client sends the same request with the same key to two replicas, both restore the backup.

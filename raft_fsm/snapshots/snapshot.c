@@ -36,6 +36,7 @@
  *                it begins, then the same of the next mark, or zeros
  *   VALUES       rising by (env_id, key)
  *   SINGLETONS   their records, rising by (env_id, name) (command_singleton.c)
+ *   PAUSES       rising by (env_id, name) (command_singleton.c)
  *   AUTHORITY    the secrets by which lunatic nodes are recognised, one item (authority.c)
  *   RUNTIMES     lunatic nodes, rising by id (runtimes.c)
  *   MODULES      their modules, rising by id (modules.c)
@@ -286,6 +287,18 @@ static bool on_singleton(void *data, const struct record *r)
     return can_write;
 }
 
+static bool on_pause(void *data, const struct record *r)
+{
+    struct snapshot_writer *w = data;
+    struct singleton_pause p = *pauses_of_record(r);
+    bool can_write = begin_item(w, SNAPSHOT_PAUSES, SINGLETON_PAUSE_BYTES_MAX);
+
+    if (can_write) {
+        command_code_pause(codec_writer(&w->section), &p);
+    }
+    return can_write;
+}
+
 static void write_secrets(struct snapshot_writer *w, const struct control_view *k)
 {
     if (k->authority.kind != AUTHORITY_NONE &&
@@ -401,6 +414,9 @@ static enum err write_view(const struct registry_view *v, const struct selection
     }
     if (w.err == ERR_OK) {
         registry_tree_walk(v->singletons_root, NULL, on_singleton, &w);
+    }
+    if (w.err == ERR_OK) {
+        registry_tree_walk(v->pauses_root, NULL, on_pause, &w);
     }
     if (w.err == ERR_OK && s->with_secrets) {
         write_secrets(&w, &v->control);

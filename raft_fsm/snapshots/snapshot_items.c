@@ -17,7 +17,7 @@
 #include "raft_fsm/locks/locks.h"
 #include "raft_fsm/state/keys.h"
 
-enum { HAS_NUMBER = 0x80, HAS_LOSS = 0x80 };
+enum { HAS_NUMBER = 0x80, HAS_LOSS = 0x80, IS_CHOSEN = 0x40 };
 
 void snapshot_code_key(struct codec x, struct keys_entry *e)
 {
@@ -99,6 +99,19 @@ void snapshot_code_lock_session(struct codec x, struct lock_session_terms *t)
     code_presence_and_loss(x, t);
 }
 
+/* The byte of the stage also has IS_CHOSEN (FEATURE_STEERING). */
+static void code_stage(struct codec x, struct lock_terms *t)
+{
+    unsigned byte = t->stage;
+
+    if (t->is_chosen) {
+        byte |= IS_CHOSEN;
+    }
+    byte = code_byte_with_number(x, byte, &t->sequence);
+    t->stage = (enum lock_stage)(byte & ~(unsigned)IS_CHOSEN);
+    t->is_chosen = (byte & IS_CHOSEN) != 0;
+}
+
 void snapshot_code_lock(struct codec x, struct lock_terms *t)
 {
     t->name.name_len = codec_u16(x, t->name.name_len);
@@ -109,6 +122,6 @@ void snapshot_code_lock(struct codec x, struct lock_terms *t)
     t->node_id = codec_u64(x, t->node_id);
     t->process_id = codec_u64(x, t->process_id);
     t->token = codec_u64(x, t->token);
-    t->stage = (enum lock_stage)code_byte_with_number(x, t->stage, &t->sequence);
+    code_stage(x, t);
     t->name.name = codec_bytes(x, t->name.name, t->name.name_len);
 }

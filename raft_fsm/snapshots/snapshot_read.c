@@ -243,6 +243,8 @@ static enum err read_item(struct snapshot_reader *r, struct cursor *in)
         return read_value(in, r->registry);
     case SNAPSHOT_SINGLETONS:
         return read_singleton(in, r->registry, r->head.revision);
+    case SNAPSHOT_PAUSES:
+        return pauses_read(&r->registry->pauses, in);
     case SNAPSHOT_AUTHORITY:
         return read_authority(in, r->registry);
     case SNAPSHOT_RUNTIMES:

@@ -36,12 +36,14 @@ struct scan {
     uint64_t values;
     uint64_t values_bytes;
     uint64_t singletons_bytes;
+    uint64_t pauses;
     uint64_t running_leases;
     uint64_t digest;
     uint64_t bytes;
     struct scan_end names_end;
     struct scan_end values_end;
     struct scan_end singletons_end;
+    struct scan_end pauses_end;
     bool has_node;
     uint64_t last_node;
     unsigned level;      /* the feature level that a restore of the snapshot needs */
@@ -133,6 +135,15 @@ static bool singletons_follow(struct scan *s, const struct singletons *t)
     return s->singletons_bytes <= SINGLETONS_BYTES_MAX && keys_follow(&s->singletons_end, &t->tree);
 }
 
+static bool pauses_follow(struct scan *s, const struct pauses *t)
+{
+    if (t->count > 0) {
+        require_feature(s, FEATURE_STEERING);
+    }
+    s->pauses += t->count;
+    return s->pauses <= PAUSES_RESTORED_MAX && keys_follow(&s->pauses_end, &t->tree);
+}
+
 static enum err check_section(struct scan *s)
 {
     struct registry *r = registry_new(hash_key);
@@ -145,7 +156,8 @@ static enum err check_section(struct scan *s)
     if (err == ERR_OK &&
         (r->loaded_max > s->reader.head.revision || r->claims.made > s->reader.claims_made ||
          !keys_follow(&s->names_end, &r->tree) || !keys_follow(&s->values_end, &r->values.tree) ||
-         !nodes_follow(s, r) || !singletons_follow(s, &r->singletons))) {
+         !nodes_follow(s, r) || !singletons_follow(s, &r->singletons) ||
+         !pauses_follow(s, &r->pauses))) {
         err = ERR_MALFORMED;
     }
     /* A restore would bring back the entries of locks as plain ones, which no client releases. */
@@ -165,7 +177,7 @@ static enum err check_section(struct scan *s)
     s->digest += r->entries_digest + r->keys.digest + r->claims.digest + r->nodes.digest +
                  origin_digest(&r->origin) + marks_digest(&r->marks, s->reader.head.revision) +
                  control_digest(&r->control) + r->vault.digest + locks_digest(r->locks) +
-                 r->values.digest + r->singletons.digest;
+                 r->values.digest + r->singletons.digest + r->pauses.digest;
     if (s->vault != NULL && s->reader.kind == SNAPSHOT_VAULT) {
         vault_copy(s->vault, &r->vault);
     }

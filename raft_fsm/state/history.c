@@ -51,6 +51,7 @@ struct item {
     uint8_t author_len;
     uint8_t reason_len;
     unsigned outcome : 2;
+    unsigned action : 2;
     bool is_quiet : 1;
     bool node_has_names : 1;
     char name[]; /* the name, followed by the author and the reason */
@@ -102,7 +103,7 @@ struct history {
 };
 
 _Static_assert(offsetof(struct item, name) + COMMAND_NAME_MAX + COMMAND_AUTHOR_MAX +
-                           SINGLETON_REASON_MAX <=
+                           MAX(SINGLETON_REASON_MAX, SINGLETON_HOST_MAX) <=
                        HISTORY_ITEM_MAX &&
                    (int)COMMAND_AUTHOR_MAX == (int)HISTORY_AUTHOR_MAX,
                "the longest change fits HISTORY_ITEM_MAX");
@@ -356,6 +357,18 @@ void history_remove(struct history *h, const struct entry *e, uint64_t revision)
 
     item.previous = e->owner;
     append_with_report(h, &item, e->name);
+}
+
+void history_steer(struct history *h, const struct entry *e, const struct singleton_operation *op,
+                   uint64_t revision)
+{
+    struct item item = make_item(HISTORY_STEER, e, revision);
+
+    item.action = op->action & 3U;
+    item.reason_len = (uint8_t)op->text.len;
+    h->stamp.reason = op->text;
+    append(h, &item, e->name);
+    h->stamp.reason.len = 0;
 }
 
 static size_t ring_bytes(const struct history *h)
@@ -639,6 +652,7 @@ static void read_change(const struct item *i, struct history_change *ret_change)
         .is_quiet = i->is_quiet,
         .node_has_names = i->node_has_names,
         .entry = {.env_id = i->env_id, .name = i->name, .name_len = i->name_len},
+        .action = i->action,
         .node = i->node,
     };
     if (history_is_of_node(ret_change)) {
@@ -700,6 +714,14 @@ void history_skip_to(struct history_cursor *c, uint64_t place)
     }
 }
 
+static bool is_visible(const struct history_cursor *c, const struct item *item)
+{
+    if (item->kind == HISTORY_STEER) {
+        return c->with_steering;
+    }
+    return c->with_quiet || !item->is_quiet;
+}
+
 enum history_next history_next(struct history_cursor *c, struct history_change *ret_change)
 {
     for (;;) {
@@ -713,7 +735,7 @@ enum history_next history_next(struct history_cursor *c, struct history_change *
         item = (const struct item *)(const void *)(c->chunk->bytes + c->at);
         place = c->chunk->number << PLACE_OFFSET_BITS | c->at;
         c->at += item_bytes((size_t)item->name_len + item->author_len + item->reason_len);
-        if (item->revision > c->after && (c->with_quiet || !item->is_quiet)) {
+        if (item->revision > c->after && is_visible(c, item)) {
             read_change(item, ret_change);
             ret_change->place = place;
             return HISTORY_CHANGE;

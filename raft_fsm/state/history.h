@@ -46,7 +46,7 @@ enum {
     HISTORY_RING_CHUNKS = 128,        /* 32 MiB in the daemon */
     HISTORY_AUTHOR_MAX = 64,
     /* Bytes of a change with the longest texts. */
-    HISTORY_ITEM_MAX = 80 + 1024 + HISTORY_AUTHOR_MAX + SINGLETON_REASON_MAX,
+    HISTORY_ITEM_MAX = 80 + 1024 + HISTORY_AUTHOR_MAX + SINGLETON_HOST_MAX,
 };
 
 /* The limits of history_park(), in chunks. */
@@ -64,6 +64,7 @@ enum history_kind {
                              the name of `entry` is the address */
     HISTORY_SET,          /* a value was written; the name of `entry` is its key */
     HISTORY_UNSET,        /* that value was removed */
+    HISTORY_STEER, /* the name of `entry` was moved, paused or resumed; see `with_steering` */
 };
 
 enum history_cause {
@@ -103,6 +104,7 @@ struct history_change {
     uint64_t ended_by;      /* for a departed name: its node went down at this revision or before */
     uint64_t value_at;      /* SET: for history_copy_value() */
     size_t value_size;
+    enum singleton_action action; /* STEER; stamp.reason has the text of the operation */
     /* The lease of the owner (PUT) or of the node (NODE_UP, NODE_CHANGED) after this change,
      * without the number of its names. It is NULL if there is no lease. It lives as long as the
      * name. For REMOVE and NODE_DOWN, it and node_has_names are as before the change. */
@@ -121,7 +123,7 @@ struct history *history_new(uint64_t changes_min, size_t chunk_bytes);
 /* Frees the history. NULL-safe. Cursors may be closed later. */
 void history_free(struct history *h);
 
-/* Each change is about a name, a value or a node. */
+/* Each change except HISTORY_STEER is about an entry, a value or a node. */
 static inline bool history_is_of_name(const struct history_change *c)
 {
     return c->kind == HISTORY_PUT || c->kind == HISTORY_REMOVE;
@@ -134,7 +136,7 @@ static inline bool history_is_of_value(const struct history_change *c)
 
 static inline bool history_is_of_node(const struct history_change *c)
 {
-    return !history_is_of_name(c) && !history_is_of_value(c);
+    return !history_is_of_name(c) && !history_is_of_value(c) && c->kind != HISTORY_STEER;
 }
 
 /* --- The thread that applies ------------------------------------------- */
@@ -154,6 +156,9 @@ void history_put(struct history *h, const struct entry *e, const struct owner *p
 void history_remove(struct history *h, const struct entry *e, uint64_t revision);
 /* Records a HISTORY_SET or HISTORY_UNSET at the revision of `v`. */
 void history_change_value(struct history *h, enum history_kind kind, const struct value *v);
+/* Records an operation on the name of `e`. Its revision must have no other kind of change. */
+void history_steer(struct history *h, const struct entry *e, const struct singleton_operation *op,
+                   uint64_t revision);
 void history_node_down(struct history *h, uint64_t node_id, uint64_t names_removed,
                        uint64_t revision);
 void history_node_up(struct history *h, uint64_t node_id, uint64_t revision);
@@ -216,8 +221,9 @@ bool history_holds(struct history *h, uint64_t after);
 struct history_cursor {
     struct history_chunk *chunk; /* holds a reference; NULL if the cursor is closed */
     size_t at;
-    uint64_t after;  /* changes up to this revision are skipped */
-    bool with_quiet; /* the reader sets it after history_seek() to get quiet changes too */
+    uint64_t after;     /* changes up to this revision are skipped */
+    bool with_quiet;    /* the reader sets it after history_seek() to get quiet changes too */
+    bool with_steering; /* the same for HISTORY_STEER */
 };
 
 /* Opens a cursor before the first change after that revision, which may be in the future. Returns

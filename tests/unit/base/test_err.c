@@ -18,7 +18,8 @@ static void every_outcome_has_a_code_and_a_text(void **state)
         assert_true(strlen(err_text((enum err)e)) > 0);
         for (int other = 0; other < e; other++) {
             /* name_claimed is 412 to a put and 409 to a claim. */
-            if (e != ERR_CLAIM_HELD && e != ERR_NAME_LOCKED && e != ERR_CLAIM_LOCKED) {
+            if (e != ERR_CLAIM_HELD && e != ERR_NAME_LOCKED && e != ERR_CLAIM_LOCKED &&
+                e != ERR_PUT_PAUSED) {
                 assert_string_not_equal(err_code((enum err)e), err_code((enum err)other));
             }
         }

@@ -208,6 +208,16 @@ static void finds_a_recorded_end_of_a_present_holder(void **state)
     assert_broken(r, "singletons: the holder without an end is the ticket that blocks");
 }
 
+static void finds_a_holder_of_a_paused_name(void **state)
+{
+    const struct singleton_pause p = {
+        .env_id = held.env_id, .name = held.name, .name_len = held.name_len};
+    struct registry *r = *state;
+
+    pauses_set(&r->pauses, &p, r->revision);
+    assert_broken(r, "pauses: only a holder that stops has a paused name");
+}
+
 static void finds_a_wrong_digest_of_keys(void **state)
 {
     struct registry *r = *state;
@@ -264,6 +274,7 @@ int main(void)
         TEST(finds_a_wrong_share_of_locks),
         TEST(finds_a_wrong_share_of_singletons),
         TEST(finds_a_recorded_end_of_a_present_holder),
+        TEST(finds_a_holder_of_a_paused_name),
         TEST(finds_a_wrong_digest_of_keys),
         TEST(a_snapshot_with_two_holders_is_caught_without_a_crash),
     };

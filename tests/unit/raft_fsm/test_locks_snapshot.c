@@ -81,12 +81,25 @@ static struct command draw_lease(struct testrandom *g, const struct registry *r)
     return c;
 }
 
+static struct command draw_steering(struct testrandom *g, const char *name)
+{
+    const uint64_t chance = testrandom_below(g, 16);
+
+    if (chance < 2) {
+        return testlocks_steer(SINGLETON_PAUSE, name, chance == 0 ? "" : "a reason");
+    }
+    return testlocks_steer(chance < 9 ? SINGLETON_MOVE : SINGLETON_RESUME, name, "");
+}
+
 static struct command draw(struct testrandom *g, struct registry *r, struct buf *ops)
 {
-    const uint64_t chance = testrandom_below(g, 100);
+    const uint64_t chance = testrandom_below(g, 115);
     const uint64_t node_id = 1 + testrandom_below(g, NODES);
     struct command c = draw_put(g);
 
+    if (chance >= 100) {
+        return draw_steering(g, c.name);
+    }
     if (chance < 50) {
         return draw_items(g, r, ops);
     }

@@ -412,6 +412,31 @@ static void settle_singletons(const struct command *items)
     registry_free(r);
 }
 
+static void settle_steering(void)
+{
+    const struct command all[] = {
+        testlocks_steer(SINGLETON_MOVE, "a", ""),
+        testlocks_steer(SINGLETON_PAUSE, "a", ""),
+        testlocks_steer(SINGLETON_RESUME, "a", ""),
+        testlocks_steer(SINGLETON_PAUSE, "b", "migration"),
+    };
+    const unsigned count = sizeof all / sizeof all[0];
+    struct registry *r = testlocks_new_at(16, 2);
+    struct buf b;
+
+    settle_commands("steering", all, count);
+    testlocks_acquire(r, "a", 1, 1);
+    testlocks_acquire(r, "a", 2, 1);
+    testlocks_acquire(r, "b", 1, 1);
+    for (unsigned i = 0; i < count; i++) {
+        testlocks_apply(r, &all[i]);
+    }
+    testsnapshot_of(r, &b);
+    settle("snapshot", "steering", &b);
+    buf_fini(&b);
+    registry_free(r);
+}
+
 static void seeds_of_locks(void **state)
 {
     struct command items;
@@ -422,6 +447,7 @@ static void seeds_of_locks(void **state)
     items = lock_items(&ops);
     settle_locks(&items);
     settle_singletons(&items);
+    settle_steering();
     buf_fini(&ops);
 }
 

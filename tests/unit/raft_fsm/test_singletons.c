@@ -1,12 +1,15 @@
 /*
- * The records of singletons. test_locks_snapshot.c covers them in random histories and in damaged
- * snapshots.
+ * The records of singletons, moves and pauses. test_locks_snapshot.c covers them in random
+ * histories and in damaged snapshots.
  */
+#include "raft_fsm/locks/pauses.h"
 #include "raft_fsm/locks/singletons.h"
 #include "raft_fsm/registry/registry_nodes.h"
 #include "raft_fsm/registry/registry_singletons.h"
+#include "raft_fsm/registry/registry_steering.h"
 #include "raft_fsm/snapshots/restore.h"
 #include "raft_fsm/snapshots/snapshot_scan.h"
+#include "raft_fsm/state/history.h"
 #include "testlocks.h"
 
 /* The nodes of new_cluster(). Only LEADER is declared. */
@@ -502,8 +505,8 @@ static bool on_items(void *data, unsigned kind, const uint8_t *items, size_t n)
     return is_loaded;
 }
 
-/* Restores a backup of `source`, which has singletons and no plain entries. */
-static bool restore_from(struct registry **registry, struct registry *source)
+/* Restores a backup of `source`, which has singletons, and `names` plain entries. */
+static bool restore_from(struct registry **registry, struct registry *source, uint64_t names)
 {
     const struct command commit = {
         .op = COMMAND_RESTORE_COMMIT, .flags = COMMAND_KEYED, .key = "k", .key_len = 1};
@@ -517,7 +520,8 @@ static bool restore_from(struct registry **registry, struct registry *source)
     assert_int_equal(snapshot_write_backup(view, 0, testsnapshot_collect, &backup), ERR_OK);
     cursor_init(&s.in, backup.data, backup.len);
     restore_init(&s.restore, (const uint8_t *)"a third key    ");
-    assert_true(apply_step(&s, (struct command){.op = COMMAND_RESTORE_BEGIN}));
+    assert_true(
+        apply_step(&s, (struct command){.op = COMMAND_RESTORE_BEGIN, .restore.names = names}));
     is_restored = snapshot_scan(&(struct snapshot_scan){on_read, on_items, &s}, &summary) == ERR_OK;
     assert_int_equal(summary.level, feature_level(FEATURE_SINGLETONS));
     assert_int_equal(apply_step(&s, commit), is_restored);
@@ -541,8 +545,8 @@ static void a_restore_adds_the_missing_records_within_the_budget(void **state)
     run_job(source, "both", 3);
     acquire(source, "saved", LEADER);
     acquire(r, "both", LEADER);
-    assert_false(restore_from(&older, source));
-    assert_true(restore_from(&r, source));
+    assert_false(restore_from(&older, source, 0));
+    assert_true(restore_from(&r, source, 0));
     *state = r;
     assert_int_equal(holder(r, "saved", 0).loss.cause, SINGLETON_RESTORE);
     assert_int_equal(holder(r, "saved", 0).end_ms, NOW_MS);
@@ -561,11 +565,13 @@ static void a_restored_record_gets_the_present_holder(void **state)
 
     run_job(source, "earlier", 1);
     run_job(source, "later", 3);
+    declare(source, WORKER);
     acquire(r, "later", WORKER);
     acquire(r, "earlier", WORKER);
-    assert_true(restore_from(&r, source));
+    assert_true(restore_from(&r, source, 0));
     *state = r;
     assert_int_equal(holder(r, "earlier", 1).loss.cause, SINGLETON_RESTORE);
+    assert_int_equal(holder(r, "earlier", 1).host.len, 0);
     assert_int_equal(holder(r, "later", 0).node_id, WORKER);
     registry_free(source);
 }
@@ -603,6 +609,264 @@ static void a_raise_counts_as_a_restore(void **state)
     assert_int_equal(holder(r, "a", 0).loss.revision, v.revision);
 }
 
+/* --- Moves and pauses ------------------------------------------------------------------ */
+
+static struct verdict steer(struct registry *r, enum singleton_action action, const char *name,
+                            const char *text)
+{
+    const struct verdict v = apply_as(r, testlocks_steer(action, name, text), failure);
+
+    testsnapshot_assert_invariants(r);
+    return v;
+}
+
+static const struct singleton_pause *pause_of(const struct registry *r, const char *name)
+{
+    return registry_steering_find_pause(r, &(struct entry){1, name, strlen(name), {0}});
+}
+
+/* WORKER holds the lock. STANDBY on the same host waits before LEADER on host-a. */
+static void queue_all(struct registry *r, const char *name)
+{
+    acquire(r, name, WORKER);
+    acquire(r, name, STANDBY);
+    acquire(r, name, LEADER);
+}
+
+/* Returns the next holder. */
+static uint64_t hand_over(struct registry *r, const char *name, uint64_t node_id)
+{
+    assert_int_equal(testlocks_release(r, name, node_id, 1), ERR_OK);
+    testsnapshot_assert_invariants(r);
+    return testlocks_owner(r, name);
+}
+
+/* Returns the reason if the ordered batch of both operations is refused. */
+static enum err apply_pair(struct registry *r, struct command a, struct command b,
+                           uint64_t sequence)
+{
+    struct command c = {.op = COMMAND_VALUES, .flags = COMMAND_ORDERED, .sequence = sequence};
+    struct verdict v;
+    struct buf ops;
+
+    buf_init(&ops, COMMAND_ENCODED_MAX);
+    command_ops_add(&ops, &a);
+    command_ops_add(&ops, &b);
+    c.ops = (struct command_ops){ops.data, ops.len, 2};
+    v = apply_as(r, c, success);
+    buf_fini(&ops);
+    return v.err == ERR_BATCH_REFUSED ? v.refused_by : v.err;
+}
+
+/* The first holder of "a" writes a value. */
+static enum err save(struct registry *r, const char *key, uint64_t sequence)
+{
+    struct command guard = testlocks_put("a", WORKER, 0);
+    struct command set = testlocks_put(key, 0, 0);
+
+    guard.op = COMMAND_GUARD;
+    guard.flags = COMMAND_IF_REVISION | COMMAND_IF_OWNER;
+    guard.if_revision = holder(r, "a", 0).token;
+    set.op = COMMAND_SET;
+    set.value = (struct command_value){"1", 1};
+    return apply_pair(r, guard, set, sequence);
+}
+
+static void a_move_waits_for_the_holder_and_happens_once(void **state)
+{
+    struct command retry = testlocks_steer(SINGLETON_MOVE, "a", "");
+    struct command heir = testlocks_put("a", WORKER, 2);
+    struct registry *r = *state;
+
+    queue_all(r, "a");
+    retry.flags = heir.flags = COMMAND_IF_REVISION;
+    retry.if_revision = heir.if_revision = holder(r, "a", 0).token;
+    assert_true(apply_as(r, retry, failure).changed);
+    assert_false(steer(r, SINGLETON_MOVE, "a", "").changed);
+    assert_int_equal(registry_locks_proof(r, WORKER).lost, 1);
+    assert_int_equal(registry_locks_standing(r, WORKER).news, registry_locks_version(r));
+    assert_int_equal(testlocks_acquire(r, "a", WORKER, 1), ERR_NOT_OWNER);
+    assert_false(testlocks_item(r, heir).has_owner);
+    assert_int_equal(testlocks_owner(r, "a"), WORKER);
+    assert_int_equal(hand_over(r, "a", WORKER), LEADER);
+    assert_int_equal(holder(r, "a", 0).loss.cause, SINGLETON_MOVED);
+    assert_int_equal(holder(r, "a", 0).loss.revision, registry_revision(r) - 1);
+    assert_false(apply_as(r, retry, failure).changed);
+    assert_false(steer(r, SINGLETON_MOVE, "a", "host-a").changed);
+    assert_int_equal(hand_over(r, "a", LEADER), STANDBY);
+}
+
+static void a_holder_that_stops_writes_in_order_until_it_is_removed(void **state)
+{
+    struct registry *r = *state;
+
+    queue_all(r, "a");
+    assert_int_equal(save(r, "checkpoint", 5), ERR_OK);
+    assert_true(steer(r, SINGLETON_MOVE, "a", "host-a").changed);
+    assert_int_equal(save(r, "checkpoint", 4), ERR_SEQUENCE_TOO_LOW);
+    assert_int_equal(save(r, "checkpoint", 6), ERR_OK);
+    testlocks_remove(r, "a");
+    assert_int_equal(save(r, "checkpoint", 7), ERR_LOCK_NOT_HELD);
+    assert_int_equal(testlocks_owner(r, "a"), 0);
+    assert_int_equal(hand_over(r, "a", WORKER), LEADER);
+}
+
+static void the_queue_continues_without_the_chosen_waiter(void **state)
+{
+    struct registry *r = *state;
+
+    queue_all(r, "a");
+    queue_all(r, "b");
+    steer(r, SINGLETON_MOVE, "a", "");
+    steer(r, SINGLETON_MOVE, "b", "");
+    testlocks_apply(r, &(struct command){.op = COMMAND_LOCKS_AWAY, .node_id = LEADER});
+    assert_int_equal(hand_over(r, "a", WORKER), 0);
+    testlocks_apply(r, &(struct command){.op = COMMAND_LOCKS_SKIP, .node_id = LEADER});
+    assert_int_equal(testlocks_owner(r, "a"), STANDBY);
+    expire(r, LEADER, 0);
+    expire(r, WORKER, 0);
+    assert_int_equal(testlocks_owner(r, "b"), STANDBY);
+}
+
+static void refused_operations_change_nothing(void **state)
+{
+    struct command elsewhere = testlocks_steer(SINGLETON_MOVE, "a", "");
+    const struct command escape = testlocks_steer(SINGLETON_PAUSE, "a", "\33[2J");
+    struct registry *r = *state;
+    uint64_t digest;
+
+    queue_all(r, "a");
+    apply_as(r, testlocks_put("plain", WORKER, 1), success);
+    testlocks_apply(r, &(struct command){.op = COMMAND_LOCKS_AWAY, .node_id = LEADER});
+    digest = registry_digest(r);
+    elsewhere.steering.elsewhere = true;
+    assert_int_equal(apply_as(r, elsewhere, success).err, ERR_NO_STANDBY);
+    assert_int_equal(steer(r, SINGLETON_MOVE, "a", "host-a").err, ERR_NO_STANDBY);
+    assert_int_equal(steer(r, SINGLETON_MOVE, "free", "").err, ERR_PROCESS_NOT_FOUND);
+    assert_int_equal(steer(r, SINGLETON_MOVE, "plain", "").err, ERR_NOT_A_LOCK);
+    assert_int_equal(steer(r, SINGLETON_PAUSE, "plain", "").err, ERR_NOT_A_LOCK);
+    assert_false(steer(r, SINGLETON_RESUME, "a", "").changed);
+    assert_int_equal(command_check(&escape), ERR_MALFORMED);
+    assert_int_equal(registry_digest(r), digest);
+}
+
+static void no_client_gets_a_paused_name(void **state)
+{
+    struct command put = testlocks_put("a", STANDBY, 2);
+    struct command claim = testlocks_put("claimed", STANDBY, 0);
+    struct registry *r = *state;
+
+    queue_all(r, "a");
+    assert_true(steer(r, SINGLETON_PAUSE, "a", "migration").changed);
+    assert_false(steer(r, SINGLETON_PAUSE, "a", "").changed);
+    assert_int_equal(steer(r, SINGLETON_MOVE, "a", "").err, ERR_NAME_PAUSED);
+    assert_int_equal(apply_as(r, put, success).err, ERR_PUT_PAUSED);
+    put.flags = COMMAND_IF_ABSENT;
+    assert_int_equal(apply_pair(r, testlocks_release_of(testlocks_put("a", WORKER, 1)), put, 1),
+                     ERR_PUT_PAUSED);
+    assert_int_equal(hand_over(r, "a", WORKER), 0);
+    assert_text(holder(r, "a", 0).pause_reason, "migration");
+    assert_int_equal(forget(r, "a"), 1);
+    assert_int_equal(testlocks_item(r, put).err, ERR_NAME_CLAIMED);
+    assert_true(steer(r, SINGLETON_RESUME, "a", "").changed);
+    assert_int_equal(testlocks_owner(r, "a"), STANDBY);
+
+    claim.op = COMMAND_CLAIM;
+    claim.claim = (struct command_claim){.nonce = 1, .ttl_ms = TESTLOCKS_TTL_MS};
+    testlocks_apply(r, &claim);
+    steer(r, SINGLETON_PAUSE, "claimed", "");
+    assert_int_equal(apply_as(r, claim, success).err, ERR_CLAIM_LOCKED);
+}
+
+static void pauses_are_limited_and_end_with_their_environment(void **state)
+{
+    struct command other = testlocks_steer(SINGLETON_PAUSE, "other", "");
+    struct registry *r = *state;
+    unsigned count = 0;
+
+    while (apply_as(r, testlocks_steer(SINGLETON_PAUSE, long_name(count), ""), success).changed) {
+        count++;
+    }
+    assert_int_equal(count, PAUSES_MAX * 2 / 3 + 1);
+    assert_int_equal(steer(r, SINGLETON_PAUSE, "a", "").err, ERR_TOO_MANY_LOCKS);
+    assert_true(steer(r, SINGLETON_PAUSE, long_name(0), "a new reason").changed);
+    other.env_id = 2;
+    testlocks_apply(r, &other);
+    acquire(r, long_name(0), WORKER);
+    while (forget(r, "") > 0) {
+        testsnapshot_assert_invariants(r);
+    }
+    assert_int_equal(testlocks_owner(r, long_name(0)), WORKER);
+    assert_int_equal(registry_steering_first_pause(r, &(struct entry){.env_id = 0})->env_id, 2);
+}
+
+static void operations_reach_the_record_and_only_cursors_that_ask(void **state)
+{
+    struct history *h = history_new(100, HISTORY_ITEM_MAX);
+    struct registry *r = *state;
+    struct singleton_operations ops;
+    struct history_change change;
+    struct history_cursor cursor;
+
+    registry_set_history(r, h);
+    for (unsigned i = 0; i <= SINGLETON_OPERATIONS_MAX; i++) {
+        steer(r, SINGLETON_PAUSE, "a", i % 2 == 0 ? "even" : "odd");
+        history_commit(h, registry_revision(r));
+    }
+    ops = registry_singletons_operations(find(r, 1, "a"));
+    assert_int_equal(ops.count, SINGLETON_OPERATIONS_MAX);
+    assert_text(ops.at[0].text, "odd");
+    assert_true(history_seek(h, 0, &cursor));
+    cursor.with_steering = true;
+    assert_int_equal(history_next(&cursor, &change), HISTORY_CHANGE);
+    assert_int_equal(change.action, SINGLETON_PAUSE);
+    assert_text(change.stamp.reason, "even");
+    cursor.with_steering = false;
+    assert_int_equal(history_next(&cursor, &change), HISTORY_END);
+    history_close(&cursor);
+    registry_set_history(r, NULL);
+    history_free(h);
+}
+
+static void a_restore_keeps_the_pauses_of_both(void **state)
+{
+    struct registry *source = new_cluster_at(FEATURE_LEVEL_MAX);
+    struct registry *r = *state;
+
+    acquire(source, "saved", LEADER);
+    steer(source, SINGLETON_PAUSE, "saved", "");
+    steer(source, SINGLETON_PAUSE, "both", "old");
+    apply_as(source, testlocks_put("plain", WORKER, 1), success);
+    steer(r, SINGLETON_PAUSE, "both", "new");
+    steer(r, SINGLETON_PAUSE, "plain", "");
+    queue_all(r, "saved");
+    queue_all(r, "moves");
+    steer(r, SINGLETON_MOVE, "moves", "");
+    assert_true(restore_from(&r, source, 1));
+    *state = r;
+    assert_text(pause_of(r, "both")->reason, "new");
+    assert_int_equal(testlocks_owner(r, "plain"), 0);
+    assert_int_equal(testlocks_owner(r, "moves"), 0);
+    assert_int_equal(hand_over(r, "saved", WORKER), 0);
+    assert_int_equal(hand_over(r, "moves", WORKER), LEADER);
+    registry_free(source);
+}
+
+static void a_raise_fences_a_holder_that_stops(void **state)
+{
+    const struct command raise = {.op = COMMAND_RAISE, .origin.end = {1, 1}};
+    struct registry *r = *state;
+    struct verdict v;
+
+    queue_all(r, "a");
+    steer(r, SINGLETON_PAUSE, "a", "");
+    assert_true(registry_raise(r, &raise, NOW_MS, &v));
+    registry_locks_settle(r);
+    assert_true(steer(r, SINGLETON_RESUME, "a", "").changed);
+    assert_int_equal(testlocks_owner(r, "a"), 0);
+    assert_int_equal(hand_over(r, "a", WORKER), STANDBY);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, new_cluster, free_cluster)
 
 int main(void)
@@ -625,6 +889,15 @@ int main(void)
         TEST(a_restored_record_gets_the_present_holder),
         TEST(a_grant_ends_a_holder_that_has_no_ticket),
         TEST(a_raise_counts_as_a_restore),
+        TEST(a_move_waits_for_the_holder_and_happens_once),
+        TEST(a_holder_that_stops_writes_in_order_until_it_is_removed),
+        TEST(the_queue_continues_without_the_chosen_waiter),
+        TEST(refused_operations_change_nothing),
+        TEST(no_client_gets_a_paused_name),
+        TEST(pauses_are_limited_and_end_with_their_environment),
+        TEST(operations_reach_the_record_and_only_cursors_that_ask),
+        TEST(a_restore_keeps_the_pauses_of_both),
+        TEST(a_raise_fences_a_holder_that_stops),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

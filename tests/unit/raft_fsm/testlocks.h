@@ -76,6 +76,16 @@ static inline void testlocks_remove(struct registry *r, const char *name)
     testlocks_apply(r, &c);
 }
 
+static inline struct command testlocks_steer(enum singleton_action action, const char *name,
+                                             const char *text)
+{
+    struct command c = testlocks_put(name, 0, 0);
+
+    c.op = COMMAND_LOCKS_STEER;
+    c.steering = (struct command_steering){.action = action, .text = {text, strlen(text)}};
+    return c;
+}
+
 /* Applies a COMMAND_LOCKS with this one item, and returns its result. */
 static inline struct verdict_result testlocks_limited(struct registry *r, struct command item,
                                                       struct command_limits limits)
