@@ -246,8 +246,9 @@ unsigned locks_count_tickets(const struct lock_index *x);
 /* The tickets that do not wait, sorted by (stage, number). */
 struct lock_span locks_find_holders(const struct lock_index *x);
 
-/* Of the tickets of live sessions, returns the chosen one, or else the first in LOCK_WAITS, or else the first in
- * LOCK_PASSED, or else NULL. Changes the index, so that other waiters are skipped only once. */
+/* Of the tickets of live sessions, returns the chosen one, or else the first in LOCK_WAITS, or
+ * else the first in LOCK_PASSED, or else NULL. Changes the index, so that other waiters are
+ * skipped only once. */
 struct lock *locks_first_waiter(struct lock_index *x);
 
 /* The tickets of a process on the name, of any session, in the order of the queue. */

@@ -74,7 +74,7 @@ static void complete_operation(struct steering *s, const struct singleton_operat
 
 /* --- Moving ---------------------------------------------------------------------- */
 
-struct standby_search {
+struct move_search {
     const struct registry *registry;
     const struct command_steering *wish;
     struct singleton_text holder_host;
@@ -83,7 +83,7 @@ struct standby_search {
 
 static bool on_standby(void *data, struct lock *l)
 {
-    struct standby_search *search = data;
+    struct move_search *search = data;
     const bool is_connected = lock_is_live(l) && l->session->terms.presence == LOCK_CLIENT_PRESENT;
     const bool names_host = search->wish->text.len > 0;
     struct singleton_text host;
@@ -110,9 +110,9 @@ static enum err move_holder(struct steering *s)
     struct registry *r = s->registry;
     const struct lock_terms chosen = {.stage = LOCK_WAITS, .is_chosen = true};
     struct singleton_operation op = registry_recording_operation(r);
-    struct standby_search search = {.registry = r,
-                                    .wish = &s->command->steering,
-                                    .holder_host = registry_recording_host(r, s->holder)};
+    struct move_search search = {.registry = r,
+                                 .wish = &s->command->steering,
+                                 .holder_host = registry_recording_host(r, s->holder)};
 
     if (op.text.len > 0 && is_same_text(op.text, search.holder_host)) {
         return ERR_OK;
