@@ -303,7 +303,11 @@ static void put_change(struct buf *out, const struct history_change *c)
 
         holder_put_place(out, place.host, place.pid);
     }
-    holder_put_report(out, &report);
+    if (c->kind == HISTORY_STEER) {
+        holder_put_action_text(out, c->action, c->stamp.reason);
+    } else {
+        holder_put_report(out, &report);
+    }
     buf_put_string(out, "}\n");
     CHECK(!out->overflow);
     out->data[brace] = ',';
@@ -338,6 +342,7 @@ static void align_cursor(struct auditlog *a, bool is_complete)
         a->is_partial = false;
     }
     a->cursor.after = a->revision;
+    a->cursor.with_steering = true;
 }
 
 /* Adds a "reset" line and restarts at revision 0 if the file is ahead of the cluster. Such a file

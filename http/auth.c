@@ -583,7 +583,9 @@ static bool is_administrative(const struct exchange *x)
     const enum role role = route_get(x->route)->role;
 
     return role == ROLE_ADMIN || role == ROLE_BACKUP || x->route == ROUTE_JOIN ||
-           x->route == ROUTE_ENVIRONMENT_DELETE || x->route == ROUTE_SINGLETON_FORGET;
+           x->route == ROUTE_ENVIRONMENT_DELETE || x->route == ROUTE_SINGLETON_FORGET ||
+           x->route == ROUTE_SINGLETON_MOVE || x->route == ROUTE_SINGLETON_PAUSE ||
+           x->route == ROUTE_SINGLETON_RESUME;
 }
 
 void auth_audit(struct exchange *x)

@@ -4,6 +4,7 @@
 
 #include "base/buf.h"
 #include "http/entry.h"
+#include "http/holder.h"
 #include "http/json.h"
 #include "http/value.h"
 #include "raft_fsm/state/history.h"
@@ -49,13 +50,16 @@ const char *change_type(const struct history_change *c)
                                         [HISTORY_SET] = "set",
                                         [HISTORY_UNSET] = "unset"};
 
+    if (c->kind == HISTORY_STEER) {
+        return holder_action_name(c->action);
+    }
     return types[c->kind];
 }
 
 /* Appends the beginning of the JSON object: the members that come before "revision". */
 static void put_subject(struct buf *out, const struct history_change *c)
 {
-    if (c->kind == HISTORY_REMOVE) {
+    if (c->kind == HISTORY_REMOVE || c->kind == HISTORY_STEER) {
         buf_put_string(out, "{\"name\":");
         json_put_text(out, c->entry.name, c->entry.name_len);
         json_put_number(out, ",\"env_id\":", c->entry.env_id);

@@ -12,7 +12,7 @@
 #include "web/head.h"
 #include "web/uri.h"
 
-enum { SUMMARY_BYTES_MAX = 512 }; /* more than the longest host, token, reason and durations */
+enum { SUMMARY_BYTES_MAX = 512 }; /* more than the longest host, token, reasons and durations */
 
 static const char *const outcomes[SINGLETON_OUTCOMES] = {
     [SINGLETON_SUCCEEDED] = "succeeded",
@@ -33,6 +33,8 @@ static const struct {
     [SINGLETON_REPLACED] = {"replaced", "replaced"},
     [SINGLETON_ENVIRONMENT_REMOVED] = {"environment_removed", "environment removed"},
     [SINGLETON_RESTORE] = {"restore", "ended by a restore"},
+    [SINGLETON_MOVED] = {"moved", "moved"},
+    [SINGLETON_PAUSED] = {"paused", "paused"},
 };
 
 /* Copies as many whole characters as fit, with '?' for invalid bytes and for those that control a
@@ -90,6 +92,15 @@ struct singleton_report holder_read_report(const struct head *head,
 
 /* --- The summary --------------------------------------------------------------------- */
 
+/* The cause of a holder that was asked to stop does not say how it ended, but a report does. */
+static bool has_released(const struct singleton_holder *h)
+{
+    if (h->loss.cause == SINGLETON_MOVED || h->loss.cause == SINGLETON_PAUSED) {
+        return singleton_report_any(&h->report);
+    }
+    return h->loss.cause == SINGLETON_RELEASED;
+}
+
 /* Finds until when a former holder is known to have worked. False if that is unknown. */
 static bool find_end_of_work(const struct singleton_holder *h, uint64_t *ret_ms)
 {
@@ -98,7 +109,7 @@ static bool find_end_of_work(const struct singleton_holder *h, uint64_t *ret_ms)
     *ret_ms = h->end_ms;
     if (h->loss.last_alive_ms != 0) {
         *ret_ms = h->loss.last_alive_ms;
-    } else if (h->loss.cause != SINGLETON_RELEASED && !is_timed) {
+    } else if (!has_released(h) && !is_timed) {
         return false; /* it may have died long before its end */
     }
     /* After an outage of the cluster, the release arrives long after the work has stopped. */
@@ -159,11 +170,11 @@ static void say_host(struct buf *words, const struct singleton_holder *h)
     }
 }
 
-static void say_added_reason(struct buf *words, const struct singleton_holder *h)
+static void say_added_reason(struct buf *words, struct singleton_text reason)
 {
-    if (h->report.reason.len > 0) {
+    if (reason.len > 0) {
         buf_put_string(words, " (");
-        say_text(words, h->report.reason);
+        say_text(words, reason);
         buf_put_char(words, ')');
     }
 }
@@ -195,7 +206,7 @@ static void say_expiry(struct buf *words, const struct service_singleton *s, uns
     if (h->loss.last_alive_ms == 0) {
         buf_put_string(words, " at an unknown time");
     }
-    say_added_reason(words, h);
+    say_added_reason(words, h->report.reason);
     if (find_gap(s, index + 1, &gap_ms)) {
         buf_put_string(words, "; up to ");
         say_duration(words, roundup(gap_ms, 1000));
@@ -205,13 +216,18 @@ static void say_expiry(struct buf *words, const struct service_singleton *s, uns
 
 static void say_cause(struct buf *words, const struct singleton_holder *h)
 {
-    buf_printf(words, "%s on ", causes[h->loss.cause].phrase);
+    buf_put_string(words, causes[h->loss.cause].phrase);
+    buf_put_string(words, h->loss.cause == SINGLETON_MOVED ? " from " : " on ");
     say_host(words, h);
     if (h->by.len > 0) {
         buf_put_string(words, ", by ");
         say_text(words, h->by);
     }
-    say_added_reason(words, h);
+    say_added_reason(words, h->pause_reason);
+    /* A holder that merely stopped on request can only guess at the cause. */
+    if (h->report.outcome != SINGLETON_STOPPED) {
+        say_added_reason(words, h->report.reason);
+    }
 }
 
 static void put_summary(struct buf *out, const struct service_singleton *s, unsigned index)
@@ -286,4 +302,49 @@ void holder_put(struct buf *out, const struct service_singleton *s, unsigned ind
     }
     put_summary(out, s, index);
     buf_put_char(out, '}');
+}
+
+/* --- Operations ---------------------------------------------------------------------- */
+
+const char *holder_action_name(enum singleton_action action)
+{
+    static const char *const names[] = {
+        [SINGLETON_MOVE] = "move", [SINGLETON_PAUSE] = "pause", [SINGLETON_RESUME] = "resume"};
+
+    return names[action];
+}
+
+void holder_put_action_text(struct buf *out, enum singleton_action action,
+                            struct singleton_text text)
+{
+    put_known_text(out, action == SINGLETON_MOVE ? ",\"to\":" : ",\"reason\":", text);
+}
+
+static void put_operation_members(struct buf *out, const struct singleton_operation *op)
+{
+    buf_put_string(out, "\"time\":");
+    json_put_time(out, op->time_ms);
+    put_known_text(out, ",\"by\":", op->by);
+    holder_put_action_text(out, op->action, op->text);
+}
+
+void holder_put_pause(struct buf *out, const struct singleton_operation *op)
+{
+    buf_put_char(out, '{');
+    put_operation_members(out, op);
+    buf_put_char(out, '}');
+}
+
+void holder_put_operations(struct buf *out, const struct singleton_operations *ops)
+{
+    buf_put_char(out, '[');
+    for (unsigned i = 0; i < ops->count; i++) {
+        if (i > 0) {
+            buf_put_char(out, ',');
+        }
+        buf_printf(out, "{\"operation\":\"%s\",", holder_action_name(ops->at[i].action));
+        put_operation_members(out, &ops->at[i]);
+        buf_put_char(out, '}');
+    }
+    buf_put_char(out, ']');
 }

@@ -1,5 +1,6 @@
 /*
- * holder.h - the holder of a singleton as JSON, and the report that it sends with its release.
+ * holder.h - the holder of a singleton as JSON, the report that it sends with its release, and
+ * the operations that ask it to stop.
  *
  * Threads: pure functions. Memory: none of its own.
  */
@@ -24,5 +25,14 @@ void holder_put(struct buf *out, const struct service_singleton *s, unsigned ind
 /* Append members to a non-empty JSON object. Unknown values are omitted. */
 void holder_put_place(struct buf *out, struct singleton_text host, struct singleton_text pid);
 void holder_put_report(struct buf *out, const struct singleton_report *report);
+void holder_put_action_text(struct buf *out, enum singleton_action action,
+                            struct singleton_text text);
+
+/* Returns "move", "pause" or "resume". */
+const char *holder_action_name(enum singleton_action action);
+
+/* Append a JSON object and a JSON array. */
+void holder_put_pause(struct buf *out, const struct singleton_operation *op);
+void holder_put_operations(struct buf *out, const struct singleton_operations *ops);
 
 #endif

@@ -81,6 +81,7 @@ static const struct param params[] = {
      "all_envs= is neither true nor false"},
     {"attention", QUERY_ATTENTION, ERR_BAD_QUERY, FIELD(attention),
      "attention= is neither true nor false"},
+    {"paused", QUERY_PAUSED, ERR_BAD_QUERY, FIELD(paused), "paused= is neither true nor false"},
     {"host", QUERY_HOST, ERR_BAD_QUERY, 0,
      "host= is not 1 to 1024 bytes of percent-encoded UTF-8 without NUL"},
     {"cursor", QUERY_CURSOR, ERR_BAD_QUERY, 0,
@@ -256,6 +257,7 @@ static bool read_value(const struct param *p, char *value, size_t len, uint64_t 
     case QUERY_KEYS_ONLY:
     case QUERY_ALL_ENVS:
     case QUERY_ATTENTION:
+    case QUERY_PAUSED:
         return read_boolean(value, len, (bool *)((char *)q + p->offset));
     case QUERY_STATE:
         q->is_up = uri_equals(value, len, "up");

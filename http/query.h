@@ -66,6 +66,7 @@ enum {
 #define QUERY_ALL_ENVS  (UINT64_C(1) << 37)
 #define QUERY_HOST      (UINT64_C(1) << 38)
 #define QUERY_ATTENTION (UINT64_C(1) << 39)
+#define QUERY_PAUSED    (UINT64_C(1) << 40)
 
 enum { QUERY_WAIT_MAX = 30 };
 
@@ -110,6 +111,7 @@ struct query {
     bool if_unused;
     bool all_envs;
     bool attention;
+    bool paused;
     bool with_node; /* node=true: each entry of the response has its node */
     bool with_attributes;
     bool with_values;

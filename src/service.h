@@ -212,6 +212,7 @@ struct service_list {
     size_t host_len;
     bool all_envs;  /* those of the request's tenant, instead of command.env_id */
     bool attention; /* only those whose last end was bad */
+    bool paused;    /* only those that have a pause */
 };
 
 enum {
@@ -307,6 +308,7 @@ struct service_locks {
 struct service_lock_count {
     struct entry name;
     bool is_held;
+    bool is_paused;
     bool is_plain;     /* the holder has registered the name without a lock */
     uint64_t holder;   /* changes with the holder; below 2^53 */
     unsigned standbys; /* waiters that are connected */
@@ -324,7 +326,7 @@ enum {
     SERVICE_STANDBYS_MAX = 8,
     /* The space on a page for a singleton with its holders, standbys and strings. */
     SERVICE_SINGLETON_BYTES_USUAL = 1024,
-    SERVICE_SINGLETON_BYTES_MAX = 16 * 1024,
+    SERVICE_SINGLETON_BYTES_MAX = 20 * 1024,
 };
 
 struct service_standby {
@@ -335,10 +337,15 @@ struct service_standby {
 
 struct service_singleton {
     struct singleton_head head;
-    const struct singleton_holder *holders; /* the last holders_count, the oldest first */
-    const struct service_standby *standbys; /* only the first SERVICE_STANDBYS_MAX */
+    const struct singleton_holder *holders;        /* the last holders_count, the oldest first */
+    const struct service_standby *standbys;        /* only the first SERVICE_STANDBYS_MAX */
+    const struct service_standby *chosen;          /* the waiter that a move has chosen, or NULL */
+    const struct singleton_operation *pause;       /* NULL if the name is not paused */
+    const struct singleton_operations *operations; /* only for SERVICE_LAST */
     unsigned holders_count;
     unsigned standbys_count;
+    bool has_entry;
+    bool is_blocked; /* a former holder may still work, even if it is not in the record */
 };
 
 /* A page of singletons, in one allocation. Even an empty one may not be the last: see `more`. */

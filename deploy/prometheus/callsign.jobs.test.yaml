@@ -74,3 +74,11 @@ tests:
       - series: 'callsign_lock_last_success_timestamp_seconds{lock="report", runs_every="misspelt"}'
         values: '-5400 -5400 120'
     alert_rule_test: *overdue
+
+  # A job that has missed its time is overdue only while it is not paused.
+  - interval: 1m
+    input_series:
+      - series: 'callsign_lock_last_success_timestamp_seconds{lock="report", runs_every="hour"}'
+        values: '-9000+0x2'
+      - {series: 'callsign_lock_paused{lock="report", runs_every="hour"}', values: '1 0 1'}
+    alert_rule_test: *overdue

@@ -42,6 +42,19 @@ tests:
       - {eval_time: 10m, alertname: CallsignLockNoHolder, exp_alerts: []}
       - {eval_time: 10m, alertname: CallsignLockNoStandby, exp_alerts: []}
 
+  # The service is paused and shut down for ten minutes. It is resumed, but not started again.
+  - interval: 1m
+    input_series:
+      - {series: *held, values: '0+0x15'}
+      - {series: *standbys, values: '0+0x15'}
+      - series: 'callsign_lock_paused{job="callsign-locks", instance="a", env_id="1", lock="mailer"}'
+        values: '1+0x9 0+0x5'
+      - series: 'callsign_lock_paused{job="callsign-locks", instance="a", env_id="2", lock="mailer"}'
+        values: '1+0x15'
+    promql_expr_test:
+      - {eval_time: 9m, expr: 'count_over_time(ALERTS[9m])', exp_samples: []}
+      - {eval_time: 15m, expr: 'count(ALERTS{alertstate="firing"})', exp_samples: [{value: 2}]}
+
   # Each holder fails its check after half a minute, and the lock is then free for as long.
   - interval: 30s
     input_series:

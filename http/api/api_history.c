@@ -205,7 +205,7 @@ static void add_recorded_lines(struct history_scan *s, const struct singleton_ho
         line.stamp.time_ms = h->start_ms;
     }
     s->ring[s->count++ % s->limit] = line;
-    if (h->loss.cause == SINGLETON_NO_CAUSE || h->loss.revision > s->start.revision) {
+    if (h->loss.revision == 0 || h->loss.revision > s->start.revision) {
         return;
     }
     line.kind = HISTORY_REMOVE;
@@ -347,6 +347,8 @@ void api_history_get_answer(struct exchange *x)
     put_lines(out, s);
     if (s->record != NULL) {
         put_recorded_holders(out, s->record);
+        buf_put_string(out, ",\"operations\":");
+        holder_put_operations(out, s->record->operations);
     }
     json_put_known_time(out, ",\"now\":", service_time_ms(x->host->service));
     buf_printf(out, ",\"since\":{\"revision\":%" PRIu64, s->start.revision);

@@ -99,6 +99,12 @@ static bool sample_failure(const struct service_lock_count *count, uint64_t *ret
     return true;
 }
 
+static bool sample_paused(const struct service_lock_count *count, uint64_t *ret_value)
+{
+    *ret_value = count->is_paused;
+    return true;
+}
+
 static void put_lock_gauge(struct exchange *x, const char *gauge, const char *help,
                            lock_sample_cb sample)
 {
@@ -141,6 +147,7 @@ void api_locks_metrics_answer(struct exchange *x)
                        "When a holder last ended with success, or 0.", sample_success);
         put_lock_gauge(x, "callsign_lock_last_failure_timestamp_seconds",
                        "When a holder last failed or went silent, or 0.", sample_failure);
+        put_lock_gauge(x, "callsign_lock_paused", "1 if the name is paused.", sample_paused);
     }
     exchange_reply(x, MHD_HTTP_OK, METRICS_CONTENT_TYPE);
 }

@@ -37,6 +37,7 @@ void api_singletons_list(struct exchange *x)
         .host_len = q->host_len,
         .all_envs = q->all_envs,
         .attention = q->attention,
+        .paused = q->paused,
         .limit = query_limit(q),
     };
     if (x->name != NULL) {
@@ -70,17 +71,25 @@ static void put_standbys(struct buf *out, const struct service_singleton *s)
 
 static void put_singleton_state(struct buf *out, const struct service_singleton *s)
 {
+    const struct singleton_holder *last = NULL;
     const char *state = "free";
     uint64_t since_ms = 0;
 
     if (s->holders_count > 0) {
-        const struct singleton_holder *last = &s->holders[s->holders_count - 1];
-
+        last = &s->holders[s->holders_count - 1];
+    }
+    if (last != NULL && last->end_ms == 0) {
+        state = last->loss.cause == SINGLETON_NO_CAUSE ? "running" : "stopping";
+        since_ms = last->start_ms;
+    } else if (s->is_blocked) {
+        state = "stopping";
+    } else if (s->pause != NULL) {
+        state = "paused";
+        since_ms = s->pause->time_ms;
+    } else if (s->has_entry) {
+        state = "registered";
+    } else if (last != NULL) {
         since_ms = last->end_ms;
-        if (last->end_ms == 0) {
-            state = last->loss.cause == SINGLETON_NO_CAUSE ? "running" : "stopping";
-            since_ms = last->start_ms;
-        }
     }
     buf_put_string(out, ",\"state\":");
     json_put_string(out, state);
@@ -99,6 +108,15 @@ static void put_singleton(struct buf *out, const struct service_singleton *s)
         ended--;
         buf_put_string(out, ",\"holder\":");
         holder_put(out, s, ended);
+    }
+    if (s->pause != NULL) {
+        buf_put_string(out, ",\"pause\":");
+        holder_put_pause(out, s->pause);
+    }
+    if (s->chosen != NULL) {
+        json_put_number(out, ",\"moving_to\":{\"node_id\":", s->chosen->node_id);
+        holder_put_place(out, s->chosen->host, s->chosen->pid);
+        buf_put_char(out, '}');
     }
     put_standbys(out, s);
     if (ended > 0) {

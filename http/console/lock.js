@@ -4,6 +4,7 @@ import {getStale} from "./api.js";
 import {byId, duration, fill, say} from "./dom.js";
 import {isOfGateway} from "./gateway.js";
 import {liveNode, origin, ownerCells} from "./nodes.js";
+import {describeOperation} from "./timeline.js";
 
 const WAITERS_MAX = 20; // rows
 
@@ -18,10 +19,10 @@ export function startLock({env, name}) {
   say("lock-note", "");
 }
 
-// A cluster without locks has no tickets. A refusal is shown with the names already.
-async function getTickets({env, name}, signal) {
+// A cluster at an older level has no such list. A refusal is shown with the names already.
+async function getList(kind, {env, name}, signal) {
   try {
-    return (await getStale("/api/locks", {env_id: env, name}, signal)).locks;
+    return (await getStale(`/api/${kind}`, {env_id: env, name}, signal))[kind];
   } catch (error) {
     if (error.code === "upgrade_in_progress" || error.status < 500) {
       return [];
@@ -30,18 +31,18 @@ async function getTickets({env, name}, signal) {
   }
 }
 
-// Returns what was asked for, the tickets to show with their nodes, how many wait in all, and
+// Returns what was asked for, its pause, the tickets to show with their nodes, how many wait in all, and
 // whether all of them are disconnected waiters.
 export async function getLock(signal) {
   const of = wanted;
   if (of.name === null) {
     return {of, tickets: [], waiters: 0};
   }
-  const locks = await getTickets(of, signal);
+  const [locks, [singleton]] = await Promise.all([getList("locks", of, signal), getList("singletons", of, signal)]);
   const waiting = locks.filter(isWaiting);
   const shown = [...locks.filter((t) => !isWaiting(t)), ...waiting.slice(0, WAITERS_MAX)];
   const tickets = await Promise.all(shown.map(async (t) => ({...t, node: await getNode(t.node_id, signal)})));
-  return {of, tickets, waiters: waiting.length, isDeserted: locks.every((t) => t.connected === false)};
+  return {of, pause: singleton?.pause, tickets, waiters: waiting.length, isDeserted: locks.every((t) => t.connected === false)};
 }
 
 // undefined: it cannot be read. The ticket is shown without its host then.
@@ -80,14 +81,18 @@ function describe(ticket, place) {
 const originOf = ({state, node}) => state === "expiring" && node?.state === "up" ? "" : origin(node);
 
 // Returns what to say about the table.
-export function showLock({of, tickets, waiters, isDeserted}) {
+export function showLock({of, pause, tickets, waiters, isDeserted}) {
   if (of !== wanted) {
     return ""; // the page shows another name by now
   }
   const first = tickets.findIndex(isWaiting);
-  const reasons = isDeserted ? ["No waiter is connected. That ends when one of them connects again, or another one asks for it."]
+  const reasons = isDeserted && pause === undefined
+    ? ["No waiter is connected. That ends when one of them connects again, or another one asks for it."]
     : tickets.map(explain).filter(Boolean);
-  byId("lock").hidden = tickets.length === 0;
+  if (pause !== undefined) {
+    reasons.unshift(`${describeOperation(pause)}. That ends with callsign resume.`);
+  }
+  byId("lock").hidden = tickets.length === 0 && pause === undefined;
   say("lock-why", reasons.length === 0 ? "" : `The lock is not granted yet. ${reasons.join(" ")}`);
   fill("tickets", tickets.map((t, i) => [
     describe(t, i - first + 1), [originOf(t), "pairs"], ...ownerCells(t, t.node)]));

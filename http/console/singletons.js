@@ -4,7 +4,7 @@
 import {getStale} from "./api.js";
 import {cluster, showAttention} from "./cluster.js";
 import {byId, fill, say, span} from "./dom.js";
-import {hostOf, showTimeline} from "./timeline.js";
+import {describeOperation, hostOf, showTimeline} from "./timeline.js";
 import {address, chooseStartPage, currentView} from "./views.js";
 
 const LEVEL = 16; // the feature level with records of singletons
@@ -121,6 +121,12 @@ function describeStandbys({standbys = [], standby_count}) {
 
 function endCell(singleton) {
   const {summary = "", bad} = singleton.last_end ?? {};
+  if (singleton.pause !== undefined) {
+    return [describeOperation(singleton.pause), "text warn"];
+  }
+  if (singleton.moving_to !== undefined) {
+    return [`Moving to ${hostOf(singleton.moving_to)}`, "text warn"];
+  }
   if (runsNowhere(singleton)) {
     return [summary, "text bad"];
   }

@@ -5,6 +5,13 @@ import {byId, clock, fill, say, span, visible} from "./dom.js";
 
 export const hostOf = ({host, node_id}) => host ?? `node ${node_id}`;
 
+// For a pause, and for an item of `operations` in the history.
+export function describeOperation({operation = "pause", time, to, by, reason}) {
+  const verb = {move: "Moved", pause: "Paused", resume: "Resumed"}[operation] ?? operation;
+  const words = [verb, to && `to ${to}`, by && `by ${by}`, time && `at ${clock(time)}`];
+  return words.filter(Boolean).join(" ") + (reason ? `: ${reason}` : "");
+}
+
 function colourOf({bad, end, cause}) {
   if (bad) {
     return "bad";
@@ -39,7 +46,7 @@ function gapPeriod(former, ms) {
 }
 
 // Returns the holders and the gaps, oldest first. A gap has no host.
-function periodsOf({holders, holders_omitted = 0, now}) {
+function periodsOf({holders, holders_omitted = 0, now}, singleton) {
   const periods = [];
   holders.forEach((holder, i) => {
     if (i > 0 && holder.gap_ms !== 0) {
@@ -48,9 +55,10 @@ function periodsOf({holders, holders_omitted = 0, now}) {
     periods.push(holderPeriod(holder, holders_omitted + i + 1, now));
   });
   const last = holders.at(-1);
-  if (last.end !== undefined) {
-    const ms = Date.parse(now) - Date.parse(last.end);
-    periods.push({...gapPeriod(last, ms), from: clock(last.end), length: `${span(ms)} so far`});
+  if (last.end !== undefined && singleton?.state !== "registered") {
+    const from = last.last_alive ?? last.end;
+    const ms = Date.parse(now) - Date.parse(from);
+    periods.push({...gapPeriod(last, ms), from: clock(from), length: `${span(ms)} so far`});
   }
   return periods;
 }
@@ -98,12 +106,16 @@ function describeRecord({holders_since, holders_omitted}, {last_success, last_fa
 
 // history: the response of GET /api/history; singleton: its item in the list. Both may be undefined.
 export function showTimeline(history, singleton) {
+  const operations = history?.operations ?? [];
+  fill("operations", operations.map((one) => [[describeOperation(one), "text"]]).reverse());
+  byId("operations").parentElement.hidden = operations.length === 0;
+
   const wasHidden = byId("timeline").hidden;
   byId("timeline").hidden = !history?.holders?.length;
   if (byId("timeline").hidden) {
     return;
   }
-  const periods = periodsOf(history);
+  const periods = periodsOf(history, singleton);
   drawLanes(periods);
   if (wasHidden) {
     byId("lanes").scrollLeft = byId("lanes").scrollWidth;

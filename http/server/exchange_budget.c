@@ -22,10 +22,10 @@ enum {
     CHANGE_BYTES = 500, /* one change in a name's history, with its author, host and pid */
     TICKET_BYTES = 200, /* one lock ticket in a list */
     SAMPLE_BYTES = 112, /* one line of the metrics of a lock */
-    LOCK_GAUGES_N = 5,
+    LOCK_GAUGES_N = 6,
     SINGLETON_JSON_USUAL = 1200, /* with its strings; longer ones make a page end early */
-    SINGLETON_JSON_MAX = 24 * 1024,
-    SINGLETON_QUOTES = 26, /* what ids=string adds to one */
+    SINGLETON_JSON_MAX = 28 * 1024,
+    SINGLETON_QUOTES = 28, /* what ids=string adds to one */
     FRAME_BYTES = 1024,
     HOLDER_BYTES = 64,
     METRICS_BYTES = 96 * 1024, /* the metrics page with the longest names of tokens */
@@ -240,7 +240,8 @@ static size_t answer_bytes(const struct exchange *x)
     case SERVICE_LAST:
         /* A recorded holder appears twice: by itself, and in its changes. */
         return (size_t)SERVICE_PAGE_MAX * CHANGE_BYTES + service_singletons_bytes(1) +
-               SINGLETON_HOLDERS_MAX * (size_t)HOLDER_JSON_BYTES_MAX * 2;
+               (2 * SINGLETON_HOLDERS_MAX + SINGLETON_OPERATIONS_MAX) *
+                   (size_t)HOLDER_JSON_BYTES_MAX;
     case SERVICE_SINGLETONS:
         return singletons_page_bytes(r->list.limit);
     case SERVICE_CATCH_UP:

@@ -1,5 +1,6 @@
 #include "core/core.h"
 #include "core/core_internal.h"
+#include "core/core_singletons.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -201,6 +202,9 @@ static bool must_catch_up(const struct core *c, const struct service_request *r)
     if (command_is_ordered(&r->command) && !registry_has(registry(c), FEATURE_SEQUENCES)) {
         return true; /* the number may be dropped only if the cluster really lacks the level */
     }
+    if (r->command.op == COMMAND_LOCKS_STEER) {
+        return true; /* this replica may not know the level, or the last keys of the gateway */
+    }
     if (r->tenant.is_guest) {
         return true; /* this replica may not know the last tickets of the node */
     }
@@ -233,6 +237,8 @@ static void submit_write_confirmed(struct core *c, struct service_request *r)
         core_answer(c, r, ERR_UPGRADE_IN_PROGRESS);
     } else if (!registry_tenant_permits(registry(c), &r->tenant)) {
         core_answer(c, r, ERR_FORBIDDEN);
+    } else if (core_singletons_steers_gateway(registry(c), &r->command)) {
+        core_answer(c, r, ERR_NOT_A_LOCK);
     } else if (exceeds_quota(c, r, &v)) {
         on_verdict(c, r, &v);
     } else {

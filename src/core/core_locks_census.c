@@ -7,6 +7,7 @@
 #include "core/core_locks.h"
 #include "raft_fsm/registry/registry_locks.h"
 #include "raft_fsm/registry/registry_singletons.h"
+#include "raft_fsm/registry/registry_steering.h"
 #include "service.h"
 
 #define EXACT_IN_DOUBLE ((UINT64_C(1) << 53) - 1) /* Prometheus has no integers */
@@ -72,5 +73,7 @@ void core_locks_census(const struct registry *registry, struct service_census *c
     for (unsigned i = 0; i < census->count; i++) {
         count_lock(registry, &census->at[i]);
         find_last_ends(registry, &census->at[i]);
+        census->at[i].is_paused =
+            registry_steering_find_pause(registry, &census->at[i].name) != NULL;
     }
 }

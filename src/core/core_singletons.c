@@ -6,12 +6,16 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "raft_fsm/registry/registry_singletons.h"
+#include "raft_fsm/registry/registry_steering.h"
 #include "service.h"
 
 enum {
     EXAMINED_MAX = 5000, /* records and tickets after which a page ends */
     /* The present holder, the last one that has ended, and the one at which its gap began. */
     LISTED_HOLDERS = 3,
+    /* PAIR_HIDDEN and PAIR_NOTE of consul/store/pair.h. */
+    GATEWAY_HIDDEN = 0x1e,
+    GATEWAY_NOTE = 0x1f,
 };
 
 /* A page, and the free space at its end. */
@@ -21,6 +25,13 @@ struct singleton_copy {
     size_t size;
 };
 
+/* A name that has a record, a pause or both. A pause can outlast its record. */
+struct singleton_source {
+    struct singleton_head head;
+    const struct singleton *record;
+    const struct singleton_pause *pause;
+};
+
 struct singleton_paging {
     const struct registry *registry;
     const struct service_list *list;
@@ -28,8 +39,10 @@ struct singleton_paging {
     unsigned envs_count; /* 0: all */
     struct singleton_copy copy;
     unsigned examined;
-    const struct singleton_head *last; /* the last record that was examined */
-    bool seeks;                        /* the walk continues at `from` */
+    struct singleton_head last;          /* the last name that was examined */
+    const struct singleton_pause *pause; /* the next one of the walk, or NULL */
+    bool stops;                          /* the present walk takes no further name */
+    bool seeks;                          /* the walk continues at `from` */
     struct entry from;
 };
 
@@ -39,6 +52,9 @@ struct standby_search {
     unsigned count;
     bool has_host; /* one of them is on the host that the list selects */
     struct service_standby first[SERVICE_STANDBYS_MAX];
+    bool is_blocked;
+    bool has_chosen;
+    struct service_standby chosen;
 };
 
 /* --- Copying ----------------------------------------------------------------------- */
@@ -70,10 +86,11 @@ static void move_text(struct singleton_copy *c, struct singleton_text *text)
     text->at = copy_bytes(c, text->at, text->len);
 }
 
-static struct service_singleton *copy_record(struct singleton_copy *c, const struct singleton *s,
-                                             unsigned holders_max)
+/* `s` may be NULL if the head counts no holder. */
+static struct service_singleton *copy_record(struct singleton_copy *c,
+                                             const struct singleton_head *head,
+                                             const struct singleton *s, unsigned holders_max)
 {
-    const struct singleton_head *head = registry_singletons_head(s);
     const unsigned count = MIN(head->count, holders_max);
     struct service_singleton *to = &c->page->at[c->page->count++];
     struct singleton_holder holders[SINGLETON_HOLDERS_MAX];
@@ -84,6 +101,7 @@ static struct service_singleton *copy_record(struct singleton_copy *c, const str
         move_text(c, &holders[i].pid);
         move_text(c, &holders[i].by);
         move_text(c, &holders[i].report.reason);
+        move_text(c, &holders[i].pause_reason);
     }
     *to = (struct service_singleton){.head = *head, .holders_count = count};
     to->head.name = copy_bytes(c, head->name, head->name_len);
@@ -102,12 +120,40 @@ static void copy_standbys(struct singleton_copy *c, struct standby_search *found
     }
     to->standbys = copy_bytes(c, found->first, count * sizeof found->first[0]);
     to->standbys_count = found->count;
+    if (found->has_chosen) {
+        move_text(c, &found->chosen.host);
+        to->chosen = copy_bytes(c, &found->chosen, sizeof found->chosen);
+    }
+}
+
+static void copy_pause(struct singleton_copy *c, const struct singleton_pause *p,
+                       struct service_singleton *to)
+{
+    struct singleton_operation op = {
+        .action = SINGLETON_PAUSE, .time_ms = p->time_ms, .by = p->by, .text = p->reason};
+
+    move_text(c, &op.by);
+    move_text(c, &op.text);
+    to->pause = copy_bytes(c, &op, sizeof op);
+}
+
+static void copy_operations(struct singleton_copy *c, const struct singleton *s,
+                            struct service_singleton *to)
+{
+    struct singleton_operations ops = registry_singletons_operations(s);
+
+    for (unsigned i = 0; i < ops.count; i++) {
+        move_text(c, &ops.at[i].by);
+        move_text(c, &ops.at[i].text);
+    }
+    to->operations = copy_bytes(c, &ops, sizeof ops);
 }
 
 struct service_singletons *core_singletons_find(const struct registry *registry,
                                                 const struct entry *name)
 {
     const struct singleton *s = registry_singletons_find(registry, name);
+    struct service_singleton *to;
     struct singleton_copy c;
 
     if (s == NULL) {
@@ -115,7 +161,8 @@ struct service_singletons *core_singletons_find(const struct registry *registry,
     }
     c = begin_copy(1);
     c.page->is_recorded = true;
-    (void)copy_record(&c, s, SINGLETON_HOLDERS_MAX);
+    to = copy_record(&c, registry_singletons_head(s), s, SINGLETON_HOLDERS_MAX);
+    copy_operations(&c, s, to);
     return c.page;
 }
 
@@ -139,16 +186,21 @@ static bool note_standby(void *data, const struct lock_info *i)
 
     found->paging->examined++;
     if (i->state != LOCK_STATE_WAITING) {
+        found->is_blocked |= i->state == LOCK_STATE_LOST || i->state == LOCK_STATE_EXPIRING;
         return true;
     }
     found->count++;
-    if (!is_listed && found->has_host) {
+    if (!is_listed && !i->is_chosen && found->has_host) {
         return true;
     }
     if (registry_nodes_find(found->paging->registry, node_id, &node)) {
         place = registry_singletons_place(&node);
     }
     found->has_host |= selects_host(found->paging->list, place.host);
+    if (i->is_chosen) {
+        found->has_chosen = true;
+        found->chosen = (struct service_standby){.node_id = node_id, .host = place.host};
+    }
     if (is_listed) {
         found->first[found->count - 1] = (struct service_standby){
             .node_id = node_id, .host = place.host, .pid = place.pid, .is_away = i->is_away};
@@ -156,10 +208,10 @@ static bool note_standby(void *data, const struct lock_info *i)
     return true;
 }
 
-static bool needs_attention(const struct singleton *s)
+static bool needs_attention(const struct singleton_source *s)
 {
-    for (unsigned i = registry_singletons_head(s)->count; i > 0; i--) {
-        const struct singleton_holder holder = registry_singletons_holder(s, i - 1);
+    for (unsigned i = s->head.count; i > 0; i--) {
+        const struct singleton_holder holder = registry_singletons_holder(s->record, i - 1);
 
         if (holder.end_ms != 0) {
             return singleton_ended_badly(&holder);
@@ -169,21 +221,22 @@ static bool needs_attention(const struct singleton *s)
 }
 
 /* Copies the record if the list selects it. Returns false if the page has no space for that. */
-static bool offer_record(struct singleton_paging *g, const struct singleton *s)
+static bool offer_record(struct singleton_paging *g, const struct singleton_source *s)
 {
-    const struct singleton_head *head = registry_singletons_head(s);
+    const struct singleton_head *head = &s->head;
     const struct entry name = {
         .env_id = head->env_id, .name = head->name, .name_len = head->name_len};
     struct standby_search found = {.paging = g};
     struct singleton_text host = {.len = 0};
     struct singleton_copy *c = &g->copy;
     struct service_singleton *to;
+    struct owner owner;
 
     if (g->list->attention && !needs_attention(s)) {
         return true;
     }
     if (head->count > 0) {
-        host = registry_singletons_holder(s, head->count - 1).host;
+        host = registry_singletons_holder(s->record, head->count - 1).host;
     }
     registry_locks_walk_name(g->registry, &name, note_standby, &found);
     if (!found.has_host && !selects_host(g->list, host)) {
@@ -192,7 +245,12 @@ static bool offer_record(struct singleton_paging *g, const struct singleton *s)
     if (c->page->count == g->list->limit || c->size - c->used < SERVICE_SINGLETON_BYTES_MAX) {
         return false;
     }
-    to = copy_record(c, s, LISTED_HOLDERS);
+    to = copy_record(c, head, s->record, LISTED_HOLDERS);
+    to->is_blocked = found.is_blocked;
+    to->has_entry = registry_find(g->registry, name.env_id, name.name, name.name_len, &owner);
+    if (s->pause != NULL) {
+        copy_pause(c, s->pause, to);
+    }
     copy_standbys(c, &found, to);
     return true;
 }
@@ -254,17 +312,17 @@ static void end_early(struct singleton_paging *g)
 {
     struct service_singletons *page = g->copy.page;
 
-    CHECK(g->last != NULL);
+    CHECK(g->last.name != NULL);
     page->more = true;
-    page->last_env_id = g->last->env_id;
-    page->last_len = g->last->name_len;
-    memcpy(page->last, g->last->name, page->last_len);
+    page->last_env_id = g->last.env_id;
+    page->last_len = g->last.name_len;
+    memcpy(page->last, g->last.name, page->last_len);
 }
 
-static bool on_singleton(void *data, const struct singleton *s)
+/* Returns false if the walk must stop. */
+static bool visit_source(struct singleton_paging *g, const struct singleton_source *s)
 {
-    struct singleton_paging *g = data;
-    const struct singleton_head *head = registry_singletons_head(s);
+    const struct singleton_head *head = &s->head;
     const int order = compare_with_prefix(g->list, head);
     uint64_t env_id = 0;
 
@@ -283,13 +341,64 @@ static bool on_singleton(void *data, const struct singleton *s)
         return false;
     }
     g->examined++;
-    g->last = head;
+    g->last = *head;
     if (order < 0) {
         seek_prefix(g, env_id);
     } else if (order > 0 && env_id < UINT64_MAX) {
         seek_prefix(g, env_id + 1);
     }
     return order == 0;
+}
+
+static void visit_next_pause(struct singleton_paging *g)
+{
+    const struct singleton_pause *p = g->pause;
+    const struct entry name = {.env_id = p->env_id, .name = p->name, .name_len = p->name_len};
+    struct singleton_source source = {
+        .head = {.env_id = p->env_id, .name = p->name, .name_len = p->name_len},
+        .record = registry_singletons_find(g->registry, &name),
+        .pause = p};
+
+    if (source.record != NULL) {
+        source.head = *registry_singletons_head(source.record);
+    }
+    g->pause = registry_steering_next_pause(g->registry, p);
+    g->stops = !visit_source(g, &source);
+}
+
+/* Visits the pauses before the record, and then the record. */
+static bool on_singleton(void *data, const struct singleton *s)
+{
+    struct singleton_paging *g = data;
+    const struct singleton_head *head = registry_singletons_head(s);
+    const struct entry name = {
+        .env_id = head->env_id, .name = head->name, .name_len = head->name_len};
+    const struct singleton_source source = {.head = *head, .record = s};
+    const struct singleton_pause *not_before = registry_steering_first_pause(g->registry, &name);
+
+    while (!g->stops && g->pause != NULL && g->pause != not_before) {
+        visit_next_pause(g);
+    }
+    /* A paused name is visited later, as the next pause. */
+    if (!g->stops && registry_steering_find_pause(g->registry, &name) == NULL) {
+        g->stops = !visit_source(g, &source);
+    }
+    return !g->stops;
+}
+
+static void walk_sources(struct singleton_paging *g)
+{
+    const struct entry from = g->from;
+
+    g->seeks = false;
+    g->stops = false;
+    g->pause = registry_steering_first_pause(g->registry, &from);
+    if (!g->list->paused) {
+        registry_singletons_walk(g->registry, &from, on_singleton, g);
+    }
+    while (!g->stops && g->pause != NULL) {
+        visit_next_pause(g);
+    }
 }
 
 struct service_singletons *core_singletons_page(const struct registry *registry,
@@ -311,10 +420,29 @@ struct service_singletons *core_singletons_page(const struct registry *registry,
         g.from.name_len = list->after_len;
     }
     while (g.seeks) {
-        const struct entry from = g.from;
-
-        g.seeks = false;
-        registry_singletons_walk(registry, &from, on_singleton, &g);
+        walk_sources(&g);
     }
     return g.copy.page;
+}
+
+/* --- Keys of the gateway ----------------------------------------------------------- */
+
+bool core_singletons_steers_gateway(const struct registry *registry, const struct command *k)
+{
+    const struct entry name = {.env_id = k->env_id, .name = k->name, .name_len = k->name_len};
+    char key[COMMAND_NAME_MAX + 1];
+    struct value note;
+
+    if (k->op != COMMAND_LOCKS_STEER || k->steering.action == SINGLETON_RESUME) {
+        return false;
+    }
+    if (registry_singletons_find(registry, &name) != NULL) {
+        return false;
+    }
+    if (k->name[0] == GATEWAY_HIDDEN) {
+        return true;
+    }
+    memcpy(key, k->name, k->name_len);
+    key[k->name_len] = GATEWAY_NOTE;
+    return registry_find_value(registry, k->env_id, key, k->name_len + 1, &note);
 }

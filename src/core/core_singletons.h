@@ -10,6 +10,9 @@
 #ifndef CALLSIGN_CORE_SINGLETONS_H
 #define CALLSIGN_CORE_SINGLETONS_H
 
+#include <stdbool.h>
+
+struct command;
 struct entry;
 struct registry;
 struct service_request;
@@ -22,5 +25,9 @@ struct service_singletons *core_singletons_page(const struct registry *registry,
 /* Returns a page with the whole record of a name, but without waiters; NULL if there is none. */
 struct service_singletons *core_singletons_find(const struct registry *registry,
                                                 const struct entry *name);
+
+/* Whether the command moves or pauses a name that is no singleton, and that the gateway has used as
+ * a key. The state machine only recognizes a key while a session holds it. */
+bool core_singletons_steers_gateway(const struct registry *registry, const struct command *k);
 
 #endif

@@ -142,6 +142,21 @@ def test_bad_ends_come_first_and_have_a_timeline(page, replica):
     assert text(page, "attention") == ""
 
 
+def test_a_pause_shows_its_reason_and_raises_no_alarm(page, replica):
+    Runner(replica, 1, "host-a").run("report", FAILED)
+    look_at(page, replica, "")
+    await_text(page, "attention", "1 singleton runs nowhere")
+    replica.ask("POST", "/api/singletons/pause", {"name": "report", "reason": "<b>migration"})
+    await_text(page, "singletons", "<b>migration")
+    assert rows(page, "singletons")[0][1] == "paused"
+    eventually("the header is green", lambda: is_green(page))
+    page.find_element("link text", "report").click()
+    await_text(page, "operations", "<b>migration")
+    check_fits(page, "paused")
+    page.find_element("id", "to-lock").click()
+    await_text(page, "lock-why", "<b>migration")
+
+
 def test_foreign_text_stays_text(page, replica):
     name = HOSTILE[1] + "&view=usage#" + "x" * 100
     runner = Runner(replica, 1, HOSTILE[0] + "\u202e")

@@ -40,7 +40,7 @@ def verdict(replica, name, *options):
 def test_the_life_of_a_lock(shared, name):
     def state():
         present = {gauge: value for gauge, value in gauges(shared[3], name).items()
-                   if not gauge.startswith("last_")}
+                   if not gauge.startswith(("last_", "paused"))}
         return verdict(shared[2], name), present
 
     holder, standby = Node(shared[1]), Node(shared[1])

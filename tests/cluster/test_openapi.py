@@ -169,6 +169,11 @@ def misuses_values(query):
             or (query.get("values") == "true" and "node_id" in query))
 
 
+def has_unfit_text(body):
+    host, reason = body.get("to", ""), body.get("reason", "")
+    return len(host.encode()) > 128 or len(reason.encode()) > 120 or not reason.isprintable()
+
+
 def contradicts_itself(request):
     """Whether the request is invalid for a reason that the document has only in its descriptions.
     """
@@ -192,6 +197,7 @@ def contradicts_itself(request):
             or (method == "GET" and "name" in query
                 and {"prefix", "node_id", "unleased", "limit"} & query.keys())
             or misuses_values(query)
+            or (path.startswith("/api/singletons/") and has_unfit_text(body))
             or (query.get("all_envs") == "true" and "env_id" in query)
             or (query.get("attributes") == "true" and query.get("node") != "true")
             or "cursor" in query  # a valid cursor can only come from an answer

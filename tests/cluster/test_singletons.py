@@ -309,6 +309,9 @@ def test_an_upgrade_adopts_held_locks(released_cluster):
         eventually("an expiry", lambda node=silent: node.tickets().status != 200)
         assert cluster[3].ask("DELETE", "/api/environments/8").status == 200
     assert ask(cluster[3]).code == ask(cluster[3], "DELETE", name="a").code == "upgrade_in_progress"
+    for verb in "move", "pause", "resume":
+        refusal = cluster[3].ask("POST", f"/api/singletons/{verb}", {"name": "held"})
+        assert refusal.code == "upgrade_in_progress"
     assert "holders" not in history(cluster[3], "held")
     assert gauges(cluster[3], "held").keys() == {"held", "standbys", "holder"}
     cluster.wait_same()

@@ -307,7 +307,9 @@ groups:
   - name: callsign-locks
     rules:
       - alert: CallsignLockNoHolder
-        expr: max by (job, env_id, lock) (callsign_lock_held{runs_every=""}) == 0
+        expr: >-
+          max by (job, env_id, lock) (callsign_lock_held{runs_every=""}) == 0
+          unless max by (job, env_id, lock) (callsign_lock_paused) == 1
         for: 1m
         labels: {severity: page}
         annotations:
@@ -327,7 +329,9 @@ groups:
             Run "callsign history" with its name, and read the logs of the hosts that it shows.
             See docs/operations/alerts.md#callsignlockunstable
       - alert: CallsignLockNoStandby
-        expr: max by (job, env_id, lock) (callsign_lock_standbys{runs_every=""}) == 0
+        expr: >-
+          max by (job, env_id, lock) (callsign_lock_standbys{runs_every=""}) == 0
+          unless max by (job, env_id, lock) (callsign_lock_paused) == 1
         for: 5m
         labels: {severity: page}
         annotations:
@@ -353,6 +357,7 @@ groups:
           or callsign_lock_last_success_timestamp_seconds{runs_every="week"} + 8 * 86400
           or callsign_lock_last_success_timestamp_seconds{runs_every="day"} + 26 * 3600
           or callsign_lock_last_success_timestamp_seconds{runs_every!=""} + 90 * 60)
+          unless max by (job, env_id, lock) (callsign_lock_paused) == 1
         labels: {severity: ticket}
         annotations:
           summary: The scheduled job {{ $labels.lock }} has not succeeded in time.
