@@ -62,6 +62,9 @@ static const char *where_to_look(enum options_command command)
         return "value get";
     case OPTIONS_VALUE_REMOVE:
         return "value list";
+    case OPTIONS_MOVE:
+    case OPTIONS_PAUSE:
+    case OPTIONS_RESUME:
     case OPTIONS_FORGET:
         return "ps";
     case OPTIONS_ENV_REMOVE:
@@ -90,7 +93,9 @@ static void explain(const struct options *o, const struct callsign_answer *a)
         (void)fprintf(stderr, "unavailable, nothing was changed: ");
         break;
     case CALLSIGN_UNKNOWN:
-        if (!o->chunk) { /* with --chunk, the message says which lines were applied */
+        if (strcmp(a->code, "not_finished") == 0) {
+            (void)fputs("not finished yet: ", stderr);
+        } else if (!o->chunk) { /* with --chunk, the message says which lines were applied */
             (void)fprintf(stderr,
                           "the outcome is unknown: the write may have taken effect, or may "
                           "still. Check with 'callsign %s': ",
@@ -573,6 +578,9 @@ enum callsign_result command_run(struct callsign *c, const struct callsign_confi
         [OPTIONS_CLAIM_ABORT] = claim_abort,
         [OPTIONS_LEAD] = command_lead,
         [OPTIONS_PS] = command_ps,
+        [OPTIONS_MOVE] = command_move,
+        [OPTIONS_PAUSE] = command_pause,
+        [OPTIONS_RESUME] = command_resume,
         [OPTIONS_FORGET] = command_forget,
         [OPTIONS_VALUE_GET] = command_value_get,
         [OPTIONS_VALUE_SET] = command_value_set,

@@ -1,4 +1,5 @@
 /* Requests whose JSON response a command reads itself, including paged lists. */
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/decimal.h"
@@ -13,12 +14,16 @@ enum {
     TARGET_BYTES_MAX = 16 << 10,            /* enough for a percent-encoded prefix and cursor */
 };
 
+struct body_request {
+    const char *method, *path, *json;
+    enum transport_kind kind;
+};
+
 /* The response is buffered, not streamed, so that the client can switch to another endpoint if one
  * stops responding. */
-bool command_change(struct command_state *r, const char *method, const char *path, const char *json,
-                    struct command_body *ret_body)
+static bool request_body(struct command_state *r, const struct body_request *request,
+                         struct command_body *ret_body)
 {
-    const enum transport_kind kind = strcmp(method, "GET") == 0 ? TRANSPORT_READ : TRANSPORT_ONCE;
     struct call call;
 
     text_init(&ret_body->text, CHANNEL_BODY_MAX);
@@ -26,12 +31,12 @@ bool command_change(struct command_state *r, const char *method, const char *pat
     if (!call_check(r->c, &r->answer, NULL, 0) || !call_begin(&call, r->c, 0, &r->answer)) {
         return false;
     }
-    text_put_string(call.target, path);
-    if (json[0] != '\0') {
-        text_put_string(call.body, json);
+    text_put_string(call.target, request->path);
+    if (request->json[0] != '\0') {
+        text_put_string(call.body, request->json);
     }
     call.request.http.is_optional = r->needs_upgrade != NULL;
-    if (call_send(&call, method, kind, NULL, NULL) == CALLSIGN_DONE) {
+    if (call_send(&call, request->method, request->kind, NULL, NULL) == CALLSIGN_DONE) {
         text_put_string(&ret_body->text, text_string(&call.from->body));
         (void)json_doc_read(&ret_body->doc, text_string(&ret_body->text), ret_body->text.len);
     }
@@ -40,6 +45,23 @@ bool command_change(struct command_state *r, const char *method, const char *pat
                           r->needs_upgrade);
     }
     return call_end(&call) == CALLSIGN_DONE;
+}
+
+bool command_change(struct command_state *r, const char *method, const char *path, const char *json,
+                    struct command_body *ret_body)
+{
+    const enum transport_kind kind = strcmp(method, "GET") == 0 ? TRANSPORT_READ : TRANSPORT_ONCE;
+    const struct body_request request = {method, path, json, kind};
+
+    return request_body(r, &request, ret_body);
+}
+
+bool command_post_keyed(struct command_state *r, const char *path, const char *json,
+                        struct command_body *ret_body)
+{
+    const struct body_request request = {"POST", path, json, TRANSPORT_KEYED};
+
+    return request_body(r, &request, ret_body);
 }
 
 bool command_fetch(struct command_state *r, const char *path, struct command_body *ret_body)
@@ -53,16 +75,27 @@ void command_free_body(struct command_body *body)
     text_fini(&body->text);
 }
 
-time_t command_read_time(const struct json_doc *doc, unsigned object, const char *member)
+int64_t command_read_time_ms(const struct json_doc *doc, unsigned object, const char *member)
 {
     char text[TIME_BYTES] = "";
     struct tm when = {.tm_year = 0};
+    const char *rest;
+    uint64_t fraction_ms = 0;
 
     (void)json_doc_string(doc, object, member, text, sizeof(text));
-    if (strptime(text, "%Y-%m-%dT%H:%M:%S", &when) == NULL) {
+    rest = strptime(text, "%Y-%m-%dT%H:%M:%S", &when);
+    if (rest == NULL) {
         return 0;
     }
-    return timegm(&when);
+    if (rest[0] == '.' && strspn(rest + 1, "0123456789") == 3) {
+        fraction_ms = strtoull(rest + 1, NULL, 10);
+    }
+    return (int64_t)timegm(&when) * 1000 + (int64_t)fraction_ms;
+}
+
+time_t command_read_time(const struct json_doc *doc, unsigned object, const char *member)
+{
+    return (time_t)(command_read_time_ms(doc, object, member) / 1000);
 }
 
 enum callsign_result command_fetch_list(struct command_state *r, const char *path, const char *name,

@@ -393,6 +393,7 @@ static void print_singleton(const struct command_state *r, const struct json_doc
         (void)fputc('\n', out);
     }
     command_print_holders(out, doc);
+    command_print_operations(out, doc);
 }
 
 static void print_history(const struct command_state *r, const struct command_body *body,
@@ -412,6 +413,7 @@ static void print_history(const struct command_state *r, const struct command_bo
     } else {
         print_changes(r, &body->doc, list, false);
         print_reach(r, &body->doc);
+        command_print_operations(r->form == PRINT_TABLE ? stdout : stderr, &body->doc);
         command_holder_explain(r, NULL);
     }
     if (!r->o->with_values && (is_empty || r->form == PRINT_TABLE)) {

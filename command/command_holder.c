@@ -5,7 +5,7 @@
 #include "base/clock.h"
 #include "client/c/call.h"
 #include "command/command_lease.h"
-#include "command/command_state.h"
+#include "command/command_singleton.h"
 #include "command/print_table.h"
 
 enum {
@@ -224,6 +224,29 @@ static bool explain_lock(struct command_state *r)
     return has_tickets;
 }
 
+/* Prints a pause, or a move that is under way. */
+static void explain_operation(struct command_state *r)
+{
+    struct command_body body;
+    char pause[COMMAND_PAUSE_BYTES];
+    char host[COMMAND_HOST_BYTES];
+    unsigned item;
+
+    r->needs_upgrade = ""; /* an older cluster has neither, so do not wait for it */
+    item = command_fetch_singleton(r, r->o->env_id, r->o->name, &body);
+    r->needs_upgrade = NULL;
+    command_read_host(&body.doc, json_doc_member(&body.doc, item, "moving_to"), host);
+    if (command_describe_pause(&body.doc, item, pause)) {
+        print_visible(stdout, pause);
+        (void)puts("\n  No process gets the name until 'callsign resume'.");
+    } else if (host[0] != '\0') {
+        (void)fputs("the lock is moving to ", stdout);
+        print_visible(stdout, host);
+        (void)putchar('\n');
+    }
+    command_free_body(&body);
+}
+
 void command_holder_explain(const struct command_state *r, const struct callsign_entry *entry)
 {
     /* A separate state, so that the extra responses do not become the result of the command. */
@@ -237,6 +260,7 @@ void command_holder_explain(const struct command_state *r, const struct callsign
     hurried = call_detach(r->c, NULL);
     hurried.until_ms = clock_now_ms() + EXPLAIN_MS;
     own = (struct command_state){.c = &hurried, .o = r->o, .form = r->form};
+    explain_operation(&own);
     if (explain_lock(&own) || entry == NULL) {
         return;
     }

@@ -27,6 +27,7 @@ enum {
 
 struct lock_health {
     uint64_t held;
+    uint64_t paused;
     bool knows_standbys;
     uint64_t standbys;
     unsigned changes;
@@ -65,6 +66,8 @@ static bool take_samples(struct call *call, const void *data)
     if (h->now < 0) {
         h->now = time(NULL);
     }
+    h->paused = 0;
+    (void)find_sample(page, "\ncallsign_lock_paused{", &h->paused);
     h->knows_standbys = find_sample(page, "\ncallsign_lock_standbys{", &h->standbys);
     return find_sample(page, "\ncallsign_lock_held{", &h->held);
 }
@@ -170,6 +173,10 @@ static struct lock_verdict judge_lock(struct command_state *r, struct lock_healt
 {
     if (!fetch_samples(r, h) || !fetch_changes(r, h)) {
         return (struct lock_verdict){.result = r->answer.result};
+    }
+    if (h->paused != 0) {
+        return (struct lock_verdict){"paused", "'callsign ps' shows by whom, and why",
+                                     CALLSIGN_DONE};
     }
     if (h->held == 0) {
         return (struct lock_verdict){"no_holder", "no process holds the lock", CALLSIGN_NOT_FOUND};

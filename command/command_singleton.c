@@ -1,17 +1,18 @@
 /* The records of singletons: callsign ps, callsign forget, and the holders in callsign history. */
+#include "command/command_singleton.h"
+
 #include <inttypes.h>
 #include <string.h>
 #include <sys/param.h>
 
 #include "client/c/call.h"
-#include "command/command_state.h"
 #include "command/print_sheet.h"
 
 enum {
     PATH_BYTES_MAX = 8192,
     CELL_BYTES = CALLSIGN_NAME_MAX + 1,
     SHORT_BYTES = 64, /* a number, a time or a duration, with a few words */
-    PAGE_ITEMS = 80,  /* each takes up to 160 of the JSON_DOC_NODES_MAX nodes of a response */
+    PAGE_ITEMS = 80,  /* each takes up to 180 of the JSON_DOC_NODES_MAX nodes of a response */
     STANDBYS_SHOWN = 3,
     ENV_COLUMN = 1,
 };
@@ -53,16 +54,123 @@ static void add_member(struct print_sheet *s, const struct json_doc *doc, unsign
     print_sheet_add(s, text);
 }
 
-/* Names the host of a holder or standby, or else its node. */
-static void read_host(const struct json_doc *doc, unsigned process, char ret_host[CELL_BYTES])
+void command_read_host(const struct json_doc *doc, unsigned process,
+                       char ret_host[COMMAND_HOST_BYTES])
 {
     uint64_t node_id;
 
     ret_host[0] = '\0';
-    (void)json_doc_string(doc, process, "host", ret_host, CELL_BYTES);
+    (void)json_doc_string(doc, process, "host", ret_host, COMMAND_HOST_BYTES);
     if (ret_host[0] == '\0' && json_doc_u64(doc, process, "node_id", &node_id)) {
-        (void)snprintf(ret_host, CELL_BYTES, "node %" PRIu64, node_id);
+        (void)snprintf(ret_host, COMMAND_HOST_BYTES, "node %" PRIu64, node_id);
     }
+}
+
+/* Writes `before` and the time, or "" if the time is 0. */
+static void format_utc(time_t when, const char *before, char ret_text[SHORT_BYTES])
+{
+    char date[SHORT_BYTES / 2] = "";
+    struct tm parts;
+
+    ret_text[0] = '\0';
+    if (when == 0 || gmtime_r(&when, &parts) == NULL) {
+        return;
+    }
+    (void)strftime(date, sizeof(date), "%Y-%m-%d %H:%M:%S", &parts);
+    (void)snprintf(ret_text, SHORT_BYTES, "%s%s", before, date);
+}
+
+void command_put_standbys(struct text_buf *text, const struct json_doc *doc, unsigned item,
+                          unsigned count_max)
+{
+    const unsigned list = json_doc_member(doc, item, "standbys");
+    uint64_t shown = 0, count = 0;
+
+    for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE && shown < count_max;
+         i = json_doc_after(doc, list, i)) {
+        char host[COMMAND_HOST_BYTES];
+        bool is_connected = true;
+
+        if (shown > 0) {
+            text_put_string(text, ", ");
+        }
+        command_read_host(doc, i, host);
+        text_put_string(text, host);
+        (void)json_doc_bool(doc, i, "connected", &is_connected);
+        if (!is_connected) {
+            text_put_string(text, " (disconnected)");
+        }
+        shown++;
+    }
+    (void)json_doc_u64(doc, item, "standby_count", &count);
+    if (count > shown) {
+        call_put_number(text, ", +", count - shown);
+    }
+}
+
+bool command_describe_pause(const struct json_doc *doc, unsigned item,
+                            char ret_text[COMMAND_PAUSE_BYTES])
+{
+    const unsigned pause = json_doc_member(doc, item, "pause");
+    char by[CELL_BYTES] = "an unknown client";
+    char reason[CELL_BYTES] = "no reason was given";
+    char since[SHORT_BYTES];
+
+    if (pause == JSON_DOC_NONE) {
+        return false;
+    }
+    (void)json_doc_string(doc, pause, "by", by, sizeof(by));
+    (void)json_doc_string(doc, pause, "reason", reason, sizeof(reason));
+    format_utc(command_read_time(doc, pause, "time"), "", since);
+    (void)snprintf(ret_text, COMMAND_PAUSE_BYTES, "paused by %.200s since %s UTC: %.200s", by,
+                   since, reason);
+    return true;
+}
+
+/* --- Requests --------------------------------------------------------------------------------- */
+
+unsigned command_fetch_singleton(struct command_state *r, uint64_t env_id, const char *name,
+                                 struct command_body *ret_body)
+{
+    struct text_buf path;
+    unsigned list = JSON_DOC_NONE;
+
+    text_init(&path, PATH_BYTES_MAX);
+    call_put_text(&path, "/api/singletons?name=", name);
+    call_put_number(&path, "&env_id=", env_id);
+    call_put_consistency(&path, r->o->consistency, r->o->at_least);
+    if (command_fetch(r, text_string(&path), ret_body)) {
+        list = json_doc_member(&ret_body->doc, 0, "singletons");
+        if (list == JSON_DOC_NONE) {
+            command_refuse_body(r);
+        }
+    }
+    text_fini(&path);
+    return json_doc_first(&ret_body->doc, list);
+}
+
+enum callsign_result command_fetch_singletons(struct command_state *r, command_page_cb take)
+{
+    const struct options *o = r->o;
+    struct text_buf path;
+
+    text_init(&path, PATH_BYTES_MAX);
+    call_put_number(&path, "/api/singletons?limit=", PAGE_ITEMS);
+    if (o->has_env) {
+        call_put_number(&path, "&env_id=", o->env_id);
+    } else {
+        text_put_string(&path, "&all_envs=true");
+    }
+    if (o->name != NULL && o->name[0] != '\0') {
+        call_put_text(&path, "&prefix=", o->name);
+    }
+    if (o->host != NULL) {
+        call_put_text(&path, "&host=", o->host);
+    }
+    call_put_consistency(&path, o->consistency, o->at_least);
+    (void)command_fetch_list(r, text_string(&path), "singletons", take);
+    text_fini(&path);
+    return r->answer.result;
 }
 
 /* --- ps and forget ---------------------------------------------------------------------------- */
@@ -74,33 +182,29 @@ struct singleton_list {
 
 static void add_standbys(struct print_sheet *s, const struct json_doc *doc, unsigned item)
 {
-    const unsigned list = json_doc_member(doc, item, "standbys");
-    uint64_t shown = 0, count = 0;
     struct text_buf text;
 
-    text_init(&text, STANDBYS_SHOWN * (CELL_BYTES + SHORT_BYTES));
-    for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE && shown < STANDBYS_SHOWN;
-         i = json_doc_after(doc, list, i)) {
-        char host[CELL_BYTES];
-        bool is_connected = true;
-
-        if (shown > 0) {
-            text_put_string(&text, ", ");
-        }
-        read_host(doc, i, host);
-        text_put_string(&text, host);
-        (void)json_doc_bool(doc, i, "connected", &is_connected);
-        if (!is_connected) {
-            text_put_string(&text, " (disconnected)");
-        }
-        shown++;
-    }
-    (void)json_doc_u64(doc, item, "standby_count", &count);
-    if (count > shown) {
-        call_put_number(&text, ", +", count - shown);
-    }
+    text_init(&text, STANDBYS_SHOWN * (COMMAND_HOST_BYTES + SHORT_BYTES));
+    command_put_standbys(&text, doc, item, STANDBYS_SHOWN);
     print_sheet_add(s, text_string(&text));
     text_fini(&text);
+}
+
+/* A pause, or a move that is under way, matters more than the last end. */
+static void add_last_end(struct print_sheet *s, const struct json_doc *doc, unsigned item)
+{
+    char text[COMMAND_PAUSE_BYTES];
+    char host[COMMAND_HOST_BYTES];
+
+    command_read_host(doc, json_doc_member(doc, item, "moving_to"), host);
+    if (command_describe_pause(doc, item, text)) {
+        print_sheet_add(s, text);
+    } else if (host[0] != '\0') {
+        (void)snprintf(text, sizeof(text), "moving to %s", host);
+        print_sheet_add(s, text);
+    } else {
+        add_member(s, doc, json_doc_member(doc, item, "last_end"), "summary");
+    }
 }
 
 static void add_singleton(const struct command_state *r, const struct json_doc *doc, unsigned item)
@@ -109,7 +213,7 @@ static void add_singleton(const struct command_state *r, const struct json_doc *
     struct print_sheet *s = &list->sheet;
     const time_t now = command_read_time(doc, 0, "now");
     const time_t since = command_read_time(doc, item, "since");
-    char host[CELL_BYTES];
+    char host[COMMAND_HOST_BYTES];
     uint64_t env_id = 0;
 
     (void)json_doc_u64(doc, item, "env_id", &env_id);
@@ -119,7 +223,7 @@ static void add_singleton(const struct command_state *r, const struct json_doc *
     add_member(s, doc, item, "name");
     add_member(s, doc, item, "env_id");
     add_member(s, doc, item, "state");
-    read_host(doc, json_doc_member(doc, item, "holder"), host);
+    command_read_host(doc, json_doc_member(doc, item, "holder"), host);
     print_sheet_add(s, host);
     if (r->form == PRINT_TABLE && now != 0 && since != 0) {
         add_age(s, now - since);
@@ -127,7 +231,7 @@ static void add_singleton(const struct command_state *r, const struct json_doc *
         add_member(s, doc, item, "since");
     }
     add_standbys(s, doc, item);
-    add_member(s, doc, json_doc_member(doc, item, "last_end"), "summary");
+    add_last_end(s, doc, item);
 }
 
 static void print_singleton_json(struct command_state *r, const struct json_text *members)
@@ -192,36 +296,19 @@ enum callsign_result command_ps(struct command_state *r)
     const struct options *o = r->o;
     const bool has_prefix = o->name != NULL && o->name[0] != '\0';
     struct singleton_list list = {.has_other_env = false};
-    struct text_buf path;
 
     if (has_prefix && !call_check_name(&r->answer, o->name)) {
         return command_fail(r);
     }
-    text_init(&path, PATH_BYTES_MAX);
-    call_put_number(&path, "/api/singletons?limit=", PAGE_ITEMS);
-    if (o->has_env) {
-        call_put_number(&path, "&env_id=", o->env_id);
-    } else {
-        text_put_string(&path, "&all_envs=true");
-    }
-    if (has_prefix) {
-        call_put_text(&path, "&prefix=", o->name);
-    }
-    if (o->host != NULL) {
-        call_put_text(&path, "&host=", o->host);
-    }
-    call_put_consistency(&path, o->consistency, o->at_least);
-
     print_sheet_init(&list.sheet, headings);
     r->needs_upgrade = needs_upgrade;
     r->page_data = &list;
-    (void)command_fetch_list(r, text_string(&path), "singletons", take_singletons);
+    (void)command_fetch_singletons(r, take_singletons);
     r->page_data = NULL;
     if (r->answer.result == CALLSIGN_DONE && r->form != PRINT_JSON) {
         print_singletons(r, &list);
     }
     print_sheet_fini(&list.sheet);
-    text_fini(&path);
     return command_finish_quietly(r);
 }
 
@@ -257,32 +344,18 @@ enum callsign_result command_forget(struct command_state *r)
 
 /* --- The holders of one name ------------------------------------------------------------------ */
 
-/* Writes `before` and the time, or "" if the time is 0. */
-static void format_utc(time_t when, const char *before, char ret_text[SHORT_BYTES])
-{
-    char date[SHORT_BYTES / 2] = "";
-    struct tm parts;
-
-    ret_text[0] = '\0';
-    if (when == 0 || gmtime_r(&when, &parts) == NULL) {
-        return;
-    }
-    (void)strftime(date, sizeof(date), "%Y-%m-%d %H:%M:%S", &parts);
-    (void)snprintf(ret_text, SHORT_BYTES, "%s%s", before, date);
-}
-
-/* A gap is an upper bound, so it is rounded up. */
-static void format_gap(uint64_t gap_ms, char ret_text[SHORT_BYTES])
+void command_format_gap(uint64_t gap_ms, char ret_text[COMMAND_GAP_BYTES])
 {
     const uint64_t tenths = howmany(gap_ms, 100);
     const uint64_t minutes = howmany(gap_ms, 60000);
 
     if (minutes <= 2) {
-        (void)snprintf(ret_text, SHORT_BYTES, "%" PRIu64 ".%" PRIu64 "s", tenths / 10, tenths % 10);
+        (void)snprintf(ret_text, COMMAND_GAP_BYTES, "%" PRIu64 ".%" PRIu64 "s", tenths / 10,
+                       tenths % 10);
     } else if (minutes < 60) {
-        (void)snprintf(ret_text, SHORT_BYTES, "%" PRIu64 "m", minutes);
+        (void)snprintf(ret_text, COMMAND_GAP_BYTES, "%" PRIu64 "m", minutes);
     } else {
-        (void)snprintf(ret_text, SHORT_BYTES, "%" PRIu64 "h%02" PRIu64 "m", minutes / 60,
+        (void)snprintf(ret_text, COMMAND_GAP_BYTES, "%" PRIu64 "h%02" PRIu64 "m", minutes / 60,
                        minutes % 60);
     }
 }
@@ -294,7 +367,7 @@ static void add_holder(struct print_sheet *s, const struct json_doc *doc, unsign
     uint64_t gap_ms;
 
     if (json_doc_u64(doc, holder, "gap_ms", &gap_ms)) {
-        format_gap(gap_ms, text);
+        command_format_gap(gap_ms, text);
         print_sheet_add(s, text);
     } else {
         print_sheet_add(s, is_first ? "" : "unknown");
@@ -306,7 +379,7 @@ static void add_holder(struct print_sheet *s, const struct json_doc *doc, unsign
     print_sheet_add(s, text);
     format_utc(command_read_time(doc, holder, "end"), "", text);
     print_sheet_add(s, text);
-    read_host(doc, holder, text);
+    command_read_host(doc, holder, text);
     print_sheet_add(s, text);
     add_member(s, doc, holder, "pid");
     add_member(s, doc, holder, "token");
@@ -340,4 +413,31 @@ void command_print_holders(FILE *out, const struct json_doc *doc)
         (void)fprintf(out, "; earlier ones that are no longer kept: %" PRIu64, omitted);
     }
     (void)fputc('\n', out);
+}
+
+void command_print_operations(FILE *out, const struct json_doc *doc)
+{
+    static const char *const headings[] = {"TIME (UTC)", "OPERATION", "BY", "TO", "REASON", NULL};
+    const unsigned list = json_doc_member(doc, 0, "operations");
+    struct print_sheet s;
+
+    print_sheet_init(&s, headings);
+    for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE;
+         i = json_doc_after(doc, list, i)) {
+        char when[SHORT_BYTES];
+
+        format_utc(command_read_time(doc, i, "time"), "", when);
+        print_sheet_add(&s, when);
+        add_member(&s, doc, i, "operation");
+        add_member(&s, doc, i, "by");
+        add_member(&s, doc, i, "to");
+        add_member(&s, doc, i, "reason");
+    }
+    if (s.cells.failed) {
+        command_warn("cannot show the operations", "out of memory");
+    } else if (s.count > s.columns) {
+        (void)fputc('\n', out);
+        print_whole_sheet(out, PRINT_TABLE, &s);
+    }
+    print_sheet_fini(&s);
 }

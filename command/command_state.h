@@ -66,9 +66,14 @@ bool command_fetch(struct command_state *r, const char *path, struct command_bod
 /* Like command_fetch(), but for a write, which is sent only once. `json` is its body, or "". */
 bool command_change(struct command_state *r, const char *method, const char *path, const char *json,
                     struct command_body *ret_body);
+/* Like command_change(), for a route that takes an idempotency key. The request is retried. */
+bool command_post_keyed(struct command_state *r, const char *path, const char *json,
+                        struct command_body *ret_body);
 void command_free_body(struct command_body *body);
 /* Reads a member in RFC 3339, without its fraction. Returns 0 if there is none. */
 time_t command_read_time(const struct json_doc *doc, unsigned object, const char *member);
+/* The same in milliseconds. */
+int64_t command_read_time_ms(const struct json_doc *doc, unsigned object, const char *member);
 /* Prints the member "warning" of the response, if it has one, on standard error. */
 void command_pass_warning(const struct command_body *body);
 /* Sets r->answer to a failure, for a malformed response. */
@@ -102,9 +107,14 @@ enum callsign_result command_watch(struct command_state *r);
 enum callsign_result command_history(struct command_state *r);
 
 enum callsign_result command_ps(struct command_state *r);
+enum callsign_result command_move(struct command_state *r);
+enum callsign_result command_pause(struct command_state *r);
+enum callsign_result command_resume(struct command_state *r);
 enum callsign_result command_forget(struct command_state *r);
 /* Prints the holders in a response of /api/history, and how far back they reach. */
 void command_print_holders(FILE *out, const struct json_doc *doc);
+/* Prints its moves, pauses and resumes, if it has any. */
+void command_print_operations(FILE *out, const struct json_doc *doc);
 
 enum callsign_result command_batch(struct command_state *r);
 enum callsign_result command_remove_names(struct command_state *r);

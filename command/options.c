@@ -46,7 +46,9 @@ static const struct {
                  {"v", "version"},
                  {"w", "wait"},
                  {"at", "at-least"},
+                 {"d", "datacenter"},
                  {"f", "fresh"},
+                 {"fr", "fresh"},
                  {"ins", "insecure-token"},
                  {"inse", "insecure-token"},
                  {"insec", "insecure-token"},
@@ -313,6 +315,20 @@ static enum options_action check_run(const struct options *o, char *ret_why)
     return OPTIONS_RUN;
 }
 
+static enum options_action check_move(const struct options *o, char *ret_why)
+{
+    if ((o->name == NULL) == (o->host == NULL)) {
+        return wrong(ret_why, "move takes either NAME or --from HOST");
+    }
+    if (o->host != NULL && o->to != NULL) {
+        return wrong(ret_why, "--from and --to exclude each other");
+    }
+    if (o->dry_run && o->host == NULL) {
+        return wrong(ret_why, "--dry-run needs --from");
+    }
+    return OPTIONS_RUN;
+}
+
 /* Checks that the command takes each of the options. */
 static enum options_action check_given(const struct options *o, char *ret_why)
 {
@@ -357,6 +373,9 @@ static enum options_action check(struct options *o, char *ret_why)
     }
     if (o->command == OPTIONS_HEALTH && o->lock == NULL && (o->has_env || o->has_wait)) {
         return wrong(ret_why, "health takes --env and --wait only with --lock");
+    }
+    if (o->command == OPTIONS_MOVE) {
+        return check_move(o, ret_why);
     }
     if (o->command == OPTIONS_LEAD) {
         return check_run(o, ret_why);
@@ -432,7 +451,8 @@ static bool is_option(const char *word)
 /* Whether dropping one of two values could turn a failure into a success. */
 static bool is_condition(const struct options_spec *spec)
 {
-    return strncmp(spec->name, "if-", 3) == 0 || strcmp(spec->name, "lock") == 0;
+    return strncmp(spec->name, "if-", 3) == 0 || strcmp(spec->name, "lock") == 0 ||
+           strcmp(spec->name, "from") == 0;
 }
 
 /* Whether a user may expect that a repeated option selects more. */
@@ -497,6 +517,17 @@ static void expand_insecure(struct options *o)
         o->insecure_token = true;
         set_given(o, "insecure", false);
         set_given(o, "insecure-token", true);
+    }
+}
+
+/* Until release 0.8.0, --to was short for --token-file. It still is, except for move. */
+static void expand_to(struct options *o)
+{
+    if (o->to != NULL && o->command != OPTIONS_MOVE) {
+        o->token_file = o->to;
+        o->to = NULL;
+        set_given(o, "to", false);
+        set_given(o, "token-file", true);
     }
 }
 
@@ -727,6 +758,7 @@ enum options_action options_parse(int argc, char **argv, struct options *ret_opt
     }
     if (action == OPTIONS_RUN) {
         expand_insecure(o);
+        expand_to(o);
         action = check_given(o, ret_why);
     }
     if (action == OPTIONS_RUN) {

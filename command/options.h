@@ -34,6 +34,9 @@ enum options_command {
     OPTIONS_CLAIM_ABORT,
     OPTIONS_LEAD, /* callsign run */
     OPTIONS_PS,
+    OPTIONS_MOVE,
+    OPTIONS_PAUSE,
+    OPTIONS_RESUME,
     OPTIONS_FORGET,
     OPTIONS_VALUE_GET,
     OPTIONS_VALUE_SET,
@@ -217,7 +220,10 @@ struct options {
     uint64_t if_process_id;
     const char *separator; /* NULL: a list has no folders */
     const char *prefix;    /* NULL selects all names */
-    const char *host;      /* NULL selects all hosts */
+    const char *host;      /* of --host or --from; NULL selects all hosts */
+    const char *to;        /* NULL: the next standby */
+    const char *reason;    /* of a pause, or NULL */
+    bool dry_run;
     bool has_node;
     bool unleased;
     const char *address; /* the node's address from --address, or NULL */

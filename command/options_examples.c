@@ -19,6 +19,10 @@ const char *const options_examples[OPTIONS_COMMANDS_N] = {
                       "  callsign run import --env 7 -- callsign value set offset 100 --if-held\n"),
     [OPTIONS_PS] = ("  callsign ps\n"
                     "  callsign ps --host host-a --json\n"),
+    [OPTIONS_MOVE] = ("  callsign move --from host-a --dry-run\n"
+                      "  callsign move --from host-a --wait 10m\n"),
+    [OPTIONS_PAUSE] = "  callsign pause report --reason 'database migration'\n",
+    [OPTIONS_RESUME] = "  callsign resume report\n",
     [OPTIONS_FORGET] = "  callsign forget report\n",
     [OPTIONS_VALUE_GET] = "  callsign value get owner\n",
     [OPTIONS_VALUE_SET] = ("  callsign value set shard/7 offset=100\n"

@@ -25,6 +25,11 @@ static const struct own_help {
      "how long to wait for the name (default: without a\nlimit); 0 tries once"},
     {OPTIONS_BIT(OPTIONS_HEALTH), "env", "the environment of the lock (1)"},
     {OPTIONS_BIT(OPTIONS_HEALTH), "wait", "how long to wait until the lock is ok"},
+    {OPTIONS_BIT(OPTIONS_MOVE), "env",
+     "the environment (1; with --from: all that the\ntoken may read)"},
+    {OPTIONS_BIT(OPTIONS_MOVE) | OPTIONS_BIT(OPTIONS_PAUSE), "wait",
+     "how long to wait for the holder to stop (default:\nwithout a limit); then the exit status is "
+     "5, and\nthe cluster continues"},
     {OPTIONS_BIT(OPTIONS_PS), "env",
      "only this environment (default: all that the token\nmay read)"},
     {~NODE_RUNS, "incarnation", "only if this is the node's current incarnation"},
@@ -178,6 +183,12 @@ static void print_notes(FILE *out, uint64_t commands)
         (void)fputs(
             "\nA singleton is a lock of 'callsign run' or of an election, or any lock that has\n"
             "had a waiter. 'callsign history NAME' shows its last 20 holders.\n",
+            out);
+    }
+    if ((commands & OPTIONS_BIT(OPTIONS_MOVE)) != 0) {
+        (void)fputs(
+            "\nThe exit status is 3 if no such standby is connected, if the lock does not reach\n"
+            "the host of --to, or if a singleton remains on the host of --from.\n",
             out);
     }
     if ((commands & OPTIONS_BIT(OPTIONS_GATEWAY)) != 0) {

@@ -8,11 +8,11 @@
      ON(SNAPSHOT_RESTORE) | ON(MEMBER_INVITE) | ON(INVITATION_REVOKE) | ON(TOKEN_CREATE) |         \
      ON(TOKEN_REVOKE) | ON(CA_ROTATE) | ON(KUBERNETES_PREPARE) | ON(KUBERNETES_SHRINK) |           \
      ON(KUBERNETES_RESTORE) | ON(VALUE_SET) | ON(VALUE_REMOVE) | ON(VALUE_IMPORT) |                \
-     ON(NODE_SWEEP) | ON(FORGET))
+     ON(NODE_SWEEP) | ON(FORGET) | ON(MOVE) | ON(PAUSE) | ON(RESUME))
 #define ON_FINDS                                                                                   \
     (ON(GET) | ON(REMOVE) | ON(CLAIM_CONFIRM) | ON(CLAIM_ABORT) | ON(GROUP_LEAVE) |                \
      ON(NODE_DOWN) | ON(MEMBER_REMOVE) | ON(MEMBER_INVITE) | ON(INVITATION_REVOKE) |               \
-     ON(TOKEN_REVOKE) | ON(VALUE_GET) | ON(VALUE_REMOVE) | ON(FORGET))
+     ON(TOKEN_REVOKE) | ON(VALUE_GET) | ON(VALUE_REMOVE) | ON(FORGET) | ON(MOVE))
 #define ON_OTHERS (OPTIONS_COMMANDS_ALL & ~ON(DOCTOR))
 
 /* The texts are also in client/callsign.h and docs/libcallsign.3. */
@@ -42,8 +42,8 @@ const char options_run_statuses[] =
     "started; 4: it was stopped because the lease\nwas lost; 8: it was stopped because it was "
     "unhealthy";
 
-const char options_lock_statuses[] =
-    "0 ok; 1 no holder; 3 no standby, or the holder\nkeeps changing; 4 the state is not known";
+const char options_lock_statuses[] = "0 ok or paused; 1 no holder; 3 no standby, or\nthe holder "
+                                     "keeps changing; 4 the state is not known";
 
 bool options_writes(enum options_command command)
 {

@@ -8,7 +8,7 @@
 #include "command/options.h"
 #include "command/run/health_url.h"
 
-enum { TIMEOUT_MAX_MS = 3600000, RETRIES_MAX = 1000, HOST_BYTES_MAX = 256 };
+enum { TIMEOUT_MAX_MS = 3600000, RETRIES_MAX = 1000, HOST_BYTES_MAX = 256, REASON_BYTES_MAX = 120 };
 
 /* Bits of the commands that take an option. */
 #define ON(command)    OPTIONS_BIT(OPTIONS_##command)
@@ -19,7 +19,8 @@ enum { TIMEOUT_MAX_MS = 3600000, RETRIES_MAX = 1000, HOST_BYTES_MAX = 256 };
 #define ON_ENV                                                                                     \
     (ON(PUT) | ON(GET) | ON(REMOVE) | ON(LIST) | ON(BATCH) | ON(WATCH) | ON(CLAIM) | ON(LEAD) |    \
      ON(HISTORY) | ON_GROUP | ON_VALUE_READ | ON_VALUE_WRITE | ON(VALUE_EXPORT) |                  \
-     ON(VALUE_IMPORT) | ON(GATEWAY) | ON(SERVICE_LIST) | ON(HEALTH) | ON(PS) | ON(FORGET))
+     ON(VALUE_IMPORT) | ON(GATEWAY) | ON(SERVICE_LIST) | ON(HEALTH) | ON(PS) | ON(FORGET) |        \
+     ON(MOVE) | ON(PAUSE) | ON(RESUME))
 #define ON_READ                                                                                    \
     (ON(GET) | ON(LIST) | ON(GROUP_LIST) | ON(HISTORY) | ON_VALUE_READ | ON(SERVICE_LIST) | ON(PS))
 #define ON_WATCH (ON(WATCH) | ON(GROUP_WATCH))
@@ -48,6 +49,10 @@ const struct options_command_spec options_commands[OPTIONS_COMMANDS_N] = {
                       "wait for the name, and run a command that holds it"},
     [OPTIONS_PS] = {"ps", NULL, "[PREFIX]", 0, 1,
                     "show where singletons run, and how they last ended"},
+    [OPTIONS_MOVE] = {"move", NULL, "NAME | --from HOST", 0, 1,
+                      "stop a singleton, and give its lock to a standby"},
+    [OPTIONS_PAUSE] = {"pause", NULL, "NAME", 1, 1, "stop a singleton, and keep it from starting"},
+    [OPTIONS_RESUME] = {"resume", NULL, "NAME", 1, 1, "let a paused singleton start again"},
     [OPTIONS_FORGET] = {"forget", NULL, "NAME", 1, 1, "forget the former holders of a singleton"},
     [OPTIONS_VALUE_GET] = {"value", "get", "KEY", 1, 1, "print the bytes of a value"},
     [OPTIONS_VALUE_SET] = {"value", "set", "KEY TEXT", 2, 2,
@@ -165,6 +170,18 @@ static bool set_host(struct options *o, char *value)
 {
     o->host = value;
     return value[0] != '\0' && strlen(value) <= HOST_BYTES_MAX;
+}
+
+static bool set_to(struct options *o, char *value)
+{
+    o->to = value;
+    return value[0] != '\0';
+}
+
+static bool set_reason(struct options *o, char *value)
+{
+    o->reason = value;
+    return strlen(value) <= REASON_BYTES_MAX;
 }
 
 static bool set_incarnation(struct options *o, char *value)
@@ -472,7 +489,8 @@ static bool set_color(struct options *o, char *value)
 
 const struct options_spec options_specs[] = {
     {"env", "N", ON_ENV, set_env, 0,
-     "the environment (1; for values inside 'callsign\nrun': that of the lock; ps: all)"},
+     "the environment (1; for values inside 'callsign\nrun': that of the lock; ps, move --from: "
+     "all)"},
     {"if-absent", NULL, ON(PUT) | ON(VALUE_SET), NULL, TO(if_absent),
      "only if the name is free, or the key has no value"},
     {"if-held", NULL, ON_VALUE_WRITE | ON(BATCH) | ON(VALUE_IMPORT), NULL, TO(if_held),
@@ -517,6 +535,12 @@ const struct options_spec options_specs[] = {
      "only names of that node"},
     {"host", "HOST", ON(PS), set_host, 0,
      "only singletons that run or wait on that host, or\nare free and last ran there"},
+    {"to", "HOST", ON(MOVE), set_to, 0,
+     "the host that gets the lock (default: that of the\nnext connected standby)"},
+    {"from", "HOST", ON(MOVE), set_host, 0,
+     "move each singleton of that host that has a\nstandby elsewhere, and list those that remain"},
+    {"dry-run", NULL, ON(MOVE), NULL, TO(dry_run), "with --from: only show what would move"},
+    {"reason", "TEXT", ON(PAUSE), set_reason, 0, "why it is paused, in up to 120 bytes"},
     {"consistency", "LEVEL", ON_READ, set_consistency, 0,
      "linearizable (default), or stale: served\nimmediately, even without a quorum"},
     {"at-least", "REVISION", ON_READ, set_at_least, 0, "read at that revision or a later one"},
@@ -525,10 +549,12 @@ const struct options_spec options_specs[] = {
      "that\nwatch --json prints, a rebuilt cluster is detected"},
     {"lock", "NAME", ON(HEALTH), NULL, TO(lock),
      "judge this lock instead of the cluster: ok,\nno_holder, unstable or no_standby"},
-    {"wait", "SECONDS", ON(GET) | ON(CLAIM) | ON(LEAD) | ON(HEALTH), set_wait, 0,
+    {"wait", "SECONDS", ON(GET) | ON(CLAIM) | ON(LEAD) | ON(HEALTH) | ON(MOVE) | ON(PAUSE),
+     set_wait, 0,
      "how long to wait until the names are registered;\nwith --after: for a change (up to 30); "
      "claim: for\nthe claim of another client to end (up to 30);\nrun: for the name (default: "
-     "without a limit);\nhealth: until the lock is ok; 0 tries once"},
+     "without a limit);\nmove, pause: for the holder to stop (the same);\nhealth: until the lock "
+     "is ok; 0 tries once"},
     {"ttl", "SECONDS", ON(CLAIM) | ON(LEAD) | ON(NODE_UP) | ON(NODE_KEEP), set_ttl, 0,
      "how long a claim or a lease lasts (10); 1 to 600.\nOther units: 1500ms, 2m"},
     {"restart", NULL, ON(LEAD), NULL, TO(restart),

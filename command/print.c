@@ -612,7 +612,7 @@ void print_health(FILE *out, const char *health, const char *why)
 
     if (strcmp(health, "ok") == 0) {
         color = GREEN;
-    } else if (strcmp(health, "degraded") == 0) {
+    } else if (strcmp(health, "degraded") == 0 || strcmp(health, "paused") == 0) {
         color = YELLOW;
     }
     if (colors) {

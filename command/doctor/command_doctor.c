@@ -175,5 +175,6 @@ enum callsign_result command_doctor(struct command_state *r)
     }
     d.now_s = (int64_t)time(NULL);
     doctor_judge(&d);
+    doctor_judge_pauses(&d, r);
     return print_all(&d, r->form);
 }

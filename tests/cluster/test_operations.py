@@ -146,7 +146,7 @@ STORIES = {"managed": MANAGED, "own": OWN_CERTIFICATES, "unattended": UNATTENDED
 
 
 PRODUCTION = list(operations.commands([operations.PRODUCTION_PAGE]))
-REPLICAS, CONNECT, SERVICE, ALERTS, BACKUPS, REPLICA_CRASH, SERVICE_CRASH, HANG = PRODUCTION
+REPLICAS, CONNECT, SERVICE, ALERTS, BACKUPS, REPLICA_CRASH, SERVICE_CRASH, HANG, PAUSE = PRODUCTION
 # The service of that page. It records each start, and whether another copy is still running.
 INSTALL_MAILER = """
 install -m 666 /dev/null ../starts
@@ -341,9 +341,11 @@ def test_the_production_page_from_top_to_bottom(folder: pathlib.Path) -> None:
     operations.run(machines_in(folder), [
         INSTALL_MAILER,
         f"exec 3>&1 >'{folder}/output'\n",
-        *(page[heading] for heading in PRODUCTION if heading != HANG),
+        *(page[heading] for heading in PRODUCTION if heading not in (HANG, PAUSE)),
         mailer_ran_on(11, 12),
         page[HANG],
+        mailer_ran_on(11, 12, 11),
+        page[PAUSE].replace("callsign pause", mailer_ran_on(11, 12, 11, 12) + "callsign pause"),
         f"exec >&3; cp -r prometheus '{folder}'\n",
         f"callsign token list >'{folder}/tokens'\n",
         page["Rotate a token"],
@@ -352,7 +354,7 @@ def test_the_production_page_from_top_to_bottom(folder: pathlib.Path) -> None:
         "<(callsign token list | cut -f 2,3,6 | sort)\n",
         rotate_ca_with_services(),
         page["Back up the credentials"],
-        mailer_ran_on(11, 12, 11),
+        mailer_ran_on(11, 12, 11, 12, 11),
         # The copied backups suffice, and the program needs no new settings.
         *(rebuild(n) for n in (1, 2, 3)),
         restore,

@@ -1,0 +1,178 @@
+"""callsign move, pause and resume. Most holders are leases that the test ends when it chooses."""
+
+import contextlib
+import json
+import re
+import subprocess
+
+import pytest
+
+import clocks
+import cluster as clusters
+from cluster import eventually
+from command import DONE, NOT_FOUND, REFUSED, UNKNOWN, USAGE, callsign, url
+from test_command_holders import acquire, lease, shown
+from test_command_singletons import SERVICE, piped
+from test_run import run, start
+from test_upgrade import wait_switched
+
+
+@pytest.fixture
+def cluster(new_cluster):
+    cluster = new_cluster(1).start().wait_ready()
+    wait_switched(cluster)
+    return cluster
+
+
+@pytest.fixture
+def replica(cluster):
+    """Nodes 1 to 3 on hosts a to c have asked for the lock "job", in that order."""
+    for node, host in enumerate("abc", 1):
+        lease(cluster[1], node, host)
+        acquire(cluster[1], "job", node)
+    return cluster[1]
+
+
+def state(replica, name="job"):
+    return json.loads(piped(replica, "ps", name, "--json")[0])["state"]
+
+
+@contextlib.contextmanager
+def stopping(replica, *words):
+    """Starts the command, and waits until it has asked the holder of "job" to stop."""
+    with subprocess.Popen([clusters.COMMAND, *words, "--endpoint", url(replica)], text=True,
+                          stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
+        try:
+            eventually("the request", lambda: state(replica) == "stopping")
+            yield process
+        finally:
+            process.kill()
+
+
+def finish(process, status):
+    out, err = process.communicate(timeout=clusters.WAIT_S)
+    assert process.returncode == status, (out, err)
+    return out, err
+
+
+def end(replica, *nodes):
+    for node in nodes:
+        piped(replica, "node", "down", node)
+
+
+def test_a_move_waits_through_an_outage_and_happens_once(cluster, replica):
+    with stopping(replica, "move", "job", "--to", "c") as move:
+        assert piped(replica, "ps")[0].endswith("moving to c")
+        assert "the lock is moving to c" in shown(replica, "get", "job")
+        again = callsign("move", "job", "--wait", 0, endpoints=[replica])
+        assert again.returncode == UNKNOWN and "callsign node down 1" in again.stderr
+        replica.kill()
+        assert any("cannot be read" in line for line in move.stderr)
+        cluster.start().wait_ready()
+        end(replica, 1)
+        out, _ = finish(move, DONE)
+    assert re.fullmatch(r"job moved from a to c; token \d+, gap [\d.]+s( since the request)?\n",
+                        out)
+    assert piped(replica, "move", "job", "--to", "c") == ["job already runs on c"]
+    assert sum(" move " in line for line in shown(replica, "history", "job")) == 1
+
+
+def test_refusals_change_nothing(replica):
+    done = callsign("move", "job", "--to", "d", endpoints=[replica])
+    assert done.returncode == REFUSED and "holder: a; standbys: b, c" in done.stderr
+    assert callsign("move", "none", endpoints=[replica]).returncode == NOT_FOUND
+    piped(replica, "put", "plain", 1, 1)
+    for word in "move", "pause":
+        done = callsign(word, "plain", "--json", endpoints=[replica])
+        assert (done.returncode, json.loads(done.stdout)["code"]) == (REFUSED, "not_a_lock")
+    for words in ([], ["job", "--dry-run"], ["job", "--to", ""], ["job", "--from", "a"],
+                  ["--from", ""], ["--from", "a", "--to", "b"], ["--from", "b", "--from", "a"]):
+        assert callsign("move", *words, endpoints=[replica]).returncode == USAGE
+    assert state(replica) == "running"
+
+
+def test_to_still_means_token_file_for_other_commands(replica):
+    short, full = (callsign("ps", option, "/no/token", endpoints=[replica]).stderr
+                   for option in ("--to", "--token-file"))
+    assert short == full and "/no/token" in full
+
+
+@pytest.mark.parametrize("options, status", [((), DONE), (("--to", "b"), REFUSED)])
+def test_the_chosen_standby_dies(replica, options, status):
+    with stopping(replica, "move", "job", "--json", *options) as move:
+        end(replica, 2, 1)
+        out, err = finish(move, status)
+    assert json.loads(out).items() >= {"outcome": "moved_elsewhere", "to": "c"}.items()
+    assert "the queue went on" in err
+
+
+def test_all_standbys_die(replica):
+    with stopping(replica, "move", "job") as move:
+        end(replica, 3, 2, 1)
+        assert "runs nowhere" in finish(move, REFUSED)[1]
+
+
+def test_a_hung_holder_does_not_keep_the_others_on_a_host(replica):
+    def outcomes(out):
+        return [(one["name"], one["outcome"]) for one in map(json.loads, out.splitlines())]
+
+    for node in 4, 5, 6:
+        lease(replica, node, "a")
+    for name, node in ("later", 4), ("later", 3), ("local", 5), ("local", 6):
+        acquire(replica, name, node)
+    plan = callsign("move", "--from", "a", "--dry-run", "--json", endpoints=[replica])
+    assert outcomes(plan.stdout) == [("job", "would_move"), ("later", "would_move"),
+                                     ("local", "remains")]
+    assert state(replica) == "running"
+    with stopping(replica, "move", "--from", "a", "--json") as move:
+        eventually("the second move", lambda: state(replica, "later") == "stopping")
+        end(replica, 4, 1)
+        out, err = finish(move, REFUSED)
+    assert sorted(outcomes(out)) == [("job", "moved"), ("later", "moved"), ("local", "remains")]
+    assert "moving 2 of 2: later" in err
+    assert callsign("move", "--from", "b", "--wait", 0, endpoints=[replica]).returncode == UNKNOWN
+
+
+def test_a_pause_waits_for_the_holder_and_is_shown(replica):
+    with stopping(replica, "pause", "job", "--reason", 'a "migration"') as pause:
+        assert callsign("pause", "job", "--wait", 0, endpoints=[replica]).returncode == UNKNOWN
+        assert pause.poll() is None
+        end(replica, 1)
+        finish(pause, DONE)
+    for lines in piped(replica, "ps"), shown(replica, "get", "job", status=NOT_FOUND):
+        assert re.search('paused by .* UTC: a "migration"', "\n".join(lines))
+    assert callsign("get", "job", endpoints=[replica]).stdout == ""
+    assert piped(replica, "health", "--lock", "job")[0].startswith("paused")
+    assert callsign("move", "job", endpoints=[replica]).returncode == REFUSED
+    for changed in True, False:
+        assert json.loads(piped(replica, "resume", "job", "--json")[0])["changed"] is changed
+    assert "\trunning\tb\t" in piped(replica, "ps")[0]
+    history = "\n".join(shown(replica, "history", "job"))
+    assert re.search(" pause .*migration.*\n.* resume ", history)
+
+
+def test_a_pause_that_is_resumed_meanwhile_does_not_succeed(replica):
+    with stopping(replica, "pause", "job") as pause:
+        piped(replica, "resume", "job")
+        assert "resumed meanwhile" in finish(pause, REFUSED)[1]
+
+
+def test_a_pause_stops_run_and_skips_jobs(replica):
+    with start(replica, "cron", SERVICE) as process:
+        assert process.stdout.readline() == "started\n"
+        piped(replica, "pause", "cron")
+        process.wait(clusters.WAIT_S)
+    assert run(replica, "cron", "--wait", "0", "--", "true").returncode == REFUSED
+
+
+def test_doctor_reports_an_old_pause(cluster):
+    def findings():
+        return callsign("doctor", endpoints=cluster).stdout
+
+    done = callsign("pause", "free", "--reason", "forgotten", endpoints=cluster)
+    assert done.returncode == DONE and "no recorded holder" in done.stderr
+    assert "old_pause" not in findings()
+    cluster[1].kill()
+    cluster[1].wrapper = clocks.shifted("+25h")
+    cluster.start().wait_ready()
+    assert re.search("warning\told_pause\tfree .*forgotten", findings())
