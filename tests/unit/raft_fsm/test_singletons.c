@@ -565,7 +565,8 @@ static void a_restored_record_gets_the_present_holder(void **state)
 
     run_job(source, "earlier", 1);
     run_job(source, "later", 3);
-    declare(source, WORKER);
+    expire(source, WORKER, 0);
+    declare(source, WORKER); /* a lease of another client */
     acquire(r, "later", WORKER);
     acquire(r, "earlier", WORKER);
     assert_true(restore_from(&r, source, 0));
