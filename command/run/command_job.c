@@ -182,12 +182,13 @@ static const char *describe_loss(enum callsign_loss loss)
     return "the lock was not confirmed in time, so others may get the name";
 }
 
-/* An operator removes a name on purpose. Any other loss is a failure of the job. */
+/* An operator moves, pauses or removes a name on purpose, and only the cluster knows which of these
+ * happened. Any other loss is a failure of the job. */
 static void record_loss(struct command_job *j, enum callsign_loss loss)
 {
     switch (loss) {
     case CALLSIGN_LOSS_REMOVED:
-        job_ending_note_stop(&j->ending, "the name was removed or replaced");
+        job_ending_note_stop(&j->ending, "stopped at the request of the cluster");
         break;
     case CALLSIGN_LOSS_LEASE_ENDED:
         job_ending_note_failure(&j->ending, "the lease expired or was revoked");
@@ -281,7 +282,7 @@ static uint64_t enforce(struct command_job *j, const struct callsign_leadership 
     /* A short outage does not cut short a stop that a supervisor has begun, and limits. */
     if (loss != CALLSIGN_LOSS_NONE) {
         record_loss(j, loss);
-        stop_for_loss(j, "the entry was removed or replaced");
+        stop_for_loss(j, "the name was moved, paused, removed or replaced");
     } else if (left_ms <= ask_ms && !j->got_sigterm) {
         record_loss(j, CALLSIGN_LOSS_NO_PROOF);
         stop_for_loss(j, "the lease cannot be renewed");

@@ -14,6 +14,7 @@
 #include "command/run/job_health.h"
 #include "command/run/job_members.h"
 #include "command/run/job_watchdog.h"
+#include "command/run/run_pause.h"
 #include "command/run/run_signals.h"
 #include "command/shell.h"
 
@@ -42,6 +43,18 @@ static void work_in_cluster(void *data, const struct callsign_leadership *leader
     command_job_work(data, leadership);
 }
 
+/* The cluster refuses a paused name with the codes for a name that is taken. */
+static void explain_pause(struct command_state *r)
+{
+    struct callsign c = call_detach(r->c, &withdrawal);
+    char pause[RUN_PAUSE_BYTES] = "";
+
+    (void)run_pause_describe(&c, r->o, pause);
+    if (pause[0] != '\0') {
+        (void)snprintf(r->answer.message, sizeof(r->answer.message), "the name is %s", pause);
+    }
+}
+
 /* Reports why the command was not started. Writes to standard output only with --json. */
 static enum callsign_result report_no_run(struct command_state *r)
 {
@@ -49,7 +62,11 @@ static enum callsign_result report_no_run(struct command_state *r)
     const bool is_taken =
         strcmp(a->code, "name_taken") == 0 || strcmp(a->code, "name_claimed") == 0;
     const bool is_skipped = is_taken && r->o->has_skip_status;
+    const bool is_quiet = is_skipped && r->form != PRINT_JSON;
 
+    if (is_taken && !a->has_entry && !is_quiet) {
+        explain_pause(r);
+    }
     if (r->form != PRINT_JSON && a->has_entry) {
         const size_t len = strlen(a->message);
 
@@ -58,7 +75,7 @@ static enum callsign_result report_no_run(struct command_state *r)
                        a->entry.revision);
         a->has_entry = false;
     }
-    if (r->form == PRINT_JSON || !is_skipped) {
+    if (!is_quiet) {
         (void)command_fail(r);
     }
     if (is_skipped) {

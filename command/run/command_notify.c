@@ -13,6 +13,8 @@
 #include "client/c/cancel.h"
 #include "client/c/trouble.h"
 #include "command/command_state.h"
+#include "command/run/job_ending.h"
+#include "command/run/run_pause.h"
 
 enum {
     LINE_BYTES = 500, /* fits into NOTIFY_STATUS_MAX even if each byte is escaped */
@@ -32,8 +34,9 @@ static struct {
     pthread_mutex_t mutex; /* protects the following members */
     struct notify notify;
     enum command_notify_phase phase;
-    char holder[HOLDER_BYTES]; /* the end of a waiter's line, or "" */
-    char cause[CAUSE_BYTES];   /* why the cluster cannot be used, or "" */
+    char holder[HOLDER_BYTES];   /* the end of a waiter's line, or "" */
+    char pause[RUN_PAUSE_BYTES]; /* replaces `holder`, or "" */
+    char cause[CAUSE_BYTES];     /* why the cluster cannot be used, or "" */
     char failure[COMMAND_NOTIFY_DETAIL_BYTES];
     char quote[COMMAND_NOTIFY_DETAIL_BYTES];
     char sent[LINE_BYTES];
@@ -51,6 +54,8 @@ static void format_phase(char *ret_line)
         (void)snprintf(ret_line, LINE_BYTES, "Holds the lock %.255s", name);
     } else if (shown.phase == COMMAND_NOTIFY_RESTS) {
         (void)snprintf(ret_line, LINE_BYTES, "Rests before it waits for the lock %.255s", name);
+    } else if (shown.pause[0] != '\0') {
+        (void)snprintf(ret_line, LINE_BYTES, "Waits for the lock %.240s, %s", name, shown.pause);
     } else {
         (void)snprintf(ret_line, LINE_BYTES, "Waits for the lock %.255s%s", name, shown.holder);
     }
@@ -125,6 +130,48 @@ static void on_candidate_trouble(void *data, const struct callsign_trouble *trou
     }
 }
 
+static void log_pause(const char *pause)
+{
+    char what[LINE_BYTES];
+
+    if (pause[0] == '\0') {
+        pause = "no longer paused";
+    }
+    (void)snprintf(what, sizeof(what), "waiting for the lock '%.80s', which is %s",
+                   shown.command->o->name, pause);
+    command_warn(what, "");
+}
+
+/* A response that arrives after the grant is outdated. */
+static void note_pause(const char *pause)
+{
+    bool is_news;
+
+    (void)pthread_mutex_lock(&shown.mutex);
+    is_news = shown.phase == COMMAND_NOTIFY_WAITS && strcmp(pause, shown.pause) != 0;
+    if (is_news) {
+        (void)snprintf(shown.pause, sizeof(shown.pause), "%s", pause);
+        publish_status();
+    }
+    (void)pthread_mutex_unlock(&shown.mutex);
+    if (is_news && job_ending_wants_log()) {
+        log_pause(pause);
+    }
+}
+
+static void look_for_pause(struct callsign *c)
+{
+    char pause[RUN_PAUSE_BYTES];
+    bool is_waiting;
+
+    (void)pthread_mutex_lock(&shown.mutex);
+    is_waiting = shown.phase == COMMAND_NOTIFY_WAITS;
+    (void)pthread_mutex_unlock(&shown.mutex);
+    if (is_waiting && run_pause_describe(c, shown.command->o, pause)) {
+        note_pause(pause);
+    }
+}
+
 static void note_holder(const struct callsign_node_info *node)
 {
     const char *host = callsign_node_attribute(node, "callsign.host");
@@ -149,10 +196,12 @@ static bool follow_once(struct callsign *c, struct callsign_answer *a)
 
     if (callsign_locate(c, &get, &node, a) == CALLSIGN_DONE) {
         note_holder(&node);
+        note_pause("");
         get.has_after = true;
         get.after = a->revision;
     } else if (a->result == CALLSIGN_NOT_FOUND) {
         note_cluster("", "");
+        look_for_pause(c);
         get.until_registered = true;
     } else {
         return false;
@@ -196,6 +245,21 @@ static void *follow_holder(void *data)
     return NULL;
 }
 
+/* Replaces follow_holder() if there is only a log. A short wait costs no request. */
+static void *follow_pause(void *data)
+{
+    struct callsign c = call_detach(shown.command->c, &shown.cancel);
+    uint64_t delay_ms = RETRY_MS;
+
+    (void)data;
+    c.is_inner = true;
+    while (cancel_sleep(&shown.cancel, delay_ms)) {
+        look_for_pause(&c);
+        delay_ms = POLL_MS;
+    }
+    return NULL;
+}
+
 uint64_t command_notify_init(void)
 {
     notify_init(&shown.notify, getenv, (int)getpid());
@@ -204,7 +268,9 @@ uint64_t command_notify_init(void)
 
 void command_notify_start(const struct command_state *r, struct callsign *candidate)
 {
-    if (shown.notify.fd < 0) {
+    const bool has_manager = shown.notify.fd >= 0;
+
+    if (!has_manager && !job_ending_wants_log()) {
         return;
     }
     (void)pthread_mutex_lock(&shown.mutex);
@@ -212,11 +278,15 @@ void command_notify_start(const struct command_state *r, struct callsign *candid
     publish_status();
     (void)pthread_mutex_unlock(&shown.mutex);
 
+    cancel_init(&shown.cancel, NULL);
+    if (!has_manager) {
+        shown.has_thread = thread_create(&shown.thread, NULL, follow_pause, NULL) == 0;
+        return;
+    }
     shown.troubles = trouble_queue_new(on_candidate_trouble, NULL);
     if (shown.troubles != NULL) {
         candidate->troubles = shown.troubles;
     }
-    cancel_init(&shown.cancel, NULL);
     shown.has_thread = thread_create(&shown.thread, NULL, follow_holder, NULL) == 0;
 }
 
@@ -226,6 +296,7 @@ void command_notify_set(enum command_notify_phase phase)
     shown.phase = phase;
     if (phase == COMMAND_NOTIFY_HOLDS) {
         shown.cause[0] = '\0'; /* the grant has come from the cluster */
+        shown.pause[0] = '\0';
     }
     publish_status();
     (void)pthread_mutex_unlock(&shown.mutex);

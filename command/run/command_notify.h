@@ -1,9 +1,9 @@
 /*
  * command_notify.h - what `callsign run` tells the service manager, above all the line that
- * `systemctl status` shows.
+ * `systemctl status` shows. A waiter also logs the pause of its name.
  *
  * Invariants
- *   1. Without a service manager, there is no thread and no request.
+ *   1. Without a service manager and a log (job_ending.h), there is no thread and no request.
  *   2. The line is sent only if it changes. Readiness belongs to the job.
  *
  * Threads: one of this module follows the holder with a long poll, and one gets the failures of the

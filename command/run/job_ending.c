@@ -65,7 +65,7 @@ static bool decide_outcome(struct job_ending *e, const char *outcome, const char
 }
 
 /* A pipe or file may belong to cron, which mails any output, or to a script that reads it. */
-static bool wants_log(void)
+bool job_ending_wants_log(void)
 {
     return isatty(STDERR_FILENO) || journal_is_stderr();
 }
@@ -95,7 +95,7 @@ void job_ending_note_start(struct job_ending *e, const char *name, uint64_t toke
     char what[CALLSIGN_MESSAGE_MAX];
 
     e->start_ms = clock_now_ms();
-    if (wants_log()) {
+    if (job_ending_wants_log()) {
         (void)snprintf(what, sizeof(what), "got the lock '%.80s' with token %" PRIu64, name, token);
         command_warn(what, "starting the command");
     }
@@ -127,7 +127,7 @@ void job_ending_note_exit(struct job_ending *e, int status)
     judge_status(e, status);
     e->report.has_duration = true;
     e->report.duration_ms = clock_now_ms() - e->start_ms;
-    if (wants_log()) {
+    if (job_ending_wants_log()) {
         (void)snprintf(what, sizeof(what), "the command %s after %.1f s", e->report.outcome,
                        (double)e->report.duration_ms / 1000);
         command_warn(what, e->report.reason);

@@ -26,6 +26,9 @@ void job_ending_note_failure(struct job_ending *e, const char *why);
 void job_ending_note_stop(struct job_ending *e, const char *why);
 void job_ending_note_signal(struct job_ending *e, int number);
 
+/* Whether standard error gets the lines that report no problem. */
+bool job_ending_wants_log(void);
+
 /* Records the start of the command, and logs the grant. */
 void job_ending_note_start(struct job_ending *e, const char *name, uint64_t token);
 /* Records and logs the end of the command. `status` is from waitpid(). */

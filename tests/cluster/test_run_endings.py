@@ -57,7 +57,7 @@ def test_each_start_has_its_own_ending(shared, name):
         remove(shared[2], name)
         process.stdout.readline()
         process.communicate(timeout=clusters.WAIT_S)
-    assert endings(shared[2], name) == [("stopped", "the name was removed or replaced"),
+    assert endings(shared[2], name) == [("stopped", "stopped at the request of the cluster"),
                                         ("succeeded", "exit status 0")]
 
 
@@ -114,7 +114,7 @@ def test_the_reason_arrives_if_another_program_uses_the_node(shared, name):
         remove(shared[1], name)  # run learns of the other ticket no later than of this
         process.wait(clusters.WAIT_S)
     assert callsign("get", name + "/other", endpoints=[shared[1]]).returncode == DONE
-    assert endings(shared[2], name) == [("stopped", "the name was removed or replaced")]
+    assert endings(shared[2], name) == [("stopped", "stopped at the request of the cluster")]
 
 
 def fail(replica, name, stderr, **variables):

@@ -1,0 +1,89 @@
+"""callsign run, when an operator moves or pauses its name."""
+
+import os
+import re
+import subprocess
+
+import pytest
+
+import cluster as clusters
+from command import DONE, REFUSED, UNAVAILABLE, url
+from test_run import STARTED, run, start
+from test_run_endings import holders
+from test_run_leadership import await_waiters, tickets
+from test_run_restart import SERVICE, await_message, service
+from test_run_signals import Run
+from test_run_status import Manager
+
+
+def steer(replica, verb, name, **members):
+    response = replica.ask("POST", f"/api/singletons/{verb}", {"name": name, **members})
+    assert response.status == 200, response
+
+
+@pytest.mark.parametrize(("verb", "cause"), [("move", "moved"), ("pause", "paused")])
+def test_a_service_saves_its_checkpoint_and_queues_again(shared, name, verb, cause):
+    # The stop outlasts the default grace period.
+    stop = f'sleep 3; "{clusters.COMMAND}" value set "{name}" last --if-held; exit'
+    script = f"trap '{stop}' TERM; {STARTED} while :; do sleep 0.05; done"
+    successor = f'"{clusters.COMMAND}" value get "{name}"; echo; exec cat'
+    with service(shared[1], name, script, "--stop-timeout", "600") as first:
+        first.stdout.readline()
+        with service(shared[2], name, successor) as second:
+            await_waiters(shared[1], name, 1)
+            steer(shared[3], verb, name)
+            await_message(first, "the name was moved, paused, removed or replaced")
+            await_message(first, "start the command again")
+            if verb == "pause":
+                await_waiters(shared[1], name, 2)
+                steer(shared[3], "resume", name)
+            assert second.stdout.readline() == "last\n"
+            await_waiters(shared[1], name, 1)
+    holder = holders(shared[1], name)[0]
+    assert (holder["cause"], holder["outcome"]) == (cause, "stopped")
+    assert "removed" not in holder["summary"]
+
+
+def test_a_job_that_ignores_the_stop_is_killed(shared, name):
+    with start(shared[1], name, f"trap '' TERM; {SERVICE}", "--stop-timeout", "0.2") as job:
+        job.stdout.readline()
+        steer(shared[1], "pause", name)
+        assert job.wait(clusters.WAIT_S) == UNAVAILABLE
+        await_message(job, "the grace period is over")
+    assert tickets(shared[1], name) == []
+
+
+@pytest.mark.parametrize("wait", [0, 2])
+def test_a_cron_job_is_skipped(shared, name, wait):
+    steer(shared[1], "pause", name, reason="new schema")
+    done = run(shared[1], name, "--wait", wait, "--skip-status", 0, "--", "echo", "ran")
+    assert (done.returncode, done.stdout, done.stderr) == (DONE, "", "")
+    done = run(shared[1], name, "--wait", wait, "--", "echo", "ran")
+    assert (done.returncode, done.stdout) == (REFUSED, "")
+    assert re.search("the name is paused by .+: new schema", done.stderr)
+
+
+def test_the_status_shows_the_pause(shared, name):
+    with Manager() as manager, Run(url(shared[1]), name, wrapper=manager.wrapper) as job:
+        job.await_job()
+        steer(shared[1], "pause", name, reason="new schema")
+        manager.await_status("Stopping")
+        job.end_job()
+        status = manager.await_status(f"Waits for the lock {name}, paused by ")
+        assert status.endswith(": new schema")
+        steer(shared[1], "resume", name)
+        manager.await_status("Holds")
+
+
+def test_the_journal_shows_the_pause(shared, name):
+    steer(shared[1], "pause", name, reason="new schema")
+    ours, theirs = os.pipe()
+    stream = os.fstat(theirs)
+    env = os.environ | {"JOURNAL_STREAM": f"{stream.st_dev}:{stream.st_ino}"}
+    words = [clusters.COMMAND, "run", name, "--endpoint", url(shared[1]),
+             "--wait", str(clusters.LONG_WAIT_S), "--", "true"]
+    with open(ours) as journal, subprocess.Popen(words, stderr=theirs, env=env) as job:
+        os.close(theirs)
+        assert any(re.search("which is paused by .+: new schema$", line) for line in journal)
+        steer(shared[1], "resume", name)
+        assert job.wait(clusters.WAIT_S) == DONE
