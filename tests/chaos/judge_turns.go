@@ -10,6 +10,7 @@ func (a *applications) judgeTurns(v *verdict) {
 	for i, t := range a.Turns {
 		a.judgeLoss(v, t)
 		a.judgeToken(v, t)
+		a.judgePauses(v, t)
 		for _, other := range a.Turns[:i] {
 			switch {
 			case other.Name != t.Name:
@@ -28,8 +29,10 @@ func (a *applications) judgeTurns(v *verdict) {
 func (d *deed) concerns(t *turn) bool {
 	aimed := d.Name == t.Name && d.Token == t.Token
 	switch d.Action {
-	case removeName, replaceName:
+	case removeName, replaceName, moveName:
 		return aimed
+	case pauseName:
+		return d.Name == t.Name
 	case shortenLease, beginIncarnation, revokeLease:
 		return aimed || d.Node == t.Node
 	case removeEnvironment, restoreBackup:
@@ -43,6 +46,9 @@ func (d *deed) concerns(t *turn) bool {
 func (d *deed) mayHaveHit(t *turn, before int64) bool {
 	return d.concerns(t) && d.Sent < before && (d.Done == forever || t.Token <= d.Revision)
 }
+
+// keepsEntry tells whether the deed only asks the holder to stop.
+func (d *deed) keepsEntry() bool { return d.Action == moveName || d.Action == pauseName }
 
 // hasEnded tells whether the turn definitely had no name any more when the deed was acknowledged.
 func (d *deed) hasEnded(t *turn) bool {
@@ -64,6 +70,15 @@ func (a *applications) judgeLoss(v *verdict, t *turn) {
 	}
 }
 
+// judgePauses checks that a name was not granted while it was paused.
+func (a *applications) judgePauses(v *verdict, t *turn) {
+	for _, p := range a.Pauses {
+		if p.Name == t.Name && t.Token > p.Revision && t.From < p.Until {
+			v.find("pause", "%v began during the pause from revision %d", t, p.Revision)
+		}
+	}
+}
+
 // judgeOrder checks that the holder with the lower token had stopped when the other one began. The
 // holder of a lock may work for one more lease only if its node was deleted; a leader without a
 // lock also if its name or lease was taken away in any other way.
@@ -74,7 +89,7 @@ func (a *applications) judgeOrder(v *verdict, first, next *turn) {
 			continue
 		}
 		deeds += fmt.Sprintf("; before: %v", d)
-		if first.Lockless || d.Action == revokeLease {
+		if (first.Lockless && !d.keepsEntry()) || d.Action == revokeLease {
 			allowed = int64(leadTTL)
 		}
 	}
@@ -102,7 +117,7 @@ func (a *applications) judgeToken(v *verdict, t *turn) {
 
 func (a *applications) mayBeDisturbed(t *turn, before int64) bool {
 	for _, d := range a.Deeds {
-		if d.mayHaveHit(t, before) {
+		if d.mayHaveHit(t, before) && !d.keepsEntry() {
 			return true
 		}
 	}

@@ -46,6 +46,9 @@ func TestTurns(t *testing.T) {
 		{"a lock outlasts a restore", first, early, did(restoreBackup, 10), "1 overlap"},
 		{"a lock outlasts a shorter lease", first, early, did(shortenLease, 10), "1 overlap"},
 		{"a lock outlasts its incarnation", first, early, did(beginIncarnation, 10), "1 overlap"},
+		{"a lock outlasts a move", first, early, did(moveName, 10), "1 overlap"},
+		{"a lock outlasts a pause", first, early, did(pauseName, 10), "1 overlap"},
+		{"a move is noticed late", locked(1, 0, 41), nil, did(moveName, 10), "1 loss"},
 		{"a revocation is a release", first, early, did(revokeLease, 10), "nothing"},
 		{"so is one of unknown outcome", first, early, tried(revokeLease, 10), "nothing"},
 		{"but not a later one", first, early, did(revokeLease, 16), "1 overlap"},
@@ -76,6 +79,15 @@ func TestTurns(t *testing.T) {
 		if a.judgeTurns(v); v.counted() != c.found {
 			t.Errorf("%s: found %s, expected %s", c.name, v.counted(), c.found)
 		}
+	}
+}
+
+func TestNoGrantDuringPause(t *testing.T) {
+	a := &applications{Turns: []*turn{locked(5, 0, 10), locked(6, 11, 12), locked(7, 21, 22)},
+		Pauses: []*namePause{{"n", 5, 20 * tenth}}}
+	v := &verdict{}
+	if a.judgeTurns(v); v.counted() != "1 pause" {
+		t.Errorf("found %s", v.counted())
 	}
 }
 

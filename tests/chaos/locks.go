@@ -75,6 +75,11 @@ func (a *applications) missing() (missing, lockless []string) {
 			led[t.Kind] = true
 		}
 	}
+	for _, name := range lockNames {
+		if a.isStuck(name) {
+			missing = append(missing, "new holder of "+name)
+		}
+	}
 	for _, c := range a.candidates {
 		switch {
 		case led[c.kind]:

@@ -23,12 +23,15 @@ const (
 	revokeLease       action = "revoke"
 	killHolder        action = "kill"
 	pauseHolder       action = "pause"
+	moveName          action = "move"
+	pauseName         action = "pause-name"
+	resumeName        action = "resume"
 )
 
 // lockActions are those of --locks, each as often as it is wanted.
 var lockActions = []action{removeName, removeName, removeName, replaceName, replaceName,
 	removeEnvironment, restoreBackup, shortenLease, shortenLease, beginIncarnation, revokeLease,
-	revokeLease, killHolder, pauseHolder}
+	revokeLease, killHolder, pauseHolder, moveName, moveName, pauseName}
 
 const (
 	removalsWithin = 4 * time.Second // in an ordinary run
@@ -77,14 +80,17 @@ type target struct {
 
 type operator struct {
 	*applications
-	rng     *rand.Rand
-	deck    []action // those that come next
-	backups [][]byte
-	serial  uint64 // for keys and node ids
+	rng           *rand.Rand
+	deck          []action // those that come next
+	backups       [][]byte
+	resumeAt      map[string]int64 // by name
+	mayResumeLate bool             // a request that ends pauses has an unknown outcome
+	serial        uint64           // for keys and node ids
 }
 
 func (a *applications) newOperator() *operator {
-	return &operator{applications: a, rng: rand.New(rand.NewSource(a.run.o.seed + 1))}
+	return &operator{applications: a, rng: rand.New(rand.NewSource(a.run.o.seed + 1)),
+		resumeAt: map[string]int64{}}
 }
 
 func (o *operator) upTo(max time.Duration) time.Duration {
@@ -99,6 +105,9 @@ func (o *operator) operate(ctx context.Context) {
 	for wait(ctx, o.upTo(within)) {
 		if o.run.o.locks && (len(o.backups) == 0 || o.rng.Intn(10) == 0) {
 			o.saveBackup()
+		}
+		if len(o.resumeAt) > 0 {
+			o.resumeNames()
 		}
 		if t := o.chooseTarget(); t != nil {
 			o.act(o.chooseAction(), t)
@@ -199,6 +208,10 @@ func (o *operator) act(what action, t *target) {
 	switch what {
 	case removeName:
 		o.run.plant.releaseEarly(o, t)
+	case pauseName:
+		o.notePause(d)
+	case removeEnvironment:
+		o.endPauses(d)
 	case revokeLease:
 		// A deleted lunatic node has to be restarted. First it must stop its leaders by itself.
 		if t.kind == lunaticKind {
@@ -246,10 +259,14 @@ func (d *deed) String() string {
 
 func (o *operator) replacementNode() uint64 { return replacementNodeFirst + o.serial }
 
+func (o *operator) nextKey() [2]string {
+	o.serial++
+	return [2]string{"Idempotency-Key", "operator-" + decimal(o.serial)}
+}
+
 // prepare returns the request for an action, or nil if it is not possible now.
 func (o *operator) prepare(what action, t *target) *request {
-	o.serial++
-	key := [2]string{"Idempotency-Key", "operator-" + decimal(o.serial)}
+	key := o.nextKey()
 	keyed := [][2]string{key}
 	guarded := [][2]string{key, {"If-Match", `"` + decimal(t.entry.Revision) + `"`}}
 	shortLease := []byte(fmt.Sprintf(`{"ttl_ms":%d}`, shortTTL.Milliseconds()))
@@ -272,6 +289,8 @@ func (o *operator) prepare(what action, t *target) *request {
 		}
 		backup := o.backups[o.rng.Intn(len(o.backups))]
 		return &request{"PUT", "/api/snapshot?replace=true", keyed, backup}
+	case moveName, pauseName:
+		return o.prepareSteering(what, t, keyed)
 	case shortenLease:
 		return o.prepareShortening(t, keyed)
 	case beginIncarnation:
