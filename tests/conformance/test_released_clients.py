@@ -4,6 +4,8 @@ makes their drivers."""
 import drivers
 import pytest
 import test_faults
+import test_steering
+from lock_scene import LockScene
 
 import cluster as clusters
 import release
@@ -39,6 +41,12 @@ def test_watchers_see_only_the_names_of_mixed_batches(folder, client):
             assert done.returncode == 0, done
             clusters.eventually("it has the name",
                                 lambda n=number: watcher.names() == {"w/a": (5, n)})
+
+
+if not release.is_before("0.8.0"):
+    @pytest.mark.parametrize("client", RELEASED)
+    def test_a_holder_is_moved_paused_and_resumed(stack, folder, client):
+        test_steering.test_a_holder_is_moved_paused_and_resumed(LockScene(stack, folder), client)
 
 
 def test_clients_of_both_versions_elect_and_watch_under_faults(folder, monkeypatch):

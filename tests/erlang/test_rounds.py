@@ -75,6 +75,26 @@ class Round:
         for node in self.nodes:
             assert node.ask("crashes") == [], node.name
 
+    def move_and_pause(self, name: str) -> None:
+        def steer(verb):
+            request = ("POST", f"/api/singletons/{verb}", {"name": f":{name}"})
+            self.wait(f"{verb} {name}", lambda: self.sandbox.ask(1, *request).status == 200)
+
+        def states():
+            response = self.sandbox.ask(1, "GET", f"/api/locks?name=:{name}")
+            return [ticket["state"] for ticket in response.json().get("locks", [])]
+
+        self.name = name
+        self.holder, self.token = self.await_holder(name)
+        steer("move")
+        self.wait("a successor works", self.has_successor)
+        steer("pause")
+        self.wait("all nodes queue again", lambda: states() == ["waiting"] * len(self.nodes))
+        assert self.workers(name) == []
+        steer("resume")
+        self.await_holder(name)
+        self.judge_checkpoints(name)
+
     def choose_faults(self):
         cycle, index = divmod(self.number, len(KINDS))
         kind = KINDS[index]
@@ -222,16 +242,30 @@ class Round:
         self.last_for(0.5, 1.5)
 
 
-@pytest.mark.parametrize("first", ROUNDS[::ROUNDS_PER_TEST])
-def test_singleton_never_overlaps_and_recovers_from_faults(folder, first):
+@pytest.fixture
+def scene(folder):
+    """The folder, the sandbox and the nodes of a round."""
     command = ["erl", "-noshell", "-pa", erlang_nodes.BUILD / "ebin",
                "-callsign", "ttl_ms", str(1000 * TTL_S), "-s", "callsign_round_node", "main"]
     with Sandbox(folder) as sandbox, contextlib.ExitStack() as stack:
         env = erlang_nodes.environment(folder)
         env["CALLSIGN_ENDPOINTS"] = ",".join(sandbox.endpoints)
         nodes = [stack.enter_context(erlang_nodes.Node(folder, command, env)) for _ in range(3)]
-        for number in ROUNDS[first:first + ROUNDS_PER_TEST]:
-            Round(number, folder, sandbox, nodes).run()
+        yield folder, sandbox, nodes
+
+
+@pytest.mark.parametrize("first", ROUNDS[::ROUNDS_PER_TEST])
+def test_singleton_never_overlaps_and_recovers_from_faults(scene, first):
+    for number in ROUNDS[first:first + ROUNDS_PER_TEST]:
+        Round(number, *scene).run()
+
+
+def test_singletons_are_moved_paused_and_resumed(scene):
+    one = Round(0, *scene)
+    for name in SINGLETONS:
+        one.move_and_pause(name)
+    for node in one.nodes:
+        assert node.ask("crashes") == [], node.name
 
 
 @pytest.mark.parametrize(("kind", "times_s", "expected_s"), [

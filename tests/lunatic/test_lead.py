@@ -163,6 +163,20 @@ def test_a_killed_leader_is_logged_with_the_cause(alone, new_leader):
     node.wait_for(".*is killed, .*: the lease of this node has ended.*")
 
 
+@pytest.mark.parametrize("verb", ["move", "pause"])
+def test_an_operator_ends_the_leader_before_the_next_begins(alone, new_leader, verb):
+    node = new_leader(alone, {"CALLSIGN_LEASE_MS": "600000"})
+    leads(node)
+    wait_tickets(alone, 2)
+    assert alone.ask("POST", f"/api/singletons/{verb}", {"name": "leader"}).status == 200
+    if verb == "pause":
+        wait_tickets(alone, 1)
+        assert tickets(alone)[0]["state"] == "waiting"
+        assert alone.ask("POST", "/api/singletons/resume", {"name": "leader"}).status == 200
+    later, _ = leads(node, 2)
+    assert node.log.index("is killed") < node.log.index(f"leads {later}/")
+
+
 def test_a_restore_ends_the_leader_before_the_next_begins(alone, new_leader):
     node = new_leader(alone, LEASE)
     token, _ = leads(node)

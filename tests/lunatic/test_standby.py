@@ -175,6 +175,26 @@ def test_children_with_other_serializers(new_puppet):
 # --- One holder ----------------------------------------------------------------------
 
 
+def test_a_supervisor_waits_while_its_name_is_paused(cluster, new_puppet):
+    def steer(verb):
+        response = cluster[1].ask("POST", f"/api/singletons/{verb}", {"name": PREFIX + "job"})
+        assert response.status == 200, response
+
+    def states():
+        return [one["state"] for one in cluster[1].ask("GET", f"/api/locks?{JOB}").json()["locks"]]
+
+    owner = new_puppet(**LOCKS)
+    supervisor = place(owner("supervise job"))
+    first = owner("lookup job")
+    steer("pause")
+    clusters.eventually("the supervisor queues again", lambda: states() == ["waiting"])
+    assert not runs(owner, first)
+    steer("resume")
+    second = wait_for_other(owner, "job", first)
+    assert (runs(owner, supervisor), owner("ask job")) == (True, "0")
+    assert lock_holders(cluster) == [second]
+
+
 @BOTH_WAYS
 def test_a_holder_is_killed_when_its_name_is_taken_away(cluster, new_puppet, settings):
     owner, other = new_puppet(**settings), new_puppet()
