@@ -2,6 +2,7 @@
 
 import contextlib
 import shutil
+import time
 import urllib.parse
 
 import pytest
@@ -175,23 +176,26 @@ def test_children_with_other_serializers(new_puppet):
 # --- One holder ----------------------------------------------------------------------
 
 
-def test_a_supervisor_waits_while_its_name_is_paused(cluster, new_puppet):
+def test_supervisors_outlast_a_long_pause(cluster, new_puppet):
+    body = {"name": PREFIX + "job"}
+
     def steer(verb):
-        response = cluster[1].ask("POST", f"/api/singletons/{verb}", {"name": PREFIX + "job"})
+        response = cluster[1].ask("POST", f"/api/singletons/{verb}", body)
         assert response.status == 200, response
 
-    def states():
-        return [one["state"] for one in cluster[1].ask("GET", f"/api/locks?{JOB}").json()["locks"]]
-
-    owner = new_puppet(**LOCKS)
-    supervisor = place(owner("supervise job"))
+    owner, other = new_puppet(**LOCKS), new_puppet(**LOCKS)
+    supervisors = [(node, place(node("supervise job"))) for node in (owner, other)]
     first = owner("lookup job")
+    assert cluster[1].ask("POST", "/api/singletons/move", body).code == "no_standby"
     steer("pause")
-    clusters.eventually("the supervisor queues again", lambda: states() == ["waiting"])
+    owner.wait_for(".*the singleton 'job' is killed: .*")
+    time.sleep(60)  # other claims give up after 45 s
+    assert cluster[1].ask("GET", f"/api/locks?{JOB}").json()["locks"] == []
     assert not runs(owner, first)
     steer("resume")
     second = wait_for_other(owner, "job", first)
-    assert (runs(owner, supervisor), owner("ask job")) == (True, "0")
+    assert owner("ask job") == "0"
+    assert all(runs(node, supervisor) for node, supervisor in supervisors)
     assert lock_holders(cluster) == [second]
 
 

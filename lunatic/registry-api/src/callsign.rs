@@ -48,6 +48,8 @@ const CLAIM_WAIT: Duration = NAME_WAIT;
 const CLAIM_PAUSE: Duration = Duration::from_millis(100);
 /// How long a claim is tried for: longer than a claim and the lease of a node that died with it.
 const CLAIM_PATIENCE: Duration = Duration::from_secs(45);
+/// Replaces `CLAIM_PAUSE` after that time, because an operator may pause a name for days.
+const CLAIM_PAUSE_LATE: Duration = Duration::from_secs(1);
 
 /// Where a process is: its node, and its id there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -302,6 +304,17 @@ impl Callsign {
 
     /// The registered process, or the right to spawn it. Waits while another client has that right.
     pub async fn claim(&self, env: u64, name: &str, node: u64) -> Result<Claimed> {
+        self.claim_within(env, name, node, CLAIM_PATIENCE.max(self.patience)).await
+    }
+
+    /// As `claim`, with a limit for the time in which the name is claimed or paused.
+    pub async fn claim_within(
+        &self,
+        env: u64,
+        name: &str,
+        node: u64,
+        limit: Duration,
+    ) -> Result<Claimed> {
         let began = Instant::now();
         let wait = CLAIM_WAIT.as_secs().to_string();
         let request = Request {
@@ -315,9 +328,10 @@ impl Callsign {
         };
         loop {
             let answer = self.ask_for_guest(&request).await?;
-            let may_wait = began.elapsed() < CLAIM_PATIENCE.max(self.patience);
+            let may_wait = began.elapsed() < limit;
             if answer.is(StatusCode::CONFLICT, "name_claimed") && may_wait {
-                sleep(CLAIM_PAUSE).await;
+                let is_late = began.elapsed() > CLAIM_PATIENCE;
+                sleep(if is_late { CLAIM_PAUSE_LATE } else { CLAIM_PAUSE }).await;
                 continue;
             }
             let answer = answer.success()?;
@@ -340,6 +354,9 @@ impl Callsign {
         };
         // Not behind the requests of guests, which may all wait for this claim.
         if let Some(answer) = self.ask_about_claim(claim, &request, self.patience).await? {
+            if answer.body["code"] == "name_claimed" {
+                return Ok(None); // the name was paused meanwhile
+            }
             return answer.success()?.number("revision").map(Some);
         }
         // After a long outage, the key of an attempt that took effect is forgotten.

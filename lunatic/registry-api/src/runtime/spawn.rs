@@ -3,6 +3,8 @@
 //! For a shared name: get the right to spawn, make the child, register it, let it run. If the right
 //! has ended before the registration, the child has done nothing, and all begins again.
 
+use std::time::Duration;
+
 use anyhow::{Error, Result};
 use lunatic_process::env::Environment;
 use tokio::time::sleep;
@@ -13,7 +15,7 @@ use super::{
     ends::runs,
     functions::{is_lunatic_rs, read_bytes, read_text, reply, write_u64, Reply, State},
     handshake::Serializer,
-    keeper::{Kept, Origin},
+    keeper::{Guard, Kept, Origin},
     local::Local,
     names::Names,
     node::{node_id, Node},
@@ -190,7 +192,13 @@ pub(crate) async fn acquire(names: &Shared, key: &Key) -> Result<Result<Right, H
         }
         names.node.expect_names().await;
         // Not during the turn: it may wait for the claim of another process of this node.
-        let claim = match callsign.claim(key.0, &key.1, *id).await {
+        let claimed = if names.node.guard_for(key) == Guard::None {
+            callsign.claim(key.0, &key.1, *id).await
+        } else {
+            // The supervisor of a singleton must outlast any pause of the name.
+            callsign.claim_within(key.0, &key.1, *id, Duration::MAX).await
+        };
+        let claim = match claimed {
             Ok(Claimed::Granted(claim)) => Unused(callsign, Some(claim)),
             Ok(Claimed::Registered(holder)) if !names.node.is_last_run(holder.node) => {
                 return Ok(Err(holder));
