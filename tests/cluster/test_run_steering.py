@@ -17,8 +17,9 @@ from test_run_status import Manager
 
 
 def steer(replica, verb, name, **members):
-    response = replica.ask("POST", f"/api/singletons/{verb}", {"name": name, **members})
-    assert response.status == 200, response
+    """A move is refused until the standby counts as connected."""
+    request = ("POST", f"/api/singletons/{verb}", {"name": name, **members})
+    clusters.eventually(verb, lambda: replica.ask(*request).status == 200)
 
 
 @pytest.mark.parametrize(("verb", "cause"), [("move", "moved"), ("pause", "paused")])

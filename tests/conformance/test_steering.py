@@ -75,9 +75,16 @@ def test_a_holder_is_moved_paused_and_resumed(scene, client):
     assert scene.states("a") == ["held", "waiting"]
 
 
-@pytest.mark.parametrize("client", drivers.WITH_LEASES)
+@pytest.mark.parametrize("client", drivers.COMPLETE)
 def test_a_try_finds_a_paused_name_taken(scene, client):
     steer(scene, "pause")
     locker = scene.start(client, LONG_TTL_S)
     locker.tell("try", "a")
     locker.expect("taken", "a")
+
+
+def test_a_start_in_erlang_waits_for_a_paused_name_and_then_fails(scene):
+    steer(scene, "pause")
+    locker = scene.start("erlang", 6, timeout_s=7)
+    locker.tell("try", "a")
+    assert "name_claimed" in " ".join(locker.expect("failed", "a"))

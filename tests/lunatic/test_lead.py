@@ -168,7 +168,8 @@ def test_an_operator_ends_the_leader_before_the_next_begins(alone, new_leader, v
     node = new_leader(alone, {"CALLSIGN_LEASE_MS": "600000"})
     leads(node)
     wait_tickets(alone, 2)
-    assert alone.ask("POST", f"/api/singletons/{verb}", {"name": "leader"}).status == 200
+    request = ("POST", f"/api/singletons/{verb}", {"name": "leader"})
+    clusters.eventually(verb, lambda: alone.ask(*request).status == 200)
     if verb == "pause":
         wait_tickets(alone, 1)
         assert tickets(alone)[0]["state"] == "waiting"

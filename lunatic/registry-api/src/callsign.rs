@@ -354,9 +354,6 @@ impl Callsign {
         };
         // Not behind the requests of guests, which may all wait for this claim.
         if let Some(answer) = self.ask_about_claim(claim, &request, self.patience).await? {
-            if answer.body["code"] == "name_claimed" {
-                return Ok(None); // the name was paused meanwhile
-            }
             return answer.success()?.number("revision").map(Some);
         }
         // After a long outage, the key of an attempt that took effect is forgotten.
