@@ -32,7 +32,9 @@ VALUES = {"name": "theirs", "env_id": ENV, "node_id": NODE, "process_id": 1, "tt
 NEUTRAL = {"prefix", "limit", "cursor", "consistency", "at_least", "after", "wait", "ids",
            "replace", "authority", "credentials", "above", "unleased", "node", "incarnation",
            "if_unlocked", "attributes", "values", "keys_only", "lock", "separator", "linked",
-           "if_unused", "client"}
+           "if_unused", "client",
+           "attention", "host", "paused",
+           "all_envs"}  # test_singletons.py shows that it lists only permitted environments
 
 
 class Theirs:
@@ -163,5 +165,7 @@ def is_let_in(data, request, headers):
     """Whether a token with the right binding is accepted. This proves that the others were refused
     because of their binding."""
     answer = data.ask(*request, headers)
+    if answer.status == 409 and answer.code == "not_a_lock":
+        return True  # the name has a plain entry
     assert answer.status in (200, 201, 403), (request, answer)
     return answer.status != 403
