@@ -334,6 +334,8 @@ static void submit_any(struct world *w)
         fill_vault(w, c);
     } else if (chance < 9 && !w->tuning.long_names) {
         clients_values_fill_write(c);
+    } else if (chance < 12 && !w->tuning.long_names) {
+        clients_locks_fill_some_steering(c);
     } else if (chance < 40) {
         fill_put(w, c);
     } else if (chance < 52) {

@@ -346,6 +346,61 @@ bool clients_locks_fill(struct client_call *c)
     return true;
 }
 
+/* --- Moves and pauses ---------------------------------------------------------------- */
+
+void clients_locks_fill_steering(struct client_call *c, size_t name, enum singleton_action action)
+{
+    struct command *k = &c->request.command;
+
+    c->request.op = SERVICE_WRITE;
+    *k = model_name_command(&c->node->world->history, name);
+    k->name = memcpy(c->name, k->name, k->name_len); /* for clients_repeat() */
+    k->op = COMMAND_LOCKS_STEER;
+    k->steering = (struct command_steering){.action = action};
+}
+
+/* Returns one of the hosts of fill_place(), which also serve as reasons, or an empty string. */
+static struct singleton_text choose_text(struct world *w)
+{
+    static const char hosts[] = "abc";
+    struct singleton_text text = {.at = &hosts[rng_below(&w->rng, strlen(hosts))]};
+
+    text.len = rng_chance(&w->rng, 400);
+    return text;
+}
+
+static void fill_move(struct client_call *c, size_t name)
+{
+    struct world *w = c->node->world;
+    struct command *k = &c->request.command;
+    const uint64_t token = model_now(&w->history, name).owner.revision;
+
+    clients_locks_fill_steering(c, name, SINGLETON_MOVE);
+    k->steering.text = choose_text(w);
+    k->steering.elsewhere = rng_chance(&w->rng, 300);
+    if (token > 1 && rng_chance(&w->rng, 400)) {
+        k->flags = COMMAND_IF_REVISION;
+        k->if_revision = rng_chance(&w->rng, 800) ? token : token - 1;
+    }
+}
+
+/* Resumes outnumber pauses, or the other clients would hardly ever get a name. */
+void clients_locks_fill_some_steering(struct client_call *c)
+{
+    struct world *w = c->node->world;
+    const uint64_t chance = rng_below(&w->rng, 100);
+    size_t name = choose_name(c);
+
+    if (chance < 20) {
+        clients_locks_fill_steering(c, name, SINGLETON_PAUSE);
+        c->request.command.steering.text = choose_text(w);
+    } else if (chance < 75 && model_steering_find_paused(&w->history, &name)) {
+        clients_locks_fill_steering(c, name, SINGLETON_RESUME);
+    } else {
+        fill_move(c, name);
+    }
+}
+
 /* --- Answers ----------------------------------------------------------------------- */
 
 static bool serves(const struct node *n)

@@ -12,6 +12,7 @@
 #include <stdint.h>
 
 #include "holders.h"
+#include "raft_fsm/commands/command_singleton.h"
 
 struct client_call;
 struct world;
@@ -29,6 +30,10 @@ extern const uint64_t clients_locks_nodes[CLIENTS_SESSIONS];
 
 /* Fills in a request of a session. False: it has none to send now. */
 bool clients_locks_fill(struct client_call *c);
+
+/* Fills in a move, pause or resume of an operator. */
+void clients_locks_fill_some_steering(struct client_call *c);
+void clients_locks_fill_steering(struct client_call *c, size_t name, enum singleton_action action);
 
 /* Checks the answer to any request, and lets the sessions learn from it. */
 void clients_locks_judge(struct client_call *c);

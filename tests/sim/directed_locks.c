@@ -369,6 +369,49 @@ static void a_full_record_drops_its_oldest_holder(void **state)
     end();
 }
 
+static void steer(enum singleton_action action)
+{
+    struct client_call *c = clients_call(follower(0), TIMEOUT_MS);
+
+    clients_locks_fill_steering(c, model_name(&w->history, &name), action);
+    ask(c);
+}
+
+static void a_pause_and_its_end_are_told_at_once(void **state)
+{
+    bool holder, first;
+
+    (void)state;
+    begin(TTL_MS);
+    poll_at(follower(1), HOLDER, &holder);
+    steer(SINGLETON_PAUSE);
+    assert_true(world_run(w, MS(SOON_MS), directed_is_done, &holder));
+    assert_int_equal(owner(), HOLDER);
+    release(HOLDER);
+    change_leader();
+    poll_at(follower(0), FIRST, &first);
+    assert_int_equal(owner(), 0);
+    assert_false(first);
+    steer(SINGLETON_RESUME);
+    assert_true(world_run(w, MS(SOON_MS), directed_is_done, &first));
+    assert_int_equal(owner(), FIRST);
+    end();
+}
+
+static void a_chosen_waiter_that_disconnects_is_passed_over(void **state)
+{
+    bool done;
+
+    (void)state;
+    begin(TTL_MS);
+    steer(SINGLETON_MOVE);
+    disconnect(poll_at(follower(1), FIRST, &done));
+    release(HOLDER);
+    assert_int_equal(owner(), SECOND);
+    assert_int_equal(w->seen[SEEN_CHOICE_PASSED], 1);
+    end();
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -383,6 +426,8 @@ int main(void)
         cmocka_unit_test(a_new_leader_restarts_a_timer_and_heartbeats_do_not),
         cmocka_unit_test(commands_about_many_tickets_are_spread_over_entries),
         cmocka_unit_test(a_full_record_drops_its_oldest_holder),
+        cmocka_unit_test(a_pause_and_its_end_are_told_at_once),
+        cmocka_unit_test(a_chosen_waiter_that_disconnects_is_passed_over),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -216,8 +216,8 @@ static void apply_first(struct history *h, const struct command *c, const struct
     row_of->by_replicas =
         (c->flags & COMMAND_KEYED) == 0 && c->op >= COMMAND_CLAIM_ABORT && command_claims(c->op);
     h->claims.by_leader = row_of->by_replicas && row_of->submitted == 0;
-    row_of->by_replicas |=
-        command_locks(c->op) && c->op != COMMAND_LOCKS && c->op != COMMAND_LOCKS_FORGET;
+    row_of->by_replicas |= command_locks(c->op) && c->op != COMMAND_LOCKS &&
+                           c->op != COMMAND_LOCKS_FORGET && c->op != COMMAND_LOCKS_STEER;
     call->verdict = model_apply(h, c);
     if (h->claims.wrong != NULL) {
         world_fail(h->world, "entry %" PRIu64 ": %s", index, h->claims.wrong);
@@ -313,6 +313,7 @@ void history_applied(struct history *h, struct node *n, uint64_t index, const vo
     if (!model_vault_matches(&h->vault, registry_vault(f->registry))) {
         world_fail(h->world, "entry %" PRIu64 ": the vault differs from the model", index);
     }
+    model_steering_compare(h, f->registry);
     model_locks_compare(h, f->registry);
     model_singletons_compare(h, f->registry);
     *entry_row(h, index) = now;

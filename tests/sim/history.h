@@ -29,6 +29,7 @@
 #include "model_restore.h"
 #include "model_singletons.h"
 #include "model_spare.h"
+#include "model_steering.h"
 #include "model_vault.h"
 #include "raft_fsm/commands/command.h"
 #include "raft_fsm/registry/registry.h"
@@ -80,6 +81,7 @@ struct history_name {
     bool had_tickets;        /* of locks */
     bool queue_changed;      /* the present command has added or removed one */
     struct model_singleton singleton;
+    struct model_pause pause;
 };
 
 struct history_table {

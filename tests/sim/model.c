@@ -102,6 +102,18 @@ static bool awaits_former(struct history *h, const struct command *c,
     return now->revision <= h->revision && model_locks_await_former(h, c);
 }
 
+/* Whether a put would give a paused name a new owner. */
+static bool breaks_pause(struct history *h, const struct command *c,
+                         const struct history_change *now)
+{
+    const bool is_own = now->owner.node_id == c->node_id && now->owner.process_id == c->process_id;
+
+    if (c->op != COMMAND_PUT || (now->held && (is_own || (c->flags & COMMAND_IF_ABSENT) != 0))) {
+        return false;
+    }
+    return model_steering_is_paused(h, c);
+}
+
 static enum err refusal(struct history *h, const struct command *c,
                         const struct history_change *now)
 {
@@ -119,6 +131,10 @@ static enum err refusal(struct history *h, const struct command *c,
     }
     if (c->op == COMMAND_REMOVE && !now->held) {
         return ERR_PROCESS_NOT_FOUND;
+    }
+    if (breaks_pause(h, c, now)) {
+        h->world->seen[SEEN_PAUSED_PUT]++;
+        return ERR_PUT_PAUSED;
     }
     if (awaits_former(h, c, now)) {
         h->world->seen[SEEN_LOCK_GUARDED]++;
@@ -340,7 +356,7 @@ static struct verdict apply_claim(struct history *h, const struct command *c)
         v.err = ERR_NODE_DOWN;
         return v;
     }
-    if (model_locks_wanted(h, c)) {
+    if (model_locks_wanted(h, c) || model_steering_is_paused(h, c)) {
         h->world->seen[SEEN_LOCK_GUARDED]++;
         v.err = ERR_CLAIM_LOCKED;
         return v;
@@ -522,6 +538,7 @@ static void replace_all(struct history *h)
     const struct model_restore *r = &h->restore;
 
     h->revision = r->revision;
+    model_steering_restore(h);
     for (size_t i = 0; i < h->names_count; i++) {
         if (now_of(&h->names[i]).held) {
             change(h, &h->names[i], false, (struct owner){0});
@@ -533,6 +550,10 @@ static void replace_all(struct history *h)
 
         if (row->node_id < MODEL_NODES_MAX &&
             model_nodes_outlived(&h->nodes, row->node_id, &r->leases[row->node_id])) {
+            continue;
+        }
+        if (model_steering_is_paused(h, &c)) {
+            h->world->seen[SEEN_PAUSED_NOT_RESTORED]++;
             continue;
         }
         change(h, name_row(h, &c), true,
@@ -578,18 +599,6 @@ static struct verdict apply_restore(struct history *h, const struct command *c)
     return v;
 }
 
-static bool is_locked(const struct history *h, size_t name)
-{
-    for (size_t i = 0; i < h->locks.count; i++) {
-        const struct model_lock *t = &h->locks.rows[i];
-
-        if (t->name == name && t->state == MODEL_LOCK_HELD && !t->plain && !t->expiring) {
-            return true;
-        }
-    }
-    return false;
-}
-
 /* Removes the names of locks, and gives all others a new revision. */
 static void apply_raise(struct history *h, const struct command *c)
 {
@@ -598,7 +607,7 @@ static void apply_raise(struct history *h, const struct command *c)
         struct history_change now = now_of(&h->names[i]);
 
         now.owner.revision = h->revision;
-        if (is_locked(h, i)) {
+        if (model_locks_find_holder(h, i) != NULL) {
             change(h, &h->names[i], false, (struct owner){0});
         } else if (now.held) {
             change(h, &h->names[i], true, now.owner);
@@ -641,6 +650,7 @@ void model_originate(struct history *h, const struct command *c)
  * clients put the guard first. */
 static uint64_t find_overtaker(struct history *h, const struct command *c)
 {
+    const struct model_lock *holder;
     struct history_name *row;
     struct command guard;
     size_t at = 0, name;
@@ -650,9 +660,11 @@ static uint64_t find_overtaker(struct history *h, const struct command *c)
     }
     command_ops_next(&c->ops, &at, &guard);
     name = model_name(h, &guard);
-    if (!is_locked(h, name) || model_now(h, name).owner.revision != guard.if_revision) {
+    holder = model_locks_find_holder(h, name);
+    if (holder == NULL || holder->owner.revision != guard.if_revision) {
         return 0;
     }
+    h->world->seen[SEEN_STOPPING_WRITES] += holder->stops;
     row = &h->names[name];
     if (row->guard_token == guard.if_revision && row->guard_sequence > c->sequence) {
         return row->guard_sequence;

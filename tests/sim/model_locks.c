@@ -30,6 +30,11 @@ static bool is_next(const struct model_lock *t)
     return waits(t) && !t->away;
 }
 
+static bool is_chosen(const struct model_lock *t)
+{
+    return waits(t) && t->chosen;
+}
+
 static bool holds(const struct model_lock *t)
 {
     return t->state == MODEL_LOCK_HELD && !t->expiring;
@@ -54,6 +59,18 @@ static struct model_lock *first(const struct history *h, size_t name,
         }
     }
     return NULL;
+}
+
+struct model_lock *model_locks_find_holder(const struct history *h, size_t name)
+{
+    struct model_lock *t = first(h, name, holds);
+
+    return t != NULL && !t->plain ? t : NULL;
+}
+
+struct model_lock *model_locks_find_chosen(const struct history *h, size_t name)
+{
+    return first(h, name, is_chosen);
 }
 
 static bool is_of(const struct model_lock *t, size_t name, const struct command *op)
@@ -90,6 +107,7 @@ static void drop(struct history *h, struct model_lock *t)
 {
     struct model_locks *k = &h->locks;
 
+    h->world->seen[SEEN_CHOICE_GONE] += t->chosen;
     model_singletons_ended(h, t);
     h->names[t->name].queue_changed = true;
     k->count--;
@@ -266,6 +284,7 @@ static void notice_loss(struct history *h, size_t name)
     } else {
         model_singletons_lost(h, t, find_cause(&h->names[name], t->owner.revision));
         h->world->seen[SEEN_LOCK_LOST]++;
+        h->world->seen[SEEN_STOPPING_FENCED] += t->stops;
     }
 }
 
@@ -292,7 +311,14 @@ static void follow_entry(struct history *h, size_t name, struct owner owner)
 static void grant(struct history *h, struct model_lock *t, uint64_t revision)
 {
     const struct command name = model_name_command(h, t->name);
+    struct model_lock *chosen = first(h, t->name, is_chosen);
 
+    if (chosen != NULL) {
+        h->world->seen[SEEN_CHOICE_GRANTED] += t == chosen;
+        h->world->seen[SEEN_CHOICE_AHEAD] += t == chosen && t != first(h, t->name, is_next);
+        chosen->chosen = false;
+    }
+    h->world->seen[SEEN_RESUMED_GRANTED] += h->singletons.command->op == COMMAND_LOCKS_STEER;
     t->state = MODEL_LOCK_HELD;
     t->away = false;
     t->owner.revision = revision;
@@ -319,6 +345,23 @@ static struct model_lock *take_over(struct history *h, size_t name, struct owner
     return find_own(h, name, &own);
 }
 
+/* Returns the waiter whose turn it is, or NULL. A choice ends if its waiter is passed over. */
+static struct model_lock *take_turn(struct history *h, size_t name)
+{
+    struct model_lock *chosen = first(h, name, is_chosen);
+    struct model_lock *next = first(h, name, is_next);
+
+    if (chosen != NULL && !chosen->away) {
+        return chosen;
+    }
+    if (chosen != NULL) {
+        h->world->seen[SEEN_CHOICE_PASSED]++;
+        chosen->chosen = false;
+    }
+    h->world->seen[SEEN_LOCK_PASSED_OVER] += next != NULL && next != first(h, name, waits);
+    return next;
+}
+
 /* True: the name was granted, at the next revision. */
 static bool settle_name(struct history *h, size_t name)
 {
@@ -326,11 +369,13 @@ static bool settle_name(struct history *h, size_t name)
     struct model_lock *next = NULL;
 
     notice_loss(h, name);
+    if (h->names[name].pause.exists) {
+        return false;
+    }
     if (now.held) {
         next = take_over(h, name, now.owner);
     } else if (first(h, name, blocks) == NULL) {
-        next = first(h, name, is_next);
-        h->world->seen[SEEN_LOCK_PASSED_OVER] += next != NULL && next != first(h, name, waits);
+        next = take_turn(h, name);
     }
     if (next != NULL && next->missed && !now.held) {
         return false;
@@ -448,10 +493,10 @@ static struct model_lock *enqueue(struct history *h, size_t name, const struct c
 static bool pass_on(struct request *q, size_t name, const struct command *op)
 {
     struct history *h = q->history;
-    struct model_lock *holder = first(h, name, holds);
+    struct model_lock *holder = model_locks_find_holder(h, name);
     struct model_lock *own = find_own(h, name, op);
 
-    if ((op->flags & COMMAND_IF_REVISION) == 0 || holder == NULL || holder->plain) {
+    if ((op->flags & COMMAND_IF_REVISION) == 0 || holder == NULL || holder->stops) {
         return false;
     }
     if (holder->owner.node_id != op->node_id || holder->owner.revision != op->if_revision) {
@@ -524,8 +569,9 @@ static struct verdict_result conclude(struct history *h, const struct command *o
     struct model_lock *own = find_own(h, model_name(h, op), op);
 
     if (own != NULL && blocks(own)) {
-        return (struct verdict_result){
-            .err = holds(own) ? ERR_OK : ERR_NOT_OWNER, .has_owner = true, .owner = own->owner};
+        return (struct verdict_result){.err = holds(own) && !own->stops ? ERR_OK : ERR_NOT_OWNER,
+                                       .has_owner = true,
+                                       .owner = own->owner};
     }
     if (own != NULL && !(added && (op->flags & COMMAND_IF_ABSENT) != 0)) {
         own->has_waited = true;
@@ -581,6 +627,8 @@ struct verdict model_locks_apply(struct history *h, const struct command *c)
         v = apply_items(h, c);
     } else if (c->op == COMMAND_LOCKS_FORGET) {
         v.removed = model_singletons_forget(h, model_name(h, c));
+    } else if (c->op == COMMAND_LOCKS_STEER) {
+        v = model_steering_apply(h, c);
     } else if (c->op == COMMAND_LOCKS_END) {
         end_timer(h, c);
     } else {

@@ -31,6 +31,8 @@ struct model_lock {
     bool plain;     /* it stands for an entry that is not a lock */
     bool away;      /* it waits, and is passed over */
     bool missed;    /* it waits, and its turn leaves the name free */
+    bool chosen;    /* it waits, and a move has given it the next turn */
+    bool stops;     /* it has been asked to stop, which does not take its entry */
     bool expiring;  /* it is left to a timer. If it was waiting, it has no effect any more */
     uint64_t timer; /* the number by which the leader ends it; 0: not known yet */
     uint64_t lease; /* the same for tickets that began to expire with the same lease; or 0 */
@@ -49,6 +51,10 @@ struct model_locks {
 };
 
 void model_locks_fini(struct model_locks *k);
+
+/* The lock that has the entry of the name, and the waiter that a move has chosen; or NULL. */
+struct model_lock *model_locks_find_holder(const struct history *h, size_t name);
+struct model_lock *model_locks_find_chosen(const struct history *h, size_t name);
 
 /* Whether the next grant of the name in `c` waits for a former holder or a roll call. */
 bool model_locks_await_former(struct history *h, const struct command *c);

@@ -59,6 +59,9 @@ static enum lock_state state_of(const struct model_lock *t)
     if (t->expiring) {
         return LOCK_STATE_EXPIRING;
     }
+    if (t->stops) {
+        return LOCK_STATE_LOST;
+    }
     switch (t->state) {
     case MODEL_LOCK_WAITING:
         return LOCK_STATE_WAITING;
@@ -82,7 +85,7 @@ static bool on_listed(void *data, const struct lock_info *info)
         const bool has_ttl = !t->expiring || t->ttl_ms == info->ttl_ms;
 
         if (is_ticket(t, c->name, o) && state_of(t) == info->state && t->away == info->is_away &&
-            has_ttl) {
+            t->chosen == info->is_chosen && has_ttl) {
             c->place = info->state == LOCK_STATE_WAITING ? i + 1 : 0;
             return true;
         }

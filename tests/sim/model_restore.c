@@ -13,6 +13,7 @@ enum {
     TERMS_BYTES = 7, /* of a lease without address and attributes */
     KIND_ENTRIES = 1,
     KIND_SINGLETONS = 44,
+    KIND_PAUSES = 45,
 };
 
 static const uint64_t step = 1000000000;
@@ -72,6 +73,19 @@ static void take_singleton(struct model_restore *r, const struct command_restore
                                                     .loss.cause = SINGLETON_RESTORE};
 }
 
+static void take_pause(struct model_restore *r, const struct command_restore *part)
+{
+    struct singleton_pause p = {0};
+    struct cursor in;
+
+    cursor_init(&in, part->items, part->items_len);
+    command_code_pause(codec_reader(&in), &p);
+    r->pause_name.env_id = p.env_id;
+    r->pause_name.len = p.name_len;
+    memcpy(r->pause_name.name, p.name, p.name_len);
+    r->pause = (struct model_pause){.exists = true, .revision = r->revision, .time_ms = p.time_ms};
+}
+
 static void take_items(struct model_restore *r, const struct command_restore *part,
                        uint64_t wall_ms)
 {
@@ -79,6 +93,10 @@ static void take_items(struct model_restore *r, const struct command_restore *pa
 
     if (part->kind == KIND_SINGLETONS) {
         take_singleton(r, part, wall_ms);
+        return;
+    }
+    if (part->kind == KIND_PAUSES) {
+        take_pause(r, part);
         return;
     }
     while (at < end && part->kind == KIND_ENTRIES) {
@@ -123,6 +141,7 @@ static enum err begin(struct model_restore *r, const struct command *c,
     r->drivers = 1;
     r->count = 0;
     r->singleton.exists = false;
+    r->pause.exists = false;
     memset(r->leases, 0, sizeof r->leases);
     return ERR_OK;
 }

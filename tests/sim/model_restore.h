@@ -11,6 +11,7 @@
 
 #include "model_nodes.h"
 #include "model_singletons.h"
+#include "model_steering.h"
 #include "raft_fsm/commands/command.h"
 
 struct model_restored {
@@ -30,6 +31,8 @@ struct model_restore {
     struct model_lease leases[MODEL_NODES_MAX]; /* by node */
     struct model_singleton singleton; /* a backup has at most one, with a holder without an end */
     struct model_restored singleton_name;
+    struct model_pause pause; /* a backup has at most one, without author and reason */
+    struct model_restored pause_name;
 };
 
 /* The state that the backup would replace. */

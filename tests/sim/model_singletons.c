@@ -83,8 +83,6 @@ static void append_holder(struct history *h, const struct model_lock *t, bool he
     }
     if (t->expiring) {
         blame(&m, t->lease_loss);
-    } else if (h->singletons.command->op == COMMAND_RESTORE_COMMIT) {
-        m.client = 0; /* the leases in these backups have no client and no attributes */
     } else {
         copy_place(&m, node_of(h, t));
     }
@@ -168,6 +166,17 @@ void model_singletons_lost(struct history *h, const struct model_lock *t,
     if (m != NULL) {
         blame(m, (struct model_loss){.cause = cause, .by = h->singletons.author});
     }
+}
+
+void model_singletons_stopped(struct history *h, const struct model_lock *t,
+                              const struct model_operation *op)
+{
+    if (op->action == SINGLETON_MOVE) {
+        model_singletons_lost(h, t, SINGLETON_MOVED);
+        return;
+    }
+    model_singletons_lost(h, t, SINGLETON_PAUSED);
+    holder_of(h, t)->pause_reason = op->text;
 }
 
 static enum singleton_cause cause_of_lease(const struct history *h, const struct model_lock *t)
@@ -369,13 +378,25 @@ void model_singletons_report_deletion(struct history *h, const struct command *c
 
 /* --- Commands -------------------------------------------------------------------- */
 
+void model_singletons_steered(struct history *h, size_t name, const struct model_operation *op)
+{
+    struct model_singleton *s = &h->names[name].singleton;
+
+    model_singletons_adopt(h, name);
+    if (s->operations_count == MODEL_OPERATIONS_MAX) {
+        s->operations_count--;
+        memmove(s->operations, s->operations + 1, s->operations_count * sizeof *op);
+    }
+    s->operations[s->operations_count++] = *op;
+}
+
 uint64_t model_singletons_forget(struct history *h, size_t name)
 {
     struct model_singleton *s = &h->names[name].singleton;
     const bool is_held = s->count > 0 && s->holders[s->count - 1].end_ms == 0;
     struct model_singleton kept = {.exists = is_held};
 
-    if (!s->exists || (is_held && s->count + s->omitted == 1)) {
+    if (!s->exists || (is_held && s->count + s->omitted == 1 && s->operations_count == 0)) {
         return 0;
     }
     if (is_held) {
@@ -429,8 +450,8 @@ void model_singletons_begin(struct history *h, const struct command *c)
     if (c->author.time_ms != 0) {
         k->time_ms = c->author.time_ms;
     }
-    if (!k->enabled &&
-        (is_given(&k->report) || c->author.silence_ms != 0 || c->op == COMMAND_LOCKS_FORGET)) {
+    if (!k->enabled && (is_given(&k->report) || c->author.silence_ms != 0 ||
+                        c->op == COMMAND_LOCKS_FORGET || c->op == COMMAND_LOCKS_STEER)) {
         world_fail(h->world, "the log has details of a singleton before their feature level");
     }
 }

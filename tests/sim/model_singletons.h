@@ -19,7 +19,7 @@ struct history;
 struct model_lock;
 struct registry;
 
-enum { MODEL_HOLDERS_MAX = 20 };
+enum { MODEL_HOLDERS_MAX = 20, MODEL_OPERATIONS_MAX = 6 };
 
 /* In these structs, a string is represented by its model_singletons_hash(). */
 struct model_loss {
@@ -37,12 +37,19 @@ struct model_report {
 
 struct model_holder {
     uint64_t node_id, process_id, token, incarnation;
-    uint64_t host, pid, client;
+    uint64_t host, pid, client, pause_reason;
     uint64_t start_ms, end_ms;
     bool held_before;
     bool is_declared;
     struct model_loss loss;
     struct model_report report;
+};
+
+struct model_operation {
+    enum singleton_action action;
+    uint64_t time_ms;
+    uint64_t by;
+    uint64_t text; /* the host of a move, or the reason of a pause */
 };
 
 struct model_singleton {
@@ -51,6 +58,8 @@ struct model_singleton {
     uint64_t omitted;
     unsigned count;
     struct model_holder holders[MODEL_HOLDERS_MAX]; /* the oldest first */
+    unsigned operations_count;
+    struct model_operation operations[MODEL_OPERATIONS_MAX];
 };
 
 struct model_singletons {
@@ -78,6 +87,8 @@ void model_singletons_adopt(struct history *h, size_t name);
 void model_singletons_granted(struct history *h, const struct model_lock *t);
 void model_singletons_lost(struct history *h, const struct model_lock *t,
                            enum singleton_cause cause);
+void model_singletons_stopped(struct history *h, const struct model_lock *t,
+                              const struct model_operation *op);
 void model_singletons_lease_ended(struct history *h, struct model_lock *t);
 void model_singletons_passed(struct history *h, const struct model_lock *t);
 void model_singletons_ended(struct history *h, const struct model_lock *t);
@@ -86,6 +97,8 @@ void model_singletons_ended(struct history *h, const struct model_lock *t);
 void model_singletons_report_late(struct history *h, size_t name, const struct command *op);
 void model_singletons_report_deletion(struct history *h, const struct command *c);
 
+/* Adds a move, pause or resume to the record of the name. */
+void model_singletons_steered(struct history *h, size_t name, const struct model_operation *op);
 /* Applies COMMAND_LOCKS_FORGET. Returns the number of records that have changed. */
 uint64_t model_singletons_forget(struct history *h, size_t name);
 /* Takes the record of the backup that is committed, unless its name has one. */

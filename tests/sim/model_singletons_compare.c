@@ -33,6 +33,8 @@ static void compare_end(const struct record_comparison *c, const struct singleto
     expect(c, "cause", s->loss.cause, m->loss.cause);
     expect(c, "last_alive_ms", s->loss.last_alive_ms, m->loss.last_alive_ms);
     expect(c, "by", model_singletons_hash(s->by.at, s->by.len), m->loss.by);
+    expect(c, "pause_reason", model_singletons_hash(s->pause_reason.at, s->pause_reason.len),
+           m->pause_reason);
     expect(c, "outcome", report.outcome, m->report.outcome);
     expect(c, "has_duration", report.has_duration, m->report.has_duration);
     expect(c, "duration_ms", report.duration_ms, m->report.duration_ms);
@@ -55,6 +57,22 @@ static void compare_holder(const struct record_comparison *c, const struct singl
     compare_end(c, s, m);
 }
 
+static void compare_operations(const struct record_comparison *c, const struct singleton *s)
+{
+    const struct singleton_operations ops = registry_singletons_operations(s);
+
+    expect(c, "the number of operations", ops.count, c->name->singleton.operations_count);
+    for (unsigned i = 0; i < ops.count; i++) {
+        const struct singleton_operation *op = &ops.at[i];
+        const struct model_operation *m = &c->name->singleton.operations[i];
+
+        expect(c, "an action", op->action, m->action);
+        expect(c, "an action's time", op->time_ms, m->time_ms);
+        expect(c, "an action's author", model_singletons_hash(op->by.at, op->by.len), m->by);
+        expect(c, "an action's text", model_singletons_hash(op->text.at, op->text.len), m->text);
+    }
+}
+
 static void compare_record(struct record_comparison *c, const struct singleton *s)
 {
     const struct singleton_head *head = registry_singletons_head(s);
@@ -68,6 +86,7 @@ static void compare_record(struct record_comparison *c, const struct singleton *
         compare_holder(c, &holder, &m->holders[i]);
     }
     c->token = 0;
+    compare_operations(c, s);
     expect(c, "omitted", head->omitted, m->omitted);
     expect(c, "since_ms", head->since_ms, m->since_ms);
     expect(c, "last_success_ms", head->last_success_ms, m->last_success_ms);

@@ -12,13 +12,13 @@
 enum {
     NAMES_A_PART = 4,
     PARTS_OF_NAMES = 3,
-    PARTS = PARTS_OF_NAMES + 1, /* the last part has the leases, or a singleton */
+    PARTS = PARTS_OF_NAMES + 1, /* the last has the leases or a singleton; a pause may follow */
     TURN_MS = 5,
     TIMEOUT_MS = 1000,
 };
 
 /* The steps of a restore, as in http/upload.c. */
-enum { ASK, BEGIN, FIRST_PART, COMMIT = FIRST_PART + PARTS, ABORT };
+enum { ASK, BEGIN, FIRST_PART, PAUSE_PART = FIRST_PART + PARTS, COMMIT, ABORT };
 
 /* The names of clients.c, "name/N" in environment 1 + N % 2, in the order of a snapshot. */
 static const unsigned order[PARTS_OF_NAMES * NAMES_A_PART] = {0, 10, 2, 4, 6, 8, 1, 11, 3, 5, 7, 9};
@@ -71,6 +71,21 @@ static void put_singleton(struct buf *out, uint64_t id)
     command_code_singleton(codec_writer(out), &item);
 }
 
+static bool has_pause(const struct world *w, uint64_t id)
+{
+    return id > w->restorer.last_unpaused && (id + w->options.seed) % 3 == 0;
+}
+
+/* Writes the pause of a name that the clients register, lock or claim. */
+static void put_pause(struct buf *out, uint64_t id)
+{
+    static const char *const names[] = {"name/0", "lock/0", "spawn/0"};
+    const char *name = names[id % 3];
+    struct singleton_pause p = {.env_id = 1, .name = name, .name_len = strlen(name), .time_ms = id};
+
+    command_code_pause(codec_writer(out), &p);
+}
+
 /* The last command of a request. All drivers of the request propose the same one. */
 static void put_commit(struct client_call *c, uint64_t id)
 {
@@ -80,7 +95,7 @@ static void put_commit(struct client_call *c, uint64_t id)
     k->flags = COMMAND_KEYED | (id % 5 == 0 ? COMMAND_IF_ABSENT : 0);
     k->key_len = (size_t)snprintf(c->text, sizeof c->text, "restore %u", (unsigned)id);
     k->key = c->text;
-    k->restore.number = PARTS;
+    k->restore.number = has_pause(c->node->world, id) ? PARTS + 1 : PARTS;
     k->restore.digest = id;
     k->restore.id = command_restore_id(k);
 }
@@ -93,6 +108,9 @@ static void put_part(struct client_call *c, uint64_t id, unsigned part)
     if (part < PARTS_OF_NAMES) {
         r->kind = SNAPSHOT_ENTRIES;
         put_names(&c->ops, id, part);
+    } else if (part == PARTS) {
+        r->kind = SNAPSHOT_PAUSES;
+        put_pause(&c->ops, id);
     } else if (id % 4 >= 2 && c->node->world->history.singletons.enabled) {
         r->kind = SNAPSHOT_SINGLETONS;
         put_singleton(&c->ops, id);
@@ -170,6 +188,9 @@ static void maybe_begin(struct world *w, struct restorer_driver *d)
         r->last++;
         r->outcome_known = false;
         r->keyed = w->history.restore.keyed;
+        if (!w->history.singletons.enabled) {
+            r->last_unpaused = r->last;
+        }
     } else if (r->last == 0 || !rng_chance(&r->rng, 20)) {
         return;
     }
@@ -224,6 +245,9 @@ static void go_on(struct world *w, struct restorer_driver *d)
         d->step++;
     } else {
         d->step = d->err == ERR_RESTORE_ENDED ? COMMIT : ABORT;
+    }
+    if (d->step == PAUSE_PART && !has_pause(w, d->id)) {
+        d->step = COMMIT;
     }
     if (d->step == d->stops) {
         d->id = 0; /* the replica that worked on it has crashed */

@@ -34,9 +34,10 @@ struct restorer_driver {
 struct restorer {
     struct rng rng;
     struct restorer_driver drivers[RESTORER_DRIVERS];
-    uint64_t last;      /* id of the last request */
-    bool keyed;         /* the idempotency key stores every outcome */
-    bool outcome_known; /* a client was told `outcome` */
+    uint64_t last;          /* id of the last request */
+    bool keyed;             /* the idempotency key stores every outcome */
+    uint64_t last_unpaused; /* the last request that began before the cluster had pauses */
+    bool outcome_known;     /* a client was told `outcome` */
     enum err outcome;
 };
 

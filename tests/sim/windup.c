@@ -87,15 +87,43 @@ static bool fill_next(struct client_call *c, struct windup_session *s, uint64_t 
     return true;
 }
 
-static void go_on(struct world *w, struct windup_session *s, uint64_t node_id)
+/* Returns NULL if the replica that was drawn takes no requests. */
+static struct client_call *call_some_replica(struct world *w)
 {
     struct node *n = &w->nodes[rng_below(&w->rng, w->size)];
-    struct client_call *c;
 
     if (!operator_is_member(w, n) || !n->up || n->closing || node_paused(n)) {
+        return NULL;
+    }
+    return clients_call(n, TIMEOUT_MS);
+}
+
+static void resume_next(struct world *w)
+{
+    struct client_call *c;
+    size_t name;
+
+    if (!w->windup.may_resume || !model_steering_find_paused(&w->history, &name)) {
         return;
     }
-    c = clients_call(n, TIMEOUT_MS);
+    c = call_some_replica(w);
+    if (c == NULL) {
+        return;
+    }
+    w->seen[SEEN_RESUMED_AT_END]++;
+    w->windup.may_resume = false;
+    c->ret_done = &w->windup.may_resume;
+    clients_locks_fill_steering(c, name, SINGLETON_RESUME);
+    clients_submit(c);
+}
+
+static void go_on(struct world *w, struct windup_session *s, uint64_t node_id)
+{
+    struct client_call *c = call_some_replica(w);
+
+    if (c == NULL) {
+        return;
+    }
     if (!fill_next(c, s, node_id)) {
         clients_drop(c);
         return;
@@ -127,11 +155,13 @@ static void on_turn(struct world *w, struct node *n, void *data)
             judge_poll(w, s, node_id);
         }
     }
+    resume_next(w);
     world_after(w, MS(TURN_MS), on_turn, NULL);
 }
 
 void windup_begin(struct world *w)
 {
+    w->windup.may_resume = true;
     world_after(w, 1, on_turn, NULL);
 }
 

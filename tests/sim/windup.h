@@ -3,6 +3,7 @@
  *
  * No session sends heartbeats any more. Until its lease ends, each one that is not silent lists its
  * tickets, releases all but those that wait, and polls for news. So names pass along their queues.
+ * An operator resumes all paused names.
  * It is a failure if a poll stays unanswered although its node has been granted a lock, or if the
  * node's waiters stay passed over.
  */
@@ -28,6 +29,7 @@ struct windup_session {
 
 struct windup {
     struct windup_session at[CLIENTS_SESSIONS];
+    bool may_resume; /* no resume is under way */
     bool ended;
 };
 

@@ -384,6 +384,23 @@ static bool recover(struct world *w)
     return true;
 }
 
+static bool pauses_over(struct world *w, void *data)
+{
+    size_t name;
+
+    (void)data;
+    return !model_steering_find_paused(&w->history, &name);
+}
+
+static bool outlive_pauses(struct world *w)
+{
+    if (!world_run(w, MS(OUTLIVE_MS), pauses_over, NULL)) {
+        world_fail(w, "a name is still paused, %d ms after everything was whole", OUTLIVE_MS);
+        return false;
+    }
+    return true;
+}
+
 static bool leases_over(struct world *w, void *data)
 {
     (void)data;
@@ -439,7 +456,7 @@ bool world_torture(struct world *w)
         return !w->failed; /* the cluster may have to stop (losses.h) */
     }
     windup_begin(w);
-    if (!outlive_leases(w) || !outlive_tickets(w)) {
+    if (!outlive_pauses(w) || !outlive_leases(w) || !outlive_tickets(w)) {
         return false;
     }
     history_check_end(&w->history);
