@@ -298,6 +298,13 @@ void raftio_net_hand_over(struct raftio *x, struct raft_message *m)
     struct guard *g = &x->guard;
     char address[RAFTIO_ADDRESS_MAX];
 
+    if (m->type == RAFT_IO_APPEND_ENTRIES_RESULT) {
+        struct raftio_peer *p = peer_of(x, m->server_id);
+
+        if (p != NULL && !catchup_on_result(&p->catchup, &m->append_entries_result)) {
+            return;
+        }
+    }
     raftio_address(m->server_id, address);
     m->server_address = address;
     if (m->type == RAFT_IO_APPEND_ENTRIES) {
@@ -314,11 +321,6 @@ void raftio_net_hand_over(struct raftio *x, struct raft_message *m)
         g->context_term = m->install_snapshot.term;
         g->context_max = m->install_snapshot.last_index;
     } else if (m->type == RAFT_IO_APPEND_ENTRIES_RESULT) {
-        struct raftio_peer *p = peer_of(x, m->server_id);
-
-        if (p != NULL && !catchup_on_result(&p->catchup, &m->append_entries_result)) {
-            return;
-        }
         guard_advance_commit(g, m);
     }
     receive(x, m);
