@@ -76,12 +76,18 @@ void buf_trim(struct buf *b)
     }
 }
 
-/* Makes room for n more bytes and a NUL. After an overflow every append fails, so that no bytes are
+/* Whether the limit allows n more bytes. After an overflow every append fails, so that no bytes are
  * missing within the content. */
-static bool reserve(struct buf *b, size_t n)
+static bool fits(const struct buf *b, size_t n)
 {
     DCHECK(b->len <= b->max);
-    if (b->overflow || n > b->max - b->len) {
+    return !b->overflow && n <= b->max - b->len;
+}
+
+/* Makes room for n more bytes and a NUL. */
+static bool reserve(struct buf *b, size_t n)
+{
+    if (!fits(b, n)) {
         b->overflow = true;
         return false;
     }
@@ -123,32 +129,49 @@ void buf_put_text(struct buf *b, const char *s)
     buf_put_string(b, s);
 }
 
+/* Not inlined, so that put_number() needs no variable on the stack, and no stack protector. */
+__attribute__((noinline)) static void put_growing(struct buf *b, uint64_t bytes, size_t n)
+{
+    buf_put(b, &bytes, n);
+}
+
+/* Appends the low n bytes of `v`. With a constant n, the copy is one instruction. */
+static inline void put_number(struct buf *b, uint64_t v, size_t n)
+{
+    const uint64_t bytes = htole64(v);
+    const size_t len = b->len;
+
+    if (!fits(b, n) || !has_room(b, n)) {
+        put_growing(b, bytes, n);
+        return;
+    }
+    memcpy(b->data + len, &bytes, n);
+    b->len = len + n;
+}
+
 void buf_put_char(struct buf *b, char c)
 {
-    buf_put(b, &c, 1);
+    put_number(b, (uint8_t)c, 1);
 }
 
 void buf_put_u8(struct buf *b, uint8_t v)
 {
-    buf_put(b, &v, sizeof v);
+    put_number(b, v, sizeof v);
 }
 
 void buf_put_u16(struct buf *b, uint16_t v)
 {
-    v = htole16(v);
-    buf_put(b, &v, sizeof v);
+    put_number(b, v, sizeof v);
 }
 
 void buf_put_u32(struct buf *b, uint32_t v)
 {
-    v = htole32(v);
-    buf_put(b, &v, sizeof v);
+    put_number(b, v, sizeof v);
 }
 
 void buf_put_u64(struct buf *b, uint64_t v)
 {
-    v = htole64(v);
-    buf_put(b, &v, sizeof v);
+    put_number(b, v, sizeof v);
 }
 
 void buf_put_decimal(struct buf *b, uint64_t v)

@@ -124,13 +124,22 @@ static struct share_place **find(const struct shares *s, uint64_t user)
     return at;
 }
 
+/* Returns NULL if the user has no share. The largest share is the likeliest, and needs no hash. */
+static struct share_place *find_place(const struct shares *s, uint64_t user)
+{
+    if (s->count == 0) {
+        return NULL;
+    }
+    if (s->rows[0].user == user) {
+        return s->places[0];
+    }
+    return *find(s, user);
+}
+
 struct share shares_of(const struct shares *s, uint64_t user)
 {
-    const struct share_place *place = NULL;
+    const struct share_place *place = find_place(s, user);
 
-    if (s->buckets != NULL) {
-        place = *find(s, user);
-    }
     if (place == NULL) {
         return (struct share){.user = user};
     }
@@ -163,7 +172,7 @@ static void drop_share(struct shares *s, struct share_place **at)
 
 void shares_set(struct shares *s, const struct share *share)
 {
-    struct share_place **at;
+    struct share_place *place = find_place(s, share->user);
 
     if (s->buckets == NULL) {
         s->buckets = mem_zalloc(BUCKETS_MIN, sizeof(s->buckets[0]));
@@ -171,14 +180,13 @@ void shares_set(struct shares *s, const struct share *share)
     } else if (s->count >= s->buckets_count) {
         add_bucket(s);
     }
-    at = find(s, share->user);
-    if (*at == NULL) {
+    if (place == NULL) {
         CHECK(share->count > 0);
-        add_share(s, share, at);
+        add_share(s, share, find(s, share->user));
     } else if (share->count == 0) {
-        drop_share(s, at);
+        drop_share(s, find(s, share->user));
     } else {
-        settle(s, (*at)->at, *share, *at);
+        settle(s, place->at, *share, place);
     }
 }
 

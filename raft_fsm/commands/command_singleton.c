@@ -94,7 +94,7 @@ bool command_singleton_valid(const struct singleton_item *item)
     return command_name_valid(item->head.name, item->head.name_len);
 }
 
-static void code_text(struct codec x, struct singleton_text *text)
+static inline void code_text(struct codec x, struct singleton_text *text)
 {
     text->len = codec_u8(x, text->len);
     if (text->len > 0 || x.in != NULL) {

@@ -258,6 +258,21 @@ static void add_remove_to_history(struct registry *r, const struct record *held,
     }
 }
 
+/* For the record of a dead node, after it has left both indexes. */
+static void retire_gone(struct registry *r, struct record *record)
+{
+    const struct record_key key = record_key(record);
+
+    if (r->history != NULL) {
+        const struct entry e = registry_entry_of(record);
+
+        history_depart(r->history, &e);
+    }
+    nodes_remove_gone(&r->nodes, record);
+    registry_environments_count(r, &key, -1);
+    registry_heap_retire(&r->heap, record);
+}
+
 static void add_entry(struct registry *r, const struct registry_change *change,
                       const struct owner *owner)
 {
@@ -265,14 +280,17 @@ static void add_entry(struct registry *r, const struct registry_change *change,
     struct record *made;
     uint64_t mix;
 
-    if (change->gone != NULL) {
-        registry_free_gone(r, change->gone, owner->revision);
-    }
     claims_end_all(&r->claims, &change->key, owner->revision);
     made = registry_make_record(r, &change->key, owner);
     mix = registry_mix_record(made);
-    registry_tree_insert(&r->tree, made);
-    registry_hash_insert(&r->hash, change->hash, made);
+    if (change->gone != NULL) {
+        registry_tree_replace(&r->tree, made);
+        registry_hash_replace(&r->hash, change->hash, change->gone, made);
+        retire_gone(r, change->gone);
+    } else {
+        registry_tree_insert(&r->tree, made);
+        registry_hash_insert(&r->hash, change->hash, made);
+    }
     holder = nodes_add(&r->nodes, made, mix);
     r->entries_digest += mix;
     r->count++;
@@ -353,16 +371,9 @@ void registry_free_gone(struct registry *r, struct record *record, uint64_t revi
 {
     const struct record_key key = record_key(record);
 
-    if (r->history != NULL) {
-        const struct entry e = registry_entry_of(record);
-
-        history_depart(r->history, &e);
-    }
     registry_hash_remove(&r->hash, registry_hash_value(&r->hash, &key), record);
     registry_tree_remove(&r->tree, &key, revision);
-    nodes_remove_gone(&r->nodes, record);
-    registry_environments_count(r, &key, -1);
-    registry_heap_retire(&r->heap, record);
+    retire_gone(r, record);
 }
 
 /* --- Commands ----------------------------------------------------------------- */

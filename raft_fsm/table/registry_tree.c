@@ -85,7 +85,7 @@ static int common_part(const struct record *a, const struct record *b)
 
 /* The 8 bytes after the common part, as a number with the same order. Missing bytes are 0, which no
  * name contains. */
-static uint64_t hint_of(const struct record_key *k, int common)
+static inline uint64_t hint_of(const struct record_key *k, int common)
 {
     uint64_t bytes = 0;
     size_t left;
@@ -97,6 +97,10 @@ static uint64_t hint_of(const struct record_key *k, int common)
     if (left >= sizeof bytes) {
         memcpy(&bytes, k->name + common, sizeof bytes);
         return be64toh(bytes);
+    }
+    if (left > 0 && k->name_len >= sizeof bytes) {
+        memcpy(&bytes, k->name + k->name_len - sizeof bytes, sizeof bytes);
+        return be64toh(bytes) << (64 - 8 * left);
     }
     for (size_t i = 0; i < left; i++) {
         bytes |= (uint64_t)(uint8_t)k->name[(size_t)common + i] << (56 - 8 * i);
@@ -225,8 +229,8 @@ static void remove_slot(struct registry_node *n, unsigned at)
 /* --- Paths -------------------------------------------------------------- */
 
 /* Returns the node at *where for a change. If a view may see it, replaces it by a copy first. */
-static struct registry_node *make_writable(struct registry_tree *t, struct registry_node **where,
-                                           uint64_t birth)
+static inline struct registry_node *make_writable(struct registry_tree *t,
+                                                  struct registry_node **where, uint64_t birth)
 {
     struct registry_node *old = *where;
 
