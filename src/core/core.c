@@ -189,7 +189,7 @@ static bool add_limits(struct core *c, struct service_request *r)
 static bool has_fallback(const struct command *k)
 {
     return k->op == COMMAND_LOCKS || k->op == COMMAND_VALUES || k->op == COMMAND_LOCKS_FORGET ||
-           command_spares_locks(k) || command_has_bound_author(k);
+           k->op == COMMAND_LOCKS_STEER || command_spares_locks(k) || command_has_bound_author(k);
 }
 
 /* After a start this replica does not know yet how many names there are, and whether the cluster
@@ -203,7 +203,7 @@ static bool must_catch_up(const struct core *c, const struct service_request *r)
         return true; /* the number may be dropped only if the cluster really lacks the level */
     }
     if (r->command.op == COMMAND_LOCKS_STEER) {
-        return true; /* this replica may not know the level, or the last keys of the gateway */
+        return true; /* this replica may not know the last keys of the gateway */
     }
     if (r->tenant.is_guest) {
         return true; /* this replica may not know the last tickets of the node */

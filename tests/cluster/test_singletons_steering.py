@@ -173,6 +173,16 @@ def test_a_pause_survives_restarts_and_backups(new_cluster, folder):
         assert Job(fresh[1]).acquire("a")["state"] == "waiting"
 
 
+def test_a_replica_that_has_just_started_does_not_ask_for_an_upgrade(new_cluster):
+    cluster = start(new_cluster, 3)
+    for replica in cluster:
+        replica.kill()
+    cluster[1].start()
+    eventually("the start", cluster[1].state)
+    response = cluster[1].ask("POST", "/api/singletons/resume", {"name": "a"})
+    assert response.status == 503 and response.code != "upgrade_in_progress"
+
+
 def test_the_audit_log_has_each_operation_once(new_cluster, folder):
     path = folder / "audit.jsonl"
     cluster = start(new_cluster, 1, "--audit-log", path)
