@@ -595,6 +595,19 @@ static void move_each(struct command_state *r, struct drain *d)
     }
 }
 
+/* Names the scope, because singletons of other environments may still run on the host. */
+static void report_empty_host(const struct options *o)
+{
+    const char *verb = o->dry_run ? "would remain" : "remains";
+
+    if (o->has_env) {
+        say_line(stdout, "no singleton %s on %s in environment %" PRIu64, verb, o->host, o->env_id);
+    } else {
+        say_line(stdout, "no singleton %s on %s in the environments that you may read", verb,
+                 o->host);
+    }
+}
+
 static enum callsign_result move_from_host(struct command_state *r)
 {
     struct drain d = {.tail = &d.first, .result = CALLSIGN_DONE};
@@ -624,8 +637,7 @@ static enum callsign_result move_from_host(struct command_state *r)
     if (!d.is_host_known) {
         command_warn(r->o->host, "no singleton runs or waits there; 'callsign ps' shows the hosts");
     } else if (d.result == CALLSIGN_DONE && r->form != PRINT_JSON) {
-        say_line(stdout, "no singleton %s on %s", r->o->dry_run ? "would remain" : "remains",
-                 r->o->host);
+        report_empty_host(r->o);
     }
     return d.result;
 }

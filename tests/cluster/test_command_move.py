@@ -133,6 +133,11 @@ def test_a_hung_holder_does_not_keep_the_others_on_a_host(replica):
     assert callsign("move", "--from", "b", "--wait", 0, endpoints=[replica]).returncode == UNKNOWN
 
 
+def test_an_empty_host_is_reported_with_the_scope(replica):
+    assert piped(replica, "move", "--from", "b", "--env", 1)[0].endswith("on b in environment 1")
+    assert piped(replica, "move", "--from", "b")[0].endswith("environments that you may read")
+
+
 def test_a_pause_waits_for_the_holder_and_is_shown(replica):
     with stopping(replica, "pause", "job", "--reason", 'a "migration"') as pause:
         assert callsign("pause", "job", "--wait", 0, endpoints=[replica]).returncode == UNKNOWN
