@@ -150,6 +150,21 @@ static void describe_delay(const struct command_state *r, const struct json_doc 
     }
 }
 
+/* A holder that was killed has not saved its last checkpoint. */
+static void warn_of_bad_stop(const struct handover *h, const struct json_doc *doc, unsigned item)
+{
+    const unsigned former = json_doc_member(doc, item, "last_end");
+    char summary[CALLSIGN_MESSAGE_MAX] = "";
+    bool is_bad = false;
+
+    (void)json_doc_bool(doc, former, "bad", &is_bad);
+    (void)json_doc_string(doc, former, "summary", summary, sizeof(summary));
+    if (is_bad && (h->token == 0 || h->token == number_in(doc, former, "token"))) {
+        say_line(stderr, "callsign: warning: the last holder of %s ended badly: %s", h->name,
+                 summary);
+    }
+}
+
 static uint64_t deadline_of_wait(const struct options *o)
 {
     return o->has_wait ? clock_now_ms() + o->wait_ms : UINT64_MAX;
@@ -169,6 +184,9 @@ static void await_handover(struct command_state *r, struct handover *h, uint64_t
 
         if (r->answer.result == CALLSIGN_DONE) {
             h->is_pending = !has_ended(r, h, &body.doc, item);
+        }
+        if (!h->is_pending) {
+            warn_of_bad_stop(h, &body.doc, item);
         }
         describe_delay(r, &body.doc, item, why);
         command_free_body(&body);
@@ -695,12 +713,71 @@ static enum callsign_result finish_switch(const struct command_state *r, bool is
     return command_finish(r, "%s", done);
 }
 
+/* The environments in which a name has had a holder. */
+struct namesakes {
+    bool is_here;
+    bool is_elsewhere;
+    uint64_t other_env_id;
+};
+
+static void take_namesakes(struct command_state *r, const struct command_body *page, bool first)
+{
+    struct namesakes *n = r->page_data;
+    const struct json_doc *doc = &page->doc;
+    const unsigned list = json_doc_member(doc, 0, "singletons");
+
+    (void)first;
+    for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE;
+         i = json_doc_after(doc, list, i)) {
+        const uint64_t env_id = number_in(doc, i, "env_id");
+        const bool has_run = json_doc_member(doc, i, "holder") != JSON_DOC_NONE ||
+                             json_doc_member(doc, i, "last_end") != JSON_DOC_NONE;
+        char name[CALLSIGN_NAME_MAX + 1] = "";
+
+        (void)json_doc_string(doc, i, "name", name, sizeof(name));
+        if (!has_run || strcmp(name, r->o->name) != 0) {
+            continue;
+        }
+        if (env_id == r->o->env_id) {
+            n->is_here = true;
+        } else {
+            n->is_elsewhere = true;
+            n->other_env_id = env_id;
+        }
+    }
+}
+
+/* `ps` shows all environments, so --env is easy to forget. The real service would then continue. */
+static bool check_pause_environment(struct command_state *r)
+{
+    struct namesakes n = {.is_here = false};
+    char why[CALLSIGN_MESSAGE_MAX];
+
+    if (r->o->has_env) {
+        return true;
+    }
+    r->page_data = &n;
+    (void)command_fetch_singletons(r, take_namesakes);
+    r->page_data = NULL;
+    if (r->answer.result == CALLSIGN_DONE && n.is_elsewhere && !n.is_here) {
+        (void)snprintf(why, sizeof(why),
+                       "this singleton is known in environment %" PRIu64 ", but not in %" PRIu64
+                       ", so nothing was changed; choose one with --env",
+                       n.other_env_id, r->o->env_id);
+        (void)call_finish(&r->answer, CALLSIGN_REFUSED, "other_environment", why);
+    }
+    return r->answer.result == CALLSIGN_DONE;
+}
+
 enum callsign_result command_pause(struct command_state *r)
 {
     struct handover h;
     bool is_changed;
 
     if (!begin_named(r, &h)) {
+        return command_fail(r);
+    }
+    if (!check_pause_environment(r)) {
         return command_fail(r);
     }
     is_changed = switch_pause(r, &h, "/api/singletons/pause");

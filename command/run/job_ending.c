@@ -77,7 +77,9 @@ void job_ending_note_failure(struct job_ending *e, const char *why)
 
 void job_ending_note_stop(struct job_ending *e, const char *why)
 {
-    (void)decide_outcome(e, "stopped", why);
+    if (decide_outcome(e, "stopped", why)) {
+        e->is_asked_to_stop = true;
+    }
 }
 
 void job_ending_note_signal(struct job_ending *e, int number)
@@ -110,7 +112,10 @@ static void judge_status(struct job_ending *e, int status)
     } else {
         (void)snprintf(phrase, sizeof(phrase), "exit status %d", WEXITSTATUS(status));
     }
-    if (status == 0) {
+    if (e->is_asked_to_stop && WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL) {
+        e->report = (struct channel_ending){.outcome = NULL};
+        job_ending_note_failure(e, "killed before it had finished its stop");
+    } else if (status == 0) {
         (void)decide_outcome(e, "succeeded", phrase);
     } else if (e->stop_signal == 0) {
         job_ending_note_failure(e, phrase);

@@ -3,6 +3,7 @@
  *
  * Invariants
  *   1. The first cause wins. So nothing that follows the command's exit changes the outcome.
+ *      Only a stop at the cluster's request becomes a failure, if it ends with SIGKILL.
  *   2. A job has succeeded only if its command exited with status 0 before any stop began.
  *
  * Threads: the main thread. Memory: that of the caller.
@@ -10,6 +11,7 @@
 #ifndef CALLSIGN_CLIENT_JOB_ENDING_H
 #define CALLSIGN_CLIENT_JOB_ENDING_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "client/c/net/attempt.h"
@@ -18,7 +20,8 @@
 struct job_ending {
     struct channel_ending report;
     uint64_t start_ms;
-    int stop_signal; /* the signal that was the first cause, or 0 */
+    int stop_signal;       /* the signal that was the first cause, or 0 */
+    bool is_asked_to_stop; /* job_ending_note_stop() gave the first cause */
 };
 
 /* These three record a cause. `why` may be any bytes, and is cut to fit. */

@@ -170,6 +170,24 @@ def test_a_pause_stops_run_and_skips_jobs(replica):
     assert run(replica, "cron", "--wait", "0", "--", "true").returncode == REFUSED
 
 
+def test_a_pause_does_not_guess_the_environment(cluster):
+    assert run(cluster[1], "mailer", "--env", 2, "--", "true").returncode == DONE
+    done = callsign("pause", "mailer", endpoints=cluster)
+    assert done.returncode == REFUSED and "environment 2" in done.stderr
+    assert "paused" not in callsign("ps", endpoints=cluster).stdout
+    assert callsign("pause", "mail", endpoints=cluster).returncode == DONE
+    assert callsign("pause", "mailer", "--env", 1, endpoints=cluster).returncode == DONE
+
+
+def test_a_pause_warns_if_the_holder_was_killed(cluster):
+    script = "trap '' TERM; echo started; sleep 600"
+    with start(cluster[1], "job", script, "--stop-timeout", "0.2") as job:
+        job.stdout.readline()
+        done = callsign("pause", "job", endpoints=cluster)
+    assert done.returncode == DONE
+    assert "killed before it had finished its stop" in done.stderr
+
+
 def test_doctor_reports_an_old_pause(cluster):
     def findings():
         return callsign("doctor", endpoints=cluster).stdout
