@@ -24,7 +24,7 @@ class TappedLink(links.Link):
         self.on_data = on_data
         super().__init__((api.HOST, 0), (api.HOST, replica.http_port))
 
-    def _pass(self, source, target):
+    def _pass(self, source, target, is_inbound=False):
         def send(data):
             self.on_data(data)
             target.sendall(data)

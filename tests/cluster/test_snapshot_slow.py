@@ -18,18 +18,18 @@ class NarrowLink(links.Link):
     """Needs `seconds` for a backup. Is cut after `limit` bytes in one direction."""
 
     def __init__(self, replica, seconds, limit=2 * BACKUP_BYTES):
-        self.rate = BACKUP_BYTES / seconds
+        self.narrow_rate = BACKUP_BYTES / seconds
         self.limit = limit
         super().__init__((api.HOST, 0), (api.HOST, replica.http_port))
         self.replica = types.SimpleNamespace(http_port=self.port, access=replica.access)
 
-    def _pass(self, source, target):
+    def _pass(self, source, target, is_inbound=False):
         passed = 0
 
         def receive(size):
             nonlocal passed
             data = source.recv(size)
-            time.sleep(len(data) / self.rate)
+            time.sleep(len(data) / self.narrow_rate)
             if passed <= self.limit < passed + len(data):
                 self.cut()
             passed += len(data)
