@@ -26,6 +26,8 @@ CONTROL = re.compile(r"\x1b\[[0-9;]*m|\r")
 CANDIDATE = re.compile(r"(.*) & (\w)=\$!")
 SHOWN = re.compile(r"^#> (.*\n)", re.M)
 KILLED_JOB = re.compile(r"^bash: line \d+: +\d+ Killed .*\n", re.M)
+# The pages leave these lines out. They have durations, and a killed candidate may not print them.
+RUN_LOG = re.compile(r"callsign: (got the lock|the command (succeeded|stopped) after) .*\n")
 NEEDS_CURL = pytest.mark.skipif(shutil.which("curl") is None, reason="curl is not installed")
 # The real ./quickstart compiles, and uses fixed ports. This one leaves the same revision.
 QUICKSTART = """#!/bin/sh -e
@@ -64,7 +66,8 @@ class Terminal:
                 self.received += chunk
         except OSError:  # nothing more for now, or the command has exited
             pass
-        return CONTROL.sub("", self.received.decode())
+        text = CONTROL.sub("", self.received.decode())
+        return RUN_LOG.sub("", text)
 
     def close(self):
         self.process.kill()
