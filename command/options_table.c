@@ -175,7 +175,7 @@ static bool set_host(struct options *o, char *value)
 static bool set_to(struct options *o, char *value)
 {
     o->to = value;
-    return value[0] != '\0';
+    return value[0] != '\0' && strlen(value) <= HOST_BYTES_MAX;
 }
 
 static bool set_reason(struct options *o, char *value)
