@@ -58,7 +58,7 @@ def test_a_holder_is_moved_paused_and_resumed(scene, client):
     moved = second.expect_grant("a")
     # Erlang's driver learns of the kill only afterwards. tests/erlang looks for an overlap.
     assert client == "erlang" or moved.time > stopped
-    assert scene.states("a") == ["held"]
+    scene.wait_states("a", "held")  # after the kill, Erlang has a ticket for a moment
 
     first.tell("lock", "a")
     scene.wait_states("a", "held", "waiting")
