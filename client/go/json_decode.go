@@ -168,3 +168,62 @@ func (e *streamEvent) scan(data []byte) bool {
 	}
 	return s.isComplete()
 }
+
+func (p *ticketPage) scan(data []byte) bool {
+	s := &scanner{data: data}
+	for s.expect('{'); s.more('}'); {
+		switch string(s.key()) {
+		case "locks":
+			scanItems(s, &p.Locks, (*listedTicket).scanObject)
+		case "after":
+			after := s.number()
+			p.After = &after
+		case "more":
+			p.More = s.boolean()
+		case "summary":
+			if p.Summary == nil {
+				p.Summary = &lockSummary{}
+			}
+			p.Summary.scanObject(s)
+		default:
+			s.skip(0)
+		}
+	}
+	return s.isComplete()
+}
+
+func (t *listedTicket) scanObject(s *scanner) {
+	for s.expect('{'); s.more('}'); {
+		switch string(s.key()) {
+		case "env_id":
+			t.EnvID = s.number()
+		case "name":
+			s.text(&t.Name)
+		case "process_id":
+			t.ProcessID = s.number()
+		case "state":
+			s.text(&t.State)
+		case "token":
+			t.Token = s.number()
+		default:
+			s.skip(0)
+		}
+	}
+}
+
+func (sum *lockSummary) scanObject(s *scanner) {
+	for s.expect('{'); s.more('}'); {
+		switch string(s.key()) {
+		case "held":
+			sum.Held = int(s.numberUpTo(math.MaxInt))
+		case "waiting":
+			sum.Waiting = int(s.numberUpTo(math.MaxInt))
+		case "lost":
+			sum.Lost = int(s.numberUpTo(math.MaxInt))
+		case "tokens":
+			sum.Tokens = s.number()
+		default:
+			s.skip(0)
+		}
+	}
+}

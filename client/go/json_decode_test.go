@@ -15,6 +15,8 @@ var replicaDocuments = []string{
 		`"env_id":1,"revision":3,"node":null},{"name":"b","node":{"state":"up","ttl_ms":10,` +
 		`"address":"h:1","attributes":{"Zone":"a"}}}],"revision":4,"next":"6162"}`,
 	`{"values":[{"key":"k","env_id":1,"revision":2,"size":2,"value":"+/8="},{"key":"e","value":""}],"revision":2}`,
+	`{"locks":[{"name":"a","env_id":1,"process_id":2,"state":"held","token":9}],"after":4,"more":false,` +
+		`"summary":{"held":1,"waiting":0,"lost":0,"tokens":9}}`,
 	`{"key":"k","revision":7,"mark":"1-2","value":"YQ==","later":[{"A":[true,false,null,"]"]},1]}`,
 }
 
@@ -50,6 +52,8 @@ func (g generator) value(t reflect.Type) string {
 		return g.pick(`{}`, `{"zone":"a"}`, `{"É\n":"\"","b":""}`)
 	case t.Kind() == reflect.String:
 		return g.pick(`""`, `"workers/7"`, `"grüße"`, `"a\\\"\u0000"`)
+	case t.Kind() == reflect.Bool:
+		return g.pick("true", "false")
 	case t.Kind() == reflect.Uint64:
 		return decimal(g.Uint64() >> g.Intn(64))
 	case t.Kind() != reflect.Slice:
@@ -101,9 +105,12 @@ func compareDecoders(t *testing.T, document string) {
 	compareAs[entryPage](t, document)
 	compareAs[ValuePage](t, document)
 	compareAs[streamEvent](t, document)
+	compareAs[ticketPage](t, document)
 }
 
-func newScannables() []scannable { return []scannable{&entryPage{}, &ValuePage{}, &streamEvent{}} }
+func newScannables() []scannable {
+	return []scannable{&entryPage{}, &ValuePage{}, &streamEvent{}, &ticketPage{}}
+}
 
 func TestDecodeEqualsEncodingJSON(t *testing.T) {
 	random := rand.New(rand.NewSource(1))

@@ -101,6 +101,16 @@ func (s *scanner) number() uint64 {
 	return value
 }
 
+func (s *scanner) boolean() bool {
+	if s.takeWord("true") {
+		return true
+	}
+	if !s.takeWord("false") {
+		s.giveUp()
+	}
+	return false
+}
+
 func (s *scanner) numberUpTo(limit uint64) uint64 {
 	value := s.number()
 	if value > limit {
