@@ -20,6 +20,7 @@
 #include "raft_fsm/registry/registry_environments.h"
 #include "raft_fsm/registry/registry_internal.h"
 #include "raft_fsm/registry/registry_nodes.h"
+#include "raft_fsm/registry/registry_steering.h"
 #include "raft_fsm/registry/registry_tenant.h"
 #include "raft_fsm/state/history.h"
 
@@ -101,6 +102,9 @@ static enum err judge_put(const struct registry *r, const struct command *c,
         const bool is_taken = held != NULL && (c->flags & COMMAND_IF_ABSENT) != 0;
 
         return is_taken ? ERR_NAME_TAKEN : ERR_PUT_PAUSED;
+    }
+    if (registry_steering_is_evaded(r, c)) {
+        return ERR_NAME_LOCKED;
     }
     if ((c->flags & COMMAND_IF_ABSENT) != 0) {
         err = judge_absent(r, c, held);

@@ -157,6 +157,21 @@ static void report_chosen(const struct lock *chosen, struct verdict *v)
     }
 }
 
+bool registry_steering_is_evaded(const struct registry *r, const struct command *put)
+{
+    const struct record_key name = {put->env_id, put->name, put->name_len};
+    const struct lock *holder;
+
+    if ((put->flags & COMMAND_IF_REVISION) == 0) {
+        return false;
+    }
+    holder = registry_locks_queue(r, &name).holder;
+    if (holder == NULL || holder->stage != LOCK_STOPS || holder->token != put->if_revision) {
+        return false;
+    }
+    return holder->record.node_id == put->node_id && holder->record.process_id != put->process_id;
+}
+
 /* --- Pausing --------------------------------------------------------------------- */
 
 static enum err apply_pause(struct steering *s)

@@ -136,7 +136,7 @@ static enum err refusal(struct history *h, const struct command *c,
         h->world->seen[SEEN_PAUSED_PUT]++;
         return ERR_PUT_PAUSED;
     }
-    if (awaits_former(h, c, now)) {
+    if (model_steering_is_evaded(h, c) || awaits_former(h, c, now)) {
         h->world->seen[SEEN_LOCK_GUARDED]++;
         return ERR_NAME_LOCKED;
     }

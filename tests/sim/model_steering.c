@@ -11,6 +11,20 @@ bool model_steering_is_paused(struct history *h, const struct command *c)
     return h->names[name].pause.exists;
 }
 
+bool model_steering_is_evaded(struct history *h, const struct command *c)
+{
+    const struct model_lock *t;
+
+    if (c->op != COMMAND_PUT || (c->flags & COMMAND_IF_REVISION) == 0) {
+        return false;
+    }
+    t = model_locks_find_holder(h, model_name(h, c));
+    if (t == NULL || !t->stops || t->owner.revision != c->if_revision) {
+        return false;
+    }
+    return t->owner.node_id == c->node_id && t->owner.process_id != c->process_id;
+}
+
 bool model_steering_find_paused(const struct history *h, size_t *ret_name)
 {
     uint64_t oldest = UINT64_MAX;

@@ -26,6 +26,8 @@ struct model_pause {
 
 /* Whether the name in `c` is paused. */
 bool model_steering_is_paused(struct history *h, const struct command *c);
+/* Whether `c` is a put with which the node of a holder that stops would keep the name. */
+bool model_steering_is_evaded(struct history *h, const struct command *c);
 /* Finds the name that has been paused for the longest time. False: none is paused. */
 bool model_steering_find_paused(const struct history *h, size_t *ret_name);
 

@@ -688,6 +688,7 @@ static void a_move_waits_for_the_holder_and_happens_once(void **state)
     assert_int_equal(registry_locks_standing(r, WORKER).news, registry_locks_version(r));
     assert_int_equal(testlocks_acquire(r, "a", WORKER, 1), ERR_NOT_OWNER);
     assert_false(testlocks_item(r, heir).has_owner);
+    assert_int_equal(apply_as(r, heir, success).err, ERR_NAME_LOCKED);
     assert_int_equal(testlocks_owner(r, "a"), WORKER);
     assert_int_equal(hand_over(r, "a", WORKER), LEADER);
     assert_int_equal(holder(r, "a", 0).loss.cause, SINGLETON_MOVED);
