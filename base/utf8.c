@@ -113,6 +113,26 @@ bool utf8_is_control(uint32_t code_point)
     return false;
 }
 
+size_t utf8_copy_printable(const char *text, size_t len, char *to, size_t size)
+{
+    size_t used = 0;
+
+    for (size_t at = 0; at < len && used < size;) {
+        const size_t n = utf8_sequence(text + at, len - at);
+
+        if (n == 0 || utf8_is_control(utf8_decode(text + at, n))) {
+            to[used++] = '?';
+        } else if (used + n <= size) {
+            memcpy(to + used, text + at, n);
+            used += n;
+        } else {
+            break;
+        }
+        at += n > 0 ? n : 1;
+    }
+    return used;
+}
+
 bool utf8_valid(const void *bytes, size_t n)
 {
     const uint8_t *text = bytes;

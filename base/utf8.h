@@ -22,4 +22,8 @@ uint32_t utf8_decode(const void *bytes, size_t n);
  * the bidirectional controls, which reorder the text around them. All are below U+10000. */
 bool utf8_is_control(uint32_t code_point);
 
+/* Copies as many whole characters as fit into `size` bytes, with '?' for each invalid byte and each
+ * character that controls a display. Returns the length of the copy, which has no NUL. */
+size_t utf8_copy_printable(const char *text, size_t len, char *to, size_t size);
+
 #endif

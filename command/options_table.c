@@ -4,11 +4,12 @@
 
 #include "base/decimal.h"
 #include "client/c/mark.h"
+#include "client/c/net/attempt.h"
 #include "client/c/text.h"
 #include "command/options.h"
 #include "command/run/health_url.h"
 
-enum { TIMEOUT_MAX_MS = 3600000, RETRIES_MAX = 1000, HOST_BYTES_MAX = 256, REASON_BYTES_MAX = 120 };
+enum { TIMEOUT_MAX_MS = 3600000, RETRIES_MAX = 1000, HOST_BYTES_MAX = 256 };
 
 /* Bits of the commands that take an option. */
 #define ON(command)    OPTIONS_BIT(OPTIONS_##command)
@@ -181,7 +182,7 @@ static bool set_to(struct options *o, char *value)
 static bool set_reason(struct options *o, char *value)
 {
     o->reason = value;
-    return strlen(value) <= REASON_BYTES_MAX;
+    return strlen(value) <= CHANNEL_REASON_MAX;
 }
 
 static bool set_incarnation(struct options *o, char *value)

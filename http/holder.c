@@ -37,28 +37,6 @@ static const struct {
     [SINGLETON_PAUSED] = {"paused", "paused"},
 };
 
-/* Copies as many whole characters as fit, with '?' for invalid bytes and for those that control a
- * display. Returns the length of the copy. */
-static size_t copy_printable(const char *text, size_t len, char *to, size_t size)
-{
-    size_t used = 0;
-
-    for (size_t at = 0; at < len && used < size;) {
-        const size_t n = utf8_sequence(text + at, len - at);
-
-        if (n == 0 || utf8_is_control(utf8_decode(text + at, n))) {
-            to[used++] = '?';
-        } else if (used + n <= size) {
-            memcpy(to + used, text + at, n);
-            used += n;
-        } else {
-            break;
-        }
-        at += MAX(n, 1);
-    }
-    return used;
-}
-
 /* --- The report ---------------------------------------------------------------------- */
 
 static enum singleton_outcome read_outcome(const char *value)
@@ -80,7 +58,7 @@ struct singleton_report holder_read_report(const struct head *head,
         report.outcome = read_outcome(head->outcome);
     }
     if (head->reason != NULL) {
-        report.reason.len = copy_printable(head->reason, head_value_len(head->reason), storage,
+        report.reason.len = utf8_copy_printable(head->reason, head_value_len(head->reason), storage,
                                            SINGLETON_REASON_MAX);
     }
     if (head->duration_ms != NULL) {
@@ -156,7 +134,7 @@ static void say_duration(struct buf *words, uint64_t ms)
 static void say_text(struct buf *words, struct singleton_text text)
 {
     char printable[SINGLETON_HOST_MAX];
-    const size_t len = copy_printable(text.at, text.len, printable, sizeof(printable));
+    const size_t len = utf8_copy_printable(text.at, text.len, printable, sizeof(printable));
 
     buf_put(words, printable, len);
 }

@@ -37,20 +37,8 @@ static void append_reason(struct channel_ending *report, const char *text)
 {
     size_t len = strlen(report->reason);
 
-    while (text[0] != '\0') {
-        const char *character = text;
-        size_t n = utf8_sequence(text, strlen(text));
-
-        if (n == 0 || utf8_is_control(utf8_decode(text, n))) {
-            character = "?";
-            n = 1;
-        }
-        if (!text_copy(report->reason + len, sizeof(report->reason) - len, character, n)) {
-            return;
-        }
-        len += n;
-        text += n;
-    }
+    len += utf8_copy_printable(text, strlen(text), report->reason + len, CHANNEL_REASON_MAX - len);
+    report->reason[len] = '\0';
 }
 
 /* Returns whether this is the first cause. */

@@ -149,6 +149,19 @@ static void finds_controls(void **state)
     assert_false(utf8_is_control(0x200d)); /* joins emoji and letters */
 }
 
+static void copies_whole_printable_characters(void **state)
+{
+    static const char text[] = "a\n\xff\xc2\x9b\xc3\xbcz";
+    char copy[sizeof(text)];
+
+    (void)state;
+    assert_int_equal(utf8_copy_printable(text, sizeof(text) - 1, copy, sizeof(copy)), 7);
+    assert_memory_equal(copy, "a???\xc3\xbcz", 7);
+    assert_int_equal(utf8_copy_printable(text, sizeof(text) - 1, copy, 6), 6);
+    assert_int_equal(utf8_copy_printable(text, sizeof(text) - 1, copy, 5), 4);
+    assert_int_equal(utf8_copy_printable(text, sizeof(text) - 1, copy, 0), 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -156,6 +169,7 @@ int main(void)
         cmocka_unit_test(every_code_point),
         cmocka_unit_test(every_short_sequence),
         cmocka_unit_test(finds_controls),
+        cmocka_unit_test(copies_whole_printable_characters),
     };
 
     return cmocka_run_group_tests_name("utf8", tests, NULL, NULL);
