@@ -45,16 +45,15 @@ type stamp struct {
 
 // applications is what these programs did.
 type applications struct {
-	Turns     []*turn      `json:"turns"`
-	Deeds     []*deed      `json:"deeds"`    // of the operator
-	Lookups   []lookup     `json:"lookups"`  // of the operator
-	Pauses    []*namePause `json:"pauses"`   // of the operator
-	Ticks     []stamp      `json:"ticks"`    // acknowledged changes of a name
-	Seen      [][]stamp    `json:"seen"`     // by watcher: what it printed
-	Expiries  []int64      `json:"expiries"` // of the keeper
-	Writes    uint64       `json:"writes"`   // that this program sent
-	Replicas  int          `json:"replicas"`
-	MayBeLate bool         `json:"may_be_late"` // released replicas keep stale streams open
+	Turns     []*turn   `json:"turns"`
+	Deeds     []*deed   `json:"deeds"`    // of the operator
+	Lookups   []lookup  `json:"lookups"`  // of the operator
+	Ticks     []stamp   `json:"ticks"`    // acknowledged changes of a name
+	Seen      [][]stamp `json:"seen"`     // by watcher: what it printed
+	Expiries  []int64   `json:"expiries"` // of the keeper
+	Writes    uint64    `json:"writes"`   // that this program sent
+	Replicas  int       `json:"replicas"`
+	MayBeLate bool      `json:"may_be_late"` // released replicas keep stale streams open
 
 	mu         sync.Mutex
 	run        *run
@@ -98,6 +97,9 @@ func (a *applications) built(name string) string {
 // runAll returns when the context has ended, and all programs with it.
 func (a *applications) runAll(ctx context.Context) {
 	jobs := []func(){func() { a.tick(ctx) }, func() { a.newOperator().operate(ctx) }}
+	if a.hasSteeredName() {
+		jobs = append(jobs, func() { a.newSteerer().steer(ctx) })
+	}
 	queueing, makeRoom := context.WithCancel(ctx)
 	defer makeRoom()
 	a.mu.Lock()

@@ -80,11 +80,12 @@ func (a *applications) allCandidates() []*candidate {
 		lockless := strings.HasPrefix(kind, "lockless-")
 		all = append(all, &candidate{kind: kind, lockless: lockless, words: words, rest: rest})
 	}
-	addLoop := func(program, mode string) {
+	addLoopFor := func(program, mode string, names ...string) {
 		endpoints := "CALLSIGN_ENDPOINTS=" + strings.Join(a.endpoints(len(all)), ",")
-		words := append([]string{"env", endpoints, path(program), mode}, lockNames...)
+		words := append([]string{"env", endpoints, path(program), mode}, names...)
 		add(program+"-"+mode, fixed(words...), 0)
 	}
+	addLoop := func(program, mode string) { addLoopFor(program, mode, lockNames...) }
 	addRun := func(kind, callsign string, options ...string) {
 		add(kind, func() []string {
 			name := lockNames[rand.Intn(len(lockNames))]
@@ -115,6 +116,15 @@ func (a *applications) allCandidates() []*candidate {
 		addLibrary("lockless-c-lead", path("lockless-application"), "lead")
 		addLoop("lockless-go", "lead")
 		addLoop("lockless-python", "lead")
+	}
+	if a.hasSteeredName() {
+		for _, program := range []string{"go", "released-go", "python"} {
+			addLoopFor(program, "lock", steeredName)
+		}
+		for i := 0; i < candidatesOfKind; i++ {
+			words := a.runWords(a.built("callsign"), steeredName, i, "--restart")
+			add("run", fixed(append(words, path("go"), "work", steeredName)...), 0)
+		}
 	}
 	if a.hasLunatic() {
 		all = append(all, a.lunaticCandidate())

@@ -72,11 +72,22 @@ func (a *applications) judgeLoss(v *verdict, t *turn) {
 
 // judgePauses checks that a name was not granted while it was paused.
 func (a *applications) judgePauses(v *verdict, t *turn) {
-	for _, p := range a.Pauses {
-		if p.Name == t.Name && t.Token > p.Revision && t.From < p.Until {
-			v.find("pause", "%v began during the pause from revision %d", t, p.Revision)
+	for _, d := range a.Deeds {
+		isPause := d.Action == pauseName && d.Name == t.Name && d.Done != forever
+		if isPause && t.Token > d.Revision && !a.mayBeResumed(d, t.From) {
+			v.find("pause", "%v began during the pause from revision %d", t, d.Revision)
 		}
 	}
+}
+
+func (a *applications) mayBeResumed(pause *deed, before int64) bool {
+	for _, d := range a.Deeds {
+		resumes := d.Action == removeEnvironment || (d.Action == resumeName && d.Name == pause.Name)
+		if resumes && d.Sent < before && d.Done > pause.Sent {
+			return true
+		}
+	}
+	return false
 }
 
 // judgeOrder checks that the holder with the lower token had stopped when the other one began. The

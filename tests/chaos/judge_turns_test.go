@@ -47,7 +47,7 @@ func TestTurns(t *testing.T) {
 		{"a lock outlasts a shorter lease", first, early, did(shortenLease, 10), "1 overlap"},
 		{"a lock outlasts its incarnation", first, early, did(beginIncarnation, 10), "1 overlap"},
 		{"a lock outlasts a move", first, early, did(moveName, 10), "1 overlap"},
-		{"a lock outlasts a pause", first, early, did(pauseName, 10), "1 overlap"},
+		{"a lock outlasts a pause", first, early, did(pauseName, 10), "1 overlap, 1 pause"},
 		{"a move is noticed late", locked(1, 0, 41), nil, did(moveName, 10), "1 loss"},
 		{"a revocation is a release", first, early, did(revokeLease, 10), "nothing"},
 		{"so is one of unknown outcome", first, early, tried(revokeLease, 10), "nothing"},
@@ -84,7 +84,11 @@ func TestTurns(t *testing.T) {
 
 func TestNoGrantDuringPause(t *testing.T) {
 	a := &applications{Turns: []*turn{locked(5, 0, 10), locked(6, 11, 12), locked(7, 21, 22)},
-		Pauses: []*namePause{{"n", 5, 20 * tenth}}}
+		Deeds: []*deed{
+			{Action: resumeName, Name: "n", Sent: tenth, Done: 2 * tenth},
+			{Action: pauseName, Name: "n", Sent: 8 * tenth, Done: 9 * tenth, Revision: 5},
+			{Action: resumeName, Name: "other", Sent: 10 * tenth, Done: forever},
+			{Action: resumeName, Name: "n", Sent: 20 * tenth, Done: forever}}}
 	v := &verdict{}
 	if a.judgeTurns(v); v.counted() != "1 pause" {
 		t.Errorf("found %s", v.counted())

@@ -71,7 +71,7 @@ func (a *applications) missing() (missing, lockless []string) {
 	defer a.mu.Unlock()
 	led := map[string]bool{}
 	for _, t := range a.Turns {
-		if t.Lockless || t.From > a.healed {
+		if t.Name != steeredName && (t.Lockless || t.From > a.healed) {
 			led[t.Kind] = true
 		}
 	}
@@ -79,6 +79,9 @@ func (a *applications) missing() (missing, lockless []string) {
 		if a.isStuck(name) {
 			missing = append(missing, "new holder of "+name)
 		}
+	}
+	if a.hasSteeredName() && a.isStuck(steeredName) {
+		missing = append(missing, "new holder of "+steeredName)
 	}
 	for _, c := range a.candidates {
 		switch {
@@ -99,7 +102,7 @@ func (a *applications) missing() (missing, lockless []string) {
 func (a *applications) missingActions() []action {
 	seen := map[action]bool{}
 	for _, d := range a.Deeds {
-		if d.Done != forever {
+		if d.Done != forever && d.Name != steeredName {
 			seen[d.Action] = true
 		}
 	}

@@ -80,12 +80,12 @@ type target struct {
 
 type operator struct {
 	*applications
-	rng           *rand.Rand
-	deck          []action // those that come next
-	backups       [][]byte
-	resumeAt      map[string]int64 // by name
-	mayResumeLate bool             // a request that ends pauses has an unknown outcome
-	serial        uint64           // for keys and node ids
+	rng       *rand.Rand
+	deck      []action // those that come next
+	backups   [][]byte
+	resumeAt  map[string]int64 // by name
+	isSteerer bool             // see steeredName
+	serial    uint64           // for keys and node ids
 }
 
 func (a *applications) newOperator() *operator {
@@ -142,7 +142,7 @@ func (o *operator) chooseTarget() *target {
 	now := o.run.history.now()
 	o.mu.Lock()
 	for _, t := range o.Turns {
-		if t.To-t.From >= int64(longTurnMin) && now-t.To <= int64(workingGap) {
+		if o.isInChargeOf(t.Name) && t.To-t.From >= int64(longTurnMin) && now-t.To <= int64(workingGap) {
 			working = append(working, *t)
 		}
 	}
@@ -187,9 +187,13 @@ func (o *operator) saveBackup() {
 	}
 }
 
-func (o *operator) act(what action, t *target) {
-	d := &deed{Action: what, Name: t.name, Token: t.entry.Revision, Node: t.entry.Node,
+func (o *operator) newDeed(what action, t *target) *deed {
+	return &deed{Action: what, Name: t.name, Token: t.entry.Revision, Node: t.entry.Node,
 		Sent: o.run.history.now(), Done: forever}
+}
+
+func (o *operator) act(what action, t *target) {
+	d := o.newDeed(what, t)
 	if what == killHolder || what == pauseHolder {
 		o.signal(what, t.process)
 		d.Done = d.Sent
@@ -209,9 +213,7 @@ func (o *operator) act(what action, t *target) {
 	case removeName:
 		o.run.plant.releaseEarly(o, t)
 	case pauseName:
-		o.notePause(d)
-	case removeEnvironment:
-		o.endPauses(d)
+		o.planResume(t.name, namePauseMax)
 	case revokeLease:
 		// A deleted lunatic node has to be restarted. First it must stop its leaders by itself.
 		if t.kind == lunaticKind {

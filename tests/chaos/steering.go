@@ -1,8 +1,10 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"strings"
+	"time"
 )
 
 // The operator moves, pauses and resumes names.
@@ -10,11 +12,60 @@ import (
 // A pause can outlast the lease of its holder, and an election.
 const namePauseMax = 2 * leadTTL
 
-// namePause is a period in which a name was definitely paused.
-type namePause struct {
-	Name     string `json:"name"`
-	Revision uint64 `json:"revision"` // a higher token was granted after the pause began
-	Until    int64  `json:"until"`    // when the first request that may end it was sent, or forever
+// The lockNames wait for an expiry most of the time, and so have few holders to move. Therefore a
+// second operator does nothing but move and pause a name of its own. The faults of the cluster,
+// restores and removals of the environment hit that name too.
+const (
+	steeredName     = "steered"
+	steeringWithin  = 60 * time.Millisecond
+	steeredPauseMax = 300 * time.Millisecond
+	steererKeyFirst = 1 << 32
+)
+
+func (a *applications) hasSteeredName() bool { return a.run.o.locks && !a.run.o.selfTest }
+
+func (a *applications) newSteerer() *operator {
+	o := a.newOperator()
+	o.isSteerer = true
+	o.serial = steererKeyFirst
+	return o
+}
+
+func (o *operator) isInChargeOf(name string) bool { return o.isSteerer == (name == steeredName) }
+
+// steer moves most holders, and pauses some, also while they move. After the faults, it only resumes.
+func (o *operator) steer(ctx context.Context) {
+	var stoppedToken uint64
+	for wait(ctx, o.upTo(steeringWithin)) {
+		o.resumeNames()
+		t := &target{name: steeredName}
+		if o.isHealed() || o.read(o.path(t), &t.entry) != 200 || t.entry.Revision == stoppedToken {
+			continue
+		}
+		if o.rng.Intn(4) != 0 && o.askToStop(moveName, t) {
+			stoppedToken = t.entry.Revision
+		}
+		if o.rng.Intn(2) == 0 && o.askToStop(pauseName, t) {
+			stoppedToken = t.entry.Revision
+			o.planResume(t.name, steeredPauseMax)
+		}
+	}
+}
+
+func (a *applications) isHealed() bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.healed != forever
+}
+
+// askToStop returns false if the move or pause definitely had no effect.
+func (o *operator) askToStop(what action, t *target) bool {
+	d := o.newDeed(what, t)
+	if !o.carryOut(d, o.prepare(what, t)) {
+		return false
+	}
+	o.record(d)
+	return true
 }
 
 func (o *operator) steeringRequest(verb, name, members string, headers [][2]string) *request {
@@ -33,24 +84,8 @@ func (o *operator) prepareSteering(what action, t *target, headers [][2]string) 
 	return o.steeringRequest("pause", t.name, `,"reason":"chaos"`, headers)
 }
 
-func (o *operator) notePause(d *deed) {
-	o.resumeAt[d.Name] = d.Sent + int64(o.upTo(namePauseMax))
-	if d.Done != forever && !o.mayResumeLate {
-		o.Pauses = append(o.Pauses, &namePause{d.Name, d.Revision, forever})
-	}
-}
-
-// endPauses takes a resume, or the removal of the environment.
-func (o *operator) endPauses(d *deed) {
-	if d.Done == forever {
-		o.mayResumeLate = true
-	}
-	for _, p := range o.Pauses {
-		isConcerned := p.Name == d.Name || d.Action == removeEnvironment
-		if isConcerned && p.Until == forever {
-			p.Until = d.Sent
-		}
-	}
+func (o *operator) planResume(name string, within time.Duration) {
+	o.resumeAt[name] = o.run.history.now() + int64(o.upTo(within))
 }
 
 // resumeNames asks the cluster which names are paused, because a restore brings old pauses back.
@@ -58,7 +93,7 @@ func (o *operator) resumeNames() {
 	var paused struct{ Singletons []struct{ Name string } }
 	o.read("/api/singletons?paused=true&consistency=stale&env_id="+o.env(), &paused)
 	for _, item := range paused.Singletons {
-		if o.run.history.now() >= o.resumeAt[item.Name] {
+		if o.isInChargeOf(item.Name) && o.run.history.now() >= o.resumeAt[item.Name] {
 			o.resume(item.Name)
 		}
 	}
@@ -68,7 +103,6 @@ func (o *operator) resume(name string) {
 	d := &deed{Action: resumeName, Name: name, Sent: o.run.history.now(), Done: forever}
 	if o.carryOut(d, o.steeringRequest("resume", name, "", [][2]string{o.nextKey()})) {
 		o.record(d)
-		o.endPauses(d)
 	}
 }
 
