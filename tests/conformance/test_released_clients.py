@@ -44,7 +44,7 @@ def test_watchers_see_only_the_names_of_mixed_batches(folder, client):
 
 
 if not release.is_before("0.8.0"):
-    @pytest.mark.parametrize("client", RELEASED)
+    @pytest.mark.parametrize("client", [*RELEASED, f"{release.VERSION}-erlang"])
     def test_a_holder_is_moved_paused_and_resumed(stack, folder, client):
         test_steering.test_a_holder_is_moved_paused_and_resumed(LockScene(stack, folder), client)
 

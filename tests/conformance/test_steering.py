@@ -39,7 +39,7 @@ def finish_work(scene, client, holder):
     """Returns a time before which no successor may begin."""
     loss = holder.expect_loss("a")
     assert loss.cause == "removed"
-    if client in drivers.LEADERS or client == "erlang":
+    if client in drivers.LEADERS or client.endswith("erlang"):
         return loss.time
     if client != "rust":
         holder.save("a", holder.path.name)
@@ -57,7 +57,7 @@ def test_a_holder_is_moved_paused_and_resumed(scene, client):
     stopped = finish_work(scene, client, first)
     moved = second.expect_grant("a")
     # Erlang's driver learns of the kill only afterwards. tests/erlang looks for an overlap.
-    assert client == "erlang" or moved.time > stopped
+    assert client.endswith("erlang") or moved.time > stopped
     scene.wait_states("a", "held")  # after the kill, Erlang has a ticket for a moment
 
     first.tell("lock", "a")
