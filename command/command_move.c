@@ -732,10 +732,8 @@ static void take_namesakes(struct command_state *r, const struct command_body *p
         const uint64_t env_id = number_in(doc, i, "env_id");
         const bool has_run = json_doc_member(doc, i, "holder") != JSON_DOC_NONE ||
                              json_doc_member(doc, i, "last_end") != JSON_DOC_NONE;
-        char name[CALLSIGN_NAME_MAX + 1] = "";
 
-        (void)json_doc_string(doc, i, "name", name, sizeof(name));
-        if (!has_run || strcmp(name, r->o->name) != 0) {
+        if (!has_run) {
             continue;
         }
         if (env_id == r->o->env_id) {
@@ -765,6 +763,11 @@ static bool check_pause_environment(struct command_state *r)
                        ", so nothing was changed; choose one with --env",
                        n.other_env_id, r->o->env_id);
         (void)call_finish(&r->answer, CALLSIGN_REFUSED, "other_environment", why);
+    } else if (r->answer.result == CALLSIGN_DONE && n.is_elsewhere) {
+        say_line(stderr,
+                 "callsign: warning: %s is also known in environment %" PRIu64
+                 "; without --env, this pauses it only in %" PRIu64,
+                 r->o->name, n.other_env_id, r->o->env_id);
     }
     return r->answer.result == CALLSIGN_DONE;
 }

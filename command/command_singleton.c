@@ -112,7 +112,7 @@ bool command_describe_pause(const struct json_doc *doc, unsigned item,
                             char ret_text[COMMAND_PAUSE_BYTES])
 {
     const unsigned pause = json_doc_member(doc, item, "pause");
-    char by[CELL_BYTES] = "an unknown client";
+    char by[CELL_BYTES] = COMMAND_UNNAMED_AUTHOR;
     char reason[CELL_BYTES] = "no reason was given";
     char since[SHORT_BYTES];
 
@@ -162,7 +162,7 @@ enum callsign_result command_fetch_singletons(struct command_state *r, command_p
         text_put_string(&path, "&all_envs=true");
     }
     if (o->name != NULL && o->name[0] != '\0') {
-        call_put_text(&path, "&prefix=", o->name);
+        call_put_text(&path, o->command == OPTIONS_PS ? "&prefix=" : "&name=", o->name);
     }
     if (o->host != NULL) {
         call_put_text(&path, "&host=", o->host);

@@ -14,11 +14,14 @@ enum {
     COMMAND_PAUSE_BYTES = 512,
 };
 
+/* Stands for the author of a pause that was requested without a token. */
+#define COMMAND_UNNAMED_AUTHOR "an operator"
+
 /* Reads one singleton, and returns its item. Returns JSON_DOC_NONE if the name is none, or if
  * r->answer is a failure. Always call command_free_body() afterwards. */
 unsigned command_fetch_singleton(struct command_state *r, uint64_t env_id, const char *name,
                                  struct command_body *ret_body);
-/* Reads the singletons that r->o selects by prefix, environment and host. */
+/* Reads the singletons that r->o selects by name (for ps, a prefix), environment and host. */
 enum callsign_result command_fetch_singletons(struct command_state *r, command_page_cb take);
 
 /* Names the host of a holder or standby, or else its node. Gives "" for JSON_DOC_NONE. */

@@ -145,7 +145,7 @@ def test_a_pause_waits_for_the_holder_and_is_shown(replica):
         end(replica, 1)
         finish(pause, DONE)
     for lines in piped(replica, "ps"), shown(replica, "get", "job", status=NOT_FOUND):
-        assert re.search('paused by .* UTC: a "migration"', "\n".join(lines))
+        assert re.search('paused by an operator since .* UTC: a "migration"', "\n".join(lines))
     assert callsign("get", "job", endpoints=[replica]).stdout == ""
     assert piped(replica, "health", "--lock", "job")[0].startswith("paused")
     assert callsign("move", "job", endpoints=[replica]).returncode == REFUSED
@@ -177,6 +177,14 @@ def test_a_pause_does_not_guess_the_environment(cluster):
     assert "paused" not in callsign("ps", endpoints=cluster).stdout
     assert callsign("pause", "mail", endpoints=cluster).returncode == DONE
     assert callsign("pause", "mailer", "--env", 1, endpoints=cluster).returncode == DONE
+
+
+def test_a_pause_warns_if_two_environments_know_the_name(cluster):
+    for env_id in 1, 2:
+        assert run(cluster[1], "mailer", "--env", env_id, "--", "true").returncode == DONE
+    done = callsign("pause", "mailer", endpoints=cluster)
+    assert done.returncode == DONE and "also known in environment 2" in done.stderr
+    assert callsign("pause", "mailer", "--env", 1, endpoints=cluster).stderr == ""
 
 
 def test_a_pause_warns_if_the_holder_was_killed(cluster):

@@ -61,7 +61,7 @@ def test_a_cron_job_is_skipped(shared, name, wait):
     assert (done.returncode, done.stdout, done.stderr) == (DONE, "", "")
     done = run(shared[1], name, "--wait", wait, "--", "echo", "ran")
     assert (done.returncode, done.stdout) == (REFUSED, "")
-    assert re.search("the name is paused by .+: new schema", done.stderr)
+    assert re.search("the name is paused by an operator: new schema", done.stderr)
 
 
 def test_the_status_shows_the_pause(shared, name):
