@@ -59,7 +59,7 @@ struct singleton_report holder_read_report(const struct head *head,
     }
     if (head->reason != NULL) {
         report.reason.len = utf8_copy_printable(head->reason, head_value_len(head->reason), storage,
-                                           SINGLETON_REASON_MAX);
+                                                SINGLETON_REASON_MAX);
     }
     if (head->duration_ms != NULL) {
         report.has_duration = decimal_parse(head->duration_ms, head_value_len(head->duration_ms),
@@ -104,6 +104,9 @@ static bool find_gap(const struct service_singleton *s, unsigned index, uint64_t
 
     if (index == 0 || index >= s->holders_count || s->holders[index].held_before) {
         return false;
+    }
+    if (s->holders[index - 1].loss.cause == SINGLETON_RESTORE) {
+        return false; /* the successor waits for its ttl after the grant */
     }
     if (!find_end_of_work(&s->holders[index - 1], &from_ms)) {
         return false;
@@ -180,9 +183,11 @@ static void say_expiry(struct buf *words, const struct service_singleton *s, uns
     uint64_t gap_ms;
 
     say_host(words, h);
-    buf_printf(words, " %s", causes[h->loss.cause].phrase);
     if (h->loss.last_alive_ms == 0) {
-        buf_put_string(words, " at an unknown time");
+        /* The lease is older than the leader's term, so the host may not be at fault. */
+        buf_put_string(words, " was not heard from after an outage or election in the cluster");
+    } else {
+        buf_printf(words, " %s", causes[h->loss.cause].phrase);
     }
     say_added_reason(words, h->report.reason);
     if (find_gap(s, index + 1, &gap_ms)) {

@@ -61,6 +61,7 @@
 #include "consensus/proposal.h"
 #include "core/readgate.h"
 #include "raft_fsm/commands/command.h"
+#include "raft_fsm/commands/command_restore.h"
 #include "raft_fsm/locks/locks.h"
 #include "raft_fsm/registry/registry.h"
 #include "raft_fsm/registry/registry_locks.h"
@@ -78,7 +79,7 @@ struct lease_end {
     struct command command;
     struct list link;
     struct leases *leases;
-    uint64_t heard_ms; /* the last heartbeat, or 0 if the command does not give it */
+    uint64_t heard_ms; /* the last sign of life, or 0 if the command does not give it */
     /* Only with COMMAND_EARLY: */
     uint64_t session;         /* the number of the lease's session of locks, or 0 */
     uint32_t ttl_ms;          /* of the lease */
@@ -95,11 +96,27 @@ static struct registry *registry(const struct leases *l)
     return l->consensus->fsm.registry;
 }
 
-/* Grants the lease its full time if this leader sees it for the first time in this term. */
-static void begin_clock(const struct leases *l, struct node_clock *clock)
+/* Whether a client has requested the lease since the last scan. A restore also gives leases a new
+ * revision, which says nothing about their nodes. */
+static bool is_newly_registered(const struct leases *l, const struct node_info *lease)
 {
-    if (clock->term != l->term) {
-        *clock = (struct node_clock){.term = l->term, .granted_ms = now(l)};
+    if (lease->revision <= l->scanned_revision) {
+        return false;
+    }
+    /* The jump counts from the start of the restore, so changes during it make the step smaller. */
+    return lease->revision - l->scanned_revision < RESTORE_REVISIONS / 2;
+}
+
+/* Grants the lease its full time if this leader sees it for the first time in this term. */
+static void begin_clock(const struct leases *l, const struct node_info *lease,
+                        struct node_clock *clock)
+{
+    if (clock->term == l->term) {
+        return;
+    }
+    *clock = (struct node_clock){.term = l->term, .granted_ms = now(l)};
+    if (is_newly_registered(l, lease)) {
+        clock->heard_ms = l->scanned_ms; /* too early rather than too late */
     }
 }
 
@@ -111,7 +128,7 @@ static struct node_clock *find_clock(const struct leases *l, uint64_t node_id,
     struct node_clock *clock = registry_nodes_clock(registry(l), node_id, ret_info);
 
     if (clock != NULL) {
-        begin_clock(l, clock);
+        begin_clock(l, ret_info, clock);
     }
     return clock;
 }
@@ -314,7 +331,7 @@ static void on_lease(void *data, const struct node_info *lease, struct node_cloc
     struct lease_scan *s = data;
     uint64_t end_ms;
 
-    begin_clock(s->leases, clock);
+    begin_clock(s->leases, lease, clock);
     end_ms = end_of(clock, lease);
     if (!clock->ending && s->now_ms >= end_ms && s->ends < ENDS_MAX) {
         propose_end(s->leases, lease, clock);
@@ -335,12 +352,13 @@ static void end_due(struct leases *l, uint64_t now_ms)
     if (now_ms - l->scanned_ms < LEASES_SCAN_MS) {
         return;
     }
-    l->scanned_ms = now_ms;
     if (now_ms >= l->next_end_ms || version != l->seen_version) {
         l->seen_version = version;
         l->next_end_ms = UINT64_MAX;
         registry_nodes_walk_clocks(registry(l), on_lease, &s);
     }
+    l->scanned_ms = now_ms;
+    l->scanned_revision = registry_revision(registry(l));
 }
 
 /* --- The leader's turns ------------------------------------------------------------ */
@@ -349,6 +367,7 @@ static void begin_leading(struct leases *l)
 {
     list_splice_back(&l->waiting, &l->held);
     l->term = consensus_term(l->consensus);
+    l->scanned_revision = registry_revision(registry(l));
     l->next_end_ms = 0;
 }
 

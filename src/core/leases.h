@@ -58,10 +58,11 @@ struct leases {
     uint64_t seen_version; /* version of the leases in the state at the last scan */
     uint64_t next_end_ms;  /* earliest end of the leases seen at the last scan */
     uint64_t scanned_ms;
-    struct list ending;     /* lease expiries that were proposed and have no result yet */
-    struct list waiting;    /* requests that wait for the next confirmation */
-    struct list confirming; /* requests that wait for the current confirmation */
-    struct list held;       /* requests about a lease whose end is proposed */
+    uint64_t scanned_revision; /* at the last scan, or at the start of the term */
+    struct list ending;        /* lease expiries that were proposed and have no result yet */
+    struct list waiting;       /* requests that wait for the next confirmation */
+    struct list confirming;    /* requests that wait for the current confirmation */
+    struct list held;          /* requests about a lease whose end is proposed */
     struct readgate_waiter waiter;
     uint64_t rivals; /* counts nodes that still ran after another started with their address */
     uint64_t rival;  /* id of the last such node */

@@ -129,6 +129,19 @@ def test_the_gap_is_unknown_if_an_operator_ends_a_dead_holder(follower, name, re
     assert "gap_ms" not in singleton(follower, name)["holder"]
 
 
+def test_the_gap_is_unknown_after_a_restore(new_cluster):
+    replica = start(new_cluster)[1]
+    job = Job(replica)
+    job.acquire("a")
+    backup = replica.ask("GET", "/api/snapshot").body
+    assert replica.ask("PUT", "/api/snapshot?replace=true", backup).status == 200
+    job.finish("a", FAILURE)
+    Job(replica).acquire("a")
+    former, present = history(replica, "a")["holders"]
+    assert (former["cause"], former["duration_ms"]) == ("restore", 41000)
+    assert "gap_ms" not in present
+
+
 def test_the_last_failure_outlasts_20_holders(follower, name):
     job = Job(follower)
     job.run(name, FAILURE)
@@ -146,21 +159,25 @@ def test_the_last_failure_outlasts_20_holders(follower, name):
     assert keys(follower, name=name) == []
 
 
+@pytest.mark.parametrize("has_heartbeat", [False, True])
 @pytest.mark.parametrize("has_new_leader", [False, True])
-def test_only_a_leader_that_heard_the_holder_knows_when_it_lived(new_cluster, has_new_leader):
+def test_only_a_leader_that_heard_the_holder_knows_when_it_lived(new_cluster, has_new_leader,
+                                                                 has_heartbeat):
     cluster = start(new_cluster, 3)
     follower = cluster.followers()[0]
     silent = Job(follower, ttl_ms=8000)
     silent.acquire("a")
     Job(follower, "host-b").acquire("a")
-    assert silent.proof()
+    if has_heartbeat:
+        assert silent.proof()
     if has_new_leader:
         cluster.lead(follower)
     eventually("the expiry", lambda: "last_end" in singleton(follower, "a"), clusters.LONG_WAIT_S)
     former, present = history(follower, "a")["holders"]
     assert (former["cause"], former["bad"]) == ("lease_expired", True)
     if has_new_leader:
-        assert former["summary"] == "host-a went silent at an unknown time"
+        assert former["summary"] == (
+            "host-a was not heard from after an outage or election in the cluster")
         assert "last_alive" not in former and "gap_ms" not in present
     else:
         assert former["summary"].startswith("host-a went silent; up to ")

@@ -235,6 +235,7 @@ static void take_lease(struct model_nodes *m, const struct command *c, uint64_t 
         n->leased = false; /* the next lease is a change in any case */
     }
     n->ttl_ms = c->node.ttl_ms;
+    n->answered_us = m->world->now_us;
     n->taken_us = m->world->now_us;
     n->promised_us = 0; /* the new lease may have a different ttl */
     set(m, n, true, revision);

@@ -64,7 +64,7 @@ struct model_node {
     uint64_t expired;     /* revision of that change */
     uint64_t promised_us; /* a client relies on its names until then */
     uint64_t renewed_us;  /* when a client last asked for a ttl that it was promised */
-    uint64_t answered_us; /* when a heartbeat last succeeded */
+    uint64_t answered_us; /* when a heartbeat or registration last succeeded */
     unsigned
         beats_open;    /* heartbeats that a leader may have seen, or may see, without a response */
     uint64_t address;  /* hash of its address; 0: none */
