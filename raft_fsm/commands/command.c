@@ -5,6 +5,7 @@
  *   u8 key_len, key                only with KEYED
  *   u8 flags (AUTHOR_*), with AUTHOR_BYTES u64 values_bytes_max,
  *   with AUTHOR_REPORT the report (command_singleton.c), with AUTHOR_SILENCE u32 silence_ms,
+ *   with AUTHOR_REFUSAL u8 reason and u8 at,
  *   u8 has_time, with it u64 time_ms, u8 name_len, name
  *                                only with AUTHORED
  *   u64 incarnation                only with INCARNATION
@@ -58,9 +59,10 @@ enum {
     AUTHOR_BYTES = 1 << 3,
     AUTHOR_REPORT = 1 << 4,
     AUTHOR_SILENCE = 1 << 5,
+    AUTHOR_REFUSAL = 1 << 6,
 };
 
-_Static_assert(3 + 1 + COMMAND_KEY_MAX + 34 + SINGLETON_REASON_MAX + COMMAND_AUTHOR_MAX + 8 + 8 +
+_Static_assert(3 + 1 + COMMAND_KEY_MAX + 36 + SINGLETON_REASON_MAX + COMMAND_AUTHOR_MAX + 8 + 8 +
                        8 + 1 + sizeof(struct command_limits) + COMMAND_OPS_BYTES_MAX <=
                    COMMAND_ENCODED_MAX,
                "the largest batch fits");
@@ -440,10 +442,35 @@ bool command_author_valid(const char *name, size_t len)
     return len <= COMMAND_AUTHOR_MAX && is_printable(name, len);
 }
 
+struct command_author *command_ensure_author(struct command *c)
+{
+    if ((c->flags & COMMAND_AUTHORED) == 0) {
+        c->flags |= COMMAND_AUTHORED;
+        c->author = (struct command_author){.name_len = 0};
+    }
+    return &c->author;
+}
+
+static bool is_refusal_valid(const struct command *c)
+{
+    const struct command_refusal *refusal = &c->author.refusal;
+
+    if (refusal->reason > COMMAND_REFUSED_CROWDED || (c->flags & COMMAND_KEYED) == 0) {
+        return false;
+    }
+    if (command_is_batch(c->op)) {
+        return refusal->at < c->ops.count;
+    }
+    return (c->op == COMMAND_PUT || c->op == COMMAND_CLAIM) && refusal->at == 0;
+}
+
 static bool is_author_valid(const struct command *c)
 {
     if ((c->flags & COMMAND_AUTHORED) == 0) {
         return true;
+    }
+    if (command_is_refused(c) && !is_refusal_valid(c)) {
+        return false;
     }
     return command_author_valid(c->author.name, c->author.name_len) &&
            command_report_valid(&c->author.report);
@@ -471,6 +498,9 @@ static unsigned flags_of_author(const struct command_author *a)
     if (a->silence_ms != 0) {
         flags |= AUTHOR_SILENCE;
     }
+    if (a->refusal.reason != COMMAND_NOT_REFUSED) {
+        flags |= AUTHOR_REFUSAL;
+    }
     return flags;
 }
 
@@ -489,6 +519,10 @@ static void code_author_flags(struct codec x, struct command_author *a)
     }
     if ((flags & AUTHOR_SILENCE) != 0) {
         a->silence_ms = codec_u32(x, a->silence_ms);
+    }
+    if ((flags & AUTHOR_REFUSAL) != 0) {
+        a->refusal.reason = codec_u8(x, a->refusal.reason);
+        a->refusal.at = codec_u8(x, a->refusal.at);
     }
     if (x.in != NULL && flags != flags_of_author(a)) {
         x.in->bad = true;
@@ -790,5 +824,34 @@ struct command_fingerprint command_fingerprint(const struct command *c)
         print.words[i] = siphash_1_3(fingerprint_keys[i], NULL, 0, bytes.data, bytes.len);
     }
     buf_fini(&bytes);
+    return print;
+}
+
+struct command_fingerprint command_fingerprint_unbound(const struct command *c)
+{
+    struct command_fingerprint print;
+    struct command unbound, op;
+    struct buf ops;
+    size_t at = 0;
+
+    if (c->op != COMMAND_VALUES) {
+        return command_fingerprint(c);
+    }
+    buf_init(&ops, COMMAND_OPS_BYTES_MAX);
+    while (at < c->ops.len) {
+        command_ops_next(&c->ops, &at, &op);
+        if (op.op == COMMAND_GUARD) {
+            op.flags &= ~(unsigned)COMMAND_IF_OWNER;
+            op.node_id = 0;
+            op.process_id = 0;
+        }
+        command_ops_add(&ops, &op);
+    }
+    CHECK(!ops.overflow);
+    unbound = *c;
+    unbound.ops.bytes = ops.data;
+    unbound.ops.len = ops.len;
+    print = command_fingerprint(&unbound);
+    buf_fini(&ops);
     return print;
 }

@@ -155,6 +155,21 @@ struct command_value {
     size_t size;       /* 0 to VALUE_SIZE_MAX */
 };
 
+/* The numbers are part of the format. */
+enum command_refusal_reason {
+    COMMAND_NOT_REFUSED = 0,
+    COMMAND_REFUSED_FULL = 1,     /* names-max-mib */
+    COMMAND_REFUSED_UNLEASED = 2, /* require-leases */
+    COMMAND_REFUSED_CROWDED = 3,  /* the binding names=N */
+};
+
+/* A replica has refused a put, a claim or a batch (registry_quota.h). The command is logged only so
+ * that its idempotency key keeps this outcome. */
+struct command_refusal {
+    uint8_t reason; /* enum command_refusal_reason */
+    uint8_t at;     /* the operation of a batch, else 0 */
+};
+
 struct command_author {
     const char *name;         /* name of the token: printable bytes, not NUL-terminated; borrowed */
     uint8_t name_len;         /* 0 to COMMAND_AUTHOR_MAX */
@@ -170,6 +185,7 @@ struct command_author {
     /* The next members need FEATURE_SINGLETONS. Without it, registry_writable() removes them. */
     struct singleton_report report; /* for the holders that a LOCKS or NODE_DOWN ends */
     uint32_t silence_ms; /* an expiry: time since the last heartbeat that the leader saw, or 0 */
+    struct command_refusal refusal; /* needs FEATURE_KEPT_REFUSALS */
 };
 
 struct command {
@@ -300,6 +316,14 @@ static inline bool command_has_bound_author(const struct command *c)
            (c->author.own_leases || c->author.values_bytes_max != 0);
 }
 
+static inline bool command_is_refused(const struct command *c)
+{
+    return (c->flags & COMMAND_AUTHORED) != 0 && c->author.refusal.reason != COMMAND_NOT_REFUSED;
+}
+
+/* Returns the author of the command, after adding an empty one if it has none. */
+struct command_author *command_ensure_author(struct command *c);
+
 /* Whether the name of a client has up to 64 printable bytes. */
 bool command_author_valid(const char *name, size_t len);
 
@@ -332,6 +356,9 @@ struct command_fingerprint {
     uint64_t words[2];
 };
 struct command_fingerprint command_fingerprint(const struct command *c);
+
+/* The same without the nodes of guards, which come from the token and not from the request. */
+struct command_fingerprint command_fingerprint_unbound(const struct command *c);
 
 /* A log entry under construction. Call command_batch_begin(), command_batch_add() for each command,
  * and command_batch_end(). The entry is padded with zeros to a multiple of 8 bytes, because libraft

@@ -20,6 +20,7 @@
 #include "raft_fsm/registry/registry_environments.h"
 #include "raft_fsm/registry/registry_internal.h"
 #include "raft_fsm/registry/registry_nodes.h"
+#include "raft_fsm/registry/registry_quota.h"
 #include "raft_fsm/registry/registry_steering.h"
 #include "raft_fsm/registry/registry_tenant.h"
 #include "raft_fsm/state/history.h"
@@ -516,7 +517,9 @@ static void apply(struct registry *r, const struct command *c, struct verdict *v
 {
     const bool releases_formers = !command_spares_locks(c) && registry_locks_releases_formers(r, c);
 
-    if (registry_tenant_intrudes(r, c)) {
+    if (command_is_refused(c)) {
+        registry_quota_apply_refusal(c, v);
+    } else if (registry_tenant_intrudes(r, c)) {
         v->err = ERR_FORBIDDEN;
     } else if ((c->flags & COMMAND_INCARNATION) != 0 && !command_has_ops(c->op)) {
         v->err = registry_nodes_judge(r, c->node_id, c->incarnation);
@@ -533,9 +536,31 @@ static void apply(struct registry *r, const struct command *c, struct verdict *v
     v->revision = r->revision;
 }
 
+struct keys_use registry_key_use(const struct registry *r, const struct command *c)
+{
+    if (registry_has(r, FEATURE_UNBOUND_PRINTS)) {
+        return (struct keys_use){c, command_fingerprint_unbound(c), r->log_time_ms};
+    }
+    return (struct keys_use){c, command_fingerprint(c), r->log_time_ms};
+}
+
+static enum keys_find find_key(const struct registry *r, const struct keys_use *use,
+                               struct verdict *v)
+{
+    const enum keys_find found = keys_find(&r->keys, use, v);
+    struct keys_use bound = *use;
+
+    if (found != KEYS_OTHER) {
+        return found;
+    }
+    /* The key may have been added before the cluster had FEATURE_UNBOUND_PRINTS. */
+    bound.print = command_fingerprint(use->command);
+    return keys_find(&r->keys, &bound, v);
+}
+
 bool registry_key_decides(const struct registry *r, const struct keys_use *use, struct verdict *v)
 {
-    switch (keys_find(&r->keys, use, v)) {
+    switch (find_key(r, use, v)) {
     case KEYS_SAME:
         return true;
     case KEYS_OTHER:
@@ -553,10 +578,10 @@ static void apply_once(struct registry *r, const struct command *c, struct verdi
 {
     const bool is_keyed = (c->flags & COMMAND_KEYED) != 0;
     const uint64_t needed = registry_sequence_advance(r, c);
-    struct keys_use use = {.command = c, .now_ms = r->log_time_ms};
+    struct keys_use use = {.command = c};
 
     if (is_keyed) {
-        use.print = command_fingerprint(c);
+        use = registry_key_use(r, c);
         if (registry_key_decides(r, &use, v)) {
             return;
         }

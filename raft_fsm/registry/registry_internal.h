@@ -127,6 +127,9 @@ static inline struct entry registry_entry_of(const struct record *r)
 /* To be called before each command: frees some old objects and advances the log time. */
 void registry_begin(struct registry *r, const struct command *c, uint64_t now_ms);
 
+/* Describes the use of the key of `c` at the present time and level. */
+struct keys_use registry_key_use(const struct registry *r, const struct command *c);
+
 /* Whether the key of a command was used before; *v is then the result of the command. */
 bool registry_key_decides(const struct registry *r, const struct keys_use *use, struct verdict *v);
 

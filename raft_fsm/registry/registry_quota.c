@@ -40,7 +40,7 @@ static bool is_full(const struct verdict *v)
 /* Whether the idempotency key was used before, so that the result is already decided. */
 static bool is_decided(const struct registry *r, const struct command *c)
 {
-    const struct keys_use use = {c, command_fingerprint(c), r->log_time_ms};
+    const struct keys_use use = registry_key_use(r, c);
     struct verdict v = {.err = ERR_OK};
     bool decided = registry_key_decides(r, &use, &v);
 
@@ -187,4 +187,43 @@ bool registry_quota_mark_crowded(const struct registry *r, struct command *c, ui
         }
     }
     return is_crowded;
+}
+
+/* --- Refusals that a key keeps --------------------------------------------------- */
+
+static const enum err refusal_errors[] = {
+    [COMMAND_NOT_REFUSED] = ERR_OK,
+    [COMMAND_REFUSED_FULL] = ERR_REGISTRY_FULL,
+    [COMMAND_REFUSED_UNLEASED] = ERR_NODE_DOWN,
+    [COMMAND_REFUSED_CROWDED] = ERR_TOO_MANY_NAMES,
+};
+
+bool registry_quota_must_log(const struct registry *r, const struct command *c)
+{
+    return (c->flags & COMMAND_KEYED) != 0 && registry_has(r, FEATURE_KEPT_REFUSALS);
+}
+
+struct command_refusal registry_quota_make_refusal(const struct verdict *v)
+{
+    const enum err err = v->err == ERR_BATCH_REFUSED ? v->refused_by : v->err;
+    struct command_refusal refusal = {.at = (uint8_t)v->refused_at};
+
+    while (refusal_errors[refusal.reason] != err) {
+        refusal.reason++;
+        CHECK(refusal.reason < sizeof refusal_errors / sizeof refusal_errors[0]);
+    }
+    return refusal;
+}
+
+void registry_quota_apply_refusal(const struct command *c, struct verdict *v)
+{
+    const enum err err = refusal_errors[c->author.refusal.reason];
+
+    if (command_is_batch(c->op)) {
+        v->err = ERR_BATCH_REFUSED;
+        v->refused_by = err;
+        v->refused_at = c->author.refusal.at;
+    } else {
+        v->err = err;
+    }
 }

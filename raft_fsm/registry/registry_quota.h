@@ -5,7 +5,8 @@
  * same verdict. An operator may set a lower one, for machines with less memory, require leases, or
  * limit the names of a token. So that the log does not depend on options, replicas ask here before
  * a command is logged, and refuse it themselves. A command whose idempotency key was used before is
- * never refused here: it gets the first verdict.
+ * never refused here: it gets the first verdict. A command with a new key is logged together with
+ * its refusal, so that a late copy of the request cannot succeed.
  *
  * Threads: as registry.h.
  */
@@ -16,6 +17,7 @@
 #include <stdint.h>
 
 struct command;
+struct command_refusal;
 struct registry;
 struct verdict;
 
@@ -39,5 +41,14 @@ bool registry_quota_exceeds(const struct registry *r, const struct command *c, u
  * its bit in c->limits.crowded. The other operations are still carried out. Returns false if no bit
  * is set. */
 bool registry_quota_mark_crowded(const struct registry *r, struct command *c, uint64_t names_max);
+
+/* Whether a refusal of `c` must be logged, instead of being the response. */
+bool registry_quota_must_log(const struct registry *r, const struct command *c);
+
+/* Converts a verdict of the functions above for the log. */
+struct command_refusal registry_quota_make_refusal(const struct verdict *v);
+
+/* Sets the verdict of a command that was logged with a refusal, except for its revision. */
+void registry_quota_apply_refusal(const struct command *c, struct verdict *v);
 
 #endif

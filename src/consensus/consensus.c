@@ -156,6 +156,7 @@ enum err consensus_propose(struct consensus *c, struct proposal *p)
         return ERR_OVERLOADED;
     }
     p->slot = NULL;
+    p->refusal.reason = COMMAND_NOT_REFUSED;
     if (p->first) {
         list_push_front(&c->queue, &p->link);
     } else {

@@ -88,11 +88,7 @@ static const struct command *add_time(const struct consensus *c, const struct co
         return command;
     }
     *copy = *command;
-    if ((copy->flags & COMMAND_AUTHORED) == 0) {
-        copy->flags |= COMMAND_AUTHORED;
-        copy->author = (struct command_author){.name_len = 0};
-    }
-    copy->author.time_ms = c->wall_ms(c->data);
+    command_ensure_author(copy)->time_ms = c->wall_ms(c->data);
     return copy;
 }
 
@@ -135,11 +131,16 @@ static unsigned fill(struct consensus *c, struct consensus_flight *f, struct raf
     f->count = 0;
     while (has_next(c) && c->window.tickets + tickets < WINDOW_TICKETS_MAX) {
         struct proposal *p = LIST_ENTRY(c->queue.next, struct proposal, link);
-        struct command mark, writable, timed;
+        struct command mark, writable, refused, timed;
         const struct command *command = p->command;
 
         if (!p->forwarded) {
             command = registry_writable(c->fsm.registry, command, &writable);
+        }
+        if (p->refusal.reason != COMMAND_NOT_REFUSED) {
+            refused = *command;
+            command_ensure_author(&refused)->refusal = p->refusal;
+            command = &refused;
         }
         if (f->count == 0) {
             command = add_time(c, command, &timed);

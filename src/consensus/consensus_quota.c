@@ -23,8 +23,13 @@ static bool is_below_quota(const struct consensus *c)
             restore_entries_bytes(&c->fsm.restore) < c->config.names_bytes_max);
 }
 
-static bool refuses(const struct consensus *c, const struct command *command, struct verdict *v)
+static bool refuses(const struct consensus *c, const struct proposal *p, struct verdict *v)
 {
+    const struct command *command = p->command;
+
+    if (p->refusal.reason != COMMAND_NOT_REFUSED || command_is_refused(command)) {
+        return false; /* its refusal only has to be logged */
+    }
     if (c->config.require_leases && registry_quota_lacks_lease(c->fsm.registry, command, v)) {
         return true;
     }
@@ -58,7 +63,7 @@ bool consensus_quota_would_refuse(const struct consensus *c)
         return false;
     }
     for (unsigned n = 0; n < COMMAND_BATCH_COUNT_MAX && link != &c->queue; n++) {
-        if (refuses(c, LIST_ENTRY(link, struct proposal, link)->command, &v)) {
+        if (refuses(c, LIST_ENTRY(link, struct proposal, link), &v)) {
             verdict_clear(&v);
             return true;
         }
@@ -67,11 +72,29 @@ bool consensus_quota_would_refuse(const struct consensus *c)
     return false;
 }
 
+/* Returns true if the proposal is to be logged, possibly with a refusal. Otherwise completes it. */
+static bool judge_proposal(struct consensus *c, struct proposal *p)
+{
+    const bool must_log = registry_quota_must_log(c->fsm.registry, p->command);
+    struct verdict v;
+
+    if (!refuses(c, p, &v)) {
+        return true;
+    }
+    if (must_log) {
+        p->refusal = registry_quota_make_refusal(&v);
+    } else {
+        c->queued--;
+        p->done(p, ERR_OK, &v);
+    }
+    verdict_clear(&v);
+    return must_log;
+}
+
 void consensus_quota_refuse(struct consensus *c)
 {
     unsigned count = 0; /* accepted proposals; one entry holds at most COMMAND_BATCH_COUNT_MAX */
     struct list accepted;
-    struct verdict v;
 
     CHECK(c->window.count == 0);
     if (!has_conditions(c)) {
@@ -83,11 +106,7 @@ void consensus_quota_refuse(struct consensus *c)
         struct list *link = list_pop_front(&c->queue);
         struct proposal *p = LIST_ENTRY(link, struct proposal, link);
 
-        if (refuses(c, p->command, &v)) {
-            c->queued--;
-            p->done(p, ERR_OK, &v);
-            verdict_clear(&v);
-        } else {
+        if (judge_proposal(c, p)) {
             list_push_back(&accepted, &p->link);
             count++;
         }

@@ -15,7 +15,8 @@ struct consensus;
 bool consensus_quota_settled(const struct consensus *c);
 
 /* Refuses the queued proposals that the options exclude, with a command result like that of the
- * state machine. Call it before the next entry is filled, while none is in flight. */
+ * state machine. Those whose key must keep the refusal stay queued with it.
+ * Call it before the next entry is filled, while none is in flight. */
 void consensus_quota_refuse(struct consensus *c);
 
 /* Whether the options currently exclude a proposal of the next entry. If so, that entry must

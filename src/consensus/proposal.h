@@ -9,8 +9,8 @@
 #include "base/err.h"
 #include "base/list.h"
 #include "consensus/relay.h"
+#include "raft_fsm/commands/command.h"
 
-struct command;
 struct proposal;
 struct verdict;
 
@@ -33,6 +33,8 @@ struct proposal {
     struct list link;          /* links the proposal into a queue until it is sent */
     struct proposal **slot;    /* the pointer to this proposal in its batch; NULL: in no batch */
     struct relay_item forward; /* used by forward.c */
+    /* Set by consensus_quota.c while the proposal is queued, and logged with the command. */
+    struct command_refusal refusal;
 };
 
 #endif

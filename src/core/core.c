@@ -228,6 +228,16 @@ static void submit_write(struct core *c, struct service_request *r)
     readgate_submit(&c->readgate, &r->waiter);
 }
 
+static void refuse_by_quota(struct core *c, struct service_request *r, const struct verdict *v)
+{
+    if (!registry_quota_must_log(registry(c), &r->command)) {
+        on_verdict(c, r, v);
+        return;
+    }
+    command_ensure_author(&r->command)->refusal = registry_quota_make_refusal(v);
+    core_yield_propose(c, r);
+}
+
 static void submit_write_confirmed(struct core *c, struct service_request *r)
 {
     struct verdict v;
@@ -240,7 +250,7 @@ static void submit_write_confirmed(struct core *c, struct service_request *r)
     } else if (core_singletons_steers_gateway(registry(c), &r->command)) {
         core_answer(c, r, ERR_NOT_A_LOCK);
     } else if (exceeds_quota(c, r, &v)) {
-        on_verdict(c, r, &v);
+        refuse_by_quota(c, r, &v);
     } else {
         core_yield_propose(c, r);
     }

@@ -89,7 +89,6 @@ class Limit:
     write: tuple
     reach: Callable  # afterwards, the write is refused
     code: str
-    keeps_refusal: bool  # false if the write is refused before it is logged
 
     def __str__(self):
         return f"{self.setting} {self.write[1].split('/')[2]}"
@@ -106,16 +105,16 @@ class Limit:
 
 
 LIMITS = [
-    Limit("env=1 own-leases", TAKE_LEASE, take_the_node, "forbidden", True),
-    Limit("bytes=40000", SET_VALUE, fill_values, "values_full", True),
-    Limit("--values-max-mib=1", SET_VALUE, fill_values, "values_full", True),
+    Limit("env=1 own-leases", TAKE_LEASE, take_the_node, "forbidden"),
+    Limit("bytes=40000", SET_VALUE, fill_values, "values_full"),
+    Limit("--values-max-mib=1", SET_VALUE, fill_values, "values_full"),
 ]
 for put in PUT_NAME, PUT_BATCH:
     LIMITS += [
-        Limit(f"node={NODE} own-names", put, take_the_name, "not_owner", True),
-        Limit("names=1", put, leave_another_name, "too_many_names", False),
-        Limit("--names-max-mib=1", put, fill_names, "registry_full", False),
-        Limit("--require-leases=yes", put, end_the_lease, "node_down", False),
+        Limit(f"node={NODE} own-names", put, take_the_name, "not_owner"),
+        Limit("names=1", put, leave_another_name, "too_many_names"),
+        Limit("--names-max-mib=1", put, fill_names, "registry_full"),
+        Limit("--require-leases=yes", put, end_the_lease, "node_down"),
     ]
 each_limit = pytest.mark.parametrize("limit", LIMITS, ids=str)
 
@@ -151,7 +150,7 @@ def test_a_success_is_replayed_at_the_limit(new_cluster, limit):
 
 
 @each_limit
-def test_a_refused_write_is_retried_below_the_limit(new_cluster, limit):
+def test_a_refusal_is_replayed_below_the_limit(new_cluster, limit):
     admin, team = limit.start(new_cluster)
     free = back_up(admin)
     limit.reach(admin)
@@ -159,9 +158,33 @@ def test_a_refused_write_is_retried_below_the_limit(new_cluster, limit):
     assert refusal(outcome) == limit.code
 
     restore(admin, free)
-    if not limit.keeps_refusal:
-        outcome = succeed(team, *limit.write, KEY)
     assert_replayed(admin, team, limit.write, outcome)
+    succeed(team, *limit.write)
+
+
+def test_all_replicas_keep_a_forwarded_refusal(new_cluster):
+    """The follower judges the binding, and the leader judges the option."""
+    cluster = new_cluster(3, ["--require-leases=yes"])
+    admin, *_ = teams.start(cluster)
+    team = admin.create("team", "names=1")
+    team.via = cluster.followers()[0]
+    clusters.eventually("it knows the token", lambda: team.lease(NODE).status == 200)
+    terms = {"name": "c", "node_id": NODE + 1, "ttl_ms": 5000}
+    claim = ("POST", "/api/claims", terms, {"Idempotency-Key": "c"})
+    batch = ("POST", "/api/batch", {"ops": [{"op": "put", "name": name, **OWNER} for name in "ab"]})
+
+    assert team.ask(*claim).code == "node_down"
+    succeed(team, *PUT_NAME)
+    first = team.ask(*batch, KEY)
+    assert (refusal(first), first.json()["index"]) == ("too_many_names", 1)
+
+    succeed(admin, "DELETE", "/api/registry/a")
+    assert admin.lease(NODE + 1).status == 200
+    for replica in cluster.running():
+        admin.via = replica
+        assert admin.ask(*claim).code == "node_down"
+        assert_replayed(admin, admin, batch, first)
+    cluster.wait_same()
 
 
 def test_a_lower_quota_of_values_refuses_no_retry_and_no_restore(new_cluster):
@@ -239,8 +262,9 @@ def test_a_guarded_write_of_a_node_is_replayed_after_a_restore(new_cluster):
     restore(admin, back_up(admin))
     assert team.ask(*write).code == "lock_not_held"
     assert_replayed(admin, team, write, first)
-    # The bound node is part of the guard.
-    assert admin.ask(*write, KEY).code == "idempotency_mismatch"
+    assert_replayed(admin, admin, write, first)
+    assert_replayed(admin, admin.create("other", f"node={NODE + 1}"), write, first)
+    assert team.ask(*write[:2], b"2", KEY).code == "idempotency_mismatch"
 
 
 def test_no_binding_is_left_out():

@@ -20,10 +20,11 @@ def request_bytes(method, target, body=b""):
 
 
 class Team:
-    """A token. Its requests go to the first running replica."""
+    """A token. Its requests go to the first running replica, unless `via` is set."""
 
     def __init__(self, cluster, token):
         self.cluster = cluster
+        self.via = None
         self.access = api.Access(token=token)
         self.token_file = cluster.folder / f"{token[-12:]}.token"
         self.token_file.touch(0o600)
@@ -31,7 +32,7 @@ class Team:
 
     @property
     def replica(self):
-        return self.cluster.running()[0]
+        return self.via or self.cluster.running()[0]
 
     def connect(self):
         return api.Api(self.replica.http_port, clusters.WAIT_S, self.access)

@@ -162,6 +162,80 @@ static void only_nodes_with_a_lease_register(void **state)
     registry_free(r);
 }
 
+static void raise_level(struct registry *r, unsigned level)
+{
+    apply(r, &(struct command){.op = COMMAND_LEVEL, .origin.level = level});
+}
+
+static enum err get_outcome(struct registry *r, struct command c, const char *key)
+{
+    struct verdict v;
+    enum err err;
+
+    c.flags |= COMMAND_KEYED;
+    c.key = key;
+    c.key_len = strlen(key);
+    registry_apply(r, &c, 0, &v);
+    err = v.err;
+    verdict_clear(&v);
+    return err;
+}
+
+static void the_first_copy_in_the_log_decides(void **state)
+{
+    struct registry *r = make();
+    struct command plain = command_of(COMMAND_PUT, "c");
+    struct command refused = plain;
+
+    (void)state;
+    command_ensure_author(&refused)->refusal.reason = COMMAND_REFUSED_CROWDED;
+    assert_int_equal(command_check(&refused), ERR_MALFORMED); /* it has no key */
+    plain.flags = COMMAND_KEYED;
+    raise_level(r, 15);
+    assert_false(registry_quota_must_log(r, &plain));
+    raise_level(r, 16);
+    assert_true(registry_quota_must_log(r, &plain));
+
+    assert_int_equal(get_outcome(r, refused, "1"), ERR_TOO_MANY_NAMES);
+    assert_int_equal(get_outcome(r, plain, "1"), ERR_TOO_MANY_NAMES);
+    assert_int_equal(registry_count(r), 2);
+    assert_int_equal(get_outcome(r, plain, "2"), ERR_OK);
+    assert_int_equal(get_outcome(r, refused, "2"), ERR_OK);
+    registry_free(r);
+}
+
+static enum err get_guarded_outcome(struct registry *r, uint64_t node_id, const char *key)
+{
+    struct command guard = command_of(COMMAND_GUARD, "a");
+    struct command batch = {.op = COMMAND_VALUES, .env_id = ENV};
+    struct buf encoded;
+    enum err err;
+
+    guard.flags = COMMAND_IF_REVISION | COMMAND_IF_OWNER;
+    guard.node_id = node_id;
+    buf_init(&encoded, COMMAND_ENCODED_MAX);
+    command_ops_add(&encoded, &guard);
+    batch.ops = (struct command_ops){encoded.data, encoded.len, 1};
+    err = get_outcome(r, batch, key);
+    buf_fini(&encoded);
+    return err;
+}
+
+static void the_key_of_a_bound_guard_survives_the_upgrade(void **state)
+{
+    struct registry *r = make();
+
+    (void)state;
+    raise_level(r, 15);
+    assert_int_equal(get_guarded_outcome(r, NODE, "old"), ERR_BATCH_REFUSED);
+    assert_int_equal(get_guarded_outcome(r, NODE + 1, "old"), ERR_IDEMPOTENCY_MISMATCH);
+    raise_level(r, 16);
+    assert_int_equal(get_guarded_outcome(r, NODE, "old"), ERR_BATCH_REFUSED);
+    assert_int_equal(get_guarded_outcome(r, NODE, "new"), ERR_BATCH_REFUSED);
+    assert_int_equal(get_guarded_outcome(r, NODE + 1, "new"), ERR_BATCH_REFUSED);
+    registry_free(r);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -170,6 +244,8 @@ int main(void)
         cmocka_unit_test(a_repeated_write_is_not_refused),
         cmocka_unit_test(a_batch_is_refused_by_its_first_new_name),
         cmocka_unit_test(only_nodes_with_a_lease_register),
+        cmocka_unit_test(the_first_copy_in_the_log_decides),
+        cmocka_unit_test(the_key_of_a_bound_guard_survives_the_upgrade),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
