@@ -74,6 +74,9 @@ void core_on_link_down(struct core *c, uint64_t id, bool outgoing)
 void core_on_greeting(struct core *c, uint64_t id, const struct greeting *g)
 {
     preamble_note(&c->preamble, id, g);
+    if (id == c->id) {
+        c->probation.has_identity = g->founded;
+    }
 }
 
 bool core_has_data(const struct core *c)

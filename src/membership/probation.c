@@ -17,9 +17,9 @@
  * 1. A new cluster
  *
  * A replica is pristine while its disk holds only what the bootstrap wrote: no term above 1, no
- * vote, one entry. It leaves this state before its first vote, and returns to it only if the disk
- * is lost. If a leader was ever elected, a majority has left this state. So if all voters are
- * pristine, one of two cases holds:
+ * vote, one entry, no identity of a cluster. It leaves this state before its first vote, and
+ * returns to it only if the disk is lost. If a leader was ever elected, a majority has left this
+ * state. So if all voters are pristine, one of two cases holds:
  *   - No leader was ever elected, and nothing was committed.
  *   - Every replica that had left the state has lost its disk. No replica holds an entry or a vote
  *     that a vote of Z could contradict.
@@ -201,6 +201,12 @@ enum err probation_resume(struct probation *p, bool in_doubt)
 
 /* --- Asking and answering ----------------------------------------------------- */
 
+/* A stored identity proves that the cluster has existed, even if no term or entry followed it. */
+static bool is_pristine(const struct probation *p)
+{
+    return !p->has_identity && consensus_pristine(p->consensus);
+}
+
 static void ask(struct probation *p)
 {
     static const uint8_t what = PROBE_LOG;
@@ -252,7 +258,7 @@ static void send_probe_result(struct probation *p, uint64_t to, const struct fra
     uint8_t flags = 0;
     struct buf b;
 
-    if (consensus_pristine(c)) {
+    if (is_pristine(p)) {
         flags |= RESULT_PRISTINE;
     }
     if (p->state != PROBATION_VOTING) {
@@ -371,7 +377,7 @@ static bool all_pristine(const struct probation *p)
             return false;
         }
     }
-    return !p->joining && consensus_pristine(p->consensus);
+    return !p->joining && is_pristine(p);
 }
 
 static enum err begin_cluster(struct probation *p)

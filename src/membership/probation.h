@@ -63,6 +63,7 @@ struct probation {
     uint64_t asked_ms;
     bool joining;            /* this replica joins an existing cluster */
     bool needs_confirmation; /* a new cluster waits for probation_confirm() */
+    bool has_identity;       /* the data directory has the identity of a cluster */
     struct census census;
     struct member_set learned; /* the members that the responses name */
     /* This replica votes before it has caught up, because the others cannot elect a leader

@@ -161,3 +161,29 @@ def test_after_a_failed_write_of_the_identity(new_cluster, voters):
     victim.kill_group()
     victim.start()
     write_and_compare(cluster, "after")
+
+
+@pytest.mark.parametrize("voters", [2, 3])
+def test_no_empty_cluster_starts_under_a_stored_identity(new_cluster, voters):
+    """A returning replica has stored only the identity when all other disks are lost."""
+    cluster = new_cluster(voters, calm=False).start()
+    replicas = cluster.running()
+    victim = cluster[2]
+    write_and_compare(cluster, "lost")
+    clusters.eventually("it is stored", lambda: faults.events(victim.log, "cluster_known"))
+    identity = (victim.data_dir / "identity").read_bytes()
+    for replica in replicas:
+        replica.kill()
+        shutil.rmtree(replica.data_dir)
+    victim.start()
+    clusters.eventually("it has a log", lambda: len(faults.events(victim.log, "started")) == 2)
+    victim.kill()
+    (victim.data_dir / "identity").write_bytes(identity)
+
+    cluster.start()
+    clusters.eventually("all report the loss",
+                        lambda: all(each.state().get("code") == "data_lost" for each in replicas))
+
+    empty_and_start(victim, [])
+    write_and_compare(cluster, "new")
+    assert (victim.data_dir / "identity").read_bytes() != identity
