@@ -34,4 +34,7 @@ static inline void log_end_code(struct codec x, struct log_end *end)
     end->index = codec_u64(x, end->index);
 }
 
+/* The entries before the end of a snapshot that stay on the disk, and are loaded at a start. */
+enum { LOG_TRAILING_DEFAULT = 4096 };
+
 #endif

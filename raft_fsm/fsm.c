@@ -315,12 +315,18 @@ bool fsm_reclaim(struct fsm *f)
     return has_buffers || has_registries;
 }
 
-void fsm_prepare(struct fsm *f, const struct raft_buffer *buffer)
+struct registry *fsm_prepare(const uint8_t hash_key[16], const struct raft_buffer *buffer)
+{
+    struct registry *prepared = NULL;
+
+    (void)snapshot_read(buffer->base, buffer->len, hash_key, &prepared);
+    return prepared;
+}
+
+void fsm_give_prepared(struct fsm *f, struct registry *prepared)
 {
     registry_free(f->prepared);
-    f->prepared = NULL;
-    /* After an error, restore() reads the bytes again and reports it. */
-    (void)snapshot_read(buffer->base, buffer->len, f->hash_key, &f->prepared);
+    f->prepared = prepared;
 }
 
 /* Replaces the registry by a snapshot. Frees the buffer on success; otherwise libraft still owns

@@ -75,9 +75,12 @@ void fsm_init(struct fsm *f, const uint8_t hash_key[16], fsm_fatal_cb fatal,
               fsm_may_snapshot_cb may_snapshot, void *data);
 void fsm_fini(struct fsm *f);
 
-/* Does the slow part of `restore` in advance, in any thread. The next `restore` must come after
- * this call has returned, and must get the same bytes. */
-void fsm_prepare(struct fsm *f, const struct raft_buffer *buffer);
+/* Does the slow part of `restore` in advance, in any thread. The caller owns the result.
+ * Returns NULL after an error; `restore` then reads the bytes again and reports it. */
+struct registry *fsm_prepare(const uint8_t hash_key[16], const struct raft_buffer *buffer);
+
+/* Takes over a result of fsm_prepare(). The next `restore` must get the same bytes. */
+void fsm_give_prepared(struct fsm *f, struct registry *prepared);
 
 /* Frees some buffers of the last snapshot, in about 0.1 ms, and a part of the registries that a
  * backup replaced, in 0.3 ms. Returns true if there is more to free. To be called in each iteration

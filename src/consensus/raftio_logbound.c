@@ -3,6 +3,7 @@
 #include <limits.h>
 #include <sys/param.h>
 
+#include "base/log_end.h"
 #include "consensus/raftio_guard.h"
 
 /* Replicas wait 0 to 4 twentieths longer, by their id, so that they take snapshots at different
@@ -76,14 +77,45 @@ static unsigned count_fitting(const struct logbound *l, raft_index index, uint64
 
 unsigned logbound_trailing_on_disk(const struct logbound *l, raft_index index)
 {
-    const unsigned most = l->trailing != 0 ? l->trailing : LOGBOUND_TRAILING_MIN;
+    const unsigned most = l->trailing != 0 ? l->trailing : LOG_TRAILING_DEFAULT;
     const unsigned count = count_fitting(l, index, l->bytes_max / 2, most);
 
     return MAX(count, 1); /* 0 would mean that the snapshot replaces the log */
 }
 
-unsigned logbound_trailing(const struct logbound *l, raft_index index, raft_index needed)
+/* The entries from `needed` to `index`, or 0 if none is needed. */
+static unsigned count_wanted(raft_index index, raft_index needed)
 {
+    if (needed == 0 || needed > index) {
+        return 0;
+    }
+    return (unsigned)(index - needed + 1);
+}
+
+static unsigned count_for_followers(const struct logbound *l, raft_index index,
+                                    const raft_index needed[], unsigned followers)
+{
+    unsigned most = 0, count = 0, fitting;
+
+    for (unsigned i = 0; i < followers; i++) {
+        most = MAX(most, count_wanted(index, needed[i]));
+    }
+    fitting = count_fitting(l, index, 5 * interval_bytes(l) / 2, most);
+    for (unsigned i = 0; i < followers; i++) {
+        const unsigned wanted = count_wanted(index, needed[i]);
+
+        /* A part of the entries would be useless. The term of the one before is needed too. */
+        if (wanted <= fitting) {
+            count = MAX(count, wanted + 1);
+        }
+    }
+    return count;
+}
+
+unsigned logbound_trailing(const struct logbound *l, raft_index index, const raft_index needed[],
+                           unsigned followers)
+{
+    const unsigned for_followers = count_for_followers(l, index, needed, followers);
     unsigned trailing = logbound_trailing_on_disk(l, index);
 
     /* Keep the entries that are cheaper to send than the snapshot. */
@@ -93,14 +125,5 @@ unsigned logbound_trailing(const struct logbound *l, raft_index index, raft_inde
 
         trailing = MAX(trailing, count);
     }
-    /* A part of the needed entries would be useless. */
-    if (needed != 0 && needed <= index) {
-        const unsigned wanted = (unsigned)(index - needed + 1);
-
-        if (count_fitting(l, index, 5 * interval_bytes(l) / 2, wanted) == wanted) {
-            /* The term of the entry before them is needed too. */
-            trailing = MAX(trailing, wanted + 1);
-        }
-    }
-    return trailing;
+    return MAX(trailing, for_followers);
 }

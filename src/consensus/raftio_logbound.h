@@ -19,9 +19,8 @@
 #include <stdint.h>
 
 enum {
-    /* Lower limits for `threshold` and `trailing` if the sizes decide. */
+    /* Lower limit for `threshold` if the sizes decide. */
     LOGBOUND_THRESHOLD_MIN = 16384,
-    LOGBOUND_TRAILING_MIN = 4096,
     /* The disk that a small entry takes if it is written alone. */
     LOGBOUND_ENTRY_DISK_BYTES = 4096,
     /* The memory that libraft and the allocator need for an entry, without its content. */
@@ -49,8 +48,9 @@ unsigned logbound_threshold(const struct logbound *l);
 /* How many entries remain on the disk before a snapshot at `index`; at least 1. */
 unsigned logbound_trailing_on_disk(const struct logbound *l, raft_index index);
 
-/* The same for the memory. `needed` is the oldest entry that a follower needs to catch up, or 0.
- * That entry remains if invariant 2 permits it. */
-unsigned logbound_trailing(const struct logbound *l, raft_index index, raft_index needed);
+/* The same for the memory. `needed` has the oldest entry that each follower needs to catch up, or
+ * 0. That entry remains if invariant 2 permits it. */
+unsigned logbound_trailing(const struct logbound *l, raft_index index, const raft_index needed[],
+                           unsigned followers);
 
 #endif

@@ -1,7 +1,6 @@
 #include "consensus/raftio_snapshot.h"
 
 #include <stdlib.h>
-#include <sys/param.h>
 
 #include "base/mem.h"
 #include "consensus/raftio.h"
@@ -14,6 +13,7 @@ struct put {
     struct raft_io_snapshot_put *user;
     raft_io_snapshot_put_cb cb;
     const struct raft_snapshot *snapshot; /* borrowed until `cb` */
+    struct registry *prepared;            /* the result of `work` */
     raft_term term;
     unsigned jobs; /* unfinished parts of an installation: `req` and `work` */
     int status;    /* of `req` */
@@ -36,17 +36,13 @@ static void note_stored(struct raftio *x, const struct raft_snapshot *snapshot)
 static void set_trailing(struct raftio *x)
 {
     const struct raft_log *log = &x->raft->log;
-    unsigned trailing = logbound_trailing(&x->log_bound, x->snapshot_index, 0);
+    raft_index needed[RAFTIO_PEERS_MAX];
+    unsigned trailing;
 
     for (unsigned i = 0; i < RAFTIO_PEERS_MAX; i++) {
-        const raft_index needed = catchup_needed(&x->peers[i].catchup);
-
-        if (needed != 0) {
-            const unsigned count = logbound_trailing(&x->log_bound, x->snapshot_index, needed);
-
-            trailing = MAX(trailing, count);
-        }
+        needed[i] = catchup_needed(&x->peers[i].catchup);
     }
+    trailing = logbound_trailing(&x->log_bound, x->snapshot_index, needed, RAFTIO_PEERS_MAX);
     raft_set_snapshot_trailing(x->raft, trailing);
     if (log->offset == log->snapshot.last_index) {
         x->log_base = (struct log_end){.term = log->snapshot.last_term, .index = log->offset};
@@ -130,16 +126,19 @@ static void on_install_written(struct raft_io_snapshot_put *req, int status)
 /* Runs in the pool. */
 static int prepare_state(struct raft_io_async_work *work)
 {
-    const struct put *p = work->data;
+    struct put *p = work->data;
 
-    fsm_prepare(p->x->fsm, &p->snapshot->bufs[0]);
+    p->prepared = fsm_prepare(p->x->fsm->hash_key, &p->snapshot->bufs[0]);
     return 0;
 }
 
 static void on_state_prepared(struct raft_io_async_work *work, int status)
 {
+    struct put *p = work->data;
+
     (void)status; /* libraft's call of `restore` reports a fault */
-    finish_install_job(work->data);
+    fsm_give_prepared(p->x->fsm, p->prepared);
+    finish_install_job(p);
 }
 
 static int put_installed(struct put *p)

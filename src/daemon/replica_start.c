@@ -18,7 +18,7 @@
 #include "daemon/replica_copy.h"
 #include "daemon/replica_internal.h"
 #include "peer/peer_tls.h"
-#include "raft_fsm/snapshots/snapshot.h"
+#include "raft_fsm/registry/registry.h"
 #include "raft_fsm/state/history.h"
 
 /* This marker keeps the term of REPLICA_MARKER_VOTER while the replica is "in doubt": its log may
@@ -207,8 +207,7 @@ static void on_preview(void *data, const struct raft_buffer *snapshot)
 {
     struct preview *p = data;
 
-    /* After an error, the state machine reads the bytes again and reports it. */
-    (void)snapshot_read(snapshot->base, snapshot->len, p->hash_key, &p->registry);
+    p->registry = fsm_prepare(p->hash_key, snapshot);
 }
 
 /* Sets r->storage. `preview` may be NULL. */
@@ -533,7 +532,7 @@ static int open_core(struct replica *r, struct core_config *config, struct core_
         registry_free(preview.registry);
         return replica_refuse(r, "log", e, why);
     }
-    r->core.consensus.fsm.prepared = preview.registry; /* core_start() restores that snapshot */
+    fsm_give_prepared(&r->core.consensus.fsm, preview.registry); /* for core_start() */
     r->core_open = true;
     return REPLICA_EXIT_OK;
 }

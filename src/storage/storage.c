@@ -469,7 +469,7 @@ enum err storage_open(uv_loop_t *loop, const struct storage_config *config, char
                       size_t errmsg_len, struct storage **ret)
 {
     const struct recovery_options options = {
-        .trailing = config->trailing != 0 ? config->trailing : STORAGE_TRAILING,
+        .trailing = config->trailing != 0 ? config->trailing : LOG_TRAILING_DEFAULT,
         .preview = config->preview,
         .data = config->data,
     };

@@ -44,7 +44,6 @@
 enum { STORAGE_CLUSTER_ID_BYTES = 16, STORAGE_WHY_MAX = 2048 };
 
 #define STORAGE_SEGMENT_BYTES   (UINT64_C(8) << 20) /* default */
-#define STORAGE_TRAILING        UINT64_C(4096)      /* default */
 #define STORAGE_LOW_SPACE_BYTES (UINT64_C(256) << 20)
 
 struct storage_config {

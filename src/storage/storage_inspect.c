@@ -160,7 +160,7 @@ static uint64_t last_term(const struct recovery *r)
 static enum err print_verdict(FILE *out, int dir, const char *path)
 {
     const struct recovery_options whole_log = {.trailing = UINT64_MAX};
-    const struct recovery_options as_at_start = {.trailing = STORAGE_TRAILING};
+    const struct recovery_options as_at_start = {.trailing = LOG_TRAILING_DEFAULT};
     struct recovery r;
     char why[RECOVERY_WHY_MAX];
     const enum err err = recovery_run(&r, dir, path, NULL, &whole_log);

@@ -1,4 +1,5 @@
 /* When a snapshot is due, and which entries remain before it. */
+#include "base/log_end.h"
 #include "consensus/raftio_logbound.h"
 
 #include <setjmp.h>
@@ -54,7 +55,7 @@ static void configured_numbers_keep_their_meaning(void **state)
     l.threshold = 16384;
     l.trailing = 5;
     assert_int_equal(logbound_threshold(&l), 16384);
-    assert_int_equal(logbound_trailing(&l, LAST, 0), 5);
+    assert_int_equal(logbound_trailing(&l, LAST, NULL, 0), 5);
     assert_int_equal(logbound_trailing_on_disk(&l, LAST), 5);
 }
 
@@ -80,14 +81,14 @@ static void entries_remain_while_they_are_cheaper_than_the_snapshot(void **state
     struct logbound l = make_log(256, 1000);
 
     (void)state;
-    assert_int_equal(logbound_trailing(&l, LAST, 0), LOGBOUND_TRAILING_MIN);
+    assert_int_equal(logbound_trailing(&l, LAST, NULL, 0), LOG_TRAILING_DEFAULT);
     l.snapshot_bytes = 4 * MIB;
-    assert_int_equal(logbound_trailing(&l, LAST, 0), 4 * MIB / 256);
+    assert_int_equal(logbound_trailing(&l, LAST, NULL, 0), 4 * MIB / 256);
     l.snapshot_bytes = 400 * MIB;
-    assert_int_equal(logbound_trailing(&l, LAST, 0), 8 * MIB / 256);
-    assert_int_equal(logbound_trailing_on_disk(&l, LAST), LOGBOUND_TRAILING_MIN);
+    assert_int_equal(logbound_trailing(&l, LAST, NULL, 0), 8 * MIB / 256);
+    assert_int_equal(logbound_trailing_on_disk(&l, LAST), LOG_TRAILING_DEFAULT);
     l = make_log(9 * MIB, MIB);
-    assert_int_equal(logbound_trailing(&l, LAST, 0), 1);
+    assert_int_equal(logbound_trailing(&l, LAST, NULL, 0), 1);
 }
 
 static void needed_entries_remain_up_to_their_bound(void **state)
@@ -96,11 +97,12 @@ static void needed_entries_remain_up_to_their_bound(void **state)
 
     (void)state;
     l.trailing = 2;
-    assert_int_equal(logbound_trailing(&l, LAST, LAST + 1), 2);
-    assert_int_equal(logbound_trailing(&l, LAST, LAST - 39), 41);
-    assert_int_equal(logbound_trailing(&l, LAST, LAST - 40), 2);
+    assert_int_equal(logbound_trailing(&l, LAST, &(raft_index){LAST + 1}, 1), 2);
+    assert_int_equal(logbound_trailing(&l, LAST, &(raft_index){LAST - 39}, 1), 41);
+    assert_int_equal(logbound_trailing(&l, LAST, &(raft_index){LAST - 40}, 1), 2);
+    assert_int_equal(logbound_trailing(&l, LAST, (raft_index[]){LAST - 40, LAST - 9, 0}, 3), 11);
     l.snapshot_bytes = 100 * MIB;
-    assert_int_equal(logbound_trailing(&l, LAST, LAST - 249), 251);
+    assert_int_equal(logbound_trailing(&l, LAST, &(raft_index){LAST - 249}, 1), 251);
 }
 
 int main(void)

@@ -578,9 +578,9 @@ static void test_inspect_checks_skipped_segment(void **state)
 
     restore(w);
     rig_start(r);
-    rig_append(r, LAST + 1, STORAGE_TRAILING, 2, 8);
+    rig_append(r, LAST + 1, LOG_TRAILING_DEFAULT, 2, 8);
     rig_wait(r);
-    assert_int_equal(rig_snapshot(r, LAST + STORAGE_TRAILING, 2, 5, 100), 0);
+    assert_int_equal(rig_snapshot(r, LAST + LOG_TRAILING_DEFAULT, 2, 5, 100), 0);
     rig_stop(r);
     assert_true(rig_file(r, "log-", 0, path));
     rig_flip(path, 8192 + 100);
