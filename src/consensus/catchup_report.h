@@ -29,6 +29,7 @@ struct catchup_report {
      * snapshot needs a third attempt, or the leader had to drop entries that the replica still
      * needed. Only the leader knows this. */
     bool is_too_slow;
+    bool keeps_restarting; /* the number of attempts is the only reason for `is_too_slow` */
 };
 
 #endif

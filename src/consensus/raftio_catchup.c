@@ -527,6 +527,7 @@ void catchup_describe(const struct catchup *c, struct catchup_report *ret)
     *ret = (struct catchup_report){.phase = c->phase, .is_too_slow = c->is_too_slow};
     if (c->reads > READS_MAX && c->phase != CATCHUP_ENTRIES) {
         ret->is_too_slow = true;
+        ret->keeps_restarting = !c->is_too_slow;
     }
     if (c->has_begun) {
         ret->done_bytes = c->flow.done_bytes;

@@ -92,6 +92,19 @@ static void log_catchup_end(const struct replica *r, const struct replica_catchu
               logged->id, result, logged->elapsed_ms);
 }
 
+static void log_catchup_trouble(const struct service_catchup *k)
+{
+    if (k->report.keeps_restarting) {
+        log_event(LOG_WARN, "catchup_restarts", "replica=%" PRIu64 " why=%s action=%s", k->id,
+                  LOG_Q("the transfer of the snapshot has begun at least three times"),
+                  LOG_Q("look for lost connections, restarts and disk errors in both logs"));
+        return;
+    }
+    log_event(LOG_WARN, "catchup_too_slow", "replica=%" PRIu64 " why=%s action=%s", k->id,
+              LOG_Q("that replica does not receive faster than the cluster writes"),
+              LOG_Q("give it a faster link or disk, or reduce the writes"));
+}
+
 static void log_catchup(struct replica *r, const struct service_catchup *k)
 {
     const struct catchup_report *report = &k->report;
@@ -117,9 +130,7 @@ static void log_catchup(struct replica *r, const struct service_catchup *k)
                   phase, report->done_bytes, report->total_bytes);
     }
     if (report->is_too_slow && log_due(&logged->complained_ms, now_ms, COMPLAIN_MS)) {
-        log_event(LOG_WARN, "catchup_too_slow", "replica=%" PRIu64 " why=%s action=%s", k->id,
-                  LOG_Q("that replica does not receive faster than the cluster writes"),
-                  LOG_Q("give it a faster link or disk, or reduce the writes"));
+        log_catchup_trouble(k);
     }
 }
 

@@ -254,6 +254,7 @@ static void a_slow_link_is_reported_and_fills_no_memory(void **state)
     begin_behind();
     simnet_limit(follower, 5000);
     WRITE_UNTIL(get_report().is_too_slow, 15);
+    assert_false(get_report().keeps_restarting);
     assert_memory_stays_bounded();
     assert_true(get_report().is_too_slow);
     simnet_limit(follower, 10 * LINK_BYTES_PER_S);
@@ -268,6 +269,7 @@ static void transfers_that_keep_restarting_are_reported(void **state)
     for (unsigned i = 0; i < 3; i++) {
         reach(CATCHUP_SENDING);
         assert_int_equal(get_report().is_too_slow, i == 2);
+        assert_int_equal(get_report().keeps_restarting, i == 2);
         simnet_reset(simnet_line(w, leader->index, follower->index));
         reach(CATCHUP_READING);
     }
