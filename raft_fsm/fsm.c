@@ -144,6 +144,7 @@ static int apply(struct raft_fsm *raft_fsm, const struct raft_buffer *buffer, vo
         stamp_history(f, &command, &stamp);
         command.author.time_ms = stamp.time_ms; /* for the records of singletons */
         apply_command(f, &command, reader.now_ms, &f->verdicts[i]);
+        f->replay_ops += command_has_ops(command.op) ? command.ops.count : 1;
         history_set_mark(f->history, registry_marks_current(f->registry));
         history_commit(f->history, registry_revision(f->registry));
     }
@@ -247,6 +248,7 @@ static int snapshot(struct raft_fsm *raft_fsm, struct raft_buffer *ret_buffers[]
     }
     f->snapshot = mem_zalloc(1, sizeof *f->snapshot);
     f->snapshot->view = registry_view_new(f->registry);
+    f->replay_ops = 0;
     *ret_buffers = NULL;
     *ret_count = 0;
     return 0;
@@ -356,6 +358,7 @@ static int restore(struct raft_fsm *raft_fsm, struct raft_buffer *buffer)
     history_set_stamp(f->history, &(struct history_stamp){.time_ms = 0});
     restart_history(f);
     f->restores++;
+    f->replay_ops = 0;
     f->snapshot_bytes = buffer->len;
     raft_free(buffer->base);
     return 0;

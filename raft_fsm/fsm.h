@@ -65,6 +65,7 @@ struct fsm {
     void *ordered_data;
     /* Statistics. */
     uint64_t commands_applied;
+    uint64_t replay_ops; /* operations applied since a snapshot was last begun or restored */
     uint64_t snapshots_taken;
     uint64_t snapshot_bytes; /* size of the last snapshot that was written or loaded */
     uint64_t restores;       /* snapshots that were loaded */

@@ -193,6 +193,7 @@ void consensus_bound_log(struct consensus *c)
     l->threshold = c->config.snapshot_threshold;
     l->trailing = c->config.snapshot_trailing;
     l->bytes_max = c->config.log_bytes_max;
+    l->applied_ops = c->fsm.replay_ops;
     raft_set_snapshot_threshold(&c->raft, logbound_threshold(l));
 }
 

@@ -49,6 +49,10 @@ unsigned logbound_threshold(const struct logbound *l)
     if (l->threshold != 0) {
         return l->threshold;
     }
+    /* A start applies the log in one iteration, and a few entries can hold much work. */
+    if (l->applied_ops >= MAX(due_bytes / LOGBOUND_OP_SNAPSHOT_BYTES, LOGBOUND_OPS_MIN)) {
+        return 1;
+    }
     /* The log then takes about as much disk as the snapshot. */
     return (unsigned)MAX(padding_bytes / LOGBOUND_ENTRY_DISK_BYTES, LOGBOUND_THRESHOLD_MIN);
 }

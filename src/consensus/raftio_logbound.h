@@ -21,6 +21,10 @@
 enum {
     /* Lower limit for `threshold` if the sizes decide. */
     LOGBOUND_THRESHOLD_MIN = 16384,
+    /* Operations after a snapshot that a start may always have to apply. */
+    LOGBOUND_OPS_MIN = 1 << 18,
+    /* Applying an operation takes about as long as loading this much of a snapshot. */
+    LOGBOUND_OP_SNAPSHOT_BYTES = 256,
     /* The disk that a small entry takes if it is written alone. */
     LOGBOUND_ENTRY_DISK_BYTES = 4096,
     /* The memory that libraft and the allocator need for an entry, without its content. */
@@ -34,6 +38,7 @@ struct logbound {
     uint64_t bytes_max;
     uint64_t snapshot_bytes; /* size of the newest snapshot */
     uint64_t applied_bytes;  /* size of the applied entries after it */
+    uint64_t applied_ops;    /* their operations; each one of a batch counts */
 };
 
 /* The size of the entries `first` to `last`, as far as they are in the log. Takes linear time. */

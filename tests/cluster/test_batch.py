@@ -84,6 +84,16 @@ def test_what_they_take_in_the_log_is_bounded(new_cluster):
     cluster.wait_same()
 
 
+def test_many_operations_in_few_entries_cause_a_snapshot(new_cluster):
+    """Otherwise a restart after an import would apply all of it again."""
+    replica = new_cluster(1).start().wait_ready()[1]
+    ops = [put(str(i), 1) for i in range(128)]
+    with replica.api() as a:
+        for _ in range(2100):
+            assert batch(a, *ops).status == 200
+        clusters.eventually("it took one", lambda: a.metric("callsign_snapshots_taken_total") == 1)
+
+
 def test_moves_never_lose_or_double(shared, name):
     """Three clients move one process from name to name. A batch that reads all names always finds
     the process exactly once."""

@@ -76,6 +76,23 @@ static void the_bytes_after_a_snapshot_make_the_next_one_due(void **state)
     assert_int_equal(l.applied_bytes, 0);
 }
 
+static void many_operations_make_a_snapshot_due(void **state)
+{
+    struct logbound l = make_log(256, MIB);
+
+    (void)state;
+    l.applied_ops = LOGBOUND_OPS_MIN - 1;
+    assert_int_equal(logbound_threshold(&l), LOGBOUND_THRESHOLD_MIN);
+    l.applied_ops++;
+    assert_int_equal(logbound_threshold(&l), 1);
+    l.snapshot_bytes = 400 * MIB;
+    assert_true(logbound_threshold(&l) > 1);
+    l.applied_ops = 2000000;
+    assert_int_equal(logbound_threshold(&l), 1);
+    l.threshold = 1000;
+    assert_int_equal(logbound_threshold(&l), 1000);
+}
+
 static void entries_remain_while_they_are_cheaper_than_the_snapshot(void **state)
 {
     struct logbound l = make_log(256, 1000);
@@ -112,6 +129,7 @@ int main(void)
         cmocka_unit_test(replicas_take_snapshots_at_different_times),
         cmocka_unit_test(configured_numbers_keep_their_meaning),
         cmocka_unit_test(the_bytes_after_a_snapshot_make_the_next_one_due),
+        cmocka_unit_test(many_operations_make_a_snapshot_due),
         cmocka_unit_test(entries_remain_while_they_are_cheaper_than_the_snapshot),
         cmocka_unit_test(needed_entries_remain_up_to_their_bound),
     };
