@@ -211,6 +211,9 @@ static void say_cause(struct buf *words, const struct singleton_holder *h)
     if (h->report.outcome != SINGLETON_STOPPED) {
         say_added_reason(words, h->report.reason);
     }
+    if (h->loss.last_alive_ms != 0) {
+        buf_put_string(words, "; it went silent without a release");
+    }
 }
 
 static void put_summary(struct buf *out, const struct service_singleton *s, unsigned index)

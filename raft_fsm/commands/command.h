@@ -184,7 +184,7 @@ struct command_author {
     uint64_t values_bytes_max; /* limit on the values of each environment; 0: none */
     /* The next members need FEATURE_SINGLETONS. Without it, registry_writable() removes them. */
     struct singleton_report report; /* for the holders that a LOCKS or NODE_DOWN ends */
-    uint32_t silence_ms; /* an expiry: time since the last heartbeat that the leader saw, or 0 */
+    uint32_t silence_ms;            /* an expiry: time since the leader saw a sign of life, or 0 */
     struct command_refusal refusal; /* needs FEATURE_KEPT_REFUSALS */
 };
 

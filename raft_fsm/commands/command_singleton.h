@@ -73,7 +73,7 @@ struct singleton_report {
 struct singleton_loss {
     enum singleton_cause cause;
     uint64_t revision; /* of the change that took the entry; 0 while a holder that stops has it */
-    uint64_t last_alive_ms; /* the last heartbeat, if the lease has expired */
+    uint64_t last_alive_ms; /* the last sign of life, if the lease has expired */
 };
 
 struct singleton_holder {
@@ -159,7 +159,10 @@ static inline bool singleton_report_any(const struct singleton_report *r)
 
 static inline bool singleton_ended_badly(const struct singleton_holder *h)
 {
-    return h->report.outcome == SINGLETON_FAILED || h->loss.cause == SINGLETON_LEASE_EXPIRED ||
+    /* The lease can also expire after another cause, such as a pause. */
+    const bool has_expired = h->loss.cause == SINGLETON_LEASE_EXPIRED || h->loss.last_alive_ms != 0;
+
+    return h->report.outcome == SINGLETON_FAILED || has_expired ||
            h->loss.cause == SINGLETON_NEW_INCARNATION;
 }
 

@@ -55,7 +55,7 @@ enum {
 struct node_clock {
     uint64_t term;       /* the Raft term in which the clock was set */
     uint64_t granted_ms; /* the lease expires ttl_ms after this time */
-    uint64_t heard_ms;   /* the last heartbeat in this term, or 0; a pause does not move it */
+    uint64_t heard_ms;   /* the last sign of life in this term, or 0; a pause does not move it */
     /* The time when another node with the same address started, or 0 if none has started since the
      * last heartbeat of this node. */
     uint64_t rival_ms;

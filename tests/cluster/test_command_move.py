@@ -196,6 +196,17 @@ def test_a_pause_warns_if_the_holder_was_killed(cluster):
     assert "killed before it had finished its stop" in done.stderr
 
 
+def test_a_pause_warns_if_the_lease_of_the_holder_expires(cluster):
+    script = "trap '' TERM; echo started; sleep 600"
+    with start(cluster[1], "job", script, "--ttl", "5", "--stop-timeout", "600") as job:
+        job.stdout.readline()
+        with stopping(cluster[1], "pause", "job") as pause:
+            job.kill()
+            _, warning = pause.communicate()
+    assert pause.returncode == DONE
+    assert "it went silent without a release" in warning
+
+
 def test_doctor_reports_an_old_pause(cluster):
     def findings():
         return callsign("doctor", endpoints=cluster).stdout

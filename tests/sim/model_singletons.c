@@ -228,7 +228,7 @@ static void note_result(struct model_singleton *s, const struct model_holder *m)
     if (m->report.outcome == SINGLETON_SUCCEEDED) {
         s->last_success_ms = is_last ? m->end_ms : MAX(m->end_ms, s->last_success_ms);
     }
-    if (m->report.outcome == SINGLETON_FAILED || has_vanished) {
+    if (m->report.outcome == SINGLETON_FAILED || has_vanished || m->loss.last_alive_ms != 0) {
         s->last_failure_ms = is_last ? m->end_ms : MAX(m->end_ms, s->last_failure_ms);
     }
 }
