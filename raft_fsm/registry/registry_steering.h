@@ -49,8 +49,8 @@ const struct singleton_pause *registry_steering_next_pause(const struct registry
 
 void registry_steering_apply(struct registry *r, const struct command *c, struct verdict *v);
 
-/* Whether the put would pass the name from a holder that stops to another process of its node, which
- * would then get the lock before the chosen waiter. A supervisor restarts its child in this way. */
+/* Whether the put would pass the name from a holder that stops to another process of its node,
+ * which would get the lock before the chosen waiter. Supervisors restart a child in this way. */
 bool registry_steering_is_evaded(const struct registry *r, const struct command *put);
 
 /* Ends up to REGISTRY_LOCKS_STEP pauses of the environment, and counts them in v->removed. */

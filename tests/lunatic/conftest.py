@@ -84,8 +84,8 @@ def new_puppet(new_node, proxy, folder):
     """Starts a node with the guest in puppet/, and waits until it takes commands."""
     copy_guests("tests/lunatic/puppet", ["puppet"], folder)
 
-    def start(port=None, **env):
-        node = new_node("puppet", proxy, env, port)
+    def start(port=None, flags=(), **env):
+        node = new_node("puppet", proxy, env, port, flags)
         assert node.id
         return node
     return start

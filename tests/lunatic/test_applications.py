@@ -115,7 +115,15 @@ def test_a_node_with_a_bad_setting_does_not_start(proxy, new_node, name, value):
 def test_tags_are_the_attributes_of_a_node(cluster, proxy, new_node):
     node = new_node("hold", proxy, flags=["--tag", "group=workers", "--tag", "zone=a"])
     found = cluster[1].ask("GET", f"/api/nodes/{node.id}").json()
-    assert found["attributes"] == {"group": "workers", "zone": "a"}
+    assert found["attributes"] == {"group": "workers", "zone": "a",
+                                   "callsign.host": socket.gethostname(),
+                                   "callsign.pid": str(node.process.pid)}
+
+
+def test_host_and_pid_give_way_to_tags(cluster, proxy, new_node):
+    tags = {f"tag{number}": "a" for number in range(16)}
+    node = new_node("hold", proxy, flags=[f"--tag={key}=a" for key in tags])
+    assert cluster[1].ask("GET", f"/api/nodes/{node.id}").json()["attributes"] == tags
 
 
 # --- Processes of other nodes --------------------------------------------------------

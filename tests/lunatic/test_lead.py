@@ -2,6 +2,7 @@
 
 import contextlib
 import shutil
+import socket
 import subprocess
 import time
 import urllib.parse
@@ -63,7 +64,7 @@ def test_waiters_lead_in_order_and_the_node_outlives_them(alone, new_leader):
         wait_tickets(alone, count)
     [singleton] = alone.ask("GET", "/api/singletons?name=leader").json()["singletons"]
     candidates = [singleton["holder"], *singleton["standbys"]]
-    assert [candidate["host"] for candidate in candidates] == [api.HOST] * 6
+    assert [candidate["host"] for candidate in candidates] == [socket.gethostname()] * 6
     tokens = []
     for node in nodes:
         for count in (1, 2):
@@ -157,7 +158,7 @@ def test_a_killed_leader_is_logged_with_the_cause(alone, new_leader):
     node = new_leader(alone, {"CALLSIGN_LEASE_MS": "600000"})
     leads(node)
     remove(alone)
-    node.wait_for(".*is killed, .*: the name was removed or replaced.*")
+    node.wait_for(".*is killed, .*: the name was moved, paused, removed or replaced.*")
     leads(node, 2)
     assert alone.ask("DELETE", f"/api/nodes/{node.id}").status == 200
     node.wait_for(".*is killed, .*: the lease of this node has ended.*")

@@ -44,10 +44,13 @@ def restore(cluster, backup):
     assert cluster[1].ask("PUT", "/api/snapshot?replace=true", backup).status == 200
 
 
-def test_standbys_take_over_one_after_the_other(new_puppet):
+@pytest.mark.parametrize("settings", [{**STANDBY, **SHORT_LEASE},
+                                      {**LOCKS, "CALLSIGN_LEASE_MS": "6000"}],
+                         ids=["names", "locks"])
+def test_standbys_take_over_one_after_the_other(new_puppet, settings):
     nodes = {}
     for _ in range(3):
-        node = new_puppet(**STANDBY, **SHORT_LEASE)
+        node = new_puppet(**settings)
         place(node("supervise-two job"))
         nodes[node.id] = node
     while len(nodes) > 1:
@@ -77,8 +80,9 @@ def test_only_linked_starts_of_matching_names_wait(new_puppet):
     assert wait_for_other(other, "job", job) == standby
 
 
-def test_the_child_of_a_standby_stands_for_the_holder(new_puppet):
-    owner, standby = new_puppet(**STANDBY), new_puppet(**STANDBY)
+@BOTH_WAYS
+def test_the_child_of_a_standby_stands_for_the_holder(new_puppet, settings):
+    owner, standby = new_puppet(**settings), new_puppet(**settings)
     place(owner("supervise job"))
     place(standby("supervise-as-parent job"))
     standby("add first-child")
@@ -109,8 +113,9 @@ def test_a_restart_does_not_delay_the_takeover(cluster, new_puppet):
     assert standby("ask job") == "0"
 
 
-def test_restarts_and_the_end_of_a_standby_leave_the_holder_alone(new_puppet):
-    owner, standby = new_puppet(), new_puppet(**STANDBY)
+@BOTH_WAYS
+def test_restarts_and_the_end_of_a_standby_leave_the_holder_alone(new_puppet, settings):
+    owner, standby = new_puppet(**settings), new_puppet(**settings)
     holder = place(owner("start job"))
     place(standby("supervise-as-parent job"))
     for command in "crash job-sibling", "kill first-child":
@@ -150,8 +155,9 @@ def test_a_frozen_holder_becomes_a_standby(new_puppet):
     assert wait_for_other(frozen, "job", successor).startswith(f"{frozen.id}/")
 
 
-def test_a_failed_takeover_ends_the_supervisor(new_puppet):
-    owner, standby = new_puppet(), new_puppet(**STANDBY, FAIL_INIT="1")
+@BOTH_WAYS
+def test_a_failed_takeover_ends_the_supervisor(new_puppet, settings):
+    owner, standby = new_puppet(**settings), new_puppet(**settings, FAIL_INIT="1")
     place(owner("start job"))
     supervisor = place(standby("supervise job"))
     owner("shutdown job")
@@ -186,11 +192,10 @@ def test_supervisors_outlast_a_long_pause(cluster, new_puppet):
     owner, other = new_puppet(**LOCKS), new_puppet(**LOCKS)
     supervisors = [(node, place(node("supervise job"))) for node in (owner, other)]
     first = owner("lookup job")
-    assert cluster[1].ask("POST", "/api/singletons/move", body).code == "no_standby"
     steer("pause")
     owner.wait_for(".*the singleton 'job' is killed: .*")
     time.sleep(60)  # other claims give up after 45 s
-    assert cluster[1].ask("GET", f"/api/locks?{JOB}").json()["locks"] == []
+    assert lock_holders(cluster) == []
     assert not runs(owner, first)
     steer("resume")
     second = wait_for_other(owner, "job", first)
@@ -211,7 +216,7 @@ def test_a_holder_is_killed_when_its_name_is_taken_away(cluster, new_puppet, set
     assert owner("lookup job") != "none"
     second = wait_for_other(owner, "job", first)
     assert (runs(owner, first), owner("ask job")) == (False, "0")
-    owner.wait_for(".*the singleton 'job' is killed: the name was removed or replaced")
+    owner.wait_for(".*the singleton 'job' is killed: the name was .* removed or replaced")
 
     intruder = other("register job")
     owner.wait_for(".*its supervisor waits as a standby")

@@ -7,7 +7,7 @@
 
 use std::{
     fmt,
-    future::Future,
+    future::{ready, Future},
     sync::{Arc, OnceLock},
     time::{Duration, Instant},
 };
@@ -250,6 +250,32 @@ impl Callsign {
 
     /// Returns when this process does not have the name.
     pub async fn wait_for_end(&self, env: u64, name: &str, process: Holder) -> Result<()> {
+        self.follow_entry(env, name, process, |_| ready(Ok(false))).await?;
+        Ok(())
+    }
+
+    /// As `wait_for_end`, but returns true as soon as the entry of the process is a lock.
+    pub async fn wait_for_lock(&self, env: u64, name: &str, process: Holder) -> Result<bool> {
+        self.follow_entry(env, name, process, |revision| self.is_lock(env, name, revision)).await
+    }
+
+    /// Whether the entry with this revision is a lock. False in a cluster without locks.
+    async fn is_lock(&self, env: u64, name: &str, revision: u64) -> Result<bool> {
+        let request = Request::new(Method::GET, "locks", about(env, name));
+        let answer = self.ask_if_supported(&request, self.patience).await?;
+        let Some(tickets) = answer.body["locks"].as_array() else { return Ok(false) };
+        let was_granted = |ticket: &&Value| ticket["state"] == "held" || ticket["state"] == "lost";
+        Ok(tickets.iter().filter(was_granted).any(|ticket| ticket["token"] == revision))
+    }
+
+    /// Waits for a revision of the entry that is wanted. False: the process does not have the name.
+    async fn follow_entry<F: Future<Output = Result<bool>>>(
+        &self,
+        env: u64,
+        name: &str,
+        process: Holder,
+        is_wanted: impl Fn(u64) -> F,
+    ) -> Result<bool> {
         let mut query = about(env, name);
         let mut wait = Duration::ZERO;
         let mut era = self.era();
@@ -263,14 +289,18 @@ impl Callsign {
                 continue;
             }
             if answer.is_free() {
-                return Ok(());
+                return Ok(false);
             }
             let entry = answer.success()?.body;
             if holder(&entry)? != process {
-                return Ok(());
+                return Ok(false);
+            }
+            let revision = number(&entry, "revision")?;
+            if is_wanted(revision).await? {
+                return Ok(true);
             }
             (query, wait) = (about(env, name), NAME_WAIT);
-            query.push(("after", number(&entry, "revision")?.to_string()));
+            query.push(("after", revision.to_string()));
         }
     }
 

@@ -56,7 +56,7 @@ pub enum Loss {
 impl fmt::Display for Loss {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Removed => "the name was removed or replaced",
+            Self::Removed => "the name was moved, paused, removed or replaced",
             Self::LeaseEnded => "the lease of this node has ended",
             Self::NoProof => "callsign has not confirmed the name in time",
         })

@@ -14,6 +14,7 @@ pub mod node;
 mod peers;
 mod process_ids;
 mod processes;
+mod queue;
 mod remote;
 mod restore;
 mod shared;

@@ -3,8 +3,9 @@
 use std::{
     collections::{HashMap, HashSet},
     env::{self, VarError},
+    fs,
     ops::RangeInclusive,
-    process::exit,
+    process::{self, exit},
     sync::{Arc, Mutex, Once, OnceLock},
     time::Duration,
 };
@@ -41,6 +42,10 @@ const LEASE_SLACK: Duration = Duration::from_secs(10);
 const LIST_IDLE: Duration = Duration::from_secs(7);
 /// Names whose collision is logged.
 const COLLISIONS_MAX: usize = 16;
+/// The cluster's limits for the attributes of a node, and the bytes that it adds to each.
+const ATTRIBUTES_MAX: usize = 16;
+const ATTRIBUTES_BYTES_MAX: usize = 1024;
+const ATTRIBUTE_OVERHEAD: usize = 3;
 
 /// Set by `start`, or without the patches by the first host function. `None`: the program is not a
 /// node. That is remembered, because lunatic's way to say it captures a backtrace.
@@ -84,6 +89,20 @@ pub fn prepare(api_base: &str, token: &str, name: &str, started_url: &mut String
         started_url.push_str(&format!("?ttl_ms={}", lease.as_millis()));
     }
     Ok(true)
+}
+
+/// Adds the host name and pid for operators, if the limits of a node permit. Tags have priority.
+pub fn with_identity(tags: HashMap<String, String>) -> HashMap<String, String> {
+    let mut all = HashMap::from([("callsign.pid".to_owned(), process::id().to_string())]);
+    if let Ok(host) = fs::read_to_string("/proc/sys/kernel/hostname") {
+        all.insert("callsign.host".into(), host.trim().into());
+    }
+    all.extend(tags.clone());
+    let sizes = all.iter().map(|(key, value)| key.len() + value.len() + ATTRIBUTE_OVERHEAD);
+    if all.len() > ATTRIBUTES_MAX || sizes.sum::<usize>() > ATTRIBUTES_BYTES_MAX {
+        return tags;
+    }
+    all
 }
 
 /// Sends a request of lunatic's control client.

@@ -139,6 +139,7 @@ impl Shared {
             let found = self.get(key).await?;
             let expects_successor = match found {
                 Some(holder) if self.has_ended(key, holder) => self.is_restarted(key, holder),
+                Some(holder) if self.still_stands_in(key, holder) => true,
                 Some(holder) if has_candidate => self.is_outdated(key, holder).await?,
                 Some(holder) => holder.node == self.node.id && self.is_restarted(key, holder),
                 None => has_candidate,
@@ -154,6 +155,13 @@ impl Shared {
             }
             sleep(LOCAL_PAUSE).await;
         }
+    }
+
+    /// Whether the holder is a standby of this node that has yet to learn of its grant. A link to
+    /// it would reach the former holder.
+    fn still_stands_in(&self, key: &Key, holder: Holder) -> bool {
+        holder.node == self.node.id
+            && self.node.standbys.holder_for(key.0, holder.process).is_some()
     }
 
     /// Whether the holder has ended, or its node has left. While that node is silent, waits until

@@ -1,9 +1,9 @@
 //! Stops a singleton that has lost its name. A singleton is a process that was spawned for a name
 //! in `CALLSIGN_STANDBY`.
 //!
-//! Every singleton gets its name as a plain entry. With `CALLSIGN_SINGLETONS=locks`, the entry
-//! becomes a lock before the process begins. Standbys do not queue for that lock, so they are the
-//! same with and without the setting: their claims wait until it is released or has expired.
+//! With `CALLSIGN_SINGLETONS=locks`, its entry is a lock before the process begins. A standby gets
+//! that lock from the queue. Any other singleton gets a plain entry first, and so precedes the
+//! queue: that keeps a restarted child on its node.
 
 use std::collections::HashSet;
 
@@ -80,13 +80,19 @@ async fn hold_lock(
         return;
     }
     let _ = begins.send(may_begin);
-    tokio::select! {
-        loss = entrant.lost() => stop(node, &key, &kept, loss),
-        () = ended(&kept.environment, kept.process) => {}
+    let loss = tokio::select! {
+        loss = entrant.lost() => Some(loss),
+        () = ended(&kept.environment, kept.process) => None,
+    };
+    if let Some(loss) = loss {
+        stop(node, &key, &kept, loss);
     }
     ended(&kept.environment, kept.process).await;
-    // A release would remove the entry, which the supervisor may be about to replace.
-    let _ = record.changed().await;
+    // A release would remove the entry, which the supervisor may be about to replace. After a move
+    // it cannot, and the release passes the name on without leaving it free.
+    if loss != Some(Loss::Removed) {
+        let _ = record.changed().await;
+    }
     locks.release(&candidate);
 }
 

@@ -25,6 +25,8 @@ pub(crate) struct StandIn {
     serializer: Serializer,
     state: Mutex<State>,
     changed: Notify,
+    /// A message was kept in the mode `Queues`.
+    arrived: Notify,
 }
 
 struct State {
@@ -37,6 +39,8 @@ pub(crate) enum Mode {
     /// The holder of the name is not decided. Messages wait.
     Keeps,
     Forwards(Holder),
+    /// The child may get the lock of this holder at any time. Messages wait for `forward_kept`.
+    Queues(Holder),
     /// The child has begun, and gets its messages.
     Runs,
     /// The parent has shut the child down. The holder continues.
@@ -60,6 +64,7 @@ impl StandIn {
             serializer,
             state: Mutex::new(State { mode: Mode::Keeps, kept: Vec::new() }),
             changed: Notify::new(),
+            arrived: Notify::new(),
         });
         environment.add_process(this.id(), this.clone());
         this
@@ -101,6 +106,36 @@ impl StandIn {
         }
     }
 
+    /// Waits until messages are kept in the mode `Queues`, and returns their number.
+    pub async fn wait_for_messages(&self) -> usize {
+        loop {
+            let count = self.state.lock().unwrap().kept.len();
+            if count > 0 {
+                return count;
+            }
+            self.arrived.notified().await;
+        }
+    }
+
+    /// Forwards the oldest messages. Has an effect only in the mode `Queues`.
+    pub fn forward_kept(&self, count: usize) {
+        self.forward_oldest(&mut self.state.lock().unwrap(), count);
+    }
+
+    fn forward_oldest(&self, state: &mut State, count: usize) {
+        let Mode::Queues(holder) = state.mode else { return };
+        let mut messages = take(&mut state.kept).into_iter();
+        for message in messages.by_ref().take(count) {
+            self.forward(state, holder, message);
+        }
+        state.kept = messages.collect();
+    }
+
+    fn is_shutdown(&self, message: &Message) -> bool {
+        let Message::Data(data) = message else { return false };
+        self.serializer.stopped(data, self.parent).is_some()
+    }
+
     pub fn tell_parent(&self, reply: DataMessage) {
         self.parent_mailbox.send(Signal::Message(Message::Data(reply)));
     }
@@ -112,6 +147,14 @@ impl StandIn {
                 self.changed.notify_one();
             }
             Mode::Forwards(holder) => self.forward(state, holder, message),
+            Mode::Queues(holder) if self.is_shutdown(&message) => {
+                self.forward_oldest(state, usize::MAX);
+                self.forward(state, holder, message);
+            }
+            Mode::Queues(_) => {
+                state.kept.push(message);
+                self.arrived.notify_one();
+            }
             Mode::Runs => self.child.send(Signal::Message(message)),
             Mode::Stopped | Mode::Killed => {}
         }

@@ -3,9 +3,13 @@
 //! The child exists, but runs no code. Its parent is told that it has started, and a stand-in
 //! forwards its messages to the holder of the name. When the child gets the name, it begins with the
 //! arguments of that start. It keeps its id, so the supervisor sees no restart.
+//!
+//! With `CALLSIGN_SINGLETONS=locks`, the child queues if the holder has a lock. Otherwise it claims
+//! the name when that is free, because a grant after a plain entry would wait for one lease.
 
 use std::{
     collections::HashMap,
+    convert::Infallible,
     future::{pending, Future},
     sync::{Arc, Mutex},
 };
@@ -18,6 +22,7 @@ use lunatic_process::{
 };
 use tokio::{
     sync::mpsc::unbounded_channel,
+    task::yield_now,
     time::{sleep, timeout},
 };
 
@@ -25,16 +30,21 @@ use super::{
     child::Child,
     ends::{ended, observe, End},
     handshake::Serializer,
-    keeper::{Origin, GRACE_MAX},
+    keeper::{Guard, Origin, GRACE_MAX},
     node::{control, Node},
     peers::Response,
+    queue::Place,
     shared::{probe, to_the_end, Shared, PAUSE, SILENCE},
     singleton,
     spawn::{acquire, register},
     stand_in::{Mode, StandIn},
     turns::Key,
 };
-use crate::{callsign::Holder, scope::as_written};
+use crate::{
+    callsign::{Holder, NAME_WAIT},
+    lead::Turn,
+    scope::as_written,
+};
 
 /// The children of this node that wait.
 #[derive(Default)]
@@ -152,10 +162,17 @@ impl Standby {
         let arguments = stand_in.arguments().await?;
         self.forward_to(holder);
         stand_in.tell_parent(self.serializer.started(&arguments.buffer)?);
+        let mut may_queue = names.node.guard_for(key) == Guard::Locking;
         loop {
-            tokio::select! {
-                result = names.node.callsign.wait_for_end(key.0, &key.1, holder) => result?,
-                () = stand_in.dismissed() => {}
+            let queues = tokio::select! {
+                result = self.wait_behind(holder, may_queue) => result?,
+                () = stand_in.dismissed() => return Ok(None),
+            };
+            if queues {
+                if let Some(may_begin) = self.queue(holder).await? {
+                    return Ok(may_begin.then_some(arguments));
+                }
+                may_queue = false;
             }
             stand_in.set_mode(Mode::Keeps);
             if stand_in.mode() != Mode::Keeps {
@@ -166,8 +183,79 @@ impl Standby {
                 let may_begin = singleton::protect(names, key, stand_in.id()).await?;
                 return Ok(may_begin.then_some(arguments));
             };
+            // A ticket that seemed refused was granted, and is about to be released.
+            if winner == self.child() {
+                return Ok(None);
+            }
             holder = winner;
             self.forward_to(holder);
+        }
+    }
+
+    /// True: the child has to queue. False: the holder has lost the name.
+    async fn wait_behind(&self, holder: Holder, may_queue: bool) -> Result<bool> {
+        let (callsign, (env, name)) = (&self.names.node.callsign, &self.key);
+        if may_queue {
+            return callsign.wait_for_lock(*env, name, holder).await;
+        }
+        callsign.wait_for_end(*env, name, holder).await?;
+        Ok(false)
+    }
+
+    /// Waits for the lock, and returns whether the child may begin. `None`: it gets no ticket.
+    async fn queue(&self, holder: Holder) -> Result<Option<bool>> {
+        self.stand_in.set_mode(Mode::Queues(holder));
+        let mut place = Place::new(&self.names, &self.key, self.child());
+        let turn = tokio::select! {
+            biased;
+            () = self.stand_in.dismissed() => return Ok(Some(false)),
+            turn = place.turn() => turn,
+            Err(error) = self.follow_holders(holder) => return Err(error),
+        };
+        self.forget_holder();
+        self.stand_in.set_mode(Mode::Keeps);
+        match turn {
+            Turn::Leads(token) if self.stand_in.mode() == Mode::Keeps => {
+                place.accept(token).await.map(Some)
+            }
+            Turn::Leads(_) | Turn::Lost(_) => Ok(Some(false)),
+            Turn::Refused(why) => {
+                log::warn!("the standby for '{}' cannot queue: {why}", as_written(&self.key.1));
+                Ok(None)
+            }
+            Turn::NoLocks => Ok(None),
+        }
+    }
+
+    /// Stands in for one holder after the other, while the child is in the queue.
+    async fn follow_holders(&self, first: Holder) -> Result<Infallible> {
+        let (callsign, (env, name)) = (&self.names.node.callsign, &self.key);
+        let mut found = Some(first);
+        loop {
+            if let Some(holder) = found {
+                tokio::select! {
+                    result = callsign.wait_for_end(*env, name, holder) => result?,
+                    () = self.relay_to(holder), if holder != self.child() => {}
+                }
+                self.forget_holder();
+            }
+            found = callsign.wait(*env, name, NAME_WAIT).await?;
+        }
+    }
+
+    /// Other nodes may learn of the grant before this one, and send to the child. So a message is
+    /// forwarded only if the holder still runs after its arrival. Never returns.
+    async fn relay_to(&self, holder: Holder) {
+        self.note_holder(holder);
+        self.stand_in.set_mode(Mode::Queues(holder));
+        loop {
+            let count = self.stand_in.wait_for_messages().await;
+            match probe(self.names.node, &self.names.environment, holder).await {
+                Response::Done | Response::Unsupported => self.stand_in.forward_kept(count),
+                _ => sleep(PAUSE).await,
+            }
+            // The probe of a process of this node does not wait.
+            yield_now().await;
         }
     }
 
@@ -191,9 +279,22 @@ impl Standby {
         Ok(())
     }
 
-    fn forward_to(&self, holder: Holder) {
+    fn child(&self) -> Holder {
+        Holder { node: self.names.node.id, process: self.stand_in.id() }
+    }
+
+    fn forget_holder(&self) {
+        let holders = &self.names.node.standbys.holders;
+        holders.lock().unwrap().remove(&(self.key.0, self.stand_in.id()));
+    }
+
+    fn note_holder(&self, holder: Holder) {
         let holders = &self.names.node.standbys.holders;
         holders.lock().unwrap().insert((self.key.0, self.stand_in.id()), holder);
+    }
+
+    fn forward_to(&self, holder: Holder) {
+        self.note_holder(holder);
         self.stand_in.set_mode(Mode::Forwards(holder));
     }
 
@@ -202,7 +303,7 @@ impl Standby {
         let (names, process) = (&self.names, self.stand_in.id());
         // Lookups find the child before its registration returns. Links must then reach it, and
         // not the former holder.
-        names.node.standbys.holders.lock().unwrap().remove(&(self.key.0, process));
+        self.forget_holder();
         loop {
             let right = match acquire(names, &self.key).await? {
                 Ok(right) => right,

@@ -1,0 +1,56 @@
+//! The place of a standby in the queue of a lock, with `CALLSIGN_SINGLETONS=locks`.
+//!
+//! A child queues once, and stays until it gets the lock or ends. If it left and queued again, a
+//! late copy of its release could end its lock.
+
+use anyhow::Result;
+
+use super::{keeper::Origin, shared::Shared, singleton, turns::Key};
+use crate::{
+    bid::Candidate,
+    callsign::Holder,
+    lead::{Entrant, Turn},
+    lease::now,
+};
+
+/// Dropping it releases the ticket, unless the child may begin.
+pub(crate) struct Place<'a> {
+    names: &'a Shared,
+    candidate: Candidate,
+    entrant: Entrant,
+    may_begin: bool,
+}
+
+impl<'a> Place<'a> {
+    /// The caller of `names` is the parent of the process.
+    pub fn new(names: &'a Shared, key: &Key, process: Holder) -> Self {
+        let candidate = Candidate { env: key.0, name: key.1.clone(), process };
+        let entrant = names.node.locks().enter(&candidate);
+        Self { names, candidate, entrant, may_begin: false }
+    }
+
+    pub async fn turn(&mut self) -> Turn {
+        self.entrant.turn().await
+    }
+
+    /// Makes the child a singleton with the granted lock. False: as for `singleton::protect`.
+    pub async fn accept(mut self, token: u64) -> Result<bool> {
+        let node = self.names.node;
+        let key = (self.candidate.env, self.candidate.name.clone());
+        let process = self.candidate.process.process;
+        let kept = self.names.kept(process, Origin::Supervised, token, now());
+        let turn = node.keeper.turns.take(&key).await;
+        node.keeper.keep(node, &turn, kept);
+        drop(turn);
+        self.may_begin = singleton::protect(self.names, &key, process).await?;
+        Ok(self.may_begin)
+    }
+}
+
+impl Drop for Place<'_> {
+    fn drop(&mut self) {
+        if !self.may_begin {
+            self.names.node.locks().release(&self.candidate);
+        }
+    }
+}
