@@ -12,7 +12,7 @@ BATCH = 128
 CLIENTS = 4
 TIMEOUT_S = 900
 MIB = 1 << 20
-# The rule of docs/operations/sizing.md.
+# The rule of docs/internals/limits.md.
 TIMES_THE_NAMES, BYTES_PER_NAME, BASE_MIB = 3, 100, 256
 
 
