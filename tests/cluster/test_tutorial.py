@@ -11,6 +11,7 @@ import os
 import pty
 import re
 import shutil
+import socket
 import subprocess
 
 import pytest
@@ -195,6 +196,11 @@ class Reader:
         self.run("./quickstart stop")
 
 
+def without_times(output):
+    """Returns the words of each line, because the width of a column depends on its times."""
+    return [re.sub(r"\b\d+s\b", "Ns", line).split() for line in output.splitlines()]
+
+
 @NEEDS_CURL
 def test_the_quick_start_of_the_readme(folder):
     readme = (clusters.TOP / "README.md").read_text(encoding="utf-8")
@@ -210,7 +216,8 @@ def test_the_quick_start_of_the_readme(folder):
     finally:
         reader.close()
     assert status == 0, printed
-    assert KILLED_JOB.sub("", printed) == "".join(SHOWN.findall(pasted))
+    shown = "".join(SHOWN.findall(pasted)).replace("laptop", socket.gethostname())
+    assert without_times(KILLED_JOB.sub("", printed)) == without_times(shown)
     assert replicas.count(" down\n") == 1, replicas
 
 
