@@ -1,5 +1,5 @@
 /*
- * run_signals.h - receives the signals of `callsign run`. docs/run.md has their effects.
+ * run_signals.h - receives the signals of `callsign run`. docs/run-reference.md has their effects.
  *
  *     waiting --run_signals_begin_job()--> queueing --run_signals_end_job()--> waiting
  *     waiting --a stop signal, or the hangup of the terminal--> withdrawing

@@ -1,4 +1,4 @@
-"""callsign run does what the table of signals in docs/run.md says, in each cell."""
+"""callsign run does what the table of signals in docs/run-reference.md says, in each state."""
 
 import contextlib
 import os
@@ -23,22 +23,29 @@ from test_run_descendants import AS_PROCESS_1, children
 from test_run_leadership import Proxy, await_waiters, proxy, tickets
 from test_run_restart import await_message, remove
 
-PAGE = pathlib.Path(__file__).parents[2] / "docs/run.md"
+PAGE = pathlib.Path(__file__).parents[2] / "docs/run-reference.md"
 JOB = ("--", sys.executable, "-S", signal_job.__file__)
 RECEIVERS = {"to all": ROLES, "to the group": ROLES[:2], "to the command": ROLES[:1]}
 HANGUP = "hangup"
+STATES_OF_COLUMN = {
+    "while no command runs": ("waiting", "starting", "resting", "waiting again"),
+    "while the command runs": ("holding", "checking", "stopping", "unhealthy"),
+}
+# The note below the table: `run` has sent SIGTERM already.
+EXCEPTIONS = {("SIGTERM", "unhealthy"): "no restart"}
 
 
 def read_cells() -> Iterator[tuple[str, str, str]]:
-    table = PAGE.read_text().split("### Signals\n")[1].split("\n\n")[1]
+    table = PAGE.read_text().split("## Signals\n")[1].split("\n\n")[1]
     head, _, *rows = (line.strip("| ").split(" | ") for line in table.splitlines())
-    assert head[0] == "signal" and rows
+    assert head == ["signal", *STATES_OF_COLUMN] and rows
     for title, *effects in rows:
         events = [HANGUP] if "terminal" in title else re.findall(r"SIG\w+", title)
         assert events
         for event in events:
-            for state, effect in zip(head[1:], effects, strict=True):
-                yield event, state, effect
+            for states, effect in zip(STATES_OF_COLUMN.values(), effects, strict=True):
+                for state in states:
+                    yield event, state, EXCEPTIONS.get((event, state), effect)
 
 
 def proc_status(pid: int, key: str) -> str:
