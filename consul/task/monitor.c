@@ -31,7 +31,7 @@ static const struct {
     [MONITOR_TOKEN_REFUSED] = {"token_refused", "token_accepted",
                                "put a valid token into the gateway's token file", false},
     [MONITOR_TOKEN_INSUFFICIENT] = {"token_insufficient", "token_refusals_ended",
-                                    "give the gateway a token with write and leases", true},
+                                    "give the gateway a token with write and own-leases", true},
     [MONITOR_QUOTA_FULL] = {"quota_full", "quota_refusals_ended",
                             "remove keys or sessions, or raise the replicas' quota", true},
     [MONITOR_NAME_SHARED] = {"node_name_shared", "node_name_unique",
