@@ -7,8 +7,8 @@
  *
  * Threads: one. Memory: 1 MiB while it reads.
  */
-#ifndef CALLSIGN_CLIENT_BACKUP_FILE_H
-#define CALLSIGN_CLIENT_BACKUP_FILE_H
+#ifndef CALLSIGN_COMMAND_BACKUP_FILE_H
+#define CALLSIGN_COMMAND_BACKUP_FILE_H
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -6,8 +6,8 @@
  * Threads: any number in ca_file_follow_replica().
  * Memory: a few times the size of the file, during a call.
  */
-#ifndef CALLSIGN_CLIENT_COMMAND_CA_FILE_H
-#define CALLSIGN_CLIENT_COMMAND_CA_FILE_H
+#ifndef CALLSIGN_COMMAND_CA_FILE_H
+#define CALLSIGN_COMMAND_CA_FILE_H
 
 /* Replaces the certificates of the cluster that `pem` belongs to. A link is followed; owner and
  * permissions stay. Returns an error message, or NULL. */

@@ -3,8 +3,8 @@
  *
  * Threads: one, and those of the library. Memory: a few answers.
  */
-#ifndef CALLSIGN_CLIENT_COMMAND_H
-#define CALLSIGN_CLIENT_COMMAND_H
+#ifndef CALLSIGN_COMMAND_H
+#define CALLSIGN_COMMAND_H
 
 #include "client/callsign.h"
 #include "command/options.h"

@@ -9,8 +9,8 @@
  *
  * Threads: one. Memory: the whole file, up to 1 GiB, and its operations.
  */
-#ifndef CALLSIGN_CLIENT_COMMAND_INPUT_H
-#define CALLSIGN_CLIENT_COMMAND_INPUT_H
+#ifndef CALLSIGN_COMMAND_INPUT_H
+#define CALLSIGN_COMMAND_INPUT_H
 
 #include "command/command_state.h"
 

@@ -6,8 +6,8 @@
  *
  * Threads: one. Memory: only during a call.
  */
-#ifndef CALLSIGN_CLIENT_COMMAND_LEASE_H
-#define CALLSIGN_CLIENT_COMMAND_LEASE_H
+#ifndef CALLSIGN_COMMAND_LEASE_H
+#define CALLSIGN_COMMAND_LEASE_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -3,8 +3,8 @@
  *
  * Threads: one. Memory: that of a response.
  */
-#ifndef CALLSIGN_CLIENT_COMMAND_SINGLETON_H
-#define CALLSIGN_CLIENT_COMMAND_SINGLETON_H
+#ifndef CALLSIGN_COMMAND_SINGLETON_H
+#define CALLSIGN_COMMAND_SINGLETON_H
 
 #include "command/command_state.h"
 

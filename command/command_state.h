@@ -4,8 +4,8 @@
  *
  * Threads: one. Memory: up to 4 MiB for the body of an answer.
  */
-#ifndef CALLSIGN_CLIENT_COMMAND_STATE_H
-#define CALLSIGN_CLIENT_COMMAND_STATE_H
+#ifndef CALLSIGN_COMMAND_STATE_H
+#define CALLSIGN_COMMAND_STATE_H
 
 #include <time.h>
 

@@ -10,8 +10,8 @@
  *
  * Threads: one. Memory: 16 bytes for each process of the machine, during the call.
  */
-#ifndef CALLSIGN_CLIENT_DESCENDANTS_H
-#define CALLSIGN_CLIENT_DESCENDANTS_H
+#ifndef CALLSIGN_COMMAND_DESCENDANTS_H
+#define CALLSIGN_COMMAND_DESCENDANTS_H
 
 #include <stdbool.h>
 #include <stdint.h>

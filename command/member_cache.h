@@ -12,8 +12,8 @@
  *
  * Threads: one at a time; functions block. Memory: only the struct.
  */
-#ifndef CALLSIGN_CLIENT_MEMBER_CACHE_H
-#define CALLSIGN_CLIENT_MEMBER_CACHE_H
+#ifndef CALLSIGN_COMMAND_MEMBER_CACHE_H
+#define CALLSIGN_COMMAND_MEMBER_CACHE_H
 
 #include <limits.h>
 

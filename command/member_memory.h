@@ -7,8 +7,8 @@
  * Threads: one for these functions. The first change starts another one, so that a slow disk delays
  * no heartbeat. Memory: only the struct.
  */
-#ifndef CALLSIGN_CLIENT_MEMBER_MEMORY_H
-#define CALLSIGN_CLIENT_MEMBER_MEMORY_H
+#ifndef CALLSIGN_COMMAND_MEMBER_MEMORY_H
+#define CALLSIGN_COMMAND_MEMBER_MEMORY_H
 
 #include <pthread.h>
 #include <stdbool.h>

@@ -6,8 +6,8 @@
  *
  * Threads: none. Memory: `struct options` borrows from argv, whose values may be changed.
  */
-#ifndef CALLSIGN_CLIENT_OPTIONS_H
-#define CALLSIGN_CLIENT_OPTIONS_H
+#ifndef CALLSIGN_COMMAND_OPTIONS_H
+#define CALLSIGN_COMMAND_OPTIONS_H
 
 #include <stdbool.h>
 #include <stddef.h>

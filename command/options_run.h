@@ -6,8 +6,8 @@
  *
  * Threads: one. Memory: none.
  */
-#ifndef CALLSIGN_CLIENT_OPTIONS_RUN_H
-#define CALLSIGN_CLIENT_OPTIONS_RUN_H
+#ifndef CALLSIGN_COMMAND_OPTIONS_RUN_H
+#define CALLSIGN_COMMAND_OPTIONS_RUN_H
 
 #include <stdbool.h>
 

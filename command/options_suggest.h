@@ -5,8 +5,8 @@
  *
  * Threads: one. Memory: static, until the next call.
  */
-#ifndef CALLSIGN_CLIENT_OPTIONS_SUGGEST_H
-#define CALLSIGN_CLIENT_OPTIONS_SUGGEST_H
+#ifndef CALLSIGN_COMMAND_OPTIONS_SUGGEST_H
+#define CALLSIGN_COMMAND_OPTIONS_SUGGEST_H
 
 /* Both return a question such as "did you mean 'list'?", or NULL if nothing is similar. */
 const char *suggest_command(const char *word);

@@ -7,8 +7,8 @@
  *
  * Threads: one. Memory: only during a call.
  */
-#ifndef CALLSIGN_CLIENT_PRINT_H
-#define CALLSIGN_CLIENT_PRINT_H
+#ifndef CALLSIGN_COMMAND_PRINT_H
+#define CALLSIGN_COMMAND_PRINT_H
 
 #include <stdbool.h>
 #include <stdint.h>

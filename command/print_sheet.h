@@ -3,8 +3,8 @@
  *
  * Threads: none. Memory: the text of the cells, up to 256 MiB.
  */
-#ifndef CALLSIGN_CLIENT_PRINT_SHEET_H
-#define CALLSIGN_CLIENT_PRINT_SHEET_H
+#ifndef CALLSIGN_COMMAND_PRINT_SHEET_H
+#define CALLSIGN_COMMAND_PRINT_SHEET_H
 
 #include "client/c/text.h"
 #include "command/print_table.h"

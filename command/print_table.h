@@ -3,8 +3,8 @@
  *
  * Threads: none. Memory: a table is large; keep it static.
  */
-#ifndef CALLSIGN_CLIENT_PRINT_TABLE_H
-#define CALLSIGN_CLIENT_PRINT_TABLE_H
+#ifndef CALLSIGN_COMMAND_PRINT_TABLE_H
+#define CALLSIGN_COMMAND_PRINT_TABLE_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -4,8 +4,8 @@
  *
  * Threads: one. Memory: none.
  */
-#ifndef CALLSIGN_CLIENT_PROGRESS_H
-#define CALLSIGN_CLIENT_PROGRESS_H
+#ifndef CALLSIGN_COMMAND_PROGRESS_H
+#define CALLSIGN_COMMAND_PROGRESS_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -25,8 +25,8 @@
  *
  * Threads: one. Memory: static, which the options refer to.
  */
-#ifndef CALLSIGN_CLIENT_SETTINGS_H
-#define CALLSIGN_CLIENT_SETTINGS_H
+#ifndef CALLSIGN_COMMAND_SETTINGS_H
+#define CALLSIGN_COMMAND_SETTINGS_H
 
 #include <stdbool.h>
 

@@ -1,8 +1,8 @@
 /*
  * shell.h - the exit statuses that a shell reports for a command.
  */
-#ifndef CALLSIGN_CLIENT_SHELL_H
-#define CALLSIGN_CLIENT_SHELL_H
+#ifndef CALLSIGN_COMMAND_SHELL_H
+#define CALLSIGN_COMMAND_SHELL_H
 
 #include <sys/wait.h>
 

@@ -3,8 +3,8 @@
  *
  * Threads: any. Memory: none; the words replace the text.
  */
-#ifndef CALLSIGN_CLIENT_WORDS_H
-#define CALLSIGN_CLIENT_WORDS_H
+#ifndef CALLSIGN_COMMAND_WORDS_H
+#define CALLSIGN_COMMAND_WORDS_H
 
 enum { WORDS_MAX = 16 }; /* an operation of a batch with all its options has 11 */
 

@@ -21,8 +21,8 @@
  *
  * Threads: one. Memory: struct doctor, about 3 MiB, and one channel at a time.
  */
-#ifndef CALLSIGN_CLIENT_COMMAND_DOCTOR_DOCTOR_H
-#define CALLSIGN_CLIENT_COMMAND_DOCTOR_DOCTOR_H
+#ifndef CALLSIGN_COMMAND_DOCTOR_DOCTOR_H
+#define CALLSIGN_COMMAND_DOCTOR_DOCTOR_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -6,8 +6,8 @@
  * Threads: one. A handle of callsign must exist, which has initialised libcurl.
  * Memory: up to KUBE_API_BYTES_MAX for a response.
  */
-#ifndef CALLSIGN_CLIENT_COMMAND_KUBE_API_H
-#define CALLSIGN_CLIENT_COMMAND_KUBE_API_H
+#ifndef CALLSIGN_COMMAND_KUBERNETES_KUBE_API_H
+#define CALLSIGN_COMMAND_KUBERNETES_KUBE_API_H
 
 #include "client/c/json_doc.h"
 #include "client/c/text.h"

@@ -5,8 +5,8 @@
  *
  * Threads: one. Memory: a response, during a call.
  */
-#ifndef CALLSIGN_CLIENT_COMMAND_KUBE_CLUSTER_H
-#define CALLSIGN_CLIENT_COMMAND_KUBE_CLUSTER_H
+#ifndef CALLSIGN_COMMAND_KUBERNETES_KUBE_CLUSTER_H
+#define CALLSIGN_COMMAND_KUBERNETES_KUBE_CLUSTER_H
 
 #include "command/command_state.h"
 

@@ -19,8 +19,8 @@
  *
  * Threads: one. Memory: a few times KUBE_API_BYTES_MAX.
  */
-#ifndef CALLSIGN_CLIENT_COMMAND_KUBE_RELEASE_H
-#define CALLSIGN_CLIENT_COMMAND_KUBE_RELEASE_H
+#ifndef CALLSIGN_COMMAND_KUBERNETES_KUBE_RELEASE_H
+#define CALLSIGN_COMMAND_KUBERNETES_KUBE_RELEASE_H
 
 #include "command/kubernetes/kube_seed.h"
 

@@ -5,8 +5,8 @@
  *
  * Threads: one. Memory: the size of a file, during a call.
  */
-#ifndef CALLSIGN_CLIENT_COMMAND_KUBE_SEED_H
-#define CALLSIGN_CLIENT_COMMAND_KUBE_SEED_H
+#ifndef CALLSIGN_COMMAND_KUBERNETES_KUBE_SEED_H
+#define CALLSIGN_COMMAND_KUBERNETES_KUBE_SEED_H
 
 #include "command/kubernetes/kube_secret.h"
 

@@ -3,8 +3,8 @@
  *
  * A function that returns false has set r->answer.
  */
-#ifndef CALLSIGN_CLIENT_COMMAND_PUBLISH_H
-#define CALLSIGN_CLIENT_COMMAND_PUBLISH_H
+#ifndef CALLSIGN_COMMAND_KUBERNETES_PUBLISH_H
+#define CALLSIGN_COMMAND_KUBERNETES_PUBLISH_H
 
 #include "client/c/token_file.h"
 #include "command/kubernetes/kube_cluster.h"

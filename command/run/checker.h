@@ -11,8 +11,8 @@
  *
  * Threads: one. Memory: that of the caller.
  */
-#ifndef CALLSIGN_CLIENT_CHECKER_H
-#define CALLSIGN_CLIENT_CHECKER_H
+#ifndef CALLSIGN_COMMAND_RUN_CHECKER_H
+#define CALLSIGN_COMMAND_RUN_CHECKER_H
 
 #include <stdbool.h>
 #include <stdint.h>

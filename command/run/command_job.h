@@ -23,8 +23,8 @@
  *
  * Threads: the main thread. Memory: that of the caller.
  */
-#ifndef CALLSIGN_CLIENT_COMMAND_JOB_H
-#define CALLSIGN_CLIENT_COMMAND_JOB_H
+#ifndef CALLSIGN_COMMAND_RUN_COMMAND_JOB_H
+#define CALLSIGN_COMMAND_RUN_COMMAND_JOB_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -9,8 +9,8 @@
  * Threads: one of this module follows the holder with a long poll, and one gets the failures of the
  * candidate. Memory: static.
  */
-#ifndef CALLSIGN_CLIENT_COMMAND_NOTIFY_H
-#define CALLSIGN_CLIENT_COMMAND_NOTIFY_H
+#ifndef CALLSIGN_COMMAND_RUN_COMMAND_NOTIFY_H
+#define CALLSIGN_COMMAND_RUN_COMMAND_NOTIFY_H
 
 #include <stdint.h>
 

@@ -9,8 +9,8 @@
  *
  * Threads: one. Memory: that of the caller.
  */
-#ifndef CALLSIGN_CLIENT_HEALTH_RULES_H
-#define CALLSIGN_CLIENT_HEALTH_RULES_H
+#ifndef CALLSIGN_COMMAND_RUN_HEALTH_RULES_H
+#define CALLSIGN_COMMAND_RUN_HEALTH_RULES_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -6,8 +6,8 @@
  *
  * Threads: one. Memory: a handle of libcurl, during each call.
  */
-#ifndef CALLSIGN_CLIENT_HEALTH_URL_H
-#define CALLSIGN_CLIENT_HEALTH_URL_H
+#ifndef CALLSIGN_COMMAND_RUN_HEALTH_URL_H
+#define CALLSIGN_COMMAND_RUN_HEALTH_URL_H
 
 #include <stdbool.h>
 

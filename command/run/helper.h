@@ -4,8 +4,8 @@
  *
  * Threads: one. Memory: none.
  */
-#ifndef CALLSIGN_CLIENT_HELPER_H
-#define CALLSIGN_CLIENT_HELPER_H
+#ifndef CALLSIGN_COMMAND_RUN_HELPER_H
+#define CALLSIGN_COMMAND_RUN_HELPER_H
 
 #include <signal.h>
 #include <stdbool.h>

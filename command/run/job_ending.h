@@ -8,8 +8,8 @@
  *
  * Threads: the main thread. Memory: that of the caller.
  */
-#ifndef CALLSIGN_CLIENT_JOB_ENDING_H
-#define CALLSIGN_CLIENT_JOB_ENDING_H
+#ifndef CALLSIGN_COMMAND_RUN_JOB_ENDING_H
+#define CALLSIGN_COMMAND_RUN_JOB_ENDING_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -6,8 +6,8 @@
  *
  * Threads: the main thread. Memory: that of the caller.
  */
-#ifndef CALLSIGN_CLIENT_JOB_HEALTH_H
-#define CALLSIGN_CLIENT_JOB_HEALTH_H
+#ifndef CALLSIGN_COMMAND_RUN_JOB_HEALTH_H
+#define CALLSIGN_COMMAND_RUN_JOB_HEALTH_H
 
 #include <stdbool.h>
 #include <stdint.h>

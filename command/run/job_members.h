@@ -4,8 +4,8 @@
  *
  * Threads: any. Memory: static; a process has one job at a time.
  */
-#ifndef CALLSIGN_CLIENT_JOB_MEMBERS_H
-#define CALLSIGN_CLIENT_JOB_MEMBERS_H
+#ifndef CALLSIGN_COMMAND_RUN_JOB_MEMBERS_H
+#define CALLSIGN_COMMAND_RUN_JOB_MEMBERS_H
 
 struct callsign_leadership;
 struct transport;

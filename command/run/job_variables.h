@@ -19,8 +19,8 @@
  *
  * Threads: one. Memory: static, and a copy of each file that can be read only once.
  */
-#ifndef CALLSIGN_CLIENT_JOB_VARIABLES_H
-#define CALLSIGN_CLIENT_JOB_VARIABLES_H
+#ifndef CALLSIGN_COMMAND_RUN_JOB_VARIABLES_H
+#define CALLSIGN_COMMAND_RUN_JOB_VARIABLES_H
 
 #include <stdbool.h>
 #include <stddef.h>

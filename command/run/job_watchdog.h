@@ -14,8 +14,8 @@
  *
  * Threads: the main thread, and one of this module until the process ends. Memory: static.
  */
-#ifndef CALLSIGN_CLIENT_JOB_WATCHDOG_H
-#define CALLSIGN_CLIENT_JOB_WATCHDOG_H
+#ifndef CALLSIGN_COMMAND_RUN_JOB_WATCHDOG_H
+#define CALLSIGN_COMMAND_RUN_JOB_WATCHDOG_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -13,8 +13,8 @@
  *
  * Threads: one. Memory: see descendants.h.
  */
-#ifndef CALLSIGN_CLIENT_REAPER_H
-#define CALLSIGN_CLIENT_REAPER_H
+#ifndef CALLSIGN_COMMAND_RUN_REAPER_H
+#define CALLSIGN_COMMAND_RUN_REAPER_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -4,8 +4,8 @@
  *
  * Threads: any.
  */
-#ifndef CALLSIGN_CLIENT_REMOTE_WORK_H
-#define CALLSIGN_CLIENT_REMOTE_WORK_H
+#ifndef CALLSIGN_COMMAND_RUN_REMOTE_WORK_H
+#define CALLSIGN_COMMAND_RUN_REMOTE_WORK_H
 
 /* Returns the name of such a program, if it is the command or follows a wrapper such as sudo or
  * `sh -c`. Otherwise returns NULL. `words` ends with NULL. */

@@ -3,8 +3,8 @@
  *
  * Threads: any. Memory: that of the caller.
  */
-#ifndef CALLSIGN_CLIENT_RUN_PAUSE_H
-#define CALLSIGN_CLIENT_RUN_PAUSE_H
+#ifndef CALLSIGN_COMMAND_RUN_RUN_PAUSE_H
+#define CALLSIGN_COMMAND_RUN_RUN_PAUSE_H
 
 #include <stdbool.h>
 

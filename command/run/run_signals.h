@@ -11,8 +11,8 @@
  *
  * Threads: the main thread, and one of this module until the process ends. Memory: static.
  */
-#ifndef CALLSIGN_CLIENT_RUN_SIGNALS_H
-#define CALLSIGN_CLIENT_RUN_SIGNALS_H
+#ifndef CALLSIGN_COMMAND_RUN_RUN_SIGNALS_H
+#define CALLSIGN_COMMAND_RUN_RUN_SIGNALS_H
 
 #include <stdbool.h>
 

@@ -9,8 +9,8 @@
  *
  * Threads: the main thread of the supervisor. Memory: up to DRILL_NAMES_MAX judges (judge.h).
  */
-#ifndef CALLSIGN_CLIENT_COMMAND_SANDBOX_DRILL_INTERNAL_H
-#define CALLSIGN_CLIENT_COMMAND_SANDBOX_DRILL_INTERNAL_H
+#ifndef CALLSIGN_COMMAND_SANDBOX_DRILL_INTERNAL_H
+#define CALLSIGN_COMMAND_SANDBOX_DRILL_INTERNAL_H
 
 #include "command/sandbox/judge.h"
 #include "command/sandbox/proxy.h"

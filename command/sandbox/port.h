@@ -3,8 +3,8 @@
  *
  * After a failure, errno has the reason. Threads: any. Memory: none.
  */
-#ifndef CALLSIGN_CLIENT_COMMAND_SANDBOX_PORT_H
-#define CALLSIGN_CLIENT_COMMAND_SANDBOX_PORT_H
+#ifndef CALLSIGN_COMMAND_SANDBOX_PORT_H
+#define CALLSIGN_COMMAND_SANDBOX_PORT_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -17,8 +17,8 @@
  * Threads: one of its own; the functions are for one other thread. Memory: up to PROXY_QUEUE_MAX
  * for each direction of a connection.
  */
-#ifndef CALLSIGN_CLIENT_COMMAND_SANDBOX_PROXY_H
-#define CALLSIGN_CLIENT_COMMAND_SANDBOX_PROXY_H
+#ifndef CALLSIGN_COMMAND_SANDBOX_PROXY_H
+#define CALLSIGN_COMMAND_SANDBOX_PROXY_H
 
 #include <stdbool.h>
 #include <stdint.h>

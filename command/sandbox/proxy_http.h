@@ -6,8 +6,8 @@
  *
  * Threads: the caller holds the lock of the proxy. Memory: none.
  */
-#ifndef CALLSIGN_CLIENT_COMMAND_SANDBOX_PROXY_HTTP_H
-#define CALLSIGN_CLIENT_COMMAND_SANDBOX_PROXY_HTTP_H
+#ifndef CALLSIGN_COMMAND_SANDBOX_PROXY_HTTP_H
+#define CALLSIGN_COMMAND_SANDBOX_PROXY_HTTP_H
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -10,8 +10,8 @@
  *
  * The commands also work on a cluster of deploy/local-cluster, which has no supervisor.
  */
-#ifndef CALLSIGN_CLIENT_COMMAND_SANDBOX_SANDBOX_H
-#define CALLSIGN_CLIENT_COMMAND_SANDBOX_SANDBOX_H
+#ifndef CALLSIGN_COMMAND_SANDBOX_SANDBOX_H
+#define CALLSIGN_COMMAND_SANDBOX_SANDBOX_H
 
 #include <stdio.h>
 

@@ -7,8 +7,8 @@
  *
  * Threads: the main thread of the supervisor, unless stated.
  */
-#ifndef CALLSIGN_CLIENT_COMMAND_SANDBOX_SANDBOX_INTERNAL_H
-#define CALLSIGN_CLIENT_COMMAND_SANDBOX_SANDBOX_INTERNAL_H
+#ifndef CALLSIGN_COMMAND_SANDBOX_SANDBOX_INTERNAL_H
+#define CALLSIGN_COMMAND_SANDBOX_SANDBOX_INTERNAL_H
 
 #include <limits.h>
 #include <stdbool.h>
