@@ -14,7 +14,7 @@
 
 #include "command/sandbox/judge.h"
 #include "command/sandbox/proxy.h"
-#include "command/sandbox/sandbox_internal.h"
+#include "command/sandbox/sandbox_state.h"
 #include "command/sandbox/warden.h"
 
 enum {

@@ -13,7 +13,7 @@
 #include "base/clock.h"
 #include "base/decimal.h"
 #include "client/c/text.h"
-#include "command/sandbox/sandbox_internal.h"
+#include "command/sandbox/sandbox_state.h"
 
 enum { REPLICAS_DEFAULT = 3, TIMEOUT_MAX_S = 99999, SEEDS = 1000000 };
 

@@ -15,7 +15,7 @@
 #include "client/c/text.h"
 #include "command/sandbox/port.h"
 #include "command/sandbox/proxy.h"
-#include "command/sandbox/sandbox_internal.h"
+#include "command/sandbox/sandbox_state.h"
 
 enum {
     ASK_MS = 500, /* timeout of a status request to one replica */

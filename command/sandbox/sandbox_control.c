@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 #include "command/sandbox/port.h"
-#include "command/sandbox/sandbox_internal.h"
+#include "command/sandbox/sandbox_state.h"
 
 enum { REQUEST_MAX = 256, REQUEST_WAIT_S = 2 };
 

@@ -11,7 +11,7 @@
 #include "base/decimal.h"
 #include "client/c/text.h"
 #include "command/sandbox/proxy.h"
-#include "command/sandbox/sandbox_internal.h"
+#include "command/sandbox/sandbox_state.h"
 
 enum { LATENCY_MAX_MS = 60000, LINE_MAX_BYTES = 256 };
 

@@ -14,7 +14,7 @@
 #include "base/decimal.h"
 #include "client/c/text.h"
 #include "command/sandbox/sandbox.h"
-#include "command/sandbox/sandbox_internal.h"
+#include "command/sandbox/sandbox_state.h"
 
 enum {
     CONF_MAX = 1 << 16,

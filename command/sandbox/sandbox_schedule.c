@@ -10,7 +10,7 @@
 
 #include "base/clock.h"
 #include "command/sandbox/proxy.h"
-#include "command/sandbox/sandbox_internal.h"
+#include "command/sandbox/sandbox_state.h"
 
 enum {
     CALM_MIN_MS = 300,

@@ -13,7 +13,7 @@
 #include <unistd.h>
 
 #include "base/hex.h"
-#include "command/sandbox/sandbox_internal.h"
+#include "command/sandbox/sandbox_state.h"
 #include "trust/certify.h"
 
 enum {

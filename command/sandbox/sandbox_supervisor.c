@@ -24,7 +24,7 @@
 #include "client/c/text.h"
 #include "command/descendants.h"
 #include "command/sandbox/sandbox.h"
-#include "command/sandbox/sandbox_internal.h"
+#include "command/sandbox/sandbox_state.h"
 #include "command/shell.h"
 
 enum {

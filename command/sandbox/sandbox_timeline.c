@@ -14,7 +14,7 @@
 #include "base/clock.h"
 #include "base/thread.h"
 #include "client/c/text.h"
-#include "command/sandbox/sandbox_internal.h"
+#include "command/sandbox/sandbox_state.h"
 
 enum {
     LINES_MAX = 10000,

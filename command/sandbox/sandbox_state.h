@@ -1,5 +1,5 @@
 /*
- * sandbox_internal.h - the state of a sandbox, shared by the files of the sandbox.
+ * sandbox_state.h - the state of a sandbox, shared by the files of the sandbox.
  *
  * Replicas are numbered from 1; index 0 of `cut` and `routes` stands for the clients, and those
  * after the replicas for the instances of a driver. A function that returns false has left the
@@ -7,8 +7,8 @@
  *
  * Threads: the main thread of the supervisor, unless stated.
  */
-#ifndef CALLSIGN_COMMAND_SANDBOX_SANDBOX_INTERNAL_H
-#define CALLSIGN_COMMAND_SANDBOX_SANDBOX_INTERNAL_H
+#ifndef CALLSIGN_COMMAND_SANDBOX_SANDBOX_STATE_H
+#define CALLSIGN_COMMAND_SANDBOX_SANDBOX_STATE_H
 
 #include <limits.h>
 #include <stdbool.h>
