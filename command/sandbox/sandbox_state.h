@@ -1,5 +1,5 @@
 /*
- * sandbox_state.h - the state of a sandbox, shared by the files of the sandbox.
+ * sandbox_state.h - the state of a sandbox, shared by the files of the sandbox and the drill.
  *
  * Replicas are numbered from 1; index 0 of `cut` and `routes` stands for the clients, and those
  * after the replicas for the instances of a driver. A function that returns false has left the

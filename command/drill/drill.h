@@ -7,8 +7,8 @@
  *
  * Each instance has its own group of routes in the proxy.
  */
-#ifndef CALLSIGN_COMMAND_SANDBOX_DRILL_H
-#define CALLSIGN_COMMAND_SANDBOX_DRILL_H
+#ifndef CALLSIGN_COMMAND_DRILL_DRILL_H
+#define CALLSIGN_COMMAND_DRILL_DRILL_H
 
 /* argv[0] is "drill". The process must have one thread. Returns the exit status. */
 int drill_main(int argc, char **argv);

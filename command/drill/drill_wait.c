@@ -9,7 +9,7 @@
 #include <sys/param.h>
 
 #include "base/clock.h"
-#include "command/sandbox/drill_internal.h"
+#include "command/drill/drill_internal.h"
 
 enum {
     OBSERVE_MS = 100,

@@ -1,4 +1,4 @@
-#include "command/sandbox/judge.h"
+#include "command/drill/judge.h"
 
 #include <ctype.h>
 #include <inttypes.h>

@@ -9,7 +9,7 @@
 
 #include "base/clock.h"
 #include "client/c/text.h"
-#include "command/sandbox/drill_internal.h"
+#include "command/drill/drill_internal.h"
 
 enum {
     /* More than a pseudoterminal holds, so a round gets all that was printed before it began. */

@@ -12,8 +12,8 @@
  * Threads: one. Memory: about 40 KiB for a name, which forgets all but its JUDGE_TERMS_MAX highest
  * tokens.
  */
-#ifndef CALLSIGN_COMMAND_SANDBOX_JUDGE_H
-#define CALLSIGN_COMMAND_SANDBOX_JUDGE_H
+#ifndef CALLSIGN_COMMAND_DRILL_JUDGE_H
+#define CALLSIGN_COMMAND_DRILL_JUDGE_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -9,13 +9,13 @@
  *
  * Threads: the main thread of the supervisor. Memory: up to DRILL_NAMES_MAX judges (judge.h).
  */
-#ifndef CALLSIGN_COMMAND_SANDBOX_DRILL_INTERNAL_H
-#define CALLSIGN_COMMAND_SANDBOX_DRILL_INTERNAL_H
+#ifndef CALLSIGN_COMMAND_DRILL_DRILL_INTERNAL_H
+#define CALLSIGN_COMMAND_DRILL_DRILL_INTERNAL_H
 
-#include "command/sandbox/judge.h"
+#include "command/drill/judge.h"
+#include "command/drill/warden.h"
 #include "command/sandbox/proxy.h"
 #include "command/sandbox/sandbox_state.h"
-#include "command/sandbox/warden.h"
 
 enum {
     DRILL_REPLICAS = 3,

@@ -10,7 +10,7 @@
 #include <sys/param.h>
 
 #include "base/clock.h"
-#include "command/sandbox/drill_internal.h"
+#include "command/drill/drill_internal.h"
 
 enum {
     MARGIN_MS = 2000, /* by which a fault outlasts a timeout or a lease */

@@ -2,7 +2,7 @@
  * The command line of a drill. It has its own options, because --restart and --scenes would make
  * abbreviations for the other commands of the sandbox ambiguous.
  */
-#include "command/sandbox/drill.h"
+#include "command/drill/drill.h"
 
 #include <errno.h>
 #include <getopt.h>
@@ -11,8 +11,8 @@
 #include <string.h>
 
 #include "base/decimal.h"
+#include "command/drill/drill_internal.h"
 #include "command/options.h"
-#include "command/sandbox/drill_internal.h"
 
 static const struct option longs[] = {
     {"daemon", required_argument, NULL, 'b'},

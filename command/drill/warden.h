@@ -9,8 +9,8 @@
  *
  * Threads: one. Memory: none.
  */
-#ifndef CALLSIGN_COMMAND_SANDBOX_WARDEN_H
-#define CALLSIGN_COMMAND_SANDBOX_WARDEN_H
+#ifndef CALLSIGN_COMMAND_DRILL_WARDEN_H
+#define CALLSIGN_COMMAND_DRILL_WARDEN_H
 
 #include <stdbool.h>
 

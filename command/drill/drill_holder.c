@@ -11,7 +11,7 @@
 
 #include "base/clock.h"
 #include "client/c/text.h"
-#include "command/sandbox/drill_internal.h"
+#include "command/drill/drill_internal.h"
 
 enum {
     LOOKUP_MS = 1000,

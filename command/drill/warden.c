@@ -1,4 +1,4 @@
-#include "command/sandbox/warden.h"
+#include "command/drill/warden.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -10,7 +10,7 @@
 
 #include "base/clock.h"
 #include "client/c/text.h"
-#include "command/sandbox/drill_internal.h"
+#include "command/drill/drill_internal.h"
 
 enum { LANE_COLUMNS = 23, STRING_BYTES_MAX = 16 << 20, UNKNOWN_NAMES_MAX = 3 };
 
