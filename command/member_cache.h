@@ -18,7 +18,7 @@
 #include <limits.h>
 
 #include "base/hex.h"
-#include "client/c/net/learning.h"
+#include "client/c/net/members/learning.h"
 
 enum { MEMBER_CACHE_FILES_MAX = 128 };
 

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "base/thread.h"
-#include "client/c/net/endpoints.h"
+#include "client/c/net/members/endpoints.h"
 #include "client/c/net/transport.h"
 #include "command/command_state.h"
 #include "command/options.h"

@@ -37,9 +37,9 @@
 #include "client/c/mark.h"
 #include "client/c/mirror/mirror.h"
 #include "client/c/moves.h"
-#include "client/c/net/scouts.h"
+#include "client/c/net/members/scouts.h"
+#include "client/c/net/members/tour.h"
 #include "client/c/net/sse.h"
-#include "client/c/net/tour.h"
 
 enum {
     IDLE_MS = 15000,     /* replicas send a bookmark every 5 s; those of release 0.1.0 every 10 s */

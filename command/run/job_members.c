@@ -1,7 +1,7 @@
 #include "command/run/job_members.h"
 
 #include "client/c/lock/candidate.h"
-#include "client/c/net/endpoints.h"
+#include "client/c/net/members/endpoints.h"
 #include "command/run/job_variables.h"
 
 static pthread_mutex_t sharing = PTHREAD_MUTEX_INITIALIZER; /* keeps the updates in order */

@@ -9,7 +9,7 @@
 #include "base/thread.h"
 #include "client/c/net/host.h"
 #include "client/c/net/jitter.h"
-#include "client/c/net/scouts.h"
+#include "client/c/net/members/scouts.h"
 
 /* A replica is probed after this long without a byte, and has as long to answer. */
 enum { PROBE_MS = 1500 };

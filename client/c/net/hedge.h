@@ -28,7 +28,7 @@
 
 #include "base/list.h"
 #include "client/c/net/channel.h"
-#include "client/c/net/tour.h"
+#include "client/c/net/members/tour.h"
 
 enum { HEDGE_HELPERS_MAX = 16 };
 

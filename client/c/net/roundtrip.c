@@ -8,7 +8,7 @@
 #include "base/clock.h"
 #include "base/decimal.h"
 #include "client/c/mark.h"
-#include "client/c/net/learning.h"
+#include "client/c/net/members/learning.h"
 #include "client/c/net/response_parser.h"
 
 enum {

@@ -12,12 +12,12 @@
 #include "base/hex.h"
 #include "base/redact.h"
 #include "client/c/net/credentials.h"
-#include "client/c/net/home.h"
 #include "client/c/net/host.h"
 #include "client/c/net/jitter.h"
 #include "client/c/net/loopback.h"
-#include "client/c/net/scouts.h"
-#include "client/c/net/tour.h"
+#include "client/c/net/members/home.h"
+#include "client/c/net/members/scouts.h"
+#include "client/c/net/members/tour.h"
 #include "client/c/net/transport_state.h"
 
 enum {

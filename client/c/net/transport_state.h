@@ -8,9 +8,9 @@
 #define CALLSIGN_CLIENT_NET_TRANSPORT_STATE_H
 
 #include "client/c/cancel.h"
-#include "client/c/net/scouts.h"
+#include "client/c/net/members/scouts.h"
+#include "client/c/net/members/survey.h"
 #include "client/c/net/sequence.h"
-#include "client/c/net/survey.h"
 #include "client/c/net/transport.h"
 
 enum { TRANSPORT_RESOLVE_MS = 300 }; /* a name that takes longer counts as one address */

@@ -4,7 +4,7 @@
 
 #include "base/clock.h"
 #include "client/c/net/host.h"
-#include "client/c/net/inquiry.h"
+#include "client/c/net/members/inquiry.h"
 #include "client/c/net/transport_state.h"
 
 enum { SURVEY_TIMEOUT_MS = 3000 };

@@ -10,9 +10,9 @@
 
 #include "base/clock.h"
 #include "base/thread.h"
-#include "client/c/net/inquiry.h"
 #include "client/c/net/jitter.h"
-#include "client/c/net/recall.h"
+#include "client/c/net/members/inquiry.h"
+#include "client/c/net/members/recall.h"
 #include "client/c/net/transport_state.h"
 
 enum {

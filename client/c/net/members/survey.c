@@ -1,4 +1,4 @@
-#include "client/c/net/survey.h"
+#include "client/c/net/members/survey.h"
 
 #include <string.h>
 #include <sys/param.h>

@@ -10,14 +10,14 @@
  *
  * Threads: one at a time; no function blocks. Memory: only the struct.
  */
-#ifndef CALLSIGN_CLIENT_NET_TOUR_H
-#define CALLSIGN_CLIENT_NET_TOUR_H
+#ifndef CALLSIGN_CLIENT_NET_MEMBERS_TOUR_H
+#define CALLSIGN_CLIENT_NET_MEMBERS_TOUR_H
 
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
-#include "client/c/net/endpoints.h"
+#include "client/c/net/members/endpoints.h"
 
 struct scouts;
 

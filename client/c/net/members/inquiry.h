@@ -3,13 +3,13 @@
  *
  * Threads: one at a time; functions block. Memory: a thread and a channel for each address.
  */
-#ifndef CALLSIGN_CLIENT_NET_INQUIRY_H
-#define CALLSIGN_CLIENT_NET_INQUIRY_H
+#ifndef CALLSIGN_CLIENT_NET_MEMBERS_INQUIRY_H
+#define CALLSIGN_CLIENT_NET_MEMBERS_INQUIRY_H
 
 #include <pthread.h>
 
 #include "client/c/net/channel.h"
-#include "client/c/net/endpoints.h"
+#include "client/c/net/members/endpoints.h"
 
 struct cancel;
 

@@ -7,8 +7,8 @@
  *
  * Threads: one at a time. Memory: that of the caller.
  */
-#ifndef CALLSIGN_CLIENT_NET_HOME_H
-#define CALLSIGN_CLIENT_NET_HOME_H
+#ifndef CALLSIGN_CLIENT_NET_MEMBERS_HOME_H
+#define CALLSIGN_CLIENT_NET_MEMBERS_HOME_H
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -4,14 +4,14 @@
  *
  * Threads: pure functions. Memory: only the structs.
  */
-#ifndef CALLSIGN_CLIENT_NET_SURVEY_H
-#define CALLSIGN_CLIENT_NET_SURVEY_H
+#ifndef CALLSIGN_CLIENT_NET_MEMBERS_SURVEY_H
+#define CALLSIGN_CLIENT_NET_MEMBERS_SURVEY_H
 
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
-#include "client/c/net/learning.h"
+#include "client/c/net/members/learning.h"
 
 enum { SURVEY_GONE_MS = 20000 };
 

@@ -1,10 +1,10 @@
-#include "client/c/net/recall.h"
+#include "client/c/net/members/recall.h"
 
 #include <stdio.h>
 #include <string.h>
 
 #include "client/c/net/host.h"
-#include "client/c/net/inquiry.h"
+#include "client/c/net/members/inquiry.h"
 
 enum {
     DOWN_MS = 1500, /* an address is down after this silence; a lost SYN is repeated after 1 s */

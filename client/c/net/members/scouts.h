@@ -10,8 +10,8 @@
  *
  * Threads: any. Memory: a thread and a channel for each scout, for a few seconds.
  */
-#ifndef CALLSIGN_CLIENT_NET_SCOUTS_H
-#define CALLSIGN_CLIENT_NET_SCOUTS_H
+#ifndef CALLSIGN_CLIENT_NET_MEMBERS_SCOUTS_H
+#define CALLSIGN_CLIENT_NET_MEMBERS_SCOUTS_H
 
 #include <pthread.h>
 #include <stdbool.h>

@@ -1,4 +1,4 @@
-#include "client/c/net/scouts.h"
+#include "client/c/net/members/scouts.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,9 +1,9 @@
-#include "client/c/net/tour.h"
+#include "client/c/net/members/tour.h"
 
 #include <sys/param.h>
 
 #include "base/clock.h"
-#include "client/c/net/scouts.h"
+#include "client/c/net/members/scouts.h"
 
 /* Callers may be waiting for a socket, so they poll for the results of scouts. The interval is a
  * part of the time that these have taken so far. */

@@ -10,16 +10,16 @@
  *
  * Threads: any; the owner protects `home`. Memory: 28 KiB, until the last reference is released.
  */
-#ifndef CALLSIGN_CLIENT_NET_ENDPOINTS_H
-#define CALLSIGN_CLIENT_NET_ENDPOINTS_H
+#ifndef CALLSIGN_CLIENT_NET_MEMBERS_ENDPOINTS_H
+#define CALLSIGN_CLIENT_NET_MEMBERS_ENDPOINTS_H
 
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
-#include "client/c/net/home.h"
-#include "client/c/net/learning.h"
+#include "client/c/net/members/home.h"
+#include "client/c/net/members/learning.h"
 
 struct channel;
 struct channel_config;

@@ -1,4 +1,4 @@
-#include "client/c/net/learning.h"
+#include "client/c/net/members/learning.h"
 
 #include <arpa/inet.h>
 #include <string.h>

@@ -8,8 +8,8 @@
  *
  * Threads: one at a time for a change. Memory: only the struct, which may be copied.
  */
-#ifndef CALLSIGN_CLIENT_NET_LEARNING_H
-#define CALLSIGN_CLIENT_NET_LEARNING_H
+#ifndef CALLSIGN_CLIENT_NET_MEMBERS_LEARNING_H
+#define CALLSIGN_CLIENT_NET_MEMBERS_LEARNING_H
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -1,4 +1,4 @@
-#include "client/c/net/home.h"
+#include "client/c/net/members/home.h"
 
 #include "client/c/net/jitter.h"
 

@@ -1,4 +1,4 @@
-#include "client/c/net/endpoints.h"
+#include "client/c/net/members/endpoints.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,4 +1,4 @@
-#include "client/c/net/inquiry.h"
+#include "client/c/net/members/inquiry.h"
 
 #include <stdlib.h>
 

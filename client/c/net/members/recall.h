@@ -4,8 +4,8 @@
  *
  * Threads: any; the function blocks. Memory: that of an inquiry.
  */
-#ifndef CALLSIGN_CLIENT_NET_RECALL_H
-#define CALLSIGN_CLIENT_NET_RECALL_H
+#ifndef CALLSIGN_CLIENT_NET_MEMBERS_RECALL_H
+#define CALLSIGN_CLIENT_NET_MEMBERS_RECALL_H
 
 struct cancel;
 struct channel_config;

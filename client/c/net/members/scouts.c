@@ -1,4 +1,4 @@
-#include "client/c/net/scouts.h"
+#include "client/c/net/members/scouts.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -7,7 +7,7 @@
 #include "base/clock.h"
 #include "base/thread.h"
 #include "client/c/net/channel.h"
-#include "client/c/net/endpoints.h"
+#include "client/c/net/members/endpoints.h"
 
 enum { ATTEMPT_MS = 3000, ATTEMPTS_MAX = 3 }; /* further attempts continue a slow handshake */
 
