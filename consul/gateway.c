@@ -193,11 +193,11 @@ static void run_parts(struct task *t, struct front_server *front, struct consul_
     /* Blocked reads leave some connections for renewals and writes. */
     const unsigned waiters_max = front->lobby.connections_max / 4 * 3;
     struct store *store = t->store;
-    struct follower_hooks follower = {.on_move = on_gateway_move, .data = store};
+    struct move_listener listener = {.on_move = on_gateway_move, .data = store};
     struct upkeep *upkeep;
 
     store_init(store);
-    moves_follow(store->client, &follower);
+    moves_add_listener(store->client, &listener);
     store->node_name = config->node_name;
     store->datacenter = config->datacenter;
     store->pairs = cache_new_for_pairs();
@@ -214,7 +214,7 @@ static void run_parts(struct task *t, struct front_server *front, struct consul_
     callsign_cancel(store->client);
     upkeep_stop(upkeep);
     changes_stop(store->changes);
-    moves_unfollow(store->client, &follower);
+    moves_remove_listener(store->client, &listener);
     convoy_free(store->convoy);
     records_free(store->records);
     cache_free(store->sessions);

@@ -330,7 +330,7 @@ static bool check_guards(struct call *call, const struct callsign_batch *batch,
 {
     for (size_t i = 0; i < batch->ops_count; i++) {
         const struct callsign_op *op = &batch->ops[i];
-        const struct follower_grant guard = {op->env_id, op->name, op->if_revision};
+        const struct move_listener_grant guard = {op->env_id, op->name, op->if_revision};
 
         if (op->kind == CALLSIGN_OP_GUARD && !moves_check_guard(call->c, &guard, call->answer)) {
             if (ret_refused_index != NULL) {

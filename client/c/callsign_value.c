@@ -99,7 +99,7 @@ static enum callsign_result change_value(struct callsign *c,
     }
     put_key(call.target, change->key, change->env_id);
     if (change->lock != NULL) {
-        const struct follower_grant guard = {change->env_id, change->lock, change->token};
+        const struct move_listener_grant guard = {change->env_id, change->lock, change->token};
 
         if (!moves_check_guard(c, &guard, a)) {
             return call_end(&call);

@@ -2,17 +2,17 @@
 
 #include "client/c/call.h"
 
-void moves_follow(const struct callsign *c, struct follower_hooks *f)
+void moves_add_listener(const struct callsign *c, struct move_listener *listener)
 {
     if (c->transport != NULL) {
-        transport_follow(c->transport, f);
+        transport_add_listener(c->transport, listener);
     }
 }
 
-void moves_unfollow(const struct callsign *c, struct follower_hooks *f)
+void moves_remove_listener(const struct callsign *c, struct move_listener *listener)
 {
     if (c->transport != NULL && !call_is_inherited(c)) {
-        transport_unfollow(c->transport, f);
+        transport_remove_listener(c->transport, listener);
     }
 }
 
@@ -32,7 +32,7 @@ uint64_t moves_quiet_ms(const struct callsign *c, uint32_t ttl_ms)
     return transport_moved_ms(c->transport) + ttl_ms;
 }
 
-bool moves_check_guard(const struct callsign *c, const struct follower_grant *guard,
+bool moves_check_guard(const struct callsign *c, const struct move_listener_grant *guard,
                        struct callsign_answer *a)
 {
     if (moves_count(c) == 0 || !transport_has_former_grant(c->transport, guard)) {

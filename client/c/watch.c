@@ -809,19 +809,19 @@ static void follow(struct event_stream *s, struct channel *ch)
 {
     const struct callsign *c = s->watch->c;
     const uint64_t deadline_ms = clock_now_ms() + c->timeout_ms;
-    struct follower_hooks follower = {.on_move = on_watch_move, .data = s->watch};
+    struct move_listener listener = {.on_move = on_watch_move, .data = s->watch};
 
     s->moves = moves_count(c);
     transport_await_recall(c->transport, c->cancel, deadline_ms);
     transport_catch_up(c->transport, c->cancel, deadline_ms);
-    moves_follow(c, &follower);
+    moves_add_listener(c, &listener);
     begin_in_cluster(s, ch);
     while (advance_watch(s, ch)) {
         if (s->moves != moves_count(c)) {
             begin_in_cluster(s, ch);
         }
     }
-    moves_unfollow(c, &follower);
+    moves_remove_listener(c, &listener);
     endpoints_release(s->tour.set);
 }
 

@@ -479,7 +479,7 @@ static void *run(void *data)
 
 static void free_keeper(struct callsign_keeper *k)
 {
-    moves_unfollow(&k->steady, &k->follower);
+    moves_remove_listener(&k->steady, &k->listener);
     locker_free(k->locker);
     holdings_fini(&k->holdings);
     (void)pthread_cond_destroy(&k->wake);
@@ -548,14 +548,14 @@ static struct callsign_keeper *new_keeper(struct callsign *c, const struct calls
     holdings_init(&k->holdings);
     (void)pthread_mutex_init(&k->lock, NULL);
     thread_cond_init(&k->wake);
-    list_init(&k->follower.link);
+    list_init(&k->listener.link);
     k->locker = keeper_new_locker(k);
     if (k->locker == NULL || !copy_texts(k, node)) {
         free_keeper(k);
         return NULL;
     }
-    k->follower = locker_follower(k->locker);
-    moves_follow(c, &k->follower);
+    k->listener = locker_move_listener(k->locker);
+    moves_add_listener(c, &k->listener);
     k->asked_moves = moves_count(c);
     locker_keep_quiet(k->locker, moves_quiet_ms(c, node->ttl_ms));
     return k;

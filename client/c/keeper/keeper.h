@@ -83,7 +83,7 @@ struct callsign_keeper {
 
     struct holdings holdings;
     struct locker *locker;
-    struct follower_hooks follower;   /* that of the locker */
+    struct move_listener listener;    /* that of the locker */
     unsigned asked_moves;             /* moves_count() before the last request about the lease */
     atomic_uint renewed_moves;        /* the same for the last successful one */
     atomic_uint_fast64_t end_ms;      /* the lease lasts at least until then; 0: it was lost */

@@ -275,7 +275,7 @@ static void on_locker_move(void *data)
     leave_locker(l);
 }
 
-static bool has_former_grant(void *data, const struct follower_grant *grant)
+static bool has_former_grant(void *data, const struct move_listener_grant *grant)
 {
     struct locker *l = data;
     bool is_found = false;
@@ -291,9 +291,9 @@ static bool has_former_grant(void *data, const struct follower_grant *grant)
     return is_found;
 }
 
-struct follower_hooks locker_follower(struct locker *l)
+struct move_listener locker_move_listener(struct locker *l)
 {
-    return (struct follower_hooks){
+    return (struct move_listener){
         .on_move = on_locker_move, .has_former_grant = has_former_grant, .data = l};
 }
 

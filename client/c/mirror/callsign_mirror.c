@@ -47,7 +47,7 @@ struct callsign_mirror {
     struct cancel ending;        /* cancels the requests of `inner` */
     struct mirror mirror;        /* changed with `changing` held */
     atomic_bool is_used;         /* there was a lookup since the last probe */
-    struct follower_hooks follower;
+    struct move_listener listener;
     bool has_moved; /* the watcher began in a former cluster; needs `changing` */
 
     struct callsign_watch watch;
@@ -307,7 +307,7 @@ static void *run(void *data)
 
 static void free_mirror(struct callsign_mirror *m)
 {
-    moves_unfollow(&m->inner, &m->follower);
+    moves_remove_listener(&m->inner, &m->listener);
     mirror_fini(&m->mirror);
     (void)pthread_cond_destroy(&m->moved);
     (void)pthread_cond_destroy(&m->wake);
@@ -354,8 +354,8 @@ static struct callsign_mirror *new_mirror(struct callsign *c,
     (void)pthread_mutex_init(&m->lock, NULL);
     thread_cond_init(&m->wake);
     thread_cond_init(&m->moved);
-    m->follower = (struct follower_hooks){.on_move = on_mirror_move, .data = m};
-    moves_follow(c, &m->follower);
+    m->listener = (struct move_listener){.on_move = on_mirror_move, .data = m};
+    moves_add_listener(c, &m->listener);
     if (mirroring->prefix != NULL && m->prefix == NULL) {
         free_mirror(m);
         return NULL;

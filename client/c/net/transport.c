@@ -156,7 +156,7 @@ bool transport_new(const char *const *endpoints, size_t count, struct channel_co
     (void)pthread_mutex_init(&t->lock, NULL);
     t->config.on_foreign = on_foreign;
     t->config.foreign_data = t;
-    list_init(&t->followers);
+    list_init(&t->listeners);
     list_init(&t->requests);
     transport_init_surveyor(t);
     scouts_init(&t->scouts, &t->config);
@@ -556,27 +556,27 @@ void transport_note_round_trip(struct transport *t, uint64_t ms)
 
 /* --- Moves -------------------------------------------------------------------------------- */
 
-void transport_follow(struct transport *t, struct follower_hooks *f)
+void transport_add_listener(struct transport *t, struct move_listener *listener)
 {
     (void)pthread_mutex_lock(&t->lock);
-    list_push_back(&t->followers, &f->link);
+    list_push_back(&t->listeners, &listener->link);
     transport_watch_names(t);
     (void)pthread_mutex_unlock(&t->lock);
 }
 
-void transport_unfollow(struct transport *t, struct follower_hooks *f)
+void transport_remove_listener(struct transport *t, struct move_listener *listener)
 {
     (void)pthread_mutex_lock(&t->lock);
-    list_remove(&f->link);
+    list_remove(&listener->link);
     (void)pthread_mutex_unlock(&t->lock);
 }
 
-void transport_tell_followers(struct list *followers)
+void transport_tell_listeners(struct list *listeners)
 {
-    for (struct list *at = followers->next; at != followers; at = at->next) {
-        const struct follower_hooks *f = LIST_ENTRY(at, struct follower_hooks, link);
+    for (struct list *at = listeners->next; at != listeners; at = at->next) {
+        const struct move_listener *listener = LIST_ENTRY(at, struct move_listener, link);
 
-        f->on_move(f->data);
+        listener->on_move(listener->data);
     }
 }
 
@@ -589,8 +589,8 @@ bool transport_move(struct transport *t, const struct learning *learning)
     }
     atomic_store(&t->moved_ms, clock_now_ms());
     atomic_fetch_add(&t->moves, 1);
-    transport_tell_followers(&t->followers);
-    transport_tell_followers(&t->requests);
+    transport_tell_listeners(&t->listeners);
+    transport_tell_listeners(&t->requests);
     for (size_t i = 0; i < t->idle_count; i++) {
         channel_disconnect(t->idle[i]);
     }
@@ -610,16 +610,16 @@ uint64_t transport_moved_ms(const struct transport *t)
     return atomic_load(&t->moved_ms);
 }
 
-bool transport_has_former_grant(struct transport *t, const struct follower_grant *grant)
+bool transport_has_former_grant(struct transport *t, const struct move_listener_grant *grant)
 {
     bool is_former = false;
 
     (void)pthread_mutex_lock(&t->lock);
-    for (struct list *at = t->followers.next; at != &t->followers && !is_former; at = at->next) {
-        const struct follower_hooks *f = LIST_ENTRY(at, struct follower_hooks, link);
+    for (struct list *at = t->listeners.next; at != &t->listeners && !is_former; at = at->next) {
+        const struct move_listener *listener = LIST_ENTRY(at, struct move_listener, link);
 
-        if (f->has_former_grant != NULL) {
-            is_former = f->has_former_grant(f->data, grant);
+        if (listener->has_former_grant != NULL) {
+            is_former = listener->has_former_grant(listener->data, grant);
         }
     }
     (void)pthread_mutex_unlock(&t->lock);

@@ -50,7 +50,7 @@
 #include <stdint.h>
 
 #include "client/c/net/channel.h"
-#include "client/c/net/follower.h"
+#include "client/c/net/move_listener.h"
 
 struct cancel;
 struct endpoints;
@@ -180,11 +180,11 @@ void transport_await_recall(struct transport *t, struct cancel *cancel, uint64_t
 void transport_catch_up(struct transport *t, struct cancel *cancel, uint64_t deadline_ms);
 
 /* See moves.h. */
-void transport_follow(struct transport *t, struct follower_hooks *f);
-void transport_unfollow(struct transport *t, struct follower_hooks *f);
+void transport_add_listener(struct transport *t, struct move_listener *listener);
+void transport_remove_listener(struct transport *t, struct move_listener *listener);
 unsigned transport_moves(const struct transport *t);
 uint64_t transport_moved_ms(const struct transport *t);
-bool transport_has_former_grant(struct transport *t, const struct follower_grant *grant);
+bool transport_has_former_grant(struct transport *t, const struct move_listener_grant *grant);
 
 /* Whether a given endpoint has led to another cluster in the last survey. */
 bool transport_is_disputed(const struct transport *t);

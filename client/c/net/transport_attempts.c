@@ -583,14 +583,14 @@ static bool is_interruptible(const struct attempts *j)
 
 static void try_interruptible_rounds(struct attempts *j)
 {
-    struct follower_hooks follower = {.on_move = hedge_interrupt, .data = &j->hedge};
+    struct move_listener listener = {.on_move = hedge_interrupt, .data = &j->hedge};
     struct transport *t = j->transport;
 
     (void)pthread_mutex_lock(&t->lock);
-    list_push_back(&t->requests, &follower.link);
+    list_push_back(&t->requests, &listener.link);
     (void)pthread_mutex_unlock(&t->lock);
     try_rounds(j);
-    transport_unfollow(t, &follower);
+    transport_remove_listener(t, &listener);
 }
 
 /* Sets the outcome if no replica has decided. */

@@ -51,8 +51,8 @@ struct transport {
     char
         own[LEARNING_CLUSTER_DIGITS + 1]; /* as in `set`, which gets the first one a moment later */
     struct transport_surveyor surveyor;
-    struct list followers;
-    struct list requests; /* followers that end a round whose endpoints have become useless */
+    struct list listeners;
+    struct list requests; /* listeners that end a round whose endpoints have become useless */
     void (*on_change)(void *data);
     void *change_data;
     struct sequence sequence;
@@ -88,7 +88,7 @@ void transport_replace_endpoints(struct transport *t, const struct learning *lea
 bool transport_move(struct transport *t, const struct learning *learning);
 
 /* With the lock held. Calls `on_move` of each. */
-void transport_tell_followers(struct list *followers);
+void transport_tell_listeners(struct list *listeners);
 
 /* --- Surveys ------------------------------------------------------------------------------ */
 
@@ -96,7 +96,7 @@ void transport_init_surveyor(struct transport *t);
 /* Interrupts the thread, and waits for it. */
 void transport_fini_surveyor(struct transport *t);
 
-/* With the lock held. Call it for each new follower or set. */
+/* With the lock held. Call it for each new listener or set. */
 void transport_watch_names(struct transport *t);
 
 /* Makes a survey due. It `is_urgent` if the own cluster does not respond. */

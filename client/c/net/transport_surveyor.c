@@ -55,7 +55,7 @@ static void check_cache(struct transport *t)
             atomic_store(&t->down_ms, clock_now_ms());
         }
         transport_replace_endpoints(t, t->cached);
-        transport_tell_followers(&t->requests);
+        transport_tell_listeners(&t->requests);
     }
     atomic_store(&t->may_recall, false);
 }
@@ -180,7 +180,7 @@ void transport_watch_names(struct transport *t)
         plan_resolving(t);
     }
     has_names = atomic_load(&t->surveyor.resolve_ms) != UINT64_MAX;
-    if (t->surveyor.has_thread || (has_names && !list_empty(&t->followers))) {
+    if (t->surveyor.has_thread || (has_names && !list_empty(&t->listeners))) {
         wake_surveyor(t);
     }
 }
