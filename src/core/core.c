@@ -327,7 +327,7 @@ static void on_gate_open(void *data, struct readgate_waiter *w)
 static void begin(struct core *c, struct service_request *r)
 {
     if (service_op_reports(r->op)) {
-        core_fill(c, r);
+        core_status_serve(c, r);
     } else if (c->draining) {
         core_answer(c, r, ERR_SHUTTING_DOWN);
     } else if (!has_fallback(&r->command) && !registry_permits(registry(c), &r->command)) {

@@ -73,10 +73,10 @@ uint64_t core_confirm_late_ms(const struct core *c);
  * now. */
 bool core_decree(struct core *c, const struct command *command);
 
-/* --- core_fill.c --- */
+/* --- core_status.c --- */
 
 /* Answers SERVICE_CLUSTER and SERVICE_METRICS. */
-void core_fill(struct core *c, struct service_request *r);
+void core_status_serve(struct core *c, struct service_request *r);
 
 /* --- core_heard.c --- */
 

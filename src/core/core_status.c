@@ -216,7 +216,7 @@ static void fill_metrics(const struct core *c, struct service_metrics *ret_metri
     fill_locks(registry, m);
 }
 
-void core_fill(struct core *c, struct service_request *r)
+void core_status_serve(struct core *c, struct service_request *r)
 {
     if (r->op == SERVICE_CLUSTER) {
         r->cluster = mem_zalloc(1, sizeof *r->cluster);
