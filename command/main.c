@@ -24,7 +24,7 @@
 #include "command/ca_file.h"
 #include "command/command.h"
 #include "command/drill/drill.h"
-#include "command/member_memory.h"
+#include "command/member_sharing.h"
 #include "command/options.h"
 #include "command/print.h"
 #include "command/run/job_variables.h"
@@ -104,17 +104,17 @@ static enum callsign_result
 run_with_handle(struct callsign *c, const struct callsign_config *config, const struct options *o)
 {
     const enum print_form form = choose_form(o);
-    static struct member_memory members;
+    static struct member_sharing members;
     enum callsign_result result;
 
-    member_memory_init(&members, c->transport, o);
+    member_sharing_init(&members, c->transport, o);
     if (o->command == OPTIONS_LEAD && !command_lead_prepare(o)) {
         perror("callsign: the command cannot be started");
-        member_memory_fini(&members);
+        member_sharing_fini(&members);
         return CALLSIGN_FAILED;
     }
     /* From here on, other threads read the environment, and setenv() could crash them. */
-    member_memory_start(&members);
+    member_sharing_start(&members);
     print_use_colors(form != PRINT_JSON && wants_colors(o));
     print_use_headers(o->headers);
     if (o->command == OPTIONS_GATEWAY) {
@@ -122,7 +122,7 @@ run_with_handle(struct callsign *c, const struct callsign_config *config, const 
     } else {
         result = command_run(c, config, o, form);
     }
-    member_memory_fini(&members);
+    member_sharing_fini(&members);
     return result;
 }
 

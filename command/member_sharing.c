@@ -1,4 +1,4 @@
-#include "command/member_memory.h"
+#include "command/member_sharing.h"
 
 #include <string.h>
 
@@ -27,7 +27,7 @@ static void warn_of_former_members(const struct learning_list *list)
     text_fini(&members);
 }
 
-static void update_cache(struct member_memory *m, const struct learning *l)
+static void update_cache(struct member_sharing *m, const struct learning *l)
 {
     struct text_buf text;
 
@@ -42,7 +42,7 @@ static void update_cache(struct member_memory *m, const struct learning *l)
     text_fini(&text);
 }
 
-static void remember_members(struct member_memory *m)
+static void remember_members(struct member_sharing *m)
 {
     struct endpoints *set = transport_endpoints(m->transport);
 
@@ -58,7 +58,7 @@ static void remember_members(struct member_memory *m)
 }
 
 /* Returns false if there is no change left, and the thread has to stop. */
-static bool await_members(struct member_memory *m)
+static bool await_members(struct member_sharing *m)
 {
     bool has_changed;
 
@@ -72,7 +72,7 @@ static bool await_members(struct member_memory *m)
     return has_changed;
 }
 
-static void *run_member_memory(void *data)
+static void *run_member_sharing(void *data)
 {
     while (await_members(data)) {
         remember_members(data);
@@ -82,18 +82,18 @@ static void *run_member_memory(void *data)
 
 static void on_members(void *data)
 {
-    struct member_memory *m = data;
+    struct member_sharing *m = data;
 
     (void)pthread_mutex_lock(&m->lock);
     m->has_changed = true;
     if (!m->has_thread) {
-        m->has_thread = thread_create(&m->thread, NULL, run_member_memory, m) == 0;
+        m->has_thread = thread_create(&m->thread, NULL, run_member_sharing, m) == 0;
     }
     (void)pthread_cond_signal(&m->wake);
     (void)pthread_mutex_unlock(&m->lock);
 }
 
-static void recall_members(struct member_memory *m)
+static void recall_members(struct member_sharing *m)
 {
     m->is_job = transport_bind(m->transport, m->saved);
     if (m->is_job) {
@@ -105,7 +105,7 @@ static void recall_members(struct member_memory *m)
     }
 }
 
-void member_memory_init(struct member_memory *m, struct transport *t, const struct options *o)
+void member_sharing_init(struct member_sharing *m, struct transport *t, const struct options *o)
 {
     memset(m, 0, sizeof(*m));
     if (t == NULL || !transport_learns(t)) {
@@ -122,7 +122,7 @@ void member_memory_init(struct member_memory *m, struct transport *t, const stru
     }
 }
 
-void member_memory_start(struct member_memory *m)
+void member_sharing_start(struct member_sharing *m)
 {
     struct transport *t = m->transport;
     struct endpoints *set;
@@ -144,7 +144,7 @@ void member_memory_start(struct member_memory *m)
     transport_observe(t, on_members, m);
 }
 
-void member_memory_fini(struct member_memory *m)
+void member_sharing_fini(struct member_sharing *m)
 {
     if (m->transport == NULL) {
         return;
