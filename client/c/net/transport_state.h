@@ -27,7 +27,7 @@ struct transport_surveyor {
     bool is_due;                  /* a survey is wanted */
     uint64_t survey_ms;           /* its earliest time */
     uint64_t urgent_ms;           /* the same if the own cluster does not respond */
-    struct survey_streak streak;
+    struct survey_absence absence;
 };
 
 struct transport {

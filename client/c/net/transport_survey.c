@@ -206,7 +206,7 @@ static void move_to_other(const struct survey_run *run, const char *reason)
         t->surveyor.is_due = true;
         return;
     }
-    memset(&t->surveyor.streak, 0, sizeof(t->surveyor.streak));
+    memset(&t->surveyor.absence, 0, sizeof(t->surveyor.absence));
     (void)snprintf(message, sizeof(message),
                    "this program moves to another cluster, from %s to %s, because %s; any locks "
                    "that it held are lost",
@@ -218,7 +218,7 @@ static void act_on_findings(const struct survey_run *run)
 {
     struct transport *t = run->transport;
 
-    switch (survey_decide(&run->survey, &t->set->learning.own, &t->surveyor.streak)) {
+    switch (survey_decide(&run->survey, &t->set->learning.own, &t->surveyor.absence)) {
     case SURVEY_STAY:
         stay_in_cluster(run, false);
         break;
@@ -246,7 +246,7 @@ void transport_survey(struct transport *t, const struct endpoints *set)
     if (is_complete) {
         act_on_findings(&run);
     } else {
-        memset(&t->surveyor.streak, 0, sizeof(t->surveyor.streak));
+        memset(&t->surveyor.absence, 0, sizeof(t->surveyor.absence));
     }
     (void)pthread_mutex_unlock(&t->lock);
     inquiry_fini(&run.given);

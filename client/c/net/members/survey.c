@@ -46,19 +46,19 @@ static bool has_every_address(const struct learning_list *other, const struct le
 }
 
 /* The time in which a machine was suspended is no evidence. */
-static void extend_streak(struct survey_streak *streak, const struct survey *s)
+static void extend_absence(struct survey_absence *absence, const struct survey *s)
 {
-    const bool has_gap = s->now_ms >= streak->last_ms + SURVEY_GONE_MS;
+    const bool has_gap = s->now_ms >= absence->last_ms + SURVEY_GONE_MS;
 
-    if (has_gap || strcmp(streak->cluster, s->other.cluster) != 0) {
-        memcpy(streak->cluster, s->other.cluster, sizeof(streak->cluster));
-        streak->first_ms = s->now_ms;
+    if (has_gap || strcmp(absence->cluster, s->other.cluster) != 0) {
+        memcpy(absence->cluster, s->other.cluster, sizeof(absence->cluster));
+        absence->first_ms = s->now_ms;
     }
-    streak->last_ms = s->now_ms;
+    absence->last_ms = s->now_ms;
 }
 
 enum survey_decision survey_decide(const struct survey *s, const struct learning_list *own,
-                                   struct survey_streak *streak)
+                                   struct survey_absence *absence)
 {
     if (names_have_moved(s)) {
         return SURVEY_NAMES_MOVED;
@@ -66,14 +66,14 @@ enum survey_decision survey_decide(const struct survey *s, const struct learning
     if (!addresses_agree(s) || s->has_own_learned) {
         const size_t strangers = s->found[SURVEY_OTHER] + s->found[SURVEY_UNUSABLE];
 
-        memset(streak, 0, sizeof(*streak));
+        memset(absence, 0, sizeof(*absence));
         return strangers > 0 ? SURVEY_STAY_AND_WARN : SURVEY_STAY;
     }
     if (has_every_address(&s->other, own)) {
         return SURVEY_CLUSTER_REPLACED;
     }
-    extend_streak(streak, s);
-    if (s->now_ms >= MAX(streak->first_ms, s->heard_ms) + SURVEY_GONE_MS) {
+    extend_absence(absence, s);
+    if (s->now_ms >= MAX(absence->first_ms, s->heard_ms) + SURVEY_GONE_MS) {
         return SURVEY_CLUSTER_GONE;
     }
     return SURVEY_STAY_AND_WARN;

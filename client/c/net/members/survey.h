@@ -40,7 +40,7 @@ struct survey {
 };
 
 /* Successive surveys that have agreed, and have not found the own cluster. Begins as zero. */
-struct survey_streak {
+struct survey_absence {
     char cluster[LEARNING_CLUSTER_DIGITS + 1];
     uint64_t first_ms, last_ms;
 };
@@ -51,8 +51,8 @@ void survey_count(struct survey *s, enum survey_finding finding, const struct le
 /* Whether the learned endpoints must be asked too. */
 bool survey_needs_learned(const struct survey *s);
 
-/* `own` is the last list of the own cluster. Updates `streak`. */
+/* `own` is the last list of the own cluster. Updates `absence`. */
 enum survey_decision survey_decide(const struct survey *s, const struct learning_list *own,
-                                   struct survey_streak *streak);
+                                   struct survey_absence *absence);
 
 #endif

@@ -36,12 +36,12 @@ static struct survey survey_of(const char *addresses)
 }
 
 /* Repeats the survey for that time, and returns the last decision. */
-static enum survey_decision repeat(struct survey *s, struct survey_streak *streak, uint64_t ms)
+static enum survey_decision repeat(struct survey *s, struct survey_absence *absence, uint64_t ms)
 {
     for (const uint64_t end_ms = s->now_ms + ms; s->now_ms < end_ms; s->now_ms += STEP_MS) {
-        (void)survey_decide(s, &own, streak);
+        (void)survey_decide(s, &own, absence);
     }
-    return survey_decide(s, &own, streak);
+    return survey_decide(s, &own, absence);
 }
 
 static void the_first_matching_row_applies(void **state)
@@ -66,12 +66,12 @@ static void the_first_matching_row_applies(void **state)
     (void)state;
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
         struct survey s = survey_of(rows[i].addresses);
-        struct survey_streak streak = {.first_ms = 0};
+        struct survey_absence absence = {.first_ms = 0};
 
         s.has_familiar = rows[i].has_familiar;
         s.has_own_learned = rows[i].has_own_learned;
-        assert_int_equal(repeat(&s, &streak, 0), rows[i].at_first);
-        assert_int_equal(repeat(&s, &streak, SURVEY_GONE_MS), rows[i].later);
+        assert_int_equal(repeat(&s, &absence, 0), rows[i].at_first);
+        assert_int_equal(repeat(&s, &absence, SURVEY_GONE_MS), rows[i].later);
     }
 }
 
@@ -79,20 +79,20 @@ static void any_doubt_begins_the_wait_again(void **state)
 {
     const uint64_t almost_ms = SURVEY_GONE_MS - STEP_MS;
     const struct survey silence = survey_of("-");
-    struct survey_streak streak = {.first_ms = 0};
+    struct survey_absence absence = {.first_ms = 0};
     struct survey s = survey_of("A");
 
     (void)state;
-    assert_int_equal(repeat(&s, &streak, almost_ms), SURVEY_STAY_AND_WARN);
+    assert_int_equal(repeat(&s, &absence, almost_ms), SURVEY_STAY_AND_WARN);
     s.heard_ms = s.now_ms;
-    assert_int_equal(repeat(&s, &streak, almost_ms), SURVEY_STAY_AND_WARN);
+    assert_int_equal(repeat(&s, &absence, almost_ms), SURVEY_STAY_AND_WARN);
     s.other.cluster[0] = 'B';
-    assert_int_equal(repeat(&s, &streak, almost_ms), SURVEY_STAY_AND_WARN);
-    assert_int_equal(survey_decide(&silence, &own, &streak), SURVEY_STAY);
-    assert_int_equal(repeat(&s, &streak, almost_ms), SURVEY_STAY_AND_WARN);
+    assert_int_equal(repeat(&s, &absence, almost_ms), SURVEY_STAY_AND_WARN);
+    assert_int_equal(survey_decide(&silence, &own, &absence), SURVEY_STAY);
+    assert_int_equal(repeat(&s, &absence, almost_ms), SURVEY_STAY_AND_WARN);
     s.now_ms += SURVEY_GONE_MS; /* the machine was suspended */
-    assert_int_equal(repeat(&s, &streak, almost_ms), SURVEY_STAY_AND_WARN);
-    assert_int_equal(repeat(&s, &streak, STEP_MS), SURVEY_CLUSTER_GONE);
+    assert_int_equal(repeat(&s, &absence, almost_ms), SURVEY_STAY_AND_WARN);
+    assert_int_equal(repeat(&s, &absence, STEP_MS), SURVEY_CLUSTER_GONE);
 }
 
 int main(void)
