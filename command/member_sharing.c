@@ -93,7 +93,7 @@ static void on_members(void *data)
     (void)pthread_mutex_unlock(&m->lock);
 }
 
-static void recall_members(struct member_sharing *m)
+static void load_members(struct member_sharing *m)
 {
     m->is_job = transport_bind(m->transport, m->saved);
     if (m->is_job) {
@@ -137,7 +137,7 @@ void member_sharing_start(struct member_sharing *m)
     }
     endpoints_release(set);
 
-    recall_members(m);
+    load_members(m);
     if (m->is_job) {
         remember_members(m);
     }

@@ -812,7 +812,7 @@ static void follow(struct event_stream *s, struct channel *ch)
     struct move_listener listener = {.on_move = on_watch_move, .data = s->watch};
 
     s->moves = moves_count(c);
-    transport_await_recall(c->transport, c->cancel, deadline_ms);
+    transport_await_cache_check(c->transport, c->cancel, deadline_ms);
     transport_catch_up(c->transport, c->cancel, deadline_ms);
     moves_add_listener(c, &listener);
     begin_in_cluster(s, ch);

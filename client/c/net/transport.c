@@ -458,7 +458,7 @@ bool transport_admits(struct transport *t, const struct endpoints *set, const ch
     (void)pthread_mutex_lock(&t->lock);
     if (t->own[0] == '\0') {
         memcpy(t->own, list.cluster, sizeof(t->own));
-        atomic_store(&t->may_recall, false);
+        atomic_store(&t->is_cache_undecided, false);
     }
     is_own = strcmp(t->own, list.cluster) == 0;
     (void)pthread_mutex_unlock(&t->lock);
@@ -505,7 +505,7 @@ bool transport_offer_cache(struct transport *t, const char *saved)
         return false;
     }
     t->cached = cached;
-    atomic_store(&t->may_recall, true);
+    atomic_store(&t->is_cache_undecided, true);
     return true;
 }
 

@@ -168,12 +168,12 @@ void transport_note_heard(struct transport *t, uint64_t now_ms);
 
 /* These take a result of learning_save(), before the first request, and return false if it is not
  * valid for these endpoints. With the first, the client stays in that cluster forever. With the
- * second, it uses those members only as recall.h allows. */
+ * second, it uses those members only as cache_check.h allows. */
 bool transport_bind(struct transport *t, const char *saved);
 bool transport_offer_cache(struct transport *t, const char *saved);
 
 /* Waits until it is decided whether the cache is used. */
-void transport_await_recall(struct transport *t, struct cancel *cancel, uint64_t deadline_ms);
+void transport_await_cache_check(struct transport *t, struct cancel *cancel, uint64_t deadline_ms);
 
 /* Has the given names checked if that is due. If it is long overdue, waits for the result, for up
  * to half of the time until the deadline. */

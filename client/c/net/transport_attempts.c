@@ -258,8 +258,8 @@ static void note_answer(struct attempts *j, const struct hedge_result *r,
     if (has_succeeded || a->cluster[0] != '\0') {
         transport_note_heard(j->transport, r->begun_ms + r->took_ms);
     }
-    if (a->denied && atomic_load(&j->transport->may_recall)) {
-        atomic_store(&j->transport->may_recall, false);
+    if (a->denied && atomic_load(&j->transport->is_cache_undecided)) {
+        atomic_store(&j->transport->is_cache_undecided, false);
     }
     transport_learn(j->transport, j->tour.set, r->index, text_string(&a->members));
 }
@@ -503,7 +503,7 @@ static void consult_surveyor(struct attempts *j, bool is_final)
     struct transport *t = j->transport;
 
     if (is_final) {
-        transport_await_recall(t, wanted->cancel, wanted->deadline_ms);
+        transport_await_cache_check(t, wanted->cancel, wanted->deadline_ms);
     }
     if (!j->met_foreign || is_round_outdated(j)) {
         return;
@@ -578,7 +578,7 @@ static bool is_interruptible(const struct attempts *j)
     if (j->wanted->hold_ms != 0) {
         return true;
     }
-    return j->wanted->http.sink == NULL && atomic_load(&j->transport->may_recall);
+    return j->wanted->http.sink == NULL && atomic_load(&j->transport->is_cache_undecided);
 }
 
 static void try_interruptible_rounds(struct attempts *j)
@@ -766,12 +766,12 @@ static void send_ordered(struct transport *t, struct channel *ch,
 }
 
 /* A request that cannot be sent twice must not go to an endpoint that turns out to be frozen. */
-static void prepare_recall(struct transport *t, const struct transport_request *request)
+static void prepare_cache_check(struct transport *t, const struct transport_request *request)
 {
     if (choose_hedge(request) == HEDGE_NONE) {
-        transport_await_recall(t, request->cancel, request->deadline_ms);
+        transport_await_cache_check(t, request->cancel, request->deadline_ms);
     } else {
-        transport_plan_recall(t, clock_now_ms() + transport_patience_ms(t));
+        transport_plan_cache_check(t, clock_now_ms() + transport_patience_ms(t));
     }
 }
 
@@ -783,8 +783,8 @@ void transport_do(struct transport *t, struct channel *ch, const struct transpor
         transport_resolve_ahead(t);
         (void)pthread_mutex_unlock(&t->lock);
     }
-    if (atomic_load(&t->may_recall)) {
-        prepare_recall(t, request);
+    if (atomic_load(&t->is_cache_undecided)) {
+        prepare_cache_check(t, request);
     }
     if (request->session.ttl_ms == 0) {
         transport_catch_up(t, request->cancel, request->deadline_ms);

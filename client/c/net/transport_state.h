@@ -23,7 +23,7 @@ struct transport_surveyor {
     bool has_thread;
     atomic_uint passes;           /* the completed ones */
     _Atomic(uint64_t) resolve_ms; /* when the names are resolved again; UINT64_MAX: never */
-    uint64_t recall_ms;           /* when the cache is checked */
+    uint64_t cache_check_ms;      /* when the cache is checked */
     bool is_due;                  /* a survey is wanted */
     uint64_t survey_ms;           /* its earliest time */
     uint64_t urgent_ms;           /* the same if the own cluster does not respond */
@@ -39,11 +39,11 @@ struct transport {
     _Atomic(uint64_t) heard_ms; /* the last response of the own cluster */
     _Atomic(uint64_t) moved_ms;
     atomic_uint moves;
-    atomic_bool is_disputed;   /* the last survey found an address other or unusable */
-    atomic_bool may_recall;    /* it is not decided yet whether `cached` is used */
-    struct learning *cached;   /* from transport_offer_cache(), or NULL */
-    _Atomic(uint64_t) down_ms; /* when its check found all given endpoints down, or 0 */
-    bool is_bound;             /* the client never moves */
+    atomic_bool is_disputed;        /* the last survey found an address other or unusable */
+    atomic_bool is_cache_undecided; /* it is not decided yet whether `cached` is used */
+    struct learning *cached;        /* from transport_offer_cache(), or NULL */
+    _Atomic(uint64_t) down_ms;      /* when its check found all given endpoints down, or 0 */
+    bool is_bound;                  /* the client never moves */
     transport_warning_cb on_warning;
     void *warning_data;
     pthread_mutex_t lock; /* protects the members below, and the home of each set */
@@ -103,7 +103,7 @@ void transport_watch_names(struct transport *t);
 void transport_request_survey(struct transport *t, bool is_urgent);
 
 /* Lets the cache be checked at that time, unless a given endpoint responds before. */
-void transport_plan_recall(struct transport *t, uint64_t at_ms);
+void transport_plan_cache_check(struct transport *t, uint64_t at_ms);
 
 /* Waits while the surveyor has that many passes, for up to half of the time until the deadline. */
 void transport_await_pass(struct transport *t, unsigned passes, struct cancel *cancel,

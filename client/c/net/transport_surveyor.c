@@ -1,7 +1,7 @@
 /*
  * The thread that checks where the given endpoints lead. Each of its passes is one of these:
  *
- *     check_cache   once, if the first request of a command fails or is slow (recall.h)
+ *     check_cache   once, if the first request of a command fails or is slow (cache_check.h)
  *     check_given   resolves the given names, and makes a survey if one is due
  *
  * It starts when it is first needed: with IP addresses, only after a response of another cluster.
@@ -11,8 +11,8 @@
 #include "base/clock.h"
 #include "base/thread.h"
 #include "client/c/net/jitter.h"
+#include "client/c/net/members/cache_check.h"
 #include "client/c/net/members/inquiry.h"
-#include "client/c/net/members/recall.h"
 #include "client/c/net/transport_state.h"
 
 enum {
@@ -44,20 +44,20 @@ static void plan_resolving(struct transport *t)
 static void check_cache(struct transport *t)
 {
     struct endpoints *set = endpoints_retain(t->set);
-    enum recall_result result;
+    enum cache_check_result result;
 
     (void)pthread_mutex_unlock(&t->lock);
-    result = recall_check(t->cached, set, &t->config, &t->surveyor.cancel);
+    result = cache_check_run(t->cached, set, &t->config, &t->surveyor.cancel);
     endpoints_release(set);
     (void)pthread_mutex_lock(&t->lock);
-    if (atomic_load(&t->may_recall) && result != RECALL_REFUSED) {
-        if (result == RECALL_ALL_DOWN) {
+    if (atomic_load(&t->is_cache_undecided) && result != CACHE_CHECK_REFUSED) {
+        if (result == CACHE_CHECK_ALL_DOWN) {
             atomic_store(&t->down_ms, clock_now_ms());
         }
         transport_replace_endpoints(t, t->cached);
         transport_tell_listeners(&t->requests);
     }
-    atomic_store(&t->may_recall, false);
+    atomic_store(&t->is_cache_undecided, false);
 }
 
 /* A name that no request has used had no address when the list arrived. */
@@ -102,8 +102,8 @@ static void check_given(struct transport *t)
 
 static uint64_t next_pass_ms(const struct transport *t)
 {
-    if (atomic_load(&t->may_recall)) {
-        return t->surveyor.recall_ms;
+    if (atomic_load(&t->is_cache_undecided)) {
+        return t->surveyor.cache_check_ms;
     }
     if (t->surveyor.is_due && t->set->learning.own.cluster[0] != '\0') {
         return t->surveyor.survey_ms;
@@ -124,7 +124,7 @@ static void *run_surveyor(void *data)
             (void)transport_wait(&s->wake, &t->lock, due_ms);
             continue;
         }
-        if (atomic_load(&t->may_recall)) {
+        if (atomic_load(&t->is_cache_undecided)) {
             check_cache(t);
         } else {
             check_given(t);
@@ -153,7 +153,7 @@ void transport_init_surveyor(struct transport *t)
     cancel_init(&t->surveyor.cancel, NULL);
     thread_cond_init(&t->surveyor.wake);
     atomic_init(&t->surveyor.resolve_ms, UINT64_MAX);
-    t->surveyor.recall_ms = UINT64_MAX;
+    t->surveyor.cache_check_ms = UINT64_MAX;
 }
 
 void transport_fini_surveyor(struct transport *t)
@@ -200,10 +200,10 @@ void transport_request_survey(struct transport *t, bool is_urgent)
     (void)pthread_mutex_unlock(&t->lock);
 }
 
-void transport_plan_recall(struct transport *t, uint64_t at_ms)
+void transport_plan_cache_check(struct transport *t, uint64_t at_ms)
 {
     (void)pthread_mutex_lock(&t->lock);
-    t->surveyor.recall_ms = MIN(t->surveyor.recall_ms, at_ms);
+    t->surveyor.cache_check_ms = MIN(t->surveyor.cache_check_ms, at_ms);
     wake_surveyor(t);
     (void)pthread_mutex_unlock(&t->lock);
 }
@@ -220,14 +220,15 @@ static bool pause_for_surveyor(struct cancel *cancel, uint64_t until_ms, uint64_
     return cancel_sleep(cancel, MIN(*pause_ms, until_ms - now_ms));
 }
 
-void transport_await_recall(struct transport *t, struct cancel *cancel, uint64_t deadline_ms)
+void transport_await_cache_check(struct transport *t, struct cancel *cancel, uint64_t deadline_ms)
 {
     uint64_t pause_ms = 0;
 
-    if (atomic_load(&t->may_recall)) {
-        transport_plan_recall(t, 0);
+    if (atomic_load(&t->is_cache_undecided)) {
+        transport_plan_cache_check(t, 0);
     }
-    while (atomic_load(&t->may_recall) && pause_for_surveyor(cancel, deadline_ms, &pause_ms)) {
+    while (atomic_load(&t->is_cache_undecided) &&
+           pause_for_surveyor(cancel, deadline_ms, &pause_ms)) {
     }
 }
 

@@ -1,4 +1,4 @@
-#include "client/c/net/members/recall.h"
+#include "client/c/net/members/cache_check.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -78,7 +78,7 @@ static bool is_target_down(const struct inquiry_target *target)
     return !(is_tls && was_closed);
 }
 
-static enum recall_result judge_targets(const struct learning *cached, const struct inquiry *q)
+static enum cache_check_result judge_targets(const struct learning *cached, const struct inquiry *q)
 {
     bool is_confirmed = false;
 
@@ -86,29 +86,29 @@ static enum recall_result judge_targets(const struct learning *cached, const str
         if (channel_answer(at->channel)->status != 0) {
             is_confirmed = true;
         } else if (!is_target_down(at)) {
-            return RECALL_REFUSED;
+            return CACHE_CHECK_REFUSED;
         }
     }
     if (is_confirmed) {
-        return RECALL_CONFIRMED;
+        return CACHE_CHECK_CONFIRMED;
     }
     for (const struct inquiry_target *at = q->targets; at != NULL; at = at->next) {
         if (!leads_where_it_did(cached, at)) {
-            return RECALL_REFUSED;
+            return CACHE_CHECK_REFUSED;
         }
     }
-    return RECALL_ALL_DOWN;
+    return CACHE_CHECK_ALL_DOWN;
 }
 
-enum recall_result recall_check(const struct learning *cached, const struct endpoints *set,
-                                const struct channel_config *config, struct cancel *cancel)
+enum cache_check_result cache_check_run(const struct learning *cached, const struct endpoints *set,
+                                        const struct channel_config *config, struct cancel *cancel)
 {
     struct inquiry q = {
         .config = config,
         .cancel = cancel,
         .request = {.method = "GET", .target = "/livez", .cluster = cached->own.cluster},
         .timeout_ms = DOWN_MS};
-    enum recall_result result = RECALL_REFUSED;
+    enum cache_check_result result = CACHE_CHECK_REFUSED;
 
     inquiry_resolve(cached, cancel);
     if (inquiry_run(&q, set, 0, cached->given_count)) {
