@@ -4,7 +4,7 @@
 
 #include "base/clock.h"
 #include "client/c/net/host.h"
-#include "client/c/net/members/inquiry.h"
+#include "client/c/net/members/fanout.h"
 #include "client/c/net/transport_state.h"
 
 enum { SURVEY_TIMEOUT_MS = 3000 };
@@ -12,26 +12,26 @@ enum { SURVEY_TIMEOUT_MS = 3000 };
 struct survey_run {
     struct transport *transport;
     const struct endpoints *set;
-    struct inquiry given;
+    struct fanout given;
     struct survey survey;
     const char *stranger; /* a given endpoint with an address that is other or unusable */
     bool leads_to_own[LEARNING_GIVEN_MAX];
     struct host_ips familiar[LEARNING_GIVEN_MAX]; /* the next ones, with `leads_to_own` */
 };
 
-static struct inquiry plan_inquiry(struct transport *t)
+static struct fanout plan_fanout(struct transport *t)
 {
-    return (struct inquiry){.config = &t->config,
-                            .cancel = &t->surveyor.cancel,
-                            .request = {.method = "GET",
-                                        .target = "/api/registry?limit=1",
-                                        .condition = "Callsign-Cluster: *",
-                                        .members_version = "0"},
-                            .timeout_ms = SURVEY_TIMEOUT_MS};
+    return (struct fanout){.config = &t->config,
+                           .cancel = &t->surveyor.cancel,
+                           .request = {.method = "GET",
+                                       .target = "/api/registry?limit=1",
+                                       .condition = "Callsign-Cluster: *",
+                                       .members_version = "0"},
+                           .timeout_ms = SURVEY_TIMEOUT_MS};
 }
 
 static enum survey_finding classify_target(const struct survey_run *run,
-                                           const struct inquiry_target *target,
+                                           const struct fanout_target *target,
                                            struct learning_list *list)
 {
     const struct channel_answer *a = channel_answer(target->channel);
@@ -50,9 +50,9 @@ static enum survey_finding classify_target(const struct survey_run *run,
 }
 
 /* Whether an earlier given endpoint has the same address. */
-static bool is_given_twice(const struct inquiry_target *target)
+static bool is_given_twice(const struct fanout_target *target)
 {
-    for (const struct inquiry_target *at = target->next; at != NULL; at = at->next) {
+    for (const struct fanout_target *at = target->next; at != NULL; at = at->next) {
         const bool is_same_port = at->host->address.port == target->host->address.port;
 
         if (is_same_port && IN6_ARE_ADDR_EQUAL(&at->ip, &target->ip)) {
@@ -62,7 +62,7 @@ static bool is_given_twice(const struct inquiry_target *target)
     return false;
 }
 
-static bool is_familiar_target(const struct survey_run *run, const struct inquiry_target *target)
+static bool is_familiar_target(const struct survey_run *run, const struct fanout_target *target)
 {
     if (!target->has_ip) {
         return target->host->resolver == NULL;
@@ -70,7 +70,7 @@ static bool is_familiar_target(const struct survey_run *run, const struct inquir
     return learning_is_familiar(&run->set->learning, target->index, &target->ip);
 }
 
-static void count_given(struct survey_run *run, const struct inquiry_target *target)
+static void count_given(struct survey_run *run, const struct fanout_target *target)
 {
     const struct learning *l = &run->set->learning;
     const char *json = text_string(&channel_answer(target->channel)->members);
@@ -100,33 +100,33 @@ static void count_given(struct survey_run *run, const struct inquiry_target *tar
 static bool ask_learned(struct survey_run *run)
 {
     const struct endpoints *set = run->set;
-    struct inquiry q = plan_inquiry(run->transport);
+    struct fanout q = plan_fanout(run->transport);
     bool is_complete;
 
     /* A replica of release 0.7.0 that is cut off confirms its cluster only for the parameter. */
     q.request.condition = NULL;
     q.request.cluster = set->learning.own.cluster;
-    is_complete = inquiry_run(&q, set, set->learning.given_count, set->count);
-    for (const struct inquiry_target *at = q.targets; at != NULL; at = at->next) {
+    is_complete = fanout_run(&q, set, set->learning.given_count, set->count);
+    for (const struct fanout_target *at = q.targets; at != NULL; at = at->next) {
         struct learning_list list;
 
         if (classify_target(run, at, &list) == SURVEY_OWN) {
             run->survey.has_own_learned = true;
         }
     }
-    inquiry_fini(&q);
+    fanout_fini(&q);
     return is_complete;
 }
 
 static bool gather_findings(struct survey_run *run)
 {
-    if (!inquiry_run(&run->given, run->set, 0, run->set->learning.given_count)) {
+    if (!fanout_run(&run->given, run->set, 0, run->set->learning.given_count)) {
         return false;
     }
-    for (const struct inquiry_target *at = run->given.targets; at != NULL; at = at->next) {
+    for (const struct fanout_target *at = run->given.targets; at != NULL; at = at->next) {
         run->survey.has_familiar |= is_familiar_target(run, at);
     }
-    for (const struct inquiry_target *at = run->given.targets; at != NULL; at = at->next) {
+    for (const struct fanout_target *at = run->given.targets; at != NULL; at = at->next) {
         count_given(run, at);
     }
     if (survey_needs_learned(&run->survey) && !ask_learned(run)) {
@@ -194,7 +194,7 @@ static void move_to_other(const struct survey_run *run, const char *reason)
     for (size_t i = 0; i < former->given_count; i++) {
         learning.given[i].host = former->given[i].host;
     }
-    for (const struct inquiry_target *at = run->given.targets; at != NULL; at = at->next) {
+    for (const struct fanout_target *at = run->given.targets; at != NULL; at = at->next) {
         const char *json = text_string(&channel_answer(at->channel)->members);
 
         /* A retired address may have a third cluster. */
@@ -239,7 +239,7 @@ static void act_on_findings(const struct survey_run *run)
 
 void transport_survey(struct transport *t, const struct endpoints *set)
 {
-    struct survey_run run = {.transport = t, .set = set, .given = plan_inquiry(t)};
+    struct survey_run run = {.transport = t, .set = set, .given = plan_fanout(t)};
     const bool is_complete = gather_findings(&run);
 
     (void)pthread_mutex_lock(&t->lock);
@@ -249,5 +249,5 @@ void transport_survey(struct transport *t, const struct endpoints *set)
         memset(&t->surveyor.absence, 0, sizeof(t->surveyor.absence));
     }
     (void)pthread_mutex_unlock(&t->lock);
-    inquiry_fini(&run.given);
+    fanout_fini(&run.given);
 }

@@ -12,7 +12,7 @@
 #include "base/thread.h"
 #include "client/c/net/jitter.h"
 #include "client/c/net/members/cache_check.h"
-#include "client/c/net/members/inquiry.h"
+#include "client/c/net/members/fanout.h"
 #include "client/c/net/transport_state.h"
 
 enum {
@@ -79,7 +79,7 @@ static void check_given(struct transport *t)
 
     s->is_due = false;
     (void)pthread_mutex_unlock(&t->lock);
-    inquiry_resolve(&set->learning, &s->cancel);
+    fanout_resolve(&set->learning, &s->cancel);
     is_due |= learning_has_unfamiliar(&set->learning);
     if (is_due) {
         transport_survey(t, set);

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "client/c/net/host.h"
-#include "client/c/net/members/inquiry.h"
+#include "client/c/net/members/fanout.h"
 
 enum {
     DOWN_MS = 1500, /* an address is down after this silence; a lost SYN is repeated after 1 s */
@@ -51,7 +51,7 @@ static bool ran_here(const char *self, const struct learning_list *list)
     return true;
 }
 
-static bool leads_where_it_did(const struct learning *cached, const struct inquiry_target *target)
+static bool leads_where_it_did(const struct learning *cached, const struct fanout_target *target)
 {
     const struct learning_given *given = &cached->given[target->index];
     const bool resolves_as_before = target->has_ip && host_ips_have(&given->familiar, &target->ip);
@@ -66,7 +66,7 @@ static bool leads_where_it_did(const struct learning *cached, const struct inqui
 }
 
 /* With TLS 1.3, a server refuses the certificate of a client by closing the connection. */
-static bool is_target_down(const struct inquiry_target *target)
+static bool is_target_down(const struct fanout_target *target)
 {
     const struct channel_answer *a = channel_answer(target->channel);
     const bool is_tls = strncmp(target->host->url, "https:", 6) == 0;
@@ -78,11 +78,11 @@ static bool is_target_down(const struct inquiry_target *target)
     return !(is_tls && was_closed);
 }
 
-static enum cache_check_result judge_targets(const struct learning *cached, const struct inquiry *q)
+static enum cache_check_result judge_targets(const struct learning *cached, const struct fanout *q)
 {
     bool is_confirmed = false;
 
-    for (const struct inquiry_target *at = q->targets; at != NULL; at = at->next) {
+    for (const struct fanout_target *at = q->targets; at != NULL; at = at->next) {
         if (channel_answer(at->channel)->status != 0) {
             is_confirmed = true;
         } else if (!is_target_down(at)) {
@@ -92,7 +92,7 @@ static enum cache_check_result judge_targets(const struct learning *cached, cons
     if (is_confirmed) {
         return CACHE_CHECK_CONFIRMED;
     }
-    for (const struct inquiry_target *at = q->targets; at != NULL; at = at->next) {
+    for (const struct fanout_target *at = q->targets; at != NULL; at = at->next) {
         if (!leads_where_it_did(cached, at)) {
             return CACHE_CHECK_REFUSED;
         }
@@ -103,17 +103,17 @@ static enum cache_check_result judge_targets(const struct learning *cached, cons
 enum cache_check_result cache_check_run(const struct learning *cached, const struct endpoints *set,
                                         const struct channel_config *config, struct cancel *cancel)
 {
-    struct inquiry q = {
+    struct fanout q = {
         .config = config,
         .cancel = cancel,
         .request = {.method = "GET", .target = "/livez", .cluster = cached->own.cluster},
         .timeout_ms = DOWN_MS};
     enum cache_check_result result = CACHE_CHECK_REFUSED;
 
-    inquiry_resolve(cached, cancel);
-    if (inquiry_run(&q, set, 0, cached->given_count)) {
+    fanout_resolve(cached, cancel);
+    if (fanout_run(&q, set, 0, cached->given_count)) {
         result = judge_targets(cached, &q);
     }
-    inquiry_fini(&q);
+    fanout_fini(&q);
     return result;
 }

@@ -2,7 +2,7 @@
  * cache_check.h - decides whether a new command may use the members from its cache
  * (docs/internals/clients.md, "The cluster of a client").
  *
- * Threads: any; the function blocks. Memory: that of an inquiry.
+ * Threads: any; the function blocks. Memory: that of a fan-out.
  */
 #ifndef CALLSIGN_CLIENT_NET_MEMBERS_CACHE_CHECK_H
 #define CALLSIGN_CLIENT_NET_MEMBERS_CACHE_CHECK_H

@@ -1,10 +1,10 @@
 /*
- * inquiry.h - sends a request to each address of some endpoints, concurrently, on new connections.
+ * fanout.h - sends a request to each address of some endpoints, concurrently, on new connections.
  *
  * Threads: one at a time; functions block. Memory: a thread and a channel for each address.
  */
-#ifndef CALLSIGN_CLIENT_NET_MEMBERS_INQUIRY_H
-#define CALLSIGN_CLIENT_NET_MEMBERS_INQUIRY_H
+#ifndef CALLSIGN_CLIENT_NET_MEMBERS_FANOUT_H
+#define CALLSIGN_CLIENT_NET_MEMBERS_FANOUT_H
 
 #include <pthread.h>
 
@@ -13,9 +13,9 @@
 
 struct cancel;
 
-struct inquiry_target {
-    struct inquiry_target *next;
-    const struct inquiry *inquiry;
+struct fanout_target {
+    struct fanout_target *next;
+    const struct fanout *fanout;
     size_t index;       /* of its endpoint */
     bool has_ip;        /* the endpoint is a host name, and this is one of its addresses */
     struct in6_addr ip; /* zero for a name without addresses */
@@ -26,22 +26,22 @@ struct inquiry_target {
     pthread_t thread;
 };
 
-struct inquiry {
+struct fanout {
     /* Set by the caller, and borrowed; the rest is zero. */
     const struct channel_config *config;
     struct cancel *cancel;
     struct channel_request request;
     uint64_t timeout_ms;
 
-    struct inquiry_target *targets;
+    struct fanout_target *targets;
 };
 
 /* Resolves the given host names again. Waits for the name server for up to a second. */
-void inquiry_resolve(const struct learning *l, struct cancel *cancel);
+void fanout_resolve(const struct learning *l, struct cancel *cancel);
 
 /* Asks the endpoints from `first` to before `end`. A name without addresses is one target. Returns
- * false if it was cancelled, or lacked local resources. Call inquiry_fini() in any case. */
-bool inquiry_run(struct inquiry *q, const struct endpoints *set, size_t first, size_t end);
-void inquiry_fini(struct inquiry *q);
+ * false if it was cancelled, or lacked local resources. Call fanout_fini() in any case. */
+bool fanout_run(struct fanout *q, const struct endpoints *set, size_t first, size_t end);
+void fanout_fini(struct fanout *q);
 
 #endif

@@ -1,4 +1,4 @@
-#include "client/c/net/members/inquiry.h"
+#include "client/c/net/members/fanout.h"
 
 #include <stdlib.h>
 
@@ -9,7 +9,7 @@
 
 enum { RESOLVE_MS = 1000, CANCEL_POLL_MS = 20 };
 
-void inquiry_resolve(const struct learning *l, struct cancel *cancel)
+void fanout_resolve(const struct learning *l, struct cancel *cancel)
 {
     const uint64_t until_ms = clock_now_ms() + RESOLVE_MS;
 
@@ -36,8 +36,8 @@ static void interrupt_target(void *data)
 
 static void *ask_target(void *data)
 {
-    struct inquiry_target *target = data;
-    const struct inquiry *q = target->inquiry;
+    struct fanout_target *target = data;
+    const struct fanout *q = target->fanout;
     const uint64_t until_ms = clock_now_ms() + q->timeout_ms;
     struct channel_request request = q->request;
     char why[CHANNEL_WHY_MAX] = "";
@@ -55,7 +55,7 @@ static void *ask_target(void *data)
     return NULL;
 }
 
-static void free_target(struct inquiry_target *target)
+static void free_target(struct fanout_target *target)
 {
     channel_free(target->channel);
     host_release(target->host);
@@ -63,16 +63,16 @@ static void free_target(struct inquiry_target *target)
 }
 
 /* With an `ip` of NULL, the connection chooses the address. */
-static bool start_target(struct inquiry *q, size_t index, struct host *host,
+static bool start_target(struct fanout *q, size_t index, struct host *host,
                          const struct in6_addr *ip)
 {
-    struct inquiry_target *target = malloc(sizeof(*target));
+    struct fanout_target *target = malloc(sizeof(*target));
     struct sockaddr_storage numeric;
 
     if (target == NULL) {
         return false;
     }
-    *target = (struct inquiry_target){.next = q->targets, .inquiry = q, .index = index};
+    *target = (struct fanout_target){.next = q->targets, .fanout = q, .index = index};
     if (ip != NULL) {
         target->has_ip = true;
         target->ip = *ip;
@@ -93,7 +93,7 @@ static bool start_target(struct inquiry *q, size_t index, struct host *host,
     return true;
 }
 
-static bool start_targets(struct inquiry *q, size_t index, struct host *host)
+static bool start_targets(struct fanout *q, size_t index, struct host *host)
 {
     struct host_ips ips;
 
@@ -109,24 +109,24 @@ static bool start_targets(struct inquiry *q, size_t index, struct host *host)
     return true;
 }
 
-bool inquiry_run(struct inquiry *q, const struct endpoints *set, size_t first, size_t end)
+bool fanout_run(struct fanout *q, const struct endpoints *set, size_t first, size_t end)
 {
     bool is_complete = true;
 
     for (size_t i = first; i < end && is_complete; i++) {
         is_complete = start_targets(q, i, set->at[i].host);
     }
-    for (const struct inquiry_target *at = q->targets; at != NULL; at = at->next) {
+    for (const struct fanout_target *at = q->targets; at != NULL; at = at->next) {
         (void)pthread_join(at->thread, NULL);
         is_complete &= !channel_answer(at->channel)->starved;
     }
     return is_complete && !cancel_is_set(q->cancel);
 }
 
-void inquiry_fini(struct inquiry *q)
+void fanout_fini(struct fanout *q)
 {
     while (q->targets != NULL) {
-        struct inquiry_target *target = q->targets;
+        struct fanout_target *target = q->targets;
 
         q->targets = target->next;
         free_target(target);
