@@ -239,14 +239,9 @@ static struct checker_result run_check(const struct checker_process *p, uint64_t
 /* Leaves the terminal, the pipeline and the service manager of `callsign run` to its command. */
 static bool detach_checker(void)
 {
-    const int null = open("/dev/null", O_RDWR | O_CLOEXEC);
-
-    if (null < 0) {
+    if (!helper_leave_pipeline()) {
         return false;
     }
-    (void)dup2(null, STDIN_FILENO);
-    (void)dup2(null, STDOUT_FILENO);
-    (void)close(null);
     (void)setsid();
     (void)unsetenv("NOTIFY_SOCKET");
     (void)unsetenv("WATCHDOG_USEC");

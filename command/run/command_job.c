@@ -417,19 +417,6 @@ static bool start(struct command_job *j, const struct callsign_leadership *l)
     return true;
 }
 
-/* Releases standard input and output, so that the other programs of a pipeline do not wait for the
- * end of --hold. */
-static void leave_pipeline(void)
-{
-    const int null = open("/dev/null", O_RDWR | O_CLOEXEC);
-
-    if (null >= 0) {
-        (void)dup2(null, STDIN_FILENO);
-        (void)dup2(null, STDOUT_FILENO);
-        (void)close(null);
-    }
-}
-
 /* Keeps the name until `until_ms` (--hold), after the command and its descendants have exited. */
 static void hold_name(struct command_job *j, const struct callsign_leadership *l, uint64_t until_ms)
 {
@@ -441,7 +428,7 @@ static void hold_name(struct command_job *j, const struct callsign_leadership *l
     /* Stop sending signals to the command's process id, even if the reaper was killed before it
      * could report the exit. */
     j->has_ended = true;
-    leave_pipeline();
+    (void)helper_leave_pipeline();
     if (!j->is_interrupted) {
         command_notify_set(COMMAND_NOTIFY_HOLDS);
     }

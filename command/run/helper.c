@@ -1,6 +1,7 @@
 #include "command/run/helper.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -65,6 +66,19 @@ bool helper_export(const char *name, uint64_t value)
 
     (void)snprintf(text, sizeof(text), "%" PRIu64, value);
     return setenv(name, text, 1) == 0;
+}
+
+bool helper_leave_pipeline(void)
+{
+    const int null = open("/dev/null", O_RDWR | O_CLOEXEC);
+
+    if (null < 0) {
+        return false;
+    }
+    (void)dup2(null, STDIN_FILENO);
+    (void)dup2(null, STDOUT_FILENO);
+    (void)close(null);
+    return true;
 }
 
 void helper_continue(pid_t pid)

@@ -24,6 +24,10 @@ bool helper_receive(int *fd, bool waits, void *ret_message, size_t size);
 /* In the helper: sets a variable for its children. On failure, returns false and sets errno. */
 bool helper_export(const char *name, uint64_t value);
 
+/* Releases standard input and output, so that the other programs of a pipeline do not wait for
+ * this process. On failure, returns false and sets errno. */
+bool helper_leave_pipeline(void);
+
 /* Continues the helper if it was stopped. */
 void helper_continue(pid_t pid);
 
