@@ -10,6 +10,7 @@
 #include <sys/param.h>
 
 #include "base/clock.h"
+#include "client/c/json_doc.h"
 #include "client/c/text.h"
 #include "command/drill/drill_internal.h"
 
@@ -142,11 +143,31 @@ static bool on_bytes(void *data, const char *bytes, size_t n)
     return true;
 }
 
-/* A name cannot imitate the members that this searches for, because its quotes are escaped. */
+static enum drill_tickets classify_tickets(const struct json_doc *doc)
+{
+    const unsigned list = json_doc_member(doc, 0, "locks");
+    enum drill_tickets tickets = NO_LOCK;
+
+    for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE;
+         i = json_doc_after(doc, list, i)) {
+        char state[sizeof("waiting")] = "";
+
+        (void)json_doc_string(doc, i, "state", state, sizeof(state));
+        if (strcmp(state, "waiting") == 0) {
+            return CONTESTED;
+        }
+        if (strcmp(state, "held") == 0) {
+            tickets = HELD;
+        }
+    }
+    return tickets;
+}
+
 static enum drill_tickets read_tickets(const struct drill *d, const char *name)
 {
     enum drill_tickets tickets = NO_LOCK;
     struct callsign_answer answer;
+    struct json_doc doc = {.count = 0};
     struct text_buf path, body;
 
     text_init(&path, SANDBOX_TEXT_MAX);
@@ -156,11 +177,10 @@ static enum drill_tickets read_tickets(const struct drill *d, const char *name)
     text_put_string(&path, "&name=");
     text_put_percent(&path, name);
     (void)callsign_fetch(d->s->client, text_string(&path), on_bytes, &body, &answer);
-    if (strstr(text_string(&body), "\"state\":\"waiting\"") != NULL) {
-        tickets = CONTESTED;
-    } else if (strstr(text_string(&body), "\"state\":\"held\"") != NULL) {
-        tickets = HELD;
+    if (json_doc_read(&doc, text_string(&body), body.len)) {
+        tickets = classify_tickets(&doc);
     }
+    json_doc_fini(&doc);
     text_fini(&body);
     text_fini(&path);
     return tickets;
