@@ -57,8 +57,8 @@ class Surveyor:
         self._warned = False
         self._surveyed = -math.inf  # when the last survey began
         self._responded = -math.inf  # when the own cluster last did
-        self._agreed_on: str | None = None
-        self._agreed_since = 0.0
+        self._successor: str | None = None
+        self._absence_since = 0.0
         # The addresses may come from an earlier client or a parent process.
         self._checked = min((one.looked_up for one in self._hosts if one.addresses), default=now())
         if self._members.roster.has_unfamiliar():
@@ -144,7 +144,7 @@ class Surveyor:
             try:
                 self._conclude(owner, await self._survey())
             except* OSError:  # without file descriptors, the own cluster would seem silent
-                self._agreed_on = None
+                self._successor = None
         self._checked = now()
 
     async def _survey(self) -> Survey:
@@ -208,9 +208,9 @@ class Surveyor:
         agreed = survey.agreed
         cluster = agreed.cluster if agreed else None
         was_paused = now() - self._checked >= GONE_AFTER
-        if was_paused or cluster != self._agreed_on:
-            self._agreed_on, self._agreed_since = cluster, now()
-        reason = survey.decide(now() - max(self._agreed_since, self._responded))
+        if was_paused or cluster != self._successor:
+            self._successor, self._absence_since = cluster, now()
+        reason = survey.decide(now() - max(self._absence_since, self._responded))
         if reason is None:
             self._stay(owner, survey)
         else:
@@ -235,7 +235,7 @@ class Surveyor:
         self._note_familiar(survey, Kind.OTHER)
         self._on_roster()
         self._doubted = self._warned = False
-        self._agreed_on = None
+        self._successor = None
         owner.log(logging.WARNING,
                   f"the client moves from {survey.roster.cluster} to another cluster, "
                   f"{self._members.roster.cluster}, and loses its locks: {reason}")
