@@ -44,9 +44,9 @@ pub(crate) enum Decision {
     Move(Box<MemberList>, &'static str),
 }
 
-/// What a series of surveys has shown.
+/// The time in which surveys agree on another cluster, and the own one does not respond.
 #[derive(Default)]
-pub(crate) struct Evidence {
+pub(crate) struct Absence {
     /// The cluster on which all surveys since this time agree, without a response of the own one.
     agreement: Option<(String, Duration)>,
     last_survey: Duration,
@@ -83,7 +83,7 @@ impl Survey {
     }
 }
 
-impl Evidence {
+impl Absence {
     pub fn decide(&mut self, survey: &Survey) -> Decision {
         // The time in which the node was paused is no evidence.
         let earlier = self.agreement.take().filter(|_| survey.ended < self.last_survey + GONE);
@@ -161,8 +161,8 @@ mod tests {
         }
     }
 
-    fn decide(evidence: &mut Evidence, survey: Survey) -> &'static str {
-        match evidence.decide(&survey) {
+    fn decide(absence: &mut Absence, survey: Survey) -> &'static str {
+        match absence.decide(&survey) {
             Decision::Stay => "stay",
             Decision::Warn => "warn",
             Decision::Stranded => "stranded",
@@ -190,10 +190,10 @@ mod tests {
             ("denied silent silent", "", false, "warn", "warn"),
             ("denied", "silent", true, "warn", "stranded"),
         ] {
-            let (mut evidence, start) = (Evidence::default(), Duration::ZERO);
+            let (mut absence, start) = (Absence::default(), Duration::ZERO);
             for (seconds, expected) in [(1, at_first), (20, at_first), (21, after_20_s)] {
                 let survey = Survey { has_name_moved, ..survey(given, learned, start, seconds) };
-                assert_eq!(decide(&mut evidence, survey), expected, "{given}/{learned} {seconds}");
+                assert_eq!(decide(&mut absence, survey), expected, "{given}/{learned} {seconds}");
             }
         }
     }
@@ -209,12 +209,12 @@ mod tests {
             survey("c2", "own", start, 10),
             Survey { last_response, ..survey("c2", "", start, 10) },
         ] {
-            let mut evidence = Evidence::default();
-            evidence.decide(&survey("c2", "", start, 1));
-            evidence.decide(&interruption);
-            assert_eq!(decide(&mut evidence, survey("c2", "", start, 25)), "warn");
-            assert_eq!(decide(&mut evidence, survey("c2", "", start, 29)), "warn");
-            assert_eq!(decide(&mut evidence, survey("c2", "", start, 45)), IS_GONE);
+            let mut absence = Absence::default();
+            absence.decide(&survey("c2", "", start, 1));
+            absence.decide(&interruption);
+            assert_eq!(decide(&mut absence, survey("c2", "", start, 25)), "warn");
+            assert_eq!(decide(&mut absence, survey("c2", "", start, 29)), "warn");
+            assert_eq!(decide(&mut absence, survey("c2", "", start, 45)), IS_GONE);
         }
     }
 }

@@ -18,7 +18,7 @@ use crate::{
     member_list::MemberList,
     members::{Endpoint, Members, Own},
     route::{CLUSTER, MEMBERS},
-    survey::{Decision, Evidence, Finding, Survey},
+    survey::{Absence, Decision, Finding, Survey},
 };
 
 /// Between lookups of the given name, and between surveys while the own cluster responds.
@@ -45,18 +45,18 @@ impl Surveyor {
 
     async fn survey_while_due(&self) {
         let api = &self.members.given.api;
-        let mut evidence = Evidence::default();
+        let mut absence = Absence::default();
         let mut has_warned = false;
         loop {
             let began = now();
             let Some(own) = self.members.own() else { return };
             let addresses = self.resolve(&own).await;
             let Some(survey) = self.survey(own, &addresses).await else {
-                evidence = Evidence::default();
+                absence = Absence::default();
                 sleep(INTERVAL_MIN).await;
                 continue;
             };
-            let decision = evidence.decide(&survey);
+            let decision = absence.decide(&survey);
             self.members.set_stranded(decision == Decision::Stranded);
             match decision {
                 Decision::Stay => has_warned = false,
