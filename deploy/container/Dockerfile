@@ -5,10 +5,10 @@
 #
 # Without options, the replica listens only inside its container. It runs as an unprivileged user,
 # and writes only to /var/lib/callsignd. See docs/operations/setup.md, "Docker".
-FROM debian:bookworm AS build
+FROM debian:trixie AS build
 WORKDIR /src
-COPY tools/dependencies tools/dependencies
-COPY tools/install-deps tools/install-deps
+# Debian 13 has no libraft 0.15. install-deps gets it with get-libraft, for static linking.
+COPY tools/dependencies tools/get-libraft tools/install-deps tools/
 RUN tools/install-deps build
 COPY . .
 RUN ./autogen.sh \
@@ -20,11 +20,11 @@ RUN ./autogen.sh \
 # COPY would keep the modes of the checkout, which may be private.
 RUN install deploy/container/hold-on-failure deploy/container/prepare-secrets /image/usr/bin
 
-FROM debian:bookworm-slim
+FROM debian:trixie-slim
 # curl serves health checks, and openssl makes the certificates for compose.yaml.
 RUN apt-get update \
     && apt-get install --yes --no-install-recommends \
-        ca-certificates curl libcurl3-gnutls libgnutls30 libmicrohttpd12 libraft2 libuv1 openssl \
+        ca-certificates curl libcurl3t64-gnutls libgnutls30t64 libmicrohttpd12t64 libuv1t64 openssl \
     && rm -rf /var/lib/apt/lists/* \
     && useradd --system --uid 65532 --home-dir /var/lib/callsignd --shell /usr/sbin/nologin callsignd \
     && install -d -o callsignd -g callsignd -m 0700 /var/lib/callsignd

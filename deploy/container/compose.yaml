@@ -54,7 +54,8 @@ x-environment: &environment
   CALLSIGN_INITIAL_CLUSTER: 1=callsign-1:7101,2=callsign-2:7101,3=callsign-3:7101
 
 # The groups are those of prepare-secrets. With them, a replica reads its own key, but neither that
-# of another replica, nor that of the CA, nor the admin token.
+# of another replica, nor that of the CA, nor the admin token. With SELinux, "z" lets the
+# containers share a mounted directory.
 services:
   setup:
     <<: *container
@@ -66,8 +67,8 @@ services:
     healthcheck: {disable: true}
     working_dir: /mnt
     volumes:
-      - ./:/mnt/project:ro
-      - ./secrets:/mnt/secrets
+      - ./:/mnt/project:ro,z
+      - ./secrets:/mnt/secrets:z
   callsign-1:
     <<: *replica
     environment:
@@ -79,7 +80,7 @@ services:
     ports: ["127.0.0.1:8101:8101"]
     volumes:
       - data-1:/var/lib/callsignd
-      - ./secrets:/etc/callsignd:ro
+      - ./secrets:/etc/callsignd:ro,z
   callsign-2:
     <<: *replica
     environment:
@@ -91,7 +92,7 @@ services:
     ports: ["127.0.0.1:8102:8101"]
     volumes:
       - data-2:/var/lib/callsignd
-      - ./secrets:/etc/callsignd:ro
+      - ./secrets:/etc/callsignd:ro,z
   callsign-3:
     <<: *replica
     environment:
@@ -103,7 +104,7 @@ services:
     ports: ["127.0.0.1:8103:8101"]
     volumes:
       - data-3:/var/lib/callsignd
-      - ./secrets:/etc/callsignd:ro
+      - ./secrets:/etc/callsignd:ro,z
   # It depends on no other service, so that it starts no replica that you have stopped.
   client:
     <<: *container
@@ -117,7 +118,7 @@ services:
     group_add: ["65532", "65500"]
     networks: [replicas]
     volumes:
-      - ./secrets:/etc/callsignd:ro
+      - ./secrets:/etc/callsignd:ro,z
 
 networks:
   replicas:

@@ -2,7 +2,7 @@
 and mounts, its account, and the host names of the others. No path or address is rewritten.
 
 A container is described like a service of Compose. Not imitated: published ports, restarts,
-capabilities and seccomp.
+capabilities, seccomp and SELinux.
 """
 
 import os
@@ -60,8 +60,9 @@ class Engine:
         return self._networks[name]
 
     def prepare_mount(self, volume: str) -> list[str]:
-        """Returns the command that mounts SOURCE:TARGET[:MODE]."""
-        name, path, mode, *_ = f"{volume}:rw".split(":")
+        """Returns the command that mounts SOURCE:TARGET[:OPTIONS]."""
+        name, path, options, *_ = f"{volume}:rw".split(":")
+        mode = "ro" if "ro" in options.split(",") else "rw"
         source = self.folder / name
         target = self.image.root.path / path.lstrip("/")
         if not target.exists():

@@ -31,11 +31,11 @@ class Builder:
         shutil.rmtree(folder, ignore_errors=True)
         folder.mkdir(parents=True)
         base = self._buildah("from", "scratch")
-        self._buildah("add", base, str(roots.bare("bookworm")), "/")
+        self._buildah("add", base, str(roots.bare("trixie")), "/")
         self._buildah("config", "--env", f"PATH={roots.PATH}", base)
         self._buildah("commit", "--rm", "--format=docker", base, "base")
         for name in re.findall(r"(?m)^FROM (\S+)", DOCKERFILE.read_text()):
-            assert name.startswith("debian:bookworm")
+            assert name.startswith("debian:trixie")
             self._buildah("tag", "base", name)
 
     def _buildah(self, *words: str) -> str:

@@ -103,6 +103,12 @@ def test_the_manual_gives_programs_all_published_ports():
     assert published == [f"127.0.0.1:{p}:8101" for p in re.findall(r"localhost:(\d+)", commands)]
 
 
+def test_each_bind_mount_is_shared_under_selinux():
+    for service in SERVICES.values():
+        for volume in service["volumes"]:
+            assert volume.endswith((":z", ",z")) == volume.startswith("./"), volume
+
+
 def test_a_replica_reads_only_its_own_secrets(project):
     project.setup.run()
     for number, replica in enumerate(project.replicas, 1):
