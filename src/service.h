@@ -496,6 +496,7 @@ struct service_metrics {
     uint64_t values, values_bytes, values_bytes_max;
     uint64_t keys, claims, claims_expired;
     uint64_t is_leader, has_leader, is_stale, leader_changes, elections;
+    uint64_t voters, is_voter;
     uint64_t commands_applied, entries_proposed, commands_proposed, commands_forwarded;
     uint64_t reads_linearizable, reads_local, read_confirmations;
     uint64_t outcomes_unknown, refused_no_leader, refused_overloaded;

@@ -412,7 +412,7 @@ stage_consul() {
 
 stage_kubernetes() {
     once build_plain && once build_release && once build_release 0.5.0 || return
-    get_tool kubernetes || return
+    get_tool kubernetes && once get_tool prometheus || return
     step_pytest kubernetes "installing, changing and restoring the Helm chart" "$plain" \
         -n "$waiting" tests/kubernetes
 }

@@ -6,6 +6,7 @@ tests:
   # once, and never ends with a success.
   - interval: 1m
     input_series:
+      - {series: 'up{job="callsign", instance="a"}', values: '1x120'}
       - series: 'callsign_lock_held{lock="report", runs_every="hour"}'
         values: '1 0 1 0 1 0 1 0 1 0 1 0+0x9'
       - {series: 'callsign_lock_holder{lock="report", runs_every="hour"}', values: '1+1x10'}

@@ -6,6 +6,7 @@ tests:
   # needs four minutes to return.
   - interval: 30s
     input_series:
+      - {series: 'up{job="callsign", instance="a"}', values: '1x120'}
       - series: &held 'callsign_lock_held{job="callsign-locks", instance="a", env_id="1", lock="mailer"}'
         values: '1 1 0 0 1+0x20'
       - series: &holder 'callsign_lock_holder{job="callsign-locks", instance="a", env_id="1", lock="mailer"}'
@@ -45,6 +46,7 @@ tests:
   # The service is paused and shut down for ten minutes. It is resumed, but not started again.
   - interval: 1m
     input_series:
+      - {series: 'up{job="callsign", instance="a"}', values: '1x120'}
       - {series: *held, values: '0+0x15'}
       - {series: *standbys, values: '0+0x15'}
       - series: 'callsign_lock_paused{job="callsign-locks", instance="a", env_id="1", lock="mailer"}'

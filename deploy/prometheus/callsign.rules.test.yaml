@@ -78,14 +78,14 @@ tests:
                 Run "callsign status" with its address for the reason. Repair its links, or let it catch up.
                 See docs/operations/alerts.md#callsignreplicawithoutleader
 
-  - name: a replica that is down, and its missing links
+  - name: a replica that is down, and another that lacks a further link
     interval: 10s
     input_series:
       - {series: 'up{job="callsign", instance="a"}', values: '1x40'}
       - {series: 'up{job="callsign", instance="b"}', values: '1x40'}
       - {series: 'up{job="callsign", instance="c"}', values: '0x40'}
-      - {series: 'callsign_peers_connected{job="callsign", instance="a"}', values: '1x40'}
-      - {series: 'callsign_peers_connected{job="callsign", instance="b"}', values: '2x40'}
+      - {series: 'callsign_peers_connected{job="callsign", instance="a"}', values: '0x40'}
+      - {series: 'callsign_peers_connected{job="callsign", instance="b"}', values: '1x40'}
     alert_rule_test:
       - eval_time: 2m
         alertname: CallsignReplicaDown
@@ -101,10 +101,31 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, job: callsign, instance: a}
             exp_annotations:
-              summary: Replica a has links to only 1 other replicas.
+              summary: Replica a has links to only 0 other replicas.
               action: >-
-                Start replicas that are down. Check the peer port between the replicas, and their certificates.
+                Check the peer port between the replicas, and their certificates.
                 See docs/operations/alerts.md#callsignpeersmissing
+
+  # tests/lib/replica_alerts.py has further cases.
+  - name: a pod restarts, and later stays pending for five minutes
+    interval: 1m
+    input_series:
+      - {series: 'callsign_voters{job="callsign", instance="a"}', values: '3x10'}
+      - {series: 'up{job="callsign", instance="a"}', values: '1x10'}
+      - {series: 'up{job="callsign", instance="b"}', values: '1x10'}
+      - {series: 'up{job="callsign", instance="c"}', values: '1 stale _ 1 stale _ _ _ _ 1'}
+    alert_rule_test:
+      - {eval_time: 2m50s, alertname: CallsignReplicasMissing, exp_alerts: []}
+      - eval_time: 6m
+        alertname: CallsignReplicasMissing
+        exp_alerts:
+          - exp_labels: {severity: page, job: callsign}
+            exp_annotations:
+              summary: Some or all voters of callsign are missing from the targets of Prometheus.
+              action: >-
+                Look for pods that are pending or deleted. If all replicas run, correct the targets.
+                See docs/operations/alerts.md#callsignreplicasmissing
+      - {eval_time: 9m, alertname: CallsignReplicasMissing, exp_alerts: []}
 
   - name: a leader that changes all the time, and one failover that does not alert
     interval: 10s

@@ -139,6 +139,8 @@ static void fill_metrics(const struct replica *r, struct service_metrics *m)
     if (r->held_by != 0) {
         m->is_leader = m->has_leader = 0;
     }
+    m->voters = consensus_voters(&r->core.consensus);
+    m->is_voter = consensus_is_voter(&r->core.consensus, r->config->id);
     m->storage_records = storage.records;
     m->storage_bytes = storage.bytes;
     m->storage_log_bytes = storage.log_bytes;

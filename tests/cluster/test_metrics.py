@@ -10,6 +10,8 @@ import yaml
 import api
 import cluster as clusters
 import lunatic
+import replica_alerts
+from members import Grown, join, put_member, remove_member
 from test_deploy import DEPLOY, names_exposed, names_in, needs, read_all_metrics
 from test_upgrade import wait_switched
 
@@ -141,6 +143,30 @@ def test_locks_are_counted_and_hand_overs_timed(new_cluster):
     expect(1, 0, 0, 3, 1, 2)
 
 
+def test_voters_count_from_their_promotion_until_their_removal(tmp_path):
+    def expect(replica, voters, is_voter):
+        clusters.eventually(f"{voters} voters", lambda: replica.metric("callsign_voters") == voters)
+        assert replica.metric("callsign_is_voter") == is_voter
+
+    with Grown(tmp_path) as cluster:
+        cluster.start().wait_ready().wait_healthy()
+        leader = cluster.leader()
+        fourth = cluster.another(4, list(cluster))
+        assert put_member(leader, fourth).status == 200
+        expect(leader, 3, 1)
+        join(cluster, fourth, leader)
+        expect(fourth, 4, 1)
+        fourth.kill()
+        expect(leader, 4, 1)
+        remove_member(leader, 4)
+        expect(leader, 3, 1)
+
+        stranger = cluster.another(5, [leader])
+        stranger.start()
+        clusters.eventually("it serves", stranger.state)
+        expect(stranger, 0, 0)
+
+
 MONITORING = (clusters.TOP / "docs/operations/monitoring.md").read_text(encoding="utf-8")
 
 
@@ -203,6 +229,12 @@ def test_each_other_alert_has_an_action_on_the_page_of_the_gateway() -> None:
         for name, action in actions(path).items():
             assert action, name
             assert re.search(rf"^\| `{name}` \| .+ \| \S.* \|$", page, re.M), name
+
+
+def test_lost_replicas_raise_the_right_alerts(folder: pathlib.Path) -> None:
+    rules = {job: RULES.read_text().replace('job="callsign"', f'job="{job}"')
+             for job in ("callsign", "other")}
+    replica_alerts.check(needs("promtool"), folder, rules)
 
 
 def test_the_examples_show_what_a_replica_serves(shared: clusters.Cluster) -> None:

@@ -1,9 +1,12 @@
 """What the chart tells the Prometheus operator to scrape."""
 
 import re
+import shutil
 
 import yaml
 
+import replica_alerts
+from cluster import TOP
 from kube_chart import each_helm
 
 
@@ -28,3 +31,14 @@ def test_each_list_of_locks_gets_a_job_that_the_alerts_watch(chart):
     watched = re.search(r'up{job=~"(.*?)"}', rules)[1]
     assert len({job for job in locks if re.fullmatch(watched, job)}) == 2
     assert not re.fullmatch(watched, "callsign-locks-1/other/callsign")
+
+
+@each_helm
+def test_two_releases_each_notice_their_own_lost_replicas(chart, tmp_path):
+    rules = {}
+    for namespace in "shop", "mail":
+        text = chart.helm(f"template --namespace={namespace} --show-only=templates/monitoring.yaml",
+                          "monitoring.rules=true")
+        rules[f"{namespace}/callsign"] = yaml.safe_dump(yaml.safe_load(text)["spec"])
+    promtool = shutil.which("promtool") or str(TOP / "build/tools/promtool")
+    replica_alerts.check(promtool, tmp_path, rules)

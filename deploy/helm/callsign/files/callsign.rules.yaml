@@ -33,6 +33,21 @@ groups:
           action: >-
             Read its log, and start it. If it runs, check the token and the CA of the scrape.
             See docs/operations/alerts.md#callsignreplicadown
+      - alert: CallsignReplicasMissing
+        # A pod without an address is no target, so it has no "up" at all. Each target counts as a
+        # voter unless it denies that: it may be down, which has its own alert, or have a release
+        # before 0.9.0. The leader's number comes first, because others may have missed a removal.
+        expr: >-
+          sum by (job) (callsign_is_voter{job="callsign"} or on (instance) clamp_min(up{job="callsign"}, 1))
+          < (max by (job) (callsign_voters and callsign_is_leader == 1) or max by (job) (callsign_voters))
+          or absent(up{job="callsign"})
+        for: 2m
+        labels: {severity: page}
+        annotations:
+          summary: Some or all voters of {{ $labels.job }} are missing from the targets of Prometheus.
+          action: >-
+            Look for pods that are pending or deleted. If all replicas run, correct the targets.
+            See docs/operations/alerts.md#callsignreplicasmissing
       - alert: CallsignReplicaWithoutLeader
         expr: callsign_has_leader == 0 and on (job) max by (job) (callsign_has_leader) == 1
         for: 1m
@@ -52,13 +67,14 @@ groups:
             Check its disk and its link to the leader.
             See docs/operations/alerts.md#callsignreplicastale
       - alert: CallsignPeersMissing
-        expr: callsign_peers_connected < on (job) group_left () (count by (job) (up{job="callsign"}) - 1)
+        # Replicas that are down or missing have their own alerts.
+        expr: callsign_peers_connected < on (job) group_left () (sum by (job) (up{job="callsign"}) - 1)
         for: 2m
         labels: {severity: ticket}
         annotations:
           summary: Replica {{ $labels.instance }} has links to only {{ $value }} other replicas.
           action: >-
-            Start replicas that are down. Check the peer port between the replicas, and their certificates.
+            Check the peer port between the replicas, and their certificates.
             See docs/operations/alerts.md#callsignpeersmissing
       - alert: CallsignLeaderChanges
         expr: increase(callsign_leader_changes_total[10m]) > 3
