@@ -1,6 +1,6 @@
 /*
  * pod.h - `callsignd pod`: one of a numbered set of managed replicas that share a secret, such as
- * the pods of a StatefulSet. docs/operations/pods.md describes its files.
+ * the pods of a StatefulSet. docs/internals/pods.md describes its files.
  *
  * Invariants
  *   1. Only pod 0 bootstraps, and only with a permission on its own volume, which it uses up.

@@ -178,7 +178,8 @@ def test_the_documents_list_the_metrics_as_they_are(shared):
     with shared[1].api() as a:
         page = a.request("GET", "/metrics").body.decode()
     served = set(re.findall(r"^# TYPE (\S+) ", page, re.M))
-    listed = set(re.findall(r"`((?:callsign|process)_[a-z_]+)`", section("The metrics")))
+    index = (clusters.TOP / "docs/internals/metrics.md").read_text(encoding="utf-8")
+    listed = set(re.findall(r"`((?:callsign|process)_[a-z_]+)`", index))
     assert served == listed
 
 
