@@ -26,7 +26,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: Gateway {{ $labels.instance }} has a token that the cluster refuses.
-          action: Put a valid token with write and leases into its token file. With systemd, also restart it.
+          action: Put a valid token with write and own-leases into its token file. With systemd, also restart it.
       - alert: CallsignGatewayQuotaFull
         expr: callsign_gateway_fault{fault="quota_full"} == 1
         labels: {severity: page}

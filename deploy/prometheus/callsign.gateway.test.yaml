@@ -41,7 +41,7 @@ tests:
           - exp_labels: {severity: page, job: callsign-gateway, instance: a, fault: token_refused}
             exp_annotations:
               summary: Gateway a has a token that the cluster refuses.
-              action: Put a valid token with write and leases into its token file. With systemd, also restart it.
+              action: Put a valid token with write and own-leases into its token file. With systemd, also restart it.
   - interval: 1m
     input_series:
       - series: 'callsign_gateway_fault{job="callsign-gateway", instance="a", fault="quota_full"}'
