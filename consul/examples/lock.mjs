@@ -16,6 +16,7 @@ const now = os.uptime;
 class Session {
   #consul;
   #deadline;
+  #heldKey;
 
   static async create(consul) {
     const sent = now();
@@ -35,11 +36,19 @@ class Session {
     return now() < this.#deadline;
   }
 
+  // A session outlives its lock if the key is deleted or released by another client.
+  async #hasLostKey() {
+    if (this.#heldKey === undefined) return false;
+    const entry = await this.#consul.kv.get({ key: this.#heldKey, consistent: true });
+    return entry?.Session !== this.id;
+  }
+
   async #keepRenewing() {
     while (this.isValid()) {
       const sent = now();
       try {
         await this.#consul.session.renew(this.id);
+        if (await this.#hasLostKey()) this.#deadline = 0;
         if (this.isValid()) this.#deadline = sent + TTL_S;
       } catch (error) {
         if (error.statusCode === 404) this.#deadline = 0;
@@ -52,7 +61,10 @@ class Session {
   async acquire(key) {
     while (this.isValid()) {
       try {
-        if (await this.#consul.kv.set({ key, value: os.hostname(), acquire: this.id })) return;
+        if (await this.#consul.kv.set({ key, value: os.hostname(), acquire: this.id })) {
+          this.#heldKey = key;
+          return;
+        }
       } catch (error) {
         console.error(`cannot acquire ${key}: ${error.message}`);
       }

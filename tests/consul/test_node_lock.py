@@ -2,6 +2,7 @@
 
 import re
 import shutil
+import signal
 
 import pytest
 from consul_host import EXAMPLES, FAILOVER_S, PARTS, soon, throughout
@@ -56,3 +57,21 @@ def test_a_holder_survives_a_killed_leader_and_hands_over(sandbox, holder, succe
     assert "cannot release" not in holder.output()
     soon("the successor works", successor.times)
     assert holder.times()[-1] < successor.times()[0]
+
+
+def test_a_holder_stops_when_its_key_is_deleted(first, holder):
+    assert first.send("DELETE", "kv/job").body is True
+    assert holder.process.wait(FAILOVER_S) == 1
+    assert "lost the lock" in holder.output()
+
+
+def test_a_holder_stops_when_another_session_has_its_key(first, holder):
+    other = first.send("PUT", "session/create", {}).body["ID"]
+    holder.process.send_signal(signal.SIGSTOP)
+    assert first.send("DELETE", "kv/job").body is True
+    assert first.send("PUT", f"kv/job?acquire={other}").body is True
+    holder.process.send_signal(signal.SIGCONT)
+
+    assert holder.process.wait(FAILOVER_S) == 1
+    assert "lost the lock" in holder.output()
+    assert first.send("GET", "kv/job").body[0]["Session"] == other
