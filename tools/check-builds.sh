@@ -176,6 +176,7 @@ fill_caches() {
     get_linters
     get_tool prometheus
     get_tool kubernetes
+    get_tool typescript
     get_porcupine
     get_system bookworm
     get_system trixie
