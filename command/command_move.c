@@ -22,6 +22,7 @@ enum {
     NOTICE_FIRST_MS = 3000, /* a longer wait is explained */
     NOTICE_NEXT_MS = 30000,
     TURN_MS = 5000,      /* --from then starts the next move, so that a hung holder blocks none */
+    RETRIES_MAX = 20,    /* of --from, for a holder that restarts */
     STANDBYS_LISTED = 8, /* by the route */
 };
 
@@ -232,6 +233,7 @@ static void take_new_holder(struct handover *h, const struct json_doc *doc, unsi
     h->new_token = number_in(doc, holder, "token");
     h->new_node_id = number_in(doc, holder, "node_id");
     command_read_host(doc, holder, h->to);
+    h->is_gap_since_request = false;
     if (h->new_token != h->token) {
         h->has_gap = json_doc_u64(doc, holder, "gap_ms", &h->gap_ms);
     }
@@ -284,6 +286,15 @@ static void consult_history(const struct command_state *r, struct handover *h)
     text_fini(&path);
 }
 
+/* Whether a request of --from had no effect, because the host had a newer holder by then. */
+static bool has_missed_holder(const struct command_state *r, const struct handover *h)
+{
+    if (r->o->host == NULL || h->has_choice) {
+        return false;
+    }
+    return h->new_token > h->token && strcmp(h->to, h->from) == 0;
+}
+
 static bool has_move_ended(struct command_state *r, struct handover *h, const struct json_doc *doc,
                            unsigned item)
 {
@@ -296,7 +307,9 @@ static bool has_move_ended(struct command_state *r, struct handover *h, const st
     }
     if (number_in(doc, newest, "token") > h->token) {
         take_new_holder(h, doc, newest);
-        consult_history(r, h);
+        if (!has_missed_holder(r, h)) {
+            consult_history(r, h);
+        }
         return true;
     }
     if (is_in_state(doc, item, "running")) { /* it was on the wanted host already */
@@ -577,6 +590,38 @@ static void report_step(const struct command_state *r, struct drain *d, const st
     }
 }
 
+static void attempt_move(struct command_state *r, struct handover *h, uint64_t until_ms)
+{
+    request_move(r, h);
+    while (r->answer.result == CALLSIGN_UNAVAILABLE && clock_now_ms() < until_ms) {
+        command_warn("waiting for the cluster", r->answer.message);
+        (void)cancel_sleep(NULL, POLL_MAX_MS);
+        request_move(r, h);
+    }
+    if (h->is_pending) {
+        const uint64_t turn_end_ms = clock_now_ms() + TURN_MS;
+
+        await_handover(r, h, MIN(until_ms, turn_end_ms), has_move_ended);
+    }
+}
+
+/* The holder may have restarted since the listing: a one-for-all supervisor restarts the siblings
+ * of a moved child. During such a restart, the name is briefly a plain entry. */
+static void move_resident(struct command_state *r, struct handover *h, uint64_t until_ms)
+{
+    attempt_move(r, h, until_ms);
+    for (unsigned retries = 0; retries < RETRIES_MAX; retries++) {
+        if (has_missed_holder(r, h)) {
+            h->token = h->new_token;
+        } else if (strcmp(r->answer.code, "not_a_lock") == 0 && clock_now_ms() < until_ms) {
+            (void)cancel_sleep(NULL, POLL_MAX_MS);
+        } else {
+            return;
+        }
+        attempt_move(r, h, until_ms);
+    }
+}
+
 /* Moves one at a time, so that the other hosts do not start everything at the same moment. */
 static void move_each(struct command_state *r, struct drain *d)
 {
@@ -587,17 +632,7 @@ static void move_each(struct command_state *r, struct drain *d)
         number++;
         say_line(stderr, "callsign: moving %u of %u: %s", number, d->count, label_of(r, h));
         d->has_begun = true;
-        request_move(r, h);
-        while (r->answer.result == CALLSIGN_UNAVAILABLE && clock_now_ms() < until_ms) {
-            command_warn("waiting for the cluster", r->answer.message);
-            (void)cancel_sleep(NULL, POLL_MAX_MS);
-            request_move(r, h);
-        }
-        if (h->is_pending) {
-            const uint64_t turn_end_ms = clock_now_ms() + TURN_MS;
-
-            await_handover(r, h, MIN(until_ms, turn_end_ms), has_move_ended);
-        }
+        move_resident(r, h, until_ms);
         if (!h->is_pending) {
             report_step(r, d, h);
         }

@@ -133,6 +133,19 @@ def test_a_hung_holder_does_not_keep_the_others_on_a_host(replica):
     assert callsign("move", "--from", "b", "--wait", 0, endpoints=[replica]).returncode == UNKNOWN
 
 
+def test_a_holder_that_restarts_after_the_listing_leaves_the_host_too(replica):
+    for node in 4, 5, 6:
+        lease(replica, node, "a")
+    for node in 4, 5, 6, 3:
+        acquire(replica, "later", node)
+    with stopping(replica, "move", "--from", "a") as move:
+        end(replica, 4, 5, 1)
+        eventually("the second move", lambda: "\trunning\ta\t" not in piped(replica, "ps")[1])
+        end(replica, 6)
+        out, _ = finish(move, DONE)
+    assert "later moved from a to c" in out and "from a to a" not in out
+
+
 def test_an_empty_host_is_reported_with_the_scope(replica):
     assert piped(replica, "move", "--from", "b", "--env", 1)[0].endswith("on b in environment 1")
     assert piped(replica, "move", "--from", "b")[0].endswith("environments that you may read")
