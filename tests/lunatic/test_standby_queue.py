@@ -10,7 +10,7 @@ import api
 import cluster as clusters
 import links
 from command import DONE, callsign
-from test_applications import FIXED, PREFIX, outage, place, wait_for_other
+from test_applications import FIXED, PREFIX, outage, place, process, wait_for_other
 from test_standby import JOB, LOCKS, STANDBY, lock_holders, registered, restore, runs, save
 
 NAME = PREFIX + "job"
@@ -122,11 +122,10 @@ def test_a_standby_forwards_nothing_to_a_holder_that_has_ended(cluster, new_host
 
 def test_the_children_of_a_one_for_all_supervisor_leave_a_host(cluster, new_hosts):
     a, b = new_hosts("ab", "supervise-as-parent", **ENDLESS_LEASE)
-
-    def is_empty():
-        callsign("move", "--from", "host-a", endpoints=[cluster[1]])
-        return all(a(f"lookup {name}").startswith(f"{b.id}/") for name in ("job", "job-sibling"))
-    clusters.eventually("both children have moved", is_empty)
+    clusters.eventually("both children can move", lambda: operate(
+        cluster, "move", "--from", "host-a", "--dry-run").count("would move") == 2)
+    assert operate(cluster, "move", "--from", "host-a").count("from host-a to host-b") == 2
+    assert all(a(f"lookup {name}").startswith(f"{b.id}/") for name in ("job", "job-sibling"))
     b("add job")
     clusters.eventually("the standby forwards", lambda: a("ask-briefly first-child") == "1")
     wait_for_queue(cluster, a)
@@ -144,6 +143,22 @@ def test_the_name_returns_if_the_chosen_standby_dies(cluster, new_hosts):
     a.resume()
     wait_for_holder(cluster, a)
     assert (runs(a, first), a("ask job")) == (False, "0")
+
+
+def test_a_supervisor_that_is_killed_during_a_restart_delays_no_takeover(cluster, new_puppet):
+    owner, standby = [new_puppet(**LOCKS, **ENDLESS_LEASE) for _ in range(2)]
+    supervisor = place(owner("supervise job"))
+    child = owner("lookup job")
+    place(standby("supervise job"))
+    wait_for_queue(cluster, standby)
+    with outage(cluster):
+        owner(f"id-kill {process(child)}")
+        owner.wait_for(".*callsign does not answer, and processes wait for it.*",
+                       timeout=clusters.LONG_WAIT_S)
+        owner(f"id-kill {process(supervisor)}")
+        clusters.eventually("the supervisor has ended", lambda: not runs(owner, supervisor))
+    wait_for_holder(cluster, standby)
+    assert standby("ask job") == "0"
 
 
 @pytest.mark.parametrize("event", ["restore", "outage"])

@@ -160,10 +160,8 @@ async fn spawn_shared<T: State<E>, E: Environment>(
             child.expect_arguments();
         }
         let process = child.id();
-        if !to_the_end(register(names.clone(), right, process, origin)).await? {
-            continue;
-        }
-        if singleton::protect(names, &key, process).await? {
+        let registration = register_and_protect(names.clone(), key.clone(), right, process, origin);
+        if to_the_end(registration).await? {
             if is_restart {
                 keeper.supervisors.note_restart(&names.environment, names.caller, process);
             }
@@ -171,6 +169,21 @@ async fn spawn_shared<T: State<E>, E: Environment>(
             return Ok(Spawn::Done(process));
         }
     }
+}
+
+/// The entry must become a lock even if the parent is killed meanwhile: after the end of a plain
+/// entry, queued standbys would wait for one lease. False: the process must not run.
+async fn register_and_protect(
+    names: Shared,
+    key: Key,
+    right: Right,
+    process: u64,
+    origin: Origin,
+) -> Result<bool> {
+    if !register(names.clone(), right, process, origin).await? {
+        return Ok(false);
+    }
+    singleton::protect(&names, &key, process).await
 }
 
 /// The inner error is the process that has the name.
