@@ -20,6 +20,7 @@
 struct options;
 
 #define OPTIONS_ENDPOINT_DEFAULT "127.0.0.1:8101"
+#define OPTIONS_TIME_HELP        "TIME is in seconds, or has units: 500ms, 1m30s, 1.5h or 7d.\n"
 
 enum options_command {
     OPTIONS_PUT,
@@ -276,8 +277,5 @@ bool options_is_of_values(const struct options *o);
 
 /* Prints the help for the commands with these bits, or an overview if all are set. */
 void options_help(FILE *out, uint64_t commands);
-
-/* Parses seconds with up to three decimals, or another unit: "5", "0.25", "10s", "500ms", "2m". */
-bool options_parse_ms(const char *value, uint32_t *ret_ms);
 
 #endif

@@ -141,6 +141,7 @@ static void print_options(FILE *out, uint64_t commands)
 {
     const uint64_t all = OPTIONS_COMMANDS_ALL;
     uint64_t heading = 0;
+    bool has_time = false;
 
     for (unsigned i = 0; i < options_specs_count; i++) {
         const bool is_global = options_specs[i].commands == all;
@@ -154,6 +155,12 @@ static void print_options(FILE *out, uint64_t commands)
             print_heading(out, heading);
         }
         print_spec(out, &options_specs[i], commands);
+        if (options_specs[i].argument != NULL && strcmp(options_specs[i].argument, "TIME") == 0) {
+            has_time = true;
+        }
+    }
+    if (has_time) {
+        (void)fputs(OPTIONS_TIME_HELP, out);
     }
 }
 

@@ -3,13 +3,13 @@
 #include <strings.h>
 
 #include "base/decimal.h"
+#include "base/timespan.h"
 #include "client/c/mark.h"
 #include "client/c/net/attempt.h"
-#include "client/c/text.h"
 #include "command/options.h"
 #include "command/run/health_url.h"
 
-enum { TIMEOUT_MAX_MS = 3600000, RETRIES_MAX = 1000, HOST_BYTES_MAX = 256 };
+enum { RETRIES_MAX = 1000, HOST_BYTES_MAX = 256 };
 
 /* Bits of the commands that take an option. */
 #define ON(command)    OPTIONS_BIT(OPTIONS_##command)
@@ -255,150 +255,43 @@ static bool set_endpoint(struct options *o, char *value)
     return o->endpoints_count > before;
 }
 
-/* Returns the length of the unit in milliseconds, or 0 if there is no such unit. */
-static uint64_t ms_of_unit(const char *unit)
-{
-    static const struct {
-        const char *name;
-        uint64_t ms;
-    } units[] = {{"", 1000}, {"s", 1000}, {"ms", 1}, {"m", 60000}, {"min", 60000}, {"h", 3600000}};
-
-    for (size_t i = 0; i < sizeof(units) / sizeof(units[0]); i++) {
-        if (strcmp(unit, units[i].name) == 0) {
-            return units[i].ms;
-        }
-    }
-    return 0;
-}
-
-bool options_parse_ms(const char *value, uint32_t *ret_ms)
-{
-    const char *unit = value + strspn(value, "0123456789.");
-    size_t whole = strcspn(value, ".");
-    size_t decimals = 0;
-    uint64_t thousandths = 0;
-
-    if (whole < (size_t)(unit - value)) {
-        decimals = (size_t)(unit - value) - whole - 1;
-    } else {
-        whole = (size_t)(unit - value);
-    }
-    if (!decimal_parse(value, whole, &thousandths) || thousandths > TIMEOUT_MAX_MS ||
-        (unit > value && unit[-1] == '.') || decimals > 3) {
-        return false;
-    }
-    for (size_t i = 0; i < 3; i++) {
-        char digit = i < decimals ? value[whole + 1 + i] : '0';
-
-        if (digit == '.') {
-            return false;
-        }
-        thousandths = thousandths * 10 + (uint64_t)(digit - '0');
-    }
-    thousandths = thousandths * ms_of_unit(unit) / 1000;
-    if (thousandths == 0 || thousandths > TIMEOUT_MAX_MS) {
-        return false;
-    }
-    *ret_ms = (uint32_t)thousandths;
-    return true;
-}
-
 static bool set_timeout(struct options *o, char *value)
 {
-    return options_parse_ms(value, &o->timeout_ms);
+    return timespan_parse_wait(value, &o->timeout_ms) && o->timeout_ms > 0;
 }
 
 static bool set_wait(struct options *o, char *value)
 {
     o->has_wait = true;
-    o->wait_ms = 0;
-    return strcmp(value, "0") == 0 || strcmp(value, "0s") == 0 ||
-           options_parse_ms(value, &o->wait_ms);
+    return timespan_parse_wait(value, &o->wait_ms);
 }
 
 static bool set_ttl(struct options *o, char *value)
 {
-    return options_parse_ms(value, &o->ttl_ms) && o->ttl_ms >= CALLSIGN_TTL_MIN_MS &&
+    return timespan_parse_wait(value, &o->ttl_ms) && o->ttl_ms >= CALLSIGN_TTL_MIN_MS &&
            o->ttl_ms <= CALLSIGN_TTL_MAX_MS;
-}
-
-/* Parses whole seconds, or a number with another unit: "90", "30m", "12h", "7d". */
-static bool to_s(const char *value, uint64_t *ret_s)
-{
-    const size_t len = strspn(value, "0123456789");
-    uint64_t unit_s = ms_of_unit(value + len) / 1000;
-    uint64_t count;
-
-    if (strcmp(value + len, "d") == 0) {
-        unit_s = 86400;
-    }
-    if (!decimal_parse(value, len, &count) || count > UINT32_MAX || unit_s == 0) {
-        return false;
-    }
-    *ret_s = count * unit_s;
-    return true;
 }
 
 static bool set_expires(struct options *o, char *value)
 {
-    return to_s(value, &o->expires_s) && o->expires_s > 0;
+    return timespan_parse_s(value, &o->expires_s) && o->expires_s > 0;
 }
 
 static bool set_grace(struct options *o, char *value)
 {
     o->has_grace = true;
-    return to_s(value, &o->grace_s);
+    return timespan_parse_s(value, &o->grace_s);
 }
 
 static bool set_hold(struct options *o, char *value)
 {
-    uint64_t hold_s;
-    uint32_t hold_ms;
-
-    if (options_parse_ms(value, &hold_ms)) {
-        o->hold_ms = hold_ms;
-        return true;
-    }
-    if (!to_s(value, &hold_s)) {
-        return false;
-    }
-    o->hold_ms = hold_s * 1000;
-    return true;
-}
-
-/* Like options_parse_ms(), but also takes a sum, as Docker does: "1m30s". */
-static bool sum_to_ms(const char *value, uint32_t *ret_ms)
-{
-    uint32_t sum_ms = 0;
-
-    do {
-        const size_t digits = strspn(value, "0123456789.");
-        const size_t len = digits + strcspn(value + digits, "0123456789.");
-        char term[sizeof("3600000.000min")];
-        uint32_t ms = 0;
-        bool is_zero;
-
-        if (!text_copy(term, sizeof(term), value, len)) {
-            return false;
-        }
-        is_zero = term[0] == '0' && ms_of_unit(term + 1) != 0;
-        if (!is_zero && !options_parse_ms(term, &ms)) {
-            return false;
-        }
-        sum_ms += ms;
-        if (sum_ms > TIMEOUT_MAX_MS) {
-            return false;
-        }
-        value += len;
-    } while (*value != '\0');
-    *ret_ms = sum_ms;
-    return true;
+    return timespan_parse_ms(value, TIMESPAN_SECOND, &o->hold_ms);
 }
 
 static bool set_stop_timeout(struct options *o, char *value)
 {
     o->has_stop_timeout = true;
-    return sum_to_ms(value, &o->stop_timeout_ms);
+    return timespan_parse_wait(value, &o->stop_timeout_ms);
 }
 
 static bool set_kill_mode(struct options *o, char *value)
@@ -423,13 +316,13 @@ static bool set_health_url(struct options *o, char *value)
 static bool set_health_interval(struct options *o, char *value)
 {
     o->health.is_tuned = true;
-    return sum_to_ms(value, &o->health.interval_ms) && o->health.interval_ms > 0;
+    return timespan_parse_wait(value, &o->health.interval_ms) && o->health.interval_ms > 0;
 }
 
 static bool set_health_timeout(struct options *o, char *value)
 {
     o->health.is_tuned = true;
-    return sum_to_ms(value, &o->health.timeout_ms) && o->health.timeout_ms > 0;
+    return timespan_parse_wait(value, &o->health.timeout_ms) && o->health.timeout_ms > 0;
 }
 
 static bool set_health_retries(struct options *o, char *value)
@@ -446,7 +339,7 @@ static bool set_health_retries(struct options *o, char *value)
 
 static bool set_health_start_period(struct options *o, char *value)
 {
-    return sum_to_ms(value, &o->health.start_period_ms);
+    return timespan_parse_wait(value, &o->health.start_period_ms);
 }
 
 static bool set_skip_status(struct options *o, char *value)
@@ -511,10 +404,10 @@ const struct options_spec options_specs[] = {
      "show"},
     {"with-config-map", NULL, ON(KUBERNETES_PUBLISH) | ON(KUBERNETES_RESTORE), NULL,
      TO(with_config_map), "follow the orders in the ConfigMap NAME"},
-    {"expires", "DURATION", ON(MEMBER_INVITE) | ON(TOKEN_CREATE), set_expires, 0,
+    {"expires", "TIME", ON(MEMBER_INVITE) | ON(TOKEN_CREATE), set_expires, 0,
      "how long it is valid, as in 30m, 12h or 90d\n(an invitation: 1h; a token: without a limit)"},
     {"fresh", NULL, ON(CA_ROTATE), NULL, TO(fresh), "make a new CA even if a rotation has begun"},
-    {"grace", "DURATION", ON(CA_ROTATE), set_grace, 0,
+    {"grace", "TIME", ON(CA_ROTATE), set_grace, 0,
      "time for the clients to get the new CA before the\nreplicas use it (7d)"},
     {"keep", "N", ON(SNAPSHOT_SAVE), set_keep, 0,
      "FILE is a directory: add a backup with the time in\nits name, and keep only the newest N"},
@@ -550,18 +443,18 @@ const struct options_spec options_specs[] = {
      "that\nwatch --json prints, a rebuilt cluster is detected"},
     {"lock", "NAME", ON(HEALTH), NULL, TO(lock),
      "judge this lock instead of the cluster: ok,\nno_holder, unstable or no_standby"},
-    {"wait", "SECONDS", ON(GET) | ON(CLAIM) | ON(LEAD) | ON(HEALTH) | ON(MOVE) | ON(PAUSE),
-     set_wait, 0,
+    {"wait", "TIME", ON(GET) | ON(CLAIM) | ON(LEAD) | ON(HEALTH) | ON(MOVE) | ON(PAUSE), set_wait,
+     0,
      "how long to wait until the names are registered;\nwith --after: for a change (up to 30); "
      "claim: for\nthe claim of another client to end (up to 30);\nrun: for the name (default: "
      "without a limit);\nmove, pause: for the holder to stop (the same);\nhealth: until the lock "
      "is ok; 0 tries once"},
-    {"ttl", "SECONDS", ON(CLAIM) | ON(LEAD) | ON(NODE_UP) | ON(NODE_KEEP), set_ttl, 0,
-     "how long a claim or a lease lasts (10); 1 to 600.\nOther units: 1500ms, 2m"},
+    {"ttl", "TIME", ON(CLAIM) | ON(LEAD) | ON(NODE_UP) | ON(NODE_KEEP), set_ttl, 0,
+     "how long a claim or a lease lasts (10); 1s to 10m"},
     {"restart", NULL, ON(LEAD), NULL, TO(restart),
      "for services: if the name is lost or the command\nis unhealthy, queue again for the next "
      "start"},
-    {"stop-timeout", "SECONDS", ON(LEAD), set_stop_timeout, 0,
+    {"stop-timeout", "TIME", ON(LEAD), set_stop_timeout, 0,
      "from SIGTERM to SIGKILL when run stops the command\n(7/30 of --ttl); up to 1h, while the "
      "lease lasts"},
     {"kill-mode", "MODE", ON(LEAD), set_kill_mode, 0,
@@ -571,16 +464,16 @@ const struct options_spec options_specs[] = {
      "a check for /bin/sh. If it keeps failing, the\ncommand is stopped, and the name is released"},
     {"health-url", "URL", ON(LEAD), set_health_url, 0,
      "the same with a GET request to http:// or\nhttps://; a status from 200 to 399 passes"},
-    {"health-interval", "SECONDS", ON(LEAD), set_health_interval, 0,
+    {"health-interval", "TIME", ON(LEAD), set_health_interval, 0,
      "the wait before each check (5); up to 1h"},
-    {"health-timeout", "SECONDS", ON(LEAD), set_health_timeout, 0,
+    {"health-timeout", "TIME", ON(LEAD), set_health_timeout, 0,
      "a check that takes longer fails (3); up to 1h"},
     {"health-retries", "N", ON(LEAD), set_health_retries, 0,
      "failures in a row that make the command\nunhealthy (3); 1 to 1000"},
-    {"health-start-period", "SECONDS", ON(LEAD), set_health_start_period, 0,
+    {"health-start-period", "TIME", ON(LEAD), set_health_start_period, 0,
      "failures do not count for this long, or until the\nfirst success (0); also for systemd's "
      "watchdog"},
-    {"hold", "DURATION", ON(LEAD), set_hold, 0,
+    {"hold", "TIME", ON(LEAD), set_hold, 0,
      "keep the name for at least this long, as in 90 or\n5m, also if the command exits earlier or "
      "fails"},
     {"skip-status", "N", ON(LEAD), set_skip_status, 0,
@@ -635,7 +528,7 @@ const struct options_spec options_specs[] = {
      "section of ~/.config/callsign/config, which has\nthese options (default: CALLSIGN_PROFILE, "
      "or "
      "the\nsection [default]); see callsign(1)"},
-    {"timeout", "SECONDS", ON_ALL, set_timeout, 0,
+    {"timeout", "TIME", ON_ALL, set_timeout, 0,
      "for the command, over all endpoints (5; to save\nor restore: 600 without progress); doctor: "
      "for\n"
      "each request; the gateway ignores it"},

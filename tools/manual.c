@@ -296,7 +296,7 @@ void manual_page(FILE *out)
         put_command(out, &options_commands[i]);
     }
     (void)fputs(".SH OPTIONS\nOptions may be anywhere. Write \\-\\- before an argument "
-                "that begins with \\-.\n",
+                "that begins with \\-.\n" OPTIONS_TIME_HELP,
                 out);
     for (unsigned i = 0; i < options_specs_count; i++) {
         put_option(out, &options_specs[i]);

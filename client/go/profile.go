@@ -221,15 +221,34 @@ func parseSwitch(value string) (bool, error) {
 
 var timeUnits = map[string]time.Duration{
 	"": time.Second, "ms": time.Millisecond, "s": time.Second, "m": time.Minute, "min": time.Minute,
-	"h": time.Hour,
+	"h": time.Hour, "d": 24 * time.Hour,
+}
+
+// A time is a sum of such terms, as in base/timespan.h. "M" is no unit, because it could mean months.
+var timeTerm = regexp.MustCompile(`^(\+?[0-9.]+(?:[eE][-+]?[0-9]+)?)(?: *((?i:ms|min|s|h|d)|m)|$)`)
+
+// sumNanoseconds returns 0 if the time is malformed.
+func sumNanoseconds(value string) float64 {
+	sum := 0.0
+	for value != "" {
+		term := timeTerm.FindStringSubmatch(value)
+		if term == nil {
+			return 0
+		}
+		count, err := strconv.ParseFloat(term[1], 64)
+		if err != nil {
+			return 0
+		}
+		sum += count * float64(timeUnits[strings.ToLower(term[2])])
+		value = value[len(term[0]):]
+	}
+	return math.Round(sum)
 }
 
 func parseTimeout(value string) (time.Duration, error) {
-	number := strings.TrimRight(value, "hmins")
-	count, err := strconv.ParseFloat(number, 64)
-	nanoseconds := math.Round(count * float64(timeUnits[value[len(number):]]))
+	nanoseconds := sumNanoseconds(value)
 	inRange := nanoseconds > 0 && nanoseconds <= float64(time.Hour)
-	if err != nil || !inRange {
+	if !inRange {
 		return 0, fmt.Errorf("the timeout must be a time up to 1h, such as 5, 500ms or 2m, not %q", value)
 	}
 	return time.Duration(nanoseconds), nil

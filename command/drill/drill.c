@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "base/decimal.h"
+#include "base/timespan.h"
 #include "command/drill/drill_internal.h"
 #include "command/options.h"
 
@@ -44,8 +45,8 @@ static void print_help(void)
                 "  --strict           give no verdict instead of a pass if overlap was not judged\n"
                 "  --restart          start an instance again when it exits, as a supervisor does\n"
                 "  --repeat N         steps that may be done again after a failover (1)\n"
-                "  --within SECONDS   for each recovery (30, or twice the lease and 10 if more)\n"
-                "  --timeout SECONDS  after which the program gives a request up (5)\n"
+                "  --within TIME      for each recovery (30, or twice the lease and 10 if more)\n"
+                "  --timeout TIME     after which the program gives a request up (5)\n"
                 "  --env ID           the environment of the lock (1)\n"
                 "  --lock NAME        the lock whose recovery is judged (default: the first)\n"
                 "  --verbose          print the timeline also after a pass\n"
@@ -56,6 +57,7 @@ static void print_help(void)
     for (const struct drill_scene *scene = drill_scenes; scene->name != NULL; scene++) {
         (void)printf("  %-9s %s\n", scene->name, scene->help);
     }
+    (void)fputs("\n" OPTIONS_TIME_HELP, stdout);
 }
 
 static const struct drill_scene *find_scene(const char *word, size_t len)
@@ -87,6 +89,14 @@ static bool parse_scenes(struct drill_options *o, const char *list)
         list += len + 1;
     }
     return false;
+}
+
+static const char *take_time(const char *value, uint32_t *ms)
+{
+    if (!timespan_parse_wait(value, ms) || *ms == 0) {
+        return "a time from 1ms to 1h";
+    }
+    return NULL;
 }
 
 /* Returns NULL, or what the value must be. */
@@ -129,10 +139,10 @@ static const char *take_option(struct drill_options *o, int letter, const char *
             return "one list of scenes, in which start can only be the first";
         }
         break;
+    case 't':
+        return take_time(value, &o->timeout_ms);
     default:
-        if (!options_parse_ms(value, letter == 't' ? &o->timeout_ms : &o->within_ms)) {
-            return "0.001 to 3600 seconds";
-        }
+        return take_time(value, &o->within_ms);
     }
     return NULL;
 }
@@ -185,7 +195,7 @@ int drill_main(int argc, char **argv)
     int letter, index = 0;
 
     *o = (struct drill_options){.sandbox = {.replicas = DRILL_REPLICAS,
-                                            .timeout_s = SANDBOX_TIMEOUT_DEFAULT_S,
+                                            .timeout_ms = SANDBOX_TIMEOUT_DEFAULT_MS,
                                             .runs = true,
                                             .driver = &driver},
                                 .repeat = 1,

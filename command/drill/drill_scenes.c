@@ -150,9 +150,8 @@ static void heal_cluster(struct drill *d)
 
 static void remove_name(struct drill *d)
 {
-    const struct callsign_remove remove = {.env_id = d->o.env_id,
-                                           .name = d->lock->name,
-                                           .timeout_ms = SANDBOX_TIMEOUT_DEFAULT_S * 1000};
+    const struct callsign_remove remove = {
+        .env_id = d->o.env_id, .name = d->lock->name, .timeout_ms = SANDBOX_TIMEOUT_DEFAULT_MS};
     struct callsign_answer answer;
 
     if (d->verdict != DRILL_RUNNING) {

@@ -12,10 +12,12 @@
 
 #include "base/clock.h"
 #include "base/decimal.h"
+#include "base/timespan.h"
 #include "client/c/text.h"
+#include "command/options.h"
 #include "command/sandbox/sandbox_state.h"
 
-enum { REPLICAS_DEFAULT = 3, TIMEOUT_MAX_S = 99999, SEEDS = 1000000 };
+enum { REPLICAS_DEFAULT = 3, TIMEOUT_MAX_MS = 99999000, SEEDS = 1000000 };
 
 static const struct option longs[] = {
     {"daemon", required_argument, NULL, 'b'},
@@ -54,7 +56,7 @@ void sandbox_help(FILE *out)
                 "  --secure           with TLS and tokens\n"
                 "  --dir DIR          keep data and logs there (default: temporary)\n"
                 "  --daemon PATH      callsignd (default: of this installation, or on PATH)\n"
-                "  --timeout SECONDS  for each wait of the sandbox (30)\n"
+                "  --timeout TIME     for each wait of the sandbox (30)\n"
                 "  --json             start: print one line of JSON instead\n"
                 "  --detach           start: return when it is ready, and leave it running\n"
                 "  --until-eof        start: also end when standard input is closed\n"
@@ -62,7 +64,8 @@ void sandbox_help(FILE *out)
                 "                     all: short faults, which the clients mostly hide\n"
                 "                     harsh: also outage, disconnect, deaf and blind, for 7 to\n"
                 "                     13 s, and expire-long for leases above 15 s\n"
-                "  --seed N           run: repeat the faults of this seed (default: random)\n\n"
+                "  --seed N           run: repeat the faults of this seed (default: "
+                "random)\n" OPTIONS_TIME_HELP "\n"
                 "These return when they have taken effect. REPLICA is an id, leader or follower;\n"
                 "its id is printed. The default of --dir is CALLSIGN_SANDBOX.\n\n",
                 out);
@@ -123,7 +126,8 @@ static bool set_option(struct sandbox_options *o, int letter, const char *value)
     case 'r':
         return read_within(value, SANDBOX_REPLICAS_MAX, &o->replicas);
     case 't':
-        return read_within(value, TIMEOUT_MAX_S, &o->timeout_s);
+        return timespan_parse_ms(value, TIMESPAN_SECOND, &o->timeout_ms) && o->timeout_ms > 0 &&
+               o->timeout_ms <= TIMEOUT_MAX_MS;
     case 's':
         o->has_seed = true;
         return decimal_parse(value, strlen(value), &o->seed);
@@ -169,7 +173,7 @@ static int send_command(const struct sandbox_options *o, const char *given, int 
         text_put_string(&line, " --one-way");
     }
     if (sandbox_is_local(dir)) {
-        status = sandbox_local_request(dir, o->timeout_s, text_string(&line));
+        status = sandbox_local_request(dir, o->timeout_ms, text_string(&line));
     } else {
         status = sandbox_request(dir, text_string(&line));
     }
@@ -223,7 +227,7 @@ static int dispatch(struct sandbox_options *o, const char *given, int count, cha
 int sandbox_main(int argc, char **argv)
 {
     struct sandbox_options o = {.replicas = REPLICAS_DEFAULT,
-                                .timeout_s = SANDBOX_TIMEOUT_DEFAULT_S};
+                                .timeout_ms = SANDBOX_TIMEOUT_DEFAULT_MS};
     char given[sizeof(longs) / sizeof(longs[0])] = "";
     char **words = argv + 1;
     int own = 0, count = 0, letter, index = 0;

@@ -9,6 +9,7 @@
 
 #include "base/clock.h"
 #include "base/decimal.h"
+#include "base/timespan.h"
 #include "client/c/text.h"
 #include "command/sandbox/proxy.h"
 #include "command/sandbox/sandbox_state.h"
@@ -176,7 +177,7 @@ static bool do_latency(struct sandbox *s, char **words)
     uint64_t ms = 0;
     unsigned id;
 
-    if (!read_number(words[1], &ms) || ms > LATENCY_MAX_MS) {
+    if (!timespan_parse_ms(words[1], TIMESPAN_MS, &ms) || ms > LATENCY_MAX_MS) {
         return sandbox_fail(s, "the latency must be 0 to %d milliseconds", LATENCY_MAX_MS);
     }
     if (!find_replica(s, words[0], &id)) {
@@ -390,7 +391,8 @@ const struct sandbox_command sandbox_commands[] = {
     {"isolate", "REPLICA", 1, 1, do_isolate, "cut it from the others; clients still reach it",
      true},
     {"cut", "FROM TO [--one-way]", 2, 3, do_cut, "cut the link between two replicas", true},
-    {"latency", "REPLICA MS", 2, 2, do_latency, "delay everything to and from it", true},
+    {"latency", "REPLICA MS", 2, 2, do_latency, "delay everything to and from it: 200, or 0.2s",
+     true},
     {"lose-response", "[REPLICA]", 0, 1, do_lose_response, "drop the response to the next write",
      true},
     {"expire", "NODE_ID", 1, 1, do_expire, "drop its heartbeats until its lease expires", true},

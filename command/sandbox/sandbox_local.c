@@ -271,13 +271,13 @@ static bool open_local(struct sandbox *s, const char *dir, struct sandbox_conf *
     return true;
 }
 
-int sandbox_local_request(const char *dir, uint64_t timeout_s, const char *line)
+int sandbox_local_request(const char *dir, uint64_t timeout_ms, const char *line)
 {
     static struct sandbox_conf conf;
     static struct sandbox s;
     bool is_done;
 
-    conf.options = (struct sandbox_options){.timeout_s = timeout_s, .rest = conf.flags};
+    conf.options = (struct sandbox_options){.timeout_ms = timeout_ms, .rest = conf.flags};
     s = (struct sandbox){.o = &conf.options, .is_local = true, .signals = -1, .parent = -1};
     sandbox_close_inherited();
     is_done = open_local(&s, dir, &conf);

@@ -31,7 +31,7 @@ enum {
     SANDBOX_PATH_MAX = SANDBOX_DIR_MAX + 64,
     SANDBOX_URL_MAX = 32,
     SANDBOX_TEXT_MAX = 4096,
-    SANDBOX_TIMEOUT_DEFAULT_S = 30,
+    SANDBOX_TIMEOUT_DEFAULT_MS = 30000,
     SANDBOX_WORDS_MAX = 8, /* words in a command to the supervisor */
 };
 
@@ -52,7 +52,7 @@ struct sandbox_driver {
 };
 
 struct sandbox_options {
-    uint64_t replicas, seed, timeout_s;
+    uint64_t replicas, seed, timeout_ms;
     const char *dir;    /* NULL to use a temporary directory */
     const char *daemon; /* the path of callsignd, or NULL to search for it */
     const char *faults; /* the value of --faults, or NULL */
@@ -193,7 +193,7 @@ int sandbox_print(bool is_done, const char *text);
 /* Whether deploy/local-cluster has made this directory. */
 bool sandbox_is_local(const char *dir);
 /* As sandbox_request(), but carries the command out itself. */
-int sandbox_local_request(const char *dir, uint64_t timeout_s, const char *line);
+int sandbox_local_request(const char *dir, uint64_t timeout_ms, const char *line);
 /* Finds out which replicas have ended or are paused. */
 void sandbox_local_refresh(struct sandbox *s);
 /* Writes the pid file of a replica. If that fails, the replica is killed. */

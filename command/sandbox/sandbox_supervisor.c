@@ -119,7 +119,7 @@ static bool handle_events(struct sandbox *s, int listener, int wait_ms)
 
 uint64_t sandbox_deadline(const struct sandbox *s)
 {
-    return clock_now_ms() + s->o->timeout_s * 1000;
+    return clock_now_ms() + s->o->timeout_ms;
 }
 
 bool sandbox_wait(struct sandbox *s, uint64_t deadline_ms, const char *what)
@@ -132,7 +132,7 @@ bool sandbox_wait(struct sandbox *s, uint64_t deadline_ms, const char *what)
         return sandbox_fail(s, "the sandbox has ended");
     }
     if (clock_now_ms() >= deadline_ms) {
-        return sandbox_fail(s, "%s after %u s", what, (unsigned)s->o->timeout_s);
+        return sandbox_fail(s, "%s after %g s", what, (double)s->o->timeout_ms / 1000);
     }
     return true;
 }

@@ -13,6 +13,7 @@
 #include "base/decimal.h"
 #include "base/mem.h"
 #include "base/redact.h"
+#include "base/timespan.h"
 #include "daemon/config_literal.h"
 
 enum { ADDRESS_BYTES_MAX = 255, ID_TEXT_MAX = 24 };
@@ -77,15 +78,12 @@ static void trim(const char **text, size_t *len)
 }
 
 static const struct {
-    const char *arg; /* the config_spec.arg of the options that accept this unit */
     const char *name;
     uint64_t factor;
-} UNITS[] = {{"MS", "ms", 1}, {"MS", "s", 1000},    {"MIB", "MiB", 1},   {"MIB", "MB", 1},
-             {"MIB", "M", 1}, {"MIB", "GiB", 1024}, {"MIB", "GB", 1024}, {"MIB", "G", 1024}};
+} UNITS[] = {{"MiB", 1}, {"MB", 1}, {"M", 1}, {"GiB", 1024}, {"GB", 1024}, {"G", 1024}};
 
-/* Reads "10000", or "10s" if the option is a time or a size. As in other configuration files, MB
- * means MiB. */
-static bool read_quantity(const char *text, const struct config_spec *spec, uint64_t *ret)
+/* As in other configuration files, MB means MiB. */
+static bool read_mib(const char *text, const struct config_spec *spec, uint64_t *ret)
 {
     size_t len = strspn(text, "0123456789");
     const char *unit = text + len + strspn(text + len, " ");
@@ -99,8 +97,7 @@ static bool read_quantity(const char *text, const struct config_spec *spec, uint
         return true;
     }
     for (size_t i = 0; i < sizeof UNITS / sizeof UNITS[0]; i++) {
-        if (strcmp(spec->arg, UNITS[i].arg) == 0 && strcasecmp(unit, UNITS[i].name) == 0 &&
-            value <= spec->max) {
+        if (strcasecmp(unit, UNITS[i].name) == 0 && value <= spec->max) {
             *ret = value * UNITS[i].factor;
             return true;
         }
@@ -108,8 +105,26 @@ static bool read_quantity(const char *text, const struct config_spec *spec, uint
     return false;
 }
 
+/* Reads a number, which may have a unit if the option is a time or a size. */
+static bool read_quantity(const char *text, const struct config_spec *spec, uint64_t *ret)
+{
+    if (strcmp(spec->arg, "MS") == 0) {
+        return timespan_parse_ms(text, TIMESPAN_MS, ret);
+    }
+    if (strcmp(spec->arg, "SECONDS") == 0) {
+        return timespan_parse_s(text, ret);
+    }
+    if (strcmp(spec->arg, "MIB") == 0) {
+        return read_mib(text, spec, ret);
+    }
+    return read_integer(text, strlen(text), ret);
+}
+
 static const char *unit_hint(const struct config_spec *spec)
 {
+    if (strcmp(spec->arg, "SECONDS") == 0) {
+        return ", in seconds, or with units as in 1m30s";
+    }
     if (strcmp(spec->arg, "MS") == 0) {
         return ", in ms, or with a unit as in 2s";
     }

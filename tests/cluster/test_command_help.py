@@ -25,10 +25,10 @@ def test_the_numbers_in_the_help_of_an_option_are_accepted():
     shown = callsign("--help").stdout
     for word in set(re.findall(r"(?m)^  ([a-z]+) ", shown)) - {"sandbox"}:
         shown += callsign("help", word).stdout
-    passages = re.findall(r"(?m)^  (--\S+) (?:N|SECONDS|DURATION) (.*(?:\n {8}.*)*)", shown)
+    passages = re.findall(r"(?m)^  (--\S+) (?:N|TIME) (.*(?:\n {8}.*)*)", shown)
     examples = {(option, value) for option, text in passages
                 for value in re.findall(r"\b\d[\d.]*[a-z]*\b", text)}
-    assert {("--ttl", "2m"), ("--expires", "90d"), ("--skip-status", "255")} <= examples
+    assert {("--ttl", "10m"), ("--expires", "90d"), ("--skip-status", "255")} <= examples
     # An option is checked before a later --version ends the command.
     assert callsign("--ttl", "500ms", "--version").returncode != DONE
     assert [one for one in examples if callsign(*one, "--version").returncode != DONE] == []

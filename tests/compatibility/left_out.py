@@ -37,7 +37,9 @@ CONFORMANCE = {
     "test_bench_jobs.py": "tests the benchmark",
     "test_released_clients.py": "tests the clients of 0.7.0",
 }
-CONFORMANCE_TESTS = {}
+CONFORMANCE_TESTS = {
+    "test_settings.py::test_vector[timeout 1m30s]": "expects that a sum of times is refused",
+}
 
 # Programs of the release that call private functions. Those of this version replace them.
 PROGRAMS = {

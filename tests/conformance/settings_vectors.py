@@ -141,9 +141,10 @@ VALUES = {
     "the last switch counts": Vector(ONE + "insecure-token = yes\ninsecure-token = no\n", A),
     **{f"timeout {text}": Vector(f"{ONE}timeout = {text}\n", Settings(timeout_ms=ms))
        for text, ms in {"10": 10000, "0.25": 250, "1.001": 1001, "10s": 10000, "9500ms": 9500,
-                        "2m": 120000, "1.5min": 90000, "1h": 3600000}.items()},
+                        "2m": 120000, "1.5min": 90000, "1h": 3600000, "1m30s": 90000,
+                        "1m30": 90000, "2 S": 2000, "0.01d": 864000}.items()},
     **{f"timeout {text}": Vector(f"{ONE}timeout = {text}\n", line(2, "timeout"), but={"python": A})
-       for text in ("soon", "0", "-1", "2h", "1,5", "1m30s", "nan", "")},
+       for text in ("soon", "0", "-1", "2h", "1,5", "1M", "1h1s", "nan", "")},
     "timeout .5": Vector(ONE + "timeout = .5\n", line(2, "timeout"),
                          but={"go": Settings(timeout_ms=500), "python": A}),
     "color": Vector(ONE + "color = never\n", A),

@@ -281,8 +281,8 @@ static void says_what_a_value_has_to_be(void **state)
 {
     (void)state;
     assert_int_equal(parse("node up 3 --ttl 0"), OPTIONS_USAGE);
-    assert_non_null(strstr(why, "--ttl takes SECONDS, not '0'"));
-    assert_non_null(strstr(why, "1 to 600"));
+    assert_non_null(strstr(why, "--ttl takes TIME, not '0'"));
+    assert_non_null(strstr(why, "1s to 10m"));
 }
 
 static void takes_second_words(void **state)

@@ -165,7 +165,7 @@ static void says_what_is_wrong_with_the_file(void **state)
         {"endpoint = a:1\njson = yes\n",
          "config:2: there is no setting 'json': it is only for the command line"},
         {"insecure-token = maybe\n", "config:1: insecure-token must be yes or no, not 'maybe'"},
-        {"timeout = soon\n", "config:1: timeout needs SECONDS"},
+        {"timeout = soon\n", "config:1: timeout needs TIME"},
         {"ca = \"x\n", "config:1: "},
         {"endpoint = a:1 ; b:2\n", "config:1: endpoints must be separated by commas"},
     };
