@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/redact.h"
 #include "client/c/call.h"
 #include "command/command_lease.h"
 #include "command/command_state.h"
@@ -562,73 +563,91 @@ static enum callsign_result claim_abort(struct command_state *r)
 
 /* --- All commands ------------------------------------------------------------------------- */
 
+static enum callsign_result (*const runs[OPTIONS_COMMANDS_N])(struct command_state *) = {
+    [OPTIONS_PUT] = put,
+    [OPTIONS_GET] = get,
+    [OPTIONS_REMOVE] = remove_names,
+    [OPTIONS_LIST] = command_list,
+    [OPTIONS_BATCH] = command_batch,
+    [OPTIONS_WATCH] = command_watch,
+    [OPTIONS_HISTORY] = command_history,
+    [OPTIONS_CLAIM] = claim,
+    [OPTIONS_CLAIM_CONFIRM] = claim_confirm,
+    [OPTIONS_CLAIM_ABORT] = claim_abort,
+    [OPTIONS_LEAD] = command_lead,
+    [OPTIONS_PS] = command_ps,
+    [OPTIONS_MOVE] = command_move,
+    [OPTIONS_PAUSE] = command_pause,
+    [OPTIONS_RESUME] = command_resume,
+    [OPTIONS_FORGET] = command_forget,
+    [OPTIONS_VALUE_GET] = command_value_get,
+    [OPTIONS_VALUE_SET] = command_value_set,
+    [OPTIONS_VALUE_REMOVE] = command_value_remove,
+    [OPTIONS_VALUE_LIST] = command_value_list,
+    [OPTIONS_VALUE_EXPORT] = command_value_export,
+    [OPTIONS_VALUE_IMPORT] = command_value_import,
+    [OPTIONS_SERVICE_LIST] = command_service_list,
+    [OPTIONS_GROUP_JOIN] = command_group_join,
+    [OPTIONS_GROUP_LEAVE] = command_group_leave,
+    [OPTIONS_GROUP_LIST] = command_group_list,
+    [OPTIONS_GROUP_WATCH] = command_group_watch,
+    [OPTIONS_NODE_LIST] = command_node_list,
+    [OPTIONS_NODE_UP] = command_node_up,
+    [OPTIONS_NODE_KEEP] = command_node_keep,
+    [OPTIONS_NODE_DOWN] = command_node_down,
+    [OPTIONS_NODE_SWEEP] = command_node_sweep,
+    [OPTIONS_ENV_LIST] = command_env_list,
+    [OPTIONS_ENV_REMOVE] = command_env_remove,
+    [OPTIONS_MEMBER_LIST] = command_member_list,
+    [OPTIONS_MEMBER_ADD] = command_member_add,
+    [OPTIONS_MEMBER_REMOVE] = command_member_remove,
+    [OPTIONS_MEMBER_LEAD] = command_member_lead,
+    [OPTIONS_MEMBER_INVITE] = command_member_invite,
+    [OPTIONS_INVITATION_LIST] = command_invitation_list,
+    [OPTIONS_INVITATION_REVOKE] = command_invitation_revoke,
+    [OPTIONS_TOKEN_CREATE] = command_token_create,
+    [OPTIONS_TOKEN_LIST] = command_token_list,
+    [OPTIONS_TOKEN_REVOKE] = command_token_revoke,
+    [OPTIONS_CA_STATUS] = command_ca_status,
+    [OPTIONS_CA_ROTATE] = command_ca_rotate,
+    [OPTIONS_CA_UPDATE] = command_ca_update,
+    [OPTIONS_SNAPSHOT_SAVE] = command_snapshot_save,
+    [OPTIONS_SNAPSHOT_RESTORE] = command_snapshot_restore,
+    [OPTIONS_SNAPSHOT_INSPECT] = command_snapshot_inspect,
+    [OPTIONS_STATUS] = command_status,
+    [OPTIONS_HEALTH] = command_health,
+    [OPTIONS_TOP] = command_top,
+    [OPTIONS_DOCTOR] = command_doctor,
+    [OPTIONS_KUBERNETES_PREPARE] = command_kubernetes_prepare,
+    [OPTIONS_KUBERNETES_PUBLISH] = command_kubernetes_publish,
+    [OPTIONS_KUBERNETES_SHRINK] = command_kubernetes_shrink,
+    [OPTIONS_KUBERNETES_RESTORE] = command_kubernetes_restore,
+    [OPTIONS_VERSION_COMMAND] = command_version,
+    [OPTIONS_HELP_COMMAND] = NULL, /* options_parse() handles this command */
+};
+
+static void name_cluster(const struct options *o)
+{
+    char shown[REDACT_URL_MAX];
+
+    for (size_t i = 0; i < o->endpoints_count; i++) {
+        (void)fputs(i == 0 ? "cluster: " : ", ", stdout);
+        print_visible(stdout, redact_url(o->endpoints[i], shown, sizeof(shown)));
+    }
+    if (o->endpoints_profile != NULL) {
+        (void)printf(" (profile %s)", o->endpoints_profile);
+    }
+    (void)putchar('\n');
+}
+
 enum callsign_result command_run(struct callsign *c, const struct callsign_config *config,
                                  const struct options *o, enum print_form form)
 {
-    static enum callsign_result (*const runs[OPTIONS_COMMANDS_N])(struct command_state *) = {
-        [OPTIONS_PUT] = put,
-        [OPTIONS_GET] = get,
-        [OPTIONS_REMOVE] = remove_names,
-        [OPTIONS_LIST] = command_list,
-        [OPTIONS_BATCH] = command_batch,
-        [OPTIONS_WATCH] = command_watch,
-        [OPTIONS_HISTORY] = command_history,
-        [OPTIONS_CLAIM] = claim,
-        [OPTIONS_CLAIM_CONFIRM] = claim_confirm,
-        [OPTIONS_CLAIM_ABORT] = claim_abort,
-        [OPTIONS_LEAD] = command_lead,
-        [OPTIONS_PS] = command_ps,
-        [OPTIONS_MOVE] = command_move,
-        [OPTIONS_PAUSE] = command_pause,
-        [OPTIONS_RESUME] = command_resume,
-        [OPTIONS_FORGET] = command_forget,
-        [OPTIONS_VALUE_GET] = command_value_get,
-        [OPTIONS_VALUE_SET] = command_value_set,
-        [OPTIONS_VALUE_REMOVE] = command_value_remove,
-        [OPTIONS_VALUE_LIST] = command_value_list,
-        [OPTIONS_VALUE_EXPORT] = command_value_export,
-        [OPTIONS_VALUE_IMPORT] = command_value_import,
-        [OPTIONS_SERVICE_LIST] = command_service_list,
-        [OPTIONS_GROUP_JOIN] = command_group_join,
-        [OPTIONS_GROUP_LEAVE] = command_group_leave,
-        [OPTIONS_GROUP_LIST] = command_group_list,
-        [OPTIONS_GROUP_WATCH] = command_group_watch,
-        [OPTIONS_NODE_LIST] = command_node_list,
-        [OPTIONS_NODE_UP] = command_node_up,
-        [OPTIONS_NODE_KEEP] = command_node_keep,
-        [OPTIONS_NODE_DOWN] = command_node_down,
-        [OPTIONS_NODE_SWEEP] = command_node_sweep,
-        [OPTIONS_ENV_LIST] = command_env_list,
-        [OPTIONS_ENV_REMOVE] = command_env_remove,
-        [OPTIONS_MEMBER_LIST] = command_member_list,
-        [OPTIONS_MEMBER_ADD] = command_member_add,
-        [OPTIONS_MEMBER_REMOVE] = command_member_remove,
-        [OPTIONS_MEMBER_LEAD] = command_member_lead,
-        [OPTIONS_MEMBER_INVITE] = command_member_invite,
-        [OPTIONS_INVITATION_LIST] = command_invitation_list,
-        [OPTIONS_INVITATION_REVOKE] = command_invitation_revoke,
-        [OPTIONS_TOKEN_CREATE] = command_token_create,
-        [OPTIONS_TOKEN_LIST] = command_token_list,
-        [OPTIONS_TOKEN_REVOKE] = command_token_revoke,
-        [OPTIONS_CA_STATUS] = command_ca_status,
-        [OPTIONS_CA_ROTATE] = command_ca_rotate,
-        [OPTIONS_CA_UPDATE] = command_ca_update,
-        [OPTIONS_SNAPSHOT_SAVE] = command_snapshot_save,
-        [OPTIONS_SNAPSHOT_RESTORE] = command_snapshot_restore,
-        [OPTIONS_SNAPSHOT_INSPECT] = command_snapshot_inspect,
-        [OPTIONS_STATUS] = command_status,
-        [OPTIONS_HEALTH] = command_health,
-        [OPTIONS_TOP] = command_top,
-        [OPTIONS_DOCTOR] = command_doctor,
-        [OPTIONS_KUBERNETES_PREPARE] = command_kubernetes_prepare,
-        [OPTIONS_KUBERNETES_PUBLISH] = command_kubernetes_publish,
-        [OPTIONS_KUBERNETES_SHRINK] = command_kubernetes_shrink,
-        [OPTIONS_KUBERNETES_RESTORE] = command_kubernetes_restore,
-        [OPTIONS_VERSION_COMMAND] = command_version,
-        [OPTIONS_HELP_COMMAND] = NULL, /* options_parse() handles this command */
-    };
     static struct command_state r;
 
     r = (struct command_state){.c = c, .config = config, .o = o, .form = form};
+    if (form == PRINT_TABLE && options_is_destructive(o)) {
+        name_cluster(o);
+    }
     return runs[o->command](&r);
 }

@@ -139,6 +139,9 @@ extern const char options_lock_statuses[];
 /* Whether the command changes something in the cluster. */
 bool options_writes(enum options_command command);
 
+/* Whether it removes a replica, or data that its arguments do not name one by one. */
+bool options_is_destructive(const struct options *o);
+
 enum { OPTIONS_SPECS_MAX = 96 };
 
 enum options_action {
@@ -241,6 +244,8 @@ struct options {
     uint32_t timeout_ms;
     const char *endpoints[CALLSIGN_ENDPOINTS_MAX];
     size_t endpoints_count;
+    /* The profile from which the endpoints are, or NULL. */
+    const char *endpoints_profile;
     const char *profile;    /* NULL without --profile */
     const char *token_file; /* NULL if no token is used */
     const char *ca_file;

@@ -49,3 +49,20 @@ bool options_writes(enum options_command command)
 {
     return (ON_WRITES & OPTIONS_BIT(command)) != 0;
 }
+
+bool options_is_destructive(const struct options *o)
+{
+    switch (o->command) {
+    case OPTIONS_ENV_REMOVE:
+    case OPTIONS_NODE_DOWN:
+    case OPTIONS_NODE_SWEEP:
+    case OPTIONS_MEMBER_REMOVE:
+        return true;
+    case OPTIONS_VALUE_REMOVE:
+        return o->prefix != NULL;
+    case OPTIONS_SNAPSHOT_RESTORE:
+        return o->replace;
+    default:
+        return false;
+    }
+}

@@ -1,16 +1,13 @@
 #include "command/options_suggest.h"
 
-#include <ctype.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
-#include <sys/param.h>
 
+#include "base/spelling.h"
 #include "command/options.h"
-
-enum { WORD_MAX = 24 }; /* longer words are not compared */
 
 struct other_word {
     const char *word;
@@ -58,45 +55,6 @@ static const struct other_word other_options[] = {
     {"output", "json"},     {"format", "json"},        {NULL, NULL},
 };
 
-/* Compares without regard to case, because users of Redis may type capital letters. */
-static bool is_letter(char typed, char name)
-{
-    return tolower((unsigned char)typed) == name;
-}
-
-/* Returns the edit distance: the number of letters to insert, remove, replace or swap with their
- * neighbour. */
-static unsigned count_edits(const char *from, size_t from_len, const char *to)
-{
-    unsigned rows[WORD_MAX + 1][WORD_MAX + 1];
-    size_t to_len = strlen(to);
-
-    if (from_len > WORD_MAX || to_len > WORD_MAX) {
-        return WORD_MAX;
-    }
-    for (unsigned i = 0; i <= from_len; i++) {
-        for (unsigned k = 0; k <= to_len; k++) {
-            unsigned replaced;
-
-            if (i == 0 || k == 0) {
-                rows[i][k] = i + k;
-                continue;
-            }
-            replaced = rows[i - 1][k - 1];
-            if (!is_letter(from[i - 1], to[k - 1])) {
-                replaced++;
-            }
-            rows[i][k] = MIN(rows[i - 1][k], rows[i][k - 1]) + 1;
-            rows[i][k] = MIN(rows[i][k], replaced);
-            if (i > 1 && k > 1 && is_letter(from[i - 1], to[k - 2]) &&
-                is_letter(from[i - 2], to[k - 1])) {
-                rows[i][k] = MIN(rows[i][k], rows[i - 2][k - 2] + 1);
-            }
-        }
-    }
-    return rows[from_len][to_len];
-}
-
 /* The most similar name so far. */
 struct nearest {
     const char *name;
@@ -105,7 +63,7 @@ struct nearest {
 
 static void compare(struct nearest *n, const char *word, size_t len, const char *name)
 {
-    unsigned edits = count_edits(word, len, name);
+    unsigned edits = spelling_count_edits(word, len, name);
 
     if (edits < n->edits) {
         *n = (struct nearest){.name = name, .edits = edits};

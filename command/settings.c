@@ -12,9 +12,11 @@
 #include <string.h>
 #include <strings.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "base/decimal.h"
 #include "base/plaintext.h"
+#include "base/spelling.h"
 #include "command/run/job_variables.h"
 
 enum { FILE_BYTES_MAX = 64 << 10, VARIABLE_BYTES_MAX = 8 << 10 };
@@ -83,6 +85,64 @@ static bool use_variables(struct options *o, char *ret_why)
         }
         if (!options_configure(o, variables[i].option, values[i], why)) {
             return fail(ret_why, "%s: %s", variables[i].name, why);
+        }
+    }
+    return true;
+}
+
+/* Returns the variable that an entry of the environment was probably meant to set, or NULL. A
+ * misspelling does no harm if that variable has the same value. */
+static const char *find_meant_variable(const char *entry)
+{
+    const char *names[] = {
+        [VARIABLES_N] = "CALLSIGN_PROFILE", "CALLSIGN_FIXED_ENDPOINTS", "CALLSIGN_SANDBOX", NULL};
+    const char *meant, *value;
+
+    for (unsigned i = 0; i < VARIABLES_N; i++) {
+        names[i] = variables[i].name;
+    }
+    meant = spelling_find_variable(entry, names);
+    if (meant == NULL) {
+        return NULL;
+    }
+    value = get_variable(meant);
+    if (value != NULL && strcmp(value, entry + strcspn(entry, "=") + 1) == 0) {
+        return NULL;
+    }
+    return meant;
+}
+
+static bool selects_cluster(const char *variable)
+{
+    return strcmp(variable, "CALLSIGN_ENDPOINTS") == 0 || strcmp(variable, "CALLSIGN_PROFILE") == 0;
+}
+
+void settings_warn_of_misspellings(void)
+{
+    for (char **entry = environ; entry != NULL && *entry != NULL; entry++) {
+        const char *meant = find_meant_variable(*entry);
+
+        if (meant != NULL) {
+            (void)fprintf(stderr, "callsign: warning: %.*s is ignored: did you mean %s?\n",
+                          (int)strcspn(*entry, "="), *entry, meant);
+        }
+    }
+}
+
+/* Enforces invariant 7. `o` must have only the command line. */
+static bool check_destruction(const struct options *o, char *ret_why)
+{
+    if (!options_is_destructive(o) || o->endpoints_count > 0 || o->profile != NULL) {
+        return true;
+    }
+    for (char **entry = environ; entry != NULL && *entry != NULL; entry++) {
+        const char *meant = find_meant_variable(*entry);
+
+        if (meant != NULL && selects_cluster(meant)) {
+            return fail(ret_why,
+                        "nothing was changed, because %.*s may be meant to select another cluster: "
+                        "rename it to %s, unset it, or use --endpoint or --profile",
+                        (int)strcspn(*entry, "="), *entry, meant);
         }
     }
     return true;
@@ -332,6 +392,7 @@ static bool read_profile(struct options *o, const char *name, bool *ret_found, c
 /* Applies a profile. One with a name must exist, and have an endpoint. */
 static bool use_profile(struct options *o, const char *name, char *ret_why)
 {
+    const size_t given_count = o->endpoints_count;
     bool found = false;
 
     if (!read_profile(o, name, &found, ret_why)) {
@@ -342,6 +403,9 @@ static bool use_profile(struct options *o, const char *name, char *ret_why)
     }
     if (name != NULL && o->endpoints_count == 0) {
         return fail(ret_why, "%s: [%s] has no endpoint", settings_path(), name);
+    }
+    if (o->endpoints_count > given_count) {
+        o->endpoints_profile = name != NULL ? name : "default";
     }
     return true;
 }
@@ -476,8 +540,12 @@ static bool choose_cluster(struct options *o, bool *is_explicit, char *ret_why)
 bool settings_complete(struct options *o, char *ret_why)
 {
     bool is_explicit = o->endpoints_count > 0;
-    const bool done = choose_cluster(o, &is_explicit, ret_why);
+    bool done;
 
+    if (!check_destruction(o, ret_why)) {
+        return false;
+    }
+    done = choose_cluster(o, &is_explicit, ret_why);
     if (keeps_to_endpoints(o->command, is_explicit)) {
         o->fixed_endpoints = true;
     }

@@ -22,6 +22,7 @@
  *   5. A job of `callsign run` that names no cluster uses that of its lock (job_variables.h),
  *      unless it has another file with the profile that it would use outside of `run`.
  *   6. A single request with --endpoint or CALLSIGN_ENDPOINTS asks only those endpoints.
+ *   7. A destructive command is refused if a misspelt variable would have selected its cluster.
  *
  * Threads: one. Memory: static, which the options refer to.
  */
@@ -35,6 +36,9 @@
 /* Completes the options of a command, and checks its CA file. On failure, returns false, and
  * `ret_why` (OPTIONS_WHY_MAX bytes) has the reason. */
 bool settings_complete(struct options *o, char *ret_why);
+
+/* Prints a warning for each variable that nearly matches one of the command. */
+void settings_warn_of_misspellings(void);
 
 /* Returns the path of the file, in static memory. The file need not exist. */
 const char *settings_path(void);

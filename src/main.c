@@ -11,8 +11,10 @@
 #include <unistd.h>
 
 #include "base/log.h"
+#include "base/spelling.h"
 #include "base/standard.h"
 #include "daemon/config.h"
+#include "daemon/config_value.h"
 #include "daemon/keystore.h"
 #include "daemon/replica.h"
 #include "http/server/server.h"
@@ -215,6 +217,28 @@ static void warn_of_literals(const struct config *config)
     }
 }
 
+static void warn_of_misspellings(void)
+{
+    const char *names[CONFIG_OPTIONS_N + 1] = {NULL};
+    size_t count = 0;
+
+    for (int i = 0; i < CONFIG_OPTIONS_N; i++) {
+        if (config_specs[i].env[0] != '\0') {
+            names[count++] = config_specs[i].env;
+        }
+    }
+    for (char **entry = environ; *entry != NULL; entry++) {
+        const char *meant = spelling_find_variable(*entry, names);
+        char why[CONFIG_WHY_MAX];
+
+        if (meant != NULL) {
+            (void)snprintf(why, sizeof why, "%.*s is ignored: did you mean %s?",
+                           (int)strcspn(*entry, "="), *entry, meant);
+            log_event(LOG_WARN, "config_variable", "action=%s", LOG_Q(why));
+        }
+    }
+}
+
 static bool asks_for_help(const char *word)
 {
     return word != NULL && (strcmp(word, "--help") == 0 || strcmp(word, "-h") == 0);
@@ -339,6 +363,7 @@ int main(int argc, char **argv)
         return make_pod_secret(argv + 2);
     }
     prepare_process();
+    warn_of_misspellings();
     if (argc >= 2 && strcmp(argv[1], "pod") == 0) {
         action = pod_prepare(argv + 1, environ, &config, why, sizeof why);
     } else if (recover) {

@@ -1,0 +1,64 @@
+"""Variables that nearly match those of the command or the daemon."""
+
+import re
+
+import pytest
+
+import cluster as clusters
+from command import DONE, USAGE, callsign, on_terminal, url
+
+
+@pytest.fixture
+def replica(shared):
+    return shared[1]
+
+
+def warnings(env):
+    """Returns {variable: suggestion} from both programs."""
+    said = callsign("--version", env=env).stderr
+    said += callsign("--check-config", env=env, program=clusters.DAEMON).stderr
+    assert "secret" not in said
+    return dict(re.findall(r"(\w+) is ignored: did you mean (\w+)", said))
+
+
+def test_both_programs_suggest_the_right_name():
+    meant = {"CALLSIGN_ENDPOINT": "CALLSIGN_ENDPOINTS", "CALSIGN_PROFILE": "CALLSIGN_PROFILE",
+             "callsign_ca": "CALLSIGN_CA", "CALLSIGN_TOKENFILE": "CALLSIGN_TOKEN_FILE",
+             "CALLSIGN_DATADIR": "CALLSIGN_DATA_DIR", "CALLSIGND_PEER": "CALLSIGN_PEER"}
+    assert warnings(dict.fromkeys(meant, "secret")) == meant
+
+
+def test_our_own_variables_and_those_of_kubernetes_cause_no_warning():
+    names = {f"CALLSIGN{service}_{part}" for service in ("", "_HTTP", "_PEER", "_PEERS")
+             for part in ("PORT", "SERVICE_HOST", "SERVICE_PORT_HTTP", "PORT_8101_TCP_ADDR")}
+    names |= {"CALLSIGN_CI", "CALLSIGN_ENDPOINTS_B", "CALLSIGN_ENDPOINTS2"}
+    for pattern in ("src/daemon/*.def", "command/**/*.[ch]", "client/go/*.go", "lunatic/*/src/*.rs",
+                    "deploy/systemd/*.service", "deploy/helm/**/*.yaml", "tests/lib/*.py"):
+        for path in clusters.TOP.glob(pattern):
+            names.update(re.findall(r"\bCALLSIGN_\w+", path.read_text(encoding="utf-8")))
+    assert {"CALLSIGN_TOKENS", "CALLSIGN_LOCK", "CALLSIGN_APP", "CALLSIGN_BUILDDIR"} <= names
+    assert warnings({name: name for name in names}) == {}
+
+
+@pytest.mark.parametrize("variable", ["CALLSIGN_ENDPOINT", "CALLSIGN_PROFIL"])
+def test_destructive_commands_are_refused(replica, variable):
+    env = {"CALLSIGN_ENDPOINTS": url(replica), variable: "other"}
+    assert callsign("value", "set", "k", "v", env=env).returncode == DONE
+    for line in ("env remove 1", "value remove --prefix k", "node down 1", "node sweep shop",
+                 "member remove 2", "snapshot restore file --replace"):
+        done = callsign(*line.split(), env=env)
+        assert done.returncode == USAGE and f"because {variable} " in done.stderr, line
+    assert callsign("value", "get", "k", env=env).stdout == "v"
+    assert callsign("env", "remove", 1, env=env, endpoints=[replica]).stdout == "0\n"
+
+
+def test_a_harmless_misspelling_prevents_no_removal(replica):
+    for other in ({"CALLSIGN_ENDPOINT": url(replica)}, {"CALLSIGN_ENDPOINT": ""},
+                  {"CALLSIGN_CERTS": "file"}):
+        env = {"CALLSIGN_ENDPOINTS": url(replica), **other}
+        assert callsign("env", "remove", 1, env=env).returncode == DONE
+
+
+def test_a_terminal_shows_the_cluster_of_a_removal(replica):
+    assert on_terminal(replica, "env", "remove", "9") == [f"cluster: {url(replica)}",
+                                                          "names removed: 0"]
