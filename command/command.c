@@ -118,12 +118,23 @@ static void explain(const struct options *o, const struct callsign_answer *a)
     (void)fprintf(stderr, "%s\n", advise(o, a));
 }
 
+static void explain_unused_timeout(const struct command_state *r)
+{
+    const bool is_early = clock_now_ms() - r->started_ms < r->o->timeout_ms / 2;
+
+    if (is_early && strcmp(r->answer.code, "unreachable") == 0 &&
+        options_is_given(r->o, "timeout")) {
+        (void)fputs("callsign: --timeout waits only while a replica accepts connections\n", stderr);
+    }
+}
+
 enum callsign_result command_fail(const struct command_state *r)
 {
     if (r->form == PRINT_JSON) {
         print_failure_json(stdout, &r->answer);
     } else {
         explain(r->o, &r->answer);
+        explain_unused_timeout(r);
         if (r->answer.has_entry) {
             print_entry(stdout, r->form, &r->answer.entry);
         }
@@ -645,7 +656,8 @@ enum callsign_result command_run(struct callsign *c, const struct callsign_confi
 {
     static struct command_state r;
 
-    r = (struct command_state){.c = c, .config = config, .o = o, .form = form};
+    r = (struct command_state){
+        .c = c, .config = config, .o = o, .form = form, .started_ms = clock_now_ms()};
     if (form == PRINT_TABLE && options_is_destructive(o)) {
         name_cluster(o);
     }

@@ -2,30 +2,46 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "base/decimal.h"
 #include "client/c/call.h"
 #include "command/command_lease.h"
 #include "command/command_state.h"
-#include "command/print_table.h"
+#include "command/print_sheet.h"
 #include "consul/keys/whole.h"
 
 enum { PATH_BYTES_MAX = 8192 };
 
-static void set_text(struct print_table *t, unsigned column, const struct json_doc *doc,
-                     unsigned object, const char *name)
+static void add_known_number(struct print_sheet *rows, bool is_known, uint64_t number)
+{
+    char text[DECIMAL_MAX] = "";
+
+    if (is_known) {
+        decimal_format(number, text);
+    }
+    print_sheet_add(rows, text);
+}
+
+static void add_text(struct print_sheet *rows, const struct json_doc *doc, unsigned object,
+                     const char *name)
 {
     char text[PRINT_TABLE_CELL_MAX] = "";
 
     (void)json_doc_string(doc, object, name, text, sizeof(text));
-    print_table_text(t, column, text);
+    print_sheet_add(rows, text);
 }
 
-static void set_number(struct print_table *t, unsigned column, const struct json_doc *doc,
-                       unsigned object, const char *name)
+static void add_number(struct print_sheet *rows, const struct json_doc *doc, unsigned object,
+                       const char *name)
 {
     uint64_t number = 0;
     const bool is_known = json_doc_u64(doc, object, name, &number);
 
-    print_table_number(t, column, is_known, number);
+    add_known_number(rows, is_known, number);
+}
+
+static bool has_rows(const struct print_sheet *rows)
+{
+    return rows->count > rows->columns;
 }
 
 /* Prints how far back the history reaches. If the output is for scripts, uses standard error. */
@@ -41,7 +57,7 @@ static void print_reach(const struct command_state *r, const struct json_doc *do
     (void)json_doc_string(doc, since, "by", by, sizeof(by));
     (void)fflush(stdout);
     if (json_doc_u64(doc, 0, "omitted", &omitted) && omitted > 0) {
-        (void)fprintf(out, "%" PRIu64 " earlier changes are not shown; ", omitted);
+        (void)fprintf(out, "%" PRIu64 " earlier changes are not shown (see --limit); ", omitted);
     }
     if (revision == 0) {
         (void)fprintf(out, "the history reaches back to the start of the cluster\n");
@@ -79,28 +95,29 @@ static bool has_origins(const struct json_doc *doc, unsigned list)
 struct history_column {
     const char *heading;
     const char *member;
-    void (*set)(struct print_table *t, unsigned column, const struct json_doc *doc, unsigned object,
+    void (*add)(struct print_sheet *rows, const struct json_doc *doc, unsigned object,
                 const char *name);
 };
 
 enum { NAME_COLUMNS_N = 9, ORIGIN_COLUMNS_N = 2, VALUE_COLUMNS_N = 6 };
+enum { NODE_COLUMN = 3, PROCESS_COLUMN = 4 };
 
 static const struct history_column name_columns[NAME_COLUMNS_N] = {
-    {"TIME", "time", set_text},
-    {"REVISION", "revision", set_number},
-    {"EVENT", "event", set_text},
-    {"NODE", "node_id", set_number},
-    {"PROCESS", "process_id", set_number},
-    {"CAUSE", "cause", set_text},
-    {"BY", "by", set_text},
-    {"HOST", "host", set_text},
-    {"PID", "pid", set_text},
+    {"TIME", "time", add_text},
+    {"REVISION", "revision", add_number},
+    {"EVENT", "event", add_text},
+    {"NODE", "node_id", add_number},
+    {"PROCESS", "process_id", add_number},
+    {"CAUSE", "cause", add_text},
+    {"BY", "by", add_text},
+    {"HOST", "host", add_text},
+    {"PID", "pid", add_text},
 };
 
 static const struct history_column value_columns[VALUE_COLUMNS_N] = {
-    {"TIME", "time", set_text},   {"REVISION", "revision", set_number},
-    {"EVENT", "event", set_text}, {"SIZE", "size", set_number},
-    {"CAUSE", "cause", set_text}, {"BY", "by", set_text},
+    {"TIME", "time", add_text},   {"REVISION", "revision", add_number},
+    {"EVENT", "event", add_text}, {"SIZE", "size", add_number},
+    {"CAUSE", "cause", add_text}, {"BY", "by", add_text},
 };
 
 /* Returns the list of changes, or JSON_DOC_NONE on failure. Always free the body afterwards. */
@@ -111,8 +128,8 @@ static unsigned fetch_changes(struct command_state *r, const char *name, bool of
     struct text_buf path;
 
     text_init(&path, PATH_BYTES_MAX);
-    /* Two responses, for a value and its note, must fit into a print_table. */
-    call_put_text(&path, "/api/history?limit=100&name=", name);
+    call_put_number(&path, "/api/history?limit=", r->o->limit);
+    call_put_text(&path, "&name=", name);
     if (of_value) {
         text_put_string(&path, "&values=true");
         call_put_number(&path, "&env_id=", r->o->values_env_id);
@@ -141,7 +158,7 @@ struct history_table {
     const struct json_doc *doc;
     unsigned list;
     unsigned next; /* the first change in `list` that has no row yet */
-    struct print_table *rows;
+    struct print_sheet *rows;
     bool is_recorded; /* the last put was the grant to a recorded holder */
 };
 
@@ -191,22 +208,25 @@ static bool skip_recorded(struct history_table *h)
 /* Adds the rows of the changes before a revision. */
 static void add_changes(struct history_table *h, uint64_t end)
 {
-    while (revision_of_change(h->doc, h->next) < end && !print_table_is_full(h->rows)) {
+    while (revision_of_change(h->doc, h->next) < end) {
         struct command_lease lease;
         uint64_t node_id = 0;
+        bool is_session;
 
         if (skip_recorded(h)) {
             continue;
         }
-        for (unsigned k = 0; k < h->rows->columns; k++) {
-            h->columns[k].set(h->rows, k, h->doc, h->next, h->columns[k].member);
-        }
         (void)json_doc_u64(h->doc, h->next, "node_id", &node_id);
-        if (command_lease_find(h->r, node_id, &lease)) {
-            print_table_text(h->rows, 3, lease.host);
-            print_table_text(h->rows, 4, "session");
+        is_session = command_lease_find(h->r, node_id, &lease);
+        for (unsigned k = 0; k < h->rows->columns; k++) {
+            if (is_session && k == NODE_COLUMN) {
+                print_sheet_add(h->rows, lease.host);
+            } else if (is_session && k == PROCESS_COLUMN) {
+                print_sheet_add(h->rows, "session");
+            } else {
+                h->columns[k].add(h->rows, h->doc, h->next, h->columns[k].member);
+            }
         }
-        print_table_row(h->rows);
         h->next = json_doc_after(h->doc, h->list, h->next);
     }
 }
@@ -250,16 +270,12 @@ static void add_large_change(struct history_replay *replay, const struct callsig
         }
         h->next = json_doc_after(h->doc, h->list, h->next); /* the small value's "unset" */
     }
-    if (print_table_is_full(h->rows)) {
-        return;
-    }
-    print_table_text(h->rows, 0, e->time);
-    print_table_number(h->rows, 1, true, e->revision);
-    print_table_text(h->rows, 2, is_set ? "set" : "unset");
-    print_table_number(h->rows, 3, size > 0, size);
-    print_table_text(h->rows, 4, e->cause);
-    print_table_text(h->rows, 5, e->by);
-    print_table_row(h->rows);
+    print_sheet_add(h->rows, e->time);
+    add_known_number(h->rows, true, e->revision);
+    print_sheet_add(h->rows, is_set ? "set" : "unset");
+    add_known_number(h->rows, size > 0, size);
+    print_sheet_add(h->rows, e->cause);
+    print_sheet_add(h->rows, e->by);
 }
 
 static bool on_replayed_note(void *data, const struct callsign_event *e)
@@ -313,13 +329,12 @@ static void add_large_changes(struct history_table *h)
     task_fini(&replay.task);
 }
 
-/* The table is valid until the next call. */
-static const struct print_table *tabulate_changes(const struct command_state *r,
-                                                  const struct json_doc *doc, unsigned list,
-                                                  bool of_value)
+/* Call print_sheet_fini() afterwards. */
+static void tabulate_changes(const struct command_state *r, const struct json_doc *doc,
+                             unsigned list, bool of_value, struct print_sheet *ret_rows)
 {
-    static struct print_table t;
-    struct history_table h = {r, name_columns, doc, list, json_doc_first(doc, list), &t, false};
+    struct history_table h = {r,        name_columns, doc, list, json_doc_first(doc, list),
+                              ret_rows, false};
     const char *headings[NAME_COLUMNS_N + 1] = {NULL};
     unsigned count = NAME_COLUMNS_N;
 
@@ -333,12 +348,11 @@ static const struct print_table *tabulate_changes(const struct command_state *r,
     for (unsigned k = 0; k < count; k++) {
         headings[k] = h.columns[k].heading;
     }
-    print_table_begin(&t, headings);
+    print_sheet_init(ret_rows, headings);
     if (of_value && r->form == PRINT_TABLE && whole_may_have_note(r->o->name)) {
         add_large_changes(&h);
     }
     add_changes(&h, UINT64_MAX);
-    return &t;
 }
 
 /* --- The command -------------------------------------------------------------------------- */
@@ -346,13 +360,15 @@ static const struct print_table *tabulate_changes(const struct command_state *r,
 static void print_changes(const struct command_state *r, const struct json_doc *doc, unsigned list,
                           bool of_value)
 {
-    const struct print_table *t = tabulate_changes(r, doc, list, of_value);
+    struct print_sheet rows;
 
-    if (r->form == PRINT_TABLE && t->rows == 1) {
+    tabulate_changes(r, doc, list, of_value, &rows);
+    if (r->form == PRINT_TABLE && !has_rows(&rows)) {
         (void)printf("no changes of this %s\n", of_value ? "value" : "name");
     } else {
-        print_rows_of(stdout, r->form, t);
+        print_whole_sheet(stdout, r->form, &rows);
     }
+    print_sheet_fini(&rows);
 }
 
 /* Adds the changes of the value whose key is the name. Scripts expect only those of the name, so
@@ -366,13 +382,15 @@ static void mention_value(const struct command_state *r)
     if (list == JSON_DOC_NONE) {
         command_warn("a value with this key may have changes", aside.answer.message);
     } else if (r->form == PRINT_TABLE) {
-        const struct print_table *t = tabulate_changes(r, &body.doc, list, true);
+        struct print_sheet rows;
 
-        if (t->rows > 1) {
+        tabulate_changes(r, &body.doc, list, true, &rows);
+        if (has_rows(&rows)) {
             (void)printf("\nthe value with this key:\n");
-            print_rows_of(stdout, r->form, t);
+            print_whole_sheet(stdout, r->form, &rows);
             print_reach(r, &body.doc);
         }
+        print_sheet_fini(&rows);
     } else if (json_doc_first(&body.doc, list) != JSON_DOC_NONE) {
         command_warn("a value with this key has changes", "--values shows them");
     }
@@ -384,14 +402,16 @@ static void mention_value(const struct command_state *r)
 static void print_singleton(const struct command_state *r, const struct json_doc *doc,
                             unsigned list)
 {
-    const struct print_table *t = tabulate_changes(r, doc, list, false);
+    struct print_sheet rows;
     FILE *out = r->form == PRINT_TABLE ? stdout : stderr;
 
-    if (r->form != PRINT_TABLE || t->rows > 1) {
-        print_rows_of(stdout, r->form, t);
+    tabulate_changes(r, doc, list, false, &rows);
+    if (r->form != PRINT_TABLE || has_rows(&rows)) {
+        print_whole_sheet(stdout, r->form, &rows);
         print_reach(r, doc);
         (void)fputc('\n', out);
     }
+    print_sheet_fini(&rows);
     command_print_holders(out, doc);
     command_print_operations(out, doc);
 }

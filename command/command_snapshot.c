@@ -308,6 +308,11 @@ enum callsign_result command_snapshot_save(struct command_state *r)
     if (strcmp(r->o->name, "-") != 0) {
         return save_file(r);
     }
+    if (isatty(STDOUT_FILENO) != 0) {
+        (void)call_finish(&r->answer, CALLSIGN_INVALID, "usage",
+                          "a backup is binary data: name a file, or redirect standard output");
+        return command_fail(r);
+    }
     if (r->o->with_credentials) {
         return print_verified(r);
     }

@@ -23,6 +23,7 @@ struct command_state {
     const struct callsign_config *config; /* the configuration that `c` was created from */
     const struct options *o;
     enum print_form form;
+    uint64_t started_ms;
     struct progress progress;
     struct print_rows rows;
     struct callsign_answer answer;

@@ -288,12 +288,12 @@ enum callsign_result command_value_list(struct command_state *r)
         /* Rows are printed as they arrive, so leave space for any size, and for most hosts. */
         r->rows = (struct print_rows){.widths = {6, 0, 0, 16}};
     }
-    command_init_whole(r, o->name, &listing.whole);
+    command_init_whole(r, o->prefix, &listing.whole);
     listing.whole.query.keys_only = r->form != PRINT_JSON || o->keys_only;
     (void)whole_list(&listing.whole, print_listed, &listing);
     whole_fini(&listing.whole);
     if (r->answer.result == CALLSIGN_DONE && listing.is_empty) {
-        command_warn_of_hidden_prefix(r, o->name);
+        command_warn_of_hidden_prefix(r, o->prefix);
     }
     if (r->answer.result == CALLSIGN_DONE && r->form == PRINT_TABLE && listing.is_empty) {
         (void)printf("no such values in environment %" PRIu64 "\n", o->env_id);

@@ -17,6 +17,7 @@
 
 #include "base/redact.h"
 #include "base/standard.h"
+#include "base/utf8.h"
 #include "client/c/call.h"
 #include "client/c/token_file.h"
 #include "client/c/trouble.h"
@@ -53,17 +54,32 @@ static bool is_regular(const char *path)
     return stat(path, &status) == 0 && S_ISREG(status.st_mode);
 }
 
-/* Redacts the path in messages: it may be the token itself. */
-static bool read_token(const char *path, char *ret_token)
+/* Reports a mistake in the command line or the settings. The text is printed with --json too,
+ * because scripts for release 0.8.0 look for it on standard error. */
+static void report_usage(const struct options *o, enum callsign_result result, const char *why)
 {
-    const char *why = token_file_read(path, ret_token);
+    (void)fprintf(stderr, "callsign: %s\n", why);
+    if (o->json) {
+        struct callsign_answer answer = {.has_entry = false};
+
+        (void)call_finish(&answer, result, "usage", "");
+        /* The message quotes arguments, which may be cut off or not be UTF-8. */
+        (void)utf8_copy_printable(why, strlen(why), answer.message, sizeof(answer.message) - 1);
+        print_failure_json(stdout, &answer);
+    }
+}
+
+/* Redacts the path in messages: it may be the token itself. */
+static bool read_token(const struct options *o, char *ret_token)
+{
+    const char *why = token_file_read(o->token_file, ret_token);
 
     if (why != NULL) {
         char shown[PATH_MAX];
 
-        (void)snprintf(shown, sizeof(shown), "%s", path);
+        (void)snprintf(shown, sizeof(shown), "%s: %s", o->token_file, why);
         redact_tokens(shown);
-        (void)fprintf(stderr, "callsign: %s: %s\n", shown, why);
+        report_usage(o, CALLSIGN_INVALID, shown);
     }
     return why == NULL;
 }
@@ -154,7 +170,7 @@ static int run(const struct options *o)
         ca_file_follow_replica(o->ca_file);
     }
     if (o->token_file != NULL) {
-        if (!read_token(o->token_file, token)) {
+        if (!read_token(o, token)) {
             return CALLSIGN_INVALID;
         }
         config.token = token;
@@ -164,7 +180,7 @@ static int run(const struct options *o)
     }
     result = callsign_new(&config, why, &c);
     if (result != CALLSIGN_DONE) {
-        (void)fprintf(stderr, "callsign: %s\n", why);
+        report_usage(o, result, why);
         return (int)result;
     }
     if (c->transport != NULL) {
@@ -283,7 +299,8 @@ int main(int argc, char **argv)
         (void)puts("callsign " PACKAGE_VERSION);
         break;
     case OPTIONS_USAGE:
-        (void)fprintf(stderr, "callsign: %s\nTry 'callsign help'.\n", why);
+        report_usage(&options, CALLSIGN_INVALID, why);
+        (void)fputs("Try 'callsign help'.\n", stderr);
         status = CALLSIGN_INVALID;
         break;
     }

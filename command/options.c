@@ -17,6 +17,7 @@ enum {
     TIMEOUT_DEFAULT_MS = 5000,
     SAVE_TIMEOUT_DEFAULT_MS = 600000, /* enough for millions of names over a slow network */
     TTL_DEFAULT_MS = 10000,
+    CHANGES_DEFAULT = 100,
     OPTION_FIRST = 256, /* the first value for long options in getopt_long(), above all letters */
     NO_OPTION = 1,      /* what getopt_long() returns for another word */
 };
@@ -56,6 +57,7 @@ static const struct {
                  {"insecur", "insecure-token"},
                  {"k", "key"},
                  {"ke", "key"},
+                 {"li", "listen"},
                  {"lo", "locate"},
                  {"loc", "locate"},
                  {"r", "replace"},
@@ -346,6 +348,8 @@ static enum options_action check_given(const struct options *o, char *ret_why)
 /* Checks the combination of options. */
 static enum options_action check(struct options *o, char *ret_why)
 {
+    const bool is_list = o->command == OPTIONS_LIST || o->command == OPTIONS_VALUE_LIST;
+
     if (o->if_absent && o->has_if_revision) {
         return wrong(ret_why, "--if-absent and --if-revision exclude each other");
     }
@@ -365,7 +369,7 @@ static enum options_action check(struct options *o, char *ret_why)
     if (o->command == OPTIONS_WATCH && o->name != NULL && o->prefix != NULL) {
         return wrong(ret_why, "a watch takes a name or a prefix, not both");
     }
-    if (o->command == OPTIONS_LIST && o->name != NULL && o->prefix != NULL) {
+    if (is_list && o->name != NULL && o->prefix != NULL) {
         return wrong(ret_why, "list takes PREFIX or --prefix, not both");
     }
     if (o->command == OPTIONS_MEMBER_INVITE && o->replace != (o->name != NULL)) {
@@ -380,7 +384,7 @@ static enum options_action check(struct options *o, char *ret_why)
     if (o->command == OPTIONS_LEAD) {
         return check_run(o, ret_why);
     }
-    if (o->command == OPTIONS_LIST && o->name != NULL) {
+    if (is_list && o->name != NULL) {
         o->prefix = o->name;
     }
     if (o->command == OPTIONS_VALUE_IMPORT) {
@@ -501,6 +505,16 @@ static enum options_action take_option(char **argv, int index, struct options *o
     return OPTIONS_RUN;
 }
 
+bool options_is_given(const struct options *o, const char *name)
+{
+    for (unsigned i = 0; i < options_specs_count; i++) {
+        if (strcmp(options_specs[i].name, name) == 0) {
+            return o->given[i];
+        }
+    }
+    return false;
+}
+
 static void set_given(struct options *o, const char *name, bool is_given)
 {
     for (unsigned i = 0; i < options_specs_count; i++) {
@@ -558,6 +572,16 @@ static bool has_program(const struct options_words *words)
     return words->count >= 3 && strcmp(words->at[0], "run") == 0;
 }
 
+/* Looks for --json in the words after a mistake, which are not parsed. */
+static void find_late_json(int count, char **rest, struct options *o)
+{
+    for (int i = 0; i < count && strcmp(rest[i], "--") != 0; i++) {
+        if (strcmp(rest[i], "--json") == 0) {
+            o->json = true;
+        }
+    }
+}
+
 /* Reads all options, and collects the other words in argv. With OPTIONS_RUN, these end where argv
  * does. Otherwise they are those before the option that has ended the parsing. */
 static enum options_action parse_options(int argc, char **argv, struct options *o,
@@ -586,6 +610,9 @@ static enum options_action parse_options(int argc, char **argv, struct options *
             action = take_letter(argv[next], ret_why);
         } else {
             action = take_option(argv, at - OPTION_FIRST, o, ret_why);
+        }
+        if (action == OPTIONS_USAGE && !has_program(words)) {
+            find_late_json(argc - next, argv + next, o);
         }
         if (action != OPTIONS_RUN) {
             return action;
@@ -747,6 +774,7 @@ enum options_action options_parse(int argc, char **argv, struct options *ret_opt
 
     *o = (struct options){.env_id = CALLSIGN_ENV_DEFAULT,
                           .ttl_ms = TTL_DEFAULT_MS,
+                          .limit = CHANGES_DEFAULT,
                           .health = health_defaults,
                           .color = "auto"};
     action = parse_options(argc, argv, o, &words, ret_why);

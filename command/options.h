@@ -126,6 +126,10 @@ struct options_status {
 };
 
 extern const struct options_command_spec options_commands[OPTIONS_COMMANDS_N];
+/* The heading of the group that begins with a command, or NULL. */
+extern const char *const options_tasks[OPTIONS_COMMANDS_N];
+/* Lines that list the roles and bindings of tokens. */
+extern const char options_token_rights[];
 /* Indented lines for a shell, or NULL. */
 extern const char *const options_examples[OPTIONS_COMMANDS_N];
 extern const struct options_spec options_specs[];
@@ -213,6 +217,7 @@ struct options {
     bool with_credentials;
     uint64_t above;     /* the revision given with --above, or 0 */
     uint64_t keep;      /* the number of backups to keep, or 0 without --keep */
+    uint64_t limit;     /* the number of changes that `history` shows */
     uint64_t expires_s; /* 0 without --expires */
     bool fresh;
     bool has_grace;
@@ -263,7 +268,7 @@ struct options {
 };
 
 /* Parses the command line. If the result is OPTIONS_USAGE, `ret_why` (OPTIONS_WHY_MAX bytes) has
- * the reason. */
+ * the reason, and only `json` of the options is valid. */
 enum options_action options_parse(int argc, char **argv, struct options *ret_options,
                                   char *ret_why);
 
@@ -276,6 +281,9 @@ bool options_configure(struct options *o, const char *name, char *value, char *r
  * conditions. */
 enum options_action options_parse_op(int argc, char **argv, uint64_t env_id,
                                      struct options *ret_options, char *ret_why);
+
+/* Whether the option with this name is on the command line. */
+bool options_is_given(const struct options *o, const char *name);
 
 /* Whether the command is `value`, or has --values. */
 bool options_is_of_values(const struct options *o);

@@ -35,6 +35,34 @@ static const struct own_help {
     {~NODE_RUNS, "incarnation", "only if this is the node's current incarnation"},
 };
 
+const char *const options_tasks[OPTIONS_COMMANDS_N] = {
+    [OPTIONS_PUT] = "Register and find processes",
+    [OPTIONS_LEAD] = "Run a service or job on one host at a time",
+    [OPTIONS_VALUE_GET] = "Manage values, groups, leases and environments",
+    [OPTIONS_MEMBER_LIST] = "Operate the cluster",
+    [OPTIONS_GATEWAY] = "Serve programs for Consul",
+    [OPTIONS_KUBERNETES_PREPARE] = "Internal commands of the Helm chart",
+    [OPTIONS_SANDBOX] = "Test and learn",
+};
+
+const char options_token_rights[] =
+    "Roles; each of the first four includes those before it:\n"
+    "  metrics     read the metrics\n"
+    "  read        read and watch names and values\n"
+    "  write       change them, and hold leases and locks\n"
+    "  admin       everything, including members, tokens and backups\n"
+    "  join        register lunatic nodes\n"
+    "  backup      save backups\n"
+    "\n"
+    "Bindings:\n"
+    "  env=ID,...  only these environments\n"
+    "  own-leases  with env: may take leases, and change only its own; run needs it\n"
+    "  leases      instead of own-leases: may change the lease of any node\n"
+    "  node=ID     registers and removes only processes of this node\n"
+    "  own-names   with node: cannot replace the names of other nodes\n"
+    "  names=N     adds no name to an environment that has N names\n"
+    "  bytes=N     cannot make the values of an environment larger than N bytes\n";
+
 static const char *help_of(const struct options_spec *spec, uint64_t commands)
 {
     for (size_t i = 0; i < sizeof(own_helps) / sizeof(own_helps[0]); i++) {
@@ -95,7 +123,8 @@ static void print_heading(FILE *out, uint64_t commands)
     (void)fprintf(out, ":\n");
 }
 
-/* Prints one line for each first word: the command, or the words that may follow. */
+/* Prints one line for each first word: the command, or the words that may follow. It leaves out
+ * `kubernetes`, which only the chart runs. */
 static void print_commands(FILE *out)
 {
     const char *last = "";
@@ -103,6 +132,12 @@ static void print_commands(FILE *out)
     for (int i = 0; i < OPTIONS_COMMANDS_N; i++) {
         const struct options_command_spec *spec = &options_commands[i];
 
+        if (strcmp(spec->name, "kubernetes") == 0) {
+            continue;
+        }
+        if (options_tasks[i] != NULL) {
+            (void)fprintf(out, "\n%s:", options_tasks[i]);
+        }
         if (strcmp(spec->name, last) == 0) {
             (void)fprintf(out, " | %s", spec->sub);
         } else if (spec->sub != NULL) {
@@ -198,6 +233,9 @@ static void print_notes(FILE *out, uint64_t commands)
             "the host of --to, or if a singleton remains on the host of --from.\n",
             out);
     }
+    if ((commands & OPTIONS_BIT(OPTIONS_TOKEN_CREATE)) != 0) {
+        (void)fprintf(out, "\n%s", options_token_rights);
+    }
     if ((commands & OPTIONS_BIT(OPTIONS_GATEWAY)) != 0) {
         (void)fputs(
             "\nThe gateway runs until SIGTERM or SIGINT, also while the cluster is unavailable.\n"
@@ -228,6 +266,9 @@ static void print_statuses(FILE *out, uint64_t commands)
         const struct options_status *status = &options_statuses[i];
         const char *rest = strchr(status->help, '\n');
 
+        if (commands == OPTIONS_COMMANDS_ALL && __builtin_popcountll(status->commands) == 1) {
+            continue; /* only the help of that command has it */
+        }
         if ((status->commands & commands) != 0) {
             (void)fprintf(out, "  %d  %.*s\n", status->status, (int)strcspn(status->help, "\n"),
                           status->help);
@@ -237,7 +278,7 @@ static void print_statuses(FILE *out, uint64_t commands)
         }
     }
     if (commands == OPTIONS_COMMANDS_ALL) {
-        (void)fputs("run, doctor and health --lock have their own: see their help.\n", out);
+        (void)fputs("get, run, doctor and health --lock have others: see their help.\n", out);
         return;
     }
     if ((commands & doctor) != 0) {

@@ -9,7 +9,11 @@
 #include "command/options.h"
 #include "command/run/health_url.h"
 
-enum { RETRIES_MAX = 1000, HOST_BYTES_MAX = 256 };
+enum {
+    RETRIES_MAX = 1000,
+    CHANGES_MAX = 500, /* more may not fit into JSON_DOC_NODES_MAX */
+    HOST_BYTES_MAX = 256,
+};
 
 /* Bits of the commands that take an option. */
 #define ON(command)    OPTIONS_BIT(OPTIONS_##command)
@@ -353,6 +357,11 @@ static bool set_keep(struct options *o, char *value)
     return to_u64(value, &o->keep) && o->keep > 0;
 }
 
+static bool set_limit(struct options *o, char *value)
+{
+    return to_u64(value, &o->limit) && o->limit > 0 && o->limit <= CHANGES_MAX;
+}
+
 static bool set_above(struct options *o, char *value)
 {
     return to_u64(value, &o->above);
@@ -392,6 +401,7 @@ const struct options_spec options_specs[] = {
     {"values", NULL, ON(WATCH) | ON(HISTORY), NULL, TO(with_values),
      "watch: also the values whose keys match; with\n--json, their contents in base64. history: "
      "the\nvalue with that key instead of the name"},
+    {"limit", "N", ON(HISTORY), set_limit, 0, "show the last N changes (100); up to 500"},
     {"keys-only", NULL, ON(VALUE_LIST), NULL, TO(keys_only),
      "leave out the contents, also with --json"},
     {"separator", "TEXT", ON(VALUE_LIST), NULL, TO(separator),
@@ -419,7 +429,7 @@ const struct options_spec options_specs[] = {
     {"if-revision", "N", ON(PUT) | ON(REMOVE) | ON_VALUE_WRITE, set_if_revision, 0,
      "only if the entry or value has that revision"},
     {"if-owner", "NODE:PROCESS", ON(REMOVE), set_if_owner, 0, "only if that process has the name"},
-    {"prefix", "TEXT", ON(LIST) | ON(WATCH) | ON(VALUE_REMOVE), NULL, TO(prefix),
+    {"prefix", "TEXT", ON(LIST) | ON(WATCH) | ON(VALUE_LIST) | ON(VALUE_REMOVE), NULL, TO(prefix),
      "only names or keys that begin with TEXT"},
     {"unleased", NULL, ON(LIST), NULL, TO(unleased),
      "only names without a lease, which stay when their\nnode dies; in all environments, or that "
@@ -520,29 +530,27 @@ const struct options_spec options_specs[] = {
      "networks that checks may connect to, with commas\n(default: only the addresses of this "
      "host)"},
     {"endpoint", "URL", ON_ALL, set_endpoint, 0,
-     "address of a replica. Several with commas, or by\nrepeating it: if one fails, the next is "
-     "tried\n(default: CALLSIGN_ENDPOINTS, or\n" OPTIONS_ENDPOINT_DEFAULT ")"},
+     "addresses of replicas, with commas, or repeated\n(default: CALLSIGN_ENDPOINTS, "
+     "or " OPTIONS_ENDPOINT_DEFAULT ")"},
     {"fixed-endpoints", NULL, ON_ALL, NULL, TO(fixed_endpoints),
      "do not learn the other members of the cluster\n(CALLSIGN_FIXED_ENDPOINTS=1)"},
     {"profile", "NAME", ON_ALL, NULL, TO(profile),
-     "section of ~/.config/callsign/config, which has\nthese options (default: CALLSIGN_PROFILE, "
-     "or "
-     "the\nsection [default]); see callsign(1)"},
+     "section of ~/.config/callsign/config with these\noptions (CALLSIGN_PROFILE, or [default])"},
     {"timeout", "TIME", ON_ALL, set_timeout, 0,
      "for the command, over all endpoints (5; to save\nor restore: 600 without progress); doctor: "
      "for\n"
-     "each request; the gateway ignores it"},
+     "each request; the gateway ignores it. A request\nfails earlier if no replica accepts a "
+     "connection"},
     {"token-file", "FILE", ON_ALL, NULL, TO(token_file),
      "file with the bearer token (CALLSIGN_TOKEN_FILE)"},
     {"insecure-token", NULL, ON_ALL, NULL, TO(insecure_token),
      "also send the token over http to other machines\n(CALLSIGN_INSECURE_TOKEN=yes)"},
     {"ca", "FILE", ON_ALL, NULL, TO(ca_file),
-     "PEM, CA certificates to trust (default:\nCALLSIGN_CA, or those of the system); makes "
-     "https\nthe default scheme"},
+     "PEM, the CAs to trust (CALLSIGN_CA, or those of\nthe system); makes https the default "
+     "scheme"},
     {"cert", "FILE", ON_ALL, NULL, TO(cert_file),
      "PEM, certificate of this client (CALLSIGN_CERT)"},
-    {"key", "FILE", ON_ALL, NULL, TO(key_file),
-     "PEM, its key (default: CALLSIGN_KEY, or in the\nsame file)"},
+    {"key", "FILE", ON_ALL, NULL, TO(key_file), "PEM, its key (CALLSIGN_KEY, or in the same file)"},
     {"color", "WHEN", ON_ALL, set_color, 0, "auto (default): on a terminal; always; never"},
     {"headers", NULL, ON_ALL, NULL, TO(headers),
      "print headings even if output is not a terminal;\nstatus: everything that a terminal shows"},

@@ -299,6 +299,9 @@ void manual_page(FILE *out)
 {
     (void)fputs(head, out);
     for (int i = 0; i < OPTIONS_COMMANDS_N; i++) {
+        if (options_tasks[i] != NULL) {
+            (void)fprintf(out, ".SS %s\n", options_tasks[i]);
+        }
         put_command(out, &options_commands[i]);
     }
     (void)fputs(".SH OPTIONS\nOptions may be anywhere. Write \\-\\- before an argument "
@@ -307,6 +310,7 @@ void manual_page(FILE *out)
     for (unsigned i = 0; i < options_specs_count; i++) {
         put_option(out, &options_specs[i]);
     }
+    (void)fprintf(out, ".SH TOKENS\n.nf\n%s.fi\n", options_token_rights);
     (void)fputs(batches, out);
     (void)fputs(jobs, out);
     (void)fputs(other_topics, out);

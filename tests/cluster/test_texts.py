@@ -10,6 +10,8 @@ import cluster as clusters
 def statuses(program):
     """Returns {status: text} from the help of the program."""
     below = clusters.run(program, "--help").stdout.split("\nExit status:\n", 1)[1]
+    if program == clusters.COMMAND:
+        below += clusters.run(program, "help", "get").stdout
     found = re.findall(r"^  (\d)  (.*(?:\n {5,}.*)*)", below, re.M)
     return {int(status): " ".join(text.split()) for status, text in found}
 
