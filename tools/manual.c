@@ -437,9 +437,11 @@ static void put_bash_command(FILE *out, const struct options_command_spec *spec)
 
 void manual_bash(FILE *out)
 {
+    (void)fputs("# Completion of callsign for bash. Written by tools/manual.c;\n"
+                "# tests/unit/tools/test_manual compares.\n",
+                out);
+    manual_sandbox(out);
     (void)fputs(
-        "# Completion of callsign for bash. Written by tools/manual.c;\n"
-        "# tests/unit/tools/test_manual compares.\n"
         "_callsign() {\n"
         "    local word=${COMP_WORDS[COMP_CWORD]} option='' words='' files='' line at\n"
         "    local args=() # the command and its arguments\n"
@@ -481,11 +483,17 @@ void manual_bash(FILE *out)
     put_options(out, NULL);
     (void)fputs("' ;;\n", out);
     for (int i = 0; i < OPTIONS_COMMANDS_N; i++) {
-        if (is_first(i)) {
+        if (is_first(i) && i != OPTIONS_SANDBOX) {
             put_bash_command(out, &options_commands[i]);
         }
     }
     (void)fputs("        esac\n        ;;\n    esac\n"
+                "    if [ \"${line[1]}\" = sandbox ]; then\n"
+                "        local offers='' files='' before=(\"${line[@]:2:at-2}\")\n"
+                "        [[ ${line[at]} != --*=* ]] || before+=(\"$option\")\n"
+                "        _callsign_sandbox \"${before[@]}\"\n"
+                "        words=$offers\n"
+                "    fi\n"
                 "    if [ -n \"$files\" ]; then\n"
                 "        compopt -o filenames\n"
                 "        mapfile -t COMPREPLY < <(compgen -f -- \"$word\")\n"
@@ -541,11 +549,38 @@ static void put_zsh_options(FILE *out, const char *name)
     (void)fputs("\n", out);
 }
 
+static void put_zsh_command(FILE *out, const struct options_command_spec *spec)
+{
+    bool helps = strcmp(spec->name, "help") == 0;
+
+    (void)fprintf(out, "    %s)\n", spec->name);
+    if (spec == &options_commands[OPTIONS_SANDBOX]) {
+        (void)fputs("        local offers='' files=''\n"
+                    "        _callsign_sandbox \"${(@)words[3,CURRENT-1]}\"\n"
+                    "        if [[ -n $files ]]; then _files; else compadd -- ${=offers}; fi\n"
+                    "        ;;\n",
+                    out);
+        return;
+    }
+    if (spec->sub != NULL || helps) {
+        (void)fputs("        if [[ -z $option ]] && (( $#args == 1 )); then\n"
+                    "            compadd ",
+                    out);
+        put_words(out, helps ? NULL : spec->name);
+        (void)fputs("\n            return\n        fi\n", out);
+    }
+    (void)fputs("        _arguments '*: :_default'", out);
+    put_zsh_options(out, spec->name);
+    (void)fputs("        ;;\n", out);
+}
+
 void manual_zsh(FILE *out)
 {
     (void)fputs("#compdef callsign\n"
-                "# Written by tools/manual.c; tests/unit/tools/test_manual compares.\n"
-                "_callsign() {\n"
+                "# Written by tools/manual.c; tests/unit/tools/test_manual compares.\n",
+                out);
+    manual_sandbox(out);
+    (void)fputs("_callsign() {\n"
                 "    local -a commands\n"
                 "    commands=(\n",
                 out);
@@ -590,23 +625,9 @@ void manual_zsh(FILE *out)
     put_zsh_options(out, NULL);
     (void)fputs("        ;;\n", out);
     for (int i = 0; i < OPTIONS_COMMANDS_N; i++) {
-        const struct options_command_spec *spec = &options_commands[i];
-        bool helps = strcmp(spec->name, "help") == 0;
-
-        if (!is_first(i)) {
-            continue;
+        if (is_first(i)) {
+            put_zsh_command(out, &options_commands[i]);
         }
-        (void)fprintf(out, "    %s)\n", spec->name);
-        if (spec->sub != NULL || helps) {
-            (void)fputs("        if [[ -z $option ]] && (( $#args == 1 )); then\n"
-                        "            compadd ",
-                        out);
-            put_words(out, helps ? NULL : spec->name);
-            (void)fputs("\n            return\n        fi\n", out);
-        }
-        (void)fputs("        _arguments '*: :_default'", out);
-        put_zsh_options(out, spec->name);
-        (void)fputs("        ;;\n", out);
     }
     (void)fputs("    esac\n}\n_callsign \"$@\"\n", out);
 }

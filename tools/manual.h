@@ -16,4 +16,7 @@ void manual_page(FILE *out);
 void manual_bash(FILE *out);
 void manual_zsh(FILE *out);
 
+/* Writes the function _callsign_sandbox, which works in both shells. */
+void manual_sandbox(FILE *out);
+
 #endif

@@ -15,7 +15,7 @@
 #include "command/drill/drill_internal.h"
 #include "command/options.h"
 
-static const struct option longs[] = {
+const struct option drill_flags[] = {
     {"daemon", required_argument, NULL, 'b'},
     {"env", required_argument, NULL, 'e'},
     {"help", no_argument, NULL, 'h'},
@@ -203,7 +203,8 @@ int drill_main(int argc, char **argv)
                                 .timeout_ms = CALLSIGN_TIMEOUT_DEFAULT_MS,
                                 .words = argv};
     opterr = 0;
-    for (int at = 1; (letter = getopt_long(argc, argv, "+:h", longs, &index)) != -1; at = optind) {
+    for (int at = 1; (letter = getopt_long(argc, argv, "+:h", drill_flags, &index)) != -1;
+         at = optind) {
         const char *needed;
 
         if (letter == 'h') {
@@ -218,7 +219,8 @@ int drill_main(int argc, char **argv)
         }
         needed = take_option(o, letter, optarg);
         if (needed != NULL) {
-            return sandbox_refuse("sandbox drill", "--%s must be %s", longs[index].name, needed);
+            return sandbox_refuse("sandbox drill", "--%s must be %s", drill_flags[index].name,
+                                  needed);
         }
         if (letter == 's') {
             o->scenes_from = at;

@@ -10,6 +10,11 @@
 #ifndef CALLSIGN_COMMAND_DRILL_DRILL_H
 #define CALLSIGN_COMMAND_DRILL_DRILL_H
 
+#include <getopt.h>
+
+/* For the parser and the completions. The name of the last entry is NULL. */
+extern const struct option drill_flags[];
+
 /* argv[0] is "drill". The process must have one thread. Returns the exit status. */
 int drill_main(int argc, char **argv);
 

@@ -19,7 +19,7 @@
 
 enum { REPLICAS_DEFAULT = 3, TIMEOUT_MAX_MS = 99999000, SEEDS = 1000000 };
 
-static const struct option longs[] = {
+const struct option sandbox_flags[] = {
     {"daemon", required_argument, NULL, 'b'},
     {"detach", no_argument, NULL, 'D'},
     {"dir", required_argument, NULL, 'd'},
@@ -40,6 +40,20 @@ static const struct option longs[] = {
 #define OF_RUN   "bdfrSst"
 #define OF_CUT   "do"
 #define OF_OTHER "dt"
+
+bool sandbox_takes(const char *command, const struct option *flag)
+{
+    const char *taken = OF_OTHER;
+
+    if (strcmp(command, "start") == 0) {
+        taken = OF_START;
+    } else if (strcmp(command, "run") == 0) {
+        taken = OF_RUN;
+    } else if (strcmp(command, "cut") == 0) {
+        taken = OF_CUT;
+    }
+    return flag->val == 'h' || strchr(taken, flag->val) != NULL;
+}
 
 void sandbox_help(FILE *out)
 {
@@ -186,21 +200,13 @@ static int send_command(const struct sandbox_options *o, const char *given, int 
 static int dispatch(struct sandbox_options *o, const char *given, int count, char **words)
 {
     const bool starts = strcmp(words[0], "start") == 0;
-    const char *taken = OF_OTHER;
 
     if (strcmp(words[0], "drill") == 0) {
         return sandbox_refuse("sandbox drill", "the options must come after the word 'drill'");
     }
     o->runs = strcmp(words[0], "run") == 0;
-    if (starts) {
-        taken = OF_START;
-    } else if (o->runs) {
-        taken = OF_RUN;
-    } else if (strcmp(words[0], "cut") == 0) {
-        taken = OF_CUT;
-    }
-    for (const struct option *l = longs; l->name != NULL; l++) {
-        if (strchr(given, l->val) != NULL && strchr(taken, l->val) == NULL) {
+    for (const struct option *l = sandbox_flags; l->name != NULL; l++) {
+        if (strchr(given, l->val) != NULL && !sandbox_takes(words[0], l)) {
             return sandbox_refuse("sandbox", "sandbox %.100s does not take --%s", words[0],
                                   l->name);
         }
@@ -228,7 +234,7 @@ int sandbox_main(int argc, char **argv)
 {
     struct sandbox_options o = {.replicas = REPLICAS_DEFAULT,
                                 .timeout_ms = SANDBOX_TIMEOUT_DEFAULT_MS};
-    char given[sizeof(longs) / sizeof(longs[0])] = "";
+    char given[sizeof(sandbox_flags) / sizeof(sandbox_flags[0])] = "";
     char **words = argv + 1;
     int own = 0, count = 0, letter, index = 0;
 
@@ -238,7 +244,7 @@ int sandbox_main(int argc, char **argv)
     o.rest = argv + MIN(own + 1, argc);
     opterr = 0;
     /* With "-", getopt_long() returns 1 for other words, whatever POSIXLY_CORRECT says. */
-    while ((letter = getopt_long(own, argv, "-:h", longs, &index)) != -1) {
+    while ((letter = getopt_long(own, argv, "-:h", sandbox_flags, &index)) != -1) {
         if (letter == 1) {
             words[count++] = optarg;
             continue;
@@ -254,7 +260,8 @@ int sandbox_main(int argc, char **argv)
             return sandbox_refuse("sandbox", "'%.100s' needs a value", argv[optind - 1]);
         }
         if (!set_option(&o, letter, optarg)) {
-            return sandbox_refuse("sandbox", "--%s cannot be '%.100s'", longs[index].name, optarg);
+            return sandbox_refuse("sandbox", "--%s cannot be '%.100s'", sandbox_flags[index].name,
+                                  optarg);
         }
         if (strchr(given, letter) == NULL) {
             given[strlen(given)] = (char)letter;

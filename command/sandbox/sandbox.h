@@ -13,7 +13,17 @@
 #ifndef CALLSIGN_COMMAND_SANDBOX_SANDBOX_H
 #define CALLSIGN_COMMAND_SANDBOX_SANDBOX_H
 
+#include <getopt.h>
+#include <stdbool.h>
 #include <stdio.h>
+
+/* For the parser and the completions. The name of the last entry is NULL. */
+extern const struct option sandbox_flags[];
+/* The faults of --faults, followed by NULL. */
+extern const char *const sandbox_fault_names[];
+
+/* Whether a command, such as "start", takes this one of sandbox_flags. */
+bool sandbox_takes(const char *command, const struct option *flag);
 
 /* argv[0] is "sandbox". The process must have one thread. Returns the exit status. */
 int sandbox_main(int argc, char **argv);

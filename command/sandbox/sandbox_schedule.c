@@ -10,6 +10,7 @@
 
 #include "base/clock.h"
 #include "command/sandbox/proxy.h"
+#include "command/sandbox/sandbox.h"
 #include "command/sandbox/sandbox_state.h"
 
 enum {
@@ -53,7 +54,7 @@ enum {
     REQUEST_KINDS = 1U << LOSE_RESPONSE | 1U << DEAF | 1U << BLIND,
 };
 
-static const char *const names[KINDS] = {
+const char *const sandbox_fault_names[KINDS + 1] = {
     "kill",        "pause",   "restart",       "wipe",   "isolate",
     "cut",         "latency", "lose-response", "expire", "lose-quorum",
     "expire-long", "outage",  "disconnect",    "deaf",   "blind"};
@@ -97,7 +98,8 @@ static unsigned possible_kinds(const struct sandbox_options *o)
 static unsigned kinds_of(const struct sandbox_options *o, const char *word, size_t len)
 {
     for (unsigned kind = 0; kind < KINDS; kind++) {
-        if (strlen(names[kind]) == len && memcmp(names[kind], word, len) == 0) {
+        if (strlen(sandbox_fault_names[kind]) == len &&
+            memcmp(sandbox_fault_names[kind], word, len) == 0) {
             return 1U << kind;
         }
     }
@@ -123,7 +125,7 @@ bool sandbox_plan(const struct sandbox_options *o, struct sandbox_schedule *ret_
                           (int)len, at);
             for (unsigned kind = 0; kind < KINDS; kind++) {
                 if ((possible_kinds(o) & 1U << kind) != 0) {
-                    (void)fprintf(stderr, ", %s", names[kind]);
+                    (void)fprintf(stderr, ", %s", sandbox_fault_names[kind]);
                 }
             }
             (void)fputc('\n', stderr);
@@ -212,7 +214,7 @@ static enum sandbox_kind choose(struct sandbox *s, struct sandbox_schedule *sche
     case RESTART:
     case WIPE:
     case ISOLATE:
-        (void)snprintf(ret_line, LINE_BYTES, "%s %s", names[kind], target);
+        (void)snprintf(ret_line, LINE_BYTES, "%s %s", sandbox_fault_names[kind], target);
         break;
     case CUT:
         (void)snprintf(ret_line, LINE_BYTES, "cut %s %s%s", target, other,
@@ -229,13 +231,13 @@ static enum sandbox_kind choose(struct sandbox *s, struct sandbox_schedule *sche
         break;
     case LOSE_QUORUM:
     case OUTAGE:
-        (void)snprintf(ret_line, LINE_BYTES, "%s", names[LOSE_QUORUM]);
+        (void)snprintf(ret_line, LINE_BYTES, "%s", sandbox_fault_names[LOSE_QUORUM]);
         break;
     case LOSE_RESPONSE:
     case DISCONNECT:
     case DEAF:
     case BLIND:
-        (void)snprintf(ret_line, LINE_BYTES, "%s", names[kind]);
+        (void)snprintf(ret_line, LINE_BYTES, "%s", sandbox_fault_names[kind]);
         break;
     case KINDS:
         break;
@@ -328,7 +330,7 @@ void sandbox_warn(struct sandbox *s, struct sandbox_schedule *schedule)
     }
     for (unsigned kind = 0; kind < KINDS; kind++) {
         if ((schedule->kinds & ~schedule->caused & 1U << kind) != 0) {
-            (void)fprintf(stderr, "%s%s", before, names[kind]);
+            (void)fprintf(stderr, "%s%s", before, sandbox_fault_names[kind]);
             before = ", ";
         }
     }

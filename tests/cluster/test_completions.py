@@ -82,6 +82,11 @@ def shell(request, folder):
     ("--color never --endpoint=get list --pref\tx", "--color never --endpoint=get list --prefix x"),
     ("--col\tnev\tget n", "--color never get n"),
     ("help sna\t", "help snapshot"),
+    ("sand\tdr\t--stri\t--sce\tstar\t-- bac\t",
+     "sandbox drill --strict --scenes start -- backup_one"),
+    ("sandbox --replicas 1 ru\t--fau\thar\t", "sandbox --replicas 1 run --faults harsh"),
+    ("sandbox cut lea\tfol\t--on\t", "sandbox cut leader follower --one-way"),
+    ("sandbox start --endp\t", "sandbox start --endp"),
     # words that the command does not accept are not offered
     ("status --pref\t", "status --pref"),
 ])
