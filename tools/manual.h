@@ -19,4 +19,8 @@ void manual_zsh(FILE *out);
 /* Writes the function _callsign_sandbox, which works in both shells. */
 void manual_sandbox(FILE *out);
 
+/* Writes a manual page as Markdown, for docs/man. Changes `roff`. Returns 0, or the number of the
+ * first line with a macro or escape that it cannot convert. */
+unsigned manual_markdown(FILE *out, char *roff);
+
 #endif

@@ -50,6 +50,32 @@ static char *generate(void (*write)(FILE *))
     return read_all(file, "a temporary file");
 }
 
+static void convert(FILE *out, const char *page)
+{
+    char *roff = read_all(fopen(in_source(page), "r"), page);
+    const unsigned line = manual_markdown(out, roff);
+
+    free(roff);
+    if (line != 0) {
+        fail_msg("%s:%u: tools/manual_markdown.c cannot convert this line", page, line);
+    }
+}
+
+static void convert_callsign(FILE *out)
+{
+    convert(out, "docs/callsign.1");
+}
+
+static void convert_callsignd(FILE *out)
+{
+    convert(out, "docs/callsignd.8");
+}
+
+static void convert_libcallsign(FILE *out)
+{
+    convert(out, "docs/libcallsign.3");
+}
+
 static void pages_are_up_to_date(void **state)
 {
     static const struct {
@@ -59,12 +85,15 @@ static void pages_are_up_to_date(void **state)
         {"docs/callsign.1", manual_page},
         {"deploy/completions/callsign", manual_bash},
         {"deploy/completions/_callsign", manual_zsh},
+        {"docs/man/callsign.md", convert_callsign},
+        {"docs/man/callsignd.md", convert_callsignd},
+        {"docs/man/libcallsign.md", convert_libcallsign},
     };
 
     (void)state;
     for (size_t i = 0; i < sizeof(pages) / sizeof(pages[0]); i++) {
-        const char *path = in_source(pages[i].name);
         char *wanted = generate(pages[i].write);
+        const char *path = in_source(pages[i].name);
         char *found;
 
         if (getenv("CALLSIGN_REGENERATE") != NULL) {
@@ -76,7 +105,7 @@ static void pages_are_up_to_date(void **state)
         }
         found = read_all(fopen(path, "r"), path);
         if (strcmp(found, wanted) != 0) {
-            fail_msg("%s is not what the tables say: CALLSIGN_REGENERATE=1 %s", path,
+            fail_msg("%s is outdated: CALLSIGN_REGENERATE=1 %s", path,
                      "tests/unit/tools/test_manual");
         }
         free(found);
