@@ -255,7 +255,7 @@ int main(int argc, char **argv)
     }
     /* libcurl writes to TLS sockets without MSG_NOSIGNAL. */
     (void)signal(SIGPIPE, SIG_IGN);
-    settings_warn_of_misspellings();
+    settings_warn_of_misspellings(argv);
     if (argc > 1 && strcmp(argv[1], "sandbox") == 0) {
         if (argc > 2 && strcmp(argv[2], "drill") == 0) {
             return drill_main(argc - 2, argv + 2);

@@ -90,8 +90,48 @@ static bool use_variables(struct options *o, char *ret_why)
     return true;
 }
 
-/* Returns the variable that an entry of the environment was probably meant to set, or NULL. A
- * misspelling does no harm if that variable has the same value. */
+/* Whether a setting or an argument has the value of an entry of the environment, alone or in a
+ * list. The scheme of a URL does not count. */
+static bool has_value_of(const char *text, const char *entry)
+{
+    const char *value = entry + strcspn(entry, "=") + 1;
+    const char *scheme_end = strstr(value, "://");
+
+    if (scheme_end != NULL) {
+        value = scheme_end + strlen("://");
+    }
+    if (value[0] == '\0') {
+        return false;
+    }
+    for (const char *at = strstr(text, value); at != NULL; at = strstr(at + 1, value)) {
+        const char next = at[strlen(value)];
+        const bool begins_item = at == text || strchr(", /=", at[-1]) != NULL;
+        const bool ends_item = next == '\0' || strchr(", /", next) != NULL;
+
+        if (begins_item && ends_item) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool is_passed_as_option(char *const *arguments, const char *entry)
+{
+    bool follows_option = false;
+
+    for (; *arguments != NULL && strcmp(*arguments, "--") != 0; arguments++) {
+        const bool is_option = (*arguments)[0] == '-';
+
+        if ((is_option || follows_option) && has_value_of(*arguments, entry)) {
+            return true;
+        }
+        follows_option = is_option;
+    }
+    return false;
+}
+
+/* Returns the variable that an entry of the environment was probably meant to set, or NULL. If its
+ * value is in use anyway, the entry is a script's own variable. */
 static const char *find_meant_variable(const char *entry)
 {
     const char *names[] = {
@@ -105,8 +145,15 @@ static const char *find_meant_variable(const char *entry)
     if (meant == NULL) {
         return NULL;
     }
+    if (strcmp(meant, "CALLSIGN_ENDPOINTS") == 0 && job_variables_apply()) {
+        const char *of_lock = job_variables_of_lock("ENDPOINTS");
+
+        if (has_value_of(of_lock, entry)) {
+            return NULL;
+        }
+    }
     value = get_variable(meant);
-    if (value != NULL && strcmp(value, entry + strcspn(entry, "=") + 1) == 0) {
+    if (value != NULL && has_value_of(value, entry)) {
         return NULL;
     }
     return meant;
@@ -117,12 +164,12 @@ static bool selects_cluster(const char *variable)
     return strcmp(variable, "CALLSIGN_ENDPOINTS") == 0 || strcmp(variable, "CALLSIGN_PROFILE") == 0;
 }
 
-void settings_warn_of_misspellings(void)
+void settings_warn_of_misspellings(char *const *arguments)
 {
     for (char **entry = environ; entry != NULL && *entry != NULL; entry++) {
         const char *meant = find_meant_variable(*entry);
 
-        if (meant != NULL) {
+        if (meant != NULL && !is_passed_as_option(arguments, *entry)) {
             (void)fprintf(stderr, "callsign: warning: %.*s is ignored: did you mean %s?\n",
                           (int)strcspn(*entry, "="), *entry, meant);
         }

@@ -37,8 +37,9 @@
  * `ret_why` (OPTIONS_WHY_MAX bytes) has the reason. */
 bool settings_complete(struct options *o, char *ret_why);
 
-/* Prints a warning for each variable that nearly matches one of the command. */
-void settings_warn_of_misspellings(void);
+/* Prints a warning for each variable that nearly matches one of the command, unless an option has
+ * its value. The `arguments` end with NULL. */
+void settings_warn_of_misspellings(char *const *arguments);
 
 /* Returns the path of the file, in static memory. The file need not exist. */
 const char *settings_path(void);

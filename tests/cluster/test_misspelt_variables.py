@@ -59,6 +59,28 @@ def test_a_harmless_misspelling_prevents_no_removal(replica):
         assert callsign("env", "remove", 1, env=env).returncode == DONE
 
 
+def test_a_script_may_keep_one_of_the_endpoints_in_its_own_variable(replica):
+    address = url(replica).removeprefix("http://")
+    env = {"CALLSIGN_ENDPOINTS": f"{address},{address}", "CALLSIGN_ENDPOINT": url(replica)}
+    done = callsign("env", "remove", 1, env=env)
+    assert (done.returncode, done.stderr) == (DONE, "")
+    for other in (address[:-1], address[1:], "http://"):
+        done = callsign("env", "remove", 1, env=env | {"CALLSIGN_ENDPOINT": other})
+        assert done.returncode == USAGE, other
+
+
+def test_a_cron_job_may_pass_its_own_variable_as_an_option(replica):
+    job = [clusters.BUILD / "callsign", "value", "remove", "--prefix", "old/"]
+    done = callsign("run", "clean", "--endpoint", url(replica), "--", *job,
+                    env={"CALLSIGN_ENDPOINT": url(replica)})
+    assert (done.returncode, done.stderr) == (DONE, "")
+
+
+def test_a_name_that_resembles_the_value_does_not_hide_the_warning(replica):
+    env = {"CALLSIGN_ENDPOINTS": url(replica), "CALLSIGN_PROFIL": "prod"}
+    assert "CALLSIGN_PROFIL is ignored" in callsign("get", "prod/web", env=env).stderr
+
+
 def test_a_terminal_shows_the_cluster_of_a_removal(replica):
     assert on_terminal(replica, "env", "remove", "9") == [f"cluster: {url(replica)}",
                                                           "names removed: 0"]
