@@ -2,7 +2,7 @@
 //
 // The numbered steps are those of docs/election-over-http.md. It reads these variables:
 //
-//   CALLSIGN_ENDPOINTS   the URLs of all replicas, separated by commas
+//   CALLSIGN_ENDPOINTS   the addresses or URLs of all replicas, separated by commas
 //   CALLSIGN_TOKEN_FILE  a file with an access token
 //   CALLSIGN_CA          a PEM file with the certificates of a private CA
 
@@ -274,8 +274,8 @@ public final class Election {
         private final HttpClient http;
 
         Cluster() throws IOException, GeneralSecurityException {
-            String urls = variable("CALLSIGN_ENDPOINTS", "http://127.0.0.1:8101");
-            endpoints = Stream.of(urls.split(",")).map(String::strip).map(URI::create).toList();
+            String list = variable("CALLSIGN_ENDPOINTS", "127.0.0.1:8101");
+            endpoints = Stream.of(list.split(",")).map(String::strip).map(Cluster::toUri).toList();
             current = new AtomicInteger(RANDOM.nextInt(endpoints.size()));
 
             String tokenFile = variable("CALLSIGN_TOKEN_FILE", "");
@@ -306,6 +306,11 @@ public final class Election {
                 Thread.sleep(RETRY_MS);
                 return new Reply(Kind.FAILED, "", 0);
             }
+        }
+
+        private static URI toUri(String endpoint) {
+            String scheme = variable("CALLSIGN_CA", "").isEmpty() ? "http://" : "https://";
+            return URI.create(endpoint.contains("://") ? endpoint : scheme + endpoint);
         }
 
         private Reply exchange(HttpRequest request, long timeoutMs)

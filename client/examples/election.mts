@@ -3,7 +3,7 @@
 // Node.js runs this file since 22.18, or since 22.6 with --experimental-strip-types. The numbered
 // steps are those of docs/election-over-http.md. It reads these variables:
 //
-//   CALLSIGN_ENDPOINTS   the URLs of all replicas, separated by commas
+//   CALLSIGN_ENDPOINTS   the addresses or URLs of all replicas, separated by commas
 //   CALLSIGN_TOKEN_FILE  a file with an access token
 //   CALLSIGN_CA          a PEM file with the certificates of a private CA
 import { randomInt } from "node:crypto";
@@ -41,6 +41,11 @@ function readFileFrom(variable: string): string | undefined {
   return path ? readFileSync(path, "utf8").trim() : undefined;
 }
 
+function toUrl(endpoint: string): string {
+  const scheme = process.env.CALLSIGN_CA ? "https://" : "http://";
+  return endpoint.includes("://") ? endpoint : scheme + endpoint.trim();
+}
+
 type Reply<Body> =
   | { kind: "ok"; body: Body; revision: number }
   | { kind: "no lease" }
@@ -53,7 +58,7 @@ type Ticket =
 
 /** Sends requests to one replica until it fails, and then to the next. */
 class Cluster {
-  readonly #endpoints = (process.env.CALLSIGN_ENDPOINTS || "http://127.0.0.1:8101").split(",");
+  readonly #endpoints = (process.env.CALLSIGN_ENDPOINTS || "127.0.0.1:8101").split(",").map(toUrl);
   readonly #accessToken = readFileFrom("CALLSIGN_TOKEN_FILE");
   readonly #ca = readFileFrom("CALLSIGN_CA");
   #current = randomInt(this.#endpoints.length);

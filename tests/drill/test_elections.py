@@ -101,6 +101,14 @@ def test_it_moves_and_pauses_with_tls_and_a_token(secure, candidates):
     assert steps == sorted(steps)
 
 
+@pytest.mark.parametrize("options", [[], ["--secure"]])
+def test_it_takes_addresses_without_a_scheme(folder, candidates, options):
+    with Sandbox(folder, "--replicas", "1", *options) as sandbox:
+        address = sandbox.env["CALLSIGN_ENDPOINTS"].partition("://")[2]
+        candidates.start(sandbox.env | {"CALLSIGN_ENDPOINTS": address})
+        candidates.wait_for_token_above(0)
+
+
 def test_it_reports_an_unknown_ca_and_a_missing_token(secure, candidates):
     candidates.start(secure.env | {"CALLSIGN_CA": ""})
     candidates.wait_for_text("certificat(e|ion)")
