@@ -2,7 +2,7 @@
 and mounts, its account, and the host names of the others. No path or address is rewritten.
 
 A container is described like a service of Compose. Not imitated: published ports, restarts,
-capabilities, seccomp and SELinux.
+ulimits, capabilities, seccomp and SELinux.
 """
 
 import os

@@ -84,7 +84,11 @@ def test_a_slow_first_start_needs_no_action(project):
     project.wait_healthy()
     project.follow("doctor")
     for replica in project.replicas:
-        assert re.findall(r".*(?:action=|level=error|restore| --).*", replica.log.read_text()) == []
+        for line in re.findall(r".*(?:action=|level=error|restore| --).*", replica.log.read_text()):
+            # These containers have this machine's limit of open files, not that of compose.yaml.
+            wanted = re.search(r"event=file_limit_low .*wanted=(\d+)", line)
+            assert wanted, line
+            assert int(wanted[1]) <= SERVICES["callsign-1"]["ulimits"]["nofile"]
 
 
 def test_the_client_survives_the_loss_of_any_replica(project):
