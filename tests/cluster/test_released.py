@@ -67,7 +67,7 @@ RAISED_LIMITS = ("test_restore.py::test_a_backup_that_is_too_large_is_refused_be
 # On a terminal, a list shows hosts now. Output to pipes keeps its columns.
 FOR_PEOPLE = ("test_command.py::test_a_list_on_a_terminal",)
 SINCE_0_2_0 = (*INSTALLS, *INSTALLS_OF_0_2_0, *LONG, *LONG_OF_0_2_0, *RAISED_LIMITS, *FOR_PEOPLE)
-LEFT_OUT = {"0.1.0": (*CHANGED, *INSTALLS, *RACES, *LONG, *RAISED_LIMITS)}
+LEFT_OUT = {"0.1.0": (*CHANGED, *INSTALLS, *RACES, *LONG, *RAISED_LIMITS, *FOR_PEOPLE)}
 
 
 def judge(released, folder, daemon, command, modules):
