@@ -2,6 +2,7 @@
 real daemons through their file operations; tests/lib/durability.py has the rules."""
 
 import itertools
+import types
 
 import pytest
 
@@ -93,3 +94,10 @@ def test_keys_of_init_and_join(folder, trace):
         cluster.start_joined(host)
         stop(*cluster)
     trace.check("rename .*/host-1/data/vault", "rename .*/host-2/data/vault")
+
+
+def test_the_secret_of_pods(folder, trace):
+    secret = types.SimpleNamespace(data_dir=folder / "secret")
+    done = clusters.run(*trace.wrapper(secret), clusters.DAEMON, "pod-secret", secret.data_dir)
+    assert done.returncode == 0, done.stderr
+    trace.check("rename .*/secret/vault")
