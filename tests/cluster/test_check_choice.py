@@ -157,14 +157,16 @@ def test_an_unknown_commit_spares_nothing(checkout):
     assert checkout.due() >= {"lunatic", "cluster", "packages"}
 
 
-def test_a_stage_for_which_ci_has_no_time_remains_due(checkout):
+@pytest.mark.parametrize("seconds, stages", [("2800", "packages"),
+                                             ("3400", "compatibility packages")])
+def test_a_stage_for_which_ci_has_no_time_remains_due(checkout, seconds, stages):
     checkout.commit("src/main.c", "deploy/container/Dockerfile")
-    done = checkout.check("ci", BEGINS_AT="4000")
+    done = checkout.check("ci", BEGINS_AT=seconds)
     assert done.returncode == 0
     assert "== packages: NOT RUN" in done.stdout
-    assert done.stdout.endswith("but is incomplete; POSTPONED and still due: packages\n")
+    assert done.stdout.endswith(f"but is incomplete; POSTPONED and still due: {stages}\n")
     checkout.move_to_a_new_machine()
-    assert checkout.due() == DEFAULT | {"packages"}
+    assert checkout.due() == DEFAULT | set(stages.split())
     assert checkout.check("ci").stdout.endswith("== check passed\n")
 
 
