@@ -8,6 +8,7 @@ import time
 import pytest
 
 import cluster as clusters
+import release
 from cluster import eventually
 from command import DONE, NOT_FOUND, UNAVAILABLE, USAGE, callsign, wait_renewed
 from test_command_holders import acquire, lease, shown
@@ -180,5 +181,7 @@ def test_older_replicas(released_cluster):
             done = callsign(*words, "--fixed-endpoints", endpoints=[one])
             assert (done.returncode, done.stdout) == (UNAVAILABLE, "")
             assert "release 0.9.0" in done.stderr
-        assert shown(one, "list")[1].endswith(" old a")
+        # Before 0.5.0, a list has no nodes, and so no hosts.
+        has_hosts = one is cluster[3] or not release.is_before("0.5.0")
+        assert shown(one, "list")[1].endswith(" old a" if has_hosts else " 1 a")
         assert " put " in shown(one, "history", "a")[1]
