@@ -38,7 +38,7 @@ CONFORMANCE = {
     "test_released_clients.py": "tests the clients of 0.7.0",
 }
 CONFORMANCE_TESTS = {
-    "test_settings.py::test_vector[timeout 1m30s]": "expects that a sum of times is refused",
+    "test_settings.py::test_vector[value: timeout 1m30s]": "expects a sum of times to be refused",
 }
 
 # Programs of the release that call private functions. Those of this version replace them.
