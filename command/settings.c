@@ -130,6 +130,8 @@ static bool is_passed_as_option(char *const *arguments, const char *entry)
     return false;
 }
 
+static bool takes_cluster_of_lock(void);
+
 /* Returns the variable that an entry of the environment was probably meant to set, or NULL. If its
  * value is in use anyway, the entry is a script's own variable. */
 static const char *find_meant_variable(const char *entry)
@@ -145,7 +147,7 @@ static const char *find_meant_variable(const char *entry)
     if (meant == NULL) {
         return NULL;
     }
-    if (strcmp(meant, "CALLSIGN_ENDPOINTS") == 0 && job_variables_apply()) {
+    if (strcmp(meant, "CALLSIGN_ENDPOINTS") == 0 && takes_cluster_of_lock()) {
         const char *of_lock = job_variables_of_lock("ENDPOINTS");
 
         if (has_value_of(of_lock, entry)) {
@@ -479,6 +481,12 @@ static bool has_own_profile(void)
            own.cert_file != NULL;
 }
 
+/* Whether a command without --endpoint and --profile goes to the cluster of `callsign run`. */
+static bool takes_cluster_of_lock(void)
+{
+    return job_variables_apply() && !has_own_profile();
+}
+
 /* --- The CA file ----------------------------------------------------------------------------- */
 
 static bool uses_tls(const struct options *o)
@@ -566,7 +574,7 @@ static bool choose_cluster(struct options *o, bool *is_explicit, char *ret_why)
     const char *name = o->profile;
     bool has_endpoint = o->endpoints_count > 0;
 
-    if (name == NULL && !has_endpoint && job_variables_apply() && !has_own_profile()) {
+    if (name == NULL && !has_endpoint && takes_cluster_of_lock()) {
         return use_lock(o, ret_why);
     }
     if (name == NULL) {

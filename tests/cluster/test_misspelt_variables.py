@@ -76,6 +76,16 @@ def test_a_cron_job_may_pass_its_own_variable_as_an_option(replica):
     assert (done.returncode, done.stderr) == (DONE, "")
 
 
+def test_the_lock_excuses_no_misspelling_if_the_job_has_its_own_cluster(shared, replica, tmp_path):
+    (tmp_path / "callsign").mkdir()
+    (tmp_path / "callsign/config").write_text(f"endpoint = {url(shared[2])}\n")
+    job = ["env", f"XDG_CONFIG_HOME={tmp_path}", clusters.BUILD / "callsign", "env", "remove", "9"]
+    done = callsign("run", "clean", "--endpoint", url(replica), "--", *job,
+                    env={"CALLSIGN_ENDPOINT": url(replica)})
+    assert done.returncode == USAGE
+    assert "because CALLSIGN_ENDPOINT " in done.stderr
+
+
 def test_a_name_that_resembles_the_value_does_not_hide_the_warning(replica):
     env = {"CALLSIGN_ENDPOINTS": url(replica), "CALLSIGN_PROFIL": "prod"}
     assert "CALLSIGN_PROFIL is ignored" in callsign("get", "prod/web", env=env).stderr
