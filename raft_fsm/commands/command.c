@@ -827,6 +827,20 @@ struct command_fingerprint command_fingerprint(const struct command *c)
     return print;
 }
 
+static bool has_bound_guard(const struct command *c)
+{
+    struct command op;
+    size_t at = 0;
+
+    while (c->op == COMMAND_VALUES && at < c->ops.len) {
+        command_ops_next(&c->ops, &at, &op);
+        if (op.op == COMMAND_GUARD && (op.flags & COMMAND_IF_OWNER) != 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 struct command_fingerprint command_fingerprint_unbound(const struct command *c)
 {
     struct command_fingerprint print;
@@ -834,7 +848,7 @@ struct command_fingerprint command_fingerprint_unbound(const struct command *c)
     struct buf ops;
     size_t at = 0;
 
-    if (c->op != COMMAND_VALUES) {
+    if (!has_bound_guard(c)) {
         return command_fingerprint(c);
     }
     buf_init(&ops, COMMAND_OPS_BYTES_MAX);
