@@ -7,7 +7,6 @@
 #include <sys/stat.h>
 
 #include "base/check.h"
-#include "base/file.h"
 #include "base/hex.h"
 #include "base/mem.h"
 #include "daemon/keystore.h"
@@ -71,10 +70,8 @@ static bool make_credentials(struct pod *p)
     if (mkdir(p->shared_dir, 0700) != 0 && errno != EEXIST) {
         return setup_fail(&p->setup, "cannot create %s: %s", p->shared_dir, strerror(errno));
     }
-    /* A parent without read permission cannot be synced. */
-    if (!file_sync_parent(p->shared_dir) && errno != EACCES) {
-        return setup_fail(&p->setup, "cannot sync the parent of %s: %s", p->shared_dir,
-                          strerror(errno));
+    if (!setup_sync_new_directory(&p->setup, p->shared_dir)) {
+        return false;
     }
     if (keystore_read(p->shared_dir, &p->shared.vault, p->setup.why) != ERR_OK) {
         return false;

@@ -35,8 +35,7 @@ static bool has_file(const struct setup *s, const char *name)
 
 /* --- Paths ------------------------------------------------------------------------- */
 
-/* A parent without read permission cannot be synced, which does not prevent the setup. */
-static bool sync_new_directory(struct setup *s, const char *path)
+bool setup_sync_new_directory(struct setup *s, const char *path)
 {
     if (!file_sync_parent(path) && errno != EACCES) {
         return setup_fail(s, "cannot sync the parent of %s: %s", path, strerror(errno));
@@ -54,7 +53,7 @@ static bool make_directories(struct setup *s, const char *path, mode_t mode)
         }
         (void)snprintf(part, sizeof part, "%.*s", (int)len, path);
         if (mkdir(part, mode) == 0) {
-            if (!sync_new_directory(s, part)) {
+            if (!setup_sync_new_directory(s, part)) {
                 return false;
             }
         } else if (errno != EEXIST) {
@@ -87,7 +86,7 @@ static bool choose_system_paths(struct setup *s)
     (void)snprintf(s->data_dir, sizeof s->data_dir, "/var/lib/callsignd");
     s->is_service = getpwnam(SERVICE_USER) != NULL;
     is_new = mkdir("/etc/callsignd", 0755) == 0;
-    if (is_new && !sync_new_directory(s, "/etc/callsignd")) {
+    if (is_new && !setup_sync_new_directory(s, "/etc/callsignd")) {
         return false;
     }
     /* The service must be able to read the directory, regardless of the umask. */
@@ -164,7 +163,7 @@ static bool lock_directory(struct setup *s)
         s->has_made_directory = false; /* the other command needs it */
         return setup_fail(s, "another init or join is using %s", s->data_dir);
     }
-    if (s->has_made_directory && !sync_new_directory(s, s->data_dir)) {
+    if (s->has_made_directory && !setup_sync_new_directory(s, s->data_dir)) {
         return false;
     }
     if (s->is_service && st.st_uid == 0 && !has_file(s, "identity")) {

@@ -112,6 +112,8 @@ bool setup_repeat(struct setup *s);
 
 /* setup_directory.c */
 
+/* Syncs the parent. One without read permission cannot be synced, which is no error. */
+bool setup_sync_new_directory(struct setup *s, const char *path);
 /* Chooses the paths, and creates and locks the data directory. Sets `is_prepared`. */
 bool setup_open_directory(struct setup *s);
 /* Reads the seed of an earlier attempt, or writes a new one. */
