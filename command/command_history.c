@@ -2,7 +2,6 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "base/decimal.h"
 #include "client/c/call.h"
 #include "command/command_lease.h"
 #include "command/command_state.h"
@@ -10,16 +9,6 @@
 #include "consul/keys/whole.h"
 
 enum { PATH_BYTES_MAX = 8192 };
-
-static void add_known_number(struct print_sheet *rows, bool is_known, uint64_t number)
-{
-    char text[DECIMAL_MAX] = "";
-
-    if (is_known) {
-        decimal_format(number, text);
-    }
-    print_sheet_add(rows, text);
-}
 
 static void add_text(struct print_sheet *rows, const struct json_doc *doc, unsigned object,
                      const char *name)
@@ -36,7 +25,7 @@ static void add_number(struct print_sheet *rows, const struct json_doc *doc, uns
     uint64_t number = 0;
     const bool is_known = json_doc_u64(doc, object, name, &number);
 
-    add_known_number(rows, is_known, number);
+    print_sheet_add_number(rows, is_known, number);
 }
 
 static bool has_rows(const struct print_sheet *rows)
@@ -271,9 +260,9 @@ static void add_large_change(struct history_replay *replay, const struct callsig
         h->next = json_doc_after(h->doc, h->list, h->next); /* the small value's "unset" */
     }
     print_sheet_add(h->rows, e->time);
-    add_known_number(h->rows, true, e->revision);
+    print_sheet_add_number(h->rows, true, e->revision);
     print_sheet_add(h->rows, is_set ? "set" : "unset");
-    add_known_number(h->rows, size > 0, size);
+    print_sheet_add_number(h->rows, size > 0, size);
     print_sheet_add(h->rows, e->cause);
     print_sheet_add(h->rows, e->by);
 }

@@ -3,6 +3,8 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "base/decimal.h"
+
 enum {
     SHEET_BYTES_MAX = 256 << 20,
     WIDTH_MAX = 64, /* a wider cell shifts the rest of its own row, and no other row */
@@ -41,6 +43,16 @@ void print_sheet_add(struct print_sheet *s, const char *text)
         s->widths[column] = MAX(s->widths[column], width);
     }
     s->count++;
+}
+
+void print_sheet_add_number(struct print_sheet *s, bool is_known, uint64_t number)
+{
+    char text[DECIMAL_MAX] = "";
+
+    if (is_known) {
+        decimal_format(number, text);
+    }
+    print_sheet_add(s, text);
 }
 
 void print_sheet_padded(FILE *out, const struct print_sheet *s, bool colors)

@@ -22,6 +22,7 @@ void print_sheet_fini(struct print_sheet *s);
 
 /* Adds the next cell, row by row. Control characters become \xNN, and an empty text "-". */
 void print_sheet_add(struct print_sheet *s, const char *text);
+void print_sheet_add_number(struct print_sheet *s, bool is_known, uint64_t number);
 
 /* Print the sheet: padded, with headings that are bold if `colors`; or separated by tabs. */
 void print_sheet_padded(FILE *out, const struct print_sheet *s, bool colors);
