@@ -91,24 +91,30 @@ static bool use_variables(struct options *o, char *ret_why)
 }
 
 /* Whether a setting or an argument has the value of an entry of the environment, alone or in a
- * list. The scheme of a URL does not count. */
+ * list. The scheme and the path of a URL do not count. */
 static bool has_value_of(const char *text, const char *entry)
 {
     const char *value = entry + strcspn(entry, "=") + 1;
     const char *scheme_end = strstr(value, "://");
+    size_t len;
 
     if (scheme_end != NULL) {
         value = scheme_end + strlen("://");
     }
-    if (value[0] == '\0') {
+    len = strlen(value);
+    if (scheme_end != NULL && strchr(value, ',') == NULL) {
+        len = strcspn(value, "/");
+    }
+    if (len == 0) {
         return false;
     }
-    for (const char *at = strstr(text, value); at != NULL; at = strstr(at + 1, value)) {
-        const char next = at[strlen(value)];
+    for (const char *at = text; *at != '\0'; at++) {
         const bool begins_item = at == text || strchr(", /=", at[-1]) != NULL;
-        const bool ends_item = next == '\0' || strchr(", /", next) != NULL;
 
-        if (begins_item && ends_item) {
+        if (!begins_item || strncmp(at, value, len) != 0) {
+            continue;
+        }
+        if (at[len] == '\0' || strchr(", /", at[len]) != NULL) {
             return true;
         }
     }

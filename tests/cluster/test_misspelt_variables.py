@@ -61,9 +61,10 @@ def test_a_harmless_misspelling_prevents_no_removal(replica):
 
 def test_a_script_may_keep_one_of_the_endpoints_in_its_own_variable(replica):
     address = url(replica).removeprefix("http://")
-    env = {"CALLSIGN_ENDPOINTS": f"{address},{address}", "CALLSIGN_ENDPOINT": url(replica)}
-    done = callsign("env", "remove", 1, env=env)
-    assert (done.returncode, done.stderr) == (DONE, "")
+    env = {"CALLSIGN_ENDPOINTS": f"{address},{address}"}
+    for path in ("", "/", "/api"):
+        done = callsign("env", "remove", 1, env=env | {"CALLSIGN_ENDPOINT": url(replica) + path})
+        assert (done.returncode, done.stderr) == (DONE, "")
     for other in (address[:-1], address[1:], "http://"):
         done = callsign("env", "remove", 1, env=env | {"CALLSIGN_ENDPOINT": other})
         assert done.returncode == USAGE, other
