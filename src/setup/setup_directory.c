@@ -37,7 +37,14 @@ static bool has_file(const struct setup *s, const char *name)
 
 bool setup_sync_new_directory(struct setup *s, const char *path)
 {
-    if (!file_sync_parent(path) && errno != EACCES) {
+    char trimmed[PATH_MAX];
+    size_t len = strlen(path);
+
+    while (len > 1 && path[len - 1] == '/') {
+        len--;
+    }
+    (void)snprintf(trimmed, sizeof trimmed, "%.*s", (int)len, path);
+    if (!file_sync_parent(trimmed) && errno != EACCES) {
         return setup_fail(s, "cannot sync the parent of %s: %s", path, strerror(errno));
     }
     return true;

@@ -96,8 +96,10 @@ def test_keys_of_init_and_join(folder, trace):
     trace.check("rename .*/host-1/data/vault", "rename .*/host-2/data/vault")
 
 
-def test_the_secret_of_pods(folder, trace):
+@pytest.mark.parametrize("ending", ["", "/"])
+def test_the_secret_of_pods(folder, trace, ending):
     secret = types.SimpleNamespace(data_dir=folder / "secret")
-    done = clusters.run(*trace.wrapper(secret), clusters.DAEMON, "pod-secret", secret.data_dir)
+    path = f"{secret.data_dir}{ending}"
+    done = clusters.run(*trace.wrapper(secret), clusters.DAEMON, "pod-secret", path)
     assert done.returncode == 0, done.stderr
     trace.check("rename .*/secret/vault")
