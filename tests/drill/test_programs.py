@@ -110,8 +110,14 @@ def test_the_bug_of_the_page_is_found(folder):
     ("consul", "UnguardedCheckpoint", "position overlap"),
     ("python", "CrashesAtStart", "exit"),
 ])
-def test_a_bug_is_found(folder, name, bug, rules):
-    assert_breaks(folder, rules, *LEDGERS[name], bug)
+def test_a_bug_is_found(folder, take_machine, name, bug, rules):
+    command = [*LEDGERS[name], bug]
+    report = drill(folder, "--", *command)
+    # Other drills take all CPUs while their instances start. Rules about time then get no verdict.
+    if report["verdict"] == "none" and "overloaded" in report["message"]:
+        take_machine()
+        report = drill(folder, "--", *command)
+    assert report.get("rule") in rules.split(), report.get("message")
 
 
 @pytest.mark.parametrize(("program", "bug", "options", "rule"), [
