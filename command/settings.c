@@ -167,11 +167,6 @@ static const char *find_meant_variable(const char *entry)
     return meant;
 }
 
-static bool selects_cluster(const char *variable)
-{
-    return strcmp(variable, "CALLSIGN_ENDPOINTS") == 0 || strcmp(variable, "CALLSIGN_PROFILE") == 0;
-}
-
 void settings_warn_of_misspellings(char *const *arguments)
 {
     for (char **entry = environ; entry != NULL && *entry != NULL; entry++) {
@@ -182,25 +177,6 @@ void settings_warn_of_misspellings(char *const *arguments)
                           (int)strcspn(*entry, "="), *entry, meant);
         }
     }
-}
-
-/* Enforces invariant 7. `o` must have only the command line. */
-static bool check_destruction(const struct options *o, char *ret_why)
-{
-    if (!options_is_destructive(o) || o->endpoints_count > 0 || o->profile != NULL) {
-        return true;
-    }
-    for (char **entry = environ; entry != NULL && *entry != NULL; entry++) {
-        const char *meant = find_meant_variable(*entry);
-
-        if (meant != NULL && selects_cluster(meant)) {
-            return fail(ret_why,
-                        "nothing was changed, because %.*s may be meant to select another cluster: "
-                        "rename it to %s, unset it, or use --endpoint or --profile",
-                        (int)strcspn(*entry, "="), *entry, meant);
-        }
-    }
-    return true;
 }
 
 /* --- The lock of callsign run ---------------------------------------------------------------- */
@@ -263,6 +239,7 @@ static void choose_environment(struct options *o)
 struct settings_file {
     const char *path;
     char text[FILE_BYTES_MAX + 1];
+    char paths[VARIABLES_N][PATH_MAX];
     const char *wanted;  /* the name of the section to use */
     const char *current; /* the name of the section that is being read */
     bool found;
@@ -316,9 +293,8 @@ static void convert_line_ends(char *text)
 }
 
 /* Resolves the path in a setting: expands "~/", or starts at the directory of the file. */
-static char *resolve_path(const struct settings_file *f, const char *option, char *value)
+static char *resolve_path(struct settings_file *f, const char *option, char *value)
 {
-    static char paths[VARIABLES_N][PATH_MAX];
     const char *home = getenv("HOME");
     int folder = (int)(strrchr(f->path, '/') + 1 - f->path);
 
@@ -328,11 +304,11 @@ static char *resolve_path(const struct settings_file *f, const char *option, cha
             continue;
         }
         if (strncmp(value, "~/", 2) == 0 && home != NULL) {
-            (void)snprintf(paths[i], PATH_MAX, "%s%s", home, value + 1);
+            (void)snprintf(f->paths[i], PATH_MAX, "%s%s", home, value + 1);
         } else {
-            (void)snprintf(paths[i], PATH_MAX, "%.*s%s", folder, f->path, value);
+            (void)snprintf(f->paths[i], PATH_MAX, "%.*s%s", folder, f->path, value);
         }
-        return paths[i];
+        return f->paths[i];
     }
     return value;
 }
@@ -413,47 +389,46 @@ static bool use_section(struct settings_file *f, struct options *o, char *ret_wh
 }
 
 /* Applies the settings of a section. `name` is NULL for the default profile, whose file need not
- * exist. Sets *ret_found if the file has the section. */
-static bool read_profile(struct options *o, const char *name, bool *ret_found, char *ret_why)
+ * exist. The options then refer to the memory of `f`. */
+static bool read_profile(struct settings_file *f, struct options *o, const char *name,
+                         char *ret_why)
 {
-    static struct settings_file f;
     size_t len = 0;
-    int failure = load(&f, &len);
+    int failure = load(f, &len);
     struct stat status;
     const char *wrong;
 
-    if (name == NULL && lstat(f.path, &status) != 0) {
+    if (name == NULL && lstat(f->path, &status) != 0) {
         return true;
     }
     if (failure != 0) {
-        return fail(ret_why, "%s: %s", f.path, strerror(failure));
+        return fail(ret_why, "%s: %s", f->path, strerror(failure));
     }
-    convert_line_ends(f.text);
-    wrong = plaintext_clean(f.text, &len);
+    convert_line_ends(f->text);
+    wrong = plaintext_clean(f->text, &len);
     if (wrong != NULL) {
-        return fail(ret_why, "%s %s", f.path, wrong);
+        return fail(ret_why, "%s %s", f->path, wrong);
     }
-    f.wanted = name != NULL ? name : "default";
-    if (!use_section(&f, o, ret_why)) {
+    f->wanted = name != NULL ? name : "default";
+    if (!use_section(f, o, ret_why)) {
         return false;
     }
-    if (f.has_other_case && o->endpoints_count == 0) {
-        return fail(ret_why, "%s: the section must be spelt [%s]", f.path, f.wanted);
+    if (f->has_other_case && o->endpoints_count == 0) {
+        return fail(ret_why, "%s: the section must be spelt [%s]", f->path, f->wanted);
     }
-    *ret_found = f.found;
     return true;
 }
 
 /* Applies a profile. One with a name must exist, and have an endpoint. */
 static bool use_profile(struct options *o, const char *name, char *ret_why)
 {
+    static struct settings_file f;
     const size_t given_count = o->endpoints_count;
-    bool found = false;
 
-    if (!read_profile(o, name, &found, ret_why)) {
+    if (!read_profile(&f, o, name, ret_why)) {
         return false;
     }
-    if (name != NULL && !found) {
+    if (name != NULL && !f.found) {
         return fail(ret_why, "%s has no section [%s]", settings_path(), name);
     }
     if (name != NULL && o->endpoints_count == 0) {
@@ -465,14 +440,22 @@ static bool use_profile(struct options *o, const char *name, char *ret_why)
     return true;
 }
 
+/* Reads a profile without disturbing the one in use. The result is valid until the next call. */
+static bool inspect_profile(const char *name, struct options *ret_settings)
+{
+    static struct settings_file f;
+    char why[OPTIONS_WHY_MAX];
+
+    *ret_settings = (struct options){.endpoints_count = 0};
+    return read_profile(&f, ret_settings, name, why);
+}
+
 /* Whether a job has another file than `callsign run`, and would take a cluster or credentials from
  * it outside of `run`. A file with an error counts, so that the error is reported. */
 static bool has_own_profile(void)
 {
     const char *name = get_variable("CALLSIGN_PROFILE");
-    struct options own = {.endpoints_count = 0};
-    char why[OPTIONS_WHY_MAX];
-    bool found;
+    struct options own;
 
     if (get_variable("CALLSIGN_ENDPOINTS") != NULL || (name == NULL && has_variables())) {
         return false;
@@ -480,7 +463,7 @@ static bool has_own_profile(void)
     if (!job_variables_is_other_config(settings_path())) {
         return false;
     }
-    if (!read_profile(&own, name, &found, why)) {
+    if (!inspect_profile(name, &own)) {
         return true;
     }
     return own.endpoints_count > 0 || own.token_file != NULL || own.ca_file != NULL ||
@@ -491,6 +474,100 @@ static bool has_own_profile(void)
 static bool takes_cluster_of_lock(void)
 {
     return job_variables_apply() && !has_own_profile();
+}
+
+/* --- Destructive commands -------------------------------------------------------------------- */
+
+/* Writes the host and port of an endpoint, with one spelling for this machine. */
+static void write_address(const char *endpoint, char ret_address[VARIABLE_BYTES_MAX])
+{
+    const char *scheme_end = strstr(endpoint, "://");
+    const char *rest = endpoint;
+    const char *host = "";
+
+    if (scheme_end != NULL) {
+        rest = scheme_end + strlen("://");
+    }
+    if (strncasecmp(rest, "localhost:", strlen("localhost:")) == 0) {
+        host = "127.0.0.1";
+        rest += strlen("localhost");
+    }
+    (void)snprintf(ret_address, VARIABLE_BYTES_MAX, "%s%.*s", host, (int)strcspn(rest, "/"), rest);
+}
+
+static bool is_chosen_endpoint(const struct options *o, const char *endpoint)
+{
+    char address[VARIABLE_BYTES_MAX], chosen[VARIABLE_BYTES_MAX];
+
+    write_address(endpoint, address);
+    for (size_t i = 0; i < o->endpoints_count; i++) {
+        write_address(o->endpoints[i], chosen);
+        if (strcasecmp(address, chosen) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Whether the profile `name` has an endpoint of `o`. */
+static bool has_chosen_endpoint(const struct options *o, const char *name)
+{
+    struct options profile;
+
+    if (!inspect_profile(name, &profile)) {
+        return false;
+    }
+    for (size_t i = 0; i < profile.endpoints_count; i++) {
+        if (is_chosen_endpoint(o, profile.endpoints[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Whether an entry of the environment, if it had set the variable `meant`, might have selected
+ * another cluster than that of `o`. One common endpoint shows that it is the same. */
+static bool may_select_other_cluster(const struct options *o, const char *entry, const char *meant)
+{
+    bool (*is_chosen)(const struct options *, const char *);
+    char list[VARIABLE_BYTES_MAX];
+    char *rest = list;
+
+    if (strcmp(meant, "CALLSIGN_ENDPOINTS") == 0) {
+        is_chosen = is_chosen_endpoint;
+    } else if (strcmp(meant, "CALLSIGN_PROFILE") == 0) {
+        is_chosen = has_chosen_endpoint;
+    } else {
+        return false;
+    }
+    (void)snprintf(list, sizeof(list), "%s", entry + strcspn(entry, "=") + 1);
+    while (rest != NULL) {
+        const char *item = strsep(&rest, ", \t\r\n");
+
+        if (item[0] != '\0' && is_chosen(o, item)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Enforces invariant 7. The cluster of `o` must have been chosen. */
+static bool check_destruction(const struct options *o, char *ret_why)
+{
+    if (!options_is_destructive(o)) {
+        return true;
+    }
+    for (char **entry = environ; entry != NULL && *entry != NULL; entry++) {
+        const char *meant = find_meant_variable(*entry);
+
+        if (meant != NULL && may_select_other_cluster(o, *entry, meant)) {
+            return fail(ret_why,
+                        "nothing was changed, because %.*s may be meant to select another cluster: "
+                        "rename it to %s, unset it, or use --endpoint or --profile",
+                        (int)strcspn(*entry, "="), *entry, meant);
+        }
+    }
+    return true;
 }
 
 /* --- The CA file ----------------------------------------------------------------------------- */
@@ -600,13 +677,10 @@ static bool choose_cluster(struct options *o, bool *is_explicit, char *ret_why)
 
 bool settings_complete(struct options *o, char *ret_why)
 {
+    const bool has_cluster_option = o->endpoints_count > 0 || o->profile != NULL;
     bool is_explicit = o->endpoints_count > 0;
-    bool done;
+    const bool done = choose_cluster(o, &is_explicit, ret_why);
 
-    if (!check_destruction(o, ret_why)) {
-        return false;
-    }
-    done = choose_cluster(o, &is_explicit, ret_why);
     if (keeps_to_endpoints(o->command, is_explicit)) {
         o->fixed_endpoints = true;
     }
@@ -614,6 +688,9 @@ bool settings_complete(struct options *o, char *ret_why)
         o->endpoints[o->endpoints_count++] = OPTIONS_ENDPOINT_DEFAULT;
     }
     choose_environment(o);
+    if (done && !has_cluster_option && !check_destruction(o, ret_why)) {
+        return false;
+    }
     if (done && o->ca_file != NULL && uses_tls(o)) {
         return check_ca(o->ca_file, ret_why);
     }

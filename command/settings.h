@@ -22,7 +22,7 @@
  *   5. A job of `callsign run` that names no cluster uses that of its lock (job_variables.h),
  *      unless it has another file with the profile that it would use outside of `run`.
  *   6. A single request with --endpoint or CALLSIGN_ENDPOINTS asks only those endpoints.
- *   7. A destructive command is refused if a misspelt variable would have selected its cluster.
+ *   7. A destructive command is refused if a misspelt variable might have selected another cluster.
  *
  * Threads: one. Memory: static, which the options refer to.
  */

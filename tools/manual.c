@@ -204,6 +204,7 @@ static const char other_topics[] =
     ".SH ENVIRONMENT\n"
     "A variable that nearly matches one of these causes a warning. If it resembles\n"
     ".BR CALLSIGN_ENDPOINTS \" or \" CALLSIGN_PROFILE ,\n"
+    "and leads to none of the endpoints in use,\n"
     "these commands are refused unless an option selects the cluster:\n"
     ".BR \"env remove\" \", \" \"value remove \\-\\-prefix\" \", \" \"node down\" ,\n"
     ".BR \"node sweep\" \", \" \"member remove\" \" and \" \"snapshot restore \\-\\-replace\" .\n"

@@ -70,6 +70,62 @@ def test_a_script_may_keep_one_of_the_endpoints_in_its_own_variable(replica):
         assert done.returncode == USAGE, other
 
 
+@pytest.fixture
+def profiles(shared, replica, tmp_path):
+    """The variables for a file in which [default] and [second] have one replica each."""
+    (tmp_path / "callsign").mkdir()
+    text = f"endpoint = {url(replica)}\n[second]\nendpoint = {url(shared[2])}\n"
+    (tmp_path / "callsign/config").write_text(text)
+    return {"XDG_CONFIG_HOME": str(tmp_path)}
+
+
+def test_a_variable_that_names_the_chosen_cluster_prevents_no_removal(shared, replica, profiles):
+    first, second = url(replica), url(shared[2])
+    for env in ({"CALLSIGN_ENDPOINT": first},
+                {"CALLSIGN_ENDPOINT": first.removeprefix("http://") + "/"},
+                {"CALLSIGN_ENDPOINT": first.replace("127.0.0.1", "localhost")},
+                {"CALLSIGN_ENDPOINT": f"{second}/, {first}/"},
+                {"CALLSIGN_ENDPOINT": second, "CALLSIGN_PROFILE": "second"},
+                {"CALLSIGN_PROFIL": "default"},
+                {"CALLSIGN_PROFILES": "default second", "CALLSIGN_PROFILE": "second"}):
+        assert callsign("env", "remove", 9, env=profiles | env).returncode == DONE, env
+
+
+def test_a_profile_that_is_not_chosen_excuses_no_misspelling(shared, replica, profiles):
+    for env in ({"CALLSIGN_ENDPOINT": url(shared[2])},
+                {"CALLSIGN_ENDPOINT": url(replica), "CALLSIGN_PROFILE": "second"},
+                {"CALLSIGN_ENDPOINT": url(replica), "CALLSIGN_PROFIL": "second"},
+                {"CALLSIGN_ENDPOINTS": url(shared[2]), "CALLSIGN_PROFIL": "default"}):
+        done = callsign("env", "remove", 9, env=profiles | env)
+        assert done.returncode == USAGE, env
+        assert "nothing was changed" in done.stderr
+
+
+def test_a_job_may_have_its_own_file_for_the_cluster_of_its_lock(replica, profiles):
+    setting = f"XDG_CONFIG_HOME={profiles['XDG_CONFIG_HOME']}"
+    job = ["env", setting, clusters.BUILD / "callsign", "env", "remove", "9"]
+    done = callsign("run", "clean", "--endpoint", url(replica), "--", *job,
+                    env={"CALLSIGN_ENDPOINT": url(replica)})
+    assert done.returncode == DONE
+
+
+@pytest.mark.parametrize(("named", "status"), [("second", DONE), ("default", USAGE)])
+def test_a_job_compares_a_profile_with_the_cluster_of_its_lock(profiles, named, status):
+    job = [clusters.BUILD / "callsign", "env", "remove", "9"]
+    done = callsign("run", "clean", "--profile", "second", "--", *job,
+                    env=profiles | {"CALLSIGN_PROFIL": named})
+    assert done.returncode == status
+
+
+def test_a_compared_profile_does_not_lend_its_token(replica, tmp_path):
+    (tmp_path / "callsign").mkdir()
+    text = "".join(f"[{name}]\nendpoint = {url(replica)}\ntoken-file = {name}.missing\n"
+                   for name in ("default", "other"))
+    (tmp_path / "callsign/config").write_text(text)
+    env = {"XDG_CONFIG_HOME": str(tmp_path), "CALLSIGN_PROFIL": "other"}
+    assert "default.missing" in callsign("env", "remove", 9, env=env).stderr
+
+
 def test_a_cron_job_may_pass_its_own_variable_as_an_option(replica):
     job = [clusters.BUILD / "callsign", "value", "remove", "--prefix", "old/"]
     done = callsign("run", "clean", "--endpoint", url(replica), "--", *job,
