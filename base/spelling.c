@@ -55,11 +55,16 @@ static unsigned tolerated_edits(const char *name)
     return len <= 6 ? 1 : 2;
 }
 
-/* Whether the variable is `name`, perhaps with a suffix such as _B or 2. */
+/* Whether the variable is `name`, perhaps with a suffix such as _B or 2. With a suffix, the
+ * singular counts too: a script may keep its replicas in CALLSIGN_ENDPOINT1 and the like. */
 static bool is_intended(const char *entry, const char *name)
 {
     const size_t len = strlen(name);
 
+    if (name[len - 1] == 'S' && strncmp(entry, name, len - 1) == 0 &&
+        strspn(entry + len - 1, "_0123456789") > 0) {
+        return true;
+    }
     return strncmp(entry, name, len) == 0 && strspn(entry + len, "=_0123456789") > 0;
 }
 

@@ -32,6 +32,7 @@ def test_our_own_variables_and_those_of_kubernetes_cause_no_warning():
     names = {f"CALLSIGN{service}_{part}" for service in ("", "_HTTP", "_PEER", "_PEERS")
              for part in ("PORT", "SERVICE_HOST", "SERVICE_PORT_HTTP", "PORT_8101_TCP_ADDR")}
     names |= {"CALLSIGN_CI", "CALLSIGN_ENDPOINTS_B", "CALLSIGN_ENDPOINTS2"}
+    names |= {"CALLSIGN_ENDPOINT1", "CALLSIGN_ENDPOINT_B"}
     for pattern in ("src/daemon/*.def", "command/**/*.[ch]", "client/go/*.go", "lunatic/*/src/*.rs",
                     "deploy/systemd/*.service", "deploy/helm/**/*.yaml", "tests/lib/*.py"):
         for path in clusters.TOP.glob(pattern):
