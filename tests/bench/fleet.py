@@ -68,7 +68,9 @@ class Fleet:
 
     def ask(self, command: str) -> collections.Counter[str]:
         for process in self.processes:
-            print(command, self.value, file=process.stdin, flush=True)
+            # Without a buffer, which would fail again when it is closed. An end is reported below.
+            with contextlib.suppress(BrokenPipeError):
+                os.write(process.stdin.fileno(), f"{command} {self.value}\n".encode())
         total: collections.Counter[str] = collections.Counter()
         for process in self.processes:
             line = process.stdout.readline()

@@ -119,6 +119,16 @@ def test_fleet_counts_and_replaces_programs_that_lose_their_lock(folder):
         assert programs.count_stale_watches() == 0
 
 
+def test_fleet_reports_programs_that_ended_between_two_commands(folder):
+    with contextlib.ExitStack() as stack:
+        system = stack.enter_context(jobs_systems.Callsign(folder))
+        programs = fleet.Fleet(stack, system, 4)
+        programs.processes[0].kill()
+        programs.processes[0].wait()
+        with pytest.raises(jobs_run.Failed):
+            programs.ask("count")
+
+
 def test_ratio_of_medians_is_above_one_if_callsign_is_better():
     measured = {
         "lock": {"callsign": series({"rate": 900}, {"rate": 300}, {"rate": 1}),
