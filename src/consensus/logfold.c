@@ -20,13 +20,10 @@ static int apply_snapshot(struct raft_fsm *fsm, struct raft_snapshot *snapshot)
     return rv;
 }
 
-/* Consecutive entries may share the memory of a batch. */
 static void free_loaded_entries(struct raft_entry *entries, size_t count)
 {
     for (size_t i = 0; i < count; i++) {
-        if (i + 1 == count || entries[i].batch != entries[i + 1].batch) {
-            raft_free(entries[i].batch);
-        }
+        raft_free(entries[i].batch);
     }
     raft_free(entries);
 }

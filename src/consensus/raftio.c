@@ -369,8 +369,22 @@ void raftio_init(struct raftio *x, struct raft *raft, const struct raftio_env *e
     };
 }
 
+/* Before libraft frees an entry of a batch, it searches the whole log for another entry of that
+ * batch, so dropping a loaded log would take quadratic time. It frees an entry without a batch
+ * directly, but accepts none from `load`. */
+static void dissolve_batches(struct raft_log *log)
+{
+    for (size_t i = log->front; i != log->back; i = (i + 1) % log->size) {
+        struct raft_entry *e = &log->entries[i];
+
+        CHECK(e->batch == NULL || e->batch == e->buf.base);
+        e->batch = NULL;
+    }
+}
+
 void raftio_started(struct raftio *x)
 {
+    dissolve_batches(&x->raft->log);
     guard_after_start(&x->guard, &x->boot);
     guard_start_leadership(&x->guard);
 }

@@ -102,7 +102,7 @@ struct raftio {
 
 /* The objects that a raftio borrows. raftio_init() sets `disk->data`. */
 struct raftio_env {
-    struct raft_io *disk;
+    struct raft_io *disk; /* each entry that it loads must be a batch of its own */
     const struct net *net;
     struct fsm *fsm;
     guard_fatal_cb fatal; /* must not return */

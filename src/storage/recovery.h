@@ -99,12 +99,9 @@ struct recovery {
     bool bootstrap_undone; /* the bootstrap was not finished and is undone */
 
     uint64_t start_index; /* the index of the first entry */
-    struct raft_entry *entries;
+    struct raft_entry *entries; /* each is a batch of its own: `batch` equals `buf.base` */
     size_t n_entries;
     size_t capacity;
-    void **chunks; /* memory of the entries, one per segment */
-    size_t *chunk_entries;
-    size_t n_chunks;
 
     char why[RECOVERY_WHY_MAX];
 };

@@ -129,15 +129,9 @@ static void *raft_grow(void *old, size_t n, size_t size)
 
 static void drop_last_entry(struct recovery *r)
 {
-    size_t chunk = r->n_chunks;
-
     CHECK(r->n_entries > 0);
     r->n_entries--;
-    do {
-        CHECK(chunk > 0);
-        chunk--;
-    } while (r->chunks[chunk] != r->entries[r->n_entries].batch);
-    r->chunk_entries[chunk]--;
+    raft_free(r->entries[r->n_entries].batch);
 }
 
 static void truncate_entries(struct recovery *r, uint64_t index)
@@ -150,10 +144,9 @@ static void truncate_entries(struct recovery *r, uint64_t index)
     }
 }
 
-/* Appends an entry and copies its payload to `chunk` at offset `*used`, where it must fit. */
-static void add_entry(struct recovery *r, const struct logfmt_record *record, uint8_t *chunk,
-                      size_t *used)
+static void add_entry(struct recovery *r, const struct logfmt_record *record)
 {
+    void *payload = raft_grow(NULL, MAX(record->len, 1), 1);
     struct raft_entry *e;
 
     if (r->n_entries == r->capacity) {
@@ -163,17 +156,14 @@ static void add_entry(struct recovery *r, const struct logfmt_record *record, ui
     e = &r->entries[r->n_entries++];
     e->term = record->term;
     e->type = record->type;
-    e->buf = (struct raft_buffer){chunk + *used, record->len};
-    e->batch = chunk;
+    e->buf = (struct raft_buffer){payload, record->len};
+    e->batch = payload;
     if (record->len > 0) {
-        memcpy(chunk + *used, record->payload, record->len);
+        memcpy(payload, record->payload, record->len);
     }
-    *used += (record->len + 7U) / 8 * 8;
-    r->chunk_entries[r->n_chunks - 1]++;
 }
 
-static void add_records(struct recovery *r, const uint8_t *records, uint32_t bytes, uint8_t *chunk,
-                        size_t *used)
+static void add_records(struct recovery *r, const uint8_t *records, uint32_t bytes)
 {
     struct logfmt_record record;
     uint32_t offset = 0;
@@ -183,7 +173,7 @@ static void add_records(struct recovery *r, const uint8_t *records, uint32_t byt
             truncate_entries(r, record.index);
         } else {
             CHECK(record.index == r->start_index + r->n_entries);
-            add_entry(r, &record, chunk, used);
+            add_entry(r, &record);
         }
     }
 }
@@ -201,51 +191,14 @@ static uint64_t lowest_index(const uint8_t *records, uint32_t bytes, uint64_t lo
     return low;
 }
 
-static void add_chunk(struct recovery *r, size_t bytes)
-{
-    r->chunks = mem_resize(r->chunks, r->n_chunks + 1, sizeof *r->chunks);
-    r->chunk_entries = mem_resize(r->chunk_entries, r->n_chunks + 1, sizeof *r->chunk_entries);
-    r->chunks[r->n_chunks] = raft_grow(NULL, MAX(bytes, 1), 1);
-    r->chunk_entries[r->n_chunks] = 0;
-    r->n_chunks++;
-}
-
 void recovery_log_fini(struct recovery *r)
 {
-    for (size_t i = 0; i < r->n_chunks; i++) {
-        raft_free(r->chunks[i]);
+    while (r->n_entries > 0) {
+        drop_last_entry(r);
     }
     raft_free(r->entries);
-    free(r->chunks);
-    free(r->chunk_entries);
-    r->chunks = NULL;
-    r->chunk_entries = NULL;
     r->entries = NULL;
-    r->n_chunks = 0;
-    r->n_entries = 0;
     r->capacity = 0;
-}
-
-/* Frees chunks without entries. */
-static void drop_empty_chunks(struct recovery *r)
-{
-    size_t kept = 0;
-
-    for (size_t i = 0; i < r->n_chunks; i++) {
-        if (r->chunk_entries[i] == 0) {
-            raft_free(r->chunks[i]);
-            continue;
-        }
-        r->chunks[kept] = r->chunks[i];
-        r->chunk_entries[kept] = r->chunk_entries[i];
-        kept++;
-    }
-    r->n_chunks = kept;
-    if (r->n_entries == 0) {
-        raft_free(r->entries);
-        r->entries = NULL;
-        r->capacity = 0;
-    }
 }
 
 /* --- The walk ------------------------------------------------------------------- */
@@ -270,30 +223,17 @@ struct segment_walk {
 /* Adds the entries in the batches of `seg` to the log and moves *s past the last batch. */
 static void take_batches(struct recovery *r, struct loaded *seg, struct logscan *s)
 {
-    struct logscan first_pass = *s;
     struct logfmt_batch batch;
     const uint8_t *records;
-    size_t bytes = 0;
-    size_t used = 0;
 
     seg->info.low = s->position.next_index;
-    while (logscan_next(&first_pass, &batch, &records)) {
-        bytes += batch.records_bytes;
+    while (logscan_next(s, &batch, &records)) {
         seg->info.low = lowest_index(records, batch.records_bytes, seg->info.low);
         if (batch.ballot > r->ballot_seen) {
             r->ballot_seen = batch.ballot;
         }
+        add_records(r, records, batch.records_bytes);
     }
-    add_chunk(r, bytes);
-    for (size_t at = s->offset; at < first_pass.offset;) {
-        const bool has_head = logfmt_batch_decode(seg->bytes + at, s->n - at, s->nonce, &batch);
-
-        CHECK(has_head);
-        add_records(r, seg->bytes + at + LOGFMT_BATCH_HEAD_BYTES, batch.records_bytes,
-                    r->chunks[r->n_chunks - 1], &used);
-        at += (size_t)logfmt_batch_bytes(batch.records_bytes);
-    }
-    *s = first_pass;
 }
 
 static enum err judge_end(struct recovery *r, struct segment_walk *w, const struct loaded *seg,
@@ -504,8 +444,8 @@ enum err recovery_log_walk(struct recovery *r, const struct recovery_numbers *fi
         err = walk_file(r, &w, &seg, files->numbers[i]);
     }
     free(seg.bytes);
-    if (err == ERR_OK) {
-        drop_empty_chunks(r);
+    if (r->n_entries == 0) {
+        recovery_log_fini(r); /* libraft expects no array for an empty log */
     }
     return err;
 }

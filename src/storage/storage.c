@@ -163,7 +163,6 @@ static int load(struct raft_io *io, raft_term *term, raft_id *voted_for,
     /* libraft now owns the memory of the entries; recovery frees only its own arrays. */
     r->entries = NULL;
     r->n_entries = 0;
-    r->n_chunks = 0;
     recovery_fini(r);
     s->state = STORAGE_RUNNING;
     writer_start(&s->writer);

@@ -162,30 +162,21 @@ struct raft_snapshot *simdisk_load_snapshot(const struct simdisk *d)
 int simdisk_load(const struct simdisk *d, struct raft_snapshot **snapshot,
                  struct raft_entry *entries[])
 {
-    size_t bytes = 0;
-    char *batch;
-
     *snapshot = d->snapshot.index == 0 ? NULL : simdisk_load_snapshot(d);
     *entries = NULL;
     if (d->count == 0) {
         return 0;
     }
-    for (size_t i = 0; i < d->count; i++) {
-        bytes += (d->entries[i].len + 7) & ~(size_t)7;
-    }
-    batch = raft_malloc(bytes);
     *entries = raft_calloc(d->count, sizeof **entries);
-    bytes = 0;
     for (size_t i = 0; i < d->count; i++) {
         struct raft_entry *e = &(*entries)[i];
 
         e->term = d->entries[i].term;
         e->type = d->entries[i].type;
         e->buf.len = d->entries[i].len;
-        e->buf.base = batch + bytes;
-        e->batch = batch;
+        e->buf.base = raft_malloc(e->buf.len);
+        e->batch = e->buf.base;
         memcpy(e->buf.base, d->entries[i].bytes, e->buf.len);
-        bytes += (e->buf.len + 7) & ~(size_t)7;
     }
     return 0;
 }
