@@ -43,7 +43,6 @@ struct fsm_snapshot {
     unsigned capacity;
     size_t bytes;
     int status; /* error code of the serialisation */
-    bool done;  /* the serialisation succeeded */
 };
 
 /* --- Applying ----------------------------------------------------------- */
@@ -261,12 +260,13 @@ static int serialise(struct raft_fsm *raft_fsm, struct raft_buffer *ret_buffers[
 {
     struct fsm *f = raft_fsm->data;
     struct fsm_snapshot *s = f->snapshot;
+    enum err err;
 
     CHECK(s != NULL && s->view != NULL);
-    s->done = snapshot_write(s->view, on_piece, s) == ERR_OK;
+    err = snapshot_write(s->view, on_piece, s);
     registry_view_free(s->view);
     s->view = NULL;
-    if (!s->done) {
+    if (err != ERR_OK) {
         free_buffers(s);
         return s->status;
     }
@@ -282,10 +282,6 @@ static int finalize(struct raft_fsm *raft_fsm, struct raft_buffer *ret_buffers[]
     struct fsm_snapshot *s = f->snapshot;
 
     CHECK(s != NULL);
-    if (s->done) {
-        f->snapshots_taken++;
-        f->snapshot_bytes = s->bytes;
-    }
     registry_view_free(s->view); /* the view still exists if serialise() never ran */
     s->view = NULL;
     f->snapshot = NULL;
@@ -359,7 +355,6 @@ static int restore(struct raft_fsm *raft_fsm, struct raft_buffer *buffer)
     restart_history(f);
     f->restores++;
     f->replay_ops = 0;
-    f->snapshot_bytes = buffer->len;
     raft_free(buffer->base);
     return 0;
 }

@@ -66,10 +66,8 @@ struct fsm {
     /* Statistics. */
     uint64_t commands_applied;
     uint64_t replay_ops; /* operations applied since a snapshot was last begun or restored */
-    uint64_t snapshots_taken;
-    uint64_t snapshot_bytes; /* size of the last snapshot that was written or loaded */
-    uint64_t restores;       /* snapshots that were loaded */
-    uint64_t backups;        /* backups that were restored */
+    uint64_t restores;   /* snapshots that were loaded */
+    uint64_t backups;    /* backups that were restored */
 };
 
 void fsm_init(struct fsm *f, const uint8_t hash_key[16], fsm_fatal_cb fatal,

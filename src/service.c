@@ -541,6 +541,23 @@ bool service_claim_return(struct service_request *r)
     return true;
 }
 
+const struct service_catchup_cause *service_catchup_cause(enum catchup_cause cause)
+{
+    static const struct service_catchup_cause causes[] = {
+        [CATCHUP_SLOW] = {"slow", "catchup_too_slow",
+                          "it does not receive faster than the cluster writes",
+                          "give it a faster link or disk, or reduce the writes"},
+        [CATCHUP_RESTARTS] = {"restarts", "catchup_restarts",
+                              "the transfer of the snapshot has begun at least three times",
+                              "look for lost connections, restarts and disk errors in both logs"},
+        [CATCHUP_UNREADABLE] = {"snapshot_unreadable", "catchup_blocked",
+                                "the leader cannot read its snapshot",
+                                "check the leader's disk, or let another replica lead"},
+    };
+
+    return &causes[cause];
+}
+
 const char *service_catchup_phase(enum catchup_phase phase)
 {
     switch (phase) {

@@ -419,6 +419,17 @@ struct service_catchups {
 /* Returns the name of a phase in the API and the log, as a static string. */
 const char *service_catchup_phase(enum catchup_phase phase);
 
+/* What operators are told if a replica cannot catch up. */
+struct service_catchup_cause {
+    const char *code;  /* in the API */
+    const char *event; /* in the log */
+    const char *why;
+    const char *action;
+};
+
+/* Returns static data. */
+const struct service_catchup_cause *service_catchup_cause(enum catchup_cause cause);
+
 /* The facts in the description of a problem. Each is valid only with the problem that it names. */
 struct service_details {
     bool is_unconfirmed; /* CLUSTER_UNKNOWN: the operator has to confirm the bootstrap */

@@ -495,6 +495,7 @@ static void parse_catchups(const struct json_doc *doc, struct call_levels *level
         (void)json_doc_u64(doc, item, "total_bytes", &k->total_bytes);
         (void)json_doc_u64(doc, item, "elapsed_ms", &k->elapsed_ms);
         (void)json_doc_bool(doc, item, "too_slow", &k->is_too_slow);
+        (void)json_doc_string(doc, item, "cause", k->cause, sizeof(k->cause));
         levels->catchups_count++;
         item = json_doc_after(doc, all, item);
     }

@@ -138,6 +138,7 @@ struct call_catchup {
     char phase[16];
     uint64_t done_bytes, total_bytes, elapsed_ms;
     bool is_too_slow;
+    char cause[24]; /* "" if the replica names none */
 };
 
 /* Members of /api/cluster that are not in the public struct callsign_cluster. */

@@ -1,5 +1,6 @@
 /* Finds replicas that are catching up, or cannot. */
 #include <inttypes.h>
+#include <string.h>
 
 #include "command/doctor/doctor.h"
 #include "command/print.h"
@@ -29,6 +30,32 @@ bool doctor_is_catching_up(const struct doctor *d, const struct doctor_look *l)
     return false;
 }
 
+static void explain_cause(struct doctor *d, struct doctor_finding *f, const struct doctor_view *v,
+                          const struct call_catchup *k)
+{
+    char progress[PRINT_CATCHUP_MAX];
+
+    if (strcmp(k->cause, "snapshot_unreadable") == 0) {
+        doctor_say(f->why, "the leader cannot read its snapshot");
+        doctor_say(f->advice, "check the leader's disk, or let another replica lead; the leader's "
+                              "log has the reason");
+        doctor_add_job(d, f->command, DOCTOR_LOG, v->source->url);
+        return;
+    }
+    if (strcmp(k->cause, "restarts") == 0) {
+        doctor_say(f->why, "the transfer of the snapshot has begun at least three times");
+        doctor_say(f->advice, "look for lost connections, restarts and disk errors in its log and "
+                              "in that of the leader");
+        doctor_add_job(d, f->command, DOCTOR_LOG, v->source->url);
+        return;
+    }
+    print_describe_catchup(k, progress);
+    doctor_say(f->why, "it does not receive faster than the cluster writes; it %s", progress);
+    doctor_say(f->advice, "give it a faster link or disk, or reduce the writes; the clients with "
+                          "most writes are shown by");
+    doctor_add_call(d, f->command, "top", v->source->url);
+}
+
 bool doctor_judge_catchup(struct doctor *d, const struct doctor_view *v,
                           const struct callsign_member *m)
 {
@@ -39,16 +66,13 @@ bool doctor_judge_catchup(struct doctor *d, const struct doctor_view *v,
     if (k == NULL) {
         return false;
     }
-    print_describe_catchup(k, progress);
     if (k->is_too_slow) {
         f = doctor_find(d, DOCTOR_WARNING, "replica_too_slow");
         doctor_say(f->what, "replica %" PRIu64 " cannot catch up", m->id);
-        doctor_say(f->why, "it does not receive faster than the cluster writes; it %s", progress);
-        doctor_say(f->advice, "give it a faster link or disk, or reduce the writes; the clients "
-                              "with most writes are shown by");
-        doctor_add_call(d, f->command, "top", v->source->url);
+        explain_cause(d, f, v, k);
         return true;
     }
+    print_describe_catchup(k, progress);
     f = doctor_find(d, DOCTOR_WARNING, "replica_catching_up");
     doctor_say(f->what, "replica %" PRIu64 " is catching up", m->id);
     doctor_say(f->why, "it %s", progress);

@@ -172,7 +172,7 @@ tests:
             exp_annotations:
               summary: Replica 2 of callsign cannot catch up.
               action: >-
-                Give it a faster link or disk, or reduce the writes. Stop no other replica meanwhile.
+                Run callsign doctor, which names the cause. Stop no other replica meanwhile.
                 See docs/operations/alerts.md#callsignreplicacannotcatchup
 
   - name: a large snapshot is due later

@@ -101,7 +101,7 @@ groups:
         annotations:
           summary: Replica {{ $labels.receiver }} of {{ $labels.job }} cannot catch up.
           action: >-
-            Give it a faster link or disk, or reduce the writes. Stop no other replica meanwhile.
+            Run callsign doctor, which names the cause. Stop no other replica meanwhile.
             See docs/operations/alerts.md#callsignreplicacannotcatchup
       - alert: CallsignOutcomesUnknown
         expr: increase(callsign_outcomes_unknown_total[5m]) > 0

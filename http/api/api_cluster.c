@@ -113,6 +113,9 @@ static void put_catchups(struct buf *out, const struct service_catchups *all)
         put_number(out, "total_bytes", report->total_bytes);
         put_number(out, "elapsed_ms", report->elapsed_ms);
         put_bool(out, "too_slow", report->is_too_slow);
+        if (report->is_too_slow) {
+            put_string(out, "cause", service_catchup_cause(report->cause)->code);
+        }
         buf_put_char(out, '}');
     }
     buf_put_char(out, ']');

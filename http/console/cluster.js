@@ -71,7 +71,7 @@ function showCatchups({catchups = []}) {
   byId("catching-up").hidden = catchups.length === 0;
   fill("catchups", catchups.map(({id, phase, too_slow, done_bytes, total_bytes, elapsed_ms}) => [
     [id],
-    too_slow ? [`${phase}, too slow to catch up`, "bad"] : [phase],
+    too_slow ? [`${phase}, cannot catch up`, "bad"] : [phase],
     [total_bytes > 0 ? `${size(done_bytes)} of ${size(total_bytes)}` : size(done_bytes)],
     [duration(elapsed_ms), "number"]]));
 }

@@ -30,7 +30,7 @@ static bool on_may_snapshot(void *data)
 {
     struct consensus *c = data;
 
-    return guard_may_snapshot(&c->raftio.guard);
+    return guard_may_snapshot(&c->raftio.guard) && !retake_is_paused(&c->raftio);
 }
 
 /* --- Start and stop -------------------------------------------------------- */
@@ -194,7 +194,11 @@ void consensus_bound_log(struct consensus *c)
     l->trailing = c->config.snapshot_trailing;
     l->bytes_max = c->config.log_bytes_max;
     l->applied_ops = c->fsm.replay_ops;
-    raft_set_snapshot_threshold(&c->raft, logbound_threshold(l));
+    if (retake_is_due(&c->raftio)) {
+        raft_set_snapshot_threshold(&c->raft, 1);
+    } else {
+        raft_set_snapshot_threshold(&c->raft, logbound_threshold(l));
+    }
 }
 
 void consensus_observe(struct consensus *c)

@@ -45,6 +45,7 @@ void raftio_turn(struct raftio *x)
     raftio_net_turn(x);
     guard_watch_snapshot(&x->guard, x->disk->time(x->disk));
     guard_start_leadership(&x->guard);
+    retake_turn(x);
 }
 
 raft_term raftio_term_of(const struct raftio *x, raft_index index)
@@ -325,14 +326,6 @@ static int on_random(struct raft_io *io, int min, int max)
     return x->disk->random(x->disk, min, max);
 }
 
-static int on_async_work(struct raft_io *io, struct raft_io_async_work *req,
-                         raft_io_async_work_cb cb)
-{
-    struct raftio *x = of_io(io);
-
-    return x->disk->async_work(x->disk, req, cb);
-}
-
 /* --- Start and stop -------------------------------------------------------- */
 
 void raftio_init(struct raftio *x, struct raft *raft, const struct raftio_env *env)
@@ -365,7 +358,7 @@ void raftio_init(struct raftio *x, struct raft *raft, const struct raftio_env *e
         .snapshot_get = on_snapshot_get,
         .time = on_time,
         .random = on_random,
-        .async_work = on_async_work,
+        .async_work = raftio_snapshot_encode,
     };
 }
 

@@ -28,6 +28,7 @@
 #include "consensus/raftio_catchup.h"
 #include "consensus/raftio_guard.h"
 #include "consensus/raftio_logbound.h"
+#include "consensus/raftio_retake.h"
 
 struct fsm;
 struct net;
@@ -71,6 +72,7 @@ struct raftio {
     const struct net *net; /* borrowed */
     struct fsm *fsm;       /* borrowed */
     struct logbound log_bound;
+    struct retake retake;
     struct guard guard;
     struct guard_boot boot;
     struct raftio_gate gate;
@@ -87,11 +89,12 @@ struct raftio {
     /* The last entry of an earlier snapshot, directly after which the log may still begin. libraft
      * only remembers that of the newest one. */
     struct log_end log_base;
-    uint64_t appended_bytes; /* size of all entries that this process has appended */
-    uint64_t snapshots_sent; /* counts the transfers that were begun, and provides their ids */
-    uint64_t catchup_bytes;  /* size of the snapshots and entries that were sent to catch up */
-    uint64_t incoming_bytes; /* size of the last snapshot that began to arrive */
-    raft_time incoming_ms;   /* when it began */
+    uint64_t appended_bytes;  /* size of all entries that this process has appended */
+    uint64_t snapshots_taken; /* own snapshots that were stored */
+    uint64_t snapshots_sent;  /* counts the transfers that were begun, and provides their ids */
+    uint64_t catchup_bytes;   /* size of the snapshots and entries that were sent to catch up */
+    uint64_t incoming_bytes;  /* size of the last snapshot that began to arrive */
+    raft_time incoming_ms;    /* when it began */
     /* The highest entry acknowledged to the leader of `verified_term`. */
     raft_term verified_term;
     raft_index verified_index;

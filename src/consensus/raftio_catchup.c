@@ -3,7 +3,8 @@
  *                \--> READING --> SENDING --> INSTALLING --/
  *
  *   -> SEARCHING   take_over; search, after a rejection, a lost link or a loss of needed entries
- *   -> READING     read_snapshot, if the follower's log ends before that of the leader begins
+ *   -> READING     read_snapshot, if the follower's log ends before that of the leader begins;
+ *                  again after a failed read, when raftio_retake.h has replaced the file
  *   -> SENDING     on_read
  *   -> INSTALLING  on_receipt, when the last piece has arrived
  *   -> ENTRIES     on_success, as soon as the log continues after an entry that the follower has
@@ -40,7 +41,7 @@ enum {
 
     PIECE_ENTRIES_MAX = 512,
     RETRY_MS = 10000,   /* until a snapshot counts as lost, or a failed read is retried */
-    READS_MAX = 2,      /* further attempts to send a snapshot are reported */
+    ATTEMPTS_MAX = 2,   /* further attempts to read or to send a snapshot are reported */
     STUCK_MS = 60000,   /* a longer wait for a disk is reported */
     SAMPLE_MS = 10000,  /* the period over which the progress is judged */
     SILENCE_MS = 60000, /* nothing is kept for a follower that is silent for this long */
@@ -264,6 +265,22 @@ static void fill_window(struct catchup *c)
 
 /* --- Transitions -------------------------------------------------------------- */
 
+/* Whether the file that was read last is no longer the newest snapshot. */
+static bool has_newer_snapshot(const struct catchup *c)
+{
+    return c->raftio->snapshots_taken != c->read_snapshots_taken;
+}
+
+/* catchup_heartbeat() reads the snapshot that replaces this one. In case none can be written,
+ * on_rejection() also tries this one again. */
+static void note_failed_read(struct catchup *c)
+{
+    c->failed_reads++;
+    if (!has_newer_snapshot(c)) {
+        retake_note_unread(c->raftio, c->raftio->disk->errmsg);
+    }
+}
+
 static void on_read(struct raft_io_snapshot_get *req, struct raft_snapshot *snapshot, int status)
 {
     struct catchup_read *read = req->data;
@@ -274,14 +291,20 @@ static void on_read(struct raft_io_snapshot_get *req, struct raft_snapshot *snap
         c->read = NULL;
         (void)catchup_update(c);
     }
-    if (status != 0) {
-        return; /* on_rejection() tries again */
-    }
-    CHECK(snapshot->n_bufs == 1);
     if (c == NULL || c->phase != CATCHUP_READING) {
         free_snapshot(snapshot);
         return;
     }
+    if (status != 0) {
+        note_failed_read(c);
+        return;
+    }
+    CHECK(snapshot->n_bufs == 1);
+    if (c->failed_reads > 0) {
+        c->failed_reads = 0;
+        c->is_too_slow = false;
+    }
+    c->transfers++;
     enter_phase(c, CATCHUP_SENDING, snapshot->index + 1);
     c->snapshot = snapshot;
     c->transfer = ++c->raftio->snapshots_sent;
@@ -298,7 +321,7 @@ static void read_snapshot(struct catchup *c)
     if (c->read != NULL) {
         return;
     }
-    c->reads++;
+    c->read_snapshots_taken = x->snapshots_taken;
     c->read = mem_zalloc(1, sizeof *c->read);
     c->read->catchup = c;
     c->read->req.data = c->read;
@@ -364,6 +387,7 @@ static void on_receipt(struct catchup *c, const struct raft_append_entries_resul
 static void on_rejection(struct catchup *c, const struct raft_append_entries_result *result)
 {
     const bool may_retry = c->read == NULL && disk_time(c) - c->phase_ms >= RETRY_MS;
+    const bool is_replacing = guard_busy_with_snapshot(&c->raftio->guard);
     bool is_current = false;
 
     switch (c->phase) {
@@ -374,6 +398,8 @@ static void on_rejection(struct catchup *c, const struct raft_append_entries_res
         is_current = result->rejected < c->next;
         break;
     case CATCHUP_READING:
+        is_current = result->rejected == c->next - 1 && may_retry && !is_replacing;
+        break;
     case CATCHUP_INSTALLING: /* a follower of 0.8.0 may still write a snapshot of its own */
         is_current = result->rejected == c->next - 1 && may_retry;
         break;
@@ -478,6 +504,9 @@ void catchup_heartbeat(struct catchup *c)
         catchup_cancel(c);
         enter_phase(c, CATCHUP_SEARCHING, next);
     }
+    if (c->phase == CATCHUP_READING && c->read == NULL && has_newer_snapshot(c)) {
+        read_snapshot(c);
+    }
     if (c->phase == CATCHUP_SENDING || c->phase == CATCHUP_ENTRIES) {
         judge_speed(c);
     } else if (c->has_begun && c->heard_ms > c->phase_ms + STUCK_MS) {
@@ -525,9 +554,12 @@ raft_index catchup_needed(const struct catchup *c)
 void catchup_describe(const struct catchup *c, struct catchup_report *ret)
 {
     *ret = (struct catchup_report){.phase = c->phase, .is_too_slow = c->is_too_slow};
-    if (c->reads > READS_MAX && c->phase != CATCHUP_ENTRIES) {
+    if (c->failed_reads > 0 && c->phase == CATCHUP_READING) {
+        ret->is_too_slow = c->is_too_slow || c->failed_reads > ATTEMPTS_MAX;
+        ret->cause = CATCHUP_UNREADABLE;
+    } else if (!c->is_too_slow && c->transfers > ATTEMPTS_MAX && c->phase != CATCHUP_ENTRIES) {
         ret->is_too_slow = true;
-        ret->keeps_restarting = !c->is_too_slow;
+        ret->cause = CATCHUP_RESTARTS;
     }
     if (c->has_begun) {
         ret->done_bytes = c->flow.done_bytes;

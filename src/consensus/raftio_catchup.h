@@ -43,7 +43,9 @@ struct catchup {
     uint64_t transfer;              /* the id of that snapshot's frames */
     raft_time heard_ms;             /* when the last response arrived */
     raft_time phase_ms;             /* when the phase began */
-    unsigned reads;                 /* how often a snapshot was requested from the disk */
+    unsigned transfers;             /* how often the transfer of a snapshot has begun */
+    unsigned failed_reads;          /* since the last read that succeeded */
+    uint64_t read_snapshots_taken;  /* `snapshots_taken` of the raftio when the last read began */
 
     bool has_begun; /* the follower has responded, so the log is kept for it */
     bool is_too_slow;

@@ -249,6 +249,8 @@ unsigned guard_server_at(const struct raft *r, raft_id id);
 unsigned guard_voters(const struct raft *r);
 /* As leader: the highest entry that replica `id` is known to hold; otherwise 0. */
 raft_index guard_match_index(const struct raft *r, raft_id id);
+/* The caller closes `to`. */
+void guard_copy_configuration(const struct raft_configuration *from, struct raft_configuration *to);
 /* Entry `index` of the log, NULL when it is not there. */
 const struct raft_entry *guard_entry_of(const struct raft *r, raft_index index);
 /* Returns the term of entry `index`, or 0 if the log lacks that entry. The term of the snapshot's

@@ -24,7 +24,7 @@ bool guard_refuse_install(struct guard *g)
     return true;
 }
 
-static void copy_configuration(const struct raft_configuration *from, struct raft_configuration *to)
+void guard_copy_configuration(const struct raft_configuration *from, struct raft_configuration *to)
 {
     raft_configuration_init(to);
     for (unsigned i = 0; i < from->n; i++) {
@@ -76,7 +76,7 @@ void guard_track_configuration(struct guard *g)
         }
     }
     if (g->uncommitted_index == 0 && r->configuration_index != g->committed_index) {
-        copy_configuration(&r->configuration, &c);
+        guard_copy_configuration(&r->configuration, &c);
         keep(g, &c, r->configuration_index);
     }
 }
@@ -118,7 +118,7 @@ void guard_rollback_configuration(struct guard *g, const struct raft_append_entr
         !overwrites_configuration(g, a)) {
         return;
     }
-    copy_configuration(&g->committed, &c);
+    guard_copy_configuration(&g->committed, &c);
     raft_configuration_close(&r->configuration);
     r->configuration = c;
     r->configuration_uncommitted_index = 0;
@@ -169,7 +169,7 @@ void guard_note_loaded(struct guard_boot *boot, const struct raft_snapshot *snap
     } else if (snapshot != NULL) {
         boot->previous = snapshot->configuration_index;
         boot->known = true;
-        copy_configuration(&snapshot->configuration, &boot->configuration);
+        guard_copy_configuration(&snapshot->configuration, &boot->configuration);
     }
 }
 

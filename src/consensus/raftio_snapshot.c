@@ -19,6 +19,13 @@ struct put {
     int status;    /* of `req` */
 };
 
+struct encoding {
+    struct raft_io_async_work req;
+    struct raftio *x;
+    struct raft_io_async_work *user;
+    raft_io_async_work_cb cb;
+};
+
 static void note_stored(struct raftio *x, const struct raft_snapshot *snapshot)
 {
     uint64_t bytes = 0;
@@ -27,10 +34,45 @@ static void note_stored(struct raftio *x, const struct raft_snapshot *snapshot)
         bytes += snapshot->bufs[i].len;
     }
     x->snapshot_index = snapshot->index;
+    x->retake.is_needed = false;
     logbound_note_snapshot(&x->log_bound, snapshot->index, bytes);
 }
 
 /* --- A snapshot of this replica ------------------------------------------------- */
+
+/* Runs in the pool. */
+static int run_encoding(struct raft_io_async_work *req)
+{
+    struct encoding *e = req->data;
+
+    return e->user->work(e->user);
+}
+
+static void on_encoding_done(struct raft_io_async_work *req, int status)
+{
+    const struct encoding e = *(struct encoding *)req->data;
+
+    free(req->data);
+    if (status != 0) {
+        retake_note_unwritten(e.x, raft_strerror(status));
+    }
+    e.cb(e.user, status);
+}
+
+int raftio_snapshot_encode(struct raft_io *io, struct raft_io_async_work *req,
+                           raft_io_async_work_cb cb)
+{
+    struct raftio *x = io->impl;
+    struct encoding *e = mem_alloc(sizeof *e);
+    int rv;
+
+    *e = (struct encoding){.req = {.data = e, .work = run_encoding}, .x = x, .user = req, .cb = cb};
+    rv = x->disk->async_work(x->disk, &e->req, on_encoding_done);
+    if (rv != 0) {
+        free(e);
+    }
+    return rv;
+}
 
 /* Tells libraft which entries to keep in memory before the new snapshot. */
 static void set_trailing(struct raftio *x)
@@ -58,6 +100,9 @@ static void on_own_written(struct raft_io_snapshot_put *req, int status)
     if (status == 0) {
         note_stored(x, p->snapshot);
         set_trailing(x);
+        x->snapshots_taken++;
+    } else {
+        retake_note_unwritten(x, x->disk->errmsg);
     }
     p->cb(p->user, status);
     free(p);

@@ -188,9 +188,9 @@ static void fill_metrics(const struct core *c, struct service_metrics *ret_metri
     m->outcomes_unknown = k->stats.outcomes_unknown + c->forward.stats.outcomes_unknown;
     m->refused_no_leader = c->stats.refused_no_leader;
     m->refused_overloaded = c->stats.refused_overloaded;
-    m->snapshots_taken = k->fsm.snapshots_taken;
+    m->snapshots_taken = k->raftio.snapshots_taken;
     m->snapshots_restored = k->fsm.restores;
-    m->snapshot_bytes = k->fsm.snapshot_bytes;
+    m->snapshot_bytes = k->raftio.log_bound.snapshot_bytes;
     m->snapshot_index = consensus_snapshot_index(k);
     m->snapshots_sent = k->raftio.snapshots_sent;
     m->catchup_bytes = k->raftio.catchup_bytes;

@@ -1,4 +1,5 @@
-/* Reports replicas that are catching up: for the status, the metrics and the log. */
+/* Reports replicas that are catching up, for the status, the metrics and the log. Also logs the
+ * faults of the snapshots that such replicas need. */
 #include <inttypes.h>
 
 #include "base/check.h"
@@ -94,15 +95,10 @@ static void log_catchup_end(const struct replica *r, const struct replica_catchu
 
 static void log_catchup_trouble(const struct service_catchup *k)
 {
-    if (k->report.keeps_restarting) {
-        log_event(LOG_WARN, "catchup_restarts", "replica=%" PRIu64 " why=%s action=%s", k->id,
-                  LOG_Q("the transfer of the snapshot has begun at least three times"),
-                  LOG_Q("look for lost connections, restarts and disk errors in both logs"));
-        return;
-    }
-    log_event(LOG_WARN, "catchup_too_slow", "replica=%" PRIu64 " why=%s action=%s", k->id,
-              LOG_Q("that replica does not receive faster than the cluster writes"),
-              LOG_Q("give it a faster link or disk, or reduce the writes"));
+    const struct service_catchup_cause *cause = service_catchup_cause(k->report.cause);
+
+    log_event(LOG_WARN, cause->event, "replica=%" PRIu64 " why=%s action=%s", k->id,
+              LOG_Q(cause->why), LOG_Q(cause->action));
 }
 
 static void log_catchup(struct replica *r, const struct service_catchup *k)
@@ -134,6 +130,24 @@ static void log_catchup(struct replica *r, const struct service_catchup *k)
     }
 }
 
+static void log_snapshot_faults(struct replica *r)
+{
+    const struct retake *t = &r->core.consensus.raftio.retake;
+
+    if (r->logged_unread != t->unread.count) {
+        r->logged_unread = t->unread.count;
+        log_event(LOG_ERROR, "snapshot_unreadable", "data_dir=%s why=%s action=%s",
+                  LOG_Q(r->config->data_dir), LOG_Q(t->unread.why),
+                  LOG_Q("check this disk; this replica writes a new snapshot from its memory"));
+    }
+    if (r->logged_unwritten != t->unwritten.count) {
+        r->logged_unwritten = t->unwritten.count;
+        log_event(LOG_ERROR, "snapshot_failed", "why=%s retry_ms=%u action=%s",
+                  LOG_Q(t->unwritten.why), t->pause_ms,
+                  LOG_Q("remove the cause; until then, the log grows on the disk and in memory"));
+    }
+}
+
 void replica_catchup_beat(struct replica *r)
 {
     struct service_catchups all;
@@ -141,6 +155,7 @@ void replica_catchup_beat(struct replica *r)
     if (r->state != RUNNING) {
         return;
     }
+    log_snapshot_faults(r);
     replica_list_catchups(r, &all);
     /* Slots are freed first, so that each listed transfer finds one. */
     for (unsigned i = 0; i < SERVICE_MEMBERS_MAX; i++) {

@@ -162,6 +162,7 @@ struct replica {
     struct replica_vault vault;
     struct replica_clocks clocks;
     struct replica_catchup catchups[SERVICE_MEMBERS_MAX];
+    uint64_t logged_unread, logged_unwritten; /* the counts of struct retake */
     uint64_t usage_sent_ms;
     struct replica_duties duties;
     struct core core;

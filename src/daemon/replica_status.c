@@ -80,13 +80,13 @@ static void judge_health(const struct replica *r, struct service_cluster *k)
         }
     }
     for (unsigned i = 0; i < k->catchups.count; i++) {
-        if (k->catchups.at[i].report.is_too_slow && k->health == SERVICE_OK) {
+        const struct catchup_report *report = &k->catchups.at[i].report;
+
+        if (report->is_too_slow && k->health == SERVICE_OK) {
             k->health = SERVICE_DEGRADED;
             k->trouble = SERVICE_MEMBER_TOO_SLOW;
-            snprintf(k->why, sizeof k->why,
-                     "replica %" PRIu64 " cannot catch up: give it a faster link or disk, or "
-                     "reduce the writes",
-                     k->catchups.at[i].id);
+            snprintf(k->why, sizeof k->why, "replica %" PRIu64 " cannot catch up: %s",
+                     k->catchups.at[i].id, service_catchup_cause(report->cause)->action);
         }
     }
     if (k->leader_id == 0) {

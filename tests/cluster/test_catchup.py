@@ -11,6 +11,7 @@ import pytest
 
 import api
 import cluster as clusters
+import faults
 import links
 import test_doctor as doctor
 from cluster import LONG_WAIT_S, eventually
@@ -61,6 +62,14 @@ class Scene:
             return self.leader.metric("callsign_snapshots_taken_total")
         target = taken() + count
         eventually("the leader takes snapshots", lambda: taken() >= target)
+
+    def await_rest(self):
+        """Waits until no snapshot of FREQUENT_SNAPSHOTS is due or being written."""
+        def has_short_log():
+            write_values(self.leader, 1, 10, "small")
+            snapshot_index = self.leader.metric("callsign_snapshot_index")
+            return self.leader.state()["applied_index"] - snapshot_index < 32
+        eventually("the leader's snapshot is new", has_short_log)
 
     def replace_behind_slow_link(self):
         self.away.kill()
@@ -176,6 +185,68 @@ def test_a_link_that_is_slower_than_the_writes_is_reported(new_scene):
         scene.away.wait_ready(LONG_WAIT_S)
     scene.check_caught_up()
     assert leader.metric("callsign_snapshots_sent_total") == 1
+
+
+def test_a_leader_replaces_its_damaged_snapshot(new_scene):
+    """The majority needs the follower, so no commit causes a snapshot."""
+    scene = new_scene(FREQUENT_SNAPSHOTS)
+    leader, other = scene.leader, scene.cluster.followers()[1]
+    scene.away.kill()
+    scene.await_snapshots(2)
+    scene.await_rest()
+    for file in faults.snapshots(leader):
+        faults.flip(file, file.stat().st_size // 2)
+    scene.away.start()
+    eventually("the leader logs it", lambda: faults.events(leader.log, "snapshot_unreadable"))
+    assert "snap-" in faults.events(leader.log, "snapshot_unreadable")[0]
+    other.kill()
+    scene.away.wait_ready()
+    write_values(leader, 1, prefix="after")
+    other.start()
+    scene.check_caught_up()
+    leader.kill()
+    leader.start()
+    scene.cluster.wait_healthy().wait_same()
+
+
+def test_a_leader_that_cannot_read_any_snapshot_says_so(new_scene):
+    scene = new_scene(FREQUENT_SNAPSHOTS)
+    leader = scene.leader
+    scene.away.kill()
+    scene.await_snapshots(2)
+    with faults.injected(leader, "pread64", "error=EIO"):
+        scene.away.start()
+        scene.await_event(leader, "catchup_blocked")
+        validate(leader.state(), {"$ref": "#/components/schemas/Cluster"})
+        assert transfer(leader)["cause"] == "snapshot_unreadable"
+        assert "check the leader's disk" in leader.state()["why"]
+        findings = json.dumps(doctor.ask(leader)[2]["findings"])
+        assert "the leader cannot read its snapshot" in findings
+        assert "faster link" not in findings
+    scene.away.wait_ready(LONG_WAIT_S)
+    scene.check_caught_up()
+
+
+def test_a_snapshot_that_does_not_fit_is_logged_and_repeated(new_cluster):
+    cluster = new_cluster(1, ["--disk-low-mib", "1", "--snapshot-log-mib", "30"])
+    replica = cluster[1]
+    with faults.disks([replica], mib=160) as disks:
+        cluster.start().wait_ready()
+        write_values(replica, 900)
+        filler = disks[1].folder / "filler"
+        with filler.open("wb") as file:
+            os.posix_fallocate(file.fileno(), 0, shutil.disk_usage(filler).free - (14 << 20))
+        write_values(replica, 70, prefix="more")
+        eventually("two attempts", lambda: len(faults.events(replica.log, "snapshot_failed")) > 1)
+        first, second = faults.events(replica.log, "snapshot_failed")[:2]
+        assert "No space left on device" in first
+        assert "retry_ms=1000" in first
+        assert "retry_ms=2000" in second
+        assert replica.metric("callsign_snapshots_taken_total") == 0
+        assert replica.metric("callsign_snapshot_bytes") == 0
+        filler.unlink()
+        eventually("a snapshot", lambda: replica.metric("callsign_snapshots_taken_total") == 1)
+        assert len(faults.snapshots(replica)) == 1
 
 
 def test_a_receiver_that_dies_is_reported_as_down(new_scene):

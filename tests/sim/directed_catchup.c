@@ -254,7 +254,7 @@ static void a_slow_link_is_reported_and_fills_no_memory(void **state)
     begin_behind();
     simnet_limit(follower, 5000);
     WRITE_UNTIL(get_report().is_too_slow, 15);
-    assert_false(get_report().keeps_restarting);
+    assert_int_equal(get_report().cause, CATCHUP_SLOW);
     assert_memory_stays_bounded();
     assert_true(get_report().is_too_slow);
     simnet_limit(follower, 10 * LINK_BYTES_PER_S);
@@ -269,7 +269,7 @@ static void transfers_that_keep_restarting_are_reported(void **state)
     for (unsigned i = 0; i < 3; i++) {
         reach(CATCHUP_SENDING);
         assert_int_equal(get_report().is_too_slow, i == 2);
-        assert_int_equal(get_report().keeps_restarting, i == 2);
+        assert_int_equal(get_report().cause == CATCHUP_RESTARTS, i == 2);
         simnet_reset(simnet_line(w, leader->index, follower->index));
         reach(CATCHUP_READING);
     }
@@ -314,17 +314,111 @@ static void a_lost_piece_restarts_the_transfer(void **state)
     directed_end_checked(w);
 }
 
-static void failed_reads_are_retried_and_reported(void **state)
+/* --- Faults of the leader's disk ---------------------------------------------------------- */
+
+static uint64_t count_snapshots(struct node *n)
+{
+    return consensus_of(n)->raftio.snapshots_taken;
+}
+
+static bool is_follower_complete(struct world *unused, void *data)
+{
+    (void)unused;
+    (void)data;
+    return has_caught_up();
+}
+
+/* The leader can commit nothing without the follower, which needs the damaged snapshot.
+ * `later_writes` are the entries after that snapshot. */
+static void begin_with_damage(unsigned later_writes)
+{
+    begin();
+    node_crash(follower);
+    write_names(3 * SNAPSHOT_ENTRIES);
+    snapshot_every(leader, 1);
+    write_names(1);
+    snapshot_every(leader, 10 * SNAPSHOT_ENTRIES);
+    write_names(later_writes);
+    leader->disk.is_snapshot_damaged = true;
+    node_start(follower);
+    reach(CATCHUP_READING);
+    node_crash(&w->nodes[(leader->index + 2) % 3]);
+}
+
+static void a_damaged_snapshot_is_replaced_without_a_commit(void **state)
+{
+    (void)state;
+    for (unsigned later_writes = 0; later_writes <= 3; later_writes += 3) {
+        begin_with_damage(later_writes);
+        assert_true(world_run(w, SECONDS(5), is_follower_complete, NULL));
+        catch_up();
+        assert_int_equal(count_snapshots(leader), 2);
+        assert_int_equal(w->seen[SEEN_SNAPSHOT_UNREAD], 1);
+        directed_end_checked(w);
+    }
+}
+
+static void a_damaged_snapshot_on_a_full_disk_is_reported(void **state)
+{
+    (void)state;
+    begin_with_damage(3);
+    leader->disk.is_full = true;
+    world_pass(w, SECONDS(25));
+    assert_true(get_report().is_too_slow);
+    assert_int_equal(get_report().cause, CATCHUP_UNREADABLE);
+    leader->disk.is_full = false;
+    assert_true(world_run(w, SECONDS(20), is_follower_complete, NULL));
+    catch_up();
+    directed_end_checked(w);
+}
+
+static void a_read_is_retried_if_no_snapshot_can_be_written(void **state)
 {
     (void)state;
     begin_behind();
+    leader->disk.is_full = true;
     leader->disk.fail_reads = 2;
-    WRITE_UNTIL(get_report().is_too_slow, 30);
+    WRITE_UNTIL(has_caught_up() || get_report().is_too_slow, 60);
+    assert_false(get_report().is_too_slow);
     catch_up();
     assert_int_equal(w->seen[SEEN_SNAPSHOT_UNREAD], 2);
     assert_int_equal(count_transfers(), 1);
     directed_end_checked(w);
 }
+
+static void a_failed_snapshot_is_repeated_after_growing_pauses(void **state)
+{
+    uint64_t began_us;
+
+    (void)state;
+    begin();
+    leader->disk.is_full = true;
+    snapshot_every(leader, SNAPSHOT_ENTRIES);
+    WRITE_UNTIL(w->seen[SEEN_SNAPSHOT_ERROR] == 1, 5);
+    began_us = w->now_us;
+    WRITE_UNTIL(w->seen[SEEN_SNAPSHOT_ERROR] == 4, 10);
+    assert_in_range(w->now_us - began_us, MS(6900), MS(7500)); /* 1 + 2 + 4 s */
+    assert_int_equal(count_snapshots(leader), 0);
+    leader->disk.is_full = false;
+    WRITE_UNTIL(count_snapshots(leader) == 1, 10);
+    assert_in_range(count_log_bytes(leader), 0, SNAPSHOT_ENTRIES * NAME_BYTES);
+    directed_end_checked(w);
+}
+
+static void a_failed_snapshot_is_repeated_without_further_writes(void **state)
+{
+    (void)state;
+    begin();
+    leader->disk.is_full = true;
+    snapshot_every(leader, SNAPSHOT_ENTRIES);
+    WRITE_UNTIL(w->seen[SEEN_SNAPSHOT_ERROR] == 1, 5);
+    leader->disk.is_full = false;
+    world_pass(w, SECONDS(30));
+    assert_int_equal(count_snapshots(leader), 1);
+    directed_end_checked(w);
+}
+
+/* --- Changes of the members, and shutdowns ------------------------------------------------- */
 
 static void remove_follower(struct node *n, void *arg)
 {
@@ -377,6 +471,26 @@ static void the_follower_shuts_down_in_each_phase(void **state)
 {
     (void)state;
     shut_down_in_each_phase(false);
+}
+
+/* --- A loaded log ------------------------------------------------------------------------- */
+
+/* libraft searches the whole log before it frees an entry of a batch. */
+static void a_loaded_log_has_no_batches(void **state)
+{
+    const struct raft *r;
+
+    (void)state;
+    begin();
+    write_names(SNAPSHOT_ENTRIES);
+    node_crash(follower);
+    node_start(follower);
+    r = &consensus_of(follower)->raft;
+    assert_true(r->last_stored > SNAPSHOT_ENTRIES);
+    for (raft_index index = 1; index <= r->last_stored; index++) {
+        assert_null(guard_entry_of(r, index)->batch);
+    }
+    directed_end_checked(w);
 }
 
 /* --- Roles ------------------------------------------------------------------------------ */
@@ -446,10 +560,15 @@ int main(void)
         cmocka_unit_test(transfers_that_keep_restarting_are_reported),
         cmocka_unit_test(a_follower_that_is_down_is_not_too_slow),
         cmocka_unit_test(a_lost_piece_restarts_the_transfer),
-        cmocka_unit_test(failed_reads_are_retried_and_reported),
+        cmocka_unit_test(a_damaged_snapshot_is_replaced_without_a_commit),
+        cmocka_unit_test(a_damaged_snapshot_on_a_full_disk_is_reported),
+        cmocka_unit_test(a_read_is_retried_if_no_snapshot_can_be_written),
+        cmocka_unit_test(a_failed_snapshot_is_repeated_after_growing_pauses),
+        cmocka_unit_test(a_failed_snapshot_is_repeated_without_further_writes),
         cmocka_unit_test(nothing_is_kept_for_a_removed_member),
         cmocka_unit_test(the_leader_shuts_down_in_each_phase),
         cmocka_unit_test(the_follower_shuts_down_in_each_phase),
+        cmocka_unit_test(a_loaded_log_has_no_batches),
         cmocka_unit_test(a_follower_leads_only_after_it_has_caught_up),
         cmocka_unit_test(a_learner_is_promoted_only_after_its_snapshot),
     };

@@ -190,7 +190,7 @@ static void follow_catchups(struct node *n)
             faults_on_catchup(n, &w->nodes[i]);
         }
         if (report.phase == CATCHUP_SENDING) {
-            w->seen[SEEN_SNAPSHOT_WHILE_SENDING] += c->fsm.snapshots_taken - n->snapshots;
+            w->seen[SEEN_SNAPSHOT_WHILE_SENDING] += c->raftio.snapshots_taken - n->snapshots;
         }
     }
 }
@@ -207,7 +207,7 @@ static void count(struct node *n)
                          c->consensus.raftio.guard.hits[i]);
     }
     count_difference(w, SEEN_INSTALL, &n->restores, c->consensus.fsm.restores);
-    count_difference(w, SEEN_SNAPSHOT, &n->snapshots, c->consensus.fsm.snapshots_taken);
+    count_difference(w, SEEN_SNAPSHOT, &n->snapshots, c->consensus.raftio.snapshots_taken);
     count_difference(w, SEEN_FORWARD_DOUBLE, &n->duplicates, c->forward.stats.duplicates);
     count_difference(w, SEEN_WRITE_FORWARDED, &n->forwarded, c->forward.relay.sent);
     w->seen[SEEN_PIPELINED] += c->consensus.window.count > 1;

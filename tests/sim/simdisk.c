@@ -272,11 +272,12 @@ static void on_snapshot_written(struct world *w, struct node *n, void *data)
         node_after(n, MS(1), on_snapshot_written, op);
         return;
     }
-    op->fails = rng_chance(rng(d), w->tuning.snapshot_error_per_mille);
+    op->fails = rng_chance(rng(d), w->tuning.snapshot_error_per_mille) || d->is_full;
     if (op->fails) {
         w->seen[SEEN_SNAPSHOT_ERROR]++;
     } else {
         simdisk_store_snapshot(d, op, true);
+        d->is_snapshot_damaged = false;
     }
     d->own--;
     d->writing_snapshot = false;
@@ -319,6 +320,8 @@ static int on_snapshot_get(struct raft_io *io, struct raft_io_snapshot_get *req,
     d->own++;
     if (d->fail_reads > 0) {
         d->fail_reads--;
+        op->fails = true;
+    } else if (d->is_snapshot_damaged) {
         op->fails = true;
     } else {
         op->loaded = simdisk_load_snapshot(d);

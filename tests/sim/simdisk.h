@@ -83,13 +83,15 @@ struct simdisk {
     /* Added to the time of reading and of writing a snapshot, and of a background job, which
      * encodes or loads one. */
     uint64_t read_us, write_us, work_us;
-    unsigned fail_reads;   /* number of next reads of the snapshot that fail */
-    uint64_t fail_appends; /* number of next appends that fail */
-    bool fail_metadata;    /* the next set_term or set_vote fails */
-    bool fail_install;     /* the next installed snapshot fails */
-    bool trap;             /* the process crashes at the next append of several entries */
-    bool hold;             /* no write becomes durable (directed tests) */
-    bool error_injected;   /* a write failed since the last start */
+    unsigned fail_reads;      /* number of next reads of the snapshot that fail */
+    bool is_snapshot_damaged; /* all reads of the snapshot fail until another one is stored */
+    bool is_full;             /* no own snapshot can be written */
+    uint64_t fail_appends;    /* number of next appends that fail */
+    bool fail_metadata;       /* the next set_term or set_vote fails */
+    bool fail_install;        /* the next installed snapshot fails */
+    bool trap;                /* the process crashes at the next append of several entries */
+    bool hold;                /* no write becomes durable (directed tests) */
+    bool error_injected;      /* a write failed since the last start */
 };
 
 void simdisk_init(struct simdisk *d, struct node *node);

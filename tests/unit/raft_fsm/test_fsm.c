@@ -228,8 +228,6 @@ static void a_snapshot_is_the_state_when_it_was_taken(void **state)
     t = take(f);
     all = join(&t);
     give_back(f, &t);
-    assert_true(f->fsm.snapshots_taken == 1);
-    assert_true(f->fsm.snapshot_bytes == all.len);
     assert_true(registry_digest(f->fsm.registry) != digest);
     assert_int_equal(f->fsm.raft_fsm.restore(&f->fsm.raft_fsm, &all), 0);
     assert_true(registry_digest(f->fsm.registry) == digest);
@@ -278,10 +276,9 @@ static void only_one_snapshot_at_a_time_and_only_when_allowed(void **state)
     assert_int_equal(raft_fsm->snapshot(raft_fsm, &second.buffers, &second.count), RAFT_BUSY);
     /* The work was never started: libraft finalizes all the same. */
     give_back(f, &t);
-    assert_true(f->fsm.snapshots_taken == 0);
+    assert_null(f->fsm.snapshot);
     t = take(f);
     give_back(f, &t);
-    assert_true(f->fsm.snapshots_taken == 1);
 }
 
 static void what_libraft_left_is_freed_at_the_end(void **state)
@@ -398,7 +395,6 @@ static void a_lack_of_memory_is_an_error_of_the_snapshot(void **state)
         give_back(f, &t);
     }
     raft_heap_set_default();
-    assert_true(f->fsm.snapshots_taken == 1);
 }
 
 int main(void)

@@ -192,7 +192,7 @@ static void snapshot_and_log_give_the_state_back(void **state)
             uv_run(&f->loop, UV_RUN_ONCE);
         }
     }
-    assert_true(f->fsm.snapshots_taken >= 2);
+    assert_true(f->raft.log.snapshot.last_index > 4 * THRESHOLD);
     apply_entries(f, THRESHOLD / 2);
     digest = registry_digest(f->fsm.registry);
     revision = registry_revision(f->fsm.registry);

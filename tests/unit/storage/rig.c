@@ -40,17 +40,13 @@ void rig_init(struct rig *r)
 
 static void free_loaded(struct rig *r)
 {
-    void *batch = NULL;
-
     if (!r->loaded) {
         return;
     }
     for (size_t i = 0; i < r->n_entries; i++) {
         assert_non_null(r->entries[i].batch);
-        if (r->entries[i].batch != batch) {
-            batch = r->entries[i].batch;
-            raft_free(batch);
-        }
+        assert_ptr_equal(r->entries[i].batch, r->entries[i].buf.base);
+        raft_free(r->entries[i].batch);
     }
     raft_free(r->entries);
     if (r->snapshot != NULL) {

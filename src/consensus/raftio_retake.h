@@ -1,0 +1,55 @@
+/*
+ * raftio_retake.h - takes a snapshot again after one could not be written, or could not be read
+ * for a follower.
+ *
+ * libraft reports neither fault. It repeats a failed snapshot with each entry that it applies, and
+ * takes none while it applies nothing. But without a readable snapshot, a follower cannot return,
+ * and the cluster may need that follower to commit the next entry.
+ *
+ * Invariants
+ *   1. After a fault, a snapshot is due until one is stored.
+ *   2. After a failed write, no snapshot begins for a pause. It doubles while the faults continue.
+ *   3. This module begins a snapshot only if libraft does not, because only a snapshot of libraft
+ *      also shortens the log in memory.
+ *
+ * Threads: the core thread. Memory: in struct raftio.
+ */
+#ifndef CALLSIGN_RAFTIO_RETAKE_H
+#define CALLSIGN_RAFTIO_RETAKE_H
+
+#include <raft.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+struct raftio;
+
+/* The faults of one kind, for the log. */
+struct retake_faults {
+    uint64_t count;
+    char why[RAFT_ERRMSG_BUF_SIZE]; /* of the last one */
+};
+
+struct retake {
+    struct retake_faults unwritten;
+    struct retake_faults unread;
+    bool is_needed;
+    raft_time due_ms;        /* if `is_needed`: when the snapshot is due */
+    raft_time not_before_ms; /* the end of the pause after a failed write */
+    unsigned pause_ms;       /* the length of the last pause; 0 before the first fault */
+    struct raft_io_async_work encoding;
+};
+
+/* These record a fault. `why` is copied. */
+void retake_note_unwritten(struct raftio *x, const char *why);
+void retake_note_unread(struct raftio *x, const char *why);
+
+/* Whether a snapshot is due, whatever the length of the log. */
+bool retake_is_due(const struct raftio *x);
+
+/* Whether no snapshot may begin now. */
+bool retake_is_paused(const struct raftio *x);
+
+/* Begins a snapshot that is overdue. Call it in each loop iteration. */
+void retake_turn(struct raftio *x);
+
+#endif
