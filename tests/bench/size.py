@@ -24,7 +24,8 @@ VALUES_BYTES = 60_000_000
 LENGTH_S = 60
 QUICK_DIVISOR = 100  # of the sizes and of LENGTH_S
 SCENES = {"steady": Scenes.steady, "reboot": Scenes.reboot, "backup": Scenes.backup,
-          "restart": Scenes.restart, "replace": Scenes.replace, "slow-link": Scenes.slow_link}
+          "restart": Scenes.restart, "replace": Scenes.replace, "slow-link": Scenes.slow_link,
+          "absence": Scenes.absence, "slowest-restart": Scenes.slowest_restart}
 
 Results = dict[str, dict[str, dict]]  # by column and scene
 
@@ -58,14 +59,19 @@ ROWS = {
                   ("received: MB; in snapshots", "received_mb", "snapshots"), DELAYS,
                   ("completed writes a second", "rate"),
                   ("elections; lost locks", "elections", "locks_lost")],
+    "absence": [("**after an absence that needs a snapshot**, a replica serves in, s", "seconds"),
+                ("entries in its own log; received, MB", "entries", "received_mb"), DELAYS],
     "backup": [("**a backup** takes, s", "seconds"), DELAYS],
     "restart": [("**restart of all replicas**, s", "seconds"),
                 ("files of a replica; read from its disk, MB", "files_mb", "read_mb"),
                 ("the disk needs for these reads, s", "read_s")],
+    "slowest-restart": [("**the same with the longest log**, s", "seconds"),
+                        ("that log: MB; changes of names", "log_mb", "names")],
 }
 TOTALS = (("**in all scenes with writes**: elections", "elections", sum),
           ("lost locks", "locks_lost", sum),
-          ("longest pause of the measuring program, ms", "noise_max_ms", max))
+          ("longest pause of the measuring program, ms", "noise_max_ms", max),
+          ("**in all scenes**: longest time between two pings of a watchdog, s", "silence_s", max))
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
@@ -96,12 +102,15 @@ def measure(options: argparse.Namespace, folder: pathlib.Path, name: str, result
 
     with size_machines.rented(column.kind, folder / f"size-{name}", logs) as (system, disks):
         size_load.fill(system, column.names // divisor, VALUES_BYTES // divisor)
-        scenes = Scenes(system, disks, LENGTH_S / divisor)
+        scenes = Scenes(system, disks, LENGTH_S / divisor, column.names // divisor)
         scenes.provoke_snapshot()
-        size_machines.limit(system, disks)
+        system.network.limit(size_machines.LINK_MBIT)
+        size_machines.limit_disks(disks)
         show("filled")
         for scene in chosen:
             figures = SCENES[scene](scenes)
+            if isinstance(system, Callsign):
+                figures["silence_s"] = system.take_silence_s()
             results[name][scene] = {**figures, "commit": commit}
             file.write_text(json.dumps(results))
             show(" ".join([scene, *(f"{key}={cell(value)}" for key, value in figures.items())]))

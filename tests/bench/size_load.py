@@ -29,8 +29,12 @@ def values_batch(system: System, number: int) -> Request:
     return system.values_request(keys, os.urandom(VALUE_BYTES))
 
 
+def name_of(batch: int, k: int) -> str:
+    return f"accounts/eu-west/sessions/{batch}/{k}"
+
+
 def names_batch(system: System, number: int) -> Request:
-    names = [f"accounts/eu-west/sessions/{number}/{k}" for k in range(NAMES_PER_BATCH)]
+    names = [name_of(number, k) for k in range(NAMES_PER_BATCH)]
     return system.names_request(names)
 
 
@@ -61,6 +65,28 @@ def overwrite(system: System, member: Member, until: Callable[[], bool]) -> None
 
     with concurrent.futures.ThreadPoolExecutor(FILLERS) as pool:
         list(pool.map(repeat_batch, range(FILLERS)))
+
+
+def repeat(system: System, request: Request, count: int) -> None:
+    """Each of these writes gets a log entry of its own."""
+    client = Client(system.leader(), 20)
+    for _ in range(count):
+        write(client, request)
+
+
+def overwrite_names(system: System, names: int, count: int) -> None:
+    """Overwrites `count` of the `names` of the fill, in an order that no CPU cache helps with."""
+    numbers = range(names - names % NAMES_PER_BATCH)
+
+    def overwrite_part(_: int) -> None:
+        client = Client(system.leader(), 20)
+        for _ in range(count // NAMES_PER_BATCH // FILLERS):
+            chosen = random.sample(numbers, NAMES_PER_BATCH)
+            batch = [name_of(*divmod(number, NAMES_PER_BATCH)) for number in chosen]
+            write(client, system.names_request(batch))
+
+    with concurrent.futures.ThreadPoolExecutor(FILLERS) as pool:
+        list(pool.map(overwrite_part, range(FILLERS)))
 
 
 class Writers:

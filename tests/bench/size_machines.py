@@ -7,7 +7,11 @@ import json
 import os
 import pathlib
 import shutil
+import socket
 import subprocess
+import tempfile
+import threading
+import time
 from collections.abc import Iterable, Iterator
 
 import network
@@ -20,6 +24,7 @@ DISK_BYTES_PER_S = 125e6
 DISK_REQUESTS_PER_S = 3000
 FLUSH_S = 0.001
 LINK_MBIT = 1000
+WATCHDOG_US = 300_000  # a replica then pings ten times a second
 
 Request = tuple[str, dict | None]  # the path, and the body of a POST
 
@@ -78,6 +83,29 @@ class Client:
         return json.loads(text) if response.status < 300 else {}
 
 
+class Watchdog:
+    """Takes the place of systemd for one member, and measures the time between its pings."""
+
+    def __init__(self, member: Member) -> None:
+        self.longest_s = 0.0
+        self.directory = tempfile.TemporaryDirectory()  # the path of a socket must be short
+        path = f"{self.directory.name}/notify"
+        self.socket = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
+        self.socket.bind(path)
+        member.env |= {"NOTIFY_SOCKET": path, "WATCHDOG_USEC": str(WATCHDOG_US)}
+        threading.Thread(target=self.listen, daemon=True).start()
+
+    def listen(self) -> None:
+        last = time.monotonic()
+        while message := self.socket.recv(4096):
+            if b"READY=1" in message:
+                last = time.monotonic()  # systemd begins to watch only now
+            elif b"WATCHDOG=1" in message:
+                now = time.monotonic()
+                self.longest_s = max(self.longest_s, now - last)
+                last = now
+
+
 def encoded(data: bytes) -> str:
     return base64.b64encode(data).decode()
 
@@ -89,6 +117,14 @@ class Callsign(systems.Callsign):
     def __init__(self, folder: pathlib.Path, network: Lan) -> None:
         super().__init__(folder, network=network)
         self.flags.append("--insecure")
+        self.watchdogs = [Watchdog(member) for member in self.members]
+
+    def take_silence_s(self) -> float:
+        """The longest time between two pings of any member since the last call."""
+        longest_s = max(watchdog.longest_s for watchdog in self.watchdogs)
+        for watchdog in self.watchdogs:
+            watchdog.longest_s = 0
+        return longest_s
 
     def values_request(self, keys: list[str], value: bytes) -> Request:
         ops = [{"op": "set", "key": key, "value": encoded(value)} for key in keys]
@@ -144,12 +180,20 @@ def empty_page_cache(member: Member) -> None:
             os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
 
 
-def limit(system: System, disks: list[slowdisk.Disk]) -> None:
-    system.network.limit(LINK_MBIT)
+def limit_disks(disks: list[slowdisk.Disk]) -> None:
     for disk in disks:
         disk.flush_s = FLUSH_S
         disk.request_s = 1 / DISK_REQUESTS_PER_S
         disk.byte_s = 1 / DISK_BYTES_PER_S
+
+
+@contextlib.contextmanager
+def fast_disks(disks: list[slowdisk.Disk]) -> Iterator[None]:
+    """Lifts the limits of the disks while a scene is prepared."""
+    for disk in disks:
+        disk.flush_s = disk.request_s = disk.byte_s = 0
+    yield
+    limit_disks(disks)
 
 
 @contextlib.contextmanager

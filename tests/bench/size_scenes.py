@@ -2,6 +2,7 @@
 
 import contextlib
 import math
+import os
 import shutil
 import subprocess
 import time
@@ -22,6 +23,15 @@ AFTERMATH_S = 3  # for which the writes continue after a scene
 SERVE_LIMIT_S = 200
 CYCLE_LIMIT_S = 900
 
+# The default rules for a snapshot (docs/decisions/0090-bytes-of-the-log.md).
+ENTRIES_MIN = 16384
+ENTRY_BYTES = 4096
+OPERATIONS_MIN = 262144
+OPERATION_BYTES = 256
+LOG_BYTES_MIN = 128 << 20
+NAME_BYTES = 75  # of an operation in the log, at most
+NEARLY = 0.95  # of each limit, for the longest log
+
 
 def wait(what: str, condition: Callable[[], object], limit_s: float) -> None:
     """Polls rarely, so that it does not delay the writers."""
@@ -32,13 +42,20 @@ def wait(what: str, condition: Callable[[], object], limit_s: float) -> None:
         time.sleep(0.1)
 
 
+def padding_bytes(entries: int) -> int:
+    """What the entries count towards the next snapshot, without their contents."""
+    return entries * ENTRY_BYTES if entries > NEARLY * ENTRIES_MIN else 0
+
+
 class Scenes:
     """`length_s` is the time of a reboot, and the least time of the steady scene."""
 
-    def __init__(self, system: System, disks: list[slowdisk.Disk], length_s: float) -> None:
+    def __init__(self, system: System, disks: list[slowdisk.Disk], length_s: float,
+                 names: int) -> None:
         self.system = system
         self.disks = disks
         self.length_s = length_s
+        self.names = names
         self.is_callsign = system.name == "callsign"
         self.first_index = 0  # the first cycle begins with a snapshot after this entry
 
@@ -121,6 +138,62 @@ class Scenes:
             figures |= self.bring_back(follower)
         return figures
 
+    def snapshot_bytes(self) -> int:
+        return max(self.system.leader().folder.glob(self.system.snapshot_files)).stat().st_size
+
+    def count_entries(self, member: Member) -> int:
+        """The entries after the member's last snapshot."""
+        _, index = self.system.position()
+        return index - snapshot_index(self.system, member)
+
+    def overwrite_until_snapshot(self, members: list[Member]) -> None:
+        """Each write gets an entry of its own, so that their number tells the size of the log."""
+        _, index = self.system.position()
+        request = size_load.values_batch(self.system, 0)
+        for member in members:
+            while snapshot_index(self.system, member) <= index:
+                size_load.repeat(self.system, request, 50)
+
+    def absence(self) -> Figures:
+        leader = self.system.leader()
+        follower = self.system.follower()
+        request = self.system.values_request(["checkpoint/0"], os.urandom(100))
+        with size_machines.fast_disks(self.disks):
+            self.overwrite_until_snapshot([follower])
+            entries_max = max(self.snapshot_bytes() / ENTRY_BYTES, ENTRIES_MIN)
+            while self.count_entries(follower) < NEARLY * entries_max:
+                size_load.repeat(self.system, request, 200)
+            figures: Figures = {"entries": self.count_entries(follower)}
+            follower.kill()
+            # A leader keeps some entries before its snapshot, so the first one may not suffice.
+            self.overwrite_until_snapshot([leader])
+            self.overwrite_until_snapshot([leader])
+        with self.loaded(figures):
+            figures |= self.bring_back(follower)
+        return figures
+
+    def slowest_restart(self) -> Figures:
+        """Fills the log nearly to its limit of operations, and then to its limit of bytes."""
+        members = self.system.members
+        request = size_load.values_batch(self.system, 0)
+        request_bytes = size_load.VALUES_PER_BATCH * size_load.VALUE_BYTES
+        with size_machines.fast_disks(self.disks):
+            self.overwrite_until_snapshot(members)
+            oldest = min(members, key=lambda member: snapshot_index(self.system, member))
+            bytes_max = NEARLY * max(self.snapshot_bytes(), LOG_BYTES_MIN)
+            operations_max = NEARLY * max(self.snapshot_bytes() / OPERATION_BYTES, OPERATIONS_MIN)
+            names = int(operations_max - bytes_max / size_load.VALUE_BYTES)
+            first_index = snapshot_index(self.system, oldest)
+            log_bytes = self.count_entries(oldest) * request_bytes + names * NAME_BYTES
+            size_load.overwrite_names(self.system, self.names, names)
+            while log_bytes + padding_bytes(self.count_entries(oldest)) < bytes_max:
+                size_load.repeat(self.system, request, 50)
+                log_bytes += 50 * request_bytes
+        figures = self.restart()
+        if snapshot_index(self.system, oldest) != first_index:
+            raise RuntimeError("a snapshot has shortened the log: compare the rules with this file")
+        return figures | {"names": names, "log_mb": log_bytes / 1e6}
+
     def backup(self) -> Figures:
         file = self.system.folder.with_name("backup")
         line = size_load.command(self.system, [self.system.leader()], "snapshot", "save", str(file))
@@ -157,8 +230,7 @@ class Scenes:
         # Without the steady scene, the last snapshot can still lack a part of the fill.
         with Writers(self.system, rate):
             self.wait_snapshot(leader, self.first_index)
-        file = max(leader.folder.glob(self.system.snapshot_files))
-        figures = {"snapshot_mb": file.stat().st_size / 1e6}
+        figures = {"snapshot_mb": self.snapshot_bytes() / 1e6}
         with self.loaded(figures, rate):
             follower.kill()
             shutil.rmtree(follower.folder / "data")

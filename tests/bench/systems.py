@@ -116,6 +116,7 @@ class Member:
         self.process = None
         self.group = None  # of the process, if not the inherited one
         self.token = None  # with which requests to it are made
+        self.env = {}  # further variables of the process
         self.port = clusters.free_port()
         self.peer_port = clusters.free_port()
         self.extra_port = clusters.free_port()
@@ -142,8 +143,8 @@ class Member:
               self.network.on(self.machine) if self.network else contextlib.nullcontext()):
             self.process = subprocess.Popen(
                 [str(part) for part in command], stdin=subprocess.DEVNULL, stdout=log, stderr=log,
-                cwd=self.folder, env={**os.environ, **(env or {})}, start_new_session=True,
-                group=self.group)
+                cwd=self.folder, env={**os.environ, **self.env, **(env or {})},
+                start_new_session=True, group=self.group)
 
     @property
     def running(self):
