@@ -61,6 +61,7 @@ enum err consensus_init(struct consensus *c, const struct consensus_config *conf
     c->config = *config;
     c->fatal = env->fatal;
     c->wall_ms = env->wall_ms;
+    c->progress = env->progress;
     c->data = env->data;
     list_init(&c->queue);
     buf_init(&c->encoded, COMMAND_BATCH_BYTES_MAX + COMMAND_ENCODED_MAX);

@@ -136,6 +136,7 @@ struct consensus {
     uint64_t marked_term, levelled_term;
     guard_fatal_cb fatal;
     uint64_t (*wall_ms)(void *data);
+    void (*progress)(void *data);
     struct logclock clock;
     void (*closed)(void *data);
     void *data;
@@ -147,6 +148,9 @@ struct consensus_env {
     const struct net *net;
     guard_fatal_cb fatal;            /* must not return */
     uint64_t (*wall_ms)(void *data); /* wall clock, milliseconds since 1970 */
+    /* Called after each applied command entry, of which one iteration can have a whole log. It must
+     * not use the consensus. May be NULL. */
+    void (*progress)(void *data);
     void *data;
 };
 

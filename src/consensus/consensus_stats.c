@@ -21,6 +21,9 @@ static int apply(struct raft_fsm *raft_fsm, const struct raft_buffer *buffer, vo
 
     c->raftio.log_bound.applied_bytes += buffer->len;
     histogram_add(&c->stats.apply, consensus_stats_now_ns() - began_ns);
+    if (c->progress != NULL) {
+        c->progress(c->data);
+    }
     return rv;
 }
 

@@ -545,6 +545,7 @@ enum err core_init(struct core *c, const struct core_config *config, const struc
         .net = env->net,
         .fatal = env->fatal,
         .wall_ms = env->wall_ms,
+        .progress = env->progress,
         .data = env->data,
     };
     uint64_t id = config->consensus.id;

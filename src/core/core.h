@@ -87,6 +87,7 @@ struct core_env {
     enum err (*write_loss)(void *data, struct log_end loss);          /* see doubt.h */
     void (*answer)(void *data, struct service_request *r);
     void (*roster)(void *data, struct roster *made); /* takes over the only reference */
+    void (*progress)(void *data);                    /* see consensus.h; may be NULL */
     members_places_cb places;                        /* may be NULL */
     void *data;
 };

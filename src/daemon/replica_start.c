@@ -555,6 +555,19 @@ static void hold_history_for_audit(struct replica *r)
     }
 }
 
+/* libraft applies all committed entries in one iteration, however long the log is. A restart would
+ * only begin that work again, so the watchdog and /livez must see that the core is alive. */
+static void show_progress(void *data)
+{
+    struct replica *r = data;
+    const uint64_t now_ms = clock_awake_ms();
+
+    if (r->state != STARTING) {
+        service_beat(r->service, now_ms);
+        notify_beat(&r->notify, now_ms);
+    }
+}
+
 int replica_start_core(struct replica *r)
 {
     struct core_env env = {
@@ -570,6 +583,7 @@ int replica_start_core(struct replica *r)
         .write_loss = replica_write_loss,
         .answer = replica_answer,
         .roster = replica_publish_roster,
+        .progress = show_progress,
         .places = replica_places,
         .data = r,
     };

@@ -4,12 +4,14 @@ runs without a machine of its own."""
 import contextlib
 import http.client
 import http.server
+import itertools
 import json
 import os
 import re
 import shlex
 import shutil
 import socket
+import struct
 import subprocess
 import threading
 import time
@@ -23,6 +25,7 @@ import lunatic
 
 DEPLOY = clusters.TOP / "deploy"
 TESTS = sorted((DEPLOY / "prometheus").glob("*.test.yaml"))
+SO_TIMESTAMP = 29
 
 
 def needs(program):
@@ -84,6 +87,43 @@ def test_the_watchdog_starves_when_the_core_stands_still(managed):
     manager.settimeout(clusters.WAIT_S)
     while manager.recv(4096) != b"WATCHDOG=1":
         pass
+
+
+def count_prompt_pings(manager):
+    """The pings that follow another one within 20 ms. The timer of the loop is slower."""
+    times = []
+    with contextlib.suppress(BlockingIOError):
+        while True:
+            message, [(_, _, stamp)], _, _ = manager.recvmsg(4096, 64, socket.MSG_DONTWAIT)
+            if b"WATCHDOG=1" in message:
+                seconds, microseconds = struct.unpack("ll", stamp)
+                times.append(seconds + microseconds / 1e6)
+    return sum(later - earlier < 0.02 for earlier, later in itertools.pairwise(times))
+
+
+def test_the_watchdog_is_pinged_while_a_long_log_is_applied(new_cluster, folder):
+    cluster = new_cluster(3).start().wait_healthy()
+    follower = cluster.followers()[0]
+    with cluster.leader().api() as client:
+        for batch in range(1000):
+            ops = [{"op": "put", "name": f"{batch}/{k}", "node_id": 1, "process_id": 1}
+                   for k in range(128)]
+            assert client.request("POST", "/api/batch", {"ops": ops}).status == 200
+    cluster.wait_same()
+    follower.kill()
+    prompt = []
+
+    def has_applied():
+        prompt.append(count_prompt_pings(manager))
+        return follower.is_ready()
+
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
+        manager.bind(str(folder / "notify"))
+        manager.setsockopt(socket.SOL_SOCKET, SO_TIMESTAMP, 1)
+        follower.wrapper = ["env", f"NOTIFY_SOCKET={folder / 'notify'}", "WATCHDOG_USEC=3000"]
+        follower.start()
+        clusters.eventually("the follower has applied its log", has_applied)
+        assert sum(prompt) + count_prompt_pings(manager) >= 3
 
 
 @pytest.mark.parametrize("unit, program", (("callsignd", "/usr/sbin/callsignd"),
