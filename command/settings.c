@@ -17,6 +17,7 @@
 #include "base/decimal.h"
 #include "base/plaintext.h"
 #include "base/spelling.h"
+#include "command/cluster_probe.h"
 #include "command/run/job_variables.h"
 
 enum { FILE_BYTES_MAX = 64 << 10, VARIABLE_BYTES_MAX = 8 << 10 };
@@ -478,92 +479,71 @@ static bool takes_cluster_of_lock(void)
 
 /* --- Destructive commands -------------------------------------------------------------------- */
 
-/* Writes the host and port of an endpoint, with one spelling for this machine. */
-static void write_address(const char *endpoint, char ret_address[VARIABLE_BYTES_MAX])
+/* Whether the default profile or the default endpoint is in use, and not the cluster of a lock. */
+static bool is_cluster_by_default(const struct options *o)
 {
-    const char *scheme_end = strstr(endpoint, "://");
-    const char *rest = endpoint;
-    const char *host = "";
-
-    if (scheme_end != NULL) {
-        rest = scheme_end + strlen("://");
+    if (get_variable("CALLSIGN_ENDPOINTS") != NULL || get_variable("CALLSIGN_PROFILE") != NULL) {
+        return false;
     }
-    if (strncasecmp(rest, "localhost:", strlen("localhost:")) == 0) {
-        host = "127.0.0.1";
-        rest += strlen("localhost");
-    }
-    (void)snprintf(ret_address, VARIABLE_BYTES_MAX, "%s%.*s", host, (int)strcspn(rest, "/"), rest);
+    return !takes_cluster_of_lock() && !job_variables_share_endpoint(o);
 }
 
-static bool is_chosen_endpoint(const struct options *o, const char *endpoint)
+static bool is_other_cluster_at(const struct options *o, const char *list)
 {
-    char address[VARIABLE_BYTES_MAX], chosen[VARIABLE_BYTES_MAX];
+    const char *addresses[CALLSIGN_ENDPOINTS_MAX];
+    char copy[VARIABLE_BYTES_MAX];
+    char *rest = copy;
+    size_t count = 0;
 
-    write_address(endpoint, address);
-    for (size_t i = 0; i < o->endpoints_count; i++) {
-        write_address(o->endpoints[i], chosen);
-        if (strcasecmp(address, chosen) == 0) {
-            return true;
+    (void)snprintf(copy, sizeof(copy), "%s", list);
+    while (rest != NULL && count < CALLSIGN_ENDPOINTS_MAX) {
+        const char *item = strsep(&rest, ", \t\r\n");
+
+        if (item[0] != '\0') {
+            addresses[count++] = item;
         }
     }
-    return false;
+    return cluster_probe_finds_other(o, addresses, count);
 }
 
-/* Whether the profile `name` has an endpoint of `o`. */
-static bool has_chosen_endpoint(const struct options *o, const char *name)
+static bool is_profile_of_other_cluster(const struct options *o, const char *name)
 {
     struct options profile;
 
     if (!inspect_profile(name, &profile)) {
         return false;
     }
-    for (size_t i = 0; i < profile.endpoints_count; i++) {
-        if (is_chosen_endpoint(o, profile.endpoints[i])) {
-            return true;
-        }
+    return cluster_probe_finds_other(o, profile.endpoints, profile.endpoints_count);
+}
+
+/* Whether an entry of the environment, if it had set the variable `meant`, would definitely have
+ * selected another cluster than that of `o`. */
+static bool leads_to_other_cluster(const struct options *o, const char *entry, const char *meant)
+{
+    const char *value = entry + strcspn(entry, "=") + 1;
+
+    if (strcmp(meant, "CALLSIGN_ENDPOINTS") == 0) {
+        return is_other_cluster_at(o, value);
+    }
+    if (strcmp(meant, "CALLSIGN_PROFILE") == 0) {
+        return is_profile_of_other_cluster(o, value);
     }
     return false;
 }
 
-/* Whether an entry of the environment, if it had set the variable `meant`, might have selected
- * another cluster than that of `o`. One common endpoint shows that it is the same. */
-static bool may_select_other_cluster(const struct options *o, const char *entry, const char *meant)
-{
-    bool (*is_chosen)(const struct options *, const char *);
-    char list[VARIABLE_BYTES_MAX];
-    char *rest = list;
-
-    if (strcmp(meant, "CALLSIGN_ENDPOINTS") == 0) {
-        is_chosen = is_chosen_endpoint;
-    } else if (strcmp(meant, "CALLSIGN_PROFILE") == 0) {
-        is_chosen = has_chosen_endpoint;
-    } else {
-        return false;
-    }
-    (void)snprintf(list, sizeof(list), "%s", entry + strcspn(entry, "=") + 1);
-    while (rest != NULL) {
-        const char *item = strsep(&rest, ", \t\r\n");
-
-        if (item[0] != '\0' && is_chosen(o, item)) {
-            return false;
-        }
-    }
-    return true;
-}
-
-/* Enforces invariant 7. The cluster of `o` must have been chosen. */
+/* Enforces invariant 7. The cluster of `o` must have been chosen, and not by an option. */
 static bool check_destruction(const struct options *o, char *ret_why)
 {
-    if (!options_is_destructive(o)) {
+    if (!options_is_destructive(o) || !is_cluster_by_default(o)) {
         return true;
     }
     for (char **entry = environ; entry != NULL && *entry != NULL; entry++) {
         const char *meant = find_meant_variable(*entry);
 
-        if (meant != NULL && may_select_other_cluster(o, *entry, meant)) {
+        if (meant != NULL && leads_to_other_cluster(o, *entry, meant)) {
             return fail(ret_why,
-                        "nothing was changed, because %.*s may be meant to select another cluster: "
-                        "rename it to %s, unset it, or use --endpoint or --profile",
+                        "nothing was changed, because %.*s leads to another cluster than the "
+                        "default one: rename it to %s, unset it, or use --endpoint or --profile",
                         (int)strcspn(*entry, "="), *entry, meant);
         }
     }

@@ -22,7 +22,8 @@
  *   5. A job of `callsign run` that names no cluster uses that of its lock (job_variables.h),
  *      unless it has another file with the profile that it would use outside of `run`.
  *   6. A single request with --endpoint or CALLSIGN_ENDPOINTS asks only those endpoints.
- *   7. A destructive command is refused if a misspelt variable might have selected another cluster.
+ *   7. A destructive command is refused if it would go to the default cluster, while a misspelt
+ *      variable definitely leads to another one (cluster_probe.h).
  *
  * Threads: one. Memory: static, which the options refer to.
  */
@@ -34,7 +35,7 @@
 #include "command/options.h"
 
 /* Completes the options of a command, and checks its CA file. On failure, returns false, and
- * `ret_why` (OPTIONS_WHY_MAX bytes) has the reason. */
+ * `ret_why` (OPTIONS_WHY_MAX bytes) has the reason. May wait for the network, for invariant 7. */
 bool settings_complete(struct options *o, char *ret_why);
 
 /* Prints a warning for each variable that nearly matches one of the command, unless an option has

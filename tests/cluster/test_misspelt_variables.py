@@ -1,16 +1,23 @@
 """Variables that nearly match those of the command or the daemon."""
 
+import contextlib
+import http.server
 import re
+import socket
+import ssl
+import threading
 
 import pytest
 
+import api
+import certs
 import cluster as clusters
 from command import DONE, USAGE, callsign, on_terminal, url
 
 
 @pytest.fixture
 def replica(shared):
-    return shared[1]
+    return wait_identified(shared[1])
 
 
 def warnings(env):
@@ -41,9 +48,63 @@ def test_our_own_variables_and_those_of_kubernetes_cause_no_warning():
     assert warnings({name: name for name in names}) == {}
 
 
+@pytest.fixture
+def other(new_cluster):
+    """The replica of another cluster."""
+    return start_identified(new_cluster(1, name="other"))
+
+
+def start_identified(cluster):
+    return wait_identified(cluster.start().wait_ready()[1])
+
+
+def wait_identified(replica):
+    clusters.eventually("it has an identity", lambda: replica.state()["identity"])
+    return replica
+
+
+def write_profiles(folder, text):
+    """Returns the variables that select the file."""
+    (folder / "callsign").mkdir(exist_ok=True)
+    (folder / "callsign/config").write_text(text)
+    return {"XDG_CONFIG_HOME": str(folder)}
+
+
+@pytest.fixture
+def profiles(shared, replica, other, tmp_path):
+    """[default] and [second] have one replica each of the same cluster, and [other] has another."""
+    text = (f"endpoint = {url(replica)}\n[second]\nendpoint = {url(shared[2])}\n"
+            f"[other]\nendpoint = {url(other)}\n")
+    return write_profiles(tmp_path, text)
+
+
+def check_removes(replica, run):
+    """`run` takes the words of a removal, which must reach the cluster of `replica`."""
+    assert callsign("value", "set", "old", "v", endpoints=[replica]).returncode == DONE
+    done = run("value", "remove", "--prefix", "old")
+    assert (done.returncode, done.stdout) == (DONE, "1\n"), done
+    return done
+
+
+def check_accepted(replica, env):
+    return check_removes(replica, lambda *words: callsign(*words, env=env))
+
+
+def check_refused(env):
+    done = callsign("env", "remove", 9, env=env)
+    assert done.returncode == USAGE, env
+    assert "nothing was changed" in done.stderr
+
+
+def as_job(options, env, *settings):
+    """Returns a function that runs the command under `run`, with more variables in `settings`."""
+    job = ["env", *settings, clusters.COMMAND]
+    return lambda *words: callsign("run", "clean", *options, "--", *job, *words, env=env)
+
+
 @pytest.mark.parametrize("variable", ["CALLSIGN_ENDPOINT", "CALLSIGN_PROFIL"])
-def test_destructive_commands_are_refused(replica, variable):
-    env = {"CALLSIGN_ENDPOINTS": url(replica), variable: "other"}
+def test_destructive_commands_are_refused(replica, other, profiles, variable):
+    env = profiles | {variable: url(other) if variable == "CALLSIGN_ENDPOINT" else "other"}
     assert callsign("value", "set", "k", "v", env=env).returncode == DONE
     for line in ("env remove 1", "value remove --prefix k", "node down 1", "node sweep shop",
                  "member remove 2", "snapshot restore file --replace"):
@@ -51,6 +112,69 @@ def test_destructive_commands_are_refused(replica, variable):
         assert done.returncode == USAGE and f"because {variable} " in done.stderr, line
     assert callsign("value", "get", "k", env=env).stdout == "v"
     assert callsign("env", "remove", 1, env=env, endpoints=[replica]).stdout == "0\n"
+
+
+def test_another_cluster_is_recognized_in_each_form(other, profiles):
+    down = f"{api.HOST}:{clusters.free_port()}"
+    for value in (url(other).removeprefix("http://"), url(other) + "/api/registry?name=a",
+                  url(other).replace(api.HOST, "localhost"), f"{down}, {url(other)}"):
+        check_refused(profiles | {"CALLSIGN_ENDPOINT": value})
+
+
+def test_clusters_with_tokens_and_different_cas_are_told_apart(new_cluster, tmp_path):
+    own, foreign = (new_cluster(1, name=name).secure() for name in ("own", "foreign"))
+    first, second = start_identified(own), start_identified(foreign)
+    (tmp_path / "token").write_text(first.access.token)
+    env = write_profiles(tmp_path, f"endpoint = {url(first)}\nca = {own.certs}/ca.crt\n"
+                                   f"token-file = {tmp_path}/token\n")
+    for value in url(second), url(second).removeprefix("https://"):
+        check_refused(env | {"CALLSIGN_ENDPOINT": value})
+    by_name = url(first).replace(api.HOST, "localhost")
+    assert callsign("env", "remove", 9, env=env | {"CALLSIGN_ENDPOINT": by_name}).returncode == DONE
+
+
+@contextlib.contextmanager
+def recording_proxy(folder, identity):
+    """Imitates a proxy that asks for a client certificate. Yields its URL, and a list that gets
+    the headers and the certificate of each request."""
+    requests = []
+
+    class Handler(http.server.BaseHTTPRequestHandler):
+        def do_HEAD(self):
+            requests.append((self.headers, self.connection.getpeercert()))
+            self.send_response(200)
+            self.send_header("Callsign-Cluster", identity)
+            self.end_headers()
+
+    context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=folder / "ca.crt")
+    context.load_cert_chain(folder / "http.crt", folder / "http.key")
+    context.verify_mode = ssl.CERT_OPTIONAL
+    with http.server.HTTPServer((api.HOST, 0), Handler) as server:
+        server.socket = context.wrap_socket(server.socket, server_side=True)
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        try:
+            yield f"https://{api.HOST}:{server.server_port}", requests
+        finally:
+            server.shutdown()
+
+
+def test_the_misspelt_address_gets_no_credentials(tmp_path):
+    folder = tmp_path / "certs"
+    certs.make(folder, "http", api.HOST)
+    certs.make(folder, "replica", 1)
+    (folder / "token").write_text("secret")
+    with (recording_proxy(folder, "a" * 32) as (chosen, at_chosen),
+          recording_proxy(folder, "b" * 32) as (named, at_named)):
+        env = write_profiles(tmp_path, f"endpoint = {chosen}\nca = {folder}/ca.crt\n"
+                                       f"cert = {folder}/replica-1.crt\n"
+                                       f"key = {folder}/replica-1.key\n"
+                                       f"token-file = {folder}/token\n")
+        check_refused(env | {"CALLSIGN_ENDPOINT": named.replace("://", "://user:password@")})
+    [(headers, certificate)] = at_named
+    assert "Authorization" not in headers
+    assert certificate is None
+    [(_, certificate)] = at_chosen
+    assert certificate is not None
 
 
 def test_a_harmless_misspelling_prevents_no_removal(replica):
@@ -66,56 +190,52 @@ def test_a_script_may_keep_one_of_the_endpoints_in_its_own_variable(replica):
     for path in ("", "/", "/api"):
         done = callsign("env", "remove", 1, env=env | {"CALLSIGN_ENDPOINT": url(replica) + path})
         assert (done.returncode, done.stderr) == (DONE, "")
-    for other in (address[:-1], address[1:], "http://"):
-        done = callsign("env", "remove", 1, env=env | {"CALLSIGN_ENDPOINT": other})
-        assert done.returncode == USAGE, other
+    for part in (address[:-1], address[1:], "http://"):
+        done = callsign("--version", env=env | {"CALLSIGN_ENDPOINT": part})
+        assert "CALLSIGN_ENDPOINT is ignored" in done.stderr, part
 
 
-@pytest.fixture
-def profiles(shared, replica, tmp_path):
-    """The variables for a file in which [default] and [second] have one replica each."""
-    (tmp_path / "callsign").mkdir()
-    text = f"endpoint = {url(replica)}\n[second]\nendpoint = {url(shared[2])}\n"
-    (tmp_path / "callsign/config").write_text(text)
-    return {"XDG_CONFIG_HOME": str(tmp_path)}
+def test_a_correctly_spelt_variable_decides(shared, replica, other, profiles):
+    for right in {"CALLSIGN_ENDPOINTS": url(replica)}, {"CALLSIGN_PROFILE": "second"}:
+        for wrong in ({"CALLSIGN_ENDPOINT": url(shared[3])}, {"CALLSIGN_ENDPOINT": url(other)},
+                      {"CALLSIGN_PROFIL": "other"}):
+            assert "is ignored" in check_accepted(replica, profiles | right | wrong).stderr
 
 
-def test_a_variable_that_names_the_chosen_cluster_prevents_no_removal(shared, replica, profiles):
+def test_a_variable_may_lead_to_the_default_cluster(shared, replica, other, profiles):
     first, second = url(replica), url(shared[2])
-    for env in ({"CALLSIGN_ENDPOINT": first},
-                {"CALLSIGN_ENDPOINT": first.removeprefix("http://") + "/"},
-                {"CALLSIGN_ENDPOINT": first.replace("127.0.0.1", "localhost")},
-                {"CALLSIGN_ENDPOINT": f"{second}/, {first}/"},
-                {"CALLSIGN_ENDPOINT": second, "CALLSIGN_PROFILE": "second"},
-                {"CALLSIGN_PROFIL": "default"},
-                {"CALLSIGN_PROFILES": "default second", "CALLSIGN_PROFILE": "second"}):
-        assert callsign("env", "remove", 9, env=profiles | env).returncode == DONE, env
+    for value in (first, second, second.removeprefix("http://") + "/", second + "/api",
+                  second.replace(api.HOST, "localhost"), f"{url(other)}, {second}"):
+        check_accepted(replica, profiles | {"CALLSIGN_ENDPOINT": value})
+    for name in "default", "second":
+        check_accepted(replica, profiles | {"CALLSIGN_PROFIL": name})
 
 
-def test_a_profile_that_is_not_chosen_excuses_no_misspelling(shared, replica, profiles):
-    for env in ({"CALLSIGN_ENDPOINT": url(shared[2])},
-                {"CALLSIGN_ENDPOINT": url(replica), "CALLSIGN_PROFILE": "second"},
-                {"CALLSIGN_ENDPOINT": url(replica), "CALLSIGN_PROFIL": "second"},
-                {"CALLSIGN_ENDPOINTS": url(shared[2]), "CALLSIGN_PROFIL": "default"}):
-        done = callsign("env", "remove", 9, env=profiles | env)
-        assert done.returncode == USAGE, env
-        assert "nothing was changed" in done.stderr
+def test_a_variable_that_leads_to_no_cluster_prevents_no_removal(replica, profiles):
+    down = f"{api.HOST}:{clusters.free_port()}"
+    with socket.create_server((api.HOST, 0)) as listener:
+        silent = f"{api.HOST}:{listener.getsockname()[1]}"
+        for value in down, silent, "http://", "file:///", ",", ",".join([down] * 40):
+            check_accepted(replica, profiles | {"CALLSIGN_ENDPOINT": value})
+    check_accepted(replica, profiles | {"CALLSIGN_PROFIL": "absent"})
 
 
-def test_a_job_may_have_its_own_file_for_the_cluster_of_its_lock(replica, profiles):
+def test_an_option_of_the_enclosing_run_decides(replica, other, profiles):
+    for options in ["--endpoint", url(replica)], ["--profile", "second"]:
+        for wrong in {"CALLSIGN_ENDPOINT": url(other)}, {"CALLSIGN_PROFIL": "other"}:
+            check_removes(replica, as_job(options, profiles | wrong))
+
+
+def test_a_job_need_not_read_the_profile_that_a_variable_names(replica, profiles, tmp_path):
+    env = profiles | {"CALLSIGN_PROFIL": "second"}
+    check_removes(replica, as_job(["--profile", "second"], env, f"XDG_CONFIG_HOME={tmp_path}/none"))
+
+
+def test_a_job_may_have_its_own_file_for_the_cluster_of_its_lock(replica, other, profiles):
     setting = f"XDG_CONFIG_HOME={profiles['XDG_CONFIG_HOME']}"
-    job = ["env", setting, clusters.BUILD / "callsign", "env", "remove", "9"]
-    done = callsign("run", "clean", "--endpoint", url(replica), "--", *job,
-                    env={"CALLSIGN_ENDPOINT": url(replica)})
-    assert done.returncode == DONE
-
-
-@pytest.mark.parametrize(("named", "status"), [("second", DONE), ("default", USAGE)])
-def test_a_job_compares_a_profile_with_the_cluster_of_its_lock(profiles, named, status):
-    job = [clusters.BUILD / "callsign", "env", "remove", "9"]
-    done = callsign("run", "clean", "--profile", "second", "--", *job,
-                    env=profiles | {"CALLSIGN_PROFIL": named})
-    assert done.returncode == status
+    for named in replica, other:
+        env = {"CALLSIGN_ENDPOINT": url(named)}
+        check_removes(replica, as_job(["--endpoint", url(replica)], env, setting))
 
 
 def test_a_compared_profile_does_not_lend_its_token(replica, tmp_path):
@@ -134,12 +254,11 @@ def test_a_cron_job_may_pass_its_own_variable_as_an_option(replica):
     assert (done.returncode, done.stderr) == (DONE, "")
 
 
-def test_the_lock_excuses_no_misspelling_if_the_job_has_its_own_cluster(shared, replica, tmp_path):
-    (tmp_path / "callsign").mkdir()
-    (tmp_path / "callsign/config").write_text(f"endpoint = {url(shared[2])}\n")
-    job = ["env", f"XDG_CONFIG_HOME={tmp_path}", clusters.BUILD / "callsign", "env", "remove", "9"]
-    done = callsign("run", "clean", "--endpoint", url(replica), "--", *job,
-                    env={"CALLSIGN_ENDPOINT": url(replica)})
+def test_the_lock_excuses_no_misspelling_if_the_job_has_its_own_cluster(replica, other, tmp_path):
+    write_profiles(tmp_path, f"endpoint = {url(other)}\n")
+    run = as_job(["--endpoint", url(replica)], {"CALLSIGN_ENDPOINT": url(replica)},
+                 f"XDG_CONFIG_HOME={tmp_path}")
+    done = run("env", "remove", 9)
     assert done.returncode == USAGE
     assert "because CALLSIGN_ENDPOINT " in done.stderr
 
