@@ -6,6 +6,7 @@ import os
 import pytest
 
 import cluster as clusters
+import release
 
 # The longest first, so that the workers finish at about the same time.
 MODULES = ("watch", "restore", "library", "claims", "command", "idempotency", "list", "snapshot",
@@ -66,8 +67,17 @@ RAISED_LIMITS = ("test_restore.py::test_a_backup_that_is_too_large_is_refused_be
                  "test_restore.py::test_too_large_is_said_before_it_is_sent")
 # On a terminal, a list shows hosts now. Output to pipes keeps its columns.
 FOR_PEOPLE = ("test_command.py::test_a_list_on_a_terminal",)
-SINCE_0_2_0 = (*INSTALLS, *INSTALLS_OF_0_2_0, *LONG, *LONG_OF_0_2_0, *RAISED_LIMITS, *FOR_PEOPLE)
-LEFT_OUT = {"0.1.0": (*CHANGED, *INSTALLS, *RACES, *LONG, *RAISED_LIMITS, *FOR_PEOPLE)}
+SINCE_0_2_0 = (*INSTALLS, *INSTALLS_OF_0_2_0, *LONG, *LONG_OF_0_2_0)
+# Later releases have tests with these names too, which expect the present behaviour.
+BEFORE_0_9_0 = (*RAISED_LIMITS, *FOR_PEOPLE)
+
+
+def list_left_out():
+    if release.VERSION == "0.1.0":
+        return (*CHANGED, *INSTALLS, *RACES, *LONG, *BEFORE_0_9_0)
+    if release.is_before("0.9.0"):
+        return (*SINCE_0_2_0, *BEFORE_0_9_0)
+    return SINCE_0_2_0
 
 
 def judge(released, folder, daemon, command, modules):
@@ -81,8 +91,7 @@ def judge(released, folder, daemon, command, modules):
         (folder / name).symlink_to(target.resolve())
     (folder / "client").mkdir()
     (folder / "client" / "examples").symlink_to(released.BUILD / "client" / "examples" / ".libs")
-    left_out = LEFT_OUT.get(released.VERSION, SINCE_0_2_0)
-    skipped = [f"--deselect=tests/cluster/{t}" for t in left_out]
+    skipped = [f"--deselect=tests/cluster/{t}" for t in list_left_out()]
     env = {**os.environ, "CALLSIGN_BUILDDIR": str(folder),
            "CALLSIGN_HAMMER_SECONDS": "7", "LD_LIBRARY_PATH": str(libraries),
            # Some of these tests send "Host: a". Replicas of this version accept only host names

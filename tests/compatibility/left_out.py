@@ -1,6 +1,4 @@
-"""The tests of release 0.8.0 that depend on internals or expect a corrected bug, with reasons."""
-
-RESENDS = "expects that a write with an unknown outcome is sent to another cluster"
+"""The tests of release 0.9.0 that depend on internals or expect a corrected bug, with reasons."""
 
 # Files of client/go, and tests in the other files.
 GO = {
@@ -13,17 +11,14 @@ GO = {
 GO_TESTS = {}
 
 # In client/python/tests.
-PYTHON = {
-    "test_locks.py::test_first_lock_publishes_host_and_pid_if_they_fit":
-        "fails if the host name and the pid are short",
-}
+PYTHON = {}
 
 # Modules of client/erlang/test, and functions of the other modules.
 ERLANG_MODULES = {
     "callsign_evidence_tests": "calls the private rules for a move",
     "callsign_roster_tests": "calls the private list of members",
 }
-ERLANG_FUNCTIONS = {"a_change_stays_unknown_if_the_new_cluster_refuses_it": RESENDS}
+ERLANG_FUNCTIONS = {}
 
 # In tests/cluster.
 C = {
@@ -35,11 +30,9 @@ C = {
 # In tests/conformance.
 CONFORMANCE = {
     "test_bench_jobs.py": "tests the benchmark",
-    "test_released_clients.py": "tests the clients of 0.7.0",
+    "test_released_clients.py": "tests the clients of 0.8.0",
 }
-CONFORMANCE_TESTS = {
-    "test_settings.py::test_vector[value: timeout 1m30s]": "expects a sum of times to be refused",
-}
+CONFORMANCE_TESTS = {}
 
 # Programs of the release that call private functions. Those of this version replace them.
 PROGRAMS = {
