@@ -127,9 +127,13 @@ build_release() { # [VERSION]
         env ${1:+CALLSIGN_RELEASE="$1"} python3 tests/lib/release.py
 }
 
-# The last release, and the last one without locks, with which clients elect in another way.
+# The last release, and those that tests name with the mark until_release.
 build_releases() {
-    once build_release && once build_release 0.3.0 && once build_release 0.6.0
+    local version
+    once build_release || return
+    for version in 0.3.0 0.6.0 0.8.0; do
+        once build_release "$version" || return
+    done
 }
 
 build_all_releases() {
