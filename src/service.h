@@ -492,6 +492,9 @@ struct service_members {
     struct service_request *request; /* NULL: the request is from another replica */
     struct relay_item item;
     uint64_t until_ms; /* deadline of a request from another replica */
+    /* When the leader began to wait for lagging members, or 0, and its commit index then. */
+    uint64_t awaited_ms;
+    uint64_t awaited_index;
 };
 
 /* By how much the wall clock of another member is ahead of this replica's. */

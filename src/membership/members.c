@@ -19,6 +19,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/buf.h"
 #include "base/check.h"
@@ -35,7 +36,10 @@ enum {
      * that the members of a new cluster first learn its identity. A removed member without the
      * identity would be refused as an unknown peer, and never learn of its removal. */
     SETTLE_MS = 800,
-    SHORT_TRANSFER_MS = 1000, /* a removal waits this long for a snapshot to arrive */
+    SHORT_TRANSFER_MS = 1000, /* a change waits this long for a snapshot to arrive */
+    /* A change waits this long for missing entries to arrive. Under heavy writes, a healthy
+     * follower always lacks some, so only the time shows whether it is far behind. */
+    LAG_MS = 3000,
     PROMOTE_AGAIN_MS = 1000,
     /* A standby that lacks at most this many entries is promoted. libraft then waits until it has
      * the rest. */
@@ -72,6 +76,7 @@ static void add(struct members *m, struct service_members *ask, struct service_r
     ask->request = r;
     ask->step = MEMBERS_WAITING;
     ask->why[0] = '\0';
+    ask->awaited_ms = 0;
     list_push_back(&m->waiting, &ask->link);
     m->waiting_count++;
     if (m->waiting_count > MEMBERS_WAITING_MAX) {
@@ -107,18 +112,76 @@ static bool answers(const struct members *m, uint64_t id)
             now(m) - heard_ms <= (uint64_t)SILENCE * m->config.election_timeout_ms);
 }
 
-static bool receives_snapshot(const struct members *m, uint64_t id)
+/* Whether members that are reachable may not have answered this leader yet. */
+static bool is_new_leader(const struct members *m)
 {
+    return now(m) - m->leads_since_ms < (uint64_t)SILENCE * m->config.election_timeout_ms;
+}
+
+/* Refuses a request with `e` because a member does not answer. A new leader waits instead. */
+static enum err refuse_for_silence(const struct members *m, struct service_members *ask, enum err e)
+{
+    if (is_new_leader(m)) {
+        ask->why[0] = '\0';
+        return ERR_AGAIN;
+    }
+    return e;
+}
+
+/* Half of the request's time is left for the change itself, or for the refusal to arrive. */
+static bool has_waited_enough(const struct members *m, const struct service_members *ask)
+{
+    const uint64_t until_ms = ask->request != NULL ? ask->request->deadline_ms : ask->until_ms;
+    const uint64_t half_time_ms = (ask->awaited_ms + until_ms) / 2;
+
+    return now(m) >= MIN(ask->awaited_ms + LAG_MS, half_time_ms);
+}
+
+/* Notes which entries the members need in order to keep up, unless this leader has done so. */
+static void begin_awaiting(const struct members *m, struct service_members *ask)
+{
+    if (ask->awaited_ms < m->leads_since_ms) {
+        ask->awaited_ms = now(m);
+        ask->awaited_index = consensus_commit_index(m->config.consensus);
+    }
+}
+
+/* H1: a member that is far behind answers, but cannot acknowledge a new entry. */
+static bool keeps_up(const struct members *m, const struct service_members *ask, uint64_t id)
+{
+    const struct consensus *c = m->config.consensus;
+    struct catchup_report report;
+
+    if (id == m->config.id) {
+        return true;
+    }
+    consensus_catchup(c, id, &report);
+    if (report.phase != CATCHUP_NONE && report.phase != CATCHUP_ENTRIES) {
+        return false; /* it may have lost entries that it had acknowledged */
+    }
+    return consensus_match_index(c, id) >= ask->awaited_index;
+}
+
+/* Lets a request wait for member `id`, which does not keep up. Returns `refusal` if that takes too
+ * long, and ask->why says why. */
+static enum err await_member(const struct members *m, struct service_members *ask, uint64_t id,
+                             enum err refusal)
+{
+    const char *activity = "still lacks entries of the log";
+    bool is_late = has_waited_enough(m, ask);
     struct catchup_report report;
 
     consensus_catchup(m->config.consensus, id, &report);
-    return report.phase >= CATCHUP_READING && report.phase <= CATCHUP_INSTALLING;
-}
-
-static void explain_receiver(struct service_members *ask, uint64_t id)
-{
-    snprintf(ask->why, sizeof ask->why,
-             "replica %" PRIu64 " is receiving a snapshot; retry when it has caught up", id);
+    if (report.phase >= CATCHUP_READING && report.phase <= CATCHUP_INSTALLING) {
+        activity = "is receiving a snapshot";
+        is_late |= report.elapsed_ms >= SHORT_TRANSFER_MS;
+    }
+    if (!is_late) {
+        return ERR_AGAIN;
+    }
+    snprintf(ask->why, sizeof ask->why, "replica %" PRIu64 " %s; retry when it has caught up", id,
+             activity);
+    return refusal;
 }
 
 /* H1: whether a majority of the voters that remain without ask->id answers. H3: if only one voter
@@ -167,42 +230,32 @@ static bool may_lose(const struct members *m, struct service_members *ask)
     return false;
 }
 
-/* H1: a receiver of a snapshot answers, but acknowledges no entries. Returns one that a majority of
- * the voters without `removed` needs, or 0. */
-static uint64_t find_needed_receiver(const struct members *m, uint64_t removed)
+/* H1: returns a voter that does not keep up, and that a majority of the voters without ask->id
+ * needs, or 0. */
+static uint64_t find_needed_laggard(const struct members *m, const struct service_members *ask)
 {
     const struct consensus *c = m->config.consensus;
     unsigned voters = 0, acknowledging = 0;
-    uint64_t receiver = 0;
+    uint64_t laggard = 0;
     int role;
 
     for (unsigned i = 0; i < consensus_members(c); i++) {
         const uint64_t id = consensus_member(c, i, &role);
 
-        if (role != RAFT_VOTER || id == removed) {
+        if (role != RAFT_VOTER || id == ask->id) {
             continue;
         }
         voters++;
-        if (receives_snapshot(m, id)) {
-            receiver = id;
-        } else if (answers(m, id)) {
+        if (!answers(m, id)) {
+            continue;
+        }
+        if (keeps_up(m, ask, id)) {
             acknowledging++;
+        } else {
+            laggard = id;
         }
     }
-    return acknowledging > voters / 2 ? 0 : receiver;
-}
-
-/* Lets a removal wait for a short transfer, and refuses it during a long one. */
-static enum err await_receiver(const struct members *m, struct service_members *ask, uint64_t id)
-{
-    struct catchup_report report;
-
-    consensus_catchup(m->config.consensus, id, &report);
-    if (report.elapsed_ms < SHORT_TRANSFER_MS) {
-        return ERR_AGAIN;
-    }
-    explain_receiver(ask, id);
-    return ERR_WOULD_LOSE_QUORUM;
+    return acknowledging > voters / 2 ? 0 : laggard;
 }
 
 /* H2: whether `id` may become a voter. */
@@ -286,18 +339,23 @@ static bool other_voter_agrees(struct members *m)
 static enum err judge_remove(struct members *m, struct service_members *ask)
 {
     struct consensus *c = m->config.consensus;
-    const uint64_t receiver = find_needed_receiver(m, ask->id);
     struct member_set set;
+    uint64_t laggard;
 
     consensus_get_members(c, &set);
     if (consensus_find_member(&set, ask->id) == NULL) {
         return ERR_MEMBER_NOT_FOUND;
     }
     if (!may_lose(m, ask)) {
-        return ERR_WOULD_LOSE_QUORUM;
+        return refuse_for_silence(m, ask, ERR_WOULD_LOSE_QUORUM);
     }
-    if (receiver != 0) {
-        return await_receiver(m, ask, receiver);
+    begin_awaiting(m, ask);
+    laggard = find_needed_laggard(m, ask);
+    if (laggard != 0) {
+        return await_member(m, ask, laggard, ERR_WOULD_LOSE_QUORUM);
+    }
+    if (has_waited_enough(m, ask)) {
+        ask->awaited_ms = 0; /* if the removal cannot begin now, the result is too old to reuse */
     }
     if (ask->id == m->config.id) {
         /* The next leader removes this one: the request is sent to it. */
@@ -324,23 +382,17 @@ static enum err judge_transfer(struct members *m, struct service_members *ask)
         return ERR_NOT_A_VOTER;
     }
     if (!answers(m, ask->id)) {
-        return ERR_TRANSFER_FAILED;
+        return refuse_for_silence(m, ask, ERR_TRANSFER_FAILED);
     }
     /* The attempt would stop all writes for an election timeout. */
-    if (receives_snapshot(m, ask->id)) {
-        explain_receiver(ask, ask->id);
-        return ERR_TRANSFER_FAILED;
+    begin_awaiting(m, ask);
+    if (!keeps_up(m, ask, ask->id)) {
+        return await_member(m, ask, ask->id, ERR_TRANSFER_FAILED);
     }
     if (consensus_transfer(c, ask->id) == ERR_OK) {
         ask->step = MEMBERS_HANDING_OVER;
     }
     return ERR_AGAIN;
-}
-
-/* Whether members that are reachable may not have answered this leader yet. */
-static bool is_new_leader(const struct members *m)
-{
-    return now(m) - m->leads_since_ms < (uint64_t)SILENCE * m->config.election_timeout_ms;
 }
 
 static bool may_judge(const struct members *m)
@@ -352,25 +404,14 @@ static bool may_judge(const struct members *m)
  * has to wait for the next iteration. */
 static enum err judge(struct members *m, struct service_members *ask)
 {
-    bool is_silent;
-    enum err e;
-
     switch (ask->op) {
     case SERVICE_MEMBERS_ADD:
         return judge_add(m, ask);
     case SERVICE_MEMBERS_REMOVE:
-        e = judge_remove(m, ask);
-        break;
+        return judge_remove(m, ask);
     default:
-        e = judge_transfer(m, ask);
-        break;
+        return judge_transfer(m, ask);
     }
-    is_silent = e == ERR_TRANSFER_FAILED && !answers(m, ask->id);
-    if ((e == ERR_WOULD_LOSE_QUORUM || is_silent) && is_new_leader(m)) {
-        ask->why[0] = '\0';
-        return ERR_AGAIN;
-    }
-    return e;
 }
 
 /* --- Promoting ------------------------------------------------------------------------ */

@@ -6,7 +6,9 @@
  *
  *   R10  Every change: the leader has applied the barrier of its own term, and no other change is
  *        under way (GUARD_BARRIER_BEFORE_CHANGE, consensus.h).
- *   H1   Removal of a voter: a majority of the remaining voters answers, and needs no snapshot.
+ *   H1   Removal of a voter: a majority of the remaining voters answers and keeps up. A voter
+ *        keeps up if it stores, within a few seconds, what was committed when the request arrived.
+ *        The target of a transfer of leadership must keep up too.
  *   H2   Promotion to voter: all voters answer, the new one answers too, it has caught up, and its
  *        probation is over. Voters on probation could not help to elect the next leader.
  *   H3   Removal of one of two voters, or promotion of a third one: the voter that does not lead

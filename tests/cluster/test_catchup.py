@@ -289,6 +289,30 @@ def test_no_removal_makes_the_majority_depend_on_a_receiver(new_scene):
     assert leader.ask("DELETE", f"/api/cluster/members/{scene.away.id}").status == 200
 
 
+def test_no_change_depends_on_a_receiver_of_entries(new_scene):
+    scene = new_scene()
+    leader, other = scene.leader, scene.cluster.followers()[1]
+    scene.away.kill()
+    write_values(leader, LARGE)
+    scene.link.rate = SLOW
+    scene.away.start()
+    await_progress(leader)
+    reason = f"replica {scene.away.id} still lacks entries".encode()
+    for asked, removed in (leader, other), (other, leader):
+        answer = asked.ask("DELETE", f"/api/cluster/members/{removed.id}")
+        assert answer.code == "would_lose_quorum"
+        assert reason in answer.body
+    answer = leader.ask("POST", "/api/cluster/transfer-leader", {"to": scene.away.id})
+    assert answer.code == "transfer_failed"
+    assert reason in answer.body
+    write_values(leader, 1)
+    assert leader.metric("callsign_snapshots_sent_total") == 0
+    scene.link.rate = None
+    scene.check_caught_up()
+    with scene.writing(VALUE_BYTES):
+        assert leader.ask("DELETE", f"/api/cluster/members/{other.id}").status == 200
+
+
 def test_a_host_joins_through_a_slow_link(new_managed):
     """Until it has the snapshot, the host knows neither the members nor the tokens."""
     cluster = new_managed(flags=FREQUENT_SNAPSHOTS).init()

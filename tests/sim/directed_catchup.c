@@ -8,6 +8,7 @@
 #include <cmocka.h>
 #include <stdio.h>
 
+#include "base/mem.h"
 #include "directed.h"
 
 enum {
@@ -545,6 +546,114 @@ static void a_learner_is_promoted_only_after_its_snapshot(void **state)
     directed_end_checked(w);
 }
 
+/* --- Changes that need the follower ----------------------------------------------------- */
+
+enum { CHANGE_MS = 3000 };
+
+static struct node *get_third(void)
+{
+    return &w->nodes[3 - leader->index - follower->index];
+}
+
+/* Requests a change through the leader while the writes continue. None of them may time out. */
+static enum err change(enum service_members_op op, const struct node *subject)
+{
+    const struct service_members ask = {.op = op, .id = subject->id};
+    struct client_call *call = clients_call(leader, CHANGE_MS);
+    bool is_done = false;
+    enum err err = ERR_N;
+
+    call->ret_done = &is_done;
+    call->ret_err = &err;
+    call->request.op = SERVICE_MEMBERS;
+    call->request.members = mem_copy(&ask, sizeof ask);
+    clients_submit(call);
+    WRITE_UNTIL(is_done, 10);
+    return err;
+}
+
+/* The follower starts again, and needs only entries, but for about ten seconds. */
+static void begin_without_entries(void)
+{
+    begin();
+    node_crash(follower);
+    write_names(2 * NAMES);
+    simnet_limit(follower, LINK_BYTES_PER_S);
+    node_start(follower);
+}
+
+static void retry_removal(void)
+{
+    const uint64_t end_us = w->now_us + SECONDS(60);
+    enum err err = change(SERVICE_MEMBERS_REMOVE, get_third());
+
+    assert_int_equal(err, ERR_WOULD_LOSE_QUORUM);
+    while (err == ERR_WOULD_LOSE_QUORUM) {
+        assert_true(w->now_us < end_us);
+        err = change(SERVICE_MEMBERS_REMOVE, get_third());
+    }
+    assert_int_equal(err, ERR_OK);
+    catch_up();
+    directed_end_checked(w);
+}
+
+static void a_retried_removal_stops_no_write(void **state)
+{
+    (void)state;
+    begin_without_entries();
+    retry_removal();
+    begin_behind();
+    retry_removal();
+}
+
+static void the_leader_does_not_yield_to_a_receiver_of_entries(void **state)
+{
+    (void)state;
+    begin_without_entries();
+    reach(CATCHUP_ENTRIES);
+    assert_int_equal(change(SERVICE_MEMBERS_REMOVE, leader), ERR_WOULD_LOSE_QUORUM);
+    assert_int_equal(change(SERVICE_MEMBERS_TRANSFER, follower), ERR_TRANSFER_FAILED);
+    assert_int_equal(consensus_term(consensus_of(leader)), first_term);
+    directed_end_checked(w);
+}
+
+static void a_new_leader_refuses_the_removal_too(void **state)
+{
+    struct node *former;
+
+    (void)state;
+    begin_without_entries();
+    reach(CATCHUP_ENTRIES);
+    former = leader;
+    leader = get_third();
+    assert_int_equal(change(SERVICE_MEMBERS_TRANSFER, leader), ERR_OK);
+    assert_int_equal(change(SERVICE_MEMBERS_REMOVE, former), ERR_WOULD_LOSE_QUORUM);
+    directed_end_checked(w);
+}
+
+/* The follower lacks too little to be taken over from libraft. */
+static void a_removal_does_not_rely_on_a_stuck_disk(void **state)
+{
+    (void)state;
+    begin();
+    follower->disk.hold = true;
+    write_names(2);
+    assert_int_equal(change(SERVICE_MEMBERS_REMOVE, get_third()), ERR_WOULD_LOSE_QUORUM);
+    assert_int_equal(get_report().phase, CATCHUP_NONE);
+    directed_end_checked(w);
+}
+
+static void a_removal_accepts_a_follower_that_always_lacks_a_little(void **state)
+{
+    (void)state;
+    begin();
+    simnet_line(w, leader->index, follower->index)->extra_us = MS(4 * WRITE_GAP_MS);
+    write_names(20);
+    assert_false(has_caught_up());
+    assert_int_equal(change(SERVICE_MEMBERS_REMOVE, get_third()), ERR_OK);
+    directed_end_checked(w);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -571,6 +680,11 @@ int main(void)
         cmocka_unit_test(a_loaded_log_has_no_batches),
         cmocka_unit_test(a_follower_leads_only_after_it_has_caught_up),
         cmocka_unit_test(a_learner_is_promoted_only_after_its_snapshot),
+        cmocka_unit_test(a_retried_removal_stops_no_write),
+        cmocka_unit_test(the_leader_does_not_yield_to_a_receiver_of_entries),
+        cmocka_unit_test(a_new_leader_refuses_the_removal_too),
+        cmocka_unit_test(a_removal_does_not_rely_on_a_stuck_disk),
+        cmocka_unit_test(a_removal_accepts_a_follower_that_always_lacks_a_little),
     };
 
     return cmocka_run_group_tests_name("catching up, directed", tests, NULL, NULL);
