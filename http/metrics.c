@@ -132,7 +132,7 @@ static const struct {
     CORE("callsign_lease_questions_total", COUNTER, leases_asked,
          "Heartbeats and lease queries that reached this replica."),
     CORE("callsign_leases_deaf_total", COUNTER, leases_deaf,
-         "Times this leader was suspended for so long that all leases were extended."),
+         "Times this leader extended all leases, because it was suspended or lacked a majority."),
     CORE("callsign_modules", GAUGE, modules, "Modules of lunatic nodes."),
     CORE("callsign_modules_bytes", GAUGE, modules_bytes, "Total size of all modules."),
     CORE("callsign_modules_missing", GAUGE, modules_missing,

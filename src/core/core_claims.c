@@ -21,6 +21,8 @@
  */
 #include "core/core_claims.h"
 
+#include <sys/param.h>
+
 #include "core/core.h"
 #include "core/core_internal.h"
 #include "raft_fsm/commands/command.h"
@@ -319,6 +321,8 @@ static void end_claim(struct core *c, const struct claim_info *i)
 struct claim_scan {
     struct core *core;
     uint64_t now_ms;
+    uint64_t horizon_ms; /* see leases_horizon_ms() */
+    uint64_t stalled_ms; /* time without a majority that has ended since the last scan */
     uint64_t term;
     bool paused;     /* the leader may have missed messages: all timers restart */
     bool look_nodes; /* a node that is down may still have tickets */
@@ -347,6 +351,7 @@ static void on_clock(void *data, const struct claim_info *i, struct claim_clock 
     if (holds) {
         full_ms = (uint64_t)i->ttl_ms + SERVICE_CLAIM_GRACE_MS;
     }
+    clock->end_ms = MIN(clock->end_ms + s->stalled_ms, s->now_ms + full_ms);
     if (s->paused || clock->term != s->term || clock->holds != holds ||
         clock->taken_by != i->taken_by) {
         *clock = (struct claim_clock){.term = s->term,
@@ -361,7 +366,7 @@ static void on_clock(void *data, const struct claim_info *i, struct claim_clock 
             clock->end_ms = s->now_ms;
         }
     }
-    if (s->now_ms >= clock->end_ms) {
+    if (s->horizon_ms >= clock->end_ms) {
         clock->end_ms = s->now_ms + RETRY_MS;
         end_claim(s->core, i);
     }
@@ -390,6 +395,9 @@ void core_claims_turn(struct core *c)
         return;
     }
     s.paused = clock_note_pause(&k->pause, s.now_ms, SCAN_MS + PAUSE_MS) != 0;
+    s.horizon_ms = leases_horizon_ms(&c->leases);
+    s.stalled_ms = c->leases.stalled_ms - k->seen_stalled_ms;
+    k->seen_stalled_ms = c->leases.stalled_ms;
     k->next_scan_ms = s.now_ms + SCAN_MS;
     if (k->look_again) {
         k->look_again = false;

@@ -11,7 +11,8 @@
  * The leader opens an offer to all waiting tickets if no replica takes it. It ends expired claims,
  * and tickets that were not withdrawn in time, by commands that name the ticket. It measures the
  * time with its own clock, from when it saw the ticket first in its own term: after a change of
- * leader every ticket has its full time again.
+ * leader every ticket has its full time again. While the leader lacks a majority, this time stands
+ * still like that of leases (leases.h).
  *
  * Threads: the core thread. Memory: requests belong to the callers; 128 bytes for each command that
  * ends a ticket, until it is applied.
@@ -40,9 +41,10 @@ struct core_claims {
     uint64_t seen_nodes;
     uint64_t next_scan_ms;
     struct clock_pause pause;
-    uint64_t expired; /* number of ticket expiries proposed */
-    uint64_t last_by; /* last number used to take a claim; starts at a random value */
-    bool look_again;  /* the next scan makes all waiting requests check their tickets again */
+    uint64_t seen_stalled_ms; /* `stalled_ms` of the leases at the last scan */
+    uint64_t expired;         /* number of ticket expiries proposed */
+    uint64_t last_by;         /* last number used to take a claim; starts at a random value */
+    bool look_again; /* the next scan makes all waiting requests check their tickets again */
 };
 
 /* `life` is a random number that differs for each process start. */

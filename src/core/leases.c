@@ -40,10 +40,15 @@
  * Why no lease lasts too long
  *
  * A lease ends at most ttl, one scan and one commit after the latest of these events:
- *   - its last heartbeat;
+ *   - its last heartbeat that reached the leader;
  *   - the last change of the leader;
  *   - the end of the last pause of the leader. Time in which the leader did not run, and so could
- *     not receive heartbeats, is added to every lease (`turn_as_leader`).
+ *     not receive heartbeats, is added to every lease (`turn_as_leader`);
+ *   - the end of the last time in which the leader lacked a majority (`leases_note_majority`).
+ *
+ * Pauses and the lack of a majority only move granted_ms forward, and never beyond the present.
+ * Each confirmation lets the leases advance by up to LEASES_UNCONFIRMED_MS, so they also end if all
+ * confirmations are slow.
  *
  *   waiting --turn--> confirming --gate--> done, or held --end settled--> waiting
  *
@@ -169,6 +174,18 @@ static struct lease_ask *first_of(const struct list *queue)
     return LIST_ENTRY(queue->next, struct lease_ask, item.link);
 }
 
+/* Counts the lease from the arrival of a heartbeat. This never shortens it, so it needs no
+ * confirmation. */
+static void restart_clock(struct leases *l, struct node_clock *clock, const struct lease_ask *a)
+{
+    clock->granted_ms = MAX(clock->granted_ms, a->arrived_ms);
+    if (clock->rival_ms != 0 && a->arrived_ms > clock->rival_ms) {
+        clock->rival_ms = 0;
+        l->rivals++;
+        l->rival = a->node_id;
+    }
+}
+
 /* Answers a request after this replica was confirmed as leader (invariant 1). */
 static void settle(struct leases *l, struct lease_ask *a)
 {
@@ -191,14 +208,7 @@ static void settle(struct leases *l, struct lease_ask *a)
     }
     if (a->renew) {
         clock->heard_ms = MAX(clock->heard_ms, a->arrived_ms);
-        if (a->arrived_ms > clock->granted_ms) {
-            clock->granted_ms = a->arrived_ms;
-        }
-        if (clock->rival_ms != 0 && a->arrived_ms > clock->rival_ms) {
-            clock->rival_ms = 0;
-            l->rivals++;
-            l->rival = a->node_id;
-        }
+        restart_clock(l, clock, a);
         a->locks = registry_locks_proof(registry(l), a->node_id);
         l->stats.renewed++;
     }
@@ -322,7 +332,7 @@ static void withdraw(struct leases *l)
 
 struct lease_scan {
     struct leases *leases;
-    uint64_t now_ms;
+    uint64_t horizon_ms;
     unsigned ends; /* expiries proposed in this scan */
 };
 
@@ -333,7 +343,7 @@ static void on_lease(void *data, const struct node_info *lease, struct node_cloc
 
     begin_clock(s->leases, lease, clock);
     end_ms = end_of(clock, lease);
-    if (!clock->ending && s->now_ms >= end_ms && s->ends < ENDS_MAX) {
+    if (!clock->ending && s->horizon_ms >= end_ms && s->ends < ENDS_MAX) {
         propose_end(s->leases, lease, clock);
         s->ends++;
     }
@@ -342,17 +352,46 @@ static void on_lease(void *data, const struct node_info *lease, struct node_cloc
     }
 }
 
+/* Lets the heartbeats in `queue` delay the ends of their leases (invariant 5). */
+static void count_unconfirmed(struct leases *l, const struct list *queue)
+{
+    for (struct list *link = queue->next; link != queue; link = link->next) {
+        const struct lease_ask *a = LIST_ENTRY(link, struct lease_ask, item.link);
+        struct node_info lease;
+        struct node_clock *clock = find_clock(l, a->node_id, &lease);
+
+        if (!a->renew || clock == NULL || clock->ending) {
+            continue;
+        }
+        if (registry_nodes_judge(registry(l), a->node_id, a->incarnation) == ERR_OK) {
+            restart_clock(l, clock, a);
+        }
+    }
+}
+
+uint64_t leases_horizon_ms(const struct leases *l)
+{
+    const uint64_t now_ms = now(l);
+
+    if (now_ms < l->resume_ms) {
+        return 0;
+    }
+    return MIN(now_ms, l->confirmed_ms + LEASES_UNCONFIRMED_MS);
+}
+
 /* Proposes the end of leases that have expired. Scans the leases only if one may have expired or is
  * new. Heartbeats need no scan, because they never make a lease end earlier. */
 static void end_due(struct leases *l, uint64_t now_ms)
 {
-    struct lease_scan s = {.leases = l, .now_ms = now_ms};
+    struct lease_scan s = {.leases = l, .horizon_ms = leases_horizon_ms(l)};
     uint64_t version = registry_nodes_version(registry(l));
 
     if (now_ms - l->scanned_ms < LEASES_SCAN_MS) {
         return;
     }
-    if (now_ms >= l->next_end_ms || version != l->seen_version) {
+    if (s.horizon_ms >= l->next_end_ms || version != l->seen_version) {
+        count_unconfirmed(l, &l->confirming);
+        count_unconfirmed(l, &l->waiting);
         l->seen_version = version;
         l->next_end_ms = UINT64_MAX;
         registry_nodes_walk_clocks(registry(l), on_lease, &s);
@@ -369,16 +408,49 @@ static void begin_leading(struct leases *l)
     l->term = consensus_term(l->consensus);
     l->scanned_revision = registry_revision(registry(l));
     l->next_end_ms = 0;
+    l->confirmed_ms = now(l);
+    l->resume_ms = 0;
 }
 
-static void on_pause(void *data, const struct node_info *lease, struct node_clock *clock)
+struct lease_delay {
+    uint64_t gap_ms;
+    uint64_t now_ms;
+};
+
+static void on_delay(void *data, const struct node_info *lease, struct node_clock *clock)
 {
-    const uint64_t gap_ms = *(const uint64_t *)data;
+    const struct lease_delay *d = data;
 
     (void)lease;
-    clock->granted_ms += gap_ms;
+    clock->granted_ms = MIN(clock->granted_ms + d->gap_ms, d->now_ms);
     if (clock->rival_ms != 0) {
-        clock->rival_ms += gap_ms;
+        clock->rival_ms = MIN(clock->rival_ms + d->gap_ms, d->now_ms);
+    }
+}
+
+/* Adds time in which no heartbeat could succeed to every lease. */
+static void delay_leases(struct leases *l, uint64_t gap_ms)
+{
+    struct lease_delay d = {.gap_ms = gap_ms, .now_ms = now(l)};
+
+    l->stats.deaf++;
+    registry_nodes_walk_clocks(registry(l), on_delay, &d);
+}
+
+void leases_note_majority(struct leases *l)
+{
+    const uint64_t stopped_ms = l->confirmed_ms + LEASES_UNCONFIRMED_MS;
+    uint64_t gap_ms;
+
+    l->confirmed_ms = now(l);
+    if (!leases_leads(l) || l->confirmed_ms <= stopped_ms) {
+        return;
+    }
+    gap_ms = l->confirmed_ms - stopped_ms;
+    delay_leases(l, gap_ms);
+    l->stalled_ms += gap_ms;
+    if (gap_ms >= LEASES_OUTAGE_MS) {
+        l->resume_ms = l->confirmed_ms + LEASES_OUTAGE_MS;
     }
 }
 
@@ -388,8 +460,8 @@ static void turn_as_leader(struct leases *l, uint64_t now_ms, uint64_t gap_ms)
     if (l->term == 0) {
         begin_leading(l);
     } else if (gap_ms != 0) {
-        l->stats.deaf++;
-        registry_nodes_walk_clocks(registry(l), on_pause, &gap_ms);
+        delay_leases(l, gap_ms);
+        l->confirmed_ms = MIN(l->confirmed_ms + gap_ms, now_ms); /* do not add the pause twice */
     }
     end_due(l, now_ms);
     update_silences(l, now_ms);

@@ -14,6 +14,9 @@
  *      proposal is never forwarded to another replica or kept for another term.
  *   3. Time in which this replica did not run, and so received no heartbeats, is added to every
  *      lease.
+ *   4. The leases stand still from LEASES_UNCONFIRMED_MS after this replica was last confirmed as
+ *      leader until it is confirmed again, because no heartbeat can succeed meanwhile.
+ *   5. A heartbeat that waits here for its confirmation already delays the end of its lease.
  *
  * leases.c explains why no lease ends early.
  *
@@ -38,6 +41,11 @@ struct readgate;
 enum {
     LEASES_SCAN_MS = 25,    /* shortest time between two scans for expired leases */
     LEASES_RIVAL_MS = 6000, /* longer than the 5 s between heartbeats of a lunatic node */
+    /* Twice the interval of core_confirm.c, so that a healthy leader does not reach it. */
+    LEASES_UNCONFIRMED_MS = 500,
+    /* After the leases have stood still for this long, none expires for as long again: followers
+     * and clients need some time to deliver their heartbeats. */
+    LEASES_OUTAGE_MS = 1000,
 };
 
 struct leases_stats {
@@ -57,6 +65,9 @@ struct leases {
     uint64_t term;         /* the term in which this replica leads, or 0 if it does not lead */
     uint64_t seen_version; /* version of the leases in the state at the last scan */
     uint64_t next_end_ms;  /* earliest end of the leases seen at the last scan */
+    uint64_t confirmed_ms; /* the last leases_note_majority(), plus the pauses since then */
+    uint64_t stalled_ms;   /* the sum of the times in which the leases stood still (invariant 4) */
+    uint64_t resume_ms;    /* no lease expires before this time */
     uint64_t scanned_ms;
     uint64_t scanned_revision; /* at the last scan, or at the start of the term */
     struct list ending;        /* lease expiries that were proposed and have no result yet */
@@ -80,6 +91,15 @@ void leases_confirmed(struct leases *l);
 /* Proposes the expiry of leases, and sends and answers requests. Call it once per loop iteration,
  * before consensus_flush. */
 void leases_turn(struct leases *l, uint64_t leader);
+
+/* Call it when a periodic confirmation of this replica has succeeded (core_confirm.c). If it leads,
+ * the leases continue from the time at which they stopped (invariant 4). */
+void leases_note_majority(struct leases *l);
+
+/* As leader: the latest deadline that may be treated as passed. That is the current time, unless
+ * the leader lacks a majority or has just regained it. Later deadlines must be postponed by each
+ * increase of l->stalled_ms. */
+uint64_t leases_horizon_ms(const struct leases *l);
 
 /* Calls `a->done` later, in leases_turn or when a frame arrives, unless the request is taken back.
  * While there is no leader, the request waits. */

@@ -269,6 +269,29 @@ def test_a_pause_of_the_only_replica_is_added_to_leases(new_cluster):
     assert gone <= time.monotonic()
 
 
+def test_a_leader_without_a_majority_expires_no_live_node(new_cluster):
+    cluster = new_cluster(flags=["--election-timeout-ms", str(2 * TTL_MS)]).start().wait_healthy()
+    leader, followers = cluster.leader(), cluster.followers()
+    term = leader.state()["term"]
+    for node_id in 7, 8:
+        put_names(leader, node_id, 1)
+        put_node(leader, node_id)
+    for follower in followers:
+        follower.pause()
+    ended = time.monotonic() + TTL_S
+    while time.monotonic() < ended:
+        assert leader.ask("POST", "/api/nodes/7/heartbeat").status == 503
+    for follower in followers:
+        follower.resume()
+
+    def only_the_dead_node_has_expired():
+        assert leader.ask("POST", "/api/nodes/7/heartbeat").status in (200, 503)
+        return leader.ask("GET", "/api/registry/8%2F0").status == 404
+    clusters.eventually("the node without heartbeats expires", only_the_dead_node_has_expired)
+    assert leader.ask("GET", "/api/registry/7%2F0").status == 200
+    assert leader.state()["term"] == term
+
+
 def test_a_restart_grants_the_full_time(cluster):
     put_names(cluster.leader(), 7, 1)
     put_node(cluster.leader(), 7)

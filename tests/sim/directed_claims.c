@@ -274,6 +274,29 @@ static void a_binding_is_not_lost_after_a_start(void **state)
     buf_fini(&bytes);
 }
 
+static bool has_no_claim(struct world *of, void *data)
+{
+    (void)of;
+    (void)data;
+    return registry_claims(leader->core->consensus.fsm.registry) == 0;
+}
+
+/* The holder cannot register its name while the leader lacks a majority. */
+static void time_without_a_majority_is_added_to_a_claim(void **state)
+{
+    (void)state;
+    begin();
+    for (unsigned i = 0; i < 3; i++) {
+        raft_set_election_timeout(&w->nodes[i].core->consensus.raft, 5 * TTL_MS);
+    }
+    world_pass(w, MS(TTL_MS / 2));
+    node_pause(&w->nodes[(leader->index + 1) % 3], MS(TTL_MS));
+    node_pause(&w->nodes[(leader->index + 2) % 3], MS(TTL_MS));
+    assert_false(world_run(w, MS(TTL_MS + TTL_MS / 2 - SOON_MS), has_no_claim, NULL));
+    assert_true(world_run(w, MS(2 * SOON_MS), has_no_claim, NULL));
+    directed_end_checked(w);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -283,6 +306,7 @@ int main(void)
         cmocka_unit_test(a_repeated_claim_gets_the_present_state),
         cmocka_unit_test(a_forgotten_incarnation_has_no_successor),
         cmocka_unit_test(a_binding_is_not_lost_after_a_start),
+        cmocka_unit_test(time_without_a_majority_is_added_to_a_claim),
     };
 
     return cmocka_run_group_tests_name("claims, directed", tests, NULL, NULL);

@@ -155,6 +155,105 @@ static void a_pause_of_the_only_replica_is_added_to_leases(void **state)
     end();
 }
 
+/* --- A leader without a majority ------------------------------------------------------ */
+
+enum { OUTAGE_MS = 2 * TTL_MS, PATIENT_ELECTION_MS = 5 * TTL_MS, SLACK_MS = 100 };
+
+/* Returns a leader that keeps its role during an outage. The node has just got its lease. */
+static struct node *begin_patient(void)
+{
+    directed_begin_real(w, 3);
+    for (unsigned i = 0; i < 3; i++) {
+        raft_set_election_timeout(&w->nodes[i].core->consensus.raft, PATIENT_ELECTION_MS);
+    }
+    assert_int_equal(ask(follower(), TTL_MS), ERR_OK);
+    return world_leader(w);
+}
+
+static void pause_followers(uint64_t length_ms)
+{
+    node_pause(follower(), MS(length_ms));
+    node_pause(follower(), MS(length_ms));
+}
+
+/* Also if the majority is lost just before the end of the lease. */
+static void a_waiting_heartbeat_keeps_its_lease(void **state)
+{
+    (void)state;
+    for (unsigned left_ms = SLACK_MS; left_ms < TTL_MS; left_ms += SLACK_MS) {
+        struct node *leader = begin_patient();
+
+        world_pass(w, MS(TTL_MS - left_ms));
+        pause_followers(OUTAGE_MS);
+        clients_nodes_lease(leader, NODE, 0, NULL, NULL); /* it times out */
+        world_pass(w, MS(OUTAGE_MS + SLACK_MS));
+        assert_int_equal(ask(leader, 0), ERR_OK);
+        assert_ptr_equal(world_leader(w), leader);
+        end();
+    }
+}
+
+/* The leader sees no heartbeat until some time after the outage. */
+static void a_heartbeat_may_follow_an_outage(void **state)
+{
+    (void)state;
+    for (unsigned left_ms = LEASES_UNCONFIRMED_MS + 10; left_ms < TTL_MS; left_ms += SLACK_MS / 2) {
+        begin_patient();
+        world_pass(w, MS(TTL_MS - left_ms));
+        pause_followers(OUTAGE_MS);
+        world_pass(w, MS(OUTAGE_MS + LEASES_OUTAGE_MS - SLACK_MS));
+        assert_int_equal(ask(follower(), 0), ERR_OK);
+        end();
+    }
+}
+
+static void a_dead_node_gets_the_rest_of_its_lease_after_an_outage(void **state)
+{
+    (void)state;
+    begin_patient();
+    pause_followers(OUTAGE_MS);
+    world_pass(w, MS(OUTAGE_MS));
+    assert_in_range(wait_down(TTL_MS), TTL_MS - LEASES_UNCONFIRMED_MS - SLACK_MS, TTL_MS);
+    end();
+}
+
+static void a_pause_of_all_replicas_is_added_once(void **state)
+{
+    struct node *leader = begin_patient();
+
+    (void)state;
+    world_pass(w, MS(TTL_MS / 2));
+    pause_followers(OUTAGE_MS);
+    node_pause(leader, MS(OUTAGE_MS));
+    world_pass(w, MS(OUTAGE_MS));
+    assert_in_range(wait_down(TTL_MS), TTL_MS / 2 - SLACK_MS, TTL_MS / 2 + SLACK_MS);
+    end();
+}
+
+/* Returns how long a lease lasts if the leader's messages take `delay_ms`. */
+static uint64_t measure_lease(uint64_t delay_ms)
+{
+    struct node *leader = begin_patient();
+    uint64_t lasted_ms;
+
+    for (unsigned i = 0; i < 3; i++) {
+        simnet_line(w, leader->index, i)->extra_us = MS(delay_ms);
+    }
+    lasted_ms = wait_down(5 * TTL_MS);
+    end();
+    return lasted_ms;
+}
+
+static void slow_confirmations_do_not_keep_a_dead_node(void **state)
+{
+    (void)state;
+    assert_in_range(measure_lease(0), TTL_MS - 10, TTL_MS + SLACK_MS);
+    assert_in_range(measure_lease(200), TTL_MS, TTL_MS + 200 + SLACK_MS);
+    assert_in_range(measure_lease(700), TTL_MS, 3 * TTL_MS);
+}
+
+/* --- Names and frames ------------------------------------------------------------------- */
+
 enum { QUEUED = COMMAND_BATCH_COUNT_MAX + 100 };
 
 struct queued_put {
@@ -405,6 +504,11 @@ int main(void)
         cmocka_unit_test(a_paused_leader_ends_no_lease),
         cmocka_unit_test(a_paused_leader_renews_no_ended_lease),
         cmocka_unit_test(a_pause_of_the_only_replica_is_added_to_leases),
+        cmocka_unit_test(a_waiting_heartbeat_keeps_its_lease),
+        cmocka_unit_test(a_heartbeat_may_follow_an_outage),
+        cmocka_unit_test(a_dead_node_gets_the_rest_of_its_lease_after_an_outage),
+        cmocka_unit_test(a_pause_of_all_replicas_is_added_once),
+        cmocka_unit_test(slow_confirmations_do_not_keep_a_dead_node),
         cmocka_unit_test(no_name_is_registered_without_a_lease),
         cmocka_unit_test(frames_that_lie_are_refused),
         cmocka_unit_test(a_long_lease_lasts_its_whole_time),
