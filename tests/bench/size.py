@@ -66,7 +66,8 @@ ROWS = {
                 ("files of a replica; read from its disk, MB", "files_mb", "read_mb"),
                 ("the disk needs for these reads, s", "read_s")],
     "slowest-restart": [("**the same with the longest log**, s", "seconds"),
-                        ("that log: MB; changes of names", "log_mb", "names")],
+                        ("that log: MB; changes of names", "log_mb", "names"),
+                        ("longest iteration of a replica, s", "stall_s")],
 }
 TOTALS = (("**in all scenes with writes**: elections", "elections", sum),
           ("lost locks", "locks_lost", sum),

@@ -22,6 +22,7 @@ HOLDERS = 3
 AFTERMATH_S = 3  # for which the writes continue after a scene
 SERVE_LIMIT_S = 200
 CYCLE_LIMIT_S = 900
+STALL_METRIC = "callsign_loop_stall_max_seconds"
 
 # The default rules for a snapshot (docs/decisions/0090-bytes-of-the-log.md).
 ENTRIES_MIN = 16384
@@ -192,7 +193,8 @@ class Scenes:
         figures = self.restart()
         if snapshot_index(self.system, oldest) != first_index:
             raise RuntimeError("a snapshot has shortened the log: compare the rules with this file")
-        return figures | {"names": names, "log_mb": log_bytes / 1e6}
+        stall_s = max(self.system.metric(member, STALL_METRIC) for member in members)
+        return figures | {"names": names, "log_mb": log_bytes / 1e6, "stall_s": stall_s}
 
     def backup(self) -> Figures:
         file = self.system.folder.with_name("backup")
