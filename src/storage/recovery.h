@@ -98,7 +98,7 @@ struct recovery {
     bool mark_lost;
     bool bootstrap_undone; /* the bootstrap was not finished and is undone */
 
-    uint64_t start_index; /* the index of the first entry */
+    uint64_t start_index;       /* the index of the first entry */
     struct raft_entry *entries; /* each is a batch of its own: `batch` equals `buf.base` */
     size_t n_entries;
     size_t capacity;
