@@ -4,11 +4,10 @@
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
-#include <sys/stat.h>
 
 #include "base/plaintext.h"
+#include "client/c/call.h"
 #include "client/c/net/channel.h"
-#include "command/options.h"
 
 enum {
     PROBE_TIMEOUT_MS = 2000, /* a silent address delays the command by this time */
@@ -22,16 +21,11 @@ struct probe_request {
     char identity[CHANNEL_TYPE_MAX]; /* "" until a response has it */
 };
 
-struct probe_group {
-    struct probe_request requests[PROBE_REQUESTS_MAX];
-    size_t count;
-};
-
 struct cluster_probe {
     CURLM *multi;
     struct curl_slist *headers;
-    struct probe_group chosen;
-    struct probe_group named;
+    struct probe_request requests[PROBE_REQUESTS_MAX];
+    size_t count;
 };
 
 static size_t on_probe_header(const char *bytes, size_t size, size_t count, void *data)
@@ -77,28 +71,26 @@ static CURLU *make_probe_url(const char *address, const char *scheme)
     return url;
 }
 
-/* Adds a request without credentials. Returns its handle, which the group owns, or NULL. */
-static CURL *add_request(struct cluster_probe *p, struct probe_group *group, const char *address,
-                         const char *scheme)
+static void add_request(struct cluster_probe *p, const char *address, const char *scheme)
 {
     struct probe_request *request;
     CURL *curl;
 
-    if (group->count == PROBE_REQUESTS_MAX) {
-        return NULL;
+    if (p->count == PROBE_REQUESTS_MAX) {
+        return;
     }
-    request = &group->requests[group->count];
+    request = &p->requests[p->count];
     request->url = make_probe_url(address, scheme);
     if (request->url == NULL) {
-        return NULL;
+        return;
     }
     curl = curl_easy_init();
     if (curl == NULL) {
         curl_url_cleanup(request->url);
-        return NULL;
+        return;
     }
     request->curl = curl;
-    group->count++;
+    p->count++;
 
     (void)curl_easy_setopt(curl, CURLOPT_CURLU, request->url);
     (void)curl_easy_setopt(curl, CURLOPT_NOBODY, 1L);
@@ -114,7 +106,6 @@ static CURL *add_request(struct cluster_probe *p, struct probe_group *group, con
     /* Otherwise libcurl waits for a silent name server after the timeout. */
     (void)curl_easy_setopt(curl, CURLOPT_QUICK_EXIT, 1L);
     (void)curl_multi_add_handle(p->multi, curl);
-    return curl;
 }
 
 static bool has_http_scheme(const char *address)
@@ -123,131 +114,81 @@ static bool has_http_scheme(const char *address)
            strncasecmp(address, "https://", strlen("https://")) == 0;
 }
 
-static void ask_named(struct cluster_probe *p, const char *address)
+static void add_address(struct cluster_probe *p, const char *address)
 {
     if (has_http_scheme(address)) {
-        (void)add_request(p, &p->named, address, NULL);
+        add_request(p, address, NULL);
     } else if (strstr(address, "://") == NULL) {
-        (void)add_request(p, &p->named, address, "http");
-        (void)add_request(p, &p->named, address, "https");
+        add_request(p, address, "http");
+        add_request(p, address, "https");
     }
 }
 
-/* A pipe can be read only once, and the command itself needs its content. */
-static bool is_pipe(const char *path)
-{
-    struct stat status;
-
-    return path != NULL && stat(path, &status) == 0 && S_ISFIFO(status.st_mode);
-}
-
-/* The cluster may require the client's certificate, which only a verified server gets. */
-static void offer_certificate(CURL *curl, const struct options *o)
-{
-    if (is_pipe(o->ca_file) || is_pipe(o->cert_file) || is_pipe(o->key_file)) {
-        return;
-    }
-    (void)curl_easy_setopt(curl, CURLOPT_SSL_VERIFYPEER, 1L);
-    (void)curl_easy_setopt(curl, CURLOPT_SSL_VERIFYHOST, 2L);
-    if (o->ca_file != NULL) {
-        (void)curl_easy_setopt(curl, CURLOPT_CAINFO, o->ca_file);
-        (void)curl_easy_setopt(curl, CURLOPT_CAPATH, NULL);
-    }
-    (void)curl_easy_setopt(curl, CURLOPT_SSLCERT, o->cert_file);
-    (void)curl_easy_setopt(curl, CURLOPT_SSLKEY, o->key_file);
-}
-
-static void ask_chosen(struct cluster_probe *p, const struct options *o, const char *endpoint)
-{
-    const bool has_tls_file = o->ca_file != NULL || o->cert_file != NULL || o->key_file != NULL;
-    CURL *curl = NULL;
-
-    if (has_http_scheme(endpoint)) {
-        curl = add_request(p, &p->chosen, endpoint, NULL);
-    } else if (strstr(endpoint, "://") == NULL) {
-        curl = add_request(p, &p->chosen, endpoint, has_tls_file ? "https" : "http");
-    }
-    if (curl != NULL && o->cert_file != NULL) {
-        offer_certificate(curl, o);
-    }
-}
-
-static bool has_any_identity(const struct probe_group *group)
-{
-    for (size_t i = 0; i < group->count; i++) {
-        if (group->requests[i].identity[0] != '\0') {
-            return true;
-        }
-    }
-    return false;
-}
-
-static bool has_common_identity(const struct cluster_probe *p)
-{
-    for (size_t i = 0; i < p->named.count; i++) {
-        const char *named = p->named.requests[i].identity;
-
-        for (size_t j = 0; j < p->chosen.count; j++) {
-            if (named[0] != '\0' && strcmp(named, p->chosen.requests[j].identity) == 0) {
-                return true;
-            }
-        }
-    }
-    return false;
-}
-
-/* Waits until the groups have a common identity, or all requests have ended. */
-static bool are_groups_different(struct cluster_probe *p)
+static void run_requests(struct cluster_probe *p)
 {
     int running = 0;
 
-    while (curl_multi_perform(p->multi, &running) == CURLM_OK) {
-        if (has_common_identity(p)) {
-            return false;
-        }
-        if (running == 0) {
-            return has_any_identity(&p->chosen) && has_any_identity(&p->named);
-        }
+    while (curl_multi_perform(p->multi, &running) == CURLM_OK && running > 0) {
         if (curl_multi_poll(p->multi, NULL, 0, PROBE_TIMEOUT_MS, NULL) != CURLM_OK) {
             break;
         }
     }
-    return false;
 }
 
-static void free_requests(struct cluster_probe *p, struct probe_group *group)
+/* Leaves only the identities and the count of `p` valid. */
+static void ask_addresses(struct cluster_probe *p, const char *const *addresses, size_t count)
 {
-    for (size_t i = 0; i < group->count; i++) {
-        (void)curl_multi_remove_handle(p->multi, group->requests[i].curl);
-        curl_easy_cleanup(group->requests[i].curl);
-        curl_url_cleanup(group->requests[i].url);
+    if (!channel_start_library()) {
+        return;
     }
+    p->multi = curl_multi_init();
+    if (p->multi == NULL) {
+        return;
+    }
+    p->headers = curl_slist_append(NULL, "Callsign-Cluster: *");
+    for (size_t i = 0; i < count; i++) {
+        add_address(p, addresses[i]);
+    }
+    run_requests(p);
+
+    for (size_t i = 0; i < p->count; i++) {
+        (void)curl_multi_remove_handle(p->multi, p->requests[i].curl);
+        curl_easy_cleanup(p->requests[i].curl);
+        curl_url_cleanup(p->requests[i].url);
+    }
+    curl_slist_free_all(p->headers);
+    (void)curl_multi_cleanup(p->multi);
 }
 
-bool cluster_probe_finds_other(const struct options *o, const char *const *addresses, size_t count)
+static size_t count_identity(const struct cluster_probe *p, const char *identity)
+{
+    size_t count = 0;
+
+    for (size_t i = 0; i < p->count; i++) {
+        if (strcmp(p->requests[i].identity, identity) == 0) {
+            count++;
+        }
+    }
+    return count;
+}
+
+enum cluster_probe_result cluster_probe_compare(struct callsign *c, const char *const *addresses,
+                                                size_t count, struct callsign_answer *ret_answer)
 {
     struct cluster_probe p = {.multi = NULL};
-    bool is_other;
+    struct callsign_cluster cluster;
+    struct call_levels levels;
 
-    if (count == 0 || !channel_start_library()) {
-        return false;
+    ask_addresses(&p, addresses, count);
+    if (count_identity(&p, "") == p.count) {
+        return CLUSTER_PROBE_SILENT;
     }
-    p.multi = curl_multi_init();
-    if (p.multi == NULL) {
-        return false;
+    /* This request takes the way of the command itself, also to the cached members. */
+    if (call_status(c, &cluster, &levels, ret_answer) != CALLSIGN_DONE) {
+        return CLUSTER_PROBE_FAILED;
     }
-    p.headers = curl_slist_append(NULL, "Callsign-Cluster: *");
-    for (size_t i = 0; i < count; i++) {
-        ask_named(&p, addresses[i]);
+    if (levels.identity[0] != '\0' && count_identity(&p, levels.identity) > 0) {
+        return CLUSTER_PROBE_SAME;
     }
-    for (size_t i = 0; i < o->endpoints_count; i++) {
-        ask_chosen(&p, o, o->endpoints[i]);
-    }
-    is_other = are_groups_different(&p);
-
-    free_requests(&p, &p.named);
-    free_requests(&p, &p.chosen);
-    curl_slist_free_all(p.headers);
-    (void)curl_multi_cleanup(p.multi);
-    return is_other;
+    return CLUSTER_PROBE_OTHER;
 }

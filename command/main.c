@@ -56,6 +56,14 @@ static bool is_regular(const char *path)
 
 /* Reports a mistake in the command line or the settings. The text is printed with --json too,
  * because scripts for release 0.8.0 look for it on standard error. */
+static void report_failure(const struct options *o, const struct callsign_answer *answer)
+{
+    (void)fprintf(stderr, "callsign: %s\n", answer->message);
+    if (o->json) {
+        print_failure_json(stdout, answer);
+    }
+}
+
 static void report_usage(const struct options *o, enum callsign_result result, const char *why)
 {
     (void)fprintf(stderr, "callsign: %s\n", why);
@@ -121,6 +129,7 @@ run_with_handle(struct callsign *c, const struct callsign_config *config, const 
 {
     const enum print_form form = choose_form(o);
     static struct member_sharing members;
+    struct callsign_answer refusal;
     enum callsign_result result;
 
     member_sharing_init(&members, c->transport, o);
@@ -133,7 +142,10 @@ run_with_handle(struct callsign *c, const struct callsign_config *config, const 
     member_sharing_start(&members);
     print_use_colors(form != PRINT_JSON && wants_colors(o));
     print_use_headers(o->headers);
-    if (o->command == OPTIONS_GATEWAY) {
+    if (!settings_check_destruction(o, c, &refusal)) {
+        report_failure(o, &refusal);
+        result = refusal.result;
+    } else if (o->command == OPTIONS_GATEWAY) {
         result = gateway_run(c, o->env_id, &o->gateway);
     } else {
         result = command_run(c, config, o, form);

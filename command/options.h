@@ -257,6 +257,7 @@ struct options {
     const char *cert_file;
     const char *key_file;
     bool insecure_token;
+    bool is_cluster_by_default; /* no option, variable or enclosing `run` has chosen it */
     bool fixed_endpoints;
     bool given[OPTIONS_SPECS_MAX]; /* which rows of options_specs are on the command line */
     bool has_options;

@@ -17,6 +17,8 @@
 #include "base/decimal.h"
 #include "base/plaintext.h"
 #include "base/spelling.h"
+#include "base/utf8.h"
+#include "client/c/call.h"
 #include "command/cluster_probe.h"
 #include "command/run/job_variables.h"
 
@@ -488,7 +490,8 @@ static bool is_cluster_by_default(const struct options *o)
     return !takes_cluster_of_lock() && !job_variables_share_endpoint(o);
 }
 
-static bool is_other_cluster_at(const struct options *o, const char *list)
+static enum cluster_probe_result probe_list(struct callsign *c, const char *list,
+                                            struct callsign_answer *ret_answer)
 {
     const char *addresses[CALLSIGN_ENDPOINTS_MAX];
     char copy[VARIABLE_BYTES_MAX];
@@ -503,48 +506,61 @@ static bool is_other_cluster_at(const struct options *o, const char *list)
             addresses[count++] = item;
         }
     }
-    return cluster_probe_finds_other(o, addresses, count);
+    return cluster_probe_compare(c, addresses, count, ret_answer);
 }
 
-static bool is_profile_of_other_cluster(const struct options *o, const char *name)
+/* Probes the cluster that an entry of the environment would select if it were spelt correctly. */
+static enum cluster_probe_result probe_variable(struct callsign *c, const char *entry,
+                                                struct callsign_answer *ret_answer)
 {
+    const char *meant = find_meant_variable(entry);
     struct options profile;
+    const char *value;
 
-    if (!inspect_profile(name, &profile)) {
-        return false;
+    if (meant == NULL) {
+        return CLUSTER_PROBE_SILENT;
     }
-    return cluster_probe_finds_other(o, profile.endpoints, profile.endpoints_count);
-}
-
-/* Whether an entry of the environment, if it had set the variable `meant`, would definitely have
- * selected another cluster than that of `o`. */
-static bool leads_to_other_cluster(const struct options *o, const char *entry, const char *meant)
-{
-    const char *value = entry + strcspn(entry, "=") + 1;
-
+    value = entry + strcspn(entry, "=") + 1;
     if (strcmp(meant, "CALLSIGN_ENDPOINTS") == 0) {
-        return is_other_cluster_at(o, value);
+        return probe_list(c, value, ret_answer);
     }
-    if (strcmp(meant, "CALLSIGN_PROFILE") == 0) {
-        return is_profile_of_other_cluster(o, value);
+    if (strcmp(meant, "CALLSIGN_PROFILE") == 0 && inspect_profile(value, &profile)) {
+        return cluster_probe_compare(c, profile.endpoints, profile.endpoints_count, ret_answer);
     }
-    return false;
+    return CLUSTER_PROBE_SILENT;
 }
 
-/* Enforces invariant 7. The cluster of `o` must have been chosen, and not by an option. */
-static bool check_destruction(const struct options *o, char *ret_why)
+static void refuse_destruction(const char *entry, struct callsign_answer *ret_answer)
 {
-    if (!options_is_destructive(o) || !is_cluster_by_default(o)) {
+    char why[OPTIONS_WHY_MAX];
+    const int name_len = (int)strcspn(entry, "=");
+
+    (void)fail(why,
+               "nothing was changed, because %.*s leads to another cluster than the default one: "
+               "rename it to %s, unset it, or use --endpoint or --profile",
+               name_len, entry, find_meant_variable(entry));
+    *ret_answer = (struct callsign_answer){.has_entry = false};
+    (void)call_finish(ret_answer, CALLSIGN_INVALID, "usage", "");
+    (void)utf8_copy_printable(why, strlen(why), ret_answer->message,
+                              sizeof(ret_answer->message) - 1);
+}
+
+bool settings_check_destruction(const struct options *o, struct callsign *c,
+                                struct callsign_answer *ret_answer)
+{
+    if (!options_is_destructive(o) || !o->is_cluster_by_default) {
         return true;
     }
     for (char **entry = environ; entry != NULL && *entry != NULL; entry++) {
-        const char *meant = find_meant_variable(*entry);
-
-        if (meant != NULL && leads_to_other_cluster(o, *entry, meant)) {
-            return fail(ret_why,
-                        "nothing was changed, because %.*s leads to another cluster than the "
-                        "default one: rename it to %s, unset it, or use --endpoint or --profile",
-                        (int)strcspn(*entry, "="), *entry, meant);
+        switch (probe_variable(c, *entry, ret_answer)) {
+        case CLUSTER_PROBE_SILENT:
+        case CLUSTER_PROBE_SAME:
+            break;
+        case CLUSTER_PROBE_OTHER:
+            refuse_destruction(*entry, ret_answer);
+            return false;
+        case CLUSTER_PROBE_FAILED:
+            return false;
         }
     }
     return true;
@@ -668,9 +684,7 @@ bool settings_complete(struct options *o, char *ret_why)
         o->endpoints[o->endpoints_count++] = OPTIONS_ENDPOINT_DEFAULT;
     }
     choose_environment(o);
-    if (done && !has_cluster_option && !check_destruction(o, ret_why)) {
-        return false;
-    }
+    o->is_cluster_by_default = done && !has_cluster_option && is_cluster_by_default(o);
     if (done && o->ca_file != NULL && uses_tls(o)) {
         return check_ca(o->ca_file, ret_why);
     }

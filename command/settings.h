@@ -35,8 +35,13 @@
 #include "command/options.h"
 
 /* Completes the options of a command, and checks its CA file. On failure, returns false, and
- * `ret_why` (OPTIONS_WHY_MAX bytes) has the reason. May wait for the network, for invariant 7. */
+ * `ret_why` (OPTIONS_WHY_MAX bytes) has the reason. */
 bool settings_complete(struct options *o, char *ret_why);
+
+/* Enforces invariant 7, for which it may wait for the network. Returns false if the command must
+ * not run, also because the default cluster cannot be asked. `ret_answer` then has the reason. */
+bool settings_check_destruction(const struct options *o, struct callsign *c,
+                                struct callsign_answer *ret_answer);
 
 /* Prints a warning for each variable that nearly matches one of the command, unless an option has
  * its value. The `arguments` end with NULL. */

@@ -10,9 +10,8 @@ import threading
 import pytest
 
 import api
-import certs
 import cluster as clusters
-from command import DONE, USAGE, callsign, on_terminal, url
+from command import DONE, UNAVAILABLE, USAGE, callsign, on_terminal, url
 
 
 @pytest.fixture
@@ -158,23 +157,42 @@ def recording_proxy(folder, identity):
             server.shutdown()
 
 
-def test_the_misspelt_address_gets_no_credentials(tmp_path):
-    folder = tmp_path / "certs"
-    certs.make(folder, "http", api.HOST)
-    certs.make(folder, "replica", 1)
-    (folder / "token").write_text("secret")
-    with (recording_proxy(folder, "a" * 32) as (chosen, at_chosen),
-          recording_proxy(folder, "b" * 32) as (named, at_named)):
-        env = write_profiles(tmp_path, f"endpoint = {chosen}\nca = {folder}/ca.crt\n"
-                                       f"cert = {folder}/replica-1.crt\n"
-                                       f"key = {folder}/replica-1.key\n"
-                                       f"token-file = {folder}/token\n")
+def test_the_misspelt_address_gets_no_credentials(new_cluster, tmp_path):
+    own = new_cluster(1, name="own").secure()
+    first = start_identified(own)
+    (tmp_path / "token").write_text(first.access.token)
+    env = write_profiles(tmp_path, f"endpoint = {url(first)}\nca = {own.certs}/ca.crt\n"
+                                   f"cert = {own.certs}/replica-1.crt\n"
+                                   f"key = {own.certs}/replica-1.key\n"
+                                   f"token-file = {tmp_path}/token\n")
+    with recording_proxy(own.certs, "b" * 32) as (named, at_named):
         check_refused(env | {"CALLSIGN_ENDPOINT": named.replace("://", "://user:password@")})
     [(headers, certificate)] = at_named
     assert "Authorization" not in headers
     assert certificate is None
-    [(_, certificate)] = at_chosen
-    assert certificate is not None
+
+
+def test_the_default_cluster_is_recognized_through_its_cached_members(new_cluster, other, tmp_path):
+    own = new_cluster(3, name="own").start().wait_healthy()
+    given, remaining = map(wait_identified, own.followers())
+    env = write_profiles(tmp_path, f"endpoint = {url(given)}\n")
+    env["CACHE_DIRECTORY"] = str(tmp_path)
+
+    def has_cached_all():
+        assert callsign("value", "set", "k", "v", env=env).returncode == DONE
+        saved = "".join(file.read_text() for file in tmp_path.glob("callsign/members/*"))
+        return all(f":{replica.http_port}" in saved for replica in own)
+
+    clusters.eventually("the members are cached", has_cached_all)
+    given.kill()
+    check_refused(env | {"CALLSIGN_ENDPOINT": url(other)})
+    check_accepted(remaining, env | {"CALLSIGN_ENDPOINT": url(remaining)})
+
+
+def test_an_unreachable_default_cluster_is_reported_as_such(other, tmp_path):
+    env = write_profiles(tmp_path, f"endpoint = {api.HOST}:{clusters.free_port()}\n")
+    done = callsign("env", "remove", 9, env=env | {"CALLSIGN_ENDPOINT": url(other)})
+    assert done.returncode == UNAVAILABLE, done
 
 
 def test_a_harmless_misspelling_prevents_no_removal(replica):
