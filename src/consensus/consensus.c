@@ -30,7 +30,7 @@ static bool on_may_snapshot(void *data)
 {
     struct consensus *c = data;
 
-    return guard_may_snapshot(&c->raftio.guard) && !retake_is_paused(&c->raftio);
+    return retake_may_snapshot(&c->raftio);
 }
 
 /* --- Start and stop -------------------------------------------------------- */

@@ -66,9 +66,17 @@ bool retake_is_due(const struct raftio *x)
     return x->retake.is_needed && read_clock(x) >= x->retake.due_ms;
 }
 
-bool retake_is_paused(const struct raftio *x)
+bool retake_may_snapshot(const struct raftio *x)
 {
-    return x->retake.is_needed && read_clock(x) < x->retake.not_before_ms;
+    const struct retake *t = &x->retake;
+
+    if (t->is_beginning) {
+        return true;
+    }
+    if (t->is_needed && read_clock(x) < t->not_before_ms) {
+        return false;
+    }
+    return guard_may_snapshot(&x->guard);
 }
 
 /* --- A snapshot without a new entry ----------------------------------------------- */
@@ -121,14 +129,18 @@ static void begin_snapshot(struct raftio *x)
 {
     struct raft *r = x->raft;
     struct raft_snapshot *s = &r->snapshot.pending;
+    int rv;
 
-    if (r->fsm->snapshot(r->fsm, &s->bufs, &s->n_bufs) != 0) {
-        return; /* a change of the members or a restore must end first */
+    x->retake.is_beginning = true;
+    rv = r->fsm->snapshot(r->fsm, &s->bufs, &s->n_bufs);
+    x->retake.is_beginning = false;
+    if (rv != 0) {
+        return; /* a restore must end first */
     }
     s->index = r->last_applied;
     s->term = guard_term_of(r, r->last_applied);
-    s->configuration_index = r->configuration_index;
-    guard_copy_configuration(&r->configuration, &s->configuration);
+    s->configuration_index = x->guard.committed_index;
+    guard_copy_configuration(&x->guard.committed, &s->configuration);
     x->retake.encoding = (struct raft_io_async_work){.data = r, .work = encode_state};
     if (r->io->async_work(r->io, &x->retake.encoding, on_encoded) != 0) {
         end_snapshot(r);
@@ -143,7 +155,7 @@ static bool can_begin(const struct raftio *x)
         return false;
     }
     /* After a start, the configuration can be newer than the state. */
-    if (r->configuration_index > r->last_applied) {
+    if (x->guard.committed_index > r->last_applied) {
         return false;
     }
     /* Only a snapshot from the leader may be on a disk without any entry. */
@@ -154,7 +166,11 @@ void retake_turn(struct raftio *x)
 {
     const struct retake *t = &x->retake;
 
-    if (t->is_needed && read_clock(x) >= t->due_ms + LIBRAFT_FIRST_MS && can_begin(x)) {
+    if (!t->is_needed || read_clock(x) < t->due_ms + LIBRAFT_FIRST_MS) {
+        return;
+    }
+    guard_track_configuration(&x->guard);
+    if (can_begin(x)) {
         begin_snapshot(x);
     }
 }

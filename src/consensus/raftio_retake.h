@@ -11,6 +11,8 @@
  *   2. After a failed write, no snapshot begins for a pause. It doubles while the faults continue.
  *   3. This module begins a snapshot only if libraft does not, because only a snapshot of libraft
  *      also shortens the log in memory.
+ *   4. Its snapshots have the committed configuration, so they need not wait for a change of the
+ *      members (GUARD_KEEP_COMMITTED_CONFIG). That change may need the follower too.
  *
  * Threads: the core thread. Memory: in struct raftio.
  */
@@ -33,7 +35,8 @@ struct retake {
     struct retake_faults unwritten;
     struct retake_faults unread;
     bool is_needed;
-    raft_time due_ms;        /* if `is_needed`: when the snapshot is due */
+    bool is_beginning; /* this module, not libraft, is asking the state machine for a snapshot */
+    raft_time due_ms;  /* if `is_needed`: when the snapshot is due */
     raft_time not_before_ms; /* the end of the pause after a failed write */
     unsigned pause_ms;       /* the length of the last pause; 0 before the first fault */
     struct raft_io_async_work encoding;
@@ -46,8 +49,8 @@ void retake_note_unread(struct raftio *x, const char *why);
 /* Whether a snapshot is due, whatever the length of the log. */
 bool retake_is_due(const struct raftio *x);
 
-/* Whether no snapshot may begin now. */
-bool retake_is_paused(const struct raftio *x);
+/* Whether a snapshot may begin now, by invariant 2 and the guard. */
+bool retake_may_snapshot(const struct raftio *x);
 
 /* Begins a snapshot that is overdue. Call it in each loop iteration. */
 void retake_turn(struct raftio *x);

@@ -12,6 +12,12 @@ enum {
     COMPLAIN_MS = 60000,
 };
 
+/* Also before its first commit, which may need the replica that is catching up. */
+static bool is_leader(const struct consensus *c)
+{
+    return consensus_leads(c);
+}
+
 static void add_catchup(const struct replica *r, uint64_t id, struct service_catchups *all)
 {
     struct catchup_report report;
@@ -32,7 +38,7 @@ void replica_list_catchups(const struct replica *r, struct service_catchups *ret
     const struct consensus *c = &r->core.consensus;
 
     ret_all->count = 0;
-    if (!consensus_leads_for_sure(c)) {
+    if (!is_leader(c)) {
         add_catchup(r, r->config->id, ret_all);
         return;
     }
@@ -77,7 +83,7 @@ static bool has_succeeded(const struct replica *r, const struct replica_catchup 
     if (logged->id == r->config->id) {
         return c->fsm.restores > logged->restores;
     }
-    if (!consensus_leads_for_sure(c)) {
+    if (!is_leader(c)) {
         return false;
     }
     consensus_catchup(c, logged->id, &report);
@@ -138,7 +144,7 @@ static void log_snapshot_faults(struct replica *r)
         r->logged_unread = t->unread.count;
         log_event(LOG_ERROR, "snapshot_unreadable", "data_dir=%s why=%s action=%s",
                   LOG_Q(r->config->data_dir), LOG_Q(t->unread.why),
-                  LOG_Q("check this disk; this replica writes a new snapshot from its memory"));
+                  LOG_Q("check this disk; this replica tries to write a new snapshot"));
     }
     if (r->logged_unwritten != t->unwritten.count) {
         r->logged_unwritten = t->unwritten.count;

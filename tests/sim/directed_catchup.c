@@ -359,6 +359,23 @@ static void a_damaged_snapshot_is_replaced_without_a_commit(void **state)
     }
 }
 
+static void remove_third(struct node *n, void *arg)
+{
+    (void)arg;
+    assert_int_equal(consensus_remove(consensus_of(n), w->nodes[(n->index + 2) % 3].id), ERR_OK);
+}
+
+static void a_damaged_snapshot_is_replaced_during_a_change_of_the_members(void **state)
+{
+    (void)state;
+    begin_with_damage(3);
+    node_run(leader, remove_third, NULL);
+    assert_true(world_run(w, SECONDS(5), is_follower_complete, NULL));
+    catch_up();
+    assert_int_equal(consensus_members(consensus_of(follower)), 2);
+    directed_end_checked(w);
+}
+
 static void a_damaged_snapshot_on_a_full_disk_is_reported(void **state)
 {
     (void)state;
@@ -670,6 +687,7 @@ int main(void)
         cmocka_unit_test(a_follower_that_is_down_is_not_too_slow),
         cmocka_unit_test(a_lost_piece_restarts_the_transfer),
         cmocka_unit_test(a_damaged_snapshot_is_replaced_without_a_commit),
+        cmocka_unit_test(a_damaged_snapshot_is_replaced_during_a_change_of_the_members),
         cmocka_unit_test(a_damaged_snapshot_on_a_full_disk_is_reported),
         cmocka_unit_test(a_read_is_retried_if_no_snapshot_can_be_written),
         cmocka_unit_test(a_failed_snapshot_is_repeated_after_growing_pauses),
