@@ -1,3 +1,27 @@
+/*
+ * The search looks for a known client in the places where a program can stand. It splits each
+ * argument at blanks and shell operators, so that it also reads the script of `sh -c`. For example:
+ *
+ *     sudo -u app sh -c 'cd /srv && docker compose up'
+ *
+ *     word     read at           what it is                        the next word is at
+ *     sudo     AT_PROGRAM        a wrapper                         AT_PROGRAM
+ *     -u       AT_PROGRAM        an option of the wrapper          AT_OPTION_VALUE
+ *     app      AT_OPTION_VALUE   taken as the value of -u          AT_PROGRAM
+ *     sh       AT_PROGRAM        a wrapper                         AT_PROGRAM
+ *     -c       AT_PROGRAM        an option that precedes a script  AT_PROGRAM
+ *     cd       AT_PROGRAM        another program                   AT_ARGUMENT
+ *     /srv     AT_ARGUMENT       skipped                           AT_ARGUMENT
+ *     &&       AT_ARGUMENT       the start of another command      AT_PROGRAM
+ *     docker   AT_PROGRAM        a client, which is the result
+ *
+ * In `echo docker`, the second word is only an argument, so nothing is found.
+ *
+ * The result is a guess, which is enough to choose a message. The search does not know which
+ * options take a value, so it compares the word after an option with the clients too. That finds
+ * the client in `sudo -n docker ps`, but also reports one for `sudo -u docker make`. It neither
+ * interprets quotes nor reads the files of scripts.
+ */
 #include "command/run/remote_work.h"
 
 #include <ctype.h>

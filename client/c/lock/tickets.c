@@ -1,3 +1,32 @@
+/*
+ * The life of one ticket, with a TTL of 12 s. The times of heartbeats are those at which they were
+ * sent. The last one before the acquire was at 0 s, so the lease lasts until at least 12 s.
+ *
+ *     time    event                                     state     deadline_ms   stop_ms
+ *     1 s     tickets_take_acquire()                    SENT      12 s          10.8 s
+ *             tickets_learn(): the name is taken        WAITING
+ *     2 s     tickets_renew(): 1 waiting                          14 s          12.8 s
+ *     3 s     tickets_learn(): granted with token 19    GRANTED
+ *             tickets_begin()                           HELD
+ *     4 s     tickets_renew(): 1 held, tokens 19                  16 s          14.8 s
+ *             the client is cut off
+ *     14.8 s  tickets_tick()                            LOST
+ *
+ * The program now has 1.2 s to stop its work, and tickets_remove() then queues the release. A proof
+ * that arrives after 14.8 s does not make the ticket HELD again.
+ *
+ * The grant does not move the deadline, because the client cannot know how long that response was
+ * delayed. The work may begin at 3 s because at least half of the TTL is left. If the grant had
+ * arrived at 9 s, with no heartbeat since 2 s, the ticket would have stayed GRANTED until the next
+ * proof.
+ *
+ * The heartbeat at 4 s is a proof because its tally equals the client's own (matches_tally()). With
+ * any other tally, the deadline stays at 14 s and `needs_list` is set. The caller then lists the
+ * node's tickets. If the list shows this one as held with token 19, the deadline becomes 16 s. If a
+ * list of all tickets lacks it, it is LOST immediately.
+ *
+ * "One heartbeat" in docs/internals/architecture.md explains why the lease outlasts the deadline.
+ */
 #include "client/c/lock/tickets.h"
 
 #include <stdlib.h>

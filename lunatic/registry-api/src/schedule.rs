@@ -2,6 +2,24 @@
 //!
 //! A request begins at one endpoint. The others join when that is late or has failed. Each then has
 //! its own pauses and its own limit, so one that cannot be reached holds up no other.
+//!
+//! For example, a node was given the endpoint G, and has learned A and B. A request begins at G,
+//! which has frozen. An attempt counts as late after 200 ms. The ranges come from random jitter.
+//!
+//! ```text
+//!   0 ms         The first attempt begins at G.
+//! 200 ms         It is late, so `widen` adds lanes for A and B. An attempt begins at A.
+//! 200 to 250 ms  A second attempt begins at G, which may stand for several replicas.
+//! 210 ms         The attempt at A fails. `on_failure` gives only this lane a pause.
+//! 225 ms         An attempt begins at B, one `STAGGER` after the one at A.
+//! 250 to 260 ms  A is tried again. After another failure, its pause would be twice as long.
+//! 270 ms         B responds, which ends the request.
+//! ```
+//!
+//! If B had stayed silent, it would have got no second attempt while the first one ran, whereas G
+//! may have three at a time. If the first attempt had failed at 5 ms, A would have joined at 5 ms
+//! and B at 30 ms. For a long poll, an attempt is late only 200 ms after the time for which a
+//! replica may hold it.
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 

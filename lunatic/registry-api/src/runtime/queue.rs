@@ -2,6 +2,23 @@
 //!
 //! A child queues once, and stays until it gets the lock or ends. If it left and queued again, a
 //! late copy of its release could end its lock.
+//!
+//! For example, a process on node 1 holds the lock `counter`, and a supervisor on node 2 starts a
+//! child with that name. The child becomes a standby (`standby.rs`), which takes these steps:
+//!
+//! 1. `Place::new` asks for a ticket for the child. The standby waits in `Place::turn`, and
+//!    forwards the child's messages to the holder meanwhile.
+//! 2. The holder ends, and the cluster grants the lock to a process on node 3, which queued
+//!    earlier. The child keeps its place and its ticket.
+//! 3. That process ends too, and the child gets the lock with the fencing token 19. `Place::turn`
+//!    returns `Turn::Leads(19)`.
+//! 4. `Place::accept` records the name in the node's keeper, and calls `singleton::protect`. That
+//!    starts a task which finds the existing ticket, and is responsible for its release from then
+//!    on. So the `Place` is dropped without a release, and the child begins.
+//!
+//! If the supervisor stops the child during the wait, the `Place` is dropped and releases the
+//! ticket. It also does so if the lock is lost before step 4 is complete. The child then never
+//! runs.
 
 use anyhow::Result;
 
