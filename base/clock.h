@@ -14,7 +14,7 @@
 
 /* Milliseconds since the machine was started. */
 uint64_t clock_now_ms(void);
-/* The same in microseconds. */
+/* Microseconds since the machine was started. */
 uint64_t clock_now_us(void);
 
 /* Like clock_now_ms(), but excludes the time for which the machine was suspended. */

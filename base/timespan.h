@@ -26,10 +26,11 @@ enum timespan_unit {
  * malformed, if a number is above UINT32_MAX, or if one would be rounded to 0. */
 bool timespan_parse_ms(const char *text, enum timespan_unit bare, uint64_t *ret_ms);
 
-/* The same for an option in seconds. Also returns false if the seconds are not whole. */
+/* Parses an option in seconds, in which a number alone is seconds. Returns false where
+ * timespan_parse_ms() does, and if the seconds are not whole. */
 bool timespan_parse_s(const char *text, uint64_t *ret_s);
 
-/* The same for a wait of 0 to 1h, in which a number alone is seconds. */
+/* Parses a wait of 0 to 1h like timespan_parse_ms(). A number alone is seconds. */
 bool timespan_parse_wait(const char *text, uint32_t *ret_ms);
 
 #endif

@@ -281,8 +281,8 @@ enum callsign_op_kind {
     CALLSIGN_OP_PUT = 1,
     CALLSIGN_OP_REMOVE = 2,
     CALLSIGN_OP_GET = 3,
-    /* The same for values, with the key in `name`. The entry of a result has the key and the
-     * revision. Not in local mode. */
+    /* SET, UNSET and CHECK work on values, with the key in `name`. The entry of a result has the
+     * key and the revision. Not in local mode. */
     CALLSIGN_OP_SET = 4,
     CALLSIGN_OP_UNSET = 5,
     CALLSIGN_OP_CHECK = 6,
@@ -449,9 +449,9 @@ enum callsign_result callsign_new(const struct callsign_config *config, char *re
                                   struct callsign **ret_handle);
 
 /*
- * The same with the variables CALLSIGN_ENDPOINTS, CALLSIGN_TOKEN_FILE, CALLSIGN_CA, CALLSIGN_CERT,
- * CALLSIGN_KEY and CALLSIGN_INSECURE_TOKEN. `base` is NULL, or has further settings without
- * endpoints; a variable that is not empty replaces its member.
+ * Makes a handle like callsign_new(), from the variables CALLSIGN_ENDPOINTS, CALLSIGN_TOKEN_FILE,
+ * CALLSIGN_CA, CALLSIGN_CERT, CALLSIGN_KEY and CALLSIGN_INSECURE_TOKEN. `base` is NULL, or has
+ * further settings without endpoints; a variable that is not empty replaces its member.
  *
  * INVALID without CALLSIGN_ENDPOINTS, so the handle is never in local mode. It reads no profiles,
  * so CALLSIGN_PROFILE is INVALID too, and it does not see the options of `callsign run`.
@@ -866,8 +866,9 @@ enum callsign_result callsign_keeper_lock(struct callsign_keeper *k,
                                           struct callsign_lock **ret_lock,
                                           struct callsign_answer *ret_answer);
 
-/* The same without queueing, within the timeout of the handle. REFUSED "name_taken" has the entry
- * of the holder; "name_claimed": the last holder may still work. */
+/* Takes the lock like callsign_keeper_lock(), but without queueing, and within the timeout of the
+ * handle. REFUSED "name_taken" has the entry of the holder; "name_claimed": the last holder may
+ * still work. */
 enum callsign_result callsign_keeper_try_lock(struct callsign_keeper *k,
                                               const struct callsign_locking *locking,
                                               struct callsign_lock **ret_lock,
@@ -1030,7 +1031,8 @@ enum callsign_result callsign_watch(struct callsign *c, const struct callsign_wa
                                     callsign_event_cb on_event, void *data,
                                     struct callsign_answer *ret_answer);
 
-/* The same, but the contents of values are not transferred: `value` of an event is NULL. */
+/* Watches like callsign_watch(), but the contents of values are not transferred: `value` of an
+ * event is NULL. */
 enum callsign_result callsign_watch_keys(struct callsign *c, const struct callsign_watch *watch,
                                          callsign_event_cb on_event, void *data,
                                          struct callsign_answer *ret_answer);

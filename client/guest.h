@@ -80,8 +80,9 @@ struct callsign_guest_look_up {
     uint32_t age_max_ms; /* see callsign_mirror_get() */
 };
 
-/* The same as callsign_guest_get(), but uses the mirror if it has the name and is fresh enough. In
- * that case `answer` in the context is unchanged. A request has the timeout of the mirror. */
+/* Looks up a name like callsign_guest_get(), but uses the mirror if it has the name and is fresh
+ * enough. In that case `answer` in the context is unchanged. A request has the timeout of the
+ * mirror. */
 enum callsign_trap callsign_guest_mirror_get(struct callsign_guest *g, uint8_t *memory,
                                              uint64_t memory_bytes,
                                              const struct callsign_guest_look_up *l,

@@ -38,7 +38,7 @@ struct command_state {
 
 /* Prints the failure in the chosen form, and returns the result. */
 enum callsign_result command_fail(const struct command_state *r);
-/* The same for a local failure, such as a file that cannot be written. */
+/* Like command_fail(), for a local failure such as a file that cannot be written. */
 enum callsign_result command_fail_here(struct command_state *r, const char *what, const char *why);
 /* Prints the failure, if there is one, and returns the result. */
 enum callsign_result command_finish_quietly(const struct command_state *r);
@@ -73,7 +73,7 @@ bool command_post_keyed(struct command_state *r, const char *path, const char *j
 void command_free_body(struct command_body *body);
 /* Reads a member in RFC 3339, without its fraction. Returns 0 if there is none. */
 time_t command_read_time(const struct json_doc *doc, unsigned object, const char *member);
-/* The same in milliseconds. */
+/* Like command_read_time(), but returns milliseconds, including those of the fraction. */
 int64_t command_read_time_ms(const struct json_doc *doc, unsigned object, const char *member);
 /* Prints the member "warning" of the response, if it has one, on standard error. */
 void command_pass_warning(const struct command_body *body);

@@ -49,7 +49,7 @@ struct print_rows {
 
 void print_entry_row(FILE *out, enum print_form form, struct print_rows *rows,
                      const struct callsign_entry *entry);
-/* The same for a terminal, with texts in the columns of the node and the process. */
+/* Prints an entry's row for a terminal, with strings in the columns of the node and the process. */
 void print_labelled_entry(FILE *out, struct print_rows *rows, const struct callsign_entry *entry,
                           const char *node, const char *process);
 /* Ends a list. If the list had no entries, prints the headings that --headers asks for. */
@@ -117,7 +117,7 @@ void print_foreign_json(FILE *out, const char *json);
 
 /* Prints an untrusted string, with control characters as \xNN. */
 void print_visible(FILE *out, const char *message);
-/* The same for any bytes, but line feeds stay, and the output ends with one. */
+/* Prints untrusted bytes like print_visible(), but keeps line feeds, and ends with one. */
 void print_visible_lines(FILE *out, const char *bytes, size_t n);
 
 /* Ends a JSON object and its line. Adds the member `name` first, unless `count` is 0. */

@@ -24,7 +24,8 @@ void cursor_put_next(struct buf *out, const char *name, size_t len);
  * not a cursor of this version, or its name is invalid. */
 bool cursor_text_read(char *text, size_t len, size_t *ret_len);
 
-/* The same for a list of several environments. Its cursor ends with "." and the environment. */
+/* These functions write and read the cursor of a list of several environments. It ends with "." and
+ * the environment. */
 void cursor_put_next_in_env(struct buf *out, const char *name, size_t len, uint64_t env_id);
 bool cursor_text_read_in_env(char *text, size_t len, size_t *ret_len, uint64_t *ret_env_id);
 

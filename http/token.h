@@ -68,9 +68,9 @@ struct token {
     unsigned envs_count; /* 0: all environments */
     uint64_t envs[TOKEN_ENVS_MAX];
     uint64_t names_max; /* limit for the names in an environment, or 0 for no limit */
-    uint64_t bytes_max; /* the same for the cost of its values */
+    uint64_t bytes_max; /* limit for the cost of an environment's values, or 0 for no limit */
     bool leases;        /* may take leases although it is bound to environments */
-    bool own_leases;    /* the same, but changes only leases that were begun under its name */
+    bool own_leases;    /* like `leases`, but changes only those begun under its name */
     bool own_names;     /* replaces no name of another node; only with node_bound */
     bool is_replicated; /* from the vault (token_vault.h), not from the file */
     bool has_expired;   /* it had expired when tokens_combine() was called */

@@ -28,7 +28,8 @@ void value_put_fields(struct buf *out, const struct value *v);
 void value_put_bytes(struct buf *out, const void *bytes, size_t size);
 /* Appends a whole object with "size" and, unless v->bytes is NULL, "value". */
 void value_put(struct buf *out, const struct value *v);
-/* The same, with the first bytes of the key as "folder", unless `folder_len` is 0. */
+/* Appends an object like value_put(), with the first `folder_len` bytes of the key as "folder",
+ * unless `folder_len` is 0. */
 void value_put_in_folder(struct buf *out, const struct value *v, size_t folder_len);
 
 /* Replaces the content of `ret_bytes` by the decoded string. Errors: ERR_BAD_JSON if it is not

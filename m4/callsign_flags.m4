@@ -17,7 +17,7 @@ done
 ])
 
 # CALLSIGN_LD_FLAGS(VARIABLE, FLAGS)
-# The same for the linker.
+# Appends to VARIABLE each of the linker FLAGS that the linker takes.
 AC_DEFUN([CALLSIGN_LD_FLAGS], [
 for callsign_flag in $2; do
     AC_MSG_CHECKING([whether the linker takes $callsign_flag])

@@ -40,7 +40,7 @@ enum { BOOKMARK_MS = 4500 };
 struct front {
     const struct config *config;
     unsigned connections_max, watch_streams_max;   /* limited by the number of open files */
-    unsigned connections_reserve, streams_reserve; /* the same */
+    unsigned connections_reserve, streams_reserve; /* limited by the open files that remain */
     struct http_server *server;
 };
 

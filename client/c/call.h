@@ -38,7 +38,7 @@ struct callsign {
     struct cancel *cancel; /* NULL if the calls of this handle cannot be cancelled */
     uint64_t until_ms;     /* the latest deadline of any request, or 0 for no limit */
     struct transport_session session;    /* set in a copy of the handle, for one request */
-    const struct channel_ending *ending; /* the same, for a release */
+    const struct channel_ending *ending; /* set in a copy of the handle, for a release */
     struct leftovers *leftovers;         /* the nodes that callsign_lead() could not remove */
     unsigned forks;                      /* call_count_forks() when the handle was created */
 };
@@ -101,7 +101,7 @@ bool call_begin(struct call *call, struct callsign *c, uint32_t timeout_ms,
 
 /* Extends the deadline, because the replica may wait for up to wait_ms before it answers. */
 void call_hold(struct call *call, uint32_t wait_ms);
-/* The same, and asks the replica to wait that long, rounded up to seconds. */
+/* Asks the replica to wait for up to wait_ms, rounded up to seconds, and calls call_hold(). */
 void call_wait(struct call *call, uint32_t wait_ms);
 
 /* Sends the request, fills in the response and returns its result. `take` may be NULL. */
@@ -126,7 +126,8 @@ enum callsign_result call_finish(struct callsign_answer *a, enum callsign_result
 enum callsign_result call_finish_cancelled(struct callsign_answer *a);
 
 bool call_parse_entry(const struct json_doc *doc, unsigned node, struct callsign_entry *ret_entry);
-/* The same. Returns false if the object has another environment or name. */
+/* Reads an entry like call_parse_entry(), but also returns false if the object has another
+ * environment or name. */
 bool call_parse_named(const struct json_doc *doc, unsigned node, uint64_t env_id, const char *name,
                       struct callsign_entry *ret_entry);
 /* Reads /api/cluster. *ret_cluster is changed even on failure. */

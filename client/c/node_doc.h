@@ -15,7 +15,8 @@ struct json_doc;
 /* Returns false if the value is not a node. *ret_info is changed even then. */
 bool node_doc_read(const struct json_doc *doc, unsigned node, struct callsign_node_info *ret_info);
 
-/* The same for a node in a list of names, which has only its id, address and attributes. */
+/* Like node_doc_read(), for a node in a list of names. Such a node has only its id, address and
+ * attributes. */
 bool node_doc_read_brief(const struct json_doc *doc, unsigned node,
                          struct callsign_node_info *ret_info);
 

@@ -46,7 +46,7 @@ type sharedLookup struct {
 
 	done    chan struct{}
 	entries []*wireEntry // for each name; a caller that gets no result sends its own request
-	values  []*Value     // the same for keys; large values may not all fit
+	values  []*Value     // for each key; large values may not all fit
 }
 
 func (c *Client) lookUp(ctx context.Context, name string, opts []ReadOption) (Entry, error) {

@@ -343,7 +343,8 @@ func (ts *tickets) withUse(use ticketUse) (list []*ticket) {
 }
 
 // historyTracker notices that a cluster was restored or rebuilt. The cluster may then have forgotten
-// a holder that is cut off and still works, so no work begins for one TTL. The same holds after a move.
+// a holder that is cut off and still works, so no work begins for one TTL. Work also waits for one
+// TTL after a move to another cluster.
 type historyTracker struct {
 	ttl        time.Duration
 	revision   uint64               // of the registry, in the last response

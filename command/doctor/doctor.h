@@ -225,7 +225,7 @@ void doctor_read_metrics(const char *page, uint64_t ret_metrics[DOCTOR_METRICS_N
 int64_t doctor_authority_end(const char *ca_file, const char *pem);
 /* Whether this certificate was signed by the CA of a managed cluster. False for NULL. */
 bool doctor_is_managed_certificate(const char *pem);
-/* The same URL with http in place of https, and the other way round. */
+/* Writes `url` with http in place of https, or the other way round. */
 void doctor_other_scheme(const char *url, char ret_url[DOCTOR_URL_MAX]);
 /* Writes the URL of a member, with the scheme of `via`. Returns false if its address is unknown. */
 bool doctor_member_url(const struct callsign_member *m, const char *via,

@@ -142,7 +142,8 @@ typedef bool (*drill_condition_cb)(struct drill *d, const void *data);
  * after `ms`, or if there is a verdict. */
 bool drill_until(struct drill *d, drill_condition_cb holds, const void *data, uint64_t ms);
 void drill_pass_time(struct drill *d, uint64_t ms);
-/* The same for a recovery, with the time of --within. It also measures the machine. */
+/* Waits for a recovery like drill_until(), for the time of --within. It also measures whether the
+ * machine is too slow. */
 bool drill_expect(struct drill *d, drill_condition_cb holds, const void *data);
 uint64_t drill_within_ms(const struct drill *d);
 /* Whether the machine was too slow for much of the time since the last drill_expect() began. */

@@ -25,7 +25,7 @@ enum {
 
 struct restore_job {
     struct command_state *r;
-    struct command_state look; /* the same with a short timeout; it has the result of each step */
+    struct command_state look; /* like `r`, with a short timeout; has the result of each step */
     struct kube_release release;
     struct kube_order order;
     struct kube_cluster cluster;

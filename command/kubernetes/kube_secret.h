@@ -23,7 +23,8 @@ void kube_secret_fini(struct kube_secret *s);
 /* Reads the Secret, and discards unsaved changes. If there is none, kube_secret_save() creates it
  * with its content, but unconditionally. */
 bool kube_secret_read(struct kube_secret *s, struct callsign_answer *answer);
-/* The same, but creates an empty Secret if there is none, so that each save is conditional. */
+/* Reads the Secret like kube_secret_read(), but creates an empty one if there is none, so that each
+ * save is conditional. */
 bool kube_secret_load(struct kube_secret *s, struct callsign_answer *answer);
 
 /* These see the Secret as it was last loaded or saved. */

@@ -118,7 +118,8 @@ static bool reserve_order(struct kube_release *k, const struct kube_order *order
     return true;
 }
 
-/* The same for the permission that `callsign kubernetes prepare` stores. */
+/* Reserves the permission that `callsign kubernetes prepare` stores for this volume. Returns false
+ * if there is none, or if another volume may have used it. */
 static bool reserve_prepared(struct kube_secret *seed, const char *volume)
 {
     if (!kube_secret_has(seed, KUBE_SEED_PERMISSION)) {

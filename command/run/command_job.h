@@ -51,7 +51,7 @@ struct command_job {
     bool has_killed;
     bool got_sigterm;    /* this program has got SIGTERM */
     bool is_interrupted; /* this program has got a signal that asks it to end */
-    bool is_last;        /* the same, except for SIGHUP, which makes many services reload */
+    bool is_last;        /* it has got such a signal other than SIGHUP, which often means reload */
     bool is_lost;        /* the command was ended because of the lease or the name */
     bool is_unhealthy;   /* or because of its health */
     int terminal;        /* a descriptor of /dev/tty, or -1 without a terminal */

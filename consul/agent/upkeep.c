@@ -30,7 +30,7 @@ struct upkeep {
     struct upkeep_job jobs[JOBS_N];
     bool adopted;            /* only for renew_sessions() */
     uint64_t swept_revision; /* only for sweep_uploads() */
-    unsigned swept_moves;    /* the same: store.moves at that revision */
+    unsigned swept_moves;    /* only for sweep_uploads(): store.moves at that revision */
     struct sweeper sweeper;  /* only for sweep_keys() */
 
     pthread_mutex_t lock; /* for all that follows */

@@ -58,7 +58,8 @@ const char *catalog_entry_node(struct task *t, const char *key);
 struct pair catalog_entry_format(struct task *t, const struct service_table *table,
                                  const struct service_spec *s, const struct consul_config *config);
 
-/* The same for each service, in the order of the table. `items` has space for one more. */
+/* Returns the key and the bytes for each service, in the order of the table. `items` has space for
+ * one more. */
 struct pair_list catalog_entry_format_all(struct task *t, const struct service_table *table,
                                           const struct consul_config *config);
 

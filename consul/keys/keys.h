@@ -16,7 +16,7 @@
 enum keys_scope {
     KEYS_ONE,
     KEYS_TREE,     /* all keys with this prefix */
-    KEYS_OUTLINE,  /* the same without their bytes */
+    KEYS_OUTLINE,  /* all keys with this prefix, without their bytes */
     KEYS_SNAPSHOT, /* a tree at one revision, whatever its size */
 };
 
@@ -24,7 +24,8 @@ enum keys_scope {
  * t->wait_ms. */
 bool keys_get(struct task *t, const char *key, enum keys_scope scope, struct pair_list *ret_list);
 
-/* The same with KEYS_OUTLINE. With a `separator`, the list may have only one key of each folder. */
+/* Reads like keys_get() with KEYS_OUTLINE. With a `separator`, the list may have only one key of
+ * each folder. */
 bool keys_get_folder(struct task *t, const char *prefix, const char *separator,
                      struct pair_list *ret_list);
 

@@ -108,7 +108,7 @@ static bool guard_has(const struct check_guard *guard, const struct check_networ
     return false;
 }
 
-/* The same link-local address can belong to another host on another link. */
+/* One link-local address can belong to different hosts on different links. */
 static uint32_t scope_of(const struct sockaddr *address)
 {
     const struct sockaddr_in6 *v6 = (const void *)address;

@@ -84,7 +84,7 @@ bool session_create(struct task *t, struct session *s);
 /* Reads the session from the replicas. */
 enum session_state session_find(struct task *t, const char *id, struct session *ret_session);
 
-/* The same, but prefers the cache, so a session that has ended may appear as live. */
+/* Like session_find(), but prefers the cache, so a session that has ended may appear as live. */
 enum session_state session_recall(struct task *t, const char *id, struct session *ret_session);
 
 enum session_state session_renew(struct task *t, const char *id, struct session *ret_session);

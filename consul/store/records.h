@@ -28,7 +28,7 @@ enum records_kind {
     RECORDS_VALUES,
     RECORDS_NAMES,
     RECORDS_TREE,     /* the values whose keys begin with keys[0] */
-    RECORDS_OUTLINE,  /* the same without their bytes */
+    RECORDS_OUTLINE,  /* the values of RECORDS_TREE, without their bytes */
     RECORDS_SNAPSHOT, /* a tree at one revision, whatever its size */
 };
 

@@ -44,7 +44,7 @@ struct task {
 
     /* The request. Its strings are UTF-8. */
     const char *literal_path; /* decoded */
-    const char *path;         /* the same with "/" for each "//" and "/./" */
+    const char *path;         /* literal_path with "/" for each "//" and "/./" */
     const char *rest;         /* the path after the pattern of the route */
     struct task_parameter parameters[TASK_PARAMETERS_MAX];
     size_t parameters_count;
@@ -103,7 +103,8 @@ void task_rewind(struct task *t, const struct task_block *mark);
 /* Whether the budget has `size` more bytes; fails with 429 if not. Small tasks always pass. */
 bool task_has_memory(struct task *t, size_t size);
 
-/* The same, and counts these bytes until task_fini(). For memory that is not from task_alloc(). */
+/* Checks the budget like task_has_memory(), and counts these bytes until task_fini(). Use it for
+ * memory that is not from task_alloc(). */
 bool task_charge(struct task *t, size_t size);
 
 /* Reads the path and the parameters, including `index` and `wait`. Fails with 400. */

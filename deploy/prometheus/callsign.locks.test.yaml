@@ -74,7 +74,7 @@ tests:
                 See docs/operations/alerts.md#callsignlockunstable
       - {eval_time: 16m, alertname: CallsignLockUnstable, exp_alerts: []}
 
-  # The same, but it is always the same process, which has no lock.
+  # One process without a lock keeps having the name for half a minute, and losing it for as long.
   - interval: 30s
     input_series:
       - {series: *holder, values: '1 stale 1 stale 1 stale 1 stale 1 stale 1 stale 1'}

@@ -17,7 +17,7 @@ let wanted; // {env, prefix, host, name}; "": any
 let rowsMax = ROWS;
 let listed; // {items, isCut, now}: the first ones that match; undefined: the request was refused
 let overview = {items: []}; // the last such list without a filter
-let surveyed = {items: []}; // the same for all that ended badly, without a filter
+let surveyed = {items: []}; // the last unfiltered list of all that ended badly
 let nextSurvey = 0; // time
 
 const lacksRecords = () => cluster.ready && cluster.level < LEVEL;

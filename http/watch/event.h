@@ -59,7 +59,8 @@ struct event *event_of_change(struct buf *scratch, struct history *h,
  * address and the attributes of the entry's node in that view. */
 struct event *event_of_entry(struct buf *scratch, const struct entry *e,
                              const struct registry_view *view);
-/* The same for a value. It has no contents if v->bytes is NULL. */
+/* Formats a value that exists when the stream begins. The event has no contents if v->bytes is
+ * NULL. */
 struct event *event_of_value(struct buf *scratch, const struct value *v);
 /* An event that reports the position of the stream; `type` is bookmark, reset or synced. */
 struct event *event_of_place(struct buf *scratch, const char *type, const struct position *at);

@@ -141,7 +141,7 @@ static bool exceeds_values_quota(const struct plan *p, const struct step *s)
     return cost > s->cost && p->values_bytes - s->cost + cost > p->values_bytes_max;
 }
 
-/* The same for the sum of the steps so far. */
+/* Whether the steps so far together make the values grow, and leave them above their quota. */
 static bool is_over_values_quota(const struct plan *p)
 {
     return p->values_bytes > MAX(p->values_bytes_max, p->registry->values.bytes);

@@ -73,7 +73,7 @@ struct registry {
     struct shares environments_bytes; /* their size, as in registry_entries_bytes() */
     uint64_t counted_env;    /* the environment whose last changes are not in its share yet */
     int64_t counted_change;  /* the sum of those pending changes */
-    int64_t counted_bytes;   /* the same for the size */
+    int64_t counted_bytes;   /* the sum of the pending changes of its size */
     uint64_t entries_digest; /* the sum of the entries' hashes, modulo 2^64 */
     uint64_t loaded_max;     /* the highest revision of anything loaded */
     /* registry_load_end() builds the whole hash table. That is faster, but too long a pause for the

@@ -105,7 +105,7 @@ uint64_t registry_locks_session_number(const struct registry *r, uint64_t node_i
 /* Visits the sessions that the leader has to end (locks.h). It may change only their clocks. */
 typedef void (*registry_locks_session_cb)(void *data, struct lock_session *s);
 void registry_locks_walk_closing(struct registry *r, registry_locks_session_cb visit, void *data);
-/* The same for the live sessions whose client is missed. */
+/* Visits the live sessions whose client is missed. `visit` may change only their clocks. */
 void registry_locks_walk_missed(struct registry *r, registry_locks_session_cb visit, void *data);
 
 /* --- Not part of the state ------------------------------------------------------- */

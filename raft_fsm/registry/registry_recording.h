@@ -60,7 +60,8 @@ void registry_recording_note_stop(struct registry *r, const struct lock *l,
 
 /* The ticket is about to be removed. */
 void registry_recording_note_drop(struct registry *r, const struct lock *l);
-/* The same, if its node passes the lock to another of its processes. */
+/* The ticket is about to be removed, because its node passes the lock to another of its
+ * processes. */
 void registry_recording_note_pass(struct registry *r, const struct lock *l);
 
 /* Call these after a release or a COMMAND_NODE_DOWN with any result. They add the report to a

@@ -223,7 +223,7 @@ struct history_cursor {
     size_t at;
     uint64_t after;     /* changes up to this revision are skipped */
     bool with_quiet;    /* the reader sets it after history_seek() to get quiet changes too */
-    bool with_steering; /* the same for HISTORY_STEER */
+    bool with_steering; /* the reader sets it after history_seek() to get HISTORY_STEER too */
 };
 
 /* Opens a cursor before the first change after that revision, which may be in the future. Returns

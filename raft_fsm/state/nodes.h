@@ -108,7 +108,7 @@ struct nodes {
     struct shares clients;  /* their running leases; `first` is the name, an owned string */
     uint64_t version;       /* counts the changes of leases; not part of the state */
     struct list down;       /* nodes whose ordinary leases have ended, by node.down */
-    struct list down_spare; /* the same for spare leases */
+    struct list down_spare; /* nodes whose spare leases have ended, by node.down */
     uint64_t digest;        /* the sum of the leases' hashes, modulo 2^64 */
     struct list gone_nodes; /* nodes with records in `gone`, by node.gone_link */
     unsigned gone_nodes_count;
@@ -190,7 +190,7 @@ void nodes_make_room(struct nodes *n, uint64_t id, bool is_spare_first);
 /* Gives the node this lease in place of its present one. If it has none, fewer than NODES_PLACES
  * leases must be running. */
 void nodes_set_lease(struct nodes *n, const struct nodes_terms *terms);
-/* The same, without nodes_make_room(). */
+/* Like nodes_set_lease(), but does not call nodes_make_room() first. */
 void nodes_store_lease(struct nodes *n, const struct nodes_terms *terms);
 
 /* To be called after all leases were loaded in rising order of node_id: sorts the ended ones. */

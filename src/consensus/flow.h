@@ -17,7 +17,8 @@ enum {
     FLOW_WINDOW_BYTES_MIN = 64 << 10,
     FLOW_WINDOW_BYTES_MAX = 16 << 20, /* 1 Gbit/s at a round trip of 130 ms */
     FLOW_QUEUE_MS = 4,                /* the delay that a flow may cause */
-    FLOW_URGENT_QUEUE_MS = 100,       /* the same, if it is not twice as fast as the log grows */
+    /* The delay that a flow may cause while it sends less than twice as fast as the log grows. */
+    FLOW_URGENT_QUEUE_MS = 100,
 };
 
 struct flow {

@@ -218,7 +218,8 @@ static uint64_t send_snapshot_piece(struct catchup *c, uint64_t most)
     return chunk.data_len;
 }
 
-/* The same for entries. */
+/* Sends the next entries, and adds none once they have `most` bytes. Returns their size, or 0 if
+ * nothing was sent. */
 static uint64_t send_log_piece(struct catchup *c, uint64_t most)
 {
     const struct raft *r = c->raftio->raft;

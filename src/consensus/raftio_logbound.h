@@ -53,8 +53,8 @@ unsigned logbound_threshold(const struct logbound *l);
 /* How many entries remain on the disk before a snapshot at `index`; at least 1. */
 unsigned logbound_trailing_on_disk(const struct logbound *l, raft_index index);
 
-/* The same for the memory. `needed` has the oldest entry that each follower needs to catch up, or
- * 0. That entry remains if invariant 2 permits it. */
+/* How many entries remain in memory before a snapshot at `index`. `needed` has the oldest entry
+ * that each follower needs to catch up, or 0. That entry remains if invariant 2 permits it. */
 unsigned logbound_trailing(const struct logbound *l, raft_index index, const raft_index needed[],
                            unsigned followers);
 

@@ -16,8 +16,8 @@
  *      has S+ in its log, and has answered.
  *   4. S+ is the newest configuration in that log. Otherwise the replica would have reported S+ as
  *      committed, and S would not be the newest one reported.
- * So S+ was reported as the newest configuration of a log, and counts. The same holds for S+ and
- * the configuration that was committed after it, and so on.
+ * So S+ was reported as the newest configuration of a log, and counts. This argument also applies
+ * to S+ and the configuration that was committed after it, and so on.
  *
  * Why the configuration with the highest index is not enough. A leader that was cut off may have
  * written a change that no other replica accepted, at a higher index than all that was committed

@@ -16,7 +16,7 @@
  *   - has an entry of a later term in its log.
  * In both cases it also has everything that was committed before.
  *
- * The same note holds the newest configuration that this replica knew to be committed. After a
+ * The note also holds the newest configuration that this replica knew to be committed. After a
  * restart the log alone proves this only for the configuration before its newest one
  * (guard_after_start).
  *

@@ -74,7 +74,7 @@ class Callsign:
 
 
 class Kazoo:
-    """The same for ZooKeeper."""
+    """One instance of an application that uses ZooKeeper, with its own client and session."""
 
     package = "kazoo.client"
 

@@ -32,7 +32,7 @@ struct rawhttp_answer {
 /* Connects to 127.0.0.1. NULL: no server listens at the port. */
 struct rawhttp *rawhttp_try_open(uint16_t port);
 
-/* The same, but the test fails if no server listens. */
+/* Connects to 127.0.0.1. The test fails if no server listens at the port. */
 struct rawhttp *rawhttp_open(uint16_t port);
 void rawhttp_close(struct rawhttp *c);
 

@@ -27,7 +27,7 @@ struct service *testcore_service(struct testcore *core);
 /* From now on requests are answered with this error; ERR_OK: by the registry. */
 void testcore_fail(struct testcore *core, enum err err);
 
-/* The same, but the next `passes` requests are still answered by the registry. */
+/* Like testcore_fail(), but the next `passes` requests are still answered by the registry. */
 void testcore_fail_after(struct testcore *core, unsigned passes, enum err err);
 
 /* While `hold` is true, the core takes requests but does not answer them. */

@@ -35,7 +35,7 @@ struct model_lock {
     bool stops;     /* it has been asked to stop, which does not take its entry */
     bool expiring;  /* it is left to a timer. If it was waiting, it has no effect any more */
     uint64_t timer; /* the number by which the leader ends it; 0: not known yet */
-    uint64_t lease; /* the same for tickets that began to expire with the same lease; or 0 */
+    uint64_t lease; /* shared by the tickets that began to expire with one lease; or 0 */
     uint64_t since_us;
     uint32_t ttl_ms;              /* of the timer */
     bool has_waited;              /* beyond the command that made it */

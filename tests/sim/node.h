@@ -91,7 +91,7 @@ bool node_run(struct node *n, node_step_cb step, void *arg);
 /* Adds an event for this life of the replica. During a pause it is delayed until the end of the
  * pause. */
 void node_after(struct node *n, uint64_t us, event_cb fire, void *data);
-/* The same, but the event also happens in a later life. */
+/* Adds an event like node_after(), but it also happens in a later life of the replica. */
 void node_after_any(struct node *n, uint64_t us, event_cb fire, void *data);
 
 /* How long `ms` milliseconds of the replica's clock last, in microseconds of simulated time. */

@@ -85,7 +85,7 @@ struct callsign_keeper {
     struct locker *locker;
     struct move_listener listener;    /* that of the locker */
     unsigned asked_moves;             /* moves_count() before the last request about the lease */
-    atomic_uint renewed_moves;        /* the same for the last successful one */
+    atomic_uint renewed_moves;        /* moves_count() before the last successful one */
     atomic_uint_fast64_t end_ms;      /* the lease lasts at least until then; 0: it was lost */
     atomic_uint_fast64_t incarnation; /* the current incarnation, or 0 */
     _Atomic(uint32_t) ttl_ms;         /* node.ttl_ms, or less if the lease was shortened */

@@ -66,8 +66,8 @@ bool lease_saw_restore(const struct callsign_answer *a, uint64_t *revision);
 enum callsign_result lease_take(struct callsign *c, const struct callsign_node *node,
                                 const char *key, struct callsign_answer *ret_answer);
 
-/* The same as callsign_node_heartbeat(), but REFUSED if a later incarnation has begun. If
- * `incarnation` is 0, the request names none. */
+/* Renews the lease like callsign_node_heartbeat(), but returns REFUSED if a later incarnation has
+ * begun. If `incarnation` is 0, the request names none. */
 enum callsign_result lease_renew(struct callsign *c, uint64_t node_id, uint64_t incarnation,
                                  struct callsign_answer *ret_answer);
 
@@ -76,13 +76,13 @@ enum callsign_result lease_renew(struct callsign *c, uint64_t node_id, uint64_t 
 enum callsign_result lease_prove(struct callsign *c, uint64_t node_id, uint64_t incarnation,
                                  struct lease_beat *beat, struct callsign_answer *ret_answer);
 
-/* The same as callsign_node_remove(), but REFUSED if a later incarnation has begun. If
- * `incarnation` is 0, the request names none. */
+/* Ends the lease like callsign_node_remove(), but returns REFUSED if a later incarnation has begun.
+ * If `incarnation` is 0, the request names none. */
 enum callsign_result lease_drop(struct callsign *c, uint64_t node_id, uint64_t incarnation,
                                 uint64_t *ret_removed, struct callsign_answer *ret_answer);
 
-/* The same, but REFUSED "locks_held" if the lease has a ticket. Older replicas cannot check that:
- * see lease_lacks_condition(). Not for local mode. */
+/* Ends the lease like lease_drop(), but returns REFUSED "locks_held" if it has a ticket. Older
+ * replicas cannot check that: see lease_lacks_condition(). Not for local mode. */
 enum callsign_result lease_drop_unlocked(struct callsign *c, uint64_t node_id, uint64_t incarnation,
                                          uint64_t *ret_removed, struct callsign_answer *ret_answer);
 /* Whether the response says that the cluster does not support lease_drop_unlocked(). */

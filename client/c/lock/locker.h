@@ -110,7 +110,7 @@ uint32_t locker_interval_ms(uint32_t ttl_ms);
 struct tickets_past locker_past(struct locker *l);
 /* Whether a list or a poll has shown that another program has tickets with this node. */
 bool locker_has_foreign(struct locker *l);
-/* The same, but false while the locker holds locks and waits for none. */
+/* Like locker_has_foreign(), but returns false while the locker holds locks and waits for none. */
 bool locker_minds_foreign(struct locker *l);
 /* Lists the tickets of the node with `c`, and releases one batch of its own. The locker must be
  * stopped, and have no work left. Returns whether it has released any. */

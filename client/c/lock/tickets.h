@@ -14,7 +14,8 @@
  *
  * Invariants
  *   1. Only a proof extends a deadline. A HELD ticket is LOST a tenth of the TTL before it, or
- *      sooner after tickets_note_jump(). The same ends `is_awaited`, for ever.
+ *      sooner after tickets_note_jump(). At that time, a LOST ticket also stops counting as
+ *      awaited (`is_awaited`), and never becomes so again.
  *   2. A ticket that may exist in the cluster is released when it is no longer needed. A HELD or
  *      LOST ticket is needed until tickets_remove(), because the next grant waits for its work.
  *   3. A process id is used once. So a late response finds no ticket.
@@ -194,7 +195,8 @@ void tickets_prove(struct tickets *s, const struct lock_call_report *r, uint64_t
                    uint64_t now_ms);
 void tickets_end_list(struct tickets *s);
 
-/* The same for a list of the changes since `cursor`. No release may be in flight either.
+/* These functions process a list of the changes since `cursor`, with tickets_prove() for each
+ * ticket in it. No acquire may be answered meanwhile, and no release may be in flight.
  * tickets_end_changes() proves all tickets if `tally` matches the record, and otherwise asks for
  * another list. `tally` is NULL if the replica has sent none. */
 bool tickets_may_list_changes(const struct tickets *s);

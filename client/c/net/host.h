@@ -29,7 +29,7 @@ enum host_place { HOST_UNRESOLVED, HOST_HERE, HOST_ELSEWHERE };
 
 /* Returns a host with one reference, or NULL if out of memory. */
 struct host *host_new(const char *url);
-/* The same, with the URL of the host name `h`, but only one of its addresses. */
+/* Like host_new(), but the new host has the URL of the host name `h`, and only the address `ip`. */
 struct host *host_new_at(const struct host *h, const struct in6_addr *ip);
 /* Adds a reference, and returns `h`. */
 struct host *host_retain(struct host *h);

@@ -14,10 +14,11 @@ enum {
     WRITE_AGAIN_MIN_MS = 100,
     SCOUTING_PAUSE_MS = 100, /* between rounds that wait only for scouts */
     REPEAT_MS = 1500,        /* a silent endpoint gets an ordinary request again after this long */
-    HEARTBEAT_REPEAT_PARTS = 16, /* the same for a heartbeat, as a part of the TTL */
-    HEARTBEAT_HURRY_PARTS = 32,  /* the shortest interval of its repeats */
-    MEASURED_N = 8,              /* ordinary responses that measure the distance of an endpoint */
-    OVERDUE_MS = 1000,           /* the poll of a waiter may be this late */
+    /* A silent endpoint gets a heartbeat again after this part of the TTL, or after REPEAT_MS. */
+    HEARTBEAT_REPEAT_PARTS = 16,
+    HEARTBEAT_HURRY_PARTS = 32, /* the shortest interval of its repeats */
+    MEASURED_N = 8,             /* ordinary responses that measure the distance of an endpoint */
+    OVERDUE_MS = 1000,          /* the poll of a waiter may be this late */
     /* Two attempts to connect leave time for an endpoint that a scout has reached meanwhile. */
     HURRIED_CONNECT_PARTS = 5,
     HURRIED_CONNECT_MAX_MS = SCOUTS_VALID_MS / 2,

@@ -26,7 +26,7 @@ struct transport_surveyor {
     uint64_t cache_check_ms;      /* when the cache is checked */
     bool is_due;                  /* a survey is wanted */
     uint64_t survey_ms;           /* its earliest time */
-    uint64_t urgent_ms;           /* the same if the own cluster does not respond */
+    uint64_t urgent_ms;           /* its earliest time if the own cluster does not respond */
     struct survey_absence absence;
 };
 

@@ -104,7 +104,8 @@ def test_gevent_signal_handler_can_close_the_client(program, client):
 
 @pytest.mark.parametrize("prelude", ["", GEVENT], ids=["plain", "gevent"])
 def test_a_signal_that_interrupts_no_wait_is_handled(program, client, shared, env_id, prelude):
-    """Another thread receives it. The same happens to one that arrives just before the wait."""
+    """Another thread receives the signal. One that arrives just before the wait does not
+    interrupt it either."""
     source = prelude + program("""
         from callsign._green import original
         original("_thread", "start_new_thread")(original("time", "sleep"), (600,))

@@ -46,7 +46,8 @@ pub fn is_alive(process: impl Handle) -> bool {
     host::exists(process.ids())
 }
 
-/// A set of processes of one type, on any nodes. The same name with another type is another group.
+/// A set of processes of one type, on any nodes. Groups with one name but different types are
+/// separate.
 pub struct Group<P> {
     name: String,
     member_type: PhantomData<P>,

@@ -18,7 +18,7 @@ use crate::{
 const ENV_WITHOUT_NAMES: u64 = u64::MAX;
 /// After this long without a byte, the replica hangs. With `PING` it sends something every second.
 const SILENCE: Duration = Duration::from_secs(3);
-/// The same for replicas before 0.3.0, which send something every 5 s.
+/// After this long without a byte, a replica before 0.3.0 hangs. It sends something every 5 s.
 const SILENCE_WITHOUT_PINGS: Duration = Duration::from_secs(15);
 const PING: &str = "Callsign-Ping";
 const MOVED: &str = "this node has moved to another cluster";

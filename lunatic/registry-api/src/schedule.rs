@@ -36,7 +36,8 @@ pub(crate) const PAUSE_MIN: Duration = Duration::from_millis(50);
 const STAGGER: Duration = Duration::from_millis(25);
 /// Attempts at a time at the given endpoint, which may be several replicas.
 const AT_GIVEN_MAX: usize = 3;
-/// The same at a learned one. A kept connection, which a firewall may have forgotten, adds one.
+/// Attempts at a time at a learned endpoint. A kept connection, which a firewall may have
+/// forgotten, adds one.
 const AT_LEARNED_MAX: usize = 1;
 
 pub(crate) struct Schedule {
@@ -45,7 +46,7 @@ pub(crate) struct Schedule {
     held: Duration,
     /// How much later the first attempt at an endpoint is late.
     late: Duration,
-    /// When the other endpoints join. `None`: they have.
+    /// When to start attempts at the other endpoints, or `None` if they have started.
     widens: Option<Instant>,
     not_before: Instant,
 }

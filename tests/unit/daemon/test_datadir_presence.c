@@ -49,7 +49,7 @@ static const char *away(void)
     return name;
 }
 
-/* The same bytes in another file. */
+/* Replaces the file by a copy with identical bytes. */
 static void put_copy(const char *name)
 {
     uint8_t bytes[FIXTURE_FILE_MAX];

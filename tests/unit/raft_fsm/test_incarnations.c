@@ -234,7 +234,7 @@ static void all_claims_end_however_many(void **state)
     registry_free(r);
 }
 
-/* The same, if the lease has ended before. */
+/* A claim that has outlasted its lease cannot be confirmed in the next incarnation. */
 static void a_claim_of_an_ended_one_is_not_confirmed(void **state)
 {
     struct registry *r = make();

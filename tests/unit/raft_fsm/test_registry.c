@@ -159,7 +159,8 @@ static void if_revision_takes_only_that_entry(void **state)
     assert_int_equal(v.err, ERR_OK);
     assert_true(v.changed && !v.created);
     assert_owner(&v, 4, 0, 3);
-    /* The same owner again: right revision, no change; wrong one, refused. */
+    /* A put by the present owner changes nothing with the right revision, and is refused with a
+     * wrong one. */
     v = put_revision(r, "a", 4, 3);
     assert_int_equal(v.err, ERR_OK);
     assert_false(v.changed);
@@ -305,7 +306,7 @@ static void the_digest_tells_tables_apart(void **state)
     assert_true(registry_digest(a) != registry_digest(b));
     put(b, "y", 2, 2);
     assert_true(registry_digest(a) == registry_digest(b));
-    /* The same names and owners by another way: other revisions. */
+    /* Equal names and owners with other revisions have another digest. */
     erase(b, "y");
     put(b, "y", 2, 2);
     assert_true(registry_digest(a) != registry_digest(b));

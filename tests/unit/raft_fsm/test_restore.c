@@ -344,7 +344,7 @@ static void what_comes_twice_does_nothing(void **state)
     assert_int_equal(apply(f, &c), ERR_OK);
     assert_true(f->v.replayed && f->v.revision == revision);
     assert_int_equal(find(f, "b").node_id, 1);
-    /* The same file again, as another request with that key. */
+    /* Another request with that key loads the file again. */
     c = load(f, &backup, 5);
     assert_int_equal(apply(f, &c), ERR_OK);
     assert_true(f->v.replayed && f->v.revision == revision);

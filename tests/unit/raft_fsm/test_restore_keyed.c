@@ -239,7 +239,7 @@ static void the_commit_judges_what_is_there(void **state)
     teardown(&f);
 }
 
-/* The same request reached two replicas, and each drives it. */
+/* One request has reached two replicas, and each drives it. */
 static void two_drive_one_restore(void **state)
 {
     const struct command a = commit_of("k", 1, 0), b = commit_of("k", 1, 0);

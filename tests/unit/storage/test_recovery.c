@@ -469,7 +469,7 @@ static void test_installed(void **state)
     assert_non_null(strstr(r->errmsg, why));
     assert_non_null(strstr(r->errmsg, "checksum mismatch"));
     rig_flip(path, 2000);
-    /* The same with a log that went on. */
+    /* A damaged snapshot is also refused if the log continues after it. */
     rig_start(r);
     rig_append(r, 501, 3, 2, 10);
     rig_stop(r);

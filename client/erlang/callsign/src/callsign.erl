@@ -131,7 +131,8 @@ singleton(Name, {Id, Start, Restart, Shutdown, Type, Modules}) ->
     Child = #{id => Id, start => Start, restart => Restart, shutdown => Shutdown},
     singleton(Name, Child#{type => Type, modules => Modules}).
 
-%% @doc The same for a list of children in Elixir: `{:callsign, {name, child}}'.
+%% @doc The child specification of `singleton/2', for a list of children in Elixir:
+%% `{:callsign, {name, child}}'.
 -spec child_spec({name(), child()}) -> supervisor:child_spec().
 child_spec({Name, Module}) when is_atom(Module) ->
     singleton(Name, Module:child_spec([]));

@@ -300,7 +300,7 @@ class Watch(_Handle[AsyncWatch]):
 
     @property
     def values(self) -> Mapping[str, Value]:
-        """The same for values."""
+        """The values, as of the last event that the program has received."""
         return self._core.values
 
     @property

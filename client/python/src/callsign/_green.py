@@ -30,7 +30,7 @@ def _gevent() -> Any:
 
 
 def _eventlet() -> Any:
-    """The same for eventlet."""
+    """Returns the package eventlet if it has patched this process, else None."""
     patcher = sys.modules.get("eventlet.patcher")
     if getattr(patcher, "already_patched", None):
         return sys.modules["eventlet"]

@@ -80,7 +80,7 @@ class Tickets:
         self._leases_ended = 0  # tells responses about an earlier lease from current ones
         self._tickets: dict[Key, Ticket] = {}  # those that should exist in the present lease
         self._acquires: dict[Key, Ticket] = {}  # queued or in flight
-        self._releases: dict[Key, _Release] = {}  # the same
+        self._releases: dict[Key, _Release] = {}  # queued or in flight
         self._lost: dict[Key, int | None] = {}  # incarnations of lost locks, until their release
         self._relisted: set[Key] = set()  # seen since their release was sent
         self._foreign: dict[Key, State] = {}  # tickets of this node that other clients have made

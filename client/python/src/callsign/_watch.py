@@ -69,7 +69,7 @@ class AsyncWatch(Activity):
 
     @property
     def values(self) -> Mapping[str, Value]:
-        """The same for values."""
+        """The values, as of the last event that the program has received."""
         return MappingProxyType(self._values)
 
     @property

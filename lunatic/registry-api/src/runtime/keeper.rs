@@ -24,7 +24,7 @@ use crate::{callsign::Holder, lead::Loss, lease::now};
 
 /// How long the name of a supervised process waits for the next step of a restart.
 pub(crate) const GRACE: Duration = Duration::from_millis(700);
-/// The same for all steps together, if the supervisor restarts other children first.
+/// How long the name waits for all steps together, if the supervisor restarts other children first.
 pub(crate) const GRACE_MAX: Duration = Duration::from_secs(5);
 
 #[derive(Default)]
@@ -65,7 +65,7 @@ pub(crate) enum Origin {
     Put,
     /// Because there was none with this name.
     Spawned,
-    /// The same, and it is linked to its registrar.
+    /// The process was spawned because none had this name, and is linked to its registrar.
     Supervised,
 }
 
@@ -141,7 +141,7 @@ impl Keeper {
         tokio::spawn(self.end_with_process(node, turn.key.clone(), kept, replaced));
     }
 
-    /// The same process was registered again by a request that was sent at this time.
+    /// Records that the name was registered again for its process, by a request sent at `sent`.
     pub fn renew(&self, turn: &Turn, revision: u64, sent: Duration) {
         if let Some(Record { kept, .. }) = self.records.lock().unwrap().get_mut(&turn.key) {
             (kept.revision, kept.confirmed, kept.is_current) = (revision, sent, true);

@@ -133,7 +133,7 @@ pub fn answering(answers: Vec<String>) -> (u16, thread::JoinHandle<Vec<String>>)
     answering_for_port(|_| answers)
 }
 
-/// The same, for answers that contain the port of the server.
+/// Like `answering`, for answers that contain the port of the server.
 pub fn answering_for_port(
     answers: impl FnOnce(u16) -> Vec<String>,
 ) -> (u16, thread::JoinHandle<Vec<String>>) {

@@ -98,7 +98,7 @@ impl Supervisor for Parent {
     }
 }
 
-/// The same with one child.
+/// A supervisor with the one child NAME.
 struct SingleParent;
 
 impl Supervisor for SingleParent {

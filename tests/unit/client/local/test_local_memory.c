@@ -62,7 +62,7 @@ void *__wrap_realloc(void *old, size_t size)
     return fails(size) ? NULL : __real_realloc(old, size);
 }
 
-/* --- The same calls on two handles -------------------------------------------------------- */
+/* --- Identical calls on two handles ------------------------------------------------------- */
 
 static struct callsign *poor, *rich;
 static uint64_t random_state;

@@ -230,8 +230,8 @@ static void takes_falling_names_before_others(void **state)
     finish(&f);
 }
 
-/* The same behind a full node, where a split that leaves it full would find
- * it full again with each name. */
+/* Falling names arrive just after a full node. A split that left the node full would find it full
+ * again with each name. */
 static void takes_falling_names_behind_a_full_node(void **state)
 {
     struct fixture f;
