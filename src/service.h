@@ -46,45 +46,93 @@
 #include "raft_fsm/registry/registry_tenant.h"
 #include "raft_fsm/registry/registry_usage.h"
 
-enum service_op {
-    SERVICE_WRITE,      /* apply `command` through the log */
-    SERVICE_READ,       /* look up (command.env_id, command.name), or the names of `lookup` */
-    SERVICE_LIST,       /* a page of the names of command.env_id, as `list` says */
-    SERVICE_VALUES,     /* a page of the values of command.env_id, as `list` says */
-    SERVICE_WATCH,      /* begin a watch: returns a view of the registry, or only waits for a
-                        * revision */
-    SERVICE_HEARTBEAT,  /* renew the lease of command.node_id */
-    SERVICE_ENVS,       /* a page of up to list.limit environments, beginning with command.env_id */
-    SERVICE_NODES,      /* node list.node_id; without list.by_node: a page that begins with this
-                        * node */
-    SERVICE_CLUSTER,    /* the state of the cluster as this replica sees it */
-    SERVICE_METRICS,    /* counters of the core */
-    SERVICE_MEMBERS,    /* add or remove a member, or change the leader, as `members` says */
-    SERVICE_LAST,       /* as READ, but also finds the name of a dead node (registry_find_last()) */
-    SERVICE_CATCH_UP,   /* reads nothing; afterwards service_vault() is as new as a read would be */
-    SERVICE_CENSUS,     /* the holder and the standbys of each lock in `census` */
-    SERVICE_SINGLETONS, /* a page of singletons, as command.env_id and `list` say */
-    SERVICE_LOCKS,      /* a page of tickets: those on command.name, or without a name those of
-                        * command.node_id after locks_after */
-    SERVICE_LOCKS_WAIT, /* waits up to wait_ms until the ticket of that name, node and process
-                         * stops waiting; without a name, until a ticket of the node changes
-                         * after version locks_after */
+/* The rules that a kind of request follows. */
+enum service_class {
+    SERVICE_CLASS_READ, /* is answered from the state that this replica has applied */
+    /* A read that may wait long. It continues without its client, because it must report the
+     * disconnection. */
+    SERVICE_CLASS_POLL,
+    SERVICE_CLASS_CHANGE,  /* changes the cluster, and has its own rules for a missing leader */
+    SERVICE_CLASS_RENEWAL, /* goes to the leader, but not into the log */
+    SERVICE_CLASS_REPORT,  /* is about this replica, has no deadline, and works in every state */
 };
+
+/*
+ * The one table of request kinds: KIND(op, class, lane, serve, expire, bytes).
+ *
+ *   op      its value in enum service_op
+ *   class   its enum service_class, without the prefix
+ *   lane    chooses the lane in which a read or a poll is served; otherwise NULL (core_kinds.c)
+ *   serve   does the work; for a read or a poll, once the state is new enough (core_kinds.c)
+ *   expire  withdraws and answers a request whose time is over (core.c)
+ *   bytes   returns the memory that the response may need (http/server/exchange_budget.c)
+ *
+ * Only the named file expands each column of functions, so the functions may be static there.
+ */
+#define SERVICE_KINDS(KIND)                                                                        \
+    /* Applies `command` through the log. */                                                       \
+    KIND(SERVICE_WRITE, CHANGE, NULL, core_write_begin, expire_write, write_bytes)                 \
+    /* Looks up (command.env_id, command.name), or the names of `lookup`. */                       \
+    KIND(SERVICE_READ, READ, lookup_lane, read_names, expire_read, read_bytes)                     \
+    /* Returns a page of the names of command.env_id, as `list` says. */                           \
+    KIND(SERVICE_LIST, READ, list_lane, read_list, expire_read, list_bytes)                        \
+    /* Returns a page of the values of command.env_id, as `list` says. */                          \
+    KIND(SERVICE_VALUES, READ, values_lane, read_values, expire_read, values_bytes)                \
+    /* Begins a watch: returns a view of the registry, or only waits for a revision. */            \
+    KIND(SERVICE_WATCH, READ, page_lane, read_view, expire_read, no_bytes)                         \
+    /* Renews the lease of command.node_id. */                                                     \
+    KIND(SERVICE_HEARTBEAT, RENEWAL, NULL, core_nodes_beat, expire_heartbeat, no_bytes)            \
+    /* Returns a page of up to list.limit environments, beginning with command.env_id. */          \
+    KIND(SERVICE_ENVS, READ, page_lane, read_environments, expire_read, environments_bytes)        \
+    /* Returns node list.node_id or, without list.by_node, a page that begins with that node. */   \
+    KIND(SERVICE_NODES, READ, nodes_lane, core_nodes_read, expire_nodes, nodes_bytes)              \
+    /* Returns the state of the cluster as this replica sees it. */                                \
+    KIND(SERVICE_CLUSTER, REPORT, NULL, core_status_cluster, expire_read, cluster_bytes)           \
+    /* Returns the counters of the core. */                                                        \
+    KIND(SERVICE_METRICS, REPORT, NULL, core_status_metrics, expire_read, metrics_bytes)           \
+    /* Adds or removes a member, or changes the leader, as `members` says. */                      \
+    KIND(SERVICE_MEMBERS, CHANGE, NULL, change_members, expire_members, no_bytes)                  \
+    /* Looks up one name, even if its node is dead (registry_find_last()). */                      \
+    KIND(SERVICE_LAST, READ, lookup_lane, read_history, expire_read, history_bytes)                \
+    /* Reads nothing. Afterwards, service_vault() is as new as a read would be. */                 \
+    KIND(SERVICE_CATCH_UP, READ, lookup_lane, read_nothing, expire_read, no_bytes)                 \
+    /* Finds the holder and the standbys of each lock in `census`. */                              \
+    KIND(SERVICE_CENSUS, READ, scan_lane, read_census, expire_read, census_bytes)                  \
+    /* Returns a page of singletons, as command.env_id and `list` say. */                          \
+    KIND(SERVICE_SINGLETONS, READ, scan_lane, read_singletons, expire_read, singletons_bytes)      \
+    /* Returns a page of the tickets on command.name, or of command.node_id after locks_after. */  \
+    KIND(SERVICE_LOCKS, READ, page_lane, core_locks_read, expire_read, locks_bytes)                \
+    /* Waits up to wait_ms until the ticket of that name, node and process stops waiting. */       \
+    /* Without a name, waits until a ticket of the node changes after version locks_after. */      \
+    KIND(SERVICE_LOCKS_WAIT, POLL, lookup_lane, core_locks_read, expire_read, no_bytes)
+
+enum service_op {
+#define KIND(op, class, lane, serve, expire, bytes) op,
+    SERVICE_KINDS(KIND)
+#undef KIND
+};
+
+static inline enum service_class service_op_class(enum service_op op)
+{
+    static const enum service_class classes[] = {
+#define KIND(op, class, lane, serve, expire, bytes) [op] = SERVICE_CLASS_##class,
+        SERVICE_KINDS(KIND)
+#undef KIND
+    };
+
+    return classes[op];
+}
 
 /* Whether the response comes from the state that this replica has applied. */
 static inline bool service_op_reads(enum service_op op)
 {
-    return op == SERVICE_READ || op == SERVICE_LIST || op == SERVICE_WATCH || op == SERVICE_NODES ||
-           op == SERVICE_ENVS || op == SERVICE_LAST || op == SERVICE_CATCH_UP ||
-           op == SERVICE_LOCKS || op == SERVICE_LOCKS_WAIT || op == SERVICE_VALUES ||
-           op == SERVICE_CENSUS || op == SERVICE_SINGLETONS;
+    return service_op_class(op) == SERVICE_CLASS_READ || service_op_class(op) == SERVICE_CLASS_POLL;
 }
 
-/* Whether the request is about this replica itself. Such a request has no deadline, and is answered
- * in every state. */
+/* Whether the request is about this replica itself. */
 static inline bool service_op_reports(enum service_op op)
 {
-    return op == SERVICE_CLUSTER || op == SERVICE_METRICS;
+    return service_op_class(op) == SERVICE_CLASS_REPORT;
 }
 
 /* The queue of the next step of a request on the core thread (core_lanes.h). */

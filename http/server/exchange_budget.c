@@ -119,20 +119,26 @@ bool exchange_budget_for_value(const struct exchange *x, const struct value *v)
 }
 
 /* Memory for a page of values with its last key, and for its JSON with the cursor. */
-static size_t values_bytes(const struct service_list *list)
+static size_t values_bytes(const struct exchange *x)
 {
+    const struct service_list *list = &x->request.list;
+
     return list->limit * sizeof(struct value) + list->bytes_max + values_budget(list) +
            3 * COMMAND_NAME_MAX + FRAME_BYTES;
 }
 
 /* Memory for a list: the page that the core copies, and its JSON with the cursor. */
-static size_t list_bytes(const struct service_list *list)
+static size_t list_bytes(const struct exchange *x)
 {
+    const struct service_list *list = &x->request.list;
+
     return service_page_bytes(list) + entries_budget(list) + 2 * COMMAND_NAME_MAX + FRAME_BYTES;
 }
 
-static size_t nodes_bytes(unsigned limit)
+static size_t nodes_bytes(const struct exchange *x)
 {
+    const unsigned limit = x->request.list.limit;
+
     return sizeof(struct service_nodes) + limit * sizeof(struct service_node) +
            node_texts_bytes(limit) + nodes_budget(limit) + FRAME_BYTES;
 }
@@ -166,15 +172,17 @@ static size_t lookup_bytes(const struct service_request *r)
            FRAME_BYTES;
 }
 
-static size_t locks_bytes(void)
+static size_t locks_bytes(const struct exchange *x)
 {
+    (void)x;
     return SERVICE_PAGE_MAX * (sizeof(struct lock_info) + TICKET_BYTES) + SERVICE_LOCKS_NAMES_MAX +
            escaped(SERVICE_LOCKS_NAMES_MAX) + FRAME_BYTES;
 }
 
 /* An escape in a label has two bytes. */
-static size_t census_bytes(const struct query *q)
+static size_t census_bytes(const struct exchange *x)
 {
+    const struct query *q = &x->query;
     const size_t gauge_bytes = q->names_count * (size_t)SAMPLE_BYTES + 2 * q->names_len;
 
     return q->names_count * sizeof(struct service_lock_count) + LOCK_GAUGES_N * gauge_bytes +
@@ -186,73 +194,79 @@ bool exchange_budget_for_singleton(const struct exchange *x)
     return x->out.len <= x->request.list.limit * (size_t)SINGLETON_JSON_USUAL;
 }
 
-static size_t singletons_page_bytes(unsigned limit)
+static size_t singletons_bytes(const struct exchange *x)
 {
+    const unsigned limit = x->request.list.limit;
+
     return service_singletons_bytes(limit) +
            limit * (size_t)(SINGLETON_JSON_USUAL + SINGLETON_QUOTES) + SINGLETON_JSON_MAX +
            2 * COMMAND_NAME_MAX + FRAME_BYTES;
 }
 
-static size_t cluster_bytes(void)
+static size_t cluster_bytes(const struct exchange *x)
 {
+    if (x->route == ROUTE_READYZ) {
+        return 0;
+    }
     return sizeof(struct service_cluster) + escaped(SERVICE_WHY_MAX) + FRAME_BYTES +
            escaped(sizeof(struct service_details)) +
            SERVICE_MEMBERS_MAX * (MEMBER_BYTES + escaped(2 * (size_t)SERVICE_ADDRESS_MAX));
 }
 
-static size_t answer_bytes(const struct exchange *x)
+static size_t environments_bytes(const struct exchange *x)
 {
-    const struct service_request *r = &x->request;
+    return sizeof(struct registry_environments) + x->request.list.limit * (size_t)ENVIRONMENT_BYTES;
+}
 
-    switch (r->op) {
-    case SERVICE_LIST:
-        return list_bytes(&r->list);
-    case SERVICE_VALUES:
-        return values_bytes(&r->list);
-    case SERVICE_NODES:
-        return nodes_bytes(r->list.limit);
-    case SERVICE_ENVS:
-        return sizeof(struct registry_environments) + r->list.limit * (size_t)ENVIRONMENT_BYTES;
-    case SERVICE_WRITE:
-        if (command_has_ops(r->command.op)) {
-            return batch_bytes(&r->command.ops);
-        }
-        break;
-    case SERVICE_LOCKS:
-        return locks_bytes();
-    case SERVICE_CENSUS:
-        return census_bytes(&x->query);
-    case SERVICE_CLUSTER:
-        if (x->route != ROUTE_READYZ) {
-            return cluster_bytes();
-        }
-        break;
-    case SERVICE_METRICS:
-        return sizeof(struct service_metrics) + METRICS_BYTES;
-    case SERVICE_READ:
-        if (r->lookup != NULL) {
-            return lookup_bytes(r);
-        }
-        if (r->list.by_node) {
-            return nodes_bytes(r->list.limit);
-        }
-        break;
-    case SERVICE_LAST:
-        /* A recorded holder appears twice: by itself, and in its changes. */
-        return (size_t)SERVICE_PAGE_MAX * CHANGE_BYTES + service_singletons_bytes(1) +
-               (2 * SINGLETON_HOLDERS_MAX + SINGLETON_OPERATIONS_MAX) *
-                   (size_t)HOLDER_JSON_BYTES_MAX;
-    case SERVICE_SINGLETONS:
-        return singletons_page_bytes(r->list.limit);
-    case SERVICE_CATCH_UP:
-    case SERVICE_LOCKS_WAIT:
-    case SERVICE_WATCH:
-    case SERVICE_HEARTBEAT:
-    case SERVICE_MEMBERS:
-        break;
+static size_t write_bytes(const struct exchange *x)
+{
+    const struct command *k = &x->request.command;
+
+    if (command_has_ops(k->op)) {
+        return batch_bytes(&k->ops);
     }
     return 0;
 }
+
+static size_t metrics_bytes(const struct exchange *x)
+{
+    (void)x;
+    return sizeof(struct service_metrics) + METRICS_BYTES;
+}
+
+static size_t read_bytes(const struct exchange *x)
+{
+    if (x->request.lookup != NULL) {
+        return lookup_bytes(&x->request);
+    }
+    if (x->request.list.by_node) {
+        return nodes_bytes(x);
+    }
+    return 0;
+}
+
+/* A recorded holder appears twice: by itself, and in its changes. */
+static size_t history_bytes(const struct exchange *x)
+{
+    (void)x;
+    return (size_t)SERVICE_PAGE_MAX * CHANGE_BYTES + service_singletons_bytes(1) +
+           (2 * SINGLETON_HOLDERS_MAX + SINGLETON_OPERATIONS_MAX) * (size_t)HOLDER_JSON_BYTES_MAX;
+}
+
+/* For the kinds whose response needs no reservation. */
+static size_t no_bytes(const struct exchange *x)
+{
+    (void)x;
+    return 0;
+}
+
+typedef size_t (*answer_bytes_cb)(const struct exchange *x);
+
+static const answer_bytes_cb answer_bytes[] = {
+#define KIND(op, class, lane, serve, expire, bytes) [op] = (bytes),
+    SERVICE_KINDS(KIND)
+#undef KIND
+};
 
 /* Buffers that an exchange may keep are not counted. */
 static size_t counted_bytes(size_t capacity, size_t kept)
@@ -262,7 +276,7 @@ static size_t counted_bytes(size_t capacity, size_t kept)
 
 size_t exchange_budget_needed(const struct exchange *x)
 {
-    return counted_bytes(answer_bytes(x), EXCHANGE_POOL_ANSWER_KEPT);
+    return counted_bytes(answer_bytes[x->request.op](x), EXCHANGE_POOL_ANSWER_KEPT);
 }
 
 /* --- Counting --------------------------------------------------------------------- */

@@ -61,8 +61,7 @@ void request_answer_core(struct exchange *x)
         x->replayed = r->verdict.replayed;
         auth_refuse_tenant(x);
     } else if (class == ERR_CLASS_OK || class == ERR_CLASS_CALLER) {
-        x->has_revision =
-            r->op != SERVICE_CLUSTER && r->op != SERVICE_METRICS && r->op != SERVICE_MEMBERS;
+        x->has_revision = !service_op_reports(r->op) && r->op != SERVICE_MEMBERS;
         x->revision = r->revision;
         x->replayed = r->verdict.replayed;
         route_get(x->route)->answer(x);

@@ -42,7 +42,7 @@ static struct registry *registry(const struct core *c)
 
 static struct core_requests *requests_of(struct core *c, const struct service_request *r)
 {
-    return r->op == SERVICE_LOCKS_WAIT ? &c->polls : &c->requests;
+    return service_op_class(r->op) == SERVICE_CLASS_POLL ? &c->polls : &c->requests;
 }
 
 /* --- Answering --------------------------------------------------------------- */
@@ -213,7 +213,7 @@ static bool must_catch_up(const struct core *c, const struct service_request *r)
 
 /* A write is refused only after it has passed the read gate. Until then, this replica may not
  * know that names were removed or that the command was already applied. */
-static void submit_write(struct core *c, struct service_request *r)
+void core_write_begin(struct core *c, struct service_request *r)
 {
     const bool is_crowded = add_limits(c, r);
     struct verdict v;
@@ -310,10 +310,10 @@ static void on_gate_open(void *data, struct readgate_waiter *w)
         leases_confirmed(&c->leases);
         return;
     }
-    if (r->op == SERVICE_HEARTBEAT) {
-        core_nodes_caught_up(c, r);
-    } else if (r->op != SERVICE_WRITE) {
+    if (service_op_reads(r->op)) {
         core_reads_open(c, r);
+    } else if (r->op == SERVICE_HEARTBEAT) {
+        core_nodes_caught_up(c, r);
     } else if (r->claim_state == CORE_CLAIM_NONE) {
         submit_write_confirmed(c, r);
     } else {
@@ -327,20 +327,16 @@ static void on_gate_open(void *data, struct readgate_waiter *w)
 static void begin(struct core *c, struct service_request *r)
 {
     if (service_op_reports(r->op)) {
-        core_status_serve(c, r);
+        core_kinds_serve(c, r);
     } else if (c->draining) {
         core_answer(c, r, ERR_SHUTTING_DOWN);
     } else if (!has_fallback(&r->command) && !registry_permits(registry(c), &r->command)) {
         /* The others are checked after the read gate: see must_catch_up(). */
         core_answer(c, r, ERR_UPGRADE_IN_PROGRESS);
-    } else if (r->op == SERVICE_HEARTBEAT) {
-        core_nodes_beat(c, r);
-    } else if (r->op == SERVICE_MEMBERS) {
-        members_submit(&c->members, r);
-    } else if (r->op != SERVICE_WRITE) {
+    } else if (service_op_reads(r->op)) {
         core_reads_begin(c, r);
     } else {
-        submit_write(c, r);
+        core_kinds_serve(c, r);
     }
 }
 
@@ -370,6 +366,56 @@ void core_submit(struct core *c, struct service_request *r)
     }
 }
 
+/* --- Timeouts ----------------------------------------------------------------------- */
+
+static void expire_read(struct core *c, struct service_request *r, enum err why)
+{
+    list_remove(&r->waiter.link);
+    core_answer(c, r, r->consistency == SERVICE_AT_LEAST ? ERR_NOT_CAUGHT_UP : why);
+}
+
+static void expire_write(struct core *c, struct service_request *r, enum err why)
+{
+    list_remove(&r->waiter.link);
+    if (!take_back(c, &r->proposal)) {
+        why = ERR_OUTCOME_UNKNOWN;
+    }
+    core_answer(c, r, why);
+}
+
+static void expire_heartbeat(struct core *c, struct service_request *r, enum err why)
+{
+    list_remove(&r->waiter.link);
+    leases_take_back(&r->ask);
+    core_answer(c, r, why);
+}
+
+/* A page that waits only for the leader is sent without the remaining times of the leases. */
+static void expire_nodes(struct core *c, struct service_request *r, enum err why)
+{
+    if (core_nodes_take_back(r)) {
+        core_answer(c, r, ERR_OK);
+    } else {
+        expire_read(c, r, why);
+    }
+}
+
+static void expire_members(struct core *c, struct service_request *r, enum err why)
+{
+    if (!members_take_back(&c->members, r)) {
+        why = ERR_OUTCOME_UNKNOWN;
+    }
+    core_answer(c, r, why);
+}
+
+typedef void (*expire_cb)(struct core *c, struct service_request *r, enum err why);
+
+static const expire_cb expiries[] = {
+#define KIND(op, class, lane, serve, expire, bytes) [op] = (expire),
+    SERVICE_KINDS(KIND)
+#undef KIND
+};
+
 /* Completes a request that has timed out. The error is `why` if the request had no effect. */
 static void expire(struct core *c, struct service_request *r, enum err why)
 {
@@ -392,27 +438,7 @@ static void expire(struct core *c, struct service_request *r, enum err why)
         core_answer(c, r, why);
         return;
     }
-    if (r->op == SERVICE_WRITE) {
-        list_remove(&r->waiter.link);
-        if (!take_back(c, &r->proposal)) {
-            why = ERR_OUTCOME_UNKNOWN;
-        }
-        core_answer(c, r, why);
-        return;
-    }
-    if ((r->op == SERVICE_HEARTBEAT || r->op == SERVICE_NODES) && core_nodes_take_back(r)) {
-        core_answer(c, r, r->op == SERVICE_NODES ? ERR_OK : why);
-        return;
-    }
-    if (r->op == SERVICE_MEMBERS) {
-        if (!members_take_back(&c->members, r)) {
-            why = ERR_OUTCOME_UNKNOWN;
-        }
-        core_answer(c, r, why);
-        return;
-    }
-    list_remove(&r->waiter.link);
-    core_answer(c, r, r->consistency == SERVICE_AT_LEAST ? ERR_NOT_CAUGHT_UP : why);
+    expiries[r->op](c, r, why);
 }
 
 static bool is_past_deadline(const struct service_request *r, uint64_t now_ms)
@@ -422,7 +448,7 @@ static bool is_past_deadline(const struct service_request *r, uint64_t now_ms)
 
 static bool waits_for_missing_leader(const struct core *c, const struct service_request *r)
 {
-    return r->lane == CORE_LANE_NONE && r->op != SERVICE_WRITE && r->op != SERVICE_MEMBERS &&
+    return r->lane == CORE_LANE_NONE && service_op_class(r->op) != SERVICE_CLASS_CHANGE &&
            r->consistency == SERVICE_LINEARIZABLE && c->seen_leader == 0 &&
            core_leader_wait_expired(c);
 }

@@ -23,12 +23,11 @@
 #include <stdint.h>
 
 #include "base/err.h"
+#include "service.h"
 
-struct command;
 struct core;
 struct core_config;
 struct core_heard;
-struct service_request;
 
 /* A write waits for a leader until there has been none for this many election timeouts. An ordinary
  * election takes two. After a longer time the cluster has probably no quorum, and clients should
@@ -41,6 +40,8 @@ enum { CORE_LEADER_PATIENCE = 5 };
 bool core_leader_wait_expired(const struct core *c);
 /* Sends the request's command to the leader, or keeps it until there is one. */
 void core_propose(struct core *c, struct service_request *r);
+/* Handles SERVICE_WRITE. */
+void core_write_begin(struct core *c, struct service_request *r);
 /* Answers the request, which then belongs to its caller again. */
 void core_answer(struct core *c, struct service_request *r, enum err e);
 
@@ -75,8 +76,10 @@ bool core_decree(struct core *c, const struct command *command);
 
 /* --- core_status.c --- */
 
-/* Answers SERVICE_CLUSTER and SERVICE_METRICS. */
-void core_status_serve(struct core *c, struct service_request *r);
+/* Answers SERVICE_CLUSTER. */
+void core_status_cluster(struct core *c, struct service_request *r);
+/* Answers SERVICE_METRICS. */
+void core_status_metrics(struct core *c, struct service_request *r);
 
 /* --- core_heard.c --- */
 
@@ -97,6 +100,13 @@ void core_note_leader(struct core *c);
  * election timeout. Received messages may then be old, until the next confirmation arrives. */
 bool core_note_turn(struct core *c);
 
+/* --- core_kinds.c: the functions in the request's row of SERVICE_KINDS --- */
+
+/* Returns the lane in which a read or a poll is served. */
+enum core_lane core_kinds_lane(const struct service_request *r);
+/* Does the work of the request, which is answered now or later. */
+void core_kinds_serve(struct core *c, struct service_request *r);
+
 /* --- core_links.c: frames, links and members --- */
 
 /* `answer` is called for each finished membership change, with the result in r->err. */
@@ -114,8 +124,7 @@ void core_nodes_caught_up(struct core *c, struct service_request *r);
 /* Handles SERVICE_NODES once this replica's state is new enough. Responds immediately, or after the
  * leader has reported the remaining lease times. */
 void core_nodes_read(struct core *c, struct service_request *r);
-/* Stops waiting for the leader. Returns false if the request was not waiting for it. Otherwise
- * a page of nodes can be sent without the missing lease times, and a heartbeat has failed. */
+/* Ends the wait of a SERVICE_NODES for the leader. Returns false if it was not waiting for it. */
 bool core_nodes_take_back(struct service_request *r);
 
 /* --- core_reads.c --- */

@@ -36,14 +36,13 @@ bool core_lanes_wait(const struct core_lanes *l)
     return false;
 }
 
-/* Whether the request has timed out or its client has disconnected. A wait for locks continues
- * without its client, because it must report the disconnection. */
+/* Whether the request has timed out, or is a read whose client has disconnected. */
 static bool is_abandoned(const struct core *c, const struct service_request *r)
 {
     if (!service_op_reports(r->op) && c->env.now_ms(c->env.data) >= r->deadline_ms) {
         return true;
     }
-    return service_op_reads(r->op) && r->op != SERVICE_LOCKS_WAIT &&
+    return service_op_class(r->op) == SERVICE_CLASS_READ &&
            atomic_load_explicit(&r->gone, memory_order_relaxed);
 }
 

@@ -174,11 +174,6 @@ void core_nodes_read(struct core *c, struct service_request *r)
 
 bool core_nodes_take_back(struct service_request *r)
 {
-    if (r->op == SERVICE_HEARTBEAT) {
-        list_remove(&r->waiter.link);
-        leases_take_back(&r->ask);
-        return true;
-    }
     if (r->nodes == NULL) {
         return false;
     }

@@ -1,16 +1,6 @@
-#include "base/mem.h"
 #include "core/core.h"
 #include "core/core_internal.h"
-#include "core/core_list.h"
-#include "core/core_nodelist.h"
-#include "core/core_singletons.h"
-#include "core/core_values.h"
 #include "raft_fsm/registry/registry.h"
-
-static uint64_t now(const struct core *c)
-{
-    return c->env.now_ms(c->env.data);
-}
 
 static struct registry *registry(const struct core *c)
 {
@@ -19,25 +9,8 @@ static struct registry *registry(const struct core *c)
 
 /* --- Looking up ------------------------------------------------------------------ */
 
-static void look_up_many(struct core *c, struct service_request *r)
-{
-    for (unsigned i = 0; i < r->lookup->count; i++) {
-        struct entry *e = &r->lookup->at[i];
-
-        if (!registry_find(registry(c), e->env_id, e->name, e->name_len, &e->owner)) {
-            e->owner.revision = 0;
-        }
-    }
-    if (r->list.by_node) {
-        r->nodes = core_nodelist_holders(registry(c), r->lookup);
-    }
-}
-
 static void look_up(struct core *c, struct service_request *r)
 {
-    const struct command *k = &r->command;
-    bool found = true;
-
     r->staleness_ms = core_staleness_ms(c);
     /* After a start the registry is that of the last snapshot, or empty: only a leader knows how
      * much of the log is committed. */
@@ -45,46 +18,7 @@ static void look_up(struct core *c, struct service_request *r)
         core_answer(c, r, ERR_NOT_CAUGHT_UP);
         return;
     }
-    if (r->op == SERVICE_NODES) {
-        core_nodes_read(c, r);
-        return;
-    }
-    if (r->op == SERVICE_LOCKS || r->op == SERVICE_LOCKS_WAIT) {
-        core_locks_read(c, r);
-        return;
-    }
-    if (r->op == SERVICE_WATCH) {
-        if (!core_view_serve(&c->view, registry(c), c->consensus.fsm.history, now(c), r)) {
-            core_answer(c, r, ERR_OVERLOADED);
-            return;
-        }
-    } else if (r->op == SERVICE_LIST) {
-        r->page = core_list(registry(c), k->env_id, &r->list);
-    } else if (r->op == SERVICE_VALUES) {
-        r->values = core_values_page(registry(c), r);
-    } else if (r->op == SERVICE_ENVS) {
-        r->environments = mem_alloc(sizeof *r->environments);
-        registry_environments_list(registry(c), k->env_id, r->list.limit, r->environments);
-    } else if (r->op == SERVICE_CENSUS) {
-        core_locks_census(registry(c), r->census);
-    } else if (r->op == SERVICE_SINGLETONS) {
-        r->singletons = core_singletons_page(registry(c), r);
-    } else if (r->op == SERVICE_LAST) {
-        const struct entry name = {.env_id = k->env_id, .name = k->name, .name_len = k->name_len};
-
-        found = registry_find_last(registry(c), &name, &r->found);
-        r->singletons = core_singletons_find(registry(c), &name);
-    } else if (r->lookup != NULL) {
-        look_up_many(c, r);
-    } else if (r->op != SERVICE_CATCH_UP) {
-        found = registry_find(registry(c), k->env_id, k->name, k->name_len, &r->found);
-        if (found && r->list.by_node) {
-            r->list.node_id = r->found.node_id;
-            r->nodes = core_nodelist(registry(c), &r->list);
-        }
-    }
-    r->revision = registry_revision(registry(c));
-    core_answer(c, r, found ? ERR_OK : ERR_PROCESS_NOT_FOUND);
+    core_kinds_serve(c, r);
 }
 
 /* Answers once `at_least` is applied here. */
@@ -130,17 +64,7 @@ static void serve(struct core *c, struct service_request *r)
 
 void core_reads_open(struct core *c, struct service_request *r)
 {
-    const bool is_filtered = r->op == SERVICE_LIST && (r->list.by_node || r->list.unleased);
-    enum core_lane lane = CORE_LANE_LOOKUP;
-
-    if (is_filtered || r->op == SERVICE_CENSUS || r->op == SERVICE_SINGLETONS) {
-        lane = CORE_LANE_SCAN;
-    } else if (r->op == SERVICE_LIST || r->op == SERVICE_WATCH || r->op == SERVICE_ENVS ||
-               r->op == SERVICE_LOCKS || (r->op == SERVICE_NODES && !r->list.by_node) ||
-               (r->op == SERVICE_VALUES && !r->list.is_exact)) {
-        lane = CORE_LANE_PAGE;
-    }
-    core_lanes_add(c, r, lane);
+    core_lanes_add(c, r, core_kinds_lane(r));
 }
 
 void core_reads_begin(struct core *c, struct service_request *r)

@@ -216,16 +216,19 @@ static void fill_metrics(const struct core *c, struct service_metrics *ret_metri
     fill_locks(registry, m);
 }
 
-void core_status_serve(struct core *c, struct service_request *r)
+void core_status_cluster(struct core *c, struct service_request *r)
 {
-    if (r->op == SERVICE_CLUSTER) {
-        r->cluster = mem_zalloc(1, sizeof *r->cluster);
-        fill_cluster(c, r->cluster);
-    } else {
-        r->metrics = mem_zalloc(1, sizeof *r->metrics);
-        fill_metrics(c, r->metrics);
-        registry_usage_fill(c->consensus.fsm.registry, &r->metrics->usage);
-    }
+    r->cluster = mem_zalloc(1, sizeof *r->cluster);
+    fill_cluster(c, r->cluster);
+    r->revision = registry_revision(c->consensus.fsm.registry);
+    core_answer(c, r, ERR_OK);
+}
+
+void core_status_metrics(struct core *c, struct service_request *r)
+{
+    r->metrics = mem_zalloc(1, sizeof *r->metrics);
+    fill_metrics(c, r->metrics);
+    registry_usage_fill(c->consensus.fsm.registry, &r->metrics->usage);
     r->revision = registry_revision(c->consensus.fsm.registry);
     core_answer(c, r, ERR_OK);
 }
