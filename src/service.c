@@ -458,6 +458,31 @@ bool service_members_valid(const struct service_members *m)
            (address_parse(m->peer_address, &ignored) && address_parse(m->http_address, &ignored));
 }
 
+/* --- Results --- */
+
+void service_request_drop_results(struct service_request *r)
+{
+    verdict_clear(&r->verdict);
+    free(r->page);
+    r->page = NULL;
+    free(r->values);
+    r->values = NULL;
+    free(r->nodes);
+    r->nodes = NULL;
+    free(r->locks);
+    r->locks = NULL;
+    free(r->singletons);
+    r->singletons = NULL;
+    free(r->environments);
+    r->environments = NULL;
+    free(r->cluster);
+    r->cluster = NULL;
+    free(r->metrics);
+    r->metrics = NULL;
+    registry_view_free(r->view);
+    r->view = NULL;
+}
+
 /* --- Pages --- */
 
 size_t service_page_texts_bytes(const struct service_list *list)

@@ -677,6 +677,10 @@ struct service_request {
     uint64_t locks_look_ms; /* LOCKS_WAIT: when it next looks for new tickets */
 };
 
+/* Frees the verdict and the allocated results, and clears them. The request must not be in the
+ * core. To keep a result, take its pointer and set the member to NULL first. */
+void service_request_drop_results(struct service_request *r);
+
 struct modstore;
 struct service;
 struct usage_board;

@@ -47,27 +47,9 @@ struct exchange *exchange_pool_take(struct exchange_host *h)
 
 void exchange_pool_drop_answer(struct exchange *x)
 {
-    verdict_clear(&x->request.verdict);
+    service_request_drop_results(&x->request);
     free(x->ops);
     x->ops = NULL;
-    free(x->request.page);
-    free(x->request.values);
-    free(x->request.nodes);
-    free(x->request.locks);
-    free(x->request.singletons);
-    free(x->request.environments);
-    free(x->request.cluster);
-    free(x->request.metrics);
-    registry_view_free(x->request.view);
-    x->request.page = NULL;
-    x->request.values = NULL;
-    x->request.nodes = NULL;
-    x->request.locks = NULL;
-    x->request.singletons = NULL;
-    x->request.environments = NULL;
-    x->request.cluster = NULL;
-    x->request.metrics = NULL;
-    x->request.view = NULL;
 }
 
 void exchange_pool_release(struct exchange *x)
