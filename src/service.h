@@ -595,77 +595,82 @@ struct history;
 struct roster;
 struct service_port;
 
+/* In the comments of this struct, a word like READ names a kind that uses the member
+ * (SERVICE_READ). "Reads" are the kinds for which service_op_reads() is true. */
 struct service_request {
-    /* The caller sets these fields before it submits the request. In the comments of this struct, a
-     * word like READ names an operation that uses the field (SERVICE_READ). */
+    /* --- Arguments: the caller sets them before it submits the request. --- */
+
+    /* Every kind has these arguments. */
     enum service_op op;
+    uint32_t timeout_ms; /* time limit for the response, from submit on */
+    /* When the timeout began, in the time of clock.h; 0: when the core receives the request. */
+    uint64_t since_ms;
+    void *owner; /* the caller's own pointer */
+
+    /* These arguments say what to change or to read. The caller owns what they point to. */
     struct command command; /* must be valid; READ uses env_id, name and name_len */
     /* LIST, NODES: selects the names of command.env_id, or the nodes. READ: if by_node is set, the
      * response includes the node that has the name. */
     struct service_list list;
-    enum service_consistency consistency; /* READ, LIST, WATCH, NODES */
-    struct service_lookup *lookup;        /* READ: NULL for one name; owned by the caller */
-    struct service_census *census;        /* CENSUS; owned by the caller */
-    struct service_members *members;      /* MEMBERS; owned by the caller */
-    uint64_t at_least;    /* the response reflects at least this revision; not with SERVICE_STALE */
-    bool fresh;           /* WATCH: the view includes everything that is committed now, like a
-                          * linearizable read */
-    uint64_t mark;        /* identifies the history that `at_least` belongs to (marks.h); 0:
-                          * unknown */
-    bool resumes;         /* WATCH: continues after `at_least` if the history still has the
-                          * changes */
-    uint32_t wait_ms;     /* how long a claim's WRITE or a LOCKS_WAIT may wait */
+    struct service_lookup *lookup;   /* READ: NULL for one name; the core fills it in */
+    struct service_census *census;   /* CENSUS; the core fills it in */
+    struct service_members *members; /* MEMBERS; the core sets its `why` */
     uint64_t locks_after; /* LOCKS, LOCKS_WAIT: only changes after this registry_locks_version() */
-    uint32_t timeout_ms;  /* time limit for the response, from submit on */
-    uint64_t since_ms;    /* when the timeout began, in the time of clock.h; 0: when the core
-                          * receives the request */
+
+    /* These arguments are the limits of the client's token. */
     uint64_t names_max;   /* WRITE: approximate quota of names per environment; 0: unlimited */
     struct tenant tenant; /* limits summaries of tickets; a WRITE may get ERR_FORBIDDEN */
-    void *owner;          /* the caller's own pointer */
-    atomic_bool gone;     /* claims, reads: the client has gone; may be set after submit */
+
+    /* These arguments say how new the state of a read must be. */
+    uint64_t at_least; /* the response reflects at least this revision; not with SERVICE_STALE */
+    uint64_t mark;     /* the history that `at_least` belongs to (marks.h); 0: unknown */
+    enum service_consistency consistency;
+    bool fresh;   /* WATCH: the view includes everything that is committed now */
+    bool resumes; /* WATCH: continues after `at_least` if the history still has the changes */
+
+    /* These arguments end a wait. */
+    uint32_t wait_ms; /* how long a claim's WRITE or a LOCKS_WAIT may wait */
+    atomic_bool gone; /* claims, reads: the client has gone; may be set after submit */
     /* LOCKS_WAIT: a poll ends early if the addresses of the members have another version. */
     bool learns_members;
     uint64_t members_version;
 
-    /* The response. */
-    enum err err;
-    struct verdict verdict; /* WRITE, if err comes from the state machine; the caller frees it with
-                             * verdict_clear() */
-    struct owner found;     /* READ, LAST: the owner of the name, if err is ERR_OK */
-    uint64_t revision;      /* the revision that the response reflects; 0: none */
-    bool is_foreign;        /* READ, LIST, WATCH, NODES: at_least belongs to the history of another
-                             * cluster; the response is then as recent as a linearizable one */
-    uint64_t staleness_ms;  /* READ, LIST, WATCH, NODES: how old the state may be
-                             * (core_staleness_ms()); UINT64_MAX: unknown */
-    /* WRITE: earliest time (clock.h) at which the command can have been applied, or 0 if
-     * unknown. */
-    uint64_t proposed_ms;
-    uint64_t leader_id;              /* the leader that this replica knows; 0: none */
-    uint32_t spread_ms;              /* HEARTBEAT: core_spread_ms() */
-    struct service_cluster *cluster; /* result of CLUSTER; the caller calls free() */
-    struct service_page *page;       /* result of a successful LIST; the caller calls free() */
-    struct service_values *values;   /* result of a successful VALUES; the caller calls free() */
-    /* Result of a successful NODES, or READ with by_node. The caller calls free(). */
-    struct service_nodes *nodes;
-    /* Result of a successful ENVS. The caller calls free(). */
-    struct registry_environments *environments;
-    /* Result of a successful WATCH, owned by the caller. It is NULL if the watch can continue from
-     * the history. */
-    struct registry_view *view;
-    /* Result of a successful LOCKS, or LOCKS_WAIT with a name. The caller calls free(). After a
-     * wait, the page has the awaited ticket if that still exists. A wait without a name has a
-     * page only if that is empty. */
-    struct service_locks *locks;
-    /* Result of a successful SINGLETONS, or of LAST for a singleton. The caller calls free(). */
-    struct service_singletons *singletons;
-    struct service_metrics *metrics; /* result of METRICS; the caller calls free() */
+    /* --- The result: the caller reads it after it has collected the request. --- */
 
-    /* For the service and the core. */
+    enum err err;
+    /* Reads: at_least belongs to the history of another cluster. The response is then as recent as
+     * a linearizable one. */
+    bool is_foreign;
+    uint64_t revision;  /* the revision that the response reflects; 0: none */
+    uint64_t leader_id; /* the leader that this replica knows; 0: none */
+    /* Reads: how old the state may be (core_staleness_ms()); UINT64_MAX: unknown. */
+    uint64_t staleness_ms;
+    /* WRITE: earliest time (clock.h) at which the command can have been applied; 0: unknown. */
+    uint64_t proposed_ms;
+    struct owner found; /* READ, LAST: the owner of the name, if err is ERR_OK */
+    uint32_t spread_ms; /* HEARTBEAT: core_spread_ms(); the rest of its result is in `ask` */
+
+    /* The caller frees these results with service_request_drop_results(). */
+    struct verdict verdict;                     /* WRITE, if err comes from the state machine */
+    struct service_page *page;                  /* a successful LIST */
+    struct service_values *values;              /* a successful VALUES */
+    struct service_nodes *nodes;                /* a successful NODES, or READ with by_node */
+    struct registry_environments *environments; /* a successful ENVS */
+    struct service_singletons *singletons; /* a successful SINGLETONS, or LAST for a singleton */
+    struct service_cluster *cluster;       /* CLUSTER */
+    struct service_metrics *metrics;       /* METRICS */
+    struct registry_view *view; /* a successful WATCH; NULL if it can continue from the history */
+    /* A successful LOCKS, or LOCKS_WAIT with a name. After a wait, the page has the awaited ticket
+     * if that still exists. A wait without a name has a page only if that is empty. */
+    struct service_locks *locks;
+
+    /* --- The state of the service and the core. --- */
+
     struct list link;
     struct service_port *port;
     struct core *core;
     struct proposal proposal;      /* WRITE */
-    struct readgate_waiter waiter; /* READ, LIST, WATCH, NODES */
+    struct readgate_waiter waiter; /* the place at the read gate, in a lane, or in another wait */
     struct lease_ask ask;          /* HEARTBEAT; its ttl_ms and left_ms are the response */
     bool checks_client;            /* HEARTBEAT: it passes the read gate before `ask` is sent */
     enum core_lane lane;           /* the lane in which the request waits, linked by waiter.link */
