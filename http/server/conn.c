@@ -34,7 +34,8 @@ enum { RESTING_MS = 2000, RESTING_SWEEPS = 4 };
 
 /* Memory is trimmed after this time without a request, so that busy connections keep theirs. */
 enum { TRIM_AFTER_MS = 100 };
-/* The same for a long poll. A session would otherwise fault its pages in with each heartbeat. */
+/* The memory of a long poll is trimmed only after this longer time. A session would otherwise fault
+ * its pages in with each heartbeat. */
 enum { TRIM_POLL_AFTER_MS = 3000 };
 
 /* A limited connection has QUEUE_BYTES in flight, which take 5 ms at 100 Mbit/s, and what 1 Gbit/s

@@ -38,7 +38,8 @@ size_t exchange_budget_needed(const struct exchange *x);
 /* Reserves x->answer_budget bytes for the response. Returns false if they are not free now. */
 bool exchange_budget_for_answer(struct exchange *x);
 
-/* The same for a stale read that passes the others (invariant 3). False for other requests. */
+/* Reserves x->answer_budget bytes for a stale read that passes the others (invariant 3). Returns
+ * false for any other request, while another read is passing, or if the bytes are not free. */
 bool exchange_budget_overtake(struct exchange *x);
 
 /* Whether one more entry, node or value fits into the memory reserved for the text of a page. A

@@ -15,8 +15,8 @@
 
 /* Interval between two scans of the deadlines. */
 enum { SCAN_MS = 20 };
-/* The same for waits for locks. The polls that one scan ends, and the heartbeats that follow them,
- * share wake-ups and rounds of the read gate. */
+/* Interval between two scans of the waits for locks. The polls that one scan ends, and the
+ * heartbeats that follow them, share wake-ups and rounds of the read gate. */
 enum { POLLS_SCAN_MS = 50 };
 /* A scan costs a cache miss for each poll, so many are scanned less often. */
 enum { MANY_POLLS = 256, MANY_POLLS_SCAN_MS = 100 };
