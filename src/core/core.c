@@ -502,17 +502,12 @@ static void flush(struct core *c)
     }
 }
 
-void core_turn(struct core *c)
+/* Decides whether this replica may vote, and continues the changes of the members. */
+static void turn_membership(struct core *c)
 {
     enum err e;
 
-    if (core_note_turn(c)) {
-        c->seen_leader = 0; /* confirm the leader again, even if it is unchanged */
-        members_after_pause(&c->members);
-    }
-    consensus_observe(&c->consensus);
-    core_commits_observe(c);
-    consensus_bound_log(&c->consensus);
+    /* Collect the responses to the probation first, because doubt_turn() depends on its state. */
     e = probation_turn(&c->probation);
     if (e == ERR_OK) {
         e = doubt_turn(&c->doubt);
@@ -521,30 +516,86 @@ void core_turn(struct core *c)
         c->env.fatal(c->env.data, e, "cannot store a marker in the data directory");
     }
     consent_turn(&c->consent);
+
+    /* Pass on the result. On probation, a replica confirms no leader's term, and knows the members
+     * from what the others have named. */
     c->readgate.no_answers = !probation_over(&c->probation);
     members_learn(&c->members, probation_over(&c->probation) ? NULL : &c->probation.learned);
+
+    /* Continue the changes of the members, and then free the records of removed ones. */
     members_turn(&c->members);
     core_links_turn(c);
-    preamble_turn(&c->preamble);
-    core_confirm_turn(c);
-    core_space_turn(c);
+}
+
+/* Gives each request the step that is due. */
+static void turn_requests(struct core *c)
+{
+    /* Continue the writes that have waited, so that they are queued before the new ones. */
     reroute(c);
     core_yield_turn(c);
+
+    /* Begin the new requests. Heartbeats come first, because a late one can cost a lease. */
     core_lanes_run(c, CORE_LANE_BEAT, begin);
     core_lanes_run(c, CORE_LANE_NEW, begin);
+
+    /* Exchange requests about leases with the leader, including the heartbeats that just began. */
     leases_turn(&c->leases, c->seen_leader);
+
+    /* Run the read gate after the steps above, so that their requests can share a round. Then
+     * serve the reads that have passed it, and drop a view that is too old to be shared. */
     c->busy = readgate_turn(&c->readgate);
     core_reads_turn(c);
     core_view_turn(&c->view, registry(c), now(c));
+
+    /* Answer the waits whose tickets have changed. A leader also ends expired claims and lock
+     * sessions here, in time for the proposals of this iteration. */
     core_claims_turn(c);
     core_locks_turn(c);
+
+    /* Check the deadlines last, so that they do not end a request that was just answerable. */
     scan_deadlines(c, &c->requests, SCAN_MS);
     scan_deadlines(c, &c->polls, c->polls.count < MANY_POLLS ? POLLS_SCAN_MS : MANY_POLLS_SCAN_MS);
+}
+
+void core_turn(struct core *c)
+{
+    /* Notice a pause of the process first, because it makes what is known of the others old. */
+    if (core_note_turn(c)) {
+        c->seen_leader = 0; /* confirm the leader again, even if it is unchanged */
+        members_after_pause(&c->members);
+    }
+
+    /* Take in what libraft has done since the last iteration, and adjust its bound on the log. All
+     * later steps depend on its leader and its commit index. */
+    consensus_observe(&c->consensus);
+    core_commits_observe(c);
+    consensus_bound_log(&c->consensus);
+
+    /* Update the membership before the requests, because it decides what the read gate confirms. */
+    turn_membership(c);
+
+    /* Propose the commands about the cluster itself, ahead of this iteration's new writes. */
+    preamble_turn(&c->preamble);
+
+    /* Notice a new leader, and ask the read gate to confirm it. The requests use seen_leader. */
+    core_confirm_turn(c);
+
+    /* Offer the leadership to another replica if this one is leaving or its disk is unfit. */
+    core_space_turn(c);
+
+    /* Serve the clients, now that the leader is known. Their writes are only queued here. */
+    turn_requests(c);
+
+    /* Do a bounded part of the background work, after the requests: free memory, and publish
+     * the roster, which needs the result of leases_turn(). */
     c->busy |= registry_nodes_reclaim(registry(c), RECLAIM_RECORDS) == RECLAIM_RECORDS;
     c->busy |= fsm_reclaim(&c->consensus.fsm);
     c->busy |= core_runtimes_turn(c);
+
+    /* Tell the loop whether the steps above have left work for the next iteration. */
     c->busy |= c->requests.unscanned > 0 || c->polls.unscanned > 0;
     c->hurried = core_lanes_wait(&c->lanes);
+
     /* During a pause of this replica another one may have become leader, and links may have been
      * lost. Until a leader is confirmed, writes wait here: their outcome would be unknown. */
     if (c->before_pause_ms != 0) {
@@ -554,8 +605,13 @@ void core_turn(struct core *c)
         }
         return;
     }
+
+    /* Propose the queued writes last, so that they share log entries. A new entry also carries the
+     * commit index, which otherwise needs a message of its own. */
     flush(c);
     c->busy |= core_commits_turn(c);
+
+    /* A follower sends its queued writes to the leader instead, also together. */
     if (c->seen_leader != c->id) {
         relay_flush(&c->forward.relay, c->seen_leader, now(c));
     }
