@@ -67,6 +67,15 @@ _Static_assert(3 + 1 + COMMAND_KEY_MAX + 36 + SINGLETON_REASON_MAX + COMMAND_AUT
                    COMMAND_ENCODED_MAX,
                "the largest batch fits");
 
+/* The rows of command.def, by their number. A number that does not fit a byte does not compile. */
+static const struct op_row {
+    uint8_t flags;
+} op_rows[UINT8_MAX + 1] = {
+#define OP(name, number, family, flags) [number] = {(flags)},
+#include "raft_fsm/commands/command.def"
+#undef OP
+};
+
 /* These hash keys are public and part of the format. Each key gives one half of a 128-bit
  * fingerprint. */
 static const uint8_t fingerprint_keys[2][16] = {"callsign print", "callsign PRINT"};
@@ -86,135 +95,26 @@ bool command_key_valid(const char *key, size_t len)
     return len >= 1 && len <= COMMAND_KEY_MAX && is_printable(key, len);
 }
 
-static unsigned flags_of_op(enum command_op op)
-{
-    switch (op) {
-    case COMMAND_PUT:
-        return COMMAND_IF_ABSENT | COMMAND_IF_REVISION | COMMAND_BOUND | COMMAND_INCARNATION |
-               COMMAND_KEYED;
-    case COMMAND_REMOVE:
-        return COMMAND_IF_REVISION | COMMAND_IF_OWNER | COMMAND_INCARNATION | COMMAND_KEYED;
-    case COMMAND_GET:
-        return COMMAND_IF_ABSENT | COMMAND_IF_REVISION | COMMAND_IF_OWNER;
-    case COMMAND_SET:
-    case COMMAND_CHECK:
-        return COMMAND_IF_ABSENT | COMMAND_IF_REVISION;
-    case COMMAND_UNSET:
-        return COMMAND_IF_REVISION;
-    case COMMAND_GUARD:
-        return COMMAND_IF_REVISION | COMMAND_IF_OWNER;
-    case COMMAND_BATCH:
-        return COMMAND_BOUND | COMMAND_INCARNATION | COMMAND_KEYED;
-    case COMMAND_VALUES:
-        return COMMAND_BOUND | COMMAND_INCARNATION | COMMAND_ORDERED | COMMAND_KEYED;
-    case COMMAND_NODE_UP:
-    case COMMAND_CLAIM:
-        return COMMAND_INCARNATION | COMMAND_KEYED;
-    case COMMAND_CLAIM_CONFIRM:
-    case COMMAND_CLAIM_ABORT:
-        return COMMAND_BOUND | COMMAND_KEYED;
-    case COMMAND_CHECK_PREFIX:
-    case COMMAND_UNSET_PREFIX:
-    case COMMAND_CLAIM_WITHDRAW:
-    case COMMAND_CLAIM_TAKE:
-    case COMMAND_CLAIM_OPEN:
-        return 0;
-    case COMMAND_NODE_DOWN:
-        return COMMAND_IF_ABSENT | COMMAND_IF_REVISION | COMMAND_IF_UNUSED | COMMAND_INCARNATION |
-               COMMAND_EARLY | COMMAND_KEYED;
-    case COMMAND_LOCKS:
-        return COMMAND_INCARNATION;
-    case COMMAND_LOCKS_STEER:
-        return COMMAND_IF_REVISION | COMMAND_KEYED;
-    case COMMAND_RUNTIME_REMOVE:
-        return COMMAND_KEYED;
-    case COMMAND_MODULE_REMOVE:
-        return COMMAND_IF_REVISION;
-    case COMMAND_RESTORE_BEGIN:
-        return COMMAND_IF_ABSENT;
-    case COMMAND_RESTORE_COMMIT:
-        return COMMAND_IF_ABSENT | COMMAND_KEYED;
-    case COMMAND_RESTORE_PART:
-    case COMMAND_RESTORE_ABORT:
-    case COMMAND_LEVEL:
-    case COMMAND_FOUND:
-    case COMMAND_MARK:
-    case COMMAND_RAISE:
-    case COMMAND_RUNTIME_JOIN:
-    case COMMAND_AUTHORITY_SET:
-    case COMMAND_MODULE_ADD:
-    case COMMAND_MODULE_USE:
-    case COMMAND_VAULT_SET:
-    case COMMAND_LOCKS_END:
-    case COMMAND_LOCKS_AWAY:
-    case COMMAND_LOCKS_BACK:
-    case COMMAND_LOCKS_SKIP:
-    case COMMAND_LOCKS_FORGET:
-        return 0;
-    }
-    return 0;
-}
-
+/* The operation must be in command.def. */
 static unsigned flags_allowed(enum command_op op)
 {
-    return flags_of_op(op) | COMMAND_AUTHORED;
+    return op_rows[op].flags | COMMAND_AUTHORED;
+}
+
+static bool is_only_in_batch(unsigned op)
+{
+    return command_family_of(op) == COMMAND_FAMILY_LOOKUP || command_needs_values(op);
 }
 
 /* Whether the operation is known and allowed outside a batch. */
 static bool op_known(unsigned op)
 {
-    switch ((enum command_op)op) {
-    case COMMAND_PUT:
-    case COMMAND_REMOVE:
-    case COMMAND_BATCH:
-    case COMMAND_NODE_UP:
-    case COMMAND_NODE_DOWN:
-    case COMMAND_CLAIM:
-    case COMMAND_CLAIM_CONFIRM:
-    case COMMAND_CLAIM_ABORT:
-    case COMMAND_CLAIM_WITHDRAW:
-    case COMMAND_CLAIM_TAKE:
-    case COMMAND_CLAIM_OPEN:
-    case COMMAND_RESTORE_BEGIN:
-    case COMMAND_RESTORE_PART:
-    case COMMAND_RESTORE_COMMIT:
-    case COMMAND_RESTORE_ABORT:
-    case COMMAND_LEVEL:
-    case COMMAND_FOUND:
-    case COMMAND_MARK:
-    case COMMAND_RAISE:
-    case COMMAND_RUNTIME_JOIN:
-    case COMMAND_RUNTIME_REMOVE:
-    case COMMAND_AUTHORITY_SET:
-    case COMMAND_MODULE_ADD:
-    case COMMAND_MODULE_USE:
-    case COMMAND_MODULE_REMOVE:
-    case COMMAND_VAULT_SET:
-    case COMMAND_LOCKS:
-    case COMMAND_LOCKS_END:
-    case COMMAND_LOCKS_AWAY:
-    case COMMAND_LOCKS_BACK:
-    case COMMAND_LOCKS_SKIP:
-    case COMMAND_LOCKS_FORGET:
-    case COMMAND_LOCKS_STEER:
-    case COMMAND_VALUES:
-        return true;
-    case COMMAND_GET:
-    case COMMAND_SET:
-    case COMMAND_UNSET:
-    case COMMAND_CHECK:
-    case COMMAND_GUARD:
-    case COMMAND_CHECK_PREFIX:
-    case COMMAND_UNSET_PREFIX:
-        break;
-    }
-    return false;
+    return command_family_of(op) != COMMAND_FAMILY_UNKNOWN && !is_only_in_batch(op);
 }
 
 static bool op_known_in_batch(unsigned op)
 {
-    return op == COMMAND_PUT || op == COMMAND_REMOVE || op == COMMAND_GET ||
-           command_needs_values(op);
+    return command_family_of(op) == COMMAND_FAMILY_NAME || is_only_in_batch(op);
 }
 
 /* Whether the command uses node_id and process_id. */
@@ -568,71 +468,57 @@ static bool is_claim_step_valid(const struct command *c)
     return c->op != COMMAND_CLAIM_TAKE || c->claim.by != 0;
 }
 
+static bool is_lease_valid(const struct command *c)
+{
+    if (c->env_id != 0) {
+        return false;
+    }
+    if (c->op == COMMAND_NODE_UP) {
+        return command_node_valid(&c->node);
+    }
+    return (c->flags & COMMAND_IF_REVISION) != 0 || c->if_revision == 0;
+}
+
 /* Checks the members that the operation uses. */
 static enum err check_members(const struct command *c)
 {
     bool valid = false;
 
-    switch (c->op) {
-    case COMMAND_PUT:
-    case COMMAND_REMOVE:
-    case COMMAND_LOCKS_FORGET:
-    case COMMAND_LOCKS_STEER:
+    switch (command_family_of(c->op)) {
+    case COMMAND_FAMILY_NAME:
+    case COMMAND_FAMILY_LOCK_NAME:
         return check_named(c);
-    case COMMAND_BATCH:
-    case COMMAND_VALUES:
+    case COMMAND_FAMILY_BATCH:
         return check_ops(&c->ops, c->op == COMMAND_VALUES);
-    case COMMAND_LOCKS:
+    case COMMAND_FAMILY_LOCK_BATCH:
         return check_lock_ops(&c->ops);
-    case COMMAND_LOCKS_END:
-    case COMMAND_LOCKS_AWAY:
-    case COMMAND_LOCKS_BACK:
-    case COMMAND_LOCKS_SKIP:
+    case COMMAND_FAMILY_LOCK_NODE:
         return ERR_OK;
-    case COMMAND_NODE_UP:
-        valid = c->env_id == 0 && command_node_valid(&c->node);
+    case COMMAND_FAMILY_NODE:
+        valid = is_lease_valid(c);
         break;
-    case COMMAND_NODE_DOWN:
-        valid = c->env_id == 0 && ((c->flags & COMMAND_IF_REVISION) != 0 || c->if_revision == 0);
-        break;
-    case COMMAND_CLAIM:
-        return command_claim_check(c);
-    case COMMAND_CLAIM_CONFIRM:
-    case COMMAND_CLAIM_ABORT:
-    case COMMAND_CLAIM_WITHDRAW:
-    case COMMAND_CLAIM_OPEN:
-    case COMMAND_CLAIM_TAKE:
+    case COMMAND_FAMILY_CLAIM:
+        if (c->op == COMMAND_CLAIM) {
+            return command_claim_check(c);
+        }
         valid = is_claim_step_valid(c);
         break;
-    case COMMAND_RESTORE_BEGIN:
-    case COMMAND_RESTORE_PART:
-    case COMMAND_RESTORE_COMMIT:
-    case COMMAND_RESTORE_ABORT:
+    case COMMAND_FAMILY_RESTORE:
         valid = command_restore_valid(c);
         break;
-    case COMMAND_LEVEL:
-    case COMMAND_FOUND:
-    case COMMAND_MARK:
-    case COMMAND_RAISE:
+    case COMMAND_FAMILY_ORIGIN:
         return command_origin_check(c);
-    case COMMAND_RUNTIME_JOIN:
-    case COMMAND_RUNTIME_REMOVE:
-    case COMMAND_AUTHORITY_SET:
-    case COMMAND_MODULE_ADD:
-    case COMMAND_MODULE_USE:
-    case COMMAND_MODULE_REMOVE:
+    case COMMAND_FAMILY_CONTROL:
         valid = command_control_valid(c);
         break;
-    case COMMAND_VAULT_SET:
+    case COMMAND_FAMILY_VAULT:
         valid = c->env_id == 0 && vault_record_valid(&c->record);
         break;
-    case COMMAND_GET:
-    case COMMAND_SET:
-    case COMMAND_UNSET:
-    case COMMAND_CHECK:
-    case COMMAND_GUARD:
-    case COMMAND_CHECK_PREFIX:
-    case COMMAND_UNSET_PREFIX:
+    case COMMAND_FAMILY_LOOKUP:
+    case COMMAND_FAMILY_GUARD:
+    case COMMAND_FAMILY_VALUE:
+    case COMMAND_FAMILY_PREFIX:
+    case COMMAND_FAMILY_UNKNOWN:
         break;
     }
     return valid ? ERR_OK : ERR_MALFORMED;
@@ -687,63 +573,39 @@ static void code_of_node(struct codec x, struct command *c)
 static void code_members(struct codec x, struct command *c)
 {
     code_incarnation(x, c);
-    switch (c->op) {
-    case COMMAND_PUT:
-    case COMMAND_REMOVE:
-    case COMMAND_GET:
-    case COMMAND_SET:
-    case COMMAND_UNSET:
-    case COMMAND_CHECK:
-    case COMMAND_GUARD:
-    case COMMAND_CHECK_PREFIX:
-    case COMMAND_UNSET_PREFIX:
-    case COMMAND_LOCKS_FORGET:
-    case COMMAND_LOCKS_STEER:
+    switch (command_family_of(c->op)) {
+    case COMMAND_FAMILY_NAME:
+    case COMMAND_FAMILY_LOCK_NAME:
+    case COMMAND_FAMILY_LOOKUP:
+    case COMMAND_FAMILY_GUARD:
+    case COMMAND_FAMILY_VALUE:
+    case COMMAND_FAMILY_PREFIX:
         code_named(x, c);
         break;
-    case COMMAND_BATCH:
-    case COMMAND_LOCKS:
-    case COMMAND_VALUES:
+    case COMMAND_FAMILY_BATCH:
+    case COMMAND_FAMILY_LOCK_BATCH:
         code_ops(x, c);
         break;
-    case COMMAND_NODE_UP:
-    case COMMAND_NODE_DOWN:
-    case COMMAND_LOCKS_END:
-    case COMMAND_LOCKS_AWAY:
-    case COMMAND_LOCKS_BACK:
-    case COMMAND_LOCKS_SKIP:
+    case COMMAND_FAMILY_NODE:
+    case COMMAND_FAMILY_LOCK_NODE:
         code_of_node(x, c);
         break;
-    case COMMAND_CLAIM:
-    case COMMAND_CLAIM_CONFIRM:
-    case COMMAND_CLAIM_ABORT:
-    case COMMAND_CLAIM_WITHDRAW:
-    case COMMAND_CLAIM_TAKE:
-    case COMMAND_CLAIM_OPEN:
+    case COMMAND_FAMILY_CLAIM:
         command_claim_code(x, c);
         break;
-    case COMMAND_RESTORE_BEGIN:
-    case COMMAND_RESTORE_PART:
-    case COMMAND_RESTORE_COMMIT:
-    case COMMAND_RESTORE_ABORT:
+    case COMMAND_FAMILY_RESTORE:
         command_restore_code(x, c);
         break;
-    case COMMAND_LEVEL:
-    case COMMAND_FOUND:
-    case COMMAND_MARK:
-    case COMMAND_RAISE:
+    case COMMAND_FAMILY_ORIGIN:
         command_origin_code(x, c);
         break;
-    case COMMAND_RUNTIME_JOIN:
-    case COMMAND_RUNTIME_REMOVE:
-    case COMMAND_AUTHORITY_SET:
-    case COMMAND_MODULE_ADD:
-    case COMMAND_MODULE_USE:
-    case COMMAND_MODULE_REMOVE:
+    case COMMAND_FAMILY_CONTROL:
         command_control_code(x, c);
         break;
-    case COMMAND_VAULT_SET:
+    case COMMAND_FAMILY_VAULT:
         vault_code_record(x, &c->record);
+        break;
+    case COMMAND_FAMILY_UNKNOWN:
         break;
     }
 }

@@ -48,63 +48,32 @@ enum {
     COMMAND_BATCH_BYTES_MAX = 512 * 1024, /* bytes of one log entry */
 };
 
-/* The numbers are part of the format. */
+/* command.def describes the operations. */
 enum command_op {
-    COMMAND_PUT = 1,    /* register or replace */
-    COMMAND_REMOVE = 2, /* unregister */
-    COMMAND_GET = 3,    /* look up a name: only within a batch */
-    COMMAND_BATCH = 4,  /* several of the above, all or none */
-    /* Claims: docs/decisions/0062-claims.md. */
-    COMMAND_CLAIM = 8,           /* a node wants to start the process for the name */
-    COMMAND_CLAIM_CONFIRM = 9,   /* registers the process that the node has started */
-    COMMAND_CLAIM_ABORT = 10,    /* the claim ends */
-    COMMAND_CLAIM_WITHDRAW = 11, /* the ticket ends, unless it holds the claim by now */
-    COMMAND_CLAIM_TAKE = 12,     /* FEATURE_CLAIM_OFFERS: the ticket takes the offered claim */
-    COMMAND_CLAIM_OPEN = 13,     /* FEATURE_CLAIM_OFFERS: offers the claim to all tickets */
-    COMMAND_NODE_UP = 16,        /* a node takes a lease or replaces its present one */
-    COMMAND_NODE_DOWN = 17,      /* its lease ends, and its names are removed */
-    /* Restoring a backup: restore.h. */
-    COMMAND_RESTORE_BEGIN = 24,  /* creates an empty table beside the registry */
-    COMMAND_RESTORE_PART = 25,   /* loads a part of the backup into that table */
-    COMMAND_RESTORE_COMMIT = 26, /* replaces the registry by that table; always has a key */
-    COMMAND_RESTORE_ABORT = 27,  /* drops that table */
-    /* Commands about the cluster itself, which only its leader proposes (origin.h). */
-    COMMAND_LEVEL = 32, /* the cluster uses a new level of feature.def */
-    COMMAND_FOUND = 33, /* the cluster gets its identity */
-    COMMAND_MARK = 34,  /* further revisions are made by this leader: marks.h */
-    COMMAND_RAISE = 35, /* with FEATURE_RAISES: raises all revisions after a loss of data */
-    /* Commands about lunatic nodes, with FEATURE_CONTROL: registry_control.h. */
-    COMMAND_RUNTIME_JOIN = 40,   /* a lunatic node gets its id */
-    COMMAND_RUNTIME_REMOVE = 41, /* invalidates the node's token and ends its lease */
-    COMMAND_AUTHORITY_SET = 42, /* sets the key for certificates and tokens, if there is none yet */
-    COMMAND_MODULE_ADD = 43,    /* adds a module whose file a majority of the replicas has */
-    COMMAND_MODULE_USE = 44,    /* a node loads the module */
-    COMMAND_MODULE_REMOVE = 45, /* removes a module, so that its files may be deleted */
-    COMMAND_VAULT_SET = 48,     /* with FEATURE_VAULT: changes one record of vault.h */
-    /* With FEATURE_LOCKS: registry_locks.h. */
-    COMMAND_LOCKS = 56,      /* operations as in a batch, but each with its own result. A put
-                                acquires (IF_ABSENT: tries; IF_REVISION: replaces that token), a
-                                remove with IF_OWNER releases (IF_REVISION: only that token) */
-    COMMAND_LOCKS_END = 57,  /* ends a session that is not live, and removes some of its tickets */
-    COMMAND_LOCKS_AWAY = 58, /* a connection of the node's client has ended */
-    COMMAND_LOCKS_BACK = 59, /* the node's client is connected again */
-    COMMAND_LOCKS_SKIP = 60, /* FEATURE_ROLL_CALLS: it is not back; its waiters are passed over */
-    /* With FEATURE_SINGLETONS: forgets the record of a name, except for a holder without an end.
-     * With an empty name, it does so for some records of the environment, and ends some of its
-     * pauses. `removed` in the result counts the records and pauses that have changed. */
-    COMMAND_LOCKS_FORGET = 61,
-    /* With FEATURE_STEERING: moves, pauses or resumes the lock of a name (registry_steering.h). A
-     * move with IF_REVISION stops only the holder of that token. */
-    COMMAND_LOCKS_STEER = 62,
-    /* With FEATURE_VALUES. In the operations on a value, `name` is its key. */
-    COMMAND_VALUES = 64, /* a batch that may also have the following operations */
-    COMMAND_SET = 65,    /* as put, for a value */
-    COMMAND_UNSET = 66,  /* as remove, for a value */
-    COMMAND_CHECK = 67,  /* as get, for a value */
-    COMMAND_GUARD = 68,  /* the name must have the token if_revision; with IF_OWNER also node_id */
-    /* With FEATURE_PREFIXES, also operations of a COMMAND_VALUES: command_range.h. */
-    COMMAND_CHECK_PREFIX = 69, /* compares the number and the revisions of values */
-    COMMAND_UNSET_PREFIX = 70, /* removes values */
+#define OP(name, number, family, flags) COMMAND_##name = (number),
+#include "raft_fsm/commands/command.def"
+#undef OP
+};
+
+/* The operations of a family share the functions that check, encode and apply them. */
+enum command_family {
+    COMMAND_FAMILY_UNKNOWN,    /* the number is not in command.def */
+    COMMAND_FAMILY_NAME,       /* changes one name, alone or in a batch */
+    COMMAND_FAMILY_BATCH,      /* has operations, of which all or none are applied */
+    COMMAND_FAMILY_CLAIM,      /* takes or changes a claim */
+    COMMAND_FAMILY_NODE,       /* begins or ends a lease */
+    COMMAND_FAMILY_RESTORE,    /* is a step of a restore */
+    COMMAND_FAMILY_ORIGIN,     /* is about the cluster itself */
+    COMMAND_FAMILY_CONTROL,    /* is about lunatic nodes */
+    COMMAND_FAMILY_VAULT,      /* changes the vault */
+    COMMAND_FAMILY_LOCK_BATCH, /* has operations that acquire and release locks */
+    COMMAND_FAMILY_LOCK_NODE,  /* is about the tickets of one node */
+    COMMAND_FAMILY_LOCK_NAME,  /* is about the lock of one name */
+    /* The remaining families occur only within a batch. */
+    COMMAND_FAMILY_LOOKUP, /* looks up one name */
+    COMMAND_FAMILY_GUARD,  /* requires that a lock is held */
+    COMMAND_FAMILY_VALUE,  /* is about one value */
+    COMMAND_FAMILY_PREFIX, /* is about the values under a prefix */
 };
 
 enum {
@@ -233,45 +202,64 @@ struct command {
     };
 };
 
+/* Returns the family of any number. A number that two rows have does not compile. */
+static inline enum command_family command_family_of(unsigned op)
+{
+    switch (op) {
+#define OP(name, number, family, flags)                                                            \
+    case (number):                                                                                 \
+        return COMMAND_FAMILY_##family;
+#include "raft_fsm/commands/command.def"
+#undef OP
+    default:
+        return COMMAND_FAMILY_UNKNOWN;
+    }
+}
+
 /* Whether the operation is about claims. */
 static inline bool command_claims(unsigned op)
 {
-    return op >= COMMAND_CLAIM && op <= COMMAND_CLAIM_OPEN;
+    return command_family_of(op) == COMMAND_FAMILY_CLAIM;
 }
 
 /* Whether the operation belongs to a restore: restore.h applies it, not registry.h. */
 static inline bool command_restores(unsigned op)
 {
-    return op >= COMMAND_RESTORE_BEGIN && op <= COMMAND_RESTORE_ABORT;
+    return command_family_of(op) == COMMAND_FAMILY_RESTORE;
 }
 
 /* Whether the operation is about the cluster itself. */
 static inline bool command_originates(unsigned op)
 {
-    return op >= COMMAND_LEVEL && op <= COMMAND_RAISE;
+    return command_family_of(op) == COMMAND_FAMILY_ORIGIN;
 }
 
 /* Whether the operation is about locks. */
 static inline bool command_locks(unsigned op)
 {
-    return op >= COMMAND_LOCKS && op <= COMMAND_LOCKS_STEER;
+    const enum command_family family = command_family_of(op);
+
+    return family == COMMAND_FAMILY_LOCK_BATCH || family == COMMAND_FAMILY_LOCK_NODE ||
+           family == COMMAND_FAMILY_LOCK_NAME;
 }
 
 /* Whether all operations of the command are applied, or none. */
 static inline bool command_is_batch(unsigned op)
 {
-    return op == COMMAND_BATCH || op == COMMAND_VALUES;
+    return command_family_of(op) == COMMAND_FAMILY_BATCH;
 }
 
 static inline bool command_is_of_prefix(unsigned op)
 {
-    return op == COMMAND_CHECK_PREFIX || op == COMMAND_UNSET_PREFIX;
+    return command_family_of(op) == COMMAND_FAMILY_PREFIX;
 }
 
 /* Whether an operation of a batch is about values, and not about a name. */
 static inline bool command_is_of_value(unsigned op)
 {
-    return (op >= COMMAND_SET && op <= COMMAND_CHECK) || command_is_of_prefix(op);
+    const enum command_family family = command_family_of(op);
+
+    return family == COMMAND_FAMILY_VALUE || family == COMMAND_FAMILY_PREFIX;
 }
 
 static inline bool command_is_ordered(const struct command *c)
@@ -282,7 +270,10 @@ static inline bool command_is_ordered(const struct command *c)
 /* Whether an operation is allowed only in a COMMAND_VALUES. */
 static inline bool command_needs_values(unsigned op)
 {
-    return op >= COMMAND_SET && op <= COMMAND_UNSET_PREFIX;
+    const enum command_family family = command_family_of(op);
+
+    return family == COMMAND_FAMILY_GUARD || family == COMMAND_FAMILY_VALUE ||
+           family == COMMAND_FAMILY_PREFIX;
 }
 
 /* Whether the operation can take a name from another node. Claims and locks get only free names. */
@@ -294,7 +285,9 @@ static inline bool command_replaces(unsigned op)
 /* Whether a command with this operation uses the member `ops`. */
 static inline bool command_has_ops(unsigned op)
 {
-    return command_is_batch(op) || op == COMMAND_LOCKS;
+    const enum command_family family = command_family_of(op);
+
+    return family == COMMAND_FAMILY_BATCH || family == COMMAND_FAMILY_LOCK_BATCH;
 }
 
 /* Whether the command deletes a node on condition that this ends no lock. */

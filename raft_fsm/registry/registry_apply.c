@@ -124,6 +124,18 @@ static enum err judge_put(const struct registry *r, const struct command *c,
     return err;
 }
 
+static enum err judge_get_or_remove(const struct registry *r, const struct command *c,
+                                    const struct owner *held)
+{
+    if (c->op == COMMAND_GET && (c->flags & COMMAND_IF_ABSENT) != 0) {
+        return judge_absent(r, c, held);
+    }
+    if (held == NULL) {
+        return ERR_PROCESS_NOT_FOUND;
+    }
+    return judge_held(c, held);
+}
+
 /* `held` has the revision of the value. */
 static enum err judge_value(const struct command *c, const struct owner *held)
 {
@@ -161,62 +173,29 @@ static enum err judge_guard(const struct registry *r, const struct command *c,
 enum err registry_judge_with_limit(const struct registry *r, const struct command *c,
                                    const struct owner *held, uint64_t bytes_max)
 {
-    switch (c->op) {
-    case COMMAND_PUT:
-        return judge_put(r, c, held, bytes_max);
-    case COMMAND_GET:
-        if ((c->flags & COMMAND_IF_ABSENT) != 0) {
-            return judge_absent(r, c, held);
+    switch (command_family_of(c->op)) {
+    case COMMAND_FAMILY_NAME:
+    case COMMAND_FAMILY_LOOKUP:
+        if (c->op == COMMAND_PUT) {
+            return judge_put(r, c, held, bytes_max);
         }
-        if (held == NULL) {
-            return ERR_PROCESS_NOT_FOUND;
-        }
-        return judge_held(c, held);
-    case COMMAND_REMOVE:
-        if (held == NULL) {
-            return ERR_PROCESS_NOT_FOUND;
-        }
-        return judge_held(c, held);
-    case COMMAND_SET:
-    case COMMAND_UNSET:
-    case COMMAND_CHECK:
+        return judge_get_or_remove(r, c, held);
+    case COMMAND_FAMILY_VALUE:
         return judge_value(c, held);
-    case COMMAND_GUARD:
+    case COMMAND_FAMILY_GUARD:
         return judge_guard(r, c, held);
-    case COMMAND_CHECK_PREFIX:
-    case COMMAND_UNSET_PREFIX:
-    case COMMAND_VALUES:
-    case COMMAND_CLAIM:
-    case COMMAND_CLAIM_CONFIRM:
-    case COMMAND_CLAIM_ABORT:
-    case COMMAND_CLAIM_WITHDRAW:
-    case COMMAND_CLAIM_TAKE:
-    case COMMAND_CLAIM_OPEN:
-    case COMMAND_BATCH:
-    case COMMAND_NODE_UP:
-    case COMMAND_NODE_DOWN:
-    case COMMAND_RESTORE_BEGIN:
-    case COMMAND_RESTORE_PART:
-    case COMMAND_RESTORE_COMMIT:
-    case COMMAND_RESTORE_ABORT:
-    case COMMAND_LEVEL:
-    case COMMAND_FOUND:
-    case COMMAND_MARK:
-    case COMMAND_RAISE:
-    case COMMAND_RUNTIME_JOIN:
-    case COMMAND_RUNTIME_REMOVE:
-    case COMMAND_AUTHORITY_SET:
-    case COMMAND_MODULE_ADD:
-    case COMMAND_MODULE_USE:
-    case COMMAND_MODULE_REMOVE:
-    case COMMAND_VAULT_SET:
-    case COMMAND_LOCKS:
-    case COMMAND_LOCKS_END:
-    case COMMAND_LOCKS_AWAY:
-    case COMMAND_LOCKS_BACK:
-    case COMMAND_LOCKS_SKIP:
-    case COMMAND_LOCKS_FORGET:
-    case COMMAND_LOCKS_STEER:
+    case COMMAND_FAMILY_PREFIX:
+    case COMMAND_FAMILY_BATCH:
+    case COMMAND_FAMILY_CLAIM:
+    case COMMAND_FAMILY_NODE:
+    case COMMAND_FAMILY_RESTORE:
+    case COMMAND_FAMILY_ORIGIN:
+    case COMMAND_FAMILY_CONTROL:
+    case COMMAND_FAMILY_VAULT:
+    case COMMAND_FAMILY_LOCK_BATCH:
+    case COMMAND_FAMILY_LOCK_NODE:
+    case COMMAND_FAMILY_LOCK_NAME:
+    case COMMAND_FAMILY_UNKNOWN:
         break;
     }
     CHECK(!"the command must be about one name or value");
@@ -431,6 +410,11 @@ static void apply_origin(struct registry *r, const struct command *c)
 {
     const bool had_singletons = registry_has(r, FEATURE_SINGLETONS);
 
+    CHECK(c->op != COMMAND_RAISE); /* registry_raise() applies it */
+    if (c->op == COMMAND_MARK) {
+        marks_begin(&r->marks, c->origin.mark, r->revision);
+        return;
+    }
     origin_apply(&r->origin, c);
     if (!had_singletons && registry_has(r, FEATURE_SINGLETONS)) {
         registry_recording_adopt_all(r);
@@ -447,67 +431,40 @@ static enum err apply_vault_set(struct registry *r, const struct command *c)
 
 static void apply_op(struct registry *r, const struct command *c, struct verdict *v)
 {
-    switch (c->op) {
-    case COMMAND_PUT:
-    case COMMAND_REMOVE:
+    switch (command_family_of(c->op)) {
+    case COMMAND_FAMILY_NAME:
         apply_named(r, c, v);
         break;
-    case COMMAND_BATCH:
-    case COMMAND_VALUES:
+    case COMMAND_FAMILY_BATCH:
         registry_apply_batch(r, c, v);
         break;
-    case COMMAND_NODE_UP:
-    case COMMAND_NODE_DOWN:
+    case COMMAND_FAMILY_NODE:
         registry_nodes_apply(r, c, v);
         break;
-    case COMMAND_CLAIM:
-    case COMMAND_CLAIM_CONFIRM:
-    case COMMAND_CLAIM_ABORT:
-    case COMMAND_CLAIM_WITHDRAW:
-    case COMMAND_CLAIM_TAKE:
-    case COMMAND_CLAIM_OPEN:
+    case COMMAND_FAMILY_CLAIM:
         registry_claims_apply(r, c, v);
         break;
-    case COMMAND_LOCKS:
-    case COMMAND_LOCKS_END:
-    case COMMAND_LOCKS_AWAY:
-    case COMMAND_LOCKS_BACK:
-    case COMMAND_LOCKS_SKIP:
-    case COMMAND_LOCKS_FORGET:
-    case COMMAND_LOCKS_STEER:
+    case COMMAND_FAMILY_LOCK_BATCH:
+    case COMMAND_FAMILY_LOCK_NODE:
+    case COMMAND_FAMILY_LOCK_NAME:
         registry_locks_apply(r, c, v);
         break;
-    case COMMAND_MARK:
-        marks_begin(&r->marks, c->origin.mark, r->revision);
-        break;
-    case COMMAND_LEVEL:
-    case COMMAND_FOUND:
+    case COMMAND_FAMILY_ORIGIN:
         apply_origin(r, c);
         break;
-    case COMMAND_RUNTIME_JOIN:
-    case COMMAND_RUNTIME_REMOVE:
-    case COMMAND_AUTHORITY_SET:
-    case COMMAND_MODULE_ADD:
-    case COMMAND_MODULE_USE:
-    case COMMAND_MODULE_REMOVE:
+    case COMMAND_FAMILY_CONTROL:
         registry_control_apply(r, c, v);
         break;
-    case COMMAND_VAULT_SET:
+    case COMMAND_FAMILY_VAULT:
         v->err = apply_vault_set(r, c);
         break;
-    case COMMAND_RESTORE_BEGIN:
-    case COMMAND_RESTORE_PART:
-    case COMMAND_RESTORE_COMMIT:
-    case COMMAND_RESTORE_ABORT:
-    case COMMAND_RAISE:
-    case COMMAND_GET:
-    case COMMAND_SET:
-    case COMMAND_UNSET:
-    case COMMAND_CHECK:
-    case COMMAND_GUARD:
-    case COMMAND_CHECK_PREFIX:
-    case COMMAND_UNSET_PREFIX:
-        CHECK(!"restore_apply(), registry_raise() or a batch must apply this operation");
+    case COMMAND_FAMILY_RESTORE:
+    case COMMAND_FAMILY_LOOKUP:
+    case COMMAND_FAMILY_GUARD:
+    case COMMAND_FAMILY_VALUE:
+    case COMMAND_FAMILY_PREFIX:
+    case COMMAND_FAMILY_UNKNOWN:
+        CHECK(!"restore_apply() or a batch must apply this operation");
         break;
     }
 }
