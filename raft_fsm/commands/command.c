@@ -43,6 +43,7 @@
 #include "base/buf.h"
 #include "base/check.h"
 #include "base/codec.h"
+#include "raft_fsm/feature.h"
 #include "raft_fsm/state_types.h"
 #include "raft_fsm/table/siphash.h"
 
@@ -67,11 +68,14 @@ _Static_assert(3 + 1 + COMMAND_KEY_MAX + 36 + SINGLETON_REASON_MAX + COMMAND_AUT
                    COMMAND_ENCODED_MAX,
                "the largest batch fits");
 
+enum { FEATURE_NONE = -1 };
+
 /* The rows of command.def, by their number. A number that does not fit a byte does not compile. */
 static const struct op_row {
     uint8_t flags;
+    int16_t feature; /* an enum feature, or FEATURE_NONE */
 } op_rows[UINT8_MAX + 1] = {
-#define OP(name, number, family, flags) [number] = {(flags)},
+#define OP(name, number, family, feature, flags) [number] = {(flags), FEATURE_##feature},
 #include "raft_fsm/commands/command.def"
 #undef OP
 };
@@ -99,6 +103,14 @@ bool command_key_valid(const char *key, size_t len)
 static unsigned flags_allowed(enum command_op op)
 {
     return op_rows[op].flags | COMMAND_AUTHORED;
+}
+
+unsigned command_level_of(enum command_op op)
+{
+    if (command_family_of(op) == COMMAND_FAMILY_UNKNOWN || op_rows[op].feature == FEATURE_NONE) {
+        return 0;
+    }
+    return feature_level((enum feature)op_rows[op].feature);
 }
 
 static bool is_only_in_batch(unsigned op)

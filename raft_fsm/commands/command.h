@@ -50,7 +50,7 @@ enum {
 
 /* command.def describes the operations. */
 enum command_op {
-#define OP(name, number, family, flags) COMMAND_##name = (number),
+#define OP(name, number, family, feature, flags) COMMAND_##name = (number),
 #include "raft_fsm/commands/command.def"
 #undef OP
 };
@@ -206,7 +206,7 @@ struct command {
 static inline enum command_family command_family_of(unsigned op)
 {
     switch (op) {
-#define OP(name, number, family, flags)                                                            \
+#define OP(name, number, family, feature, flags)                                                   \
     case (number):                                                                                 \
         return COMMAND_FAMILY_##family;
 #include "raft_fsm/commands/command.def"
@@ -313,6 +313,10 @@ static inline bool command_is_refused(const struct command *c)
 {
     return (c->flags & COMMAND_AUTHORED) != 0 && c->author.refusal.reason != COMMAND_NOT_REFUSED;
 }
+
+/* Returns the level of the operation's feature in command.def, or 0 if it has none. Some flags and
+ * members need a higher level: see registry_permits(). */
+unsigned command_level_of(enum command_op op);
 
 /* Returns the author of the command, after adding an empty one if it has none. */
 struct command_author *command_ensure_author(struct command *c);

@@ -263,40 +263,28 @@ const struct vault *registry_vault(const struct registry *r)
 
 bool registry_permits(const struct registry *r, const struct command *c)
 {
-    if (c->op == COMMAND_LOCKS_STEER) {
-        return registry_has(r, FEATURE_STEERING);
+    if (r->origin.level < command_level_of(c->op)) {
+        return false;
     }
-    if (c->op == COMMAND_LOCKS_FORGET) {
-        return registry_has(r, FEATURE_SINGLETONS);
-    }
+    /* Some flags and members are newer than their operation. The first match decides, so the
+     * highest level comes first. */
     if (command_has_bound_author(c) || command_spares_names(c)) {
         return registry_has(r, FEATURE_CLIENTS);
-    }
-    if (c->op == COMMAND_VAULT_SET) {
-        const bool is_due = c->record.kind == VAULT_RESTORE_DUE;
-
-        return registry_has(r, is_due ? FEATURE_RESTORE_DUE : FEATURE_VAULT);
     }
     if (!registry_has(r, FEATURE_PREFIXES) && command_has_prefixes(c)) {
         return false;
     }
-    if (c->op == COMMAND_VALUES) {
-        return registry_has(r, FEATURE_VALUES);
-    }
     if (c->op == COMMAND_NODE_UP && c->node.ttl_ms > COMMAND_TTL_MAX_MS) {
         return registry_has(r, FEATURE_LONG_LEASES);
-    }
-    if (c->op == COMMAND_LOCKS_SKIP) {
-        return registry_has(r, FEATURE_ROLL_CALLS);
     }
     if (command_spares_locks(c)) {
         return registry_has(r, FEATURE_IF_UNLOCKED);
     }
-    if (command_locks(c->op)) {
-        return registry_has(r, FEATURE_LOCKS);
-    }
     if (command_replaces(c->op) && (c->flags & COMMAND_BOUND) != 0) {
         return registry_has(r, FEATURE_OWN_NAMES);
+    }
+    if (c->op == COMMAND_VAULT_SET && c->record.kind == VAULT_RESTORE_DUE) {
+        return registry_has(r, FEATURE_RESTORE_DUE);
     }
     return (c->flags & COMMAND_INCARNATION) == 0 || registry_has(r, FEATURE_INCARNATIONS);
 }
