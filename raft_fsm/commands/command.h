@@ -296,7 +296,7 @@ static inline bool command_spares_locks(const struct command *c)
     return c->op == COMMAND_NODE_DOWN && (c->flags & COMMAND_IF_ABSENT) != 0;
 }
 
-/* The same for names and claims. */
+/* Whether the command deletes a node on condition that this ends no name and no claim. */
 static inline bool command_spares_names(const struct command *c)
 {
     return c->op == COMMAND_NODE_DOWN && (c->flags & COMMAND_IF_UNUSED) != 0;
@@ -354,7 +354,8 @@ struct command_fingerprint {
 };
 struct command_fingerprint command_fingerprint(const struct command *c);
 
-/* The same without the nodes of guards, which come from the token and not from the request. */
+/* Returns a fingerprint that also leaves out the nodes of guards, which come from the token and not
+ * from the request. */
 struct command_fingerprint command_fingerprint_unbound(const struct command *c);
 
 /* A log entry under construction. Call command_batch_begin(), command_batch_add() for each command,
