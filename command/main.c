@@ -301,10 +301,10 @@ int main(int argc, char **argv)
         status = run(&options);
         break;
     case OPTIONS_HELP:
-        if (options.shown == OPTIONS_BIT(OPTIONS_SANDBOX)) {
+        if (options_set_is_only(&options.shown, OPTIONS_SANDBOX)) {
             sandbox_help(stdout);
         } else {
-            options_help(stdout, options.shown);
+            options_help(stdout, &options.shown);
         }
         break;
     case OPTIONS_VERSION:

@@ -31,8 +31,8 @@ static const struct options_health health_defaults = {
 #define DASH_HINT "write -- before a name that begins with -"
 #define RUN_HINT  "write 'callsign run [OPTION]... NAME -- PROGRAM [ARGUMENT]...'"
 
-/* Bits of the commands that take an option. */
-#define ON(command) OPTIONS_BIT(OPTIONS_##command)
+#define ON(command) OPTIONS_ON(command)
+#define SET(...)    OPTIONS_SET(__VA_ARGS__)
 
 /* Abbreviations that were unambiguous in an earlier release, and must keep their meaning. */
 static const struct {
@@ -188,28 +188,28 @@ static enum options_action no_command(int count, char **words, char *ret_why)
 static enum options_action parse_numbers(char **words, struct options *o, char *ret_why)
 {
     static const struct {
-        uint64_t commands;
+        struct options_set commands;
         int index;
         const char *what;
         size_t offset;
     } numbers[] = {
-        {ON(PUT) | ON(CLAIM) | ON(GROUP_JOIN) | ON(GROUP_LEAVE), 1, "NODE_ID",
+        {SET(ON(PUT), ON(CLAIM), ON(GROUP_JOIN), ON(GROUP_LEAVE)), 1, "NODE_ID",
          offsetof(struct options, node_id)},
-        {ON(PUT) | ON(GROUP_JOIN) | ON(GROUP_LEAVE), 2, "PROCESS_ID",
+        {SET(ON(PUT), ON(GROUP_JOIN), ON(GROUP_LEAVE)), 2, "PROCESS_ID",
          offsetof(struct options, process_id)},
-        {ON(ENV_REMOVE), 0, "ENV_ID", offsetof(struct options, env_id)},
-        {ON(CLAIM_CONFIRM), 1, "PROCESS_ID", offsetof(struct options, process_id)},
-        {ON(NODE_UP) | ON(NODE_KEEP) | ON(NODE_DOWN), 0, "NODE_ID",
+        {SET(ON(ENV_REMOVE)), 0, "ENV_ID", offsetof(struct options, env_id)},
+        {SET(ON(CLAIM_CONFIRM)), 1, "PROCESS_ID", offsetof(struct options, process_id)},
+        {SET(ON(NODE_UP), ON(NODE_KEEP), ON(NODE_DOWN)), 0, "NODE_ID",
          offsetof(struct options, node_id)},
-        {ON(MEMBER_INVITE) | ON(MEMBER_ADD) | ON(MEMBER_REMOVE) | ON(MEMBER_LEAD) |
-             ON(INVITATION_REVOKE),
+        {SET(ON(MEMBER_INVITE), ON(MEMBER_ADD), ON(MEMBER_REMOVE), ON(MEMBER_LEAD),
+             ON(INVITATION_REVOKE)),
          0, "ID", offsetof(struct options, node_id)},
     };
 
     for (size_t i = 0; i < sizeof(numbers) / sizeof(numbers[0]); i++) {
         const char *word;
 
-        if ((numbers[i].commands & OPTIONS_BIT(o->command)) == 0 ||
+        if (!options_set_has(&numbers[i].commands, o->command) ||
             numbers[i].index >= o->names_count) {
             continue;
         }
@@ -335,7 +335,7 @@ static enum options_action check_move(const struct options *o, char *ret_why)
 static enum options_action check_given(const struct options *o, char *ret_why)
 {
     for (unsigned i = 0; i < options_specs_count; i++) {
-        if (o->given[i] && (options_specs[i].commands & OPTIONS_BIT(o->command)) == 0) {
+        if (o->given[i] && !options_set_has(&options_specs[i].commands, o->command)) {
             const bool is_host = strcmp(options_specs[i].name, "host") == 0;
 
             return wrong(ret_why, "%s does not take --%s%s", options_commands[o->command].name,
@@ -633,20 +633,28 @@ static enum options_action parse_options(int argc, char **argv, struct options *
  * of a value set. */
 static bool is_of_op(const struct options_spec *spec, enum options_command command)
 {
-    uint64_t commands = OPTIONS_BIT(command);
+    const struct options_set *takers = &spec->commands;
 
-    if (command == OPTIONS_GET) {
-        commands |= ON(REMOVE);
-    } else if (command == OPTIONS_VALUE_GET) {
-        commands |= ON(VALUE_SET);
+    if (options_set_is_all(takers)) {
+        return false;
     }
-    return spec->commands != OPTIONS_COMMANDS_ALL &&
-           (spec->commands & (ON(PUT) | ON(REMOVE))) != 0 && (spec->commands & commands) != 0;
+    if (!options_set_has(takers, OPTIONS_PUT) && !options_set_has(takers, OPTIONS_REMOVE)) {
+        return false;
+    }
+    if (command == OPTIONS_GET && options_set_has(takers, OPTIONS_REMOVE)) {
+        return true;
+    }
+    if (command == OPTIONS_VALUE_GET && options_set_has(takers, OPTIONS_VALUE_SET)) {
+        return true;
+    }
+    return options_set_has(takers, command);
 }
 
 enum options_action options_parse_op(int argc, char **argv, uint64_t env_id,
                                      struct options *ret_options, char *ret_why)
 {
+    static const struct options_set operations = {ON(PUT),       ON(GET),       ON(REMOVE),
+                                                  ON(VALUE_SET), ON(VALUE_GET), ON(VALUE_REMOVE)};
     struct options *o = ret_options;
     enum options_action action;
     struct options_words words;
@@ -659,9 +667,7 @@ enum options_action options_parse_op(int argc, char **argv, uint64_t env_id,
     if (action == OPTIONS_USAGE) {
         return action;
     }
-    if (action != OPTIONS_RUN ||
-        (OPTIONS_BIT(o->command) & (ON(PUT) | ON(GET) | ON(REMOVE) | ON(VALUE_SET) | ON(VALUE_GET) |
-                                    ON(VALUE_REMOVE))) == 0) {
+    if (action != OPTIONS_RUN || !options_set_has(&operations, o->command)) {
         return wrong(ret_why,
                      "a batch takes only put, get and remove, and value set, get and remove");
     }
@@ -680,23 +686,23 @@ enum options_action options_parse_op(int argc, char **argv, uint64_t env_id,
     return check(o, ret_why);
 }
 
-/* Returns the set of the commands that the words name, or 0 if they name none. */
-static uint64_t find_named(int count, char **words)
+/* Returns the set of the commands that the words name. It may be empty. */
+static struct options_set find_named(int count, char **words)
 {
-    uint64_t first = 0;
-    uint64_t both = 0;
+    struct options_set first = {0};
+    struct options_set both = {0};
 
     for (int i = 0; count > 0 && i < OPTIONS_COMMANDS_N; i++) {
         const struct options_command_spec *spec = &options_commands[i];
 
         if (strcmp(words[0], spec->name) == 0) {
-            first |= OPTIONS_BIT(i);
+            options_set_add(&first, i);
             if (count > 1 && spec->sub != NULL && strcmp(words[1], spec->sub) == 0) {
-                both |= OPTIONS_BIT(i);
+                options_set_add(&both, i);
             }
         }
     }
-    return both != 0 ? both : first;
+    return options_set_is_empty(&both) ? first : both;
 }
 
 /* Sets which commands the help is about: those in the arguments of "help" or, with --help, the
@@ -712,14 +718,14 @@ static enum options_action parse_help(int argc, char **argv, struct options *o, 
         words = argv + 1;
     }
     o->shown = find_named(count, words);
-    if (!by_option && count > 0 && o->shown == 0) {
+    if (!by_option && count > 0 && options_set_is_empty(&o->shown)) {
         return no_command(count, words, ret_why);
     }
-    for (; o->shown == 0 && count > 0; count--) {
+    for (; options_set_is_empty(&o->shown) && count > 0; count--) {
         o->shown = find_named(count, words++);
     }
-    if (o->shown == 0) {
-        o->shown = OPTIONS_COMMANDS_ALL;
+    if (options_set_is_empty(&o->shown)) {
+        o->shown = (struct options_set){OPTIONS_ALL};
     }
     return OPTIONS_HELP;
 }
@@ -811,7 +817,7 @@ enum options_action options_parse(int argc, char **argv, struct options *ret_opt
  * what scripts read. */
 static bool is_setting(const struct options_spec *spec)
 {
-    return spec->commands == OPTIONS_COMMANDS_ALL && strcmp(spec->name, "profile") != 0 &&
+    return options_set_is_all(&spec->commands) && strcmp(spec->name, "profile") != 0 &&
            (spec->argument != NULL || strcmp(spec->name, "insecure-token") == 0);
 }
 

@@ -88,10 +88,41 @@ enum options_command {
     OPTIONS_COMMANDS_N,
 };
 
-/* A set of commands is a uint64_t with a bit for each. */
-#define OPTIONS_BIT(index)   (UINT64_C(1) << (index))
-#define OPTIONS_COMMANDS_ALL (OPTIONS_BIT(OPTIONS_COMMANDS_N) - 1)
-_Static_assert(OPTIONS_COMMANDS_N < 64, "OPTIONS_BIT has no bit for the last commands");
+/* A set of commands. It is empty if all its members are zero. Read it only with the functions
+ * below, because a set has two forms. */
+struct options_set {
+    bool is_inverted; /* the set has exactly the commands that are not listed */
+    bool is_listed[OPTIONS_COMMANDS_N];
+};
+
+/* The parts of an initializer of a set, as in {OPTIONS_ON(PUT), OPTIONS_ON(GET)}, {OPTIONS_ALL} and
+ * {OPTIONS_ALL_EXCEPT(OPTIONS_ON(DOCTOR))}. The compiler warns if a command is listed twice. */
+#define OPTIONS_ON(command)     .is_listed[OPTIONS_##command] = true
+#define OPTIONS_ALL             .is_inverted = true
+#define OPTIONS_ALL_EXCEPT(...) .is_inverted = true, __VA_ARGS__
+
+/* The braces of such an initializer. With literal braces inside a row of a table, clang-format
+ * gives each member of the row a line of its own. */
+#define OPTIONS_SET(...)                                                                           \
+    {                                                                                              \
+        __VA_ARGS__                                                                                \
+    }
+
+bool options_set_has(const struct options_set *set, enum options_command command);
+void options_set_add(struct options_set *set, enum options_command command);
+unsigned options_set_count(const struct options_set *set);
+bool options_set_is_empty(const struct options_set *set);
+bool options_set_is_all(const struct options_set *set);
+
+/* Whether the set has this command and no other. */
+bool options_set_is_only(const struct options_set *set, enum options_command command);
+
+/* Whether `set` has every command of `part`. */
+bool options_set_includes(const struct options_set *set, const struct options_set *part);
+bool options_set_equals(const struct options_set *a, const struct options_set *b);
+
+/* Returns the commands that are in both sets. */
+struct options_set options_set_intersect(const struct options_set *a, const struct options_set *b);
 
 enum { OPTIONS_ARGUMENTS_ANY = 1 << 20 };
 
@@ -107,8 +138,8 @@ struct options_command_spec {
 
 struct options_spec {
     const char *name;
-    const char *argument; /* the name of the value in --help, or NULL if it takes none */
-    uint64_t commands;    /* bits of the commands that take it */
+    const char *argument;        /* the name of the value in --help, or NULL if it takes none */
+    struct options_set commands; /* the commands that take it */
     /* Parses and stores the value. May modify the string, which must live as long as the options.
      * Returns false if the value is invalid. */
     bool (*set)(struct options *o, char *value);
@@ -121,7 +152,7 @@ struct options_spec {
 /* An exit status, and the commands that may end with it. */
 struct options_status {
     int status;
-    uint64_t commands;
+    struct options_set commands;
     const char *help; /* may have several lines */
 };
 
@@ -178,8 +209,8 @@ struct options {
     const char *name; /* the first argument, which names a process, claim or file */
     char **names;     /* all arguments; `name` is the first */
     int names_count;
-    uint64_t shown;   /* with OPTIONS_HELP, the set of commands to show help for */
-    uint64_t node_id; /* the id of a node, or of a member */
+    struct options_set shown; /* with OPTIONS_HELP, the commands to show help for */
+    uint64_t node_id;         /* the id of a node, or of a member */
     uint64_t process_id;
     const char *peer_address;
     const char *http_address;
@@ -289,7 +320,7 @@ bool options_is_given(const struct options *o, const char *name);
 /* Whether the command is `value`, or has --values. */
 bool options_is_of_values(const struct options *o);
 
-/* Prints the help for the commands with these bits, or an overview if all are set. */
-void options_help(FILE *out, uint64_t commands);
+/* Prints the help for these commands, or an overview if the set has all commands. */
+void options_help(FILE *out, const struct options_set *commands);
 
 #endif

@@ -5,34 +5,33 @@
 
 enum { HELP_COLUMN = 32 };
 
-#define NODE_RUNS (OPTIONS_BIT(OPTIONS_NODE_UP) | OPTIONS_BIT(OPTIONS_NODE_KEEP))
+#define ON(command) OPTIONS_ON(command)
+#define SET(...)    OPTIONS_SET(__VA_ARGS__)
 
 /* Help texts for specific commands. They replace the general text in options_specs when the help
  * covers only these commands. */
 static const struct own_help {
-    uint64_t commands;
+    struct options_set commands;
     const char *option;
     const char *help;
 } own_helps[] = {
-    {OPTIONS_BIT(OPTIONS_GET), "after",
+    {SET(ON(GET)), "after",
      "wait for a change after that revision. With the\nhistory MARK that watch --json prints, a "
      "rebuilt\ncluster is detected"},
-    {OPTIONS_BIT(OPTIONS_GET), "wait",
+    {SET(ON(GET)), "wait",
      "how long to wait until the names are registered;\nwith --after: for a change (up to 30)"},
-    {OPTIONS_BIT(OPTIONS_CLAIM), "wait",
-     "how long to wait for the claim of another client to\nend (up to 30)"},
-    {OPTIONS_BIT(OPTIONS_LEAD), "wait",
+    {SET(ON(CLAIM)), "wait", "how long to wait for the claim of another client to\nend (up to 30)"},
+    {SET(ON(LEAD)), "wait",
      "how long to wait for the name (default: without a\nlimit); 0 tries once"},
-    {OPTIONS_BIT(OPTIONS_HEALTH), "env", "the environment of the lock (1)"},
-    {OPTIONS_BIT(OPTIONS_HEALTH), "wait", "how long to wait until the lock is ok"},
-    {OPTIONS_BIT(OPTIONS_MOVE), "env",
-     "the environment (1; with --from: all that the\ntoken may read)"},
-    {OPTIONS_BIT(OPTIONS_MOVE) | OPTIONS_BIT(OPTIONS_PAUSE), "wait",
+    {SET(ON(HEALTH)), "env", "the environment of the lock (1)"},
+    {SET(ON(HEALTH)), "wait", "how long to wait until the lock is ok"},
+    {SET(ON(MOVE)), "env", "the environment (1; with --from: all that the\ntoken may read)"},
+    {SET(ON(MOVE), ON(PAUSE)), "wait",
      "how long to wait for the holder to stop (default:\nwithout a limit); then the exit status is "
      "5, and\nthe cluster continues"},
-    {OPTIONS_BIT(OPTIONS_PS), "env",
-     "only this environment (default: all that the token\nmay read)"},
-    {~NODE_RUNS, "incarnation", "only if this is the node's current incarnation"},
+    {SET(ON(PS)), "env", "only this environment (default: all that the token\nmay read)"},
+    {SET(OPTIONS_ALL_EXCEPT(ON(NODE_UP), ON(NODE_KEEP))), "incarnation",
+     "only if this is the node's current incarnation"},
 };
 
 const char *const options_tasks[OPTIONS_COMMANDS_N] = {
@@ -63,10 +62,12 @@ const char options_token_rights[] =
     "  names=N     adds no name to an environment that has N names\n"
     "  bytes=N     cannot make the values of an environment larger than N bytes\n";
 
-static const char *help_of(const struct options_spec *spec, uint64_t commands)
+static const char *help_of(const struct options_spec *spec, const struct options_set *commands)
 {
+    const struct options_set takes = options_set_intersect(&spec->commands, commands);
+
     for (size_t i = 0; i < sizeof(own_helps) / sizeof(own_helps[0]); i++) {
-        if ((spec->commands & commands & ~own_helps[i].commands) == 0 &&
+        if (options_set_includes(&own_helps[i].commands, &takes) &&
             strcmp(spec->name, own_helps[i].option) == 0) {
             return own_helps[i].help;
         }
@@ -75,7 +76,8 @@ static const char *help_of(const struct options_spec *spec, uint64_t commands)
 }
 
 /* Prints the help of one option, as far as it concerns these commands. Its lines are aligned. */
-static void print_spec(FILE *out, const struct options_spec *spec, uint64_t commands)
+static void print_spec(FILE *out, const struct options_spec *spec,
+                       const struct options_set *commands)
 {
     const char *line = help_of(spec, commands);
     int column = fprintf(out, "  --%s", spec->name);
@@ -105,16 +107,17 @@ static int print_command_name(FILE *out, const struct options_command_spec *spec
 }
 
 /* Prints "Options of put, node up:", or "Options of every command:". */
-static void print_heading(FILE *out, uint64_t commands)
+static void print_heading(FILE *out, const struct options_set *commands)
 {
     const char *comma = "";
 
     (void)fprintf(out, "\nOptions of ");
-    if (commands == OPTIONS_COMMANDS_ALL) {
-        (void)fprintf(out, "every command");
+    if (options_set_is_all(commands)) {
+        (void)fprintf(out, "every command:\n");
+        return;
     }
-    for (int i = 0; commands != OPTIONS_COMMANDS_ALL && i < OPTIONS_COMMANDS_N; i++) {
-        if ((commands & OPTIONS_BIT(i)) != 0) {
+    for (int i = 0; i < OPTIONS_COMMANDS_N; i++) {
+        if (options_set_has(commands, i)) {
             (void)fputs(comma, out);
             (void)print_command_name(out, &options_commands[i]);
             comma = ", ";
@@ -153,14 +156,14 @@ static void print_commands(FILE *out)
 }
 
 /* Prints how to write some of the commands, and what they do. */
-static void print_usage(FILE *out, uint64_t commands)
+static void print_usage(FILE *out, const struct options_set *commands)
 {
     const char *before = "Usage:";
 
     for (int i = 0; i < OPTIONS_COMMANDS_N; i++) {
         const struct options_command_spec *spec = &options_commands[i];
 
-        if ((commands & OPTIONS_BIT(i)) != 0) {
+        if (options_set_has(commands, i)) {
             (void)fprintf(out, "%6s callsign ", before);
             (void)print_command_name(out, spec);
             (void)fprintf(out, " [OPTION]...%s%s\n           %s\n",
@@ -172,22 +175,23 @@ static void print_usage(FILE *out, uint64_t commands)
 
 /* Prints the options of `commands`, grouped by the commands that accept them. The overview has only
  * the global options, and no other help has them. */
-static void print_options(FILE *out, uint64_t commands)
+static void print_options(FILE *out, const struct options_set *commands)
 {
-    const uint64_t all = OPTIONS_COMMANDS_ALL;
-    uint64_t heading = 0;
+    const bool is_overview = options_set_is_all(commands);
+    struct options_set heading = {0};
     bool has_time = false;
 
     for (unsigned i = 0; i < options_specs_count; i++) {
-        const bool is_global = options_specs[i].commands == all;
-        uint64_t takes = options_specs[i].commands & commands;
+        const bool is_global = options_set_is_all(&options_specs[i].commands);
+        const struct options_set takes =
+            options_set_intersect(&options_specs[i].commands, commands);
 
-        if (takes == 0 || is_global != (commands == all)) {
+        if (options_set_is_empty(&takes) || is_global != is_overview) {
             continue;
         }
-        if (takes != heading) {
+        if (!options_set_equals(&takes, &heading)) {
             heading = takes;
-            print_heading(out, heading);
+            print_heading(out, &heading);
         }
         print_spec(out, &options_specs[i], commands);
         if (options_specs[i].argument != NULL && strcmp(options_specs[i].argument, "TIME") == 0) {
@@ -199,12 +203,12 @@ static void print_options(FILE *out, uint64_t commands)
     }
 }
 
-static void print_examples(FILE *out, uint64_t commands)
+static void print_examples(FILE *out, const struct options_set *commands)
 {
     const char *heading = "\nExamples:\n";
 
     for (int i = 0; i < OPTIONS_COMMANDS_N; i++) {
-        if ((commands & OPTIONS_BIT(i)) != 0 && options_examples[i] != NULL) {
+        if (options_set_has(commands, i) && options_examples[i] != NULL) {
             (void)fputs(heading, out);
             (void)fputs(options_examples[i], out);
             heading = "";
@@ -212,43 +216,43 @@ static void print_examples(FILE *out, uint64_t commands)
     }
 }
 
-static void print_notes(FILE *out, uint64_t commands)
+static void print_notes(FILE *out, const struct options_set *commands)
 {
-    if ((commands & OPTIONS_BIT(OPTIONS_LEAD)) != 0) {
+    if (options_set_has(commands, OPTIONS_LEAD)) {
         (void)fputs(
             "\nInside the command, callsign uses the cluster and the credentials of the lock,\n"
             "unless it is given others, or has another HOME with a profile. Values are in\n"
             "the environment of the lock, and names in environment 1.\n",
             out);
     }
-    if ((commands & (OPTIONS_BIT(OPTIONS_PS) | OPTIONS_BIT(OPTIONS_FORGET))) != 0) {
+    if (options_set_has(commands, OPTIONS_PS) || options_set_has(commands, OPTIONS_FORGET)) {
         (void)fputs(
             "\nA singleton is a lock of 'callsign run' or of an election, or any lock that has\n"
             "had a waiter. 'callsign history NAME' shows its last 20 holders.\n",
             out);
     }
-    if ((commands & OPTIONS_BIT(OPTIONS_MOVE)) != 0) {
+    if (options_set_has(commands, OPTIONS_MOVE)) {
         (void)fputs(
             "\nThe exit status is 3 if no such standby is connected, if the lock does not reach\n"
             "the host of --to, or if a singleton remains on the host of --from.\n",
             out);
     }
-    if ((commands & OPTIONS_BIT(OPTIONS_TOKEN_CREATE)) != 0) {
+    if (options_set_has(commands, OPTIONS_TOKEN_CREATE)) {
         (void)fprintf(out, "\n%s", options_token_rights);
     }
-    if ((commands & OPTIONS_BIT(OPTIONS_GATEWAY)) != 0) {
+    if (options_set_has(commands, OPTIONS_GATEWAY)) {
         (void)fputs(
             "\nThe gateway runs until SIGTERM or SIGINT, also while the cluster is unavailable.\n"
             "SIGHUP reads its secret and certificate again. It ignores --timeout.\n",
             out);
     }
-    if ((commands & OPTIONS_BIT(OPTIONS_NODE_SWEEP)) != 0) {
+    if (options_set_has(commands, OPTIONS_NODE_SWEEP)) {
         (void)fputs(
             "\nCLIENT is the name of a token, or an address, as callsign top shows it. node\n"
             "sweep keeps the leases that have names, locks or claims, so it ends no holder.\n",
             out);
     }
-    if ((commands & OPTIONS_BIT(OPTIONS_NODE_DOWN)) != 0) {
+    if (options_set_has(commands, OPTIONS_NODE_DOWN)) {
         (void)fputs(
             "\nnode down counts as a release: whoever sends it states that the work of the\n"
             "node has stopped, and the next holders of its locks begin immediately. To stop\n"
@@ -257,19 +261,20 @@ static void print_notes(FILE *out, uint64_t commands)
     }
 }
 
-static void print_statuses(FILE *out, uint64_t commands)
+static void print_statuses(FILE *out, const struct options_set *commands)
 {
-    const uint64_t doctor = OPTIONS_BIT(OPTIONS_DOCTOR);
+    const bool is_doctor = options_set_is_only(commands, OPTIONS_DOCTOR);
 
-    (void)fputs(commands != doctor ? "\nExit status:\n" : "\n", out);
+    (void)fputs(is_doctor ? "\n" : "\nExit status:\n", out);
     for (unsigned i = 0; i < options_statuses_count; i++) {
         const struct options_status *status = &options_statuses[i];
+        const struct options_set affected = options_set_intersect(&status->commands, commands);
         const char *rest = strchr(status->help, '\n');
 
-        if (commands == OPTIONS_COMMANDS_ALL && __builtin_popcountll(status->commands) == 1) {
+        if (options_set_is_all(commands) && options_set_count(&status->commands) == 1) {
             continue; /* only the help of that command has it */
         }
-        if ((status->commands & commands) != 0) {
+        if (!options_set_is_empty(&affected)) {
             (void)fprintf(out, "  %d  %.*s\n", status->status, (int)strcspn(status->help, "\n"),
                           status->help);
             if (rest != NULL) {
@@ -277,24 +282,24 @@ static void print_statuses(FILE *out, uint64_t commands)
             }
         }
     }
-    if (commands == OPTIONS_COMMANDS_ALL) {
+    if (options_set_is_all(commands)) {
         (void)fputs("get, run, doctor and health --lock have others: see their help.\n", out);
         return;
     }
-    if ((commands & doctor) != 0) {
+    if (options_set_has(commands, OPTIONS_DOCTOR)) {
         (void)fprintf(out, "Exit status of doctor: %s\n", options_doctor_statuses);
     }
-    if ((commands & OPTIONS_BIT(OPTIONS_LEAD)) != 0) {
+    if (options_set_has(commands, OPTIONS_LEAD)) {
         (void)fprintf(out, "Exit status of run: %s\n", options_run_statuses);
     }
-    if ((commands & OPTIONS_BIT(OPTIONS_HEALTH)) != 0) {
+    if (options_set_has(commands, OPTIONS_HEALTH)) {
         (void)fprintf(out, "Exit status of health --lock: %s\n", options_lock_statuses);
     }
 }
 
-void options_help(FILE *out, uint64_t commands)
+void options_help(FILE *out, const struct options_set *commands)
 {
-    if (commands == OPTIONS_COMMANDS_ALL) {
+    if (options_set_is_all(commands)) {
         (void)fputs(
             "Usage: callsign COMMAND [ARGUMENT]... [OPTION]...\n"
             "Client for callsign, the fault-tolerant registry of process names.\n"

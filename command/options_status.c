@@ -1,34 +1,35 @@
 #include "command/options.h"
 
-#define ON(command) OPTIONS_BIT(OPTIONS_##command)
+#define ON(command) OPTIONS_ON(command)
+#define SET(...)    OPTIONS_SET(__VA_ARGS__)
 #define ON_WRITES                                                                                  \
-    (ON(PUT) | ON(REMOVE) | ON(BATCH) | ON(CLAIM) | ON(CLAIM_CONFIRM) | ON(CLAIM_ABORT) |          \
-     ON(GROUP_JOIN) | ON(GROUP_LEAVE) | ON(NODE_UP) | ON(NODE_KEEP) | ON(NODE_DOWN) |              \
-     ON(ENV_REMOVE) | ON(MEMBER_ADD) | ON(MEMBER_REMOVE) | ON(MEMBER_LEAD) |                       \
-     ON(SNAPSHOT_RESTORE) | ON(MEMBER_INVITE) | ON(INVITATION_REVOKE) | ON(TOKEN_CREATE) |         \
-     ON(TOKEN_REVOKE) | ON(CA_ROTATE) | ON(KUBERNETES_PREPARE) | ON(KUBERNETES_SHRINK) |           \
-     ON(KUBERNETES_RESTORE) | ON(VALUE_SET) | ON(VALUE_REMOVE) | ON(VALUE_IMPORT) |                \
-     ON(NODE_SWEEP) | ON(FORGET) | ON(MOVE) | ON(PAUSE) | ON(RESUME))
+    ON(PUT), ON(REMOVE), ON(BATCH), ON(CLAIM), ON(CLAIM_CONFIRM), ON(CLAIM_ABORT), ON(GROUP_JOIN), \
+        ON(GROUP_LEAVE), ON(NODE_UP), ON(NODE_KEEP), ON(NODE_DOWN), ON(ENV_REMOVE),                \
+        ON(MEMBER_ADD), ON(MEMBER_REMOVE), ON(MEMBER_LEAD), ON(SNAPSHOT_RESTORE),                  \
+        ON(MEMBER_INVITE), ON(INVITATION_REVOKE), ON(TOKEN_CREATE), ON(TOKEN_REVOKE),              \
+        ON(CA_ROTATE), ON(KUBERNETES_PREPARE), ON(KUBERNETES_SHRINK), ON(KUBERNETES_RESTORE),      \
+        ON(VALUE_SET), ON(VALUE_REMOVE), ON(VALUE_IMPORT), ON(NODE_SWEEP), ON(FORGET), ON(MOVE),   \
+        ON(PAUSE), ON(RESUME)
 #define ON_FINDS                                                                                   \
-    (ON(GET) | ON(REMOVE) | ON(CLAIM_CONFIRM) | ON(CLAIM_ABORT) | ON(GROUP_LEAVE) |                \
-     ON(NODE_DOWN) | ON(MEMBER_REMOVE) | ON(MEMBER_INVITE) | ON(INVITATION_REVOKE) |               \
-     ON(TOKEN_REVOKE) | ON(VALUE_GET) | ON(VALUE_REMOVE) | ON(FORGET) | ON(MOVE))
-#define ON_OTHERS (OPTIONS_COMMANDS_ALL & ~ON(DOCTOR))
+    ON(GET), ON(REMOVE), ON(CLAIM_CONFIRM), ON(CLAIM_ABORT), ON(GROUP_LEAVE), ON(NODE_DOWN),       \
+        ON(MEMBER_REMOVE), ON(MEMBER_INVITE), ON(INVITATION_REVOKE), ON(TOKEN_REVOKE),             \
+        ON(VALUE_GET), ON(VALUE_REMOVE), ON(FORGET), ON(MOVE)
 
 /* The texts are also in client/callsign.h and docs/libcallsign.3. */
 const struct options_status options_statuses[] = {
-    {0, ON_OTHERS, "done"},
-    {1, ON_FINDS, "not found: the name is not registered, or the object does not exist"},
-    {2, ON_OTHERS, "invalid: the request or an option is wrong; a retry fails again"},
-    {3, ON_WRITES | ON(LEAD) | ON(CA_STATUS) | ON(CA_UPDATE),
+    {0, SET(OPTIONS_ALL_EXCEPT(ON(DOCTOR))), "done"},
+    {1, SET(ON_FINDS), "not found: the name is not registered, or the object does not exist"},
+    {2, SET(OPTIONS_ALL_EXCEPT(ON(DOCTOR))),
+     "invalid: the request or an option is wrong; a retry fails again"},
+    {3, SET(ON_WRITES, ON(LEAD), ON(CA_STATUS), ON(CA_UPDATE)),
      "refused: a condition was not met; the response has any current entry"},
-    {4, ON_OTHERS & ~ON(GATEWAY),
+    {4, SET(OPTIONS_ALL_EXCEPT(ON(DOCTOR), ON(GATEWAY))),
      "unavailable: no replica could serve the request; nothing was changed"},
-    {5, ON_WRITES | ON(LEAD),
+    {5, SET(ON_WRITES, ON(LEAD)),
      "unknown: the write may have taken effect, or may still; read the name to\nfind out"},
-    {6, ON_OTHERS,
+    {6, SET(OPTIONS_ALL_EXCEPT(ON(DOCTOR))),
      "failed: no memory, an unusable file, or a server that is not callsign;\nnothing was changed"},
-    {7, ON(GET), "unchanged: nothing changed during the wait"},
+    {7, SET(ON(GET)), "unchanged: nothing changed during the wait"},
 };
 
 const unsigned options_statuses_count = sizeof(options_statuses) / sizeof(options_statuses[0]);
@@ -47,7 +48,9 @@ const char options_lock_statuses[] = "0 ok or paused; 1 no holder; 3 no standby,
 
 bool options_writes(enum options_command command)
 {
-    return (ON_WRITES & OPTIONS_BIT(command)) != 0;
+    static const struct options_set writes = {ON_WRITES};
+
+    return options_set_has(&writes, command);
 }
 
 bool options_is_destructive(const struct options *o)

@@ -15,20 +15,21 @@ enum {
     HOST_BYTES_MAX = 256,
 };
 
-/* Bits of the commands that take an option. */
-#define ON(command)    OPTIONS_BIT(OPTIONS_##command)
-#define ON_ALL         OPTIONS_COMMANDS_ALL
-#define ON_GROUP       (ON(GROUP_JOIN) | ON(GROUP_LEAVE) | ON(GROUP_LIST) | ON(GROUP_WATCH))
-#define ON_VALUE_READ  (ON(VALUE_GET) | ON(VALUE_LIST))
-#define ON_VALUE_WRITE (ON(VALUE_SET) | ON(VALUE_REMOVE))
+/* Lists of the commands that take an option, for a struct options_set. */
+#define ON(command)    OPTIONS_ON(command)
+#define SET(...)       OPTIONS_SET(__VA_ARGS__)
+#define ON_ALL         OPTIONS_ALL
+#define ON_GROUP       ON(GROUP_JOIN), ON(GROUP_LEAVE), ON(GROUP_LIST), ON(GROUP_WATCH)
+#define ON_VALUE_READ  ON(VALUE_GET), ON(VALUE_LIST)
+#define ON_VALUE_WRITE ON(VALUE_SET), ON(VALUE_REMOVE)
 #define ON_ENV                                                                                     \
-    (ON(PUT) | ON(GET) | ON(REMOVE) | ON(LIST) | ON(BATCH) | ON(WATCH) | ON(CLAIM) | ON(LEAD) |    \
-     ON(HISTORY) | ON_GROUP | ON_VALUE_READ | ON_VALUE_WRITE | ON(VALUE_EXPORT) |                  \
-     ON(VALUE_IMPORT) | ON(GATEWAY) | ON(SERVICE_LIST) | ON(HEALTH) | ON(PS) | ON(FORGET) |        \
-     ON(MOVE) | ON(PAUSE) | ON(RESUME))
+    ON(PUT), ON(GET), ON(REMOVE), ON(LIST), ON(BATCH), ON(WATCH), ON(CLAIM), ON(LEAD),             \
+        ON(HISTORY), ON_GROUP, ON_VALUE_READ, ON_VALUE_WRITE, ON(VALUE_EXPORT), ON(VALUE_IMPORT),  \
+        ON(GATEWAY), ON(SERVICE_LIST), ON(HEALTH), ON(PS), ON(FORGET), ON(MOVE), ON(PAUSE),        \
+        ON(RESUME)
 #define ON_READ                                                                                    \
-    (ON(GET) | ON(LIST) | ON(GROUP_LIST) | ON(HISTORY) | ON_VALUE_READ | ON(SERVICE_LIST) | ON(PS))
-#define ON_WATCH (ON(WATCH) | ON(GROUP_WATCH))
+    ON(GET), ON(LIST), ON(GROUP_LIST), ON(HISTORY), ON_VALUE_READ, ON(SERVICE_LIST), ON(PS)
+#define ON_WATCH ON(WATCH), ON(GROUP_WATCH)
 
 const struct options_command_spec options_commands[OPTIONS_COMMANDS_N] = {
     [OPTIONS_PUT] = {"put", NULL, "NAME NODE_ID PROCESS_ID", 3, 3,
@@ -391,172 +392,175 @@ static bool set_color(struct options *o, char *value)
 #define TO(member) offsetof(struct options, member)
 
 const struct options_spec options_specs[] = {
-    {"env", "N", ON_ENV, set_env, 0,
+    {"env", "N", SET(ON_ENV), set_env, 0,
      "the environment (1; for values inside 'callsign\nrun': that of the lock; ps, move --from: "
      "all)"},
-    {"if-absent", NULL, ON(PUT) | ON(VALUE_SET), NULL, TO(if_absent),
+    {"if-absent", NULL, SET(ON(PUT), ON(VALUE_SET)), NULL, TO(if_absent),
      "only if the name is free, or the key has no value"},
-    {"if-held", NULL, ON_VALUE_WRITE | ON(BATCH) | ON(VALUE_IMPORT), NULL, TO(if_held),
+    {"if-held", NULL, SET(ON_VALUE_WRITE, ON(BATCH), ON(VALUE_IMPORT)), NULL, TO(if_held),
      "inside 'callsign run': only if its lock is still\nheld"},
-    {"values", NULL, ON(WATCH) | ON(HISTORY), NULL, TO(with_values),
+    {"values", NULL, SET(ON(WATCH), ON(HISTORY)), NULL, TO(with_values),
      "watch: also the values whose keys match; with\n--json, their contents in base64. history: "
      "the\nvalue with that key instead of the name"},
-    {"limit", "N", ON(HISTORY), set_limit, 0, "show the last N changes (100); up to 500"},
-    {"keys-only", NULL, ON(VALUE_LIST), NULL, TO(keys_only),
+    {"limit", "N", SET(ON(HISTORY)), set_limit, 0, "show the last N changes (100); up to 500"},
+    {"keys-only", NULL, SET(ON(VALUE_LIST)), NULL, TO(keys_only),
      "leave out the contents, also with --json"},
-    {"separator", "TEXT", ON(VALUE_LIST), NULL, TO(separator),
+    {"separator", "TEXT", SET(ON(VALUE_LIST)), NULL, TO(separator),
      "show keys that have TEXT after the prefix only up\nto it, as one row for each folder"},
-    {"replace", NULL, ON(SNAPSHOT_RESTORE) | ON(MEMBER_INVITE), NULL, TO(replace),
+    {"replace", NULL, SET(ON(SNAPSHOT_RESTORE), ON(MEMBER_INVITE)), NULL, TO(replace),
      "restore: also if names or values exist; they are\nremoved. invite: the host takes the place "
      "of a\ndead replica"},
-    {"above", "REVISION", ON(SNAPSHOT_RESTORE) | ON(KUBERNETES_RESTORE), set_above, 0,
+    {"above", "REVISION", SET(ON(SNAPSHOT_RESTORE), ON(KUBERNETES_RESTORE)), set_above, 0,
      "the highest revision that may have been used; the\nnew one is higher, whatever the clocks "
      "show"},
-    {"with-config-map", NULL, ON(KUBERNETES_PUBLISH) | ON(KUBERNETES_RESTORE), NULL,
+    {"with-config-map", NULL, SET(ON(KUBERNETES_PUBLISH), ON(KUBERNETES_RESTORE)), NULL,
      TO(with_config_map), "follow the orders in the ConfigMap NAME"},
-    {"expires", "TIME", ON(MEMBER_INVITE) | ON(TOKEN_CREATE), set_expires, 0,
+    {"expires", "TIME", SET(ON(MEMBER_INVITE), ON(TOKEN_CREATE)), set_expires, 0,
      "how long it is valid, as in 30m, 12h or 90d\n(an invitation: 1h; a token: without a limit)"},
-    {"fresh", NULL, ON(CA_ROTATE), NULL, TO(fresh), "make a new CA even if a rotation has begun"},
-    {"grace", "TIME", ON(CA_ROTATE), set_grace, 0,
+    {"fresh", NULL, SET(ON(CA_ROTATE)), NULL, TO(fresh),
+     "make a new CA even if a rotation has begun"},
+    {"grace", "TIME", SET(ON(CA_ROTATE)), set_grace, 0,
      "time for the clients to get the new CA before the\nreplicas use it (7d)"},
-    {"keep", "N", ON(SNAPSHOT_SAVE), set_keep, 0,
+    {"keep", "N", SET(ON(SNAPSHOT_SAVE)), set_keep, 0,
      "FILE is a directory: add a backup with the time in\nits name, and keep only the newest N"},
-    {"without-authority", NULL, ON(SNAPSHOT_SAVE), NULL, TO(without_authority),
+    {"without-authority", NULL, SET(ON(SNAPSHOT_SAVE)), NULL, TO(without_authority),
      "leave out lunatic nodes, and the secrets that let\na reader of the backup add nodes"},
-    {"with-credentials", NULL, ON(SNAPSHOT_SAVE), NULL, TO(with_credentials),
+    {"with-credentials", NULL, SET(ON(SNAPSHOT_SAVE)), NULL, TO(with_credentials),
      "add the tokens and the key of the CA, for callsignd\ninit --from-backup; a reader can pose "
      "as a replica"},
-    {"if-revision", "N", ON(PUT) | ON(REMOVE) | ON_VALUE_WRITE, set_if_revision, 0,
+    {"if-revision", "N", SET(ON(PUT), ON(REMOVE), ON_VALUE_WRITE), set_if_revision, 0,
      "only if the entry or value has that revision"},
-    {"if-owner", "NODE:PROCESS", ON(REMOVE), set_if_owner, 0, "only if that process has the name"},
-    {"prefix", "TEXT", ON(LIST) | ON(WATCH) | ON(VALUE_LIST) | ON(VALUE_REMOVE), NULL, TO(prefix),
+    {"if-owner", "NODE:PROCESS", SET(ON(REMOVE)), set_if_owner, 0,
+     "only if that process has the name"},
+    {"prefix", "TEXT", SET(ON(LIST), ON(WATCH), ON(VALUE_LIST), ON(VALUE_REMOVE)), NULL, TO(prefix),
      "only names or keys that begin with TEXT"},
-    {"unleased", NULL, ON(LIST), NULL, TO(unleased),
+    {"unleased", NULL, SET(ON(LIST)), NULL, TO(unleased),
      "only names without a lease, which stay when their\nnode dies; in all environments, or that "
      "of "
      "--env"},
-    {"node", "NODE_ID", ON(LIST) | ON(GROUP_LIST) | ON_WATCH, set_node, 0,
+    {"node", "NODE_ID", SET(ON(LIST), ON(GROUP_LIST), ON_WATCH), set_node, 0,
      "only names of that node"},
-    {"host", "HOST", ON(PS), set_host, 0,
+    {"host", "HOST", SET(ON(PS)), set_host, 0,
      "only singletons that run or wait on that host, or\nare free and last ran there"},
-    {"to", "HOST", ON(MOVE), set_to, 0,
+    {"to", "HOST", SET(ON(MOVE)), set_to, 0,
      "the host that gets the lock (default: that of the\nnext connected standby)"},
-    {"from", "HOST", ON(MOVE), set_host, 0,
+    {"from", "HOST", SET(ON(MOVE)), set_host, 0,
      "move each singleton of that host that has a\nstandby elsewhere, and list those that remain"},
-    {"dry-run", NULL, ON(MOVE), NULL, TO(dry_run), "with --from: only show what would move"},
-    {"reason", "TEXT", ON(PAUSE), set_reason, 0, "why it is paused, in up to 120 bytes"},
-    {"consistency", "LEVEL", ON_READ, set_consistency, 0,
+    {"dry-run", NULL, SET(ON(MOVE)), NULL, TO(dry_run), "with --from: only show what would move"},
+    {"reason", "TEXT", SET(ON(PAUSE)), set_reason, 0, "why it is paused, in up to 120 bytes"},
+    {"consistency", "LEVEL", SET(ON_READ), set_consistency, 0,
      "linearizable (default), or stale: served\nimmediately, even without a quorum"},
-    {"at-least", "REVISION", ON_READ, set_at_least, 0, "read at that revision or a later one"},
-    {"after", "REVISION[-MARK]", ON(GET) | ON_WATCH, set_after, 0,
+    {"at-least", "REVISION", SET(ON_READ), set_at_least, 0, "read at that revision or a later one"},
+    {"after", "REVISION[-MARK]", SET(ON(GET), ON_WATCH), set_after, 0,
      "get: wait for a change after that revision;\nwatch: begin after it. With the history MARK "
      "that\nwatch --json prints, a rebuilt cluster is detected"},
-    {"lock", "NAME", ON(HEALTH), NULL, TO(lock),
+    {"lock", "NAME", SET(ON(HEALTH)), NULL, TO(lock),
      "judge this lock instead of the cluster: ok,\nno_holder, unstable or no_standby"},
-    {"wait", "TIME", ON(GET) | ON(CLAIM) | ON(LEAD) | ON(HEALTH) | ON(MOVE) | ON(PAUSE), set_wait,
+    {"wait", "TIME", SET(ON(GET), ON(CLAIM), ON(LEAD), ON(HEALTH), ON(MOVE), ON(PAUSE)), set_wait,
      0,
      "how long to wait until the names are registered;\nwith --after: for a change (up to 30); "
      "claim: for\nthe claim of another client to end (up to 30);\nrun: for the name (default: "
      "without a limit);\nmove, pause: for the holder to stop (the same);\nhealth: until the lock "
      "is ok; 0 tries once"},
-    {"ttl", "TIME", ON(CLAIM) | ON(LEAD) | ON(NODE_UP) | ON(NODE_KEEP), set_ttl, 0,
+    {"ttl", "TIME", SET(ON(CLAIM), ON(LEAD), ON(NODE_UP), ON(NODE_KEEP)), set_ttl, 0,
      "how long a claim or a lease lasts (10); 1s to 10m"},
-    {"restart", NULL, ON(LEAD), NULL, TO(restart),
+    {"restart", NULL, SET(ON(LEAD)), NULL, TO(restart),
      "for services: if the name is lost or the command\nis unhealthy, queue again for the next "
      "start"},
-    {"stop-timeout", "TIME", ON(LEAD), set_stop_timeout, 0,
+    {"stop-timeout", "TIME", SET(ON(LEAD)), set_stop_timeout, 0,
      "from SIGTERM to SIGKILL when run stops the command\n(7/30 of --ttl); up to 1h, while the "
      "lease lasts"},
-    {"kill-mode", "MODE", ON(LEAD), set_kill_mode, 0,
+    {"kill-mode", "MODE", SET(ON(LEAD)), set_kill_mode, 0,
      "all (default), or mixed for a service with workers:\nonly the command gets SIGTERM and "
      "SIGHUP"},
-    {"health-cmd", "COMMAND", ON(LEAD), set_health_cmd, 0,
+    {"health-cmd", "COMMAND", SET(ON(LEAD)), set_health_cmd, 0,
      "a check for /bin/sh. If it keeps failing, the\ncommand is stopped, and the name is released"},
-    {"health-url", "URL", ON(LEAD), set_health_url, 0,
+    {"health-url", "URL", SET(ON(LEAD)), set_health_url, 0,
      "the same with a GET request to http:// or\nhttps://; a status from 200 to 399 passes"},
-    {"health-interval", "TIME", ON(LEAD), set_health_interval, 0,
+    {"health-interval", "TIME", SET(ON(LEAD)), set_health_interval, 0,
      "the wait before each check (5); up to 1h"},
-    {"health-timeout", "TIME", ON(LEAD), set_health_timeout, 0,
+    {"health-timeout", "TIME", SET(ON(LEAD)), set_health_timeout, 0,
      "a check that takes longer fails (3); up to 1h"},
-    {"health-retries", "N", ON(LEAD), set_health_retries, 0,
+    {"health-retries", "N", SET(ON(LEAD)), set_health_retries, 0,
      "failures in a row that make the command\nunhealthy (3); 1 to 1000"},
-    {"health-start-period", "TIME", ON(LEAD), set_health_start_period, 0,
+    {"health-start-period", "TIME", SET(ON(LEAD)), set_health_start_period, 0,
      "failures do not count for this long, or until the\nfirst success (0); also for systemd's "
      "watchdog"},
-    {"hold", "TIME", ON(LEAD), set_hold, 0,
+    {"hold", "TIME", SET(ON(LEAD)), set_hold, 0,
      "keep the name for at least this long, as in 90 or\n5m, also if the command exits earlier or "
      "fails"},
-    {"skip-status", "N", ON(LEAD), set_skip_status, 0,
+    {"skip-status", "N", SET(ON(LEAD)), set_skip_status, 0,
      "if the name is still taken after --wait, exit with\nN (0 to 255) and print no message"},
-    {"chunk", NULL, ON(BATCH), NULL, TO(chunk),
+    {"chunk", NULL, SET(ON(BATCH)), NULL, TO(chunk),
      "for long files: apply the operations in groups\nthat fit into a request, each of them all or "
      "none"},
-    {"address", "TEXT", ON(LEAD) | ON(NODE_UP) | ON(NODE_KEEP), NULL, TO(address),
+    {"address", "TEXT", SET(ON(LEAD), ON(NODE_UP), ON(NODE_KEEP)), NULL, TO(address),
      "address of the node, shown to other clients"},
-    {"attribute", "NAME=TEXT", ON(NODE_UP) | ON(NODE_KEEP), set_attribute, 0,
+    {"attribute", "NAME=TEXT", SET(ON(NODE_UP), ON(NODE_KEEP)), set_attribute, 0,
      "shown with the address; may be repeated, up to 16\ntimes"},
     {"incarnation", "N",
-     ON(PUT) | ON(REMOVE) | ON(BATCH) | ON(CLAIM) | ON(GROUP_JOIN) | ON(GROUP_LEAVE) | ON(NODE_UP) |
-         ON(NODE_KEEP) | ON(NODE_DOWN),
+     SET(ON(PUT), ON(REMOVE), ON(BATCH), ON(CLAIM), ON(GROUP_JOIN), ON(GROUP_LEAVE), ON(NODE_UP),
+         ON(NODE_KEEP), ON(NODE_DOWN)),
      set_incarnation, 0,
      "only if this is the node's current incarnation.\nWith node up and node keep, \"new\" begins "
      "one and\nprints its number: all names of the last run are\nremoved, and its late requests "
      "are refused"},
-    {"locate", NULL, ON(GET), NULL, TO(locate),
+    {"locate", NULL, SET(ON(GET)), NULL, TO(locate),
      "also print the address and the attributes of the\nnode"},
-    {"listen", "HOST:PORT", ON(GATEWAY), NULL, TO(gateway.listen),
+    {"listen", "HOST:PORT", SET(ON(GATEWAY)), NULL, TO(gateway.listen),
      "its address (127.0.0.1:8500). Beyond loopback it\nneeds --http-cert and --secret-file, or "
      "--insecure"},
-    {"http-cert", "FILE", ON(GATEWAY), NULL, TO(gateway.http_cert),
+    {"http-cert", "FILE", SET(ON(GATEWAY)), NULL, TO(gateway.http_cert),
      "PEM, serve HTTPS with this certificate"},
-    {"http-key", "FILE", ON(GATEWAY), NULL, TO(gateway.http_key),
+    {"http-key", "FILE", SET(ON(GATEWAY)), NULL, TO(gateway.http_key),
      "PEM, its key (default: in the same file)"},
-    {"http-name", "NAMES", ON(GATEWAY), NULL, TO(gateway.http_names),
+    {"http-name", "NAMES", SET(ON(GATEWAY)), NULL, TO(gateway.http_names),
      "host names that clients may use, with commas, in\naddition to localhost and that of the "
      "machine"},
-    {"insecure", NULL, ON(GATEWAY), NULL, TO(gateway.insecure),
+    {"insecure", NULL, SET(ON(GATEWAY)), NULL, TO(gateway.insecure),
      "listen beyond loopback without TLS or a secret;\nincludes --insecure-token"},
-    {"datacenter", "NAME", ON(GATEWAY), NULL, TO(gateway.datacenter),
+    {"datacenter", "NAME", SET(ON(GATEWAY)), NULL, TO(gateway.datacenter),
      "the name of the data center (dc1)"},
-    {"node-name", "NAME", ON(GATEWAY), NULL, TO(gateway.node_name),
+    {"node-name", "NAME", SET(ON(GATEWAY)), NULL, TO(gateway.node_name),
      "the node of its sessions and services; unique for\neach gateway (default: the host name)"},
-    {"advertise", "ADDRESS", ON(GATEWAY), NULL, TO(gateway.advertise),
+    {"advertise", "ADDRESS", SET(ON(GATEWAY)), NULL, TO(gateway.advertise),
      "the address of that node (default: the first IPv4\naddress of the host)"},
-    {"secret-file", "FILE", ON(GATEWAY), NULL, TO(gateway.secret_file),
+    {"secret-file", "FILE", SET(ON(GATEWAY)), NULL, TO(gateway.secret_file),
      "clients must send this secret as their token"},
-    {"services-file", "FILE", ON(GATEWAY), NULL, TO(gateway.services_file),
+    {"services-file", "FILE", SET(ON(GATEWAY)), NULL, TO(gateway.services_file),
      "keeps the registered services across restarts"},
-    {"allow-checks-to", "CIDRS", ON(GATEWAY), NULL, TO(gateway.allow_checks_to),
+    {"allow-checks-to", "CIDRS", SET(ON(GATEWAY)), NULL, TO(gateway.allow_checks_to),
      "networks that checks may connect to, with commas\n(default: only the addresses of this "
      "host)"},
-    {"endpoint", "URL", ON_ALL, set_endpoint, 0,
+    {"endpoint", "URL", SET(ON_ALL), set_endpoint, 0,
      "addresses of replicas, with commas, or repeated\n(default: CALLSIGN_ENDPOINTS, "
      "or " OPTIONS_ENDPOINT_DEFAULT ")"},
-    {"fixed-endpoints", NULL, ON_ALL, NULL, TO(fixed_endpoints),
+    {"fixed-endpoints", NULL, SET(ON_ALL), NULL, TO(fixed_endpoints),
      "do not learn the other members of the cluster\n(CALLSIGN_FIXED_ENDPOINTS=1)"},
-    {"profile", "NAME", ON_ALL, NULL, TO(profile),
+    {"profile", "NAME", SET(ON_ALL), NULL, TO(profile),
      "section of ~/.config/callsign/config with these\noptions (CALLSIGN_PROFILE, or [default])"},
-    {"timeout", "TIME", ON_ALL, set_timeout, 0,
+    {"timeout", "TIME", SET(ON_ALL), set_timeout, 0,
      "for the command, over all endpoints (5; to save\nor restore: 600 without progress); doctor: "
      "for\n"
      "each request; the gateway ignores it. A request\nfails earlier if no replica accepts a "
      "connection"},
-    {"token-file", "FILE", ON_ALL, NULL, TO(token_file),
+    {"token-file", "FILE", SET(ON_ALL), NULL, TO(token_file),
      "file with the bearer token (CALLSIGN_TOKEN_FILE)"},
-    {"insecure-token", NULL, ON_ALL, NULL, TO(insecure_token),
+    {"insecure-token", NULL, SET(ON_ALL), NULL, TO(insecure_token),
      "also send the token over http to other machines\n(CALLSIGN_INSECURE_TOKEN=yes)"},
-    {"ca", "FILE", ON_ALL, NULL, TO(ca_file),
+    {"ca", "FILE", SET(ON_ALL), NULL, TO(ca_file),
      "PEM, the CAs to trust (CALLSIGN_CA, or those of\nthe system); makes https the default "
      "scheme"},
-    {"cert", "FILE", ON_ALL, NULL, TO(cert_file),
+    {"cert", "FILE", SET(ON_ALL), NULL, TO(cert_file),
      "PEM, certificate of this client (CALLSIGN_CERT)"},
-    {"key", "FILE", ON_ALL, NULL, TO(key_file), "PEM, its key (CALLSIGN_KEY, or in the same file)"},
-    {"color", "WHEN", ON_ALL, set_color, 0, "auto (default): on a terminal; always; never"},
-    {"headers", NULL, ON_ALL, NULL, TO(headers),
+    {"key", "FILE", SET(ON_ALL), NULL, TO(key_file),
+     "PEM, its key (CALLSIGN_KEY, or in the same file)"},
+    {"color", "WHEN", SET(ON_ALL), set_color, 0, "auto (default): on a terminal; always; never"},
+    {"headers", NULL, SET(ON_ALL), NULL, TO(headers),
      "print headings even if output is not a terminal;\nstatus: everything that a terminal shows"},
-    {"json", NULL, ON_ALL, NULL, TO(json), "print JSON, also on failure"},
-    {"help", NULL, ON_ALL, NULL, 0, "print this help and exit; also -h"},
-    {"version", NULL, ON_ALL, NULL, 0, "print the version and exit; also -V"},
+    {"json", NULL, SET(ON_ALL), NULL, TO(json), "print JSON, also on failure"},
+    {"help", NULL, SET(ON_ALL), NULL, 0, "print this help and exit; also -h"},
+    {"version", NULL, SET(ON_ALL), NULL, 0, "print the version and exit; also -V"},
 };
 
 const unsigned options_specs_count = sizeof(options_specs) / sizeof(options_specs[0]);

@@ -46,7 +46,6 @@ static void put_command(FILE *out, const struct options_command_spec *spec)
 
 static void put_option(FILE *out, const struct options_spec *spec)
 {
-    const uint64_t all = OPTIONS_COMMANDS_ALL;
     const char *comma = "";
 
     (void)fputs(".TP\n.B \\-\\-", out);
@@ -59,13 +58,13 @@ static void put_option(FILE *out, const struct options_spec *spec)
     (void)fputc('\n', out);
     put_roff(out, spec->help);
     (void)fputs(".", out);
-    if (spec->commands == all) {
+    if (options_set_is_all(&spec->commands)) {
         (void)fputc('\n', out);
         return;
     }
     (void)fputs(" With ", out);
     for (int i = 0; i < OPTIONS_COMMANDS_N; i++) {
-        if ((spec->commands & OPTIONS_BIT(i)) != 0) {
+        if (options_set_has(&spec->commands, i)) {
             (void)fprintf(out, "%s\\fB%s", comma, options_commands[i].name);
             if (options_commands[i].sub != NULL) {
                 (void)fprintf(out, " %s", options_commands[i].sub);
@@ -350,11 +349,11 @@ static void put_words(FILE *out, const char *name)
  * every command takes it. */
 static bool is_taken(const struct options_spec *spec, const char *name)
 {
-    bool taken = spec->commands == OPTIONS_COMMANDS_ALL;
+    bool taken = options_set_is_all(&spec->commands);
 
     for (int i = 0; name != NULL && i < OPTIONS_COMMANDS_N; i++) {
         taken = taken || (strcmp(options_commands[i].name, name) == 0 &&
-                          (spec->commands & OPTIONS_BIT(i)) != 0);
+                          options_set_has(&spec->commands, i));
     }
     return taken;
 }

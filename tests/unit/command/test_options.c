@@ -143,26 +143,46 @@ static void takes_the_times_of_docker(void **state)
     assert_int_equal(o.health.retries * (o.health.interval_ms + o.health.timeout_ms), 24000);
 }
 
+static void treats_both_forms_of_a_set_alike(void **state)
+{
+    const struct options_set ends = {OPTIONS_ON(PUT), OPTIONS_ON(HELP_COMMAND)};
+    struct options_set inverted = {OPTIONS_ALL_EXCEPT(OPTIONS_ON(PUT))};
+    const struct options_set both = options_set_intersect(&ends, &inverted);
+    struct options_set listed = {0};
+
+    (void)state;
+    assert_true(options_set_is_only(&both, OPTIONS_HELP_COMMAND));
+    assert_false(options_set_is_only(&ends, OPTIONS_HELP_COMMAND));
+    assert_false(options_set_includes(&inverted, &ends));
+    assert_true(options_set_is_empty(&listed));
+    for (int i = 0; i < OPTIONS_COMMANDS_N; i++) {
+        options_set_add(&listed, i);
+    }
+    assert_false(options_set_equals(&listed, &inverted));
+    options_set_add(&inverted, OPTIONS_PUT);
+    assert_true(options_set_equals(&listed, &inverted));
+    assert_true(options_set_is_all(&listed));
+}
+
 static void helps_with_one_command(void **state)
 {
     static const struct {
         const char *line;
-        uint64_t shown;
+        struct options_set shown;
     } lines[] = {
-        {"help", OPTIONS_COMMANDS_ALL},
-        {"-h", OPTIONS_COMMANDS_ALL},
-        {"help put", 1U << OPTIONS_PUT},
-        {"put -h", 1U << OPTIONS_PUT},
-        {"--endpoint a:1 put a --help", 1U << OPTIONS_PUT},
-        {"help claim take", 1U << OPTIONS_CLAIM},
-        {"claim --help",
-         1U << OPTIONS_CLAIM | 1U << OPTIONS_CLAIM_CONFIRM | 1U << OPTIONS_CLAIM_ABORT},
+        {"help", {OPTIONS_ALL}},
+        {"-h", {OPTIONS_ALL}},
+        {"help put", {OPTIONS_ON(PUT)}},
+        {"put -h", {OPTIONS_ON(PUT)}},
+        {"--endpoint a:1 put a --help", {OPTIONS_ON(PUT)}},
+        {"help claim take", {OPTIONS_ON(CLAIM)}},
+        {"claim --help", {OPTIONS_ON(CLAIM), OPTIONS_ON(CLAIM_CONFIRM), OPTIONS_ON(CLAIM_ABORT)}},
     };
 
     (void)state;
     for (size_t i = 0; i < sizeof(lines) / sizeof(lines[0]); i++) {
         assert_int_equal(parse(lines[i].line), OPTIONS_HELP);
-        assert_int_equal(o.shown, lines[i].shown);
+        assert_true(options_set_equals(&o.shown, &lines[i].shown));
     }
     assert_int_equal(parse("-V"), OPTIONS_VERSION);
     assert_int_equal(parse("help frob"), OPTIONS_USAGE);
@@ -171,12 +191,14 @@ static void helps_with_one_command(void **state)
 /* Returns the help of a command, to be freed. */
 static char *help_of(enum options_command command)
 {
+    struct options_set shown = {0};
     char *text = NULL;
     size_t size;
     FILE *out = open_memstream(&text, &size);
 
     assert_non_null(out);
-    options_help(out, OPTIONS_BIT(command));
+    options_set_add(&shown, command);
+    options_help(out, &shown);
     assert_int_equal(fclose(out), 0);
     return text;
 }
@@ -446,6 +468,7 @@ int main(void)
         cmocka_unit_test(hides_secrets_in_errors),
         cmocka_unit_test(options_can_be_shortened),
         cmocka_unit_test(takes_the_times_of_docker),
+        cmocka_unit_test(treats_both_forms_of_a_set_alike),
         cmocka_unit_test(helps_with_one_command),
         cmocka_unit_test(shows_where_the_options_of_run_are),
         cmocka_unit_test(leaves_out_what_concerns_other_commands),

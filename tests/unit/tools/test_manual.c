@@ -115,9 +115,12 @@ static void pages_are_up_to_date(void **state)
 
 static void write_help(FILE *out)
 {
-    options_help(out, OPTIONS_COMMANDS_ALL);
+    options_help(out, &(struct options_set){OPTIONS_ALL});
     for (int i = 0; i < OPTIONS_COMMANDS_N; i++) {
-        options_help(out, OPTIONS_BIT(i));
+        struct options_set one = {0};
+
+        options_set_add(&one, i);
+        options_help(out, &one);
     }
 }
 
@@ -151,7 +154,7 @@ static void pages_name_everything(void **state)
 
 static void write_help_of_put(FILE *out)
 {
-    options_help(out, 1U << OPTIONS_PUT);
+    options_help(out, &(struct options_set){OPTIONS_ON(PUT)});
 }
 
 static void help_of_one_command(void **state)
