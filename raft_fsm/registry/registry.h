@@ -138,7 +138,7 @@ struct registry_range {
 void registry_walk(const struct registry *r, const struct registry_range *range,
                    registry_visit_cb visit, void *data);
 
-/* The same for values. */
+/* Visits the values of the range, like registry_walk(). */
 typedef bool (*registry_value_cb)(void *data, const struct value *v);
 void registry_walk_values(const struct registry *r, const struct registry_range *range,
                           registry_value_cb visit, void *data);
