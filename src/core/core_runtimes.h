@@ -35,7 +35,7 @@ struct core_runtimes {
 
     /* Only the leader uses the fields below. */
     uint64_t term;           /* the term in which this replica leads, or 0 if it does not lead */
-    uint64_t seen_revision;  /* nodes whose leases are newer have started since the last roster */
+    uint64_t seen_revision;  /* nodes with newer leases have started since the last roster */
     uint64_t next_scan_ms;   /* time of the next scan for unused modules */
     uint64_t oldest;         /* lowest id of a node that ran at the last scan; 0: none did */
     struct proposal removal; /* the proposal that removes an unused module */
