@@ -23,7 +23,7 @@
 #include "client/c/trouble.h"
 #include "client/callsign.h"
 #include "command/ca_file.h"
-#include "command/command.h"
+#include "command/cli.h"
 #include "command/drill/drill.h"
 #include "command/member_sharing.h"
 #include "command/options.h"
@@ -133,7 +133,7 @@ run_with_handle(struct callsign *c, const struct callsign_config *config, const 
     enum callsign_result result;
 
     member_sharing_init(&members, c->transport, o);
-    if (o->command == OPTIONS_LEAD && !command_lead_prepare(o)) {
+    if (o->command == OPTIONS_LEAD && !cli_lead_prepare(o)) {
         perror("callsign: the command cannot be started");
         member_sharing_fini(&members);
         return CALLSIGN_FAILED;
@@ -148,7 +148,7 @@ run_with_handle(struct callsign *c, const struct callsign_config *config, const 
     } else if (o->command == OPTIONS_GATEWAY) {
         result = gateway_run(c, o->env_id, &o->gateway);
     } else {
-        result = command_run(c, config, o, form);
+        result = cli_run(c, config, o, form);
     }
     member_sharing_fini(&members);
     return result;

@@ -5,7 +5,7 @@
 #include "base/thread.h"
 #include "client/c/net/members/endpoints.h"
 #include "client/c/net/transport.h"
-#include "command/command_state.h"
+#include "command/cli_state.h"
 #include "command/options.h"
 #include "command/run/job_members.h"
 #include "command/run/job_variables.h"
@@ -21,9 +21,9 @@ static void warn_of_former_members(const struct learning_list *list)
         }
         text_put_string(&members, list->addresses[i]);
     }
-    command_warn("warning: none of the given endpoints is a member of the cluster any longer; "
-                 "change the settings to its members",
-                 text_string(&members));
+    cli_warn("warning: none of the given endpoints is a member of the cluster any longer; "
+             "change the settings to its members",
+             text_string(&members));
     text_fini(&members);
 }
 

@@ -194,7 +194,7 @@ struct doctor_local {
     uint64_t base_http, base_peer, replicas;
 };
 
-struct command_state;
+struct cli_state;
 
 struct doctor {
     struct doctor_access access;
@@ -314,7 +314,7 @@ void doctor_judge_capacity(struct doctor *d, const struct doctor_view *v);
 /* Finds clocks that differ from those of most replicas, also that of this machine. */
 void doctor_judge_clocks(struct doctor *d);
 /* Reads the pauses with the client of `r`, and finds old ones. Ignores a failure to read them. */
-void doctor_judge_pauses(struct doctor *d, const struct command_state *r);
+void doctor_judge_pauses(struct doctor *d, const struct cli_state *r);
 /* Finds endpoints with http in place of https, or the other way round. */
 void doctor_judge_scheme(struct doctor *d);
 /* Finds replicas that refuse the token. */

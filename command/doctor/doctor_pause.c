@@ -3,7 +3,7 @@
 
 #include "base/clock.h"
 #include "client/c/call.h"
-#include "command/command_singleton.h"
+#include "command/cli_singleton.h"
 #include "command/doctor/doctor.h"
 
 enum {
@@ -21,12 +21,12 @@ static void report_pause(const struct pause_search *s, const struct json_doc *do
 {
     struct doctor_finding *f = doctor_find(s->doctor, DOCTOR_WARNING, "old_pause");
     char name[CALLSIGN_NAME_MAX + 1] = "";
-    char pause[COMMAND_PAUSE_BYTES] = "";
+    char pause[CLI_PAUSE_BYTES] = "";
     uint64_t env_id = 0;
 
     (void)json_doc_string(doc, item, "name", name, sizeof(name));
     (void)json_doc_u64(doc, item, "env_id", &env_id);
-    (void)command_describe_pause(doc, item, pause);
+    (void)cli_describe_pause(doc, item, pause);
     doctor_say(f->what, "%.200s in environment %" PRIu64 " has been paused for more than %d hours",
                name, env_id, OLD_HOURS);
     doctor_say(f->why, "%s", pause);
@@ -34,17 +34,17 @@ static void report_pause(const struct pause_search *s, const struct json_doc *do
     doctor_add_call(s->doctor, f->command, "ps", s->url);
 }
 
-static void take_pauses(struct command_state *r, const struct command_body *page, bool first)
+static void take_pauses(struct cli_state *r, const struct cli_body *page, bool first)
 {
     struct pause_search *s = r->page_data;
     const struct json_doc *doc = &page->doc;
     const unsigned list = json_doc_member(doc, 0, "singletons");
-    const time_t now = command_read_time(doc, 0, "now");
+    const time_t now = cli_read_time(doc, 0, "now");
 
     (void)first;
     for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE && s->reported < REPORTED_MAX;
          i = json_doc_after(doc, list, i)) {
-        const time_t since = command_read_time(doc, json_doc_member(doc, i, "pause"), "time");
+        const time_t since = cli_read_time(doc, json_doc_member(doc, i, "pause"), "time");
 
         if (since != 0 && now - since > (time_t)OLD_HOURS * 3600) {
             report_pause(s, doc, i);
@@ -53,12 +53,11 @@ static void take_pauses(struct command_state *r, const struct command_body *page
     }
 }
 
-void doctor_judge_pauses(struct doctor *d, const struct command_state *r)
+void doctor_judge_pauses(struct doctor *d, const struct cli_state *r)
 {
     struct pause_search search = {.doctor = d};
     struct callsign hurried = call_detach(r->c, NULL);
-    struct command_state own = {
-        .c = &hurried, .o = r->o, .needs_upgrade = "", .page_data = &search};
+    struct cli_state own = {.c = &hurried, .o = r->o, .needs_upgrade = "", .page_data = &search};
 
     for (unsigned i = 0; i < d->asked && search.url == NULL; i++) {
         if (d->looks[i].first.known && d->looks[i].ready) {
@@ -69,7 +68,7 @@ void doctor_judge_pauses(struct doctor *d, const struct command_state *r)
         return;
     }
     hurried.until_ms = clock_now_ms() + r->config->timeout_ms;
-    (void)command_fetch_list(&own,
-                             "/api/singletons?paused=true&all_envs=true&consistency=stale&limit=80",
-                             "singletons", take_pauses);
+    (void)cli_fetch_list(&own,
+                         "/api/singletons?paused=true&all_envs=true&consistency=stale&limit=80",
+                         "singletons", take_pauses);
 }

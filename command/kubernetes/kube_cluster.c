@@ -27,11 +27,11 @@ static void read_members(const struct json_doc *doc, struct kube_cluster *cluste
     }
 }
 
-bool kube_cluster_read(struct command_state *r, struct kube_cluster *ret)
+bool kube_cluster_read(struct cli_state *r, struct kube_cluster *ret)
 {
     char state[WORD_MAX] = "", code[WORD_MAX] = "";
-    struct command_body body;
-    const bool is_read = command_fetch(r, "/api/cluster", &body);
+    struct cli_body body;
+    const bool is_read = cli_fetch(r, "/api/cluster", &body);
 
     memset(ret, 0, sizeof(*ret));
     if (is_read) {
@@ -42,26 +42,26 @@ bool kube_cluster_read(struct command_state *r, struct kube_cluster *ret)
         (void)json_doc_string(&body.doc, 0, "code", code, sizeof(code));
         read_members(&body.doc, ret);
     }
-    command_free_body(&body);
+    cli_free_body(&body);
     ret->leads = ret->is_ready && strcmp(state, "leader") == 0;
     ret->is_due = strcmp(code, "restore_due") == 0;
     return is_read;
 }
 
-bool kube_cluster_confirm(struct command_state *r, struct kube_cluster *cluster)
+bool kube_cluster_confirm(struct cli_state *r, struct kube_cluster *cluster)
 {
-    struct command_body body;
+    struct cli_body body;
 
-    if (command_fetch(r, "/api/environments?limit=1", &body) &&
+    if (cli_fetch(r, "/api/environments?limit=1", &body) &&
         !json_doc_u64(&body.doc, 0, "revision", &cluster->revision)) {
-        command_refuse_body(r);
+        cli_refuse_body(r);
     }
-    command_free_body(&body);
+    cli_free_body(&body);
     cluster->serves = r->answer.result == CALLSIGN_DONE;
     return cluster->serves;
 }
 
-bool kube_cluster_remove(struct command_state *r, uint64_t id)
+bool kube_cluster_remove(struct cli_state *r, uint64_t id)
 {
     const enum callsign_result result = callsign_member_remove(r->c, id, &r->answer);
 

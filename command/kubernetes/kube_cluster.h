@@ -8,7 +8,7 @@
 #ifndef CALLSIGN_COMMAND_KUBERNETES_KUBE_CLUSTER_H
 #define CALLSIGN_COMMAND_KUBERNETES_KUBE_CLUSTER_H
 
-#include "command/command_state.h"
+#include "command/cli_state.h"
 
 enum { KUBE_CLUSTER_ID_MAX = 33, KUBE_CLUSTER_PODS_MAX = 15 };
 
@@ -24,10 +24,10 @@ struct kube_cluster {
 };
 
 /* Gives all zero after a failure. */
-bool kube_cluster_read(struct command_state *r, struct kube_cluster *ret);
+bool kube_cluster_read(struct cli_state *r, struct kube_cluster *ret);
 /* Succeeds if the cluster serves clients. Then `revision` includes each completed write. */
-bool kube_cluster_confirm(struct command_state *r, struct kube_cluster *cluster);
+bool kube_cluster_confirm(struct cli_state *r, struct kube_cluster *cluster);
 /* Succeeds if replica `id` is no member afterwards. */
-bool kube_cluster_remove(struct command_state *r, uint64_t id);
+bool kube_cluster_remove(struct cli_state *r, uint64_t id);
 
 #endif

@@ -18,7 +18,7 @@ enum {
 };
 
 struct publisher {
-    struct command_state *r;
+    struct cli_state *r;
     const char *volume;
     int volume_fd;
     struct kube_cluster cluster; /* as the replica of this pod sees it */
@@ -28,7 +28,7 @@ struct publisher {
     char tokens[KUBE_SEED_CLIENTS_N][TOKEN_FILE_MAX];
 };
 
-/* command_publish.c */
+/* cli_publish.c */
 
 /* Reads a text file of the volume into `file`. A missing file is empty. */
 bool publish_read(struct publisher *p, const char *name);

@@ -105,14 +105,14 @@ static bool reserve_order(struct kube_release *k, const struct kube_order *order
         return false;
     }
     if (!kube_release_is_open(k, order)) {
-        command_warn("this request has ended, so a bootstrap needs another id", order->id);
+        cli_warn("this request has ended, so a bootstrap needs another id", order->id);
         return false;
     }
     kube_release_note(k, order, "volume", volume);
     (void)kube_release_find(k, order, "volume", chosen);
     if (strcmp(chosen, volume) != 0) {
-        command_warn("a lost volume may have used this request, so a bootstrap needs another id",
-                     order->id);
+        cli_warn("a lost volume may have used this request, so a bootstrap needs another id",
+                 order->id);
         return false;
     }
     return true;
@@ -202,7 +202,7 @@ static size_t on_empty_backup(void *data, char *bytes, size_t n)
 
 /* A cluster that waits for a backup starts over with an empty one. Without `replace`, that cannot
  * remove the names of a restore that has come first. */
-static bool start_over(struct command_state *r)
+static bool start_over(struct cli_state *r)
 {
     size_t sent = 0;
     const struct callsign_restore request = {

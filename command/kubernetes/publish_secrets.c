@@ -38,15 +38,15 @@ static bool is_foreign(const struct kube_secret *secret, const char *pem)
 
 /* The read is linearizable, so it fails on a former leader. It follows the read of the Secret, so
  * a delayed update cannot replace a newer one. */
-static bool fetch_certificates(struct command_state *r, char ret_pem[PEM_BYTES_MAX])
+static bool fetch_certificates(struct cli_state *r, char ret_pem[PEM_BYTES_MAX])
 {
-    struct command_body body;
+    struct cli_body body;
 
-    if (command_fetch(r, "/api/cluster/ca", &body) &&
+    if (cli_fetch(r, "/api/cluster/ca", &body) &&
         !json_doc_string(&body.doc, 0, "certificates", ret_pem, PEM_BYTES_MAX)) {
-        command_refuse_body(r);
+        cli_refuse_body(r);
     }
-    command_free_body(&body);
+    cli_free_body(&body);
     return r->answer.result == CALLSIGN_DONE;
 }
 
@@ -163,20 +163,20 @@ bool publish_seed(struct publisher *p)
 
 /* --- The Secrets of the clients -------------------------------------------------------------- */
 
-static bool create_token(struct command_state *r, const char *role, char token[TOKEN_FILE_MAX])
+static bool create_token(struct cli_state *r, const char *role, char token[TOKEN_FILE_MAX])
 {
     char request[KUBE_API_NAME_MAX];
-    struct command_body body;
+    struct cli_body body;
 
     if (token[0] != '\0') {
         return true;
     }
     (void)snprintf(request, sizeof(request), "{\"name\":\"%s\",\"role\":\"%s\"}", role, role);
-    if (command_change(r, "POST", "/api/tokens", request, &body) &&
+    if (cli_change(r, "POST", "/api/tokens", request, &body) &&
         !json_doc_string(&body.doc, 0, "token", token, TOKEN_FILE_MAX)) {
-        command_refuse_body(r);
+        cli_refuse_body(r);
     }
-    command_free_body(&body);
+    cli_free_body(&body);
     return r->answer.result == CALLSIGN_DONE;
 }
 

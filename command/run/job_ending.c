@@ -9,7 +9,7 @@
 #include "base/clock.h"
 #include "base/journal.h"
 #include "base/utf8.h"
-#include "command/command_state.h"
+#include "command/cli_state.h"
 #include "command/shell.h"
 
 enum { PHRASE_BYTES = 40 };
@@ -87,7 +87,7 @@ void job_ending_note_start(struct job_ending *e, const char *name, uint64_t toke
     e->start_ms = clock_now_ms();
     if (job_ending_wants_log()) {
         (void)snprintf(what, sizeof(what), "got the lock '%.80s' with token %" PRIu64, name, token);
-        command_warn(what, "starting the command");
+        cli_warn(what, "starting the command");
     }
 }
 
@@ -123,6 +123,6 @@ void job_ending_note_exit(struct job_ending *e, int status)
     if (job_ending_wants_log()) {
         (void)snprintf(what, sizeof(what), "the command %s after %.1f s", e->report.outcome,
                        (double)e->report.duration_ms / 1000);
-        command_warn(what, e->report.reason);
+        cli_warn(what, e->report.reason);
     }
 }

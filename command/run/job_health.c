@@ -4,8 +4,8 @@
 #include <stdlib.h>
 
 #include "base/clock.h"
-#include "command/command_state.h"
-#include "command/run/command_notify.h"
+#include "command/cli_state.h"
+#include "command/run/cli_notify.h"
 #include "command/run/job_watchdog.h"
 
 #define SLOW_START_HINT "if the command needs more time to start, raise --health-start-period"
@@ -13,8 +13,8 @@
 static void report_unhealthy(struct job_health *h, const char *why)
 {
     (void)snprintf(h->why, sizeof(h->why), "%s", why);
-    command_warn("the command is unhealthy, and must exit", why);
-    command_notify_explain(why);
+    cli_warn("the command is unhealthy, and must exit", why);
+    cli_notify_explain(why);
 }
 
 /* Returns the advice for a check that has never passed. */
@@ -44,12 +44,12 @@ static bool judge_check(struct job_health *h, const struct checker_result *resul
     const bool is_redirect = result->outcome == HEALTH_REDIRECTED;
     const bool has_passed = result->outcome == HEALTH_PASSED || is_redirect;
     const enum health_rules_verdict verdict = health_rules_end_check(&h->rules, has_passed);
-    char why[COMMAND_NOTIFY_DETAIL_BYTES];
+    char why[CLI_NOTIFY_DETAIL_BYTES];
 
     if (is_redirect && !h->has_seen_redirect) {
         h->has_seen_redirect = true;
-        command_warn("warning: the health check passes only by a redirect, which is not followed",
-                     "give --health-url the address that tests the service");
+        cli_warn("warning: the health check passes only by a redirect, which is not followed",
+                 "give --health-url the address that tests the service");
     }
     (void)snprintf(why, sizeof(why), "the health check failed (%u of %u): %s", h->rules.failures,
                    h->o->retries, result->why);
@@ -57,17 +57,17 @@ static bool judge_check(struct job_health *h, const struct checker_result *resul
     case HEALTH_RULES_UNCHANGED:
         break;
     case HEALTH_RULES_RECOVERED:
-        command_warn("the health check passes again", "");
-        command_notify_explain("");
+        cli_warn("the health check passes again", "");
+        cli_notify_explain("");
         break;
     case HEALTH_RULES_FAILING:
-        command_warn(why, "");
-        command_notify_explain(why);
+        cli_warn(why, "");
+        cli_notify_explain(why);
         break;
     case HEALTH_RULES_UNHEALTHY:
         report_unhealthy(h, why);
         if (!h->rules.has_passed) {
-            command_warn("no check has passed", advise_on_check(result->outcome));
+            cli_warn("no check has passed", advise_on_check(result->outcome));
         }
         return false;
     }
@@ -78,7 +78,7 @@ static bool judge_check(struct job_health *h, const struct checker_result *resul
 static bool judge_pings(struct job_health *h)
 {
     const struct job_watchdog_news news = job_watchdog_take();
-    char why[COMMAND_NOTIFY_DETAIL_BYTES];
+    char why[CLI_NOTIFY_DETAIL_BYTES];
 
     if (news.has_trigger) {
         report_unhealthy(h, "the command sent WATCHDOG=trigger");
@@ -91,12 +91,11 @@ static bool judge_pings(struct job_health *h)
                    (double)news.period_ms / 1000);
     report_unhealthy(h, why);
     if (!h->rules.has_pinged) {
-        command_warn("the command has never sent WATCHDOG=1", SLOW_START_HINT);
+        cli_warn("the command has never sent WATCHDOG=1", SLOW_START_HINT);
     }
     if (!news.knows_watchdog && getenv("WATCHDOG_PID") != NULL) {
-        command_warn(
-            "a program behind a wrapper does not ping while WATCHDOG_PID names that wrapper",
-            "use exec there, or add UnsetEnvironment=WATCHDOG_PID to the unit");
+        cli_warn("a program behind a wrapper does not ping while WATCHDOG_PID names that wrapper",
+                 "use exec there, or add UnsetEnvironment=WATCHDOG_PID to the unit");
     }
     return false;
 }
@@ -135,7 +134,7 @@ void job_health_begin(struct job_health *h, uint64_t token)
     h->rules = (struct health_rules){.o = h->o, .seen_ms = clock_now_ms()};
     h->token = token;
     job_watchdog_reset();
-    command_notify_explain("");
+    cli_notify_explain("");
 }
 
 bool job_health_step(struct job_health *h, bool was_paused)

@@ -13,7 +13,7 @@
 #include <stdint.h>
 
 #include "command/run/checker.h"
-#include "command/run/command_notify.h"
+#include "command/run/cli_notify.h"
 #include "command/run/health_rules.h"
 
 enum job_health_check { JOB_HEALTH_IDLE, JOB_HEALTH_CHECKING, JOB_HEALTH_CANCELLED };
@@ -27,8 +27,8 @@ struct job_health {
     struct health_rules rules;
     uint64_t token;
     bool has_seen_redirect;
-    unsigned unhealthy_jobs;               /* since the last stable one */
-    char why[COMMAND_NOTIFY_DETAIL_BYTES]; /* why the last of them was unhealthy */
+    unsigned unhealthy_jobs;           /* since the last stable one */
+    char why[CLI_NOTIFY_DETAIL_BYTES]; /* why the last of them was unhealthy */
 };
 
 /* Begins to watch a job that has this fencing token. */

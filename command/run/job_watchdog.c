@@ -12,7 +12,7 @@
 #include "base/decimal.h"
 #include "base/thread.h"
 #include "command/descendants.h"
-#include "command/run/command_notify.h"
+#include "command/run/cli_notify.h"
 
 enum {
     MESSAGE_BYTES = 4096, /* systemd's limit */
@@ -68,12 +68,12 @@ static void take_assignment(const char *line)
     } else if (strcmp(line, "READY=1") == 0) {
         news->has_ping = true;
         news->extension_ms = 0;
-        command_notify_pass(line);
+        cli_notify_pass(line);
     } else if (read_duration(line, "EXTEND_TIMEOUT_USEC=", &ms)) {
         news->extension_ms = ms;
-        command_notify_pass(line);
+        cli_notify_pass(line);
     } else if (status != NULL) {
-        command_notify_quote(status);
+        cli_notify_quote(status);
     }
 }
 
@@ -122,7 +122,7 @@ static _Noreturn void *relay_pings(void *data)
 
     (void)data;
     for (;;) {
-        command_notify_ping();
+        cli_notify_ping();
         if (poll(&in, 1, wake_ms) > 0) {
             receive_notification();
         }
@@ -179,7 +179,7 @@ void job_watchdog_reset(void)
     (void)pthread_mutex_lock(&watchdog.mutex);
     watchdog.news = (struct job_watchdog_news){.period_ms = watchdog.period_ms};
     (void)pthread_mutex_unlock(&watchdog.mutex);
-    command_notify_quote("");
+    cli_notify_quote("");
 }
 
 struct job_watchdog_news job_watchdog_take(void)

@@ -3,7 +3,7 @@
 #include <stdio.h>
 
 #include "client/c/call.h"
-#include "command/command_singleton.h"
+#include "command/cli_singleton.h"
 
 enum { LOOKUP_MS = 3000 }; /* the result only improves a message */
 
@@ -11,7 +11,7 @@ static void format_pause(const struct json_doc *doc, char ret_phrase[RUN_PAUSE_B
 {
     const unsigned item = json_doc_first(doc, json_doc_member(doc, 0, "singletons"));
     const unsigned pause = json_doc_member(doc, item, "pause");
-    char author[CALLSIGN_MESSAGE_MAX] = COMMAND_UNNAMED_AUTHOR;
+    char author[CALLSIGN_MESSAGE_MAX] = CLI_UNNAMED_AUTHOR;
     char reason[CALLSIGN_MESSAGE_MAX] = "";
 
     if (item == JSON_DOC_NONE || pause == JSON_DOC_NONE) {

@@ -1,0 +1,230 @@
+/*
+ * callsign health --lock: the verdict of the alerts for locks in callsign.rules.yaml.
+ *
+ * It reads the same metrics. Prometheus counts the changes of the holder in its own samples; this
+ * command has none, and counts them in the record of the singleton. The changes of the name count
+ * if they show more: a record has only 20 holders, and other locks and older replicas have none.
+ */
+#include <curl/curl.h>
+#include <inttypes.h>
+#include <string.h>
+#include <sys/param.h>
+#include <time.h>
+
+#include "base/clock.h"
+#include "base/decimal.h"
+#include "client/c/call.h"
+#include "client/c/cancel.h"
+#include "command/cli_state.h"
+
+enum {
+    /* As in the alert CallsignLockUnstable. */
+    CHANGES_MAX = 5,
+    WINDOW_MINUTES = 15,
+    PATH_BYTES_MAX = 8192,
+    RETRY_MS = 500, /* with --wait */
+};
+
+struct lock_health {
+    uint64_t held;
+    uint64_t paused;
+    bool knows_standbys;
+    uint64_t standbys;
+    unsigned changes;
+    time_t now; /* by the clock of the replica, because that of this machine may be wrong */
+};
+
+struct lock_verdict {
+    const char *word;
+    const char *why;
+    enum callsign_result result;
+};
+
+/* Finds the value on the line that begins with `start`, which includes the preceding newline. */
+static bool find_sample(const char *page, const char *start, uint64_t *ret_value)
+{
+    const char *line = strstr(page, start);
+    const char *space;
+
+    if (line == NULL) {
+        return false;
+    }
+    line++;
+    space = memrchr(line, ' ', strcspn(line, "\n"));
+    if (space == NULL) {
+        return false;
+    }
+    return decimal_parse(space + 1, strcspn(space + 1, "\n"), ret_value);
+}
+
+static bool take_samples(struct call *call, const void *data)
+{
+    struct lock_health *h = *(struct lock_health *const *)data;
+    const char *page = text_string(&call->from->body);
+
+    h->now = curl_getdate(call->from->date, NULL);
+    if (h->now < 0) {
+        h->now = time(NULL);
+    }
+    h->paused = 0;
+    (void)find_sample(page, "\ncallsign_lock_paused{", &h->paused);
+    h->knows_standbys = find_sample(page, "\ncallsign_lock_standbys{", &h->standbys);
+    return find_sample(page, "\ncallsign_lock_held{", &h->held);
+}
+
+static bool fetch_samples(struct cli_state *r, struct lock_health *h)
+{
+    struct call call;
+
+    if (!call_check(r->c, &r->answer, NULL, 0) || !call_check_name(&r->answer, r->o->lock)) {
+        return false;
+    }
+    if (!call_begin(&call, r->c, 0, &r->answer)) {
+        return false;
+    }
+    call_put_text(call.target, "/metrics/locks?name=", r->o->lock);
+    call_put_number(call.target, "&env_id=", r->o->env_id);
+    call.is_raw = true;
+    /* The route needs no feature level, so any one new replica is enough. */
+    (void)call_send(&call, "GET", TRANSPORT_READ, take_samples, &h);
+    if (r->answer.result != CALLSIGN_DONE && strcmp(call.from->code, "route_not_found") == 0) {
+        (void)call_finish(&r->answer, CALLSIGN_UNAVAILABLE, "upgrade_in_progress",
+                          "--lock needs a replica of release 0.8.0 or later");
+    }
+    return call_end(&call) == CALLSIGN_DONE;
+}
+
+static bool is_recent(const struct json_doc *doc, unsigned object, const char *member, time_t now)
+{
+    return now - cli_read_time(doc, object, member) < (time_t)WINDOW_MINUTES * 60;
+}
+
+/* The first holder of a singleton is no change. */
+static unsigned count_new_holders(const struct json_doc *doc, time_t now)
+{
+    const unsigned list = json_doc_member(doc, 0, "holders");
+    uint64_t earlier = 0;
+    unsigned changes = 0;
+
+    (void)json_doc_u64(doc, 0, "holders_omitted", &earlier);
+    for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE;
+         i = json_doc_after(doc, list, i)) {
+        if (earlier > 0 && is_recent(doc, i, "start", now)) {
+            changes++;
+        }
+        earlier++;
+    }
+    return changes;
+}
+
+/* Neither the first holder nor a process that repeats its registration is a change. */
+static unsigned count_changes(const struct json_doc *doc, time_t now)
+{
+    const unsigned list = json_doc_member(doc, 0, "changes");
+    const unsigned first = json_doc_first(doc, list);
+    uint64_t last_node_id = 0, last_process_id = 0;
+    bool was_held = false;
+    unsigned changes = 0;
+
+    for (unsigned i = first; i != JSON_DOC_NONE; i = json_doc_after(doc, list, i)) {
+        char event[sizeof("remove")] = "";
+        uint64_t node_id = 0, process_id = 0;
+        bool is_held, is_repeated;
+
+        (void)json_doc_string(doc, i, "event", event, sizeof(event));
+        (void)json_doc_u64(doc, i, "node_id", &node_id);
+        (void)json_doc_u64(doc, i, "process_id", &process_id);
+        is_held = strcmp(event, "put") == 0;
+        is_repeated = was_held && node_id == last_node_id && process_id == last_process_id;
+        if (is_held && i != first && !is_repeated && is_recent(doc, i, "time", now)) {
+            changes++;
+        }
+        was_held = is_held;
+        last_node_id = node_id;
+        last_process_id = process_id;
+    }
+    return changes;
+}
+
+static bool fetch_changes(struct cli_state *r, struct lock_health *h)
+{
+    struct cli_body body;
+    struct text_buf path;
+    bool is_done;
+
+    text_init(&path, PATH_BYTES_MAX);
+    /* More changes may not fit into JSON_DOC_NODES_MAX. */
+    call_put_text(&path, "/api/history?limit=500&name=", r->o->lock);
+    call_put_number(&path, "&env_id=", r->o->env_id);
+    is_done = cli_fetch(r, text_string(&path), &body);
+    if (is_done) {
+        const unsigned recorded = count_new_holders(&body.doc, h->now);
+        const unsigned remembered = count_changes(&body.doc, h->now);
+
+        h->changes = MAX(recorded, remembered);
+    }
+    cli_free_body(&body);
+    text_fini(&path);
+    return is_done;
+}
+
+/* The most urgent problem comes first. If the state is not known, the verdict has no word. */
+static struct lock_verdict judge_lock(struct cli_state *r, struct lock_health *h)
+{
+    if (!fetch_samples(r, h) || !fetch_changes(r, h)) {
+        return (struct lock_verdict){.result = r->answer.result};
+    }
+    if (h->paused != 0) {
+        return (struct lock_verdict){"paused", "'callsign ps' shows by whom, and why",
+                                     CALLSIGN_DONE};
+    }
+    if (h->held == 0) {
+        return (struct lock_verdict){"no_holder", "no process holds the lock", CALLSIGN_NOT_FOUND};
+    }
+    if (h->changes > CHANGES_MAX) {
+        return (struct lock_verdict){"unstable", "the holder keeps changing", CALLSIGN_REFUSED};
+    }
+    if (h->knows_standbys && h->standbys == 0) {
+        return (struct lock_verdict){"no_standby", "no connected process waits for the lock",
+                                     CALLSIGN_REFUSED};
+    }
+    return (struct lock_verdict){"ok", "", CALLSIGN_DONE};
+}
+
+static void print_lock_json(const struct lock_verdict *verdict, const struct lock_health *h)
+{
+    (void)printf("{\"health\":\"%s\",\"standbys\":", verdict->word);
+    if (h->knows_standbys) {
+        (void)printf("%" PRIu64, h->standbys);
+    } else {
+        (void)fputs("null", stdout);
+    }
+    (void)printf(",\"changes\":%u}\n", h->changes);
+}
+
+static bool may_improve(enum callsign_result result)
+{
+    return result == CALLSIGN_NOT_FOUND || result == CALLSIGN_REFUSED ||
+           result == CALLSIGN_UNAVAILABLE;
+}
+
+enum callsign_result cli_lock_health(struct cli_state *r)
+{
+    const uint64_t until_ms = clock_now_ms() + r->o->wait_ms;
+    struct lock_health h = {.held = 0};
+    struct lock_verdict verdict = judge_lock(r, &h);
+
+    while (may_improve(verdict.result) && clock_now_ms() < until_ms) {
+        (void)cancel_sleep(NULL, RETRY_MS);
+        verdict = judge_lock(r, &h);
+    }
+    if (verdict.word == NULL) {
+        return cli_fail(r);
+    }
+    if (r->form == PRINT_JSON) {
+        print_lock_json(&verdict, &h);
+    } else {
+        print_health(stdout, verdict.word, verdict.why);
+    }
+    return verdict.result;
+}

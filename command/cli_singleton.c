@@ -1,0 +1,441 @@
+/* The records of singletons: callsign ps, callsign forget, and the holders in callsign history. */
+#include "command/cli_singleton.h"
+
+#include <inttypes.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "client/c/call.h"
+#include "command/print_sheet.h"
+
+enum {
+    PATH_BYTES_MAX = 8192,
+    CELL_BYTES = CALLSIGN_NAME_MAX + 1,
+    SHORT_BYTES = 64, /* a number, a time or a duration, with a few words */
+    PAGE_ITEMS = 80,  /* each takes up to 180 of the JSON_DOC_NODES_MAX nodes of a response */
+    STANDBYS_SHOWN = 3,
+    ENV_COLUMN = 1,
+};
+
+/* --- Cells ------------------------------------------------------------------------------------ */
+
+/* Rounds down, to a unit of which there are at least two. */
+static void add_age(struct print_sheet *s, int64_t age_s)
+{
+    char text[SHORT_BYTES];
+
+    if (age_s >= 2 * 86400) {
+        (void)snprintf(text, sizeof(text), "%" PRId64 "d ago", age_s / 86400);
+    } else if (age_s >= 2 * 3600) {
+        (void)snprintf(text, sizeof(text), "%" PRId64 "h ago", age_s / 3600);
+    } else if (age_s >= 2 * 60) {
+        (void)snprintf(text, sizeof(text), "%" PRId64 "m ago", age_s / 60);
+    } else {
+        (void)snprintf(text, sizeof(text), "%" PRId64 "s ago", MAX(age_s, 0));
+    }
+    print_sheet_add(s, text);
+}
+
+/* Adds a string or a number. `object` may be JSON_DOC_NONE. */
+static void add_member(struct print_sheet *s, const struct json_doc *doc, unsigned object,
+                       const char *member)
+{
+    char text[CELL_BYTES] = "";
+    uint64_t number;
+
+    if (object == JSON_DOC_NONE) {
+        print_sheet_add(s, "");
+        return;
+    }
+    if (json_doc_u64(doc, object, member, &number)) {
+        (void)snprintf(text, sizeof(text), "%" PRIu64, number);
+    }
+    (void)json_doc_string(doc, object, member, text, sizeof(text));
+    print_sheet_add(s, text);
+}
+
+void cli_read_host(const struct json_doc *doc, unsigned process, char ret_host[CLI_HOST_BYTES])
+{
+    uint64_t node_id;
+
+    ret_host[0] = '\0';
+    (void)json_doc_string(doc, process, "host", ret_host, CLI_HOST_BYTES);
+    if (ret_host[0] == '\0' && json_doc_u64(doc, process, "node_id", &node_id)) {
+        (void)snprintf(ret_host, CLI_HOST_BYTES, "node %" PRIu64, node_id);
+    }
+}
+
+/* Writes `before` and the time, or "" if the time is 0. */
+static void format_utc(time_t when, const char *before, char ret_text[SHORT_BYTES])
+{
+    char date[SHORT_BYTES / 2] = "";
+    struct tm parts;
+
+    ret_text[0] = '\0';
+    if (when == 0 || gmtime_r(&when, &parts) == NULL) {
+        return;
+    }
+    (void)strftime(date, sizeof(date), "%Y-%m-%d %H:%M:%S", &parts);
+    (void)snprintf(ret_text, SHORT_BYTES, "%s%s", before, date);
+}
+
+void cli_put_standbys(struct text_buf *text, const struct json_doc *doc, unsigned item,
+                      unsigned count_max)
+{
+    const unsigned list = json_doc_member(doc, item, "standbys");
+    uint64_t shown = 0, count = 0;
+
+    for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE && shown < count_max;
+         i = json_doc_after(doc, list, i)) {
+        char host[CLI_HOST_BYTES];
+        bool is_connected = true;
+
+        if (shown > 0) {
+            text_put_string(text, ", ");
+        }
+        cli_read_host(doc, i, host);
+        text_put_string(text, host);
+        (void)json_doc_bool(doc, i, "connected", &is_connected);
+        if (!is_connected) {
+            text_put_string(text, " (disconnected)");
+        }
+        shown++;
+    }
+    (void)json_doc_u64(doc, item, "standby_count", &count);
+    if (count > shown) {
+        call_put_number(text, ", +", count - shown);
+    }
+}
+
+bool cli_describe_pause(const struct json_doc *doc, unsigned item, char ret_text[CLI_PAUSE_BYTES])
+{
+    const unsigned pause = json_doc_member(doc, item, "pause");
+    char by[CELL_BYTES] = CLI_UNNAMED_AUTHOR;
+    char reason[CELL_BYTES] = "no reason was given";
+    char since[SHORT_BYTES];
+
+    if (pause == JSON_DOC_NONE) {
+        return false;
+    }
+    (void)json_doc_string(doc, pause, "by", by, sizeof(by));
+    (void)json_doc_string(doc, pause, "reason", reason, sizeof(reason));
+    format_utc(cli_read_time(doc, pause, "time"), "", since);
+    (void)snprintf(ret_text, CLI_PAUSE_BYTES, "paused by %.200s since %s UTC: %.200s", by, since,
+                   reason);
+    return true;
+}
+
+/* --- Requests --------------------------------------------------------------------------------- */
+
+unsigned cli_fetch_singleton(struct cli_state *r, uint64_t env_id, const char *name,
+                             struct cli_body *ret_body)
+{
+    struct text_buf path;
+    unsigned list = JSON_DOC_NONE;
+
+    text_init(&path, PATH_BYTES_MAX);
+    call_put_text(&path, "/api/singletons?name=", name);
+    call_put_number(&path, "&env_id=", env_id);
+    call_put_consistency(&path, r->o->consistency, r->o->at_least);
+    if (cli_fetch(r, text_string(&path), ret_body)) {
+        list = json_doc_member(&ret_body->doc, 0, "singletons");
+        if (list == JSON_DOC_NONE) {
+            cli_refuse_body(r);
+        }
+    }
+    text_fini(&path);
+    return json_doc_first(&ret_body->doc, list);
+}
+
+enum callsign_result cli_fetch_singletons(struct cli_state *r, cli_page_cb take)
+{
+    const struct options *o = r->o;
+    struct text_buf path;
+
+    text_init(&path, PATH_BYTES_MAX);
+    call_put_number(&path, "/api/singletons?limit=", PAGE_ITEMS);
+    if (o->has_env) {
+        call_put_number(&path, "&env_id=", o->env_id);
+    } else {
+        text_put_string(&path, "&all_envs=true");
+    }
+    if (o->name != NULL && o->name[0] != '\0') {
+        call_put_text(&path, o->command == OPTIONS_PS ? "&prefix=" : "&name=", o->name);
+    }
+    if (o->host != NULL) {
+        call_put_text(&path, "&host=", o->host);
+    }
+    call_put_consistency(&path, o->consistency, o->at_least);
+    (void)cli_fetch_list(r, text_string(&path), "singletons", take);
+    text_fini(&path);
+    return r->answer.result;
+}
+
+/* --- ps and forget ---------------------------------------------------------------------------- */
+
+struct singleton_list {
+    struct print_sheet sheet;
+    bool has_other_env; /* some singleton is outside of the environment that other commands use */
+};
+
+static void add_standbys(struct print_sheet *s, const struct json_doc *doc, unsigned item)
+{
+    struct text_buf text;
+
+    text_init(&text, STANDBYS_SHOWN * (CLI_HOST_BYTES + SHORT_BYTES));
+    cli_put_standbys(&text, doc, item, STANDBYS_SHOWN);
+    print_sheet_add(s, text_string(&text));
+    text_fini(&text);
+}
+
+/* A pause, or a move that is under way, matters more than the last end. */
+static void add_last_end(struct print_sheet *s, const struct json_doc *doc, unsigned item)
+{
+    char text[CLI_PAUSE_BYTES];
+    char host[CLI_HOST_BYTES];
+
+    cli_read_host(doc, json_doc_member(doc, item, "moving_to"), host);
+    if (cli_describe_pause(doc, item, text)) {
+        print_sheet_add(s, text);
+    } else if (host[0] != '\0') {
+        (void)snprintf(text, sizeof(text), "moving to %s", host);
+        print_sheet_add(s, text);
+    } else {
+        add_member(s, doc, json_doc_member(doc, item, "last_end"), "summary");
+    }
+}
+
+static void add_singleton(const struct cli_state *r, const struct json_doc *doc, unsigned item)
+{
+    struct singleton_list *list = r->page_data;
+    struct print_sheet *s = &list->sheet;
+    const time_t now = cli_read_time(doc, 0, "now");
+    const time_t since = cli_read_time(doc, item, "since");
+    char host[CLI_HOST_BYTES];
+    uint64_t env_id = 0;
+
+    (void)json_doc_u64(doc, item, "env_id", &env_id);
+    if (env_id != r->o->env_id) {
+        list->has_other_env = true;
+    }
+    add_member(s, doc, item, "name");
+    add_member(s, doc, item, "env_id");
+    add_member(s, doc, item, "state");
+    cli_read_host(doc, json_doc_member(doc, item, "holder"), host);
+    print_sheet_add(s, host);
+    if (r->form == PRINT_TABLE && now != 0 && since != 0) {
+        add_age(s, now - since);
+    } else {
+        add_member(s, doc, item, "since");
+    }
+    add_standbys(s, doc, item);
+    add_last_end(s, doc, item);
+}
+
+static void print_singleton_json(struct cli_state *r, const struct json_text *members)
+{
+    struct text_buf line;
+
+    text_init(&line, members->raw_len + sizeof("{}\n"));
+    text_put_string(&line, "{");
+    text_put(&line, members->raw, members->raw_len);
+    text_put_string(&line, "}\n");
+    if (line.failed) {
+        (void)call_finish(&r->answer, CALLSIGN_FAILED, "no_memory", "out of memory");
+    } else {
+        print_foreign_json(stdout, text_string(&line));
+    }
+    text_fini(&line);
+}
+
+static void take_singletons(struct cli_state *r, const struct cli_body *page, bool first)
+{
+    const struct singleton_list *list = r->page_data;
+    const struct json_doc *doc = &page->doc;
+    const unsigned items = json_doc_member(doc, 0, "singletons");
+
+    (void)first;
+    for (unsigned i = json_doc_first(doc, items); i != JSON_DOC_NONE;
+         i = json_doc_after(doc, items, i)) {
+        if (r->form == PRINT_JSON) {
+            print_singleton_json(r, &doc->nodes[i].text);
+        } else {
+            add_singleton(r, doc, i);
+        }
+    }
+    if (list->sheet.cells.failed) {
+        (void)call_finish(&r->answer, CALLSIGN_FAILED, "no_memory", "out of memory");
+    }
+}
+
+static void print_singletons(const struct cli_state *r, struct singleton_list *list)
+{
+    const bool is_filtered = r->o->name != NULL || r->o->host != NULL || r->o->has_env;
+
+    if (r->form == PRINT_TABLE && list->sheet.count == list->sheet.columns) {
+        (void)puts(is_filtered ? "no singleton matches"
+                               : "no singletons; 'callsign run' starts one");
+        return;
+    }
+    if (!list->has_other_env) {
+        list->sheet.widths[ENV_COLUMN] = 0;
+    }
+    print_whole_sheet(stdout, r->form, &list->sheet);
+}
+
+static const char needs_upgrade[] =
+    "singletons are recorded only when all replicas run release 0.9.0 or later; until then, "
+    "'callsign list' shows the holders";
+
+enum callsign_result cli_ps(struct cli_state *r)
+{
+    static const char *const headings[] = {"NAME",  "ENV",      "STATE",    "HOST",
+                                           "SINCE", "STANDBYS", "LAST END", NULL};
+    const struct options *o = r->o;
+    const bool has_prefix = o->name != NULL && o->name[0] != '\0';
+    struct singleton_list list = {.has_other_env = false};
+
+    if (has_prefix && !call_check_name(&r->answer, o->name)) {
+        return cli_fail(r);
+    }
+    print_sheet_init(&list.sheet, headings);
+    r->needs_upgrade = needs_upgrade;
+    r->page_data = &list;
+    (void)cli_fetch_singletons(r, take_singletons);
+    r->page_data = NULL;
+    if (r->answer.result == CALLSIGN_DONE && r->form != PRINT_JSON) {
+        print_singletons(r, &list);
+    }
+    print_sheet_fini(&list.sheet);
+    return cli_finish_quietly(r);
+}
+
+enum callsign_result cli_forget(struct cli_state *r)
+{
+    struct cli_body body;
+    struct text_buf path;
+    bool is_forgotten = false;
+
+    if (!call_check_name(&r->answer, r->o->name)) {
+        return cli_fail(r);
+    }
+    text_init(&path, PATH_BYTES_MAX);
+    call_put_text(&path, "/api/singletons?name=", r->o->name);
+    call_put_number(&path, "&env_id=", r->o->env_id);
+    r->needs_upgrade = needs_upgrade;
+    if (cli_change(r, "DELETE", text_string(&path), "", &body)) {
+        if (!json_doc_bool(&body.doc, 0, "forgotten", &is_forgotten)) {
+            cli_refuse_body(r);
+        } else if (!is_forgotten) {
+            char why[2 * SHORT_BYTES];
+
+            (void)snprintf(why, sizeof(why),
+                           "environment %" PRIu64 " has no former holders of this name",
+                           r->o->env_id);
+            (void)call_finish(&r->answer, CALLSIGN_NOT_FOUND, "singleton_not_found", why);
+        }
+    }
+    cli_free_body(&body);
+    text_fini(&path);
+    return cli_finish(r, "the former holders are forgotten");
+}
+
+/* --- The holders of one name ------------------------------------------------------------------ */
+
+void cli_format_gap(uint64_t gap_ms, char ret_text[CLI_GAP_BYTES])
+{
+    const uint64_t tenths = howmany(gap_ms, 100);
+    const uint64_t minutes = howmany(gap_ms, 60000);
+
+    if (minutes <= 2) {
+        (void)snprintf(ret_text, CLI_GAP_BYTES, "%" PRIu64 ".%" PRIu64 "s", tenths / 10,
+                       tenths % 10);
+    } else if (minutes < 60) {
+        (void)snprintf(ret_text, CLI_GAP_BYTES, "%" PRIu64 "m", minutes);
+    } else {
+        (void)snprintf(ret_text, CLI_GAP_BYTES, "%" PRIu64 "h%02" PRIu64 "m", minutes / 60,
+                       minutes % 60);
+    }
+}
+
+static void add_holder(struct print_sheet *s, const struct json_doc *doc, unsigned holder)
+{
+    const bool is_first = s->count == s->columns;
+    char text[CELL_BYTES];
+    uint64_t gap_ms;
+
+    if (json_doc_u64(doc, holder, "gap_ms", &gap_ms)) {
+        cli_format_gap(gap_ms, text);
+        print_sheet_add(s, text);
+    } else {
+        print_sheet_add(s, is_first ? "" : "unknown");
+    }
+    format_utc(cli_read_time(doc, holder, "start"), "", text);
+    if (text[0] == '\0') {
+        format_utc(cli_read_time(doc, holder, "held_before"), "before ", text);
+    }
+    print_sheet_add(s, text);
+    format_utc(cli_read_time(doc, holder, "end"), "", text);
+    print_sheet_add(s, text);
+    cli_read_host(doc, holder, text);
+    print_sheet_add(s, text);
+    add_member(s, doc, holder, "pid");
+    add_member(s, doc, holder, "token");
+    add_member(s, doc, holder, "summary");
+}
+
+void cli_print_holders(FILE *out, const struct json_doc *doc)
+{
+    static const char *const headings[] = {"GAP", "START (UTC)", "END",           "HOST",
+                                           "PID", "TOKEN",       "WHAT HAPPENED", NULL};
+    const unsigned list = json_doc_member(doc, 0, "holders");
+    char since[SHORT_BYTES];
+    struct print_sheet s;
+    uint64_t omitted = 0;
+
+    print_sheet_init(&s, headings);
+    for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE;
+         i = json_doc_after(doc, list, i)) {
+        add_holder(&s, doc, i);
+    }
+    if (s.cells.failed) {
+        cli_warn("cannot show the holders", "out of memory");
+    } else {
+        print_whole_sheet(out, PRINT_TABLE, &s);
+    }
+    print_sheet_fini(&s);
+
+    format_utc(cli_read_time(doc, 0, "holders_since"), "", since);
+    (void)fprintf(out, "holders are recorded since %s", since);
+    if (json_doc_u64(doc, 0, "holders_omitted", &omitted) && omitted > 0) {
+        (void)fprintf(out, "; earlier ones that are no longer kept: %" PRIu64, omitted);
+    }
+    (void)fputc('\n', out);
+}
+
+void cli_print_operations(FILE *out, const struct json_doc *doc)
+{
+    static const char *const headings[] = {"TIME (UTC)", "OPERATION", "BY", "TO", "REASON", NULL};
+    const unsigned list = json_doc_member(doc, 0, "operations");
+    struct print_sheet s;
+
+    print_sheet_init(&s, headings);
+    for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE;
+         i = json_doc_after(doc, list, i)) {
+        char when[SHORT_BYTES];
+
+        format_utc(cli_read_time(doc, i, "time"), "", when);
+        print_sheet_add(&s, when);
+        add_member(&s, doc, i, "operation");
+        add_member(&s, doc, i, "by");
+        add_member(&s, doc, i, "to");
+        add_member(&s, doc, i, "reason");
+    }
+    if (s.cells.failed) {
+        cli_warn("cannot show the operations", "out of memory");
+    } else if (s.count > s.columns) {
+        (void)fputc('\n', out);
+        print_whole_sheet(out, PRINT_TABLE, &s);
+    }
+    print_sheet_fini(&s);
+}

@@ -1,0 +1,37 @@
+/*
+ * cli_singleton.h - reads and describes the items of /api/singletons.
+ *
+ * Threads: one. Memory: that of a response.
+ */
+#ifndef CALLSIGN_COMMAND_CLI_SINGLETON_H
+#define CALLSIGN_COMMAND_CLI_SINGLETON_H
+
+#include "command/cli_state.h"
+
+enum {
+    CLI_HOST_BYTES = 257,
+    CLI_GAP_BYTES = 64,
+    CLI_PAUSE_BYTES = 512,
+};
+
+/* Stands for the author of a pause that was requested without a token. */
+#define CLI_UNNAMED_AUTHOR "an operator"
+
+/* Reads one singleton, and returns its item. Returns JSON_DOC_NONE if the name is none, or if
+ * r->answer is a failure. Always call cli_free_body() afterwards. */
+unsigned cli_fetch_singleton(struct cli_state *r, uint64_t env_id, const char *name,
+                             struct cli_body *ret_body);
+/* Reads the singletons that r->o selects by name (for ps, a prefix), environment and host. */
+enum callsign_result cli_fetch_singletons(struct cli_state *r, cli_page_cb take);
+
+/* Names the host of a holder or standby, or else its node. Gives "" for JSON_DOC_NONE. */
+void cli_read_host(const struct json_doc *doc, unsigned process, char ret_host[CLI_HOST_BYTES]);
+/* Appends the hosts of up to `count_max` standbys, and the number of the others. */
+void cli_put_standbys(struct text_buf *text, const struct json_doc *doc, unsigned item,
+                      unsigned count_max);
+/* Writes "paused by NAME since TIME: REASON". Returns false if the item has no pause. */
+bool cli_describe_pause(const struct json_doc *doc, unsigned item, char ret_text[CLI_PAUSE_BYTES]);
+/* A gap is an upper bound, so it is rounded up. */
+void cli_format_gap(uint64_t gap_ms, char ret_text[CLI_GAP_BYTES]);
+
+#endif

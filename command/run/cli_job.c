@@ -1,0 +1,503 @@
+#include "command/run/cli_job.h"
+
+#include <fcntl.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdio.h>
+#include <sys/param.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "client/c/lock/candidate.h"
+#include "client/c/lock/lead.h"
+#include "command/cli_state.h"
+#include "command/run/cli_notify.h"
+#include "command/run/helper.h"
+#include "command/run/job_health.h"
+#include "command/run/remote_work.h"
+#include "command/run/run_signals.h"
+#include "command/shell.h"
+
+enum {
+    ASK_AT = 3,              /* SIGTERM when a third of the lease is left */
+    KILL_AT = LEASE_STOP_AT, /* SIGKILL when a tenth of the lease is left */
+    /* The timeout of poll() pauses while the machine is suspended, but the lease does not. So the
+     * remaining time of the lease is checked at this interval. */
+    POLL_INTERVAL_MS = 500,
+    /* Only the first loss wakes this thread, and `node down` may follow a removal. */
+    STOPPING_INTERVAL_MS = 20,
+};
+
+/* --- Signals --------------------------------------------------------------------------------- */
+
+/* Also sends SIGCONT, because a stopped process would not handle SIGTERM. */
+static void terminate_job(struct cli_job *j)
+{
+    j->has_terminated = true;
+    job_health_end(j->health);
+    if (!j->o->is_kill_mode_mixed) {
+        reaper_send(&j->reaper, REAPER_SIGNAL, SIGTERM);
+    } else if (!j->has_ended) {
+        (void)kill(j->pid, SIGTERM);
+    }
+    reaper_send(&j->reaper, REAPER_SIGNAL, SIGCONT);
+    cli_notify_set(CLI_NOTIFY_STOPS);
+}
+
+/* Many services give up their clean stop at a second SIGTERM. So a stop, the end of the lease and
+ * the exit of the command share one. */
+static void terminate_once(struct cli_job *j)
+{
+    if (!j->has_terminated) {
+        terminate_job(j);
+    }
+}
+
+/* SIGTERM goes to all descendants, as with systemd. The signals of a terminal go to the process
+ * group. Other signals go only to the command, because they would kill its children. With
+ * --kill-mode mixed, so do SIGTERM and SIGHUP. */
+static void forward_signal(struct cli_job *j, int number)
+{
+    const bool of_terminal =
+        number == SIGHUP || number == SIGINT || number == SIGQUIT || number == SIGTSTP;
+    const bool is_for_group = of_terminal && !(number == SIGHUP && j->o->is_kill_mode_mixed);
+
+    if (number == SIGTERM || (of_terminal && number != SIGTSTP)) {
+        j->is_interrupted = true;
+    }
+    if (number == SIGTERM || number == SIGINT || number == SIGQUIT) {
+        j->is_last = true;
+        job_ending_note_signal(&j->ending, number);
+    }
+    if (number == SIGTERM && j->got_sigterm) {
+        terminate_job(j); /* the sender has repeated it */
+    } else if (number == SIGTERM) {
+        j->got_sigterm = true;
+        terminate_once(j);
+    } else if (!j->has_ended) {
+        (void)kill(is_for_group ? -j->pid : j->pid, number);
+    }
+}
+
+/* Waits up to `most_ms` or POLL_INTERVAL_MS for signals and reports, and forwards signals. */
+static void await_events(struct cli_job *j, uint64_t most_ms)
+{
+    struct pollfd in[] = {{.fd = run_signals_fd(), .events = POLLIN},
+                          {.fd = j->reaper.fd, .events = POLLIN}};
+
+    (void)poll(in, 2, (int)MIN(most_ms, (uint64_t)POLL_INTERVAL_MS));
+    for (int number = run_signals_take(); number != 0; number = run_signals_take()) {
+        if (number == SIGCONT) {
+            j->continues = true;
+        } else if (number != SIGCHLD) {
+            forward_signal(j, number);
+        }
+    }
+}
+
+/* --- The terminal ---------------------------------------------------------------------------- */
+
+/* If this program has the terminal, gives it to the command. */
+static void lend_terminal(struct cli_job *j)
+{
+    if (j->wants_terminal && tcgetpgrp(j->terminal) == getpgrp()) {
+        j->has_terminal = true;
+        (void)tcsetpgrp(j->terminal, j->pid);
+    }
+}
+
+/* Whether only the command needs the terminal. If it ignores SIGTTIN, as in $(...) of bash, it
+ * would not be stopped when it tries to use the terminal, so it counts as alone. */
+static bool is_alone(void)
+{
+    struct sigaction action;
+
+    return (isatty(STDIN_FILENO) && isatty(STDOUT_FILENO)) ||
+           (sigaction(SIGTTIN, NULL, &action) == 0 && action.sa_handler == SIG_IGN);
+}
+
+static void take_terminal(struct cli_job *j)
+{
+    if (j->has_terminal) {
+        j->has_terminal = false;
+        (void)tcsetpgrp(j->terminal, getpgrp());
+    }
+}
+
+/* The command was stopped by Ctrl-Z, or because it has used the terminal without having it. After a
+ * SIGSTOP, the program that has sent it continues the command.
+ *
+ * This program does not stop if it was continued meanwhile. It cannot stop if there is no shell to
+ * continue it, as with "ssh -t HOST callsign run" or in a container: there Ctrl-Z has no effect. */
+static void on_stop(struct cli_job *j, int number)
+{
+    if ((number == SIGTTIN || number == SIGTTOU) && !j->has_terminal) {
+        j->wants_terminal = true;
+        lend_terminal(j);
+        if (j->has_terminal) {
+            (void)kill(-j->pid, SIGCONT);
+            return;
+        }
+    }
+    if (number == SIGSTOP) {
+        return;
+    }
+    take_terminal(j);
+    (void)signal(SIGTSTP, SIG_DFL);
+    await_events(j, 0);
+    if (!j->continues) {
+        (void)kill(0, SIGTSTP);
+        j->continues = number == SIGTSTP;
+    }
+}
+
+/* The shell has continued this program. The command continues if it has time left. */
+static void resume(struct cli_job *j)
+{
+    j->continues = false;
+    run_signals_catch(SIGTSTP);
+    /* After a SIGSTOP, the shell has the terminal again. */
+    j->has_terminal = j->has_terminal && tcgetpgrp(j->terminal) == j->pid;
+    if (!j->has_killed && !j->has_ended) {
+        lend_terminal(j);
+        (void)kill(-j->pid, SIGCONT);
+    }
+}
+
+/* --- The command ----------------------------------------------------------------------------- */
+
+static const char *describe_loss(enum callsign_loss loss)
+{
+    switch (loss) {
+    case CALLSIGN_LOSS_REMOVED:
+        return "the name is lost, and the next holder may not wait for this one";
+    case CALLSIGN_LOSS_LEASE_ENDED:
+        return "the lease has ended, so others may get the name";
+    case CALLSIGN_LOSS_NONE:
+    case CALLSIGN_LOSS_NO_PROOF:
+    case CALLSIGN_LOSS_STOPPED:
+        break;
+    }
+    return "the lock was not confirmed in time, so others may get the name";
+}
+
+/* An operator moves, pauses or removes a name on purpose, and only the cluster knows which of these
+ * happened. Any other loss is a failure of the job. */
+static void record_loss(struct cli_job *j, enum callsign_loss loss)
+{
+    switch (loss) {
+    case CALLSIGN_LOSS_REMOVED:
+        job_ending_note_stop(&j->ending, "stopped at the request of the cluster");
+        break;
+    case CALLSIGN_LOSS_LEASE_ENDED:
+        job_ending_note_failure(&j->ending, "the lease expired or was revoked");
+        break;
+    case CALLSIGN_LOSS_NONE:
+    case CALLSIGN_LOSS_NO_PROOF:
+    case CALLSIGN_LOSS_STOPPED:
+        job_ending_note_failure(&j->ending, "lost contact with the cluster");
+        break;
+    }
+}
+
+static const char *describe_kill(const struct cli_job *j)
+{
+    if (remote_work_find_client(j->o->names + 1) != NULL) {
+        return "the local processes were killed, but the work that they started may continue";
+    }
+    if (j->has_ended) {
+        return "what the command left running was killed";
+    }
+    return "the command was killed";
+}
+
+static void kill_all(struct cli_job *j, const char *why)
+{
+    if (!j->has_killed) {
+        j->has_killed = true;
+        if (!j->has_ended && !j->is_unhealthy) {
+            j->is_lost = true;
+        }
+        reaper_send(&j->reaper, REAPER_SIGNAL, SIGKILL);
+        cli_warn(why, describe_kill(j));
+    }
+}
+
+static uint64_t grace_period_ms(const struct options *o)
+{
+    if (o->has_stop_timeout) {
+        return o->stop_timeout_ms;
+    }
+    return o->ttl_ms / ASK_AT - o->ttl_ms / KILL_AT;
+}
+
+static void begin_stop(struct cli_job *j)
+{
+    if (j->grace_end_ms == 0) {
+        j->grace_end_ms = clock_now_ms() + grace_period_ms(j->o);
+    }
+    terminate_once(j);
+}
+
+static void stop_for_loss(struct cli_job *j, const char *why)
+{
+    if (j->grace_end_ms == 0) {
+        j->is_lost = true;
+        begin_stop(j);
+        cli_warn(why, "the command must exit");
+    }
+}
+
+/* Gives the reaper its deadline, or kills if that has come. Returns for how long no successor can
+ * begin. */
+static uint64_t guard_deadline(struct cli_job *j, const struct callsign_leadership *l)
+{
+    const uint64_t now_ms = clock_now_ms(); /* read first, so that the deadline is not late */
+    const uint64_t left_ms = lead_exclusive_ms(l);
+    const uint32_t ttl_ms = keeper_ttl_ms(l->keeper);
+
+    j->ttl_ms = MIN(j->ttl_ms, ttl_ms);
+    if (left_ms <= j->ttl_ms / KILL_AT) {
+        const enum callsign_loss loss = callsign_lead_loss(l);
+
+        record_loss(j, loss);
+        kill_all(j, describe_loss(loss));
+    } else {
+        reaper_send(&j->reaper, REAPER_DEADLINE, now_ms + left_ms - j->ttl_ms / KILL_AT);
+    }
+    return left_ms;
+}
+
+/* Ends the command in time. Returns after how many milliseconds to call this again. */
+static uint64_t enforce(struct cli_job *j, const struct callsign_leadership *l)
+{
+    const enum callsign_loss loss = callsign_lead_loss(l);
+    const uint64_t left_ms = guard_deadline(j, l);
+    const uint64_t ask_ms = j->ttl_ms / ASK_AT;
+
+    if (j->has_killed) {
+        return UINT64_MAX;
+    }
+    /* A short outage does not cut short a stop that a supervisor has begun, and limits. */
+    if (loss != CALLSIGN_LOSS_NONE) {
+        record_loss(j, loss);
+        stop_for_loss(j, "the name was moved, paused, removed or replaced");
+    } else if (left_ms <= ask_ms && !j->got_sigterm) {
+        record_loss(j, CALLSIGN_LOSS_NO_PROOF);
+        stop_for_loss(j, "the lease cannot be renewed");
+    }
+    if (j->grace_end_ms != 0 && clock_now_ms() >= j->grace_end_ms) {
+        kill_all(j, "the grace period is over");
+    }
+    return j->has_terminated ? STOPPING_INTERVAL_MS : left_ms - ask_ms;
+}
+
+/* Stops an unhealthy command. One that stops already is not checked, because it may have closed its
+ * port while it finishes its work. Returns after how many milliseconds to call this again. */
+static uint64_t watch_health(struct cli_job *j)
+{
+    if (!j->health->is_used || j->has_terminated || j->has_killed) {
+        return UINT64_MAX;
+    }
+    if (!job_health_step(j->health, j->continues)) {
+        j->is_unhealthy = true;
+        job_ending_note_failure(&j->ending, j->health->why);
+        begin_stop(j);
+    }
+    return HEALTH_RULES_STEP_MS;
+}
+
+/* Two requests to stop show only in the status: Ctrl-C goes directly to a command that has the
+ * terminal, and SIGHUP may also mean a reload. */
+static void record_exit(struct cli_job *j)
+{
+    const int number = shell_status(j->status) - SHELL_SIGNALED;
+
+    if ((number == SIGINT && j->has_terminal) || (number == SIGHUP && j->is_interrupted)) {
+        job_ending_note_signal(&j->ending, number);
+    }
+    job_ending_note_exit(&j->ending, j->status);
+}
+
+static void on_status(struct cli_job *j, int status)
+{
+    if (WIFSTOPPED(status)) {
+        on_stop(j, WSTOPSIG(status));
+        return;
+    }
+    j->status = status;
+    j->has_ended = true;
+    record_exit(j);
+    take_terminal(j);
+    begin_stop(j);
+    /* In mixed mode, as in systemd, no process is left that would tell the workers to exit. There
+     * is no message, because there may be nothing to kill. */
+    if (j->o->is_kill_mode_mixed || grace_period_ms(j->o) == 0) {
+        j->has_killed = true;
+        reaper_send(&j->reaper, REAPER_SIGNAL, SIGKILL);
+    }
+}
+
+/* Reaps the orphans that this program inherits as process 1 of a container, and continues the
+ * reaper if it was stopped. The reaper itself is reaped by reaper_finish(). */
+static void tend_children(const struct cli_job *j)
+{
+    siginfo_t child = {.si_pid = 0};
+
+    while (waitid(P_ALL, 0, &child, WEXITED | WNOHANG | WNOWAIT) == 0 && child.si_pid != 0 &&
+           child.si_pid != j->reaper.pid) {
+        (void)waitpid(child.si_pid, NULL, 0);
+        child.si_pid = 0;
+    }
+    helper_continue(j->reaper.pid);
+}
+
+/* Handles the reports of the reaper. Returns false if it has no descendants, or has exited. */
+static bool take_reports(struct cli_job *j)
+{
+    struct reaper_message m;
+
+    while (reaper_receive(&j->reaper, false, &m)) {
+        if (m.word == REAPER_EMPTY) {
+            return false;
+        }
+        if (m.word == REAPER_STATUS) {
+            on_status(j, (int)m.value);
+        } else if (m.word == REAPER_EXPIRED) {
+            record_loss(j, CALLSIGN_LOSS_NO_PROOF);
+            kill_all(j, describe_loss(CALLSIGN_LOSS_NO_PROOF));
+        } else {
+            cli_warn("a process of the command belongs to another user or is hidden, and "
+                     "cannot be killed",
+                     "waiting for it to exit");
+        }
+    }
+    return j->reaper.fd >= 0;
+}
+
+static void warn_of_remote_work(const struct cli_job *j)
+{
+    const char *client = remote_work_find_client(j->o->names + 1);
+    char what[CALLSIGN_MESSAGE_MAX];
+
+    if (client != NULL) {
+        (void)snprintf(
+            what, sizeof(what),
+            "warning: what %s starts cannot be killed from here, and may outlive the lock", client);
+        cli_warn(what,
+                 "start callsign run inside the container, unit or remote host (docs/run.md)");
+    }
+}
+
+/* Tells the reaper to fork the command, which then waits until the next resume(). */
+static bool start(struct cli_job *j, const struct callsign_leadership *l)
+{
+    struct reaper_message m;
+
+    warn_of_remote_work(j);
+    (void)guard_deadline(j, l);
+    reaper_send(&j->reaper, REAPER_START, callsign_lead_token(l));
+    if (!reaper_receive(&j->reaper, true, &m)) {
+        job_ending_note_failure(&j->ending, "the command could not be started");
+        return false;
+    }
+    if (!run_signals_begin_job()) {
+        job_ending_note_stop(&j->ending, "stopped before the command started");
+        return false;
+    }
+    job_health_begin(j->health, callsign_lead_token(l));
+    cli_notify_set(CLI_NOTIFY_HOLDS);
+    j->pid = (pid_t)m.value;
+    (void)signal(SIGTTOU, SIG_IGN);
+    job_ending_note_start(&j->ending, j->o->name, callsign_lead_token(l));
+    j->terminal = open("/dev/tty", O_RDWR | O_CLOEXEC);
+    j->wants_terminal = is_alone();
+    j->continues = true;
+    return true;
+}
+
+/* Keeps the name until `until_ms` (--hold), after the command and its descendants have exited. */
+static void hold_name(struct cli_job *j, const struct callsign_leadership *l, uint64_t until_ms)
+{
+    uint64_t now_ms = clock_now_ms();
+
+    if (now_ms >= until_ms || j->is_lost) {
+        return;
+    }
+    /* Stop sending signals to the command's process id, even if the reaper was killed before it
+     * could report the exit. */
+    j->has_ended = true;
+    (void)helper_leave_pipeline();
+    if (!j->is_interrupted) {
+        cli_notify_set(CLI_NOTIFY_HOLDS);
+    }
+    for (; now_ms < until_ms && !j->is_interrupted; now_ms = clock_now_ms()) {
+        if (callsign_lead_left_ms(l) == 0) {
+            cli_warn("the name was lost before the end of --hold", "");
+            return;
+        }
+        await_events(j, until_ms - now_ms);
+    }
+}
+
+static bool wants_restart(const struct cli_job *j)
+{
+    const bool was_stopped = j->is_lost || j->is_unhealthy;
+    const bool has_helpers = j->reaper.fd >= 0 && !job_health_is_broken(j->health);
+
+    return j->o->restart && was_stopped && !j->is_last && has_helpers;
+}
+
+void cli_job_work(void *data, const struct callsign_leadership *l)
+{
+    struct cli_job *j = data;
+    const uint64_t hold_end_ms = clock_now_ms() + j->o->hold_ms;
+
+    if (!start(j, l)) {
+        return;
+    }
+    while (take_reports(j)) {
+        const uint64_t rest_ms = enforce(j, l);
+        const uint64_t step_ms = watch_health(j);
+
+        if (j->continues) {
+            resume(j);
+        }
+        tend_children(j);
+        await_events(j, MIN(rest_ms, step_ms));
+    }
+    if (wants_restart(j)) {
+        /* Show the next phase now, because the release is slow during an outage. */
+        cli_notify_set(j->is_unhealthy ? CLI_NOTIFY_RESTS : CLI_NOTIFY_WAITS);
+        return;
+    }
+    if (!reaper_finish(&j->reaper) && !j->has_ended) {
+        j->status = SIGKILL;
+        cli_warn("the process run-reaper was killed", "the command was killed as well");
+        job_ending_note_failure(&j->ending, "the process run-reaper was killed");
+        record_exit(j);
+    }
+    take_terminal(j);
+    hold_name(j, l, hold_end_ms);
+}
+
+bool cli_job_prepare_restart(struct cli_job *j)
+{
+    if (j->pid == 0 || !wants_restart(j)) {
+        return false;
+    }
+    run_signals_end_job();
+    await_events(j, 0); /* a signal may have arrived during the release */
+    if (j->is_last) {
+        (void)reaper_finish(&j->reaper);
+        return false;
+    }
+    if (j->terminal >= 0) {
+        (void)close(j->terminal);
+    }
+    reaper_send(&j->reaper, REAPER_RESET, 0);
+    *j = (struct cli_job){
+        .o = j->o, .health = j->health, .reaper = j->reaper, .ttl_ms = j->o->ttl_ms};
+    return true;
+}

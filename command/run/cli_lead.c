@@ -1,0 +1,200 @@
+/* callsign run: waits for a lock, and runs a job (cli_job.h) with each grant. */
+#include <inttypes.h>
+#include <string.h>
+
+#include "client/c/call.h"
+#include "client/c/cancel.h"
+#include "client/c/keeper/lease.h"
+#include "client/c/lock/lead.h"
+#include "client/c/lock/leftovers.h"
+#include "command/cli.h"
+#include "command/cli_state.h"
+#include "command/run/cli_job.h"
+#include "command/run/cli_notify.h"
+#include "command/run/job_health.h"
+#include "command/run/job_members.h"
+#include "command/run/job_watchdog.h"
+#include "command/run/run_pause.h"
+#include "command/run/run_signals.h"
+#include "command/shell.h"
+
+enum { STATUS_UNHEALTHY = 8 }; /* follows those of enum callsign_result */
+
+/* Ends the wait. It is static because a signal may arrive until the process exits. */
+static struct cancel withdrawal;
+static struct reaper prepared_reaper; /* until the job takes it */
+static struct job_health health;
+
+static void on_withdraw(void)
+{
+    cli_notify_set(CLI_NOTIFY_STOPS);
+    cancel_set(&withdrawal);
+}
+
+static void on_lost(void *data)
+{
+    (void)data;
+    run_signals_wake();
+}
+
+static void work_in_cluster(void *data, const struct callsign_leadership *leadership)
+{
+    job_members_begin(leadership);
+    cli_job_work(data, leadership);
+}
+
+/* The cluster refuses a paused name with the codes for a name that is taken. */
+static void explain_pause(struct cli_state *r)
+{
+    struct callsign c = call_detach(r->c, &withdrawal);
+    char pause[RUN_PAUSE_BYTES] = "";
+
+    (void)run_pause_describe(&c, r->o, pause);
+    if (pause[0] != '\0') {
+        (void)snprintf(r->answer.message, sizeof(r->answer.message), "the name is %s", pause);
+    }
+}
+
+/* Reports why the command was not started. Writes to standard output only with --json. */
+static enum callsign_result report_no_run(struct cli_state *r)
+{
+    struct callsign_answer *a = &r->answer;
+    const bool is_taken =
+        strcmp(a->code, "name_taken") == 0 || strcmp(a->code, "name_claimed") == 0;
+    const bool is_skipped = is_taken && r->o->has_skip_status;
+    const bool is_quiet = is_skipped && r->form != PRINT_JSON;
+
+    if (is_taken && !a->has_entry && !is_quiet) {
+        explain_pause(r);
+    }
+    if (r->form != PRINT_JSON && a->has_entry) {
+        const size_t len = strlen(a->message);
+
+        (void)snprintf(a->message + len, sizeof(a->message) - len,
+                       " (node %" PRIu64 ", revision %" PRIu64 ")", a->entry.node_id,
+                       a->entry.revision);
+        a->has_entry = false;
+    }
+    if (!is_quiet) {
+        (void)cli_fail(r);
+    }
+    if (is_skipped) {
+        return (enum callsign_result)r->o->skip_status;
+    }
+    return a->result;
+}
+
+/* Removes the nodes that the cancelled wait has left, and ends the process. run_signals limits the
+ * time for this. */
+static _Noreturn void withdraw(struct cli_state *r, const struct lead_task *task)
+{
+    uint64_t removed;
+
+    (void)leftovers_flush(r->c->leftovers, r->c);
+    if (task->unanswered_node_id != 0) {
+        (void)lease_drop(r->c, task->unanswered_node_id, 0, &removed, &r->answer);
+    }
+    run_signals_exit();
+}
+
+/* Stays out of the queue for a while, so that a fault of all hosts does not cause a storm of
+ * starts. Returns false if a signal has ended the wait. */
+static bool rest_after_failure(void)
+{
+    const uint64_t rest_ms = health_rules_rest_ms(health.unhealthy_jobs);
+    char plan[CALLSIGN_MESSAGE_MAX];
+
+    (void)snprintf(plan, sizeof(plan), "resting for %" PRIu64 " s, then waiting for the name again",
+                   rest_ms / 1000);
+    cli_warn("the unhealthy command has ended", plan);
+    if (!cancel_sleep(&withdrawal, rest_ms)) {
+        return false;
+    }
+    cli_notify_set(CLI_NOTIFY_WAITS);
+    return true;
+}
+
+/* Returns whether to wait for the lock again. */
+static bool prepare_next_job(struct cli_job *j)
+{
+    const bool was_unhealthy = j->is_unhealthy;
+
+    if (!cli_job_prepare_restart(j)) {
+        return false;
+    }
+    if (was_unhealthy) {
+        return rest_after_failure();
+    }
+    cli_warn("the name was lost", "waiting for it to start the command again");
+    return true;
+}
+
+bool cli_lead_prepare(const struct options *o)
+{
+    const uint64_t watchdog_ms = cli_notify_init();
+    const bool has_check = options_has_check(&o->health);
+
+    health = (struct job_health){.o = &o->health, .is_used = has_check || watchdog_ms > 0};
+    if (!cli_export_lock(o)) {
+        return false;
+    }
+    if (!job_watchdog_init(watchdog_ms)) {
+        return false;
+    }
+    if (!reaper_start(&prepared_reaper, o->names + 1, watchdog_ms > 0)) {
+        return false;
+    }
+    /* A copy of the reaper's socket would hide the death of this process from the reaper. */
+    if (has_check && !checker_start(&health.checker, &o->health, prepared_reaper.fd)) {
+        return false;
+    }
+    return job_watchdog_start();
+}
+
+enum callsign_result cli_lead(struct cli_state *r)
+{
+    const struct options *o = r->o;
+    struct cli_job j = {.o = o, .health = &health, .ttl_ms = o->ttl_ms, .reaper = prepared_reaper};
+    struct callsign_lead lead = {.env_id = o->env_id,
+                                 .name = o->name,
+                                 .ttl_ms = o->ttl_ms,
+                                 .wait_ms = o->has_wait && o->wait_ms == 0 ? 1 : o->wait_ms,
+                                 .address = o->address,
+                                 .on_lost = on_lost};
+    struct lead_task task = {.work = work_in_cluster, .data = &j, .ending = &j.ending.report};
+    struct callsign candidate = call_detach(r->c, &withdrawal);
+    enum callsign_result result;
+
+    cancel_init(&withdrawal, NULL);
+    if (!run_signals_start(on_withdraw)) {
+        perror("callsign: the command cannot be started");
+        return CALLSIGN_FAILED;
+    }
+    cli_notify_start(r, &candidate);
+    do {
+        result = lead_run(&candidate, &lead, &task, &r->answer);
+    } while (result == CALLSIGN_DONE && prepare_next_job(&j));
+    cli_notify_set(CLI_NOTIFY_STOPS);
+    cli_notify_stop();
+    if (j.pid == 0) {
+        (void)reaper_finish(&j.reaper);
+    }
+    checker_finish(&health.checker);
+    if (run_signals_is_withdrawing()) {
+        withdraw(r, &task);
+    }
+    if (result != CALLSIGN_DONE) {
+        return report_no_run(r);
+    }
+    if (j.pid == 0) {
+        cli_warn("the command was not started", "the process run-reaper has exited");
+        return CALLSIGN_FAILED;
+    }
+    if (j.is_unhealthy) {
+        return (enum callsign_result)STATUS_UNHEALTHY;
+    }
+    if (j.is_lost) {
+        return CALLSIGN_UNAVAILABLE;
+    }
+    return (enum callsign_result)shell_status(j.status);
+}
