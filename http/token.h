@@ -88,7 +88,7 @@ const char *token_role(const struct token *t);
 
 /* Whether the token is bound to environments or to a node. */
 bool token_bound(const struct token *t);
-/* Whether it has a binding that is part of struct command_author. */
+/* Whether it has a binding that is part of struct command_context. */
 bool token_binds_author(const struct token *t);
 /* Whether the token permits access to this environment. */
 bool token_has_env(const struct token *t, uint64_t env_id);

@@ -247,7 +247,7 @@ static void make_commit(struct upload *u, const struct snapshot_summary *s)
 
     u->commit = (struct command){.op = COMMAND_RESTORE_COMMIT,
                                  .flags = condition_flags(u) | COMMAND_KEYED | COMMAND_AUTHORED,
-                                 .author = u->options.author,
+                                 .context = u->options.context,
                                  .key = u->key,
                                  .key_len = u->options.key_len,
                                  .restore = {.number = u->parts, .digest = digest}};

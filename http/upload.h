@@ -39,13 +39,13 @@ int upload_write(struct upload *u, const void *bytes, size_t n);
 
 /* How to restore the backup. */
 struct upload_options {
-    struct service *service;      /* borrowed until the thread is done */
-    const struct wakeup *wake;    /* signalled when the thread is done */
-    bool replace;                 /* registered names are removed first */
-    uint64_t above;               /* a revision that is known to be used, or 0 */
-    const char *key;              /* the idempotency key, which is copied; or NULL */
-    size_t key_len;               /* at most COMMAND_KEY_MAX */
-    struct command_author author; /* borrowed until the thread is done */
+    struct service *service;        /* borrowed until the thread is done */
+    const struct wakeup *wake;      /* signalled when the thread is done */
+    bool replace;                   /* registered names are removed first */
+    uint64_t above;                 /* a revision that is known to be used, or 0 */
+    const char *key;                /* the idempotency key, which is copied; or NULL */
+    size_t key_len;                 /* at most COMMAND_KEY_MAX */
+    struct command_context context; /* borrowed until the thread is done */
 };
 
 /* Begins to restore the complete file. Returns 0, or an errno if nothing began. */

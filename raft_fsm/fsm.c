@@ -81,21 +81,21 @@ static enum history_cause cause_of(const struct command *c)
     if (c->op == COMMAND_RESTORE_COMMIT || c->op == COMMAND_RAISE) {
         return HISTORY_BY_RESTORE;
     }
-    return c->author.removes_environment ? HISTORY_BY_ENVIRONMENT : HISTORY_BY_REQUEST;
+    return c->context.removes_environment ? HISTORY_BY_ENVIRONMENT : HISTORY_BY_REQUEST;
 }
 
 /* Sets the time, cause and author for the changes of `c`. On entry, `stamp` is that of the previous
  * command; its time stays unless `c` has one. */
 static void stamp_history(struct fsm *f, const struct command *c, struct history_stamp *stamp)
 {
-    if (c->author.time_ms != 0) {
-        stamp->time_ms = c->author.time_ms;
+    if (c->context.time_ms != 0) {
+        stamp->time_ms = c->context.time_ms;
     }
     stamp->cause = cause_of(c);
-    stamp->author = c->author.name;
-    stamp->author_len = c->author.is_address ? 0 : c->author.name_len;
-    stamp->outcome = c->author.report.outcome;
-    stamp->reason = c->author.report.reason;
+    stamp->author = c->context.name;
+    stamp->author_len = c->context.is_address ? 0 : c->context.name_len;
+    stamp->outcome = c->context.report.outcome;
+    stamp->reason = c->context.report.reason;
     history_set_stamp(f->history, stamp);
 }
 
@@ -141,7 +141,7 @@ static int apply(struct raft_fsm *raft_fsm, const struct raft_buffer *buffer, vo
             fail(f, err, "a command in a log entry cannot be decoded");
         }
         stamp_history(f, &command, &stamp);
-        command.author.time_ms = stamp.time_ms; /* for the records of singletons */
+        command.context.time_ms = stamp.time_ms; /* for the records of singletons */
         apply_command(f, &command, reader.now_ms, &f->verdicts[i]);
         f->replay_ops += command_has_ops(command.op) ? command.ops.count : 1;
         history_set_mark(f->history, registry_marks_current(f->registry));

@@ -54,7 +54,7 @@ struct node_info {
     const void *attributes; /* as in struct command_node */
     size_t attributes_len;
     uint64_t names;     /* number of entries that it holds, in all environments */
-    const char *client; /* who began the lease (struct command_author); empty if unknown */
+    const char *client; /* who began the lease (struct command_context); empty if unknown */
     size_t client_len;
 };
 

@@ -258,7 +258,7 @@ void api_snapshot_put_answer(struct exchange *x)
                                            .above = x->query.above,
                                            .key = (c->flags & COMMAND_KEYED) != 0 ? c->key : NULL,
                                            .key_len = c->key_len,
-                                           .author = exchange_author(x)};
+                                           .context = exchange_context(x)};
     int failure;
 
     if (x->host->draining) {

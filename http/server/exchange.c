@@ -168,26 +168,26 @@ static bool has_report(const struct exchange *x)
 }
 
 /* Copies the name, because the token may be freed before the core is done. */
-struct command_author exchange_author(struct exchange *x)
+struct command_context exchange_context(struct exchange *x)
 {
-    struct command_author author = {.removes_environment = x->route == ROUTE_ENVIRONMENT_DELETE};
+    struct command_context context = {.removes_environment = x->route == ROUTE_ENVIRONMENT_DELETE};
     const char *name = "";
 
     _Static_assert((int)TOKEN_NAME_MAX <= (int)COMMAND_AUTHOR_MAX, "a name fits");
     if (x->token != NULL) {
         name = x->token->name;
-        author.own_leases = x->token->own_leases;
-        author.values_bytes_max = x->token->bytes_max;
+        context.own_leases = x->token->own_leases;
+        context.values_bytes_max = x->token->bytes_max;
     } else if (x->request.command.op == COMMAND_NODE_UP) {
         name = x->account->usage.client;
-        author.is_address = true;
+        context.is_address = true;
     }
-    author.name_len = (uint8_t)strlen(name);
-    author.name = memcpy(x->author, name, author.name_len);
+    context.name_len = (uint8_t)strlen(name);
+    context.name = memcpy(x->author, name, context.name_len);
     if (has_report(x)) {
-        author.report = holder_read_report(&x->head, x->reason);
+        context.report = holder_read_report(&x->head, x->reason);
     }
-    return author;
+    return context;
 }
 
 static bool has_author(const struct exchange *x)
@@ -200,7 +200,7 @@ void exchange_prepare(struct exchange *x, enum service_op op)
 {
     if (op == SERVICE_WRITE && has_author(x)) {
         x->request.command.flags |= COMMAND_AUTHORED;
-        x->request.command.author = exchange_author(x);
+        x->request.command.context = exchange_context(x);
     }
     x->request.op = op;
     x->request.mark = x->query.mark != 0 ? x->query.mark : x->head.mark;

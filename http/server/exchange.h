@@ -285,7 +285,7 @@ void exchange_prepare(struct exchange *x, enum service_op op);
 bool exchange_has_succeeded(struct exchange *x);
 
 /* Names the client's token as the author of a command. The command points into x. */
-struct command_author exchange_author(struct exchange *x);
+struct command_context exchange_context(struct exchange *x);
 
 /* --- Ending a wait ------------------------------------------------------ */
 

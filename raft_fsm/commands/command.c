@@ -354,18 +354,18 @@ bool command_author_valid(const char *name, size_t len)
     return len <= COMMAND_AUTHOR_MAX && is_printable(name, len);
 }
 
-struct command_author *command_ensure_author(struct command *c)
+struct command_context *command_ensure_context(struct command *c)
 {
     if ((c->flags & COMMAND_AUTHORED) == 0) {
         c->flags |= COMMAND_AUTHORED;
-        c->author = (struct command_author){.name_len = 0};
+        c->context = (struct command_context){.name_len = 0};
     }
-    return &c->author;
+    return &c->context;
 }
 
 static bool is_refusal_valid(const struct command *c)
 {
-    const struct command_refusal *refusal = &c->author.refusal;
+    const struct command_refusal *refusal = &c->context.refusal;
 
     if (refusal->reason > COMMAND_REFUSED_CROWDED || (c->flags & COMMAND_KEYED) == 0) {
         return false;
@@ -384,11 +384,11 @@ static bool is_author_valid(const struct command *c)
     if (command_is_refused(c) && !is_refusal_valid(c)) {
         return false;
     }
-    return command_author_valid(c->author.name, c->author.name_len) &&
-           command_report_valid(&c->author.report);
+    return command_author_valid(c->context.name, c->context.name_len) &&
+           command_report_valid(&c->context.report);
 }
 
-static unsigned flags_of_author(const struct command_author *a)
+static unsigned flags_of_context(const struct command_context *a)
 {
     unsigned flags = 0;
 
@@ -416,9 +416,9 @@ static unsigned flags_of_author(const struct command_author *a)
     return flags;
 }
 
-static void code_author_flags(struct codec x, struct command_author *a)
+static void code_context_flags(struct codec x, struct command_context *a)
 {
-    const unsigned flags = codec_u8(x, flags_of_author(a));
+    const unsigned flags = codec_u8(x, flags_of_context(a));
 
     a->removes_environment = (flags & AUTHOR_REMOVES_ENVIRONMENT) != 0;
     a->is_address = (flags & AUTHOR_ADDRESS) != 0;
@@ -436,7 +436,7 @@ static void code_author_flags(struct codec x, struct command_author *a)
         a->refusal.reason = codec_u8(x, a->refusal.reason);
         a->refusal.at = codec_u8(x, a->refusal.at);
     }
-    if (x.in != NULL && flags != flags_of_author(a)) {
+    if (x.in != NULL && flags != flags_of_context(a)) {
         x.in->bad = true;
     }
 }
@@ -444,15 +444,15 @@ static void code_author_flags(struct codec x, struct command_author *a)
 static void code_author(struct codec x, struct command *c)
 {
     if ((c->flags & COMMAND_AUTHORED) != 0) {
-        code_author_flags(x, &c->author);
-        if (codec_bool(x, c->author.time_ms != 0)) {
-            c->author.time_ms = codec_u64(x, c->author.time_ms);
-            if (c->author.time_ms == 0 && x.in != NULL) {
+        code_context_flags(x, &c->context);
+        if (codec_bool(x, c->context.time_ms != 0)) {
+            c->context.time_ms = codec_u64(x, c->context.time_ms);
+            if (c->context.time_ms == 0 && x.in != NULL) {
                 x.in->bad = true;
             }
         }
-        c->author.name_len = codec_u8(x, c->author.name_len);
-        c->author.name = codec_bytes(x, c->author.name, c->author.name_len);
+        c->context.name_len = codec_u8(x, c->context.name_len);
+        c->context.name = codec_bytes(x, c->context.name, c->context.name_len);
     }
 }
 

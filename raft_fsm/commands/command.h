@@ -139,7 +139,7 @@ struct command_refusal {
     uint8_t at;     /* the operation of a batch, else 0 */
 };
 
-struct command_author {
+struct command_context {
     const char *name;         /* name of the token: printable bytes, not NUL-terminated; borrowed */
     uint8_t name_len;         /* 0 to COMMAND_AUTHOR_MAX */
     bool removes_environment; /* the command is part of removing an environment */
@@ -165,7 +165,7 @@ struct command {
     const char *key; /* printable bytes, not NUL-terminated; borrowed */
     size_t key_len;  /* 1 to COMMAND_KEY_MAX */
 
-    struct command_author author; /* with COMMAND_AUTHORED */
+    struct command_context context; /* with COMMAND_AUTHORED */
 
     /* Used with COMMAND_INCARNATION. In a batch, it applies to all nodes. */
     uint64_t incarnation;
@@ -306,12 +306,12 @@ static inline bool command_spares_names(const struct command *c)
 static inline bool command_has_bound_author(const struct command *c)
 {
     return (c->flags & COMMAND_AUTHORED) != 0 &&
-           (c->author.own_leases || c->author.values_bytes_max != 0);
+           (c->context.own_leases || c->context.values_bytes_max != 0);
 }
 
 static inline bool command_is_refused(const struct command *c)
 {
-    return (c->flags & COMMAND_AUTHORED) != 0 && c->author.refusal.reason != COMMAND_NOT_REFUSED;
+    return (c->flags & COMMAND_AUTHORED) != 0 && c->context.refusal.reason != COMMAND_NOT_REFUSED;
 }
 
 /* Returns the level of the operation's feature in command.def, or 0 if it has none. Some flags and
@@ -319,7 +319,7 @@ static inline bool command_is_refused(const struct command *c)
 unsigned command_level_of(enum command_op op);
 
 /* Returns the author of the command, after adding an empty one if it has none. */
-struct command_author *command_ensure_author(struct command *c);
+struct command_context *command_ensure_context(struct command *c);
 
 /* Whether the name of a client has up to 64 printable bytes. */
 bool command_author_valid(const char *name, size_t len);

@@ -292,14 +292,14 @@ bool registry_permits(const struct registry *r, const struct command *c)
 const struct command *registry_writable(const struct registry *r, const struct command *c,
                                         struct command *copy)
 {
-    const bool has_details = singleton_report_any(&c->author.report) || c->author.silence_ms != 0;
+    const bool has_details = singleton_report_any(&c->context.report) || c->context.silence_ms != 0;
     const bool drops_details = has_details && !registry_has(r, FEATURE_SINGLETONS);
     unsigned unknown = 0;
 
     if (!registry_has(r, FEATURE_BOUND_CLAIMS)) {
         unknown |= COMMAND_BOUND;
     }
-    if (!registry_has(r, c->author.is_address ? FEATURE_CLIENTS : FEATURE_AUTHORS)) {
+    if (!registry_has(r, c->context.is_address ? FEATURE_CLIENTS : FEATURE_AUTHORS)) {
         unknown |= COMMAND_AUTHORED;
     }
     if (command_is_ordered(c) && !registry_has(r, FEATURE_SEQUENCES)) {
@@ -311,8 +311,8 @@ const struct command *registry_writable(const struct registry *r, const struct c
     *copy = *c;
     copy->flags &= ~unknown;
     if (drops_details) {
-        copy->author.report = (struct singleton_report){.outcome = SINGLETON_NO_OUTCOME};
-        copy->author.silence_ms = 0;
+        copy->context.report = (struct singleton_report){.outcome = SINGLETON_NO_OUTCOME};
+        copy->context.silence_ms = 0;
     }
     return copy;
 }

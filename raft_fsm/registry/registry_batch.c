@@ -384,7 +384,7 @@ static bool exceeds_binding(const struct plan *p, const struct step *s, uint64_t
 static bool find_excess(const struct plan *p, const struct command *c, unsigned *ret_at)
 {
     for (unsigned i = 0; command_has_bound_author(c) && i < p->count; i++) {
-        if (exceeds_binding(p, &p->steps[i], c->author.values_bytes_max)) {
+        if (exceeds_binding(p, &p->steps[i], c->context.values_bytes_max)) {
             *ret_at = i;
             return true;
         }

@@ -177,8 +177,8 @@ static void set_client(const struct registry *r, const struct command *c, bool c
         terms->client = before.client;
         terms->client_len = before.client_len;
     } else if ((c->flags & COMMAND_AUTHORED) != 0 && registry_has(r, FEATURE_CLIENTS)) {
-        terms->client = c->author.name;
-        terms->client_len = c->author.name_len;
+        terms->client = c->context.name;
+        terms->client_len = c->context.name_len;
     }
 }
 

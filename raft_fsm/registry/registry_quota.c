@@ -217,12 +217,12 @@ struct command_refusal registry_quota_make_refusal(const struct verdict *v)
 
 void registry_quota_apply_refusal(const struct command *c, struct verdict *v)
 {
-    const enum err err = refusal_errors[c->author.refusal.reason];
+    const enum err err = refusal_errors[c->context.refusal.reason];
 
     if (command_is_batch(c->op)) {
         v->err = ERR_BATCH_REFUSED;
         v->refused_by = err;
-        v->refused_at = c->author.refusal.at;
+        v->refused_at = c->context.refusal.at;
     } else {
         v->err = err;
     }

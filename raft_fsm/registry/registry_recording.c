@@ -24,7 +24,7 @@
 void registry_recording_begin(struct registry *r, const struct command *c)
 {
     r->recording.command = c;
-    r->recording.time_ms = c->author.time_ms;
+    r->recording.time_ms = c->context.time_ms;
     if (r->recording.time_ms == 0) {
         r->recording.time_ms = MAX(r->log_time_ms, 1);
     }
@@ -32,23 +32,23 @@ void registry_recording_begin(struct registry *r, const struct command *c)
     singletons_expire(&r->singletons, r->log_time_ms);
 }
 
-static const struct command_author *present_author(const struct registry *r)
+static const struct command_context *present_context(const struct registry *r)
 {
-    static const struct command_author none;
+    static const struct command_context none;
     const struct command *c = r->recording.command;
 
-    return (c->flags & COMMAND_AUTHORED) != 0 ? &c->author : &none;
+    return (c->flags & COMMAND_AUTHORED) != 0 ? &c->context : &none;
 }
 
 /* The name of the command's token, which is empty in a cluster without tokens. */
 static struct singleton_text present_token(const struct registry *r)
 {
-    const struct command_author *author = present_author(r);
+    const struct command_context *context = present_context(r);
 
-    if (author->is_address) {
+    if (context->is_address) {
         return (struct singleton_text){.len = 0};
     }
-    return (struct singleton_text){author->name, author->name_len};
+    return (struct singleton_text){context->name, context->name_len};
 }
 
 /* --- Holders ------------------------------------------------------------------------- */
@@ -457,7 +457,7 @@ struct singleton_loss registry_recording_loss_by(const struct registry *r, const
         loss.cause = SINGLETON_RESTORE;
     } else if (op->op == COMMAND_PUT) {
         loss.cause = SINGLETON_REPLACED;
-    } else if (present_author(r)->removes_environment) {
+    } else if (present_context(r)->removes_environment) {
         loss.cause = SINGLETON_ENVIRONMENT_REMOVED;
     }
     return loss;
@@ -478,7 +478,7 @@ void registry_recording_note_loss(struct registry *r, const struct lock *l,
 /* Whether it is known that the holder itself deletes its node. */
 static bool deletes_itself(const struct registry *r, const struct command *c)
 {
-    if (singleton_report_any(&present_author(r)->report)) {
+    if (singleton_report_any(&present_context(r)->report)) {
         return true;
     }
     return (c->flags & COMMAND_INCARNATION) != 0 && is_declared(r, c->node_id);
@@ -487,7 +487,7 @@ static bool deletes_itself(const struct registry *r, const struct command *c)
 static struct singleton_loss loss_of_lease(const struct registry *r)
 {
     const struct command *c = r->recording.command;
-    const uint32_t silence_ms = present_author(r)->silence_ms;
+    const uint32_t silence_ms = present_context(r)->silence_ms;
     struct singleton_loss loss = {.cause = SINGLETON_NODE_DELETED, .revision = r->revision + 1};
 
     if (c->op == COMMAND_RESTORE_COMMIT) {
@@ -544,7 +544,7 @@ void registry_recording_note_drop(struct registry *r, const struct lock *l)
         add_session_loss(&h, l->session);
     }
     if (!singleton_report_any(&h.report)) {
-        h.report = present_author(r)->report;
+        h.report = present_context(r)->report;
     }
     end_holder(r, s, &h);
 }
@@ -602,15 +602,15 @@ static bool is_meant(const struct registry *r, const struct command *op,
 /* A deletion names no environment, so nothing else keeps a token from the records of others. */
 static bool may_report(const struct registry *r, const struct singleton_holder *h)
 {
-    const struct command_author *author = present_author(r);
+    const struct command_context *context = present_context(r);
     const bool is_deletion = r->recording.command->op == COMMAND_NODE_DOWN;
 
     if (h->loss.cause == SINGLETON_NO_CAUSE || h->loss.cause == SINGLETON_RELEASED ||
         singleton_report_any(&h->report)) {
         return false;
     }
-    if (author->own_leases || (is_deletion && present_token(r).len > 0)) {
-        return h->client == shares_user_of(author->name, author->name_len);
+    if (context->own_leases || (is_deletion && present_token(r).len > 0)) {
+        return h->client == shares_user_of(context->name, context->name_len);
     }
     return true;
 }
@@ -625,7 +625,7 @@ static void report_late(struct registry *r, struct singleton *s, const struct co
             continue;
         }
         if (may_report(r, &h)) {
-            h.report = present_author(r)->report;
+            h.report = present_context(r)->report;
             store_holder(r, s, i - 1, &h);
         }
         return;
@@ -637,7 +637,7 @@ void registry_recording_report_release(struct registry *r, const struct command 
     const struct record_key name = {op->env_id, op->name, op->name_len};
     struct singleton *s;
 
-    if (!singleton_report_any(&present_author(r)->report)) {
+    if (!singleton_report_any(&present_context(r)->report)) {
         return;
     }
     s = singletons_find(&r->singletons, &name);
@@ -652,7 +652,7 @@ void registry_recording_report_deletion(struct registry *r)
     struct singleton *records[SINGLETONS_UNREPORTED_MAX];
     unsigned count;
 
-    if (!singleton_report_any(&present_author(r)->report)) {
+    if (!singleton_report_any(&present_context(r)->report)) {
         return;
     }
     count = singletons_find_unreported(&r->singletons, c->node_id, records);

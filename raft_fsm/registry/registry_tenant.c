@@ -138,10 +138,10 @@ bool registry_tenant_intrudes(const struct registry *r, const struct command *c)
     uint64_t client;
     size_t at = 0;
 
-    if ((c->flags & COMMAND_AUTHORED) == 0 || !c->author.own_leases) {
+    if ((c->flags & COMMAND_AUTHORED) == 0 || !c->context.own_leases) {
         return false;
     }
-    client = shares_user_of(c->author.name, c->author.name_len);
+    client = shares_user_of(c->context.name, c->context.name_len);
     if (c->op == COMMAND_NODE_UP || c->op == COMMAND_NODE_DOWN) {
         return is_foreign_node(r, client, c->node_id);
     }

@@ -88,7 +88,7 @@ static const struct command *add_time(const struct consensus *c, const struct co
         return command;
     }
     *copy = *command;
-    command_ensure_author(copy)->time_ms = c->wall_ms(c->data);
+    command_ensure_context(copy)->time_ms = c->wall_ms(c->data);
     return copy;
 }
 
@@ -139,7 +139,7 @@ static unsigned fill(struct consensus *c, struct consensus_flight *f, struct raf
         }
         if (p->refusal.reason != COMMAND_NOT_REFUSED) {
             refused = *command;
-            command_ensure_author(&refused)->refusal = p->refusal;
+            command_ensure_context(&refused)->refusal = p->refusal;
             command = &refused;
         }
         if (f->count == 0) {

@@ -234,7 +234,7 @@ static void refuse_by_quota(struct core *c, struct service_request *r, const str
         on_verdict(c, r, v);
         return;
     }
-    command_ensure_author(&r->command)->refusal = registry_quota_make_refusal(v);
+    command_ensure_context(&r->command)->refusal = registry_quota_make_refusal(v);
     core_yield_propose(c, r);
 }
 

@@ -309,7 +309,7 @@ static void update_silences(struct leases *l, uint64_t now_ms)
         struct lease_end *e = LIST_ENTRY(link, struct lease_end, link);
 
         if (e->heard_ms != 0) {
-            e->command.author.silence_ms = (uint32_t)MIN(now_ms - e->heard_ms, UINT32_MAX);
+            e->command.context.silence_ms = (uint32_t)MIN(now_ms - e->heard_ms, UINT32_MAX);
         }
     }
 }

@@ -153,10 +153,10 @@ static void fill_author(struct world *w, struct client_call *c)
 
     if (rng_chance(&w->rng, 500)) {
         k->flags |= COMMAND_AUTHORED;
-        k->author = (struct command_author){.name = name,
-                                            .name_len = (uint8_t)rng_below(&w->rng, sizeof name)};
+        k->context = (struct command_context){.name = name,
+                                              .name_len = (uint8_t)rng_below(&w->rng, sizeof name)};
         if (k->op == COMMAND_LOCKS || k->op == COMMAND_NODE_DOWN) {
-            k->author.report = choose_report(w);
+            k->context.report = choose_report(w);
         }
     }
 }

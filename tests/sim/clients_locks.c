@@ -270,7 +270,7 @@ static void fill_beat(struct client_call *c, uint64_t node_id)
         /* As `callsign run` does after an outage. */
         k->op = COMMAND_NODE_DOWN;
         k->flags = COMMAND_AUTHORED;
-        k->author.report.outcome = SINGLETON_FAILED;
+        k->context.report.outcome = SINGLETON_FAILED;
         clients_nodes_sign(w, k);
         return;
     }

@@ -411,7 +411,7 @@ static void set_client(struct command *k, unsigned client)
 {
     if (client > 0) {
         k->flags |= COMMAND_AUTHORED;
-        k->author = (struct command_author){
+        k->context = (struct command_context){
             .name = "abc", .name_len = (uint8_t)client, .own_leases = rng_chance(&w->rng, 500)};
     }
 }

@@ -109,10 +109,10 @@ static void judge_silence(struct model_nodes *m, const struct model_node *n,
     const bool knows_last = n->renewed_us > m->term_us && n->renewed_us > n->taken_us;
     uint64_t alive_us;
 
-    if (c->author.silence_ms == 0 || w->tuning.drift || w->seen[SEEN_CLOCK_JUMP] > 0) {
+    if (c->context.silence_ms == 0 || w->tuning.drift || w->seen[SEEN_CLOCK_JUMP] > 0) {
         return;
     }
-    alive_us = MS(w->history.singletons.time_ms - c->author.silence_ms - NODE_EPOCH_MS);
+    alive_us = MS(w->history.singletons.time_ms - c->context.silence_ms - NODE_EPOCH_MS);
     if (knows_last && alive_us + GRAIN_US < n->renewed_us) {
         world_fail(w, "node %" PRIu64 " was alive %" PRIu64 " us after its last sign of life",
                    c->node_id, n->renewed_us - alive_us);
@@ -222,7 +222,7 @@ static void take_lease(struct model_nodes *m, const struct command *c, uint64_t 
     }
     if (!n->up || model_nodes_begins(c)) {
         n->began_us = m->world->now_us;
-        n->client = m->clients ? model_singletons_hash(c->author.name, c->author.name_len) : 0;
+        n->client = m->clients ? model_singletons_hash(c->context.name, c->context.name_len) : 0;
     }
     raise_longest(n, c->node.ttl_ms);
     n->leads = hash_attribute(c, "callsign.lead") != 0;

@@ -202,7 +202,7 @@ static enum singleton_cause cause_of_lease(const struct history *h, const struct
 
 void model_singletons_lease_ended(struct history *h, struct model_lock *t)
 {
-    const uint32_t silence_ms = h->singletons.command->author.silence_ms;
+    const uint32_t silence_ms = h->singletons.command->context.silence_ms;
     struct model_loss loss = {.cause = cause_of_lease(h, t)};
     struct model_holder *m = holder_of(h, t);
 
@@ -445,12 +445,12 @@ void model_singletons_begin(struct history *h, const struct command *c)
     struct model_singletons *k = &h->singletons;
 
     k->command = c;
-    k->author = model_singletons_hash(c->author.name, c->author.name_len);
-    k->report = model_singletons_report(&c->author.report);
-    if (c->author.time_ms != 0) {
-        k->time_ms = c->author.time_ms;
+    k->author = model_singletons_hash(c->context.name, c->context.name_len);
+    k->report = model_singletons_report(&c->context.report);
+    if (c->context.time_ms != 0) {
+        k->time_ms = c->context.time_ms;
     }
-    if (!k->enabled && (is_given(&k->report) || c->author.silence_ms != 0 ||
+    if (!k->enabled && (is_given(&k->report) || c->context.silence_ms != 0 ||
                         c->op == COMMAND_LOCKS_FORGET || c->op == COMMAND_LOCKS_STEER)) {
         world_fail(h->world, "the log has details of a singleton before their feature level");
     }

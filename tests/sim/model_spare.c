@@ -46,7 +46,7 @@ static struct verdict grant_lease(struct history *h, struct model_spare_lease *l
     const unsigned running_max = is_spare ? MODEL_SPARE_RUNNING_MAX : MODEL_SPARE_KNOWN_MAX;
     const bool begins = !l->is_up;
     struct model_spare *m = &h->spare;
-    const unsigned client = begins ? c->author.name_len : l->client;
+    const unsigned client = begins ? c->context.name_len : l->client;
     const unsigned needed = (m->running_of[client] + 1) * (is_spare ? 16 : 1);
     const bool needs_reserve = begins && m->running >= running_max;
     const bool is_new = begins && l->ended == 0;
@@ -80,7 +80,7 @@ static struct verdict revoke_lease(struct history *h, struct model_spare_lease *
 
 static bool intrudes(const struct command *c, const struct model_spare_lease *l)
 {
-    return c->author.own_leases && l->is_up && l->client != c->author.name_len;
+    return c->context.own_leases && l->is_up && l->client != c->context.name_len;
 }
 
 struct verdict model_spare_apply(struct history *h, const struct command *c)

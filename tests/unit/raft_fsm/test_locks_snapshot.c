@@ -172,9 +172,9 @@ static void a_loaded_registry_behaves_alike_and_a_view_stays(void **state)
             struct command c = draw(&g, r, &ops);
 
             c.flags |= COMMAND_AUTHORED;
-            c.author.time_ms = testrandom_below(&g, 1000);
-            c.author.silence_ms = (uint32_t)testrandom_below(&g, 100);
-            c.author.report.outcome = (enum singleton_outcome)testrandom_below(&g, 3);
+            c.context.time_ms = testrandom_below(&g, 1000);
+            c.context.silence_ms = (uint32_t)testrandom_below(&g, 100);
+            c.context.report.outcome = (enum singleton_outcome)testrandom_below(&g, 3);
             apply_to_both(r, loaded, &c);
         }
         testsnapshot_of_view(view, &after);

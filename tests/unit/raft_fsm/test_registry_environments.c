@@ -188,7 +188,7 @@ static void the_first_copy_in_the_log_decides(void **state)
     struct command refused = plain;
 
     (void)state;
-    command_ensure_author(&refused)->refusal.reason = COMMAND_REFUSED_CROWDED;
+    command_ensure_context(&refused)->refusal.reason = COMMAND_REFUSED_CROWDED;
     assert_int_equal(command_check(&refused), ERR_MALFORMED); /* it has no key */
     plain.flags = COMMAND_KEYED;
     raise_level(r, 15);

@@ -284,7 +284,7 @@ static void seeds_of_the_vault(void **state)
         {.op = COMMAND_VAULT_SET, .record = {VAULT_TOKEN, key, 4, key, 10, .expires_s = 5}},
         {.op = COMMAND_VAULT_SET,
          .flags = COMMAND_AUTHORED,
-         .author = {.name = "admin", .name_len = 5, .time_ms = 1700000000000u},
+         .context = {.name = "admin", .name_len = 5, .time_ms = 1700000000000u},
          .record = {.kind = VAULT_CA, .value = key, .value_len = 10}},
     };
     struct registry *r = registry_new(key);
@@ -386,12 +386,12 @@ static void settle_singletons(const struct command *items)
         *items,
         {.op = COMMAND_NODE_DOWN,
          .flags = COMMAND_IF_REVISION | COMMAND_EARLY | COMMAND_AUTHORED,
-         .author = {.time_ms = 20000, .silence_ms = 9000},
+         .context = {.time_ms = 20000, .silence_ms = 9000},
          .node_id = 1,
          .if_revision = 1},
         {.op = COMMAND_NODE_DOWN,
          .flags = COMMAND_AUTHORED,
-         .author.report = {SINGLETON_FAILED, true, 41000, {"signal 9", 8}},
+         .context.report = {SINGLETON_FAILED, true, 41000, {"signal 9", 8}},
          .node_id = 1},
         {.op = COMMAND_LOCKS_FORGET, .env_id = 1, .name = "a", .name_len = 1},
         {.op = COMMAND_LOCKS_FORGET, .env_id = 1, .name = ""},

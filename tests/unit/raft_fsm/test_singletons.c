@@ -17,22 +17,22 @@ enum { WORKER = 1, STANDBY = 2, LEADER = 3 };
 enum { NOW_MS = 500000, SILENCE_MS = 10000 };
 
 static const uint64_t day_ms = 24 * 60 * 60 * 1000ULL;
-static const struct command_author failure = {
+static const struct command_context failure = {
     .name = "app",
     .name_len = 3,
     .time_ms = NOW_MS + 1,
     .report = {SINGLETON_FAILED, true, 41000, {"exit status 9", 13}}};
-static const struct command_author success = {.time_ms = NOW_MS,
-                                              .report.outcome = SINGLETON_SUCCEEDED};
+static const struct command_context success = {.time_ms = NOW_MS,
+                                               .report.outcome = SINGLETON_SUCCEEDED};
 
 /* Applies the command after encoding and decoding it. */
-static struct verdict apply_as(struct registry *r, struct command c, struct command_author author)
+static struct verdict apply_as(struct registry *r, struct command c, struct command_context context)
 {
     struct verdict v;
     struct buf bytes;
 
     c.flags |= COMMAND_AUTHORED;
-    c.author = author;
+    c.context = context;
     buf_init(&bytes, COMMAND_ENCODED_MAX);
     command_encode(&c, &bytes);
     assert_int_equal(command_decode(bytes.data, bytes.len, &c), ERR_OK);
@@ -51,7 +51,7 @@ static void declare(struct registry *r, uint64_t node_id)
         .node_id = node_id,
         .node = {TESTLOCKS_TTL_MS, "", 0, attributes, sizeof attributes - 1}};
 
-    assert_int_equal(apply_as(r, up, (struct command_author){.name = "app", .name_len = 3}).err,
+    assert_int_equal(apply_as(r, up, (struct command_context){.name = "app", .name_len = 3}).err,
                      ERR_OK);
 }
 
@@ -82,14 +82,14 @@ static void acquire(struct registry *r, const char *name, uint64_t node_id)
     assert_int_equal(testlocks_acquire(r, name, node_id, 1), ERR_OK);
 }
 
-static void release_as(struct registry *r, const char *name, struct command_author author)
+static void release_as(struct registry *r, const char *name, struct command_context context)
 {
     const struct command item = testlocks_release_of(testlocks_put(name, LEADER, 1));
     struct buf ops;
 
     buf_init(&ops, COMMAND_ENCODED_MAX);
     command_ops_add(&ops, &item);
-    apply_as(r, (struct command){.op = COMMAND_LOCKS, .ops = {ops.data, ops.len, 1}}, author);
+    apply_as(r, (struct command){.op = COMMAND_LOCKS, .ops = {ops.data, ops.len, 1}}, context);
     buf_fini(&ops);
 }
 
@@ -121,7 +121,7 @@ static void expire(struct registry *r, uint64_t node_id, uint32_t silence_ms)
 
     assert_true(registry_nodes_find(r, node_id, &lease));
     c.if_revision = lease.revision;
-    apply_as(r, c, (struct command_author){.time_ms = NOW_MS, .silence_ms = silence_ms});
+    apply_as(r, c, (struct command_context){.time_ms = NOW_MS, .silence_ms = silence_ms});
 }
 
 static uint64_t forget(struct registry *r, const char *name)
@@ -224,7 +224,7 @@ static void the_first_cause_stays_and_the_release_adds_its_reason(void **state)
     };
 
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        struct command_author admin = {.name = "admin", .name_len = 5};
+        struct command_context admin = {.name = "admin", .name_len = 5};
         struct registry *r = new_cluster_at(FEATURE_LEVEL_MAX);
         struct verdict v;
 
@@ -268,7 +268,7 @@ static void an_expiry_survives_steps_and_snapshots(void **state)
 static void a_late_report_reaches_only_the_newest_holder_of_its_client(void **state)
 {
     const struct command deletion = {.op = COMMAND_NODE_DOWN, .node_id = LEADER};
-    struct command_author other = failure;
+    struct command_context other = failure;
     struct registry *r = *state;
 
     for (unsigned i = 0; i < 2; i++) {
@@ -298,7 +298,7 @@ static void a_reason_must_be_displayable(void **state)
 
     (void)state;
     for (size_t i = 0; i < sizeof reasons / sizeof reasons[0]; i++) {
-        c.author.report.reason = (struct singleton_text){reasons[i], strlen(reasons[i])};
+        c.context.report.reason = (struct singleton_text){reasons[i], strlen(reasons[i])};
         assert_int_equal(command_check(&c), ERR_MALFORMED);
     }
 }
@@ -441,7 +441,7 @@ static void forgetting_keeps_present_holders_and_other_environments(void **state
 static void the_new_level_adopts_present_singletons(void **state)
 {
     const unsigned level = feature_level(FEATURE_SINGLETONS);
-    struct command c = {.op = COMMAND_NODE_DOWN, .flags = COMMAND_AUTHORED, .author = failure};
+    struct command c = {.op = COMMAND_NODE_DOWN, .flags = COMMAND_AUTHORED, .context = failure};
     struct registry *r = new_cluster_at(level - 1);
     struct command copy;
 
@@ -451,10 +451,10 @@ static void the_new_level_adopts_present_singletons(void **state)
     acquire(r, "alone", WORKER);
     acquire(r, "awaited", WORKER);
     acquire(r, "awaited", STANDBY);
-    c.author.silence_ms = SILENCE_MS;
+    c.context.silence_ms = SILENCE_MS;
     assert_ptr_equal(registry_writable(r, &c, &copy), &copy);
-    assert_false(singleton_report_any(&copy.author.report));
-    assert_int_equal(copy.author.silence_ms, 0);
+    assert_false(singleton_report_any(&copy.context.report));
+    assert_int_equal(copy.context.silence_ms, 0);
     assert_false(registry_permits(r, &(struct command){.op = COMMAND_LOCKS_FORGET}));
     assert_int_equal(registry_singletons_count(r), 0);
 
