@@ -96,8 +96,9 @@ enum service_class {
     KIND(SERVICE_LAST, READ, lookup_lane, read_history, expire_read, history_bytes)                \
     /* Reads nothing. Afterwards, service_vault() is as new as a read would be. */                 \
     KIND(SERVICE_CATCH_UP, READ, lookup_lane, read_nothing, expire_read, no_bytes)                 \
-    /* Finds the holder and the standbys of each lock in `census`. */                              \
-    KIND(SERVICE_CENSUS, READ, scan_lane, read_census, expire_read, census_bytes)                  \
+    /* Finds the holder and the standbys of each lock in `lock_metrics`. */                        \
+    KIND(SERVICE_LOCK_METRICS, READ, scan_lane, read_lock_metrics, expire_read,                    \
+         lock_metrics_bytes)                                                                       \
     /* Returns a page of singletons, as command.env_id and `list` say. */                          \
     KIND(SERVICE_SINGLETONS, READ, scan_lane, read_singletons, expire_read, singletons_bytes)      \
     /* Returns a page of the tickets on command.name, or of command.node_id after locks_after. */  \
@@ -142,7 +143,7 @@ enum core_lane {
     CORE_LANE_NEW,    /* any other request that is not begun yet */
     CORE_LANE_LOOKUP, /* the names of a lookup, or one node */
     CORE_LANE_PAGE,   /* a page of names or nodes, or a view for a watch */
-    CORE_LANE_SCAN,   /* a census, or a filtered page of up to SERVICE_PAGE_SCAN_MAX entries */
+    CORE_LANE_SCAN,   /* lock metrics, or a filtered page of up to SERVICE_PAGE_SCAN_MAX entries */
     CORE_LANES,
 };
 
@@ -364,7 +365,7 @@ struct service_lock_count {
 };
 
 /* Up to SERVICE_LOOKUP_MAX locks to examine together. */
-struct service_census {
+struct service_lock_metrics {
     bool is_recorded; /* the cluster has FEATURE_SINGLETONS */
     unsigned count;
     struct service_lock_count at[];
@@ -612,9 +613,9 @@ struct service_request {
     /* LIST, NODES: selects the names of command.env_id, or the nodes. READ: if by_node is set, the
      * response includes the node that has the name. */
     struct service_list list;
-    struct service_lookup *lookup;   /* READ: NULL for one name; the core fills it in */
-    struct service_census *census;   /* CENSUS; the core fills it in */
-    struct service_members *members; /* MEMBERS; the core sets its `why` */
+    struct service_lookup *lookup;             /* READ: NULL for one name; the core fills it in */
+    struct service_lock_metrics *lock_metrics; /* LOCK_METRICS; the core fills it in */
+    struct service_members *members;           /* MEMBERS; the core sets its `why` */
     uint64_t locks_after; /* LOCKS, LOCKS_WAIT: only changes after this registry_locks_version() */
 
     /* These arguments are the limits of the client's token. */

@@ -12,18 +12,18 @@
 #include "http/server/exchange.h"
 
 /* Prometheus refuses a series that appears twice. */
-static void add_lock_once(struct service_census *census, const struct entry *name)
+static void add_lock_once(struct service_lock_metrics *lock_metrics, const struct entry *name)
 {
-    for (unsigned i = 0; i < census->count; i++) {
-        const struct entry *known = &census->at[i].name;
+    for (unsigned i = 0; i < lock_metrics->count; i++) {
+        const struct entry *known = &lock_metrics->at[i].name;
 
         if (known->name_len == name->name_len &&
             memcmp(known->name, name->name, name->name_len) == 0) {
             return;
         }
     }
-    census->at[census->count].name = *name;
-    census->count++;
+    lock_metrics->at[lock_metrics->count].name = *name;
+    lock_metrics->count++;
 }
 
 void api_locks_metrics(struct exchange *x)
@@ -36,16 +36,17 @@ void api_locks_metrics(struct exchange *x)
         exchange_refuse(x, ERR_BAD_QUERY, "this request takes name= from 1 to 128 times");
         return;
     }
-    r->census = mem_zalloc(1, sizeof(*r->census) + q->names_count * sizeof(r->census->at[0]));
-    x->ops = (uint8_t *)r->census;
+    r->lock_metrics =
+        mem_zalloc(1, sizeof(*r->lock_metrics) + q->names_count * sizeof(r->lock_metrics->at[0]));
+    x->ops = (uint8_t *)r->lock_metrics;
     for (size_t at = 0; at < q->names_len; at += name.name_len + 1) {
         name.name = q->names + at;
         name.name_len = strnlen(name.name, q->names_len - at);
-        add_lock_once(r->census, &name);
+        add_lock_once(r->lock_metrics, &name);
     }
     r->command.env_id = name.env_id;
     r->consistency = SERVICE_LINEARIZABLE;
-    exchange_prepare(x, SERVICE_CENSUS);
+    exchange_prepare(x, SERVICE_LOCK_METRICS);
 }
 
 /* --- The response ---------------------------------------------------------------------------- */
@@ -108,15 +109,15 @@ static bool sample_paused(const struct service_lock_count *count, uint64_t *ret_
 static void put_lock_gauge(struct exchange *x, const char *gauge, const char *help,
                            lock_sample_cb sample)
 {
-    const struct service_census *census = x->request.census;
+    const struct service_lock_metrics *lock_metrics = x->request.lock_metrics;
     struct buf *out = &x->out;
 
     metrics_put_head(out, gauge, "gauge", help);
-    for (unsigned i = 0; i < census->count; i++) {
-        const struct entry *name = &census->at[i].name;
+    for (unsigned i = 0; i < lock_metrics->count; i++) {
+        const struct entry *name = &lock_metrics->at[i].name;
         uint64_t value;
 
-        if (!sample(&census->at[i], &value)) {
+        if (!sample(&lock_metrics->at[i], &value)) {
             continue;
         }
         buf_put_string(out, gauge);
@@ -142,7 +143,7 @@ void api_locks_metrics_answer(struct exchange *x)
                    sample_standbys);
     put_lock_gauge(x, "callsign_lock_holder", "A number that changes with the holder.",
                    sample_holder);
-    if (x->request.census->is_recorded) {
+    if (x->request.lock_metrics->is_recorded) {
         put_lock_gauge(x, "callsign_lock_last_success_timestamp_seconds",
                        "When a holder last ended with success, or 0.", sample_success);
         put_lock_gauge(x, "callsign_lock_last_failure_timestamp_seconds",

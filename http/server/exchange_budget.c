@@ -180,7 +180,7 @@ static size_t locks_bytes(const struct exchange *x)
 }
 
 /* An escape in a label has two bytes. */
-static size_t census_bytes(const struct exchange *x)
+static size_t lock_metrics_bytes(const struct exchange *x)
 {
     const struct query *q = &x->query;
     const size_t gauge_bytes = q->names_count * (size_t)SAMPLE_BYTES + 2 * q->names_len;

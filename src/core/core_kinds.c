@@ -149,9 +149,9 @@ static void read_nothing(struct core *c, struct service_request *r)
     answer_read(c, r, ERR_OK);
 }
 
-static void read_census(struct core *c, struct service_request *r)
+static void read_lock_metrics(struct core *c, struct service_request *r)
 {
-    core_locks_census(registry(c), r->census);
+    core_lock_metrics(registry(c), r->lock_metrics);
     answer_read(c, r, ERR_OK);
 }
 

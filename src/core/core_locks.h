@@ -23,7 +23,7 @@
 
 struct core;
 struct registry;
-struct service_census;
+struct service_lock_metrics;
 struct service_locks;
 struct service_request;
 
@@ -56,7 +56,7 @@ void core_locks_turn(struct core *c);
 struct service_locks *core_locks_page(const struct registry *registry,
                                       const struct service_request *r);
 
-/* Fills in the result of a SERVICE_CENSUS (core_locks_census.c). */
-void core_locks_census(const struct registry *registry, struct service_census *census);
+/* Fills in the result of a SERVICE_LOCK_METRICS (core_lock_metrics.c). */
+void core_lock_metrics(const struct registry *registry, struct service_lock_metrics *lock_metrics);
 
 #endif

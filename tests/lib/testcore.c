@@ -191,7 +191,7 @@ static void respond(struct testcore *core, struct service_request *r, enum err f
         r->singletons = core_singletons_page(core->registry, r);
         break;
     case SERVICE_LAST:
-    case SERVICE_CENSUS:
+    case SERVICE_LOCK_METRICS:
     case SERVICE_CATCH_UP:
     case SERVICE_LOCKS:
     case SERVICE_LOCKS_WAIT:

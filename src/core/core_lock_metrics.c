@@ -67,13 +67,13 @@ static void find_last_ends(const struct registry *registry, struct service_lock_
     }
 }
 
-void core_locks_census(const struct registry *registry, struct service_census *census)
+void core_lock_metrics(const struct registry *registry, struct service_lock_metrics *lock_metrics)
 {
-    census->is_recorded = registry_has(registry, FEATURE_SINGLETONS);
-    for (unsigned i = 0; i < census->count; i++) {
-        count_lock(registry, &census->at[i]);
-        find_last_ends(registry, &census->at[i]);
-        census->at[i].is_paused =
-            registry_steering_find_pause(registry, &census->at[i].name) != NULL;
+    lock_metrics->is_recorded = registry_has(registry, FEATURE_SINGLETONS);
+    for (unsigned i = 0; i < lock_metrics->count; i++) {
+        count_lock(registry, &lock_metrics->at[i]);
+        find_last_ends(registry, &lock_metrics->at[i]);
+        lock_metrics->at[i].is_paused =
+            registry_steering_find_pause(registry, &lock_metrics->at[i].name) != NULL;
     }
 }
