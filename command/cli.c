@@ -583,7 +583,7 @@ static enum callsign_result (*const runs[OPTIONS_COMMANDS_N])(struct cli_state *
     [OPTIONS_CLAIM] = claim,
     [OPTIONS_CLAIM_CONFIRM] = claim_confirm,
     [OPTIONS_CLAIM_ABORT] = claim_abort,
-    [OPTIONS_LEAD] = cli_lead,
+    [OPTIONS_RUN_JOB] = cli_lead,
     [OPTIONS_PS] = cli_ps,
     [OPTIONS_MOVE] = cli_move,
     [OPTIONS_PAUSE] = cli_pause,

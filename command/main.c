@@ -133,7 +133,7 @@ run_with_handle(struct callsign *c, const struct callsign_config *config, const 
     enum callsign_result result;
 
     member_sharing_init(&members, c->transport, o);
-    if (o->command == OPTIONS_LEAD && !cli_lead_prepare(o)) {
+    if (o->command == OPTIONS_RUN_JOB && !cli_lead_prepare(o)) {
         perror("callsign: the command cannot be started");
         member_sharing_fini(&members);
         return CALLSIGN_FAILED;
@@ -275,7 +275,7 @@ int main(int argc, char **argv)
         return sandbox_main(argc - 1, argv + 1);
     }
     action = options_parse(argc, argv, &options, why);
-    if (action == OPTIONS_RUN && options.command == OPTIONS_LEAD) {
+    if (action == OPTIONS_RUN && options.command == OPTIONS_RUN_JOB) {
         run_signals_init(); /* a reload may arrive while the settings are read */
     }
     if (action == OPTIONS_RUN && options.command == OPTIONS_GATEWAY) {
@@ -294,7 +294,8 @@ int main(int argc, char **argv)
     }
     switch (action) {
     case OPTIONS_RUN:
-        if (options.command == OPTIONS_LEAD && !job_variables_export(&options, settings_path())) {
+        if (options.command == OPTIONS_RUN_JOB &&
+            !job_variables_export(&options, settings_path())) {
             perror("callsign: the settings cannot be passed to the command");
             return CALLSIGN_FAILED;
         }

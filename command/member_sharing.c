@@ -112,12 +112,12 @@ void member_sharing_init(struct member_sharing *m, struct transport *t, const st
         return;
     }
     m->transport = t;
-    m->may_warn = o->command == OPTIONS_LEAD || o->command == OPTIONS_GATEWAY;
+    m->may_warn = o->command == OPTIONS_RUN_JOB || o->command == OPTIONS_GATEWAY;
     (void)pthread_mutex_init(&m->lock, NULL);
     thread_cond_init(&m->wake);
 
     job_variables_read_members(m->saved, sizeof(m->saved));
-    if (o->command == OPTIONS_LEAD) {
+    if (o->command == OPTIONS_RUN_JOB) {
         job_variables_export_members();
     }
 }

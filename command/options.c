@@ -381,7 +381,7 @@ static enum options_action check(struct options *o, char *ret_why)
     if (o->command == OPTIONS_MOVE) {
         return check_move(o, ret_why);
     }
-    if (o->command == OPTIONS_LEAD) {
+    if (o->command == OPTIONS_RUN_JOB) {
         return check_run(o, ret_why);
     }
     if (is_list && o->name != NULL) {
@@ -743,7 +743,7 @@ static enum options_action check_separator(const struct options_words *words, st
 {
     struct options_run_doubt doubt;
 
-    if (o->command != OPTIONS_LEAD || !words->has_separator) {
+    if (o->command != OPTIONS_RUN_JOB || !words->has_separator) {
         return OPTIONS_RUN;
     }
     doubt = options_run_check_separator(o->names, words->before_separator - 1);

@@ -33,7 +33,7 @@ enum options_command {
     OPTIONS_CLAIM,
     OPTIONS_CLAIM_CONFIRM,
     OPTIONS_CLAIM_ABORT,
-    OPTIONS_LEAD, /* callsign run */
+    OPTIONS_RUN_JOB, /* callsign run */
     OPTIONS_PS,
     OPTIONS_MOVE,
     OPTIONS_PAUSE,

@@ -21,7 +21,7 @@ static const struct own_help {
     {SET(ON(GET)), "wait",
      "how long to wait until the names are registered;\nwith --after: for a change (up to 30)"},
     {SET(ON(CLAIM)), "wait", "how long to wait for the claim of another client to\nend (up to 30)"},
-    {SET(ON(LEAD)), "wait",
+    {SET(ON(RUN_JOB)), "wait",
      "how long to wait for the name (default: without a\nlimit); 0 tries once"},
     {SET(ON(HEALTH)), "env", "the environment of the lock (1)"},
     {SET(ON(HEALTH)), "wait", "how long to wait until the lock is ok"},
@@ -36,7 +36,7 @@ static const struct own_help {
 
 const char *const options_tasks[OPTIONS_COMMANDS_N] = {
     [OPTIONS_PUT] = "Register and find processes",
-    [OPTIONS_LEAD] = "Run a service or job on one host at a time",
+    [OPTIONS_RUN_JOB] = "Run a service or job on one host at a time",
     [OPTIONS_VALUE_GET] = "Manage values, groups, leases and environments",
     [OPTIONS_MEMBER_LIST] = "Operate the cluster",
     [OPTIONS_GATEWAY] = "Serve programs for Consul",
@@ -218,7 +218,7 @@ static void print_examples(FILE *out, const struct options_set *commands)
 
 static void print_notes(FILE *out, const struct options_set *commands)
 {
-    if (options_set_has(commands, OPTIONS_LEAD)) {
+    if (options_set_has(commands, OPTIONS_RUN_JOB)) {
         (void)fputs(
             "\nInside the command, callsign uses the cluster and the credentials of the lock,\n"
             "unless it is given others, or has another HOME with a profile. Values are in\n"
@@ -289,7 +289,7 @@ static void print_statuses(FILE *out, const struct options_set *commands)
     if (options_set_has(commands, OPTIONS_DOCTOR)) {
         (void)fprintf(out, "Exit status of doctor: %s\n", options_doctor_statuses);
     }
-    if (options_set_has(commands, OPTIONS_LEAD)) {
+    if (options_set_has(commands, OPTIONS_RUN_JOB)) {
         (void)fprintf(out, "Exit status of run: %s\n", options_run_statuses);
     }
     if (options_set_has(commands, OPTIONS_HEALTH)) {

@@ -23,7 +23,7 @@ enum {
 #define ON_VALUE_READ  ON(VALUE_GET), ON(VALUE_LIST)
 #define ON_VALUE_WRITE ON(VALUE_SET), ON(VALUE_REMOVE)
 #define ON_ENV                                                                                     \
-    ON(PUT), ON(GET), ON(REMOVE), ON(LIST), ON(BATCH), ON(WATCH), ON(CLAIM), ON(LEAD),             \
+    ON(PUT), ON(GET), ON(REMOVE), ON(LIST), ON(BATCH), ON(WATCH), ON(CLAIM), ON(RUN_JOB),          \
         ON(HISTORY), ON_GROUP, ON_VALUE_READ, ON_VALUE_WRITE, ON(VALUE_EXPORT), ON(VALUE_IMPORT),  \
         ON(GATEWAY), ON(SERVICE_LIST), ON(HEALTH), ON(PS), ON(FORGET), ON(MOVE), ON(PAUSE),        \
         ON(RESUME)
@@ -51,8 +51,8 @@ const struct options_command_spec options_commands[OPTIONS_COMMANDS_N] = {
                                "register the process that was started"},
     [OPTIONS_CLAIM_ABORT] = {"claim", "abort", "CLAIM_ID", 1, 1,
                              "give up the claim; the next client gets it"},
-    [OPTIONS_LEAD] = {"run", NULL, "NAME -- COMMAND...", 2, OPTIONS_ARGUMENTS_ANY,
-                      "wait for the name, and run a command that holds it"},
+    [OPTIONS_RUN_JOB] = {"run", NULL, "NAME -- COMMAND...", 2, OPTIONS_ARGUMENTS_ANY,
+                         "wait for the name, and run a command that holds it"},
     [OPTIONS_PS] = {"ps", NULL, "[PREFIX]", 0, 1,
                     "show where singletons run, and how they last ended"},
     [OPTIONS_MOVE] = {"move", NULL, "NAME | --from HOST", 0, 1,
@@ -456,45 +456,45 @@ const struct options_spec options_specs[] = {
      "that\nwatch --json prints, a rebuilt cluster is detected"},
     {"lock", "NAME", SET(ON(HEALTH)), NULL, TO(lock),
      "judge this lock instead of the cluster: ok,\nno_holder, unstable or no_standby"},
-    {"wait", "TIME", SET(ON(GET), ON(CLAIM), ON(LEAD), ON(HEALTH), ON(MOVE), ON(PAUSE)), set_wait,
-     0,
+    {"wait", "TIME", SET(ON(GET), ON(CLAIM), ON(RUN_JOB), ON(HEALTH), ON(MOVE), ON(PAUSE)),
+     set_wait, 0,
      "how long to wait until the names are registered;\nwith --after: for a change (up to 30); "
      "claim: for\nthe claim of another client to end (up to 30);\nrun: for the name (default: "
      "without a limit);\nmove, pause: for the holder to stop (the same);\nhealth: until the lock "
      "is ok; 0 tries once"},
-    {"ttl", "TIME", SET(ON(CLAIM), ON(LEAD), ON(NODE_UP), ON(NODE_KEEP)), set_ttl, 0,
+    {"ttl", "TIME", SET(ON(CLAIM), ON(RUN_JOB), ON(NODE_UP), ON(NODE_KEEP)), set_ttl, 0,
      "how long a claim or a lease lasts (10); 1s to 10m"},
-    {"restart", NULL, SET(ON(LEAD)), NULL, TO(restart),
+    {"restart", NULL, SET(ON(RUN_JOB)), NULL, TO(restart),
      "for services: if the name is lost or the command\nis unhealthy, queue again for the next "
      "start"},
-    {"stop-timeout", "TIME", SET(ON(LEAD)), set_stop_timeout, 0,
+    {"stop-timeout", "TIME", SET(ON(RUN_JOB)), set_stop_timeout, 0,
      "from SIGTERM to SIGKILL when run stops the command\n(7/30 of --ttl); up to 1h, while the "
      "lease lasts"},
-    {"kill-mode", "MODE", SET(ON(LEAD)), set_kill_mode, 0,
+    {"kill-mode", "MODE", SET(ON(RUN_JOB)), set_kill_mode, 0,
      "all (default), or mixed for a service with workers:\nonly the command gets SIGTERM and "
      "SIGHUP"},
-    {"health-cmd", "COMMAND", SET(ON(LEAD)), set_health_cmd, 0,
+    {"health-cmd", "COMMAND", SET(ON(RUN_JOB)), set_health_cmd, 0,
      "a check for /bin/sh. If it keeps failing, the\ncommand is stopped, and the name is released"},
-    {"health-url", "URL", SET(ON(LEAD)), set_health_url, 0,
+    {"health-url", "URL", SET(ON(RUN_JOB)), set_health_url, 0,
      "the same with a GET request to http:// or\nhttps://; a status from 200 to 399 passes"},
-    {"health-interval", "TIME", SET(ON(LEAD)), set_health_interval, 0,
+    {"health-interval", "TIME", SET(ON(RUN_JOB)), set_health_interval, 0,
      "the wait before each check (5); up to 1h"},
-    {"health-timeout", "TIME", SET(ON(LEAD)), set_health_timeout, 0,
+    {"health-timeout", "TIME", SET(ON(RUN_JOB)), set_health_timeout, 0,
      "a check that takes longer fails (3); up to 1h"},
-    {"health-retries", "N", SET(ON(LEAD)), set_health_retries, 0,
+    {"health-retries", "N", SET(ON(RUN_JOB)), set_health_retries, 0,
      "failures in a row that make the command\nunhealthy (3); 1 to 1000"},
-    {"health-start-period", "TIME", SET(ON(LEAD)), set_health_start_period, 0,
+    {"health-start-period", "TIME", SET(ON(RUN_JOB)), set_health_start_period, 0,
      "failures do not count for this long, or until the\nfirst success (0); also for systemd's "
      "watchdog"},
-    {"hold", "TIME", SET(ON(LEAD)), set_hold, 0,
+    {"hold", "TIME", SET(ON(RUN_JOB)), set_hold, 0,
      "keep the name for at least this long, as in 90 or\n5m, also if the command exits earlier or "
      "fails"},
-    {"skip-status", "N", SET(ON(LEAD)), set_skip_status, 0,
+    {"skip-status", "N", SET(ON(RUN_JOB)), set_skip_status, 0,
      "if the name is still taken after --wait, exit with\nN (0 to 255) and print no message"},
     {"chunk", NULL, SET(ON(BATCH)), NULL, TO(chunk),
      "for long files: apply the operations in groups\nthat fit into a request, each of them all or "
      "none"},
-    {"address", "TEXT", SET(ON(LEAD), ON(NODE_UP), ON(NODE_KEEP)), NULL, TO(address),
+    {"address", "TEXT", SET(ON(RUN_JOB), ON(NODE_UP), ON(NODE_KEEP)), NULL, TO(address),
      "address of the node, shown to other clients"},
     {"attribute", "NAME=TEXT", SET(ON(NODE_UP), ON(NODE_KEEP)), set_attribute, 0,
      "shown with the address; may be repeated, up to 16\ntimes"},

@@ -637,7 +637,7 @@ static bool keeps_to_endpoints(enum options_command command, bool is_explicit)
     case OPTIONS_KUBERNETES_SHRINK:
     case OPTIONS_KUBERNETES_RESTORE:
         return true;
-    case OPTIONS_LEAD:
+    case OPTIONS_RUN_JOB:
     case OPTIONS_WATCH:
     case OPTIONS_GROUP_WATCH:
     case OPTIONS_NODE_KEEP:

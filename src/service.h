@@ -93,7 +93,7 @@ enum service_class {
     /* Adds or removes a member, or changes the leader, as `members` says. */                      \
     KIND(SERVICE_MEMBERS, CHANGE, NULL, change_members, expire_members, no_bytes)                  \
     /* Looks up one name, even if its node is dead (registry_find_last()). */                      \
-    KIND(SERVICE_LAST, READ, lookup_lane, read_history, expire_read, history_bytes)                \
+    KIND(SERVICE_HISTORY, READ, lookup_lane, read_history, expire_read, history_bytes)             \
     /* Reads nothing. Afterwards, service_vault() is as new as a read would be. */                 \
     KIND(SERVICE_CATCH_UP, READ, lookup_lane, read_nothing, expire_read, no_bytes)                 \
     /* Finds the holder and the standbys of each lock in `lock_metrics`. */                        \
@@ -390,7 +390,7 @@ struct service_singleton {
     const struct service_standby *standbys;        /* only the first SERVICE_STANDBYS_MAX */
     const struct service_standby *chosen;          /* the waiter that a move has chosen, or NULL */
     const struct singleton_operation *pause;       /* NULL if the name is not paused */
-    const struct singleton_operations *operations; /* only for SERVICE_LAST */
+    const struct singleton_operations *operations; /* only for SERVICE_HISTORY */
     unsigned holders_count;
     unsigned standbys_count;
     bool has_entry;
@@ -648,7 +648,7 @@ struct service_request {
     uint64_t staleness_ms;
     /* WRITE: earliest time (clock.h) at which the command can have been applied; 0: unknown. */
     uint64_t proposed_ms;
-    struct owner found; /* READ, LAST: the owner of the name, if err is ERR_OK */
+    struct owner found; /* READ, HISTORY: the owner of the name, if err is ERR_OK */
     uint32_t spread_ms; /* HEARTBEAT: core_spread_ms(); the rest of its result is in `ask` */
 
     /* The caller frees these results with service_request_drop_results(). */
@@ -657,7 +657,7 @@ struct service_request {
     struct service_values *values;              /* a successful VALUES */
     struct service_nodes *nodes;                /* a successful NODES, or READ with by_node */
     struct registry_environments *environments; /* a successful ENVS */
-    struct service_singletons *singletons; /* a successful SINGLETONS, or LAST for a singleton */
+    struct service_singletons *singletons; /* a successful SINGLETONS, or HISTORY for a singleton */
     struct service_cluster *cluster;       /* CLUSTER */
     struct service_metrics *metrics;       /* METRICS */
     struct registry_view *view; /* a successful WATCH; NULL if it can continue from the history */

@@ -71,7 +71,7 @@ void api_history_get(struct exchange *x)
         .env_id = query_env_id(&x->query), .name = x->name, .name_len = x->name_len};
     r->consistency = x->query.consistency;
     r->at_least = x->query.at_least;
-    exchange_prepare(x, SERVICE_LAST);
+    exchange_prepare(x, SERVICE_HISTORY);
 }
 
 /* --- Reading the history ------------------------------------------------------------ */

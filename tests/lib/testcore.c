@@ -190,7 +190,7 @@ static void respond(struct testcore *core, struct service_request *r, enum err f
     case SERVICE_SINGLETONS:
         r->singletons = core_singletons_page(core->registry, r);
         break;
-    case SERVICE_LAST:
+    case SERVICE_HISTORY:
     case SERVICE_LOCK_METRICS:
     case SERVICE_CATCH_UP:
     case SERVICE_LOCKS:

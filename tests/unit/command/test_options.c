@@ -206,7 +206,7 @@ static char *help_of(enum options_command command)
 /* What follows "--" belongs to the command that `run` starts. */
 static void shows_where_the_options_of_run_are(void **state)
 {
-    char *text = help_of(OPTIONS_LEAD);
+    char *text = help_of(OPTIONS_RUN_JOB);
 
     (void)state;
     assert_non_null(strstr(text, "callsign run [OPTION]... NAME -- COMMAND...\n"));
@@ -235,7 +235,7 @@ static void explains_an_option_for_one_command(void **state)
         const char *own;
     } waits[] = {{OPTIONS_GET, "until the names are registered"},
                  {OPTIONS_CLAIM, "for the claim of another client"},
-                 {OPTIONS_LEAD, "for the name (default"}};
+                 {OPTIONS_RUN_JOB, "for the name (default"}};
 
     (void)state;
     for (int i = 0; i < 3; i++) {
@@ -361,7 +361,7 @@ static void takes_a_command(void **state)
 {
     (void)state;
     assert_int_equal(parse("run n --ttl 5 -- ls --json -l"), OPTIONS_RUN);
-    assert_int_equal(o.command, OPTIONS_LEAD);
+    assert_int_equal(o.command, OPTIONS_RUN_JOB);
     assert_int_equal(o.ttl_ms, 5000);
     assert_false(o.json);
     assert_int_equal(o.names_count, 4);
