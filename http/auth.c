@@ -84,14 +84,15 @@ static const char *node_text(const struct exchange *x)
     return text;
 }
 
-static enum err find_caller(const struct exchange *x, const struct roster *r, uint64_t *ret_id)
+static enum err find_caller(const struct exchange *x, const struct runtime_list *r,
+                            uint64_t *ret_id)
 {
     const char *text = node_text(x);
 
     return caller_find(r, text, head_value_len(text), x->head.node_name, ret_id);
 }
 
-bool auth_knows_caller(const struct exchange *x, const struct roster *r)
+bool auth_knows_caller(const struct exchange *x, const struct runtime_list *r)
 {
     uint64_t ignored;
 
@@ -114,12 +115,12 @@ bool auth_admit_caller(struct exchange *x)
     struct control_thread *t = &x->host->control;
 
     control_thread_refresh(t, x->host->port);
-    return check_caller(x, find_caller(x, t->roster, &x->caller_id));
+    return check_caller(x, find_caller(x, t->runtime_list, &x->caller_id));
 }
 
 bool auth_node_is_removed(const struct exchange_host *h, uint64_t node_id)
 {
-    return caller_is_removed(h->control.roster, node_id);
+    return caller_is_removed(h->control.runtime_list, node_id);
 }
 
 static bool admit_node(struct exchange *x)
@@ -128,7 +129,7 @@ static bool admit_node(struct exchange *x)
     enum err err;
 
     control_thread_refresh(t, x->host->port);
-    err = find_caller(x, t->roster, &x->caller_id);
+    err = find_caller(x, t->runtime_list, &x->caller_id);
     x->caller_unsure =
         err == ERR_NOT_CAUGHT_UP && route_get(x->route)->lunatic == ROUTE_LUNATIC_EARLY;
     if (!x->caller_unsure && !check_caller(x, err)) {

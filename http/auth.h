@@ -26,7 +26,7 @@
 
 struct exchange;
 struct exchange_host;
-struct roster;
+struct runtime_list;
 struct token;
 struct vault;
 
@@ -35,10 +35,10 @@ struct vault;
  * tokens. */
 bool auth_admit(struct exchange *x);
 
-/* Whether the roster is new enough to check the caller's token. A lunatic node may just have
+/* Whether the runtime list is new enough to check the caller's token. A lunatic node may just have
  * registered at another replica. auth_admit() then accepts it with x->caller_unsure, and the
  * handler waits until this function returns true. */
-bool auth_knows_caller(const struct exchange *x, const struct roster *r);
+bool auth_knows_caller(const struct exchange *x, const struct runtime_list *r);
 /* Sets x->caller_id. Returns false if the request was refused, because the token is not valid or
  * still not known. */
 bool auth_admit_caller(struct exchange *x);
@@ -69,7 +69,7 @@ bool auth_renew(struct exchange *x);
 const struct token *auth_renew_stream(const struct exchange_host *h, const struct token *token,
                                       uint64_t env_id);
 
-/* Whether the last roster of the host shows that the token of this lunatic node has ended. */
+/* Whether the last runtime list of the host shows that the token of this lunatic node has ended. */
 bool auth_node_is_removed(const struct exchange_host *h, uint64_t node_id);
 
 /* The text of the request's bearer token, or NULL. */

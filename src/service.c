@@ -21,7 +21,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/mem.h"
-#include "roster.h"
+#include "runtime_list.h"
 #include "usage.h"
 
 struct service_port {
@@ -56,12 +56,12 @@ struct service {
     pthread_mutex_t mutex;
     struct list inbox; /* protected by mutex */
     struct list ports; /* protected by mutex */
-    pthread_mutex_t roster_mutex;
-    struct roster *roster;                  /* owned; protected by roster_mutex */
-    struct vault vault;                     /* protected by roster_mutex */
-    atomic_uint_fast64_t vault_changes;     /* changed under roster_mutex */
-    struct service_addresses addresses;     /* changed by the core, under roster_mutex */
-    atomic_uint_fast64_t addresses_changes; /* changed under roster_mutex */
+    pthread_mutex_t runtime_list_mutex;
+    struct runtime_list *runtime_list;      /* owned; protected by runtime_list_mutex */
+    struct vault vault;                     /* protected by runtime_list_mutex */
+    atomic_uint_fast64_t vault_changes;     /* changed under runtime_list_mutex */
+    struct service_addresses addresses;     /* changed by the core, under runtime_list_mutex */
+    atomic_uint_fast64_t addresses_changes; /* changed under runtime_list_mutex */
 };
 
 static void init_mutex(pthread_mutex_t *m)
@@ -103,8 +103,8 @@ struct service *service_new(uint64_t replica_id, service_wake_cb wake_core, void
     list_init(&s->answered);
     list_init(&s->ports);
     init_mutex(&s->mutex);
-    init_mutex(&s->roster_mutex);
-    s->roster = roster_empty();
+    init_mutex(&s->runtime_list_mutex);
+    s->runtime_list = runtime_list_empty();
     s->usage = usage_board_new();
     return s;
 }
@@ -117,8 +117,8 @@ void service_free(struct service *s)
     CHECK(list_empty(&s->ports));
     CHECK(list_empty(&s->inbox) && list_empty(&s->answered));
     destroy_mutex(&s->mutex);
-    destroy_mutex(&s->roster_mutex);
-    roster_release(s->roster);
+    destroy_mutex(&s->runtime_list_mutex);
+    runtime_list_release(s->runtime_list);
     vault_fini(&s->vault);
     usage_board_free(s->usage);
     free(s);
@@ -291,14 +291,14 @@ struct usage_board *service_usage(const struct service *s)
     return s->usage;
 }
 
-struct roster *service_roster(const struct service_port *p)
+struct runtime_list *service_runtime_list(const struct service_port *p)
 {
     struct service *s = p->service;
-    struct roster *held;
+    struct runtime_list *held;
 
-    lock(&s->roster_mutex);
-    held = roster_hold(s->roster);
-    unlock(&s->roster_mutex);
+    lock(&s->runtime_list_mutex);
+    held = runtime_list_hold(s->runtime_list);
+    unlock(&s->runtime_list_mutex);
     return held;
 }
 
@@ -311,10 +311,10 @@ uint64_t service_get_addresses(struct service *s, struct service_addresses *ret_
 {
     uint64_t changes;
 
-    lock(&s->roster_mutex);
+    lock(&s->runtime_list_mutex);
     *ret_addresses = s->addresses;
     changes = service_addresses_changes(s);
-    unlock(&s->roster_mutex);
+    unlock(&s->runtime_list_mutex);
     return changes;
 }
 
@@ -327,10 +327,10 @@ uint64_t service_vault(struct service *s, struct vault *ret_vault)
 {
     uint64_t changes;
 
-    lock(&s->roster_mutex);
+    lock(&s->runtime_list_mutex);
     vault_copy(ret_vault, &s->vault);
     changes = service_vault_changes(s);
-    unlock(&s->roster_mutex);
+    unlock(&s->runtime_list_mutex);
     return changes;
 }
 
@@ -414,15 +414,15 @@ void service_changed(struct service *s)
     wake_ports(s, true);
 }
 
-void service_set_roster(struct service *s, struct roster *roster)
+void service_set_runtime_list(struct service *s, struct runtime_list *runtime_list)
 {
-    struct roster *old;
+    struct runtime_list *old;
 
-    lock(&s->roster_mutex);
-    old = s->roster;
-    s->roster = roster;
-    unlock(&s->roster_mutex);
-    roster_release(old);
+    lock(&s->runtime_list_mutex);
+    old = s->runtime_list;
+    s->runtime_list = runtime_list;
+    unlock(&s->runtime_list_mutex);
+    runtime_list_release(old);
     wake_ports(s, false);
 }
 
@@ -432,18 +432,18 @@ void service_set_addresses(struct service *s, const struct service_addresses *ad
         strcmp(addresses->identity, s->addresses.identity) == 0) {
         return;
     }
-    lock(&s->roster_mutex);
+    lock(&s->runtime_list_mutex);
     s->addresses = *addresses;
     atomic_fetch_add_explicit(&s->addresses_changes, 1, memory_order_release);
-    unlock(&s->roster_mutex);
+    unlock(&s->runtime_list_mutex);
 }
 
 void service_set_vault(struct service *s, const struct vault *vault)
 {
-    lock(&s->roster_mutex);
+    lock(&s->runtime_list_mutex);
     vault_copy(&s->vault, vault);
     atomic_fetch_add_explicit(&s->vault_changes, 1, memory_order_release);
-    unlock(&s->roster_mutex);
+    unlock(&s->runtime_list_mutex);
     wake_ports(s, false);
 }
 

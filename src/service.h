@@ -593,7 +593,7 @@ bool service_members_valid(const struct service_members *m);
 
 struct core;
 struct history;
-struct roster;
+struct runtime_list;
 struct service_port;
 
 /* In the comments of this struct, a word like READ names a kind that uses the member
@@ -742,8 +742,8 @@ struct modstore *service_modules(const struct service *s);
 /* What the clients use at each replica (usage.h). */
 struct usage_board *service_usage(const struct service *s);
 
-/* What is known of lunatic nodes (roster.h); never NULL. The caller releases it. */
-struct roster *service_roster(const struct service_port *p);
+/* What is known of lunatic nodes (runtime_list.h); never NULL. The caller releases it. */
+struct runtime_list *service_runtime_list(const struct service_port *p);
 
 /* Counts the changes of the members' addresses. */
 uint64_t service_addresses_changes(const struct service *s);
@@ -789,7 +789,7 @@ void service_set_modules(struct service *s, struct modstore *modules);
 void service_changed(struct service *s);
 void service_set_draining(struct service *s);
 /* Takes over the caller's reference and wakes all ports. */
-void service_set_roster(struct service *s, struct roster *roster);
+void service_set_runtime_list(struct service *s, struct runtime_list *runtime_list);
 /* Copies the addresses, unless their version and identity are unchanged. */
 void service_set_addresses(struct service *s, const struct service_addresses *addresses);
 /* Copies the vault and wakes all ports. */

@@ -34,7 +34,7 @@
 #include "http/server/exchange_call.h"
 #include "http/write.h"
 #include "raft_fsm/commands/command.h"
-#include "roster.h"
+#include "runtime_list.h"
 #include "web/uri.h"
 
 #define JSON_CONTENT_TYPE "application/json"
@@ -45,7 +45,7 @@ enum { LEASE_MS = 20000 };
 /* --- All routes ------------------------------------------------------------------- */
 
 /* Whether the cluster supports lunatic nodes, and this replica knows the calling node. */
-static bool is_prepared(const struct exchange *x, const struct roster *r)
+static bool is_prepared(const struct exchange *x, const struct runtime_list *r)
 {
     return r->enabled && auth_knows_caller(x, r);
 }
@@ -58,7 +58,7 @@ static void begin(struct exchange *x, void (*start)(struct exchange *x))
 
     exchange_call_begin(x);
     control_thread_refresh(t, x->host->port);
-    if (is_prepared(x, t->roster)) {
+    if (is_prepared(x, t->runtime_list)) {
         start(x);
     } else {
         exchange_call_wait(x, is_prepared, start);
@@ -69,7 +69,7 @@ static void begin(struct exchange *x, void (*start)(struct exchange *x))
  * invalid, and the request is refused. */
 static bool check_prepared(struct exchange *x)
 {
-    if (!x->host->control.roster->enabled) {
+    if (!x->host->control.runtime_list->enabled) {
         exchange_refuse(x, ERR_UPGRADE_IN_PROGRESS, NULL);
         return false;
     }
@@ -114,13 +114,14 @@ static bool sign(struct exchange *x)
 static void on_joined(struct exchange *x)
 {
     const struct node_registration *r = x->call->registration;
-    const struct roster *roster = x->host->control.roster;
+    const struct runtime_list *runtime_list = x->host->control.runtime_list;
     char token[NODE_TOKEN_MAX];
 
     if (!exchange_has_succeeded(x)) {
         return;
     }
-    node_token_format(roster->authority.secret, r->body.name, x->request.verdict.revision, token);
+    node_token_format(runtime_list->authority.secret, r->body.name, x->request.verdict.revision,
+                      token);
     bodies_put_registered(&x->out, &(struct bodies_registered){
                                        .name_text = r->body.name_text,
                                        .token = token,
@@ -133,7 +134,7 @@ static void on_joined(struct exchange *x)
 
 static void join(struct exchange *x)
 {
-    if (x->host->control.roster->authority.kind == AUTHORITY_NONE) {
+    if (x->host->control.runtime_list->authority.kind == AUTHORITY_NONE) {
         exchange_refuse(x, ERR_NOT_CAUGHT_UP, NULL);
     } else if (sign(x)) {
         memcpy(x->request.command.control.uuid, x->call->registration->body.name, NODE_NAME_BYTES);
@@ -141,7 +142,7 @@ static void join(struct exchange *x)
     }
 }
 
-static bool has_authority(const struct exchange *x, const struct roster *r)
+static bool has_authority(const struct exchange *x, const struct runtime_list *r)
 {
     (void)x;
     return r->authority.kind != AUTHORITY_NONE;
@@ -217,7 +218,7 @@ static void start_register(struct exchange *x)
     if (!check_prepared(x) || !read_registration(x) || !write_take_no_limits(x)) {
         return;
     }
-    if (x->host->control.roster->authority.kind == AUTHORITY_NONE) {
+    if (x->host->control.runtime_list->authority.kind == AUTHORITY_NONE) {
         set_authority(x);
     } else {
         join(x);
@@ -342,12 +343,12 @@ static void reply_list(struct exchange *x)
                                 x->call->list->text.len);
         return;
     }
-    x->answer_budget = (size_t)t->roster->count * NODELIST_NODE_BYTES_MAX;
+    x->answer_budget = (size_t)t->runtime_list->count * NODELIST_NODE_BYTES_MAX;
     if (!exchange_budget_for_answer(x)) {
         exchange_refuse(x, ERR_OVERLOADED, NULL);
         return;
     }
-    nodelist_put(&x->out, t->roster, wanted, count);
+    nodelist_put(&x->out, t->runtime_list, wanted, count);
     if (x->out.overflow) {
         exchange_refuse(x, ERR_OVERLOADED, "too many nodes have these attributes");
         return;
@@ -356,9 +357,9 @@ static void reply_list(struct exchange *x)
 }
 
 /* Whether the caller is in the list. */
-static bool shows_caller(const struct exchange *x, const struct roster *r)
+static bool shows_caller(const struct exchange *x, const struct runtime_list *r)
 {
-    const struct roster_node *node = roster_find(r, x->caller_id);
+    const struct runtime_list_node *node = runtime_list_find(r, x->caller_id);
 
     return node != NULL && (node->up || node->runtime.state == RUNTIME_REMOVED);
 }
@@ -375,15 +376,15 @@ static void on_lease_restored(struct exchange *x)
 /* The lease has expired although the node is alive. Proposes the same lease again. */
 static void restore_lease(struct exchange *x)
 {
-    struct roster *roster = x->host->control.roster;
-    const struct roster_node *node = roster_find(roster, x->caller_id);
+    struct runtime_list *runtime_list = x->host->control.runtime_list;
+    const struct runtime_list_node *node = runtime_list_find(runtime_list, x->caller_id);
     struct command *c = &x->request.command;
 
     if (node == NULL || node->ttl_ms == 0) {
         reply_list(x); /* the node has not started yet */
         return;
     }
-    x->call->roster = roster_hold(roster);
+    x->call->runtime_list = runtime_list_hold(runtime_list);
     c->node = (struct command_node){.ttl_ms = node->ttl_ms,
                                     .address = node->address,
                                     .address_len = node->address_len,
@@ -392,9 +393,9 @@ static void restore_lease(struct exchange *x)
     propose(x, COMMAND_NODE_UP, on_lease_restored);
 }
 
-static bool shows_change(const struct exchange *x, const struct roster *r)
+static bool shows_change(const struct exchange *x, const struct runtime_list *r)
 {
-    return r != x->call->roster;
+    return r != x->call->runtime_list;
 }
 
 static void on_heartbeat(struct exchange *x)
@@ -411,7 +412,7 @@ static void on_heartbeat(struct exchange *x)
     } else if (is_rapid) {
         /* A node polls without a pause while it has a message for a node that is not in the list.
          * Delay the response until the list changes. */
-        x->call->roster = roster_hold(t->roster);
+        x->call->runtime_list = runtime_list_hold(t->runtime_list);
         exchange_call_wait(x, shows_change, reply_list);
     } else if (x->request.err == ERR_OK) {
         exchange_call_wait(x, shows_caller, reply_list);

@@ -5,7 +5,7 @@
 #include "base/decimal.h"
 #include "http/control/node_name.h"
 #include "http/control/node_token.h"
-#include "roster.h"
+#include "runtime_list.h"
 #include "web/head.h"
 
 _Static_assert((int)NODE_TOKEN_KEY_BYTES == (int)AUTHORITY_SECRET_BYTES, "the key of tokens");
@@ -27,10 +27,10 @@ bool caller_is_node(const char *text, size_t len)
     return read_id(text, len, &ignored);
 }
 
-/* Checks the token of a node that registered after the roster was made. As far as this replica
- * knows, such a node was not removed. */
-static enum err find_new(const struct roster *r, const char *text, size_t len, const char *name,
-                         uint64_t *ret_node_id)
+/* Checks the token of a node that registered after the runtime list was made. As far as this
+ * replica knows, such a node was not removed. */
+static enum err find_new(const struct runtime_list *r, const char *text, size_t len,
+                         const char *name, uint64_t *ret_node_id)
 {
     uint8_t bytes[NODE_NAME_BYTES];
 
@@ -44,14 +44,14 @@ static enum err find_new(const struct roster *r, const char *text, size_t len, c
     return ERR_OK;
 }
 
-bool caller_is_removed(const struct roster *r, uint64_t node_id)
+bool caller_is_removed(const struct runtime_list *r, uint64_t node_id)
 {
-    const struct roster_node *node = roster_find(r, node_id);
+    const struct runtime_list_node *node = runtime_list_find(r, node_id);
 
     return node_id <= r->revision && (node == NULL || node->runtime.state == RUNTIME_REMOVED);
 }
 
-enum err caller_find(const struct roster *r, const char *text, size_t len, const char *name,
+enum err caller_find(const struct runtime_list *r, const char *text, size_t len, const char *name,
                      uint64_t *ret_node_id)
 {
     uint64_t id;
@@ -63,7 +63,7 @@ enum err caller_find(const struct roster *r, const char *text, size_t len, const
         return find_new(r, text, len, name, ret_node_id);
     }
     if (caller_is_removed(r, id) ||
-        !node_token_check(r->authority.secret, roster_find(r, id)->runtime.uuid, text, len,
+        !node_token_check(r->authority.secret, runtime_list_find(r, id)->runtime.uuid, text, len,
                           ret_node_id)) {
         return ERR_UNAUTHORIZED;
     }

@@ -7,7 +7,7 @@
 #include "base/file.h"
 #include "http/control/nodelist.h"
 #include "http/control/sign.h"
-#include "roster.h"
+#include "runtime_list.h"
 #include "service.h"
 
 _Static_assert((int)SIGN_FINGERPRINT_BYTES == (int)AUTHORITY_FINGERPRINT_BYTES, "fingerprints");
@@ -22,7 +22,7 @@ void control_thread_init(struct control_thread *t)
 void control_thread_fini(struct control_thread *t)
 {
     CHECK(list_empty(&t->asking) && list_empty(&t->waiting));
-    roster_release(t->roster);
+    runtime_list_release(t->runtime_list);
     nodelist_release(t->list);
     sign_authority_free(t->authority);
     sign_authority_free(t->file);
@@ -30,14 +30,14 @@ void control_thread_fini(struct control_thread *t)
 
 bool control_thread_refresh(struct control_thread *t, const struct service_port *port)
 {
-    struct roster *now = service_roster(port);
+    struct runtime_list *now = service_runtime_list(port);
 
-    if (now == t->roster) {
-        roster_release(now);
+    if (now == t->runtime_list) {
+        runtime_list_release(now);
         return false;
     }
-    roster_release(t->roster);
-    t->roster = now;
+    runtime_list_release(t->runtime_list);
+    t->runtime_list = now;
     nodelist_release(t->list);
     t->list = NULL;
     return true;
@@ -46,7 +46,7 @@ bool control_thread_refresh(struct control_thread *t, const struct service_port 
 struct nodelist *control_thread_list(struct control_thread *t)
 {
     if (t->list == NULL) {
-        t->list = nodelist_new(t->roster);
+        t->list = nodelist_new(t->runtime_list);
     }
     return nodelist_hold(t->list);
 }
@@ -84,7 +84,7 @@ enum err control_thread_load(const char *path, char *errmsg, size_t errmsg_len,
  * t->authority stays NULL. */
 static void make_authority(struct control_thread *t)
 {
-    const struct authority_record *record = &t->roster->authority;
+    const struct authority_record *record = &t->runtime_list->authority;
     const char *why;
 
     if (t->authority == NULL && record->kind == AUTHORITY_KEY) {
@@ -95,7 +95,7 @@ static void make_authority(struct control_thread *t)
 enum err control_thread_authority(struct control_thread *t,
                                   const struct sign_authority **ret_authority)
 {
-    const struct authority_record *record = &t->roster->authority;
+    const struct authority_record *record = &t->runtime_list->authority;
     const uint8_t *wanted = record->key;
 
     make_authority(t);

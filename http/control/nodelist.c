@@ -7,9 +7,9 @@
 #include "base/mem.h"
 #include "http/control/node_name.h"
 #include "http/json.h"
-#include "roster.h"
+#include "runtime_list.h"
 
-static bool has_attribute(const struct roster_node *n, const struct command_attribute *wanted)
+static bool has_attribute(const struct runtime_list_node *n, const struct command_attribute *wanted)
 {
     struct command_attribute a;
     size_t at = 0;
@@ -23,7 +23,7 @@ static bool has_attribute(const struct roster_node *n, const struct command_attr
     return false;
 }
 
-static bool has_all(const struct roster_node *n, const struct command_attribute *wanted,
+static bool has_all(const struct runtime_list_node *n, const struct command_attribute *wanted,
                     unsigned count)
 {
     for (unsigned i = 0; i < count; i++) {
@@ -36,7 +36,7 @@ static bool has_all(const struct roster_node *n, const struct command_attribute 
 
 /* Whether the address of the node is an IP address with a port. Nodes reject the whole list if it
  * has any other address, which an operator may have set with PUT /api/nodes/{id}. */
-static bool has_address(const struct roster_node *n)
+static bool has_address(const struct runtime_list_node *n)
 {
     char text[ADDRESS_TEXT_MAX];
     struct address address;
@@ -49,7 +49,7 @@ static bool has_address(const struct roster_node *n)
     return address_parse(text, &address) && address_is_numeric(&address);
 }
 
-static void put_node(struct buf *out, const struct roster_node *n)
+static void put_node(struct buf *out, const struct runtime_list_node *n)
 {
     char name[NODE_NAME_DIGITS + 1];
 
@@ -63,14 +63,14 @@ static void put_node(struct buf *out, const struct roster_node *n)
     buf_put_char(out, '}');
 }
 
-void nodelist_put(struct buf *out, const struct roster *r, const struct command_attribute *wanted,
-                  unsigned count)
+void nodelist_put(struct buf *out, const struct runtime_list *r,
+                  const struct command_attribute *wanted, unsigned count)
 {
     const char *separator = "";
 
     buf_put_string(out, "{\"nodes\":[");
     for (unsigned i = 0; i < r->count; i++) {
-        const struct roster_node *n = &r->at[i];
+        const struct runtime_list_node *n = &r->at[i];
 
         if (n->up && n->runtime.state != RUNTIME_REMOVED && has_address(n) &&
             has_all(n, wanted, count)) {
@@ -82,7 +82,7 @@ void nodelist_put(struct buf *out, const struct roster *r, const struct command_
     buf_put_string(out, "]}");
 }
 
-struct nodelist *nodelist_new(const struct roster *r)
+struct nodelist *nodelist_new(const struct runtime_list *r)
 {
     struct nodelist *l = mem_zalloc(1, sizeof(*l));
 

@@ -12,7 +12,7 @@
 #include "base/buf.h"
 #include "raft_fsm/commands/command.h"
 
-struct roster;
+struct runtime_list;
 
 enum { NODELIST_NODE_BYTES_MAX = 160 }; /* the longest JSON text for one node */
 
@@ -23,13 +23,13 @@ struct nodelist {
 };
 
 /* Formats the list of all live nodes. The caller must release it. */
-struct nodelist *nodelist_new(const struct roster *r);
+struct nodelist *nodelist_new(const struct runtime_list *r);
 struct nodelist *nodelist_hold(struct nodelist *l);
 /* Releases a reference, and frees the list with the last one. NULL-safe. */
 void nodelist_release(struct nodelist *l);
 
 /* Appends a list of the nodes that have all these attributes. */
-void nodelist_put(struct buf *out, const struct roster *r, const struct command_attribute *wanted,
-                  unsigned count);
+void nodelist_put(struct buf *out, const struct runtime_list *r,
+                  const struct command_attribute *wanted, unsigned count);
 
 #endif

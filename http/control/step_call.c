@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "http/control/nodelist.h"
-#include "roster.h"
+#include "runtime_list.h"
 
 void step_call_free(struct step_call *c)
 {
@@ -17,7 +17,7 @@ void step_call_free(struct step_call *c)
     }
     free(c->state);
     buf_fini(&c->texts);
-    roster_release(c->roster);
+    runtime_list_release(c->runtime_list);
     nodelist_release(c->list);
     free(c);
 }

@@ -1,11 +1,12 @@
 /*
  * step_call.h - the state of a request of a lunatic node, or for tokens, invitations, joins or the
- * CA. It may take several steps: requests to the core, and waits until the roster shows a change
- * (exchange_call.h).
+ * CA. It may take several steps: requests to the core, and waits until the runtime list shows a
+ * change (exchange_call.h).
  *
  * Lunatic nodes have no timeouts: a node whose poll is not answered never polls again. So the whole
  * request has one time limit, STEP_CALL_MS, which is shorter than that of other requests. When it
- * is over, `then` is called with the current roster. A response is sent after 1.5 s at the latest.
+ * is over, `then` is called with the current runtime list. A response is sent after 1.5 s at the
+ * latest.
  *
  * Threads: the HTTP thread of the exchange. Memory: 100 bytes, 5 KiB for a registration, and the
  * strings.
@@ -21,15 +22,15 @@
 
 struct exchange;
 struct nodelist;
-struct roster;
+struct runtime_list;
 
 enum {
     STEP_CALL_MS = 900,       /* time limit for all steps together */
     STEP_CALL_SLACK_MS = 100, /* extra wait, in case the core thread is blocked */
 };
 
-/* Whether the roster shows what a call waits for. */
-typedef bool (*step_call_shown_cb)(const struct exchange *x, const struct roster *r);
+/* Whether the runtime list shows what a call waits for. */
+typedef bool (*step_call_shown_cb)(const struct exchange *x, const struct runtime_list *r);
 
 /* A node that registers. */
 struct node_registration {
@@ -47,8 +48,8 @@ struct step_call {
     uint64_t end_ms;                        /* the deadline, on the clock of host->conns.now_ms */
     struct node_registration *registration; /* owned, or NULL */
     struct buf texts;                       /* strings that the command points to */
-    /* A reference to the roster that the command uses or that a poll saw, or NULL. */
-    struct roster *roster;
+    /* A reference to the runtime list that the command uses or that a poll saw, or NULL. */
+    struct runtime_list *runtime_list;
     struct nodelist *list; /* a reference to the list that is the response, or NULL */
     void *state;           /* owned, one allocation: see api/vault_call.h; or NULL */
 };

@@ -37,7 +37,7 @@ void exchange_call_continue(struct exchange_host *h, uint64_t now_ms,
         struct list *link = list_pop_front(&waiting);
         struct exchange *x = LIST_ENTRY(link, struct exchange, link);
 
-        if (x->call->end_ms <= now_ms || x->call->shown(x, h->control.roster)) {
+        if (x->call->end_ms <= now_ms || x->call->shown(x, h->control.runtime_list)) {
             step(x);
         } else {
             list_push_back(&h->control.waiting, link);

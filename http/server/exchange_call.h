@@ -1,5 +1,6 @@
 /*
- * exchange_call.h - exchanges with a call (control/step_call.h), which wait for a newer roster.
+ * exchange_call.h - exchanges with a call (control/step_call.h), which wait for a newer runtime
+ * list.
  *
  * Threads: the HTTP thread of the exchange.
  */
@@ -20,7 +21,7 @@ void exchange_call_begin(struct exchange *x);
 void exchange_call_wait(struct exchange *x, step_call_shown_cb shown,
                         void (*then)(struct exchange *x));
 
-/* Takes the newest roster, and calls `step` for each exchange whose wait is over. */
+/* Takes the newest runtime list, and calls `step` for each exchange whose wait is over. */
 void exchange_call_continue(struct exchange_host *h, uint64_t now_ms,
                             void (*step)(struct exchange *x));
 

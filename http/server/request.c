@@ -58,7 +58,7 @@ static void drop(struct exchange *x)
 }
 
 /* Continues after a step of the request, which has set the response, asked the core again, or begun
- * to wait for the roster. */
+ * to wait for the runtime list. */
 static void end_step(struct exchange *x)
 {
     if (x->status != 0) {
@@ -261,12 +261,13 @@ void request_expire(struct exchange_host *h, bool all)
 /* --- The response ----------------------------------------------------------- */
 
 /* Whether the response may have been delayed on purpose: the client asked to wait, or it is a
- * lunatic node whose list is held back until the roster that it saw has changed. */
+ * lunatic node whose list is held back until the runtime list that it saw has changed. */
 static bool waits_on_purpose(const struct exchange *x)
 {
-    bool awaits_roster = x->route == ROUTE_NODE_LIST && x->call != NULL && x->call->roster != NULL;
+    bool awaits_runtime_list =
+        x->route == ROUTE_NODE_LIST && x->call != NULL && x->call->runtime_list != NULL;
 
-    return x->query.wait > 0 || awaits_roster;
+    return x->query.wait > 0 || awaits_runtime_list;
 }
 
 static enum MHD_Result send_answer(struct exchange *x)
@@ -470,7 +471,7 @@ static enum MHD_Result dispatch(struct exchange *x)
                 "this replica was suspended when the request came; nothing was started");
         } else if (request_admit_to_core(x)) {
             enter_wait(x);
-            /* Without a prepared request, x waits for the roster (exchange_call.h). */
+            /* Without a prepared request, x waits for the runtime list (exchange_call.h). */
             if (x->prepared) {
                 exchange_core_submit(x);
             }

@@ -132,7 +132,7 @@ void consensus_close(struct consensus *c, void (*closed)(void *data))
 
 void consensus_fini(struct consensus *c)
 {
-    for (unsigned i = 0; i < WINDOW_ENTRIES_MAX; i++) {
+    for (unsigned i = 0; i < PIPELINE_ENTRIES_MAX; i++) {
         free(c->flights[i].slots);
     }
     buf_fini(&c->encoded);

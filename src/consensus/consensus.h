@@ -7,7 +7,7 @@
  * and an idle system does not wait. If commits are slow, several entries are in flight.
  *
  * Invariants
- *   1. The entries in flight are bounded as window.h says, and end in their order.
+ *   1. The entries in flight are bounded as pipeline.h says, and end in their order.
  *   2. A proposal is refused with an error of class DEFINITE only if none of its
  *      bytes were given to raft_apply. After that its outcome is a command result or
  *      ERR_OUTCOME_UNKNOWN.
@@ -35,9 +35,9 @@
 #include "base/list.h"
 #include "base/log_end.h"
 #include "consensus/logclock.h"
+#include "consensus/pipeline.h"
 #include "consensus/proposal.h"
 #include "consensus/raftio.h"
-#include "consensus/window.h"
 #include "raft_fsm/fsm.h"
 
 struct net;
@@ -116,9 +116,9 @@ struct consensus {
     struct consensus_config config;
     struct list queue;
     unsigned queued;
-    struct window window;
-    struct consensus_flight flights[WINDOW_ENTRIES_MAX]; /* indexed like window.entries */
-    bool draining_window; /* no entry is submitted until none is in flight */
+    struct pipeline pipeline;
+    struct consensus_flight flights[PIPELINE_ENTRIES_MAX]; /* indexed like pipeline.entries */
+    bool draining_pipeline; /* no entry is submitted until none is in flight */
     struct buf encoded;
     struct raft_transfer transfer;
     bool transferring;

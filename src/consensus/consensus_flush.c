@@ -24,7 +24,7 @@ static void on_applied(struct raft_apply *req, int status, void *result)
     struct consensus *c = f->consensus;
     const struct fsm_result *r = result;
 
-    CHECK(f == &c->flights[c->window.first]);
+    CHECK(f == &c->flights[c->pipeline.first]);
     CHECK(status != 0 || (r != NULL && r->count == f->count));
     for (unsigned i = 0; i < f->count; i++) {
         struct proposal *p = f->slots[i];
@@ -44,7 +44,7 @@ static void on_applied(struct raft_apply *req, int status, void *result)
     if (status == 0) {
         histogram_add(&c->stats.commit, consensus_stats_now_ns() - f->began_ns);
     }
-    window_remove(&c->window, status == 0, now(c));
+    pipeline_remove(&c->pipeline, status == 0, now(c));
 }
 
 static uint64_t stamp(struct consensus *c)
@@ -56,7 +56,7 @@ static uint64_t stamp(struct consensus *c)
         .wall_ms = c->wall_ms(c->data),
         .log_ms = registry_log_time_ms(r),
         /* No key is stored, and no entry in flight can add one. */
-        .free = registry_keys(r) == 0 && consensus_leads_for_sure(c) && c->window.count == 0,
+        .free = registry_keys(r) == 0 && consensus_leads_for_sure(c) && c->pipeline.count == 0,
     };
 
     return logclock_stamp(&c->clock, &s);
@@ -70,8 +70,8 @@ static bool add_command(struct consensus *c, struct consensus_flight *f,
     if (!command_batch_fits(batch, c->encoded.len)) {
         return false;
     }
-    if (c->window.count > 0 &&
-        !window_fits(&c->window, f->count + 1, batch->out->len + c->encoded.len)) {
+    if (c->pipeline.count > 0 &&
+        !pipeline_fits(&c->pipeline, f->count + 1, batch->out->len + c->encoded.len)) {
         return false;
     }
     command_batch_add(batch, c->encoded.data, c->encoded.len);
@@ -106,7 +106,7 @@ static unsigned estimate_tickets(const struct consensus *c, const struct command
                                  size_t entry_bytes)
 {
     const struct registry *r = c->fsm.registry;
-    size_t pending_bytes = c->window.bytes + entry_bytes;
+    size_t pending_bytes = c->pipeline.bytes + entry_bytes;
     unsigned values;
 
     /* A restore, or the entries of an earlier leader, may add any number of values. */
@@ -114,7 +114,7 @@ static unsigned estimate_tickets(const struct consensus *c, const struct command
         pending_bytes = SIZE_MAX;
     }
     values = registry_estimate_prefixes(r, command, pending_bytes);
-    return registry_locks_estimate(r, command) + values / WINDOW_VALUES_PER_TICKET;
+    return registry_locks_estimate(r, command) + values / PIPELINE_VALUES_PER_TICKET;
 }
 
 /* Encodes as many waiting proposals as one entry takes and binds them to `f`. Returns the
@@ -129,7 +129,7 @@ static unsigned fill(struct consensus *c, struct consensus_flight *f, struct raf
     buf_init(&out, COMMAND_BATCH_BYTES_MAX);
     command_batch_begin(&batch, &out);
     f->count = 0;
-    while (has_next(c) && c->window.tickets + tickets < WINDOW_TICKETS_MAX) {
+    while (has_next(c) && c->pipeline.tickets + tickets < PIPELINE_TICKETS_MAX) {
         struct proposal *p = LIST_ENTRY(c->queue.next, struct proposal, link);
         struct command mark, writable, refused, timed;
         const struct command *command = p->command;
@@ -197,7 +197,7 @@ static void requeue_proposals(struct consensus *c, struct consensus_flight *f)
 /* Submits queued proposals as one log entry. Returns false if libraft refuses the entry. */
 static bool submit(struct consensus *c)
 {
-    struct consensus_flight *f = &c->flights[window_next(&c->window)];
+    struct consensus_flight *f = &c->flights[pipeline_next(&c->pipeline)];
     struct raft_buffer entry;
     unsigned tickets;
     int rv;
@@ -219,7 +219,7 @@ static bool submit(struct consensus *c)
         }
         return false;
     }
-    window_add(&c->window, &(struct window_entry){now(c), f->count, entry.len, tickets});
+    pipeline_add(&c->pipeline, &(struct pipeline_entry){now(c), f->count, entry.len, tickets});
     c->stats.entries_proposed++;
     c->stats.commands_proposed += f->count;
     return true;
@@ -231,7 +231,7 @@ static bool submit(struct consensus *c)
  * level in flight is harmless: it only permits features that the entry does not use yet. */
 static bool may_follow(const struct consensus *c)
 {
-    return !c->draining_window && consensus_leads_for_sure(c) &&
+    return !c->draining_pipeline && consensus_leads_for_sure(c) &&
            registry_has(c->fsm.registry, FEATURE_MARKS);
 }
 
@@ -239,22 +239,22 @@ bool consensus_flush(struct consensus *c)
 {
     while (has_next(c) && !c->closing && consensus_leads(c) && consensus_mark_settled(c) &&
            consensus_quota_settled(c)) {
-        if (c->window.count == 0) {
-            c->draining_window = false;
+        if (c->pipeline.count == 0) {
+            c->draining_pipeline = false;
             consensus_quota_refuse(c);
         } else {
-            enum window_state state;
+            enum pipeline_state state;
 
             if (!may_follow(c)) {
                 return false;
             }
-            state = window_state(&c->window, now(c));
-            if (state != WINDOW_OPEN) {
-                return state == WINDOW_SOON;
+            state = pipeline_state(&c->pipeline, now(c));
+            if (state != PIPELINE_OPEN) {
+                return state == PIPELINE_SOON;
             }
-            c->draining_window = consensus_quota_would_refuse(c);
+            c->draining_pipeline = consensus_quota_would_refuse(c);
         }
-        if (list_empty(&c->queue) || c->draining_window) {
+        if (list_empty(&c->queue) || c->draining_pipeline) {
             break;
         }
         if (!submit(c)) {

@@ -96,7 +96,7 @@ void consensus_quota_refuse(struct consensus *c)
     unsigned count = 0; /* accepted proposals; one entry holds at most COMMAND_BATCH_COUNT_MAX */
     struct list accepted;
 
-    CHECK(c->window.count == 0);
+    CHECK(c->pipeline.count == 0);
     if (!has_conditions(c)) {
         return;
     }

@@ -587,7 +587,7 @@ void core_turn(struct core *c)
     turn_requests(c);
 
     /* Do a bounded part of the background work, after the requests: free memory, and publish
-     * the roster, which needs the result of leases_turn(). */
+     * the runtime list, which needs the result of leases_turn(). */
     c->busy |= registry_nodes_reclaim(registry(c), RECLAIM_RECORDS) == RECLAIM_RECORDS;
     c->busy |= fsm_reclaim(&c->consensus.fsm);
     c->busy |= core_runtimes_turn(c);

@@ -50,7 +50,7 @@
 #include "membership/probation.h"
 #include "service.h"
 
-struct roster;
+struct runtime_list;
 
 enum {
     CORE_REQUESTS_MAX = 65536,       /* limit on the waits for locks, and on all other requests */
@@ -86,9 +86,9 @@ struct core_env {
     enum err (*write_note)(void *data, const struct consent_note *n); /* see consent.h */
     enum err (*write_loss)(void *data, struct log_end loss);          /* see doubt.h */
     void (*answer)(void *data, struct service_request *r);
-    void (*roster)(void *data, struct roster *made); /* takes over the only reference */
-    void (*progress)(void *data);                    /* see consensus.h; may be NULL */
-    members_places_cb places;                        /* may be NULL */
+    void (*runtime_list)(void *data, struct runtime_list *made); /* takes over the only reference */
+    void (*progress)(void *data);                                /* see consensus.h; may be NULL */
+    members_places_cb places;                                    /* may be NULL */
     void *data;
 };
 

@@ -60,7 +60,7 @@ void core_commits_note_entry(struct core *c)
     const uint64_t now_ms = c->env.now_ms(c->env.data);
 
     k->is_unsent = false;
-    if (c->consensus.window.commands >= CROWD_COMMANDS) {
+    if (c->consensus.pipeline.commands >= CROWD_COMMANDS) {
         k->crowd_until_ms = now_ms + CROWD_LASTS_MS;
     }
     if (now_ms < k->crowd_until_ms) {

@@ -9,7 +9,7 @@
 #include "raft_fsm/control/control.h"
 #include "raft_fsm/registry/registry.h"
 #include "raft_fsm/registry/registry_control.h"
-#include "roster.h"
+#include "runtime_list.h"
 
 static const struct registry *registry(const struct core *c)
 {
@@ -74,8 +74,8 @@ static void remove_modules(struct core *c, uint64_t now_ms)
 /* Orders nodes by address, then by id. */
 static int compare(const void *a, const void *b)
 {
-    const struct roster_node *x = *(const struct roster_node *const *)a;
-    const struct roster_node *y = *(const struct roster_node *const *)b;
+    const struct runtime_list_node *x = *(const struct runtime_list_node *const *)a;
+    const struct runtime_list_node *y = *(const struct runtime_list_node *const *)b;
     int order;
 
     if (x->address_len != y->address_len) {
@@ -91,15 +91,16 @@ static int compare(const void *a, const void *b)
     return x->runtime.id < y->runtime.id ? -1 : 1;
 }
 
-static bool is_same_address(const struct roster_node *x, const struct roster_node *y)
+static bool is_same_address(const struct runtime_list_node *x, const struct runtime_list_node *y)
 {
     return x->address_len == y->address_len && memcmp(x->address, y->address, x->address_len) == 0;
 }
 
-/* Finds nodes that started since the last roster, and reports older nodes with the same address. */
-static void note_rivals(struct core *c, const struct roster *made)
+/* Finds nodes that started since the last runtime list, and reports older nodes with the same
+ * address. */
+static void note_rivals(struct core *c, const struct runtime_list *made)
 {
-    const struct roster_node **up = mem_zalloc(made->count + 1, sizeof *up);
+    const struct runtime_list_node **up = mem_zalloc(made->count + 1, sizeof *up);
     const uint64_t since = c->runtimes.seen_revision;
     unsigned count = 0, started = 0;
 
@@ -137,10 +138,11 @@ static void begin_term(struct core *c, uint64_t now_ms)
     k->oldest = 0;
 }
 
-static void make_roster(struct core *c, uint64_t now_ms)
+static void make_runtime_list(struct core *c, uint64_t now_ms)
 {
     struct core_runtimes *k = &c->runtimes;
-    struct roster *made = roster_new(registry(c), registry_has(registry(c), FEATURE_CONTROL));
+    struct runtime_list *made =
+        runtime_list_new(registry(c), registry_has(registry(c), FEATURE_CONTROL));
 
     k->made_ms = now_ms;
     k->seen_version = registry_control_version(registry(c));
@@ -149,7 +151,7 @@ static void make_roster(struct core *c, uint64_t now_ms)
         note_rivals(c, made);
         k->seen_revision = made->revision;
     }
-    c->env.roster(c->env.data, made);
+    c->env.runtime_list(c->env.data, made);
 }
 
 bool core_runtimes_turn(struct core *c)
@@ -167,10 +169,10 @@ bool core_runtimes_turn(struct core *c)
         k->seen_enabled == registry_has(registry(c), FEATURE_CONTROL)) {
         return false;
     }
-    if (now_ms - k->made_ms < CORE_ROSTER_MS) {
+    if (now_ms - k->made_ms < CORE_RUNTIME_LIST_MS) {
         return true;
     }
-    make_roster(c, now_ms);
+    make_runtime_list(c, now_ms);
     return false;
 }
 

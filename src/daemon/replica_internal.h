@@ -371,7 +371,7 @@ int replica_refuse(const struct replica *r, const char *step, enum err e, const 
 void replica_answer(void *data, struct service_request *request);
 /* Updates the metrics of the longest iteration. Call it at the end of each one. */
 void replica_measure_turn(struct replica *r);
-void replica_publish_roster(void *data, struct roster *made);
+void replica_publish_runtime_list(void *data, struct runtime_list *made);
 /* Warns if two running lunatic nodes have the same address. */
 void replica_log_rivals(struct replica *r);
 

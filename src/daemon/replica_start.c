@@ -582,7 +582,7 @@ int replica_start_core(struct replica *r)
         .write_note = replica_write_note,
         .write_loss = replica_write_loss,
         .answer = replica_answer,
-        .roster = replica_publish_roster,
+        .runtime_list = replica_publish_runtime_list,
         .progress = show_progress,
         .places = replica_places,
         .data = r,

@@ -220,11 +220,11 @@ void replica_measure_turn(struct replica *r)
 
 /* --- Lunatic nodes --- */
 
-void replica_publish_roster(void *data, struct roster *made)
+void replica_publish_runtime_list(void *data, struct runtime_list *made)
 {
     const struct replica *r = data;
 
-    service_set_roster(r->service, made);
+    service_set_runtime_list(r->service, made);
 }
 
 void replica_log_rivals(struct replica *r)

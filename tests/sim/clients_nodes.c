@@ -6,7 +6,7 @@
 #include "clients.h"
 #include "node.h"
 #include "raft_fsm/commands/command.h"
-#include "roster.h"
+#include "runtime_list.h"
 #include "world.h"
 
 enum { TIMEOUT_MS = 3000 };
@@ -91,15 +91,16 @@ static void fill_spare(struct client_call *c)
 static bool fill_runtime(struct client_call *c)
 {
     struct world *w = c->node->world;
-    const struct roster *roster = c->node->roster;
+    const struct runtime_list *runtime_list = c->node->runtime_list;
     const struct model_nodes *m = &w->history.nodes;
     struct command *k = &c->request.command;
     uint64_t chance = rng_below(&w->rng, 100);
 
-    if (roster == NULL || !roster->enabled || w->history.revision < MODEL_RUNTIMES_FROM) {
+    if (runtime_list == NULL || !runtime_list->enabled ||
+        w->history.revision < MODEL_RUNTIMES_FROM) {
         return false;
     }
-    if (roster->authority.kind == AUTHORITY_NONE) {
+    if (runtime_list->authority.kind == AUTHORITY_NONE) {
         *k = (struct command){.op = COMMAND_AUTHORITY_SET,
                               .control.authority = {.kind = AUTHORITY_KEY,
                                                     .secret = {1 + (uint8_t)(chance / 2)},

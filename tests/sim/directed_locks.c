@@ -327,8 +327,8 @@ static bool has_applied_all(struct world *of, void *data)
     const struct consensus *c = data;
 
     (void)of;
-    assert_in_range(c->window.tickets, 0, WINDOW_TICKETS_MAX + REGISTRY_LOCKS_STEP);
-    return c->queued == 0 && c->window.count == 0;
+    assert_in_range(c->pipeline.tickets, 0, PIPELINE_TICKETS_MAX + REGISTRY_LOCKS_STEP);
+    return c->queued == 0 && c->pipeline.count == 0;
 }
 
 static void commands_about_many_tickets_are_spread_over_entries(void **state)
@@ -345,7 +345,7 @@ static void commands_about_many_tickets_are_spread_over_entries(void **state)
     }
     leader = world_leader(w)->core;
     before = leader->consensus.stats.entries_proposed;
-    for (unsigned i = 0; i < ENTRIES * WINDOW_TICKETS_MAX / TICKETS; i++) {
+    for (unsigned i = 0; i < ENTRIES * PIPELINE_TICKETS_MAX / TICKETS; i++) {
         assert_true(core_decree(leader, &back));
     }
     assert_true(world_run(w, MS(TIMEOUT_MS), has_applied_all, &leader->consensus));

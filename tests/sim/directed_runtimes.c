@@ -13,7 +13,7 @@
 #include "directed.h"
 #include "model.h"
 #include "raft_fsm/commands/command.h"
-#include "roster.h"
+#include "runtime_list.h"
 
 enum { TTL_MS = 20000, POLL_MS = 5000, AFTER_MS = 500, ELECTION_MS = 3000 };
 
@@ -46,7 +46,7 @@ static enum err beat(struct node *n, uint64_t id)
 
 static bool is_up(const struct node *n, uint64_t id)
 {
-    const struct roster_node *found = roster_find(n->roster, id);
+    const struct runtime_list_node *found = runtime_list_find(n->runtime_list, id);
 
     return found != NULL && found->up;
 }

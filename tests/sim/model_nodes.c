@@ -7,7 +7,7 @@
 #include "core/leases.h"
 #include "node.h"
 #include "raft_fsm/commands/command.h"
-#include "roster.h"
+#include "runtime_list.h"
 #include "world.h"
 
 /* Rounding error: the replica that received the request and the leader read their clocks in whole
@@ -512,21 +512,21 @@ static bool remembers(const struct model_node *n, uint64_t revision)
            n->turns[n->turns_count % MODEL_NODES_TURNS_MAX].revision <= revision;
 }
 
-void model_nodes_judge_roster(struct model_nodes *m, const struct roster *made)
+void model_nodes_judge_runtime_list(struct model_nodes *m, const struct runtime_list *made)
 {
     for (unsigned i = 0; i < made->count; i++) {
-        const struct roster_node *shown = &made->at[i];
+        const struct runtime_list_node *shown = &made->at[i];
         const struct model_node *n = model_nodes_runtime(m, shown->runtime.id);
 
         if (n == NULL) {
-            world_fail(m->world, "a roster has node %" PRIu64 ", which did not join",
+            world_fail(m->world, "a runtime list has node %" PRIu64 ", which did not join",
                        shown->runtime.id);
             return;
         }
         if ((shown->up && shown->runtime.state != RUNTIME_STARTED) ||
             (remembers(n, made->revision) && shown->up != turn_at(n, made->revision).up)) {
             world_fail(m->world,
-                       "a roster of revision %" PRIu64 " says that node %" PRIu64 " is %s",
+                       "a runtime list of revision %" PRIu64 " says that node %" PRIu64 " is %s",
                        made->revision, n->id, shown->up ? "up" : "not up");
         }
     }

@@ -12,8 +12,8 @@
  *
  * Some nodes are lunatic nodes. These are failures too:
  *   - two of them have the same id;
- *   - a roster (src/roster.h) has a node that did not join, or one that is up although it was
- *     removed, or was not up at that revision.
+ *   - a runtime list (src/runtime_list.h) has a node that did not join, or one that is up although
+ *     it was removed, or was not up at that revision.
  */
 #ifndef CALLSIGN_TESTS_SIM_MODEL_NODES_H
 #define CALLSIGN_TESTS_SIM_MODEL_NODES_H
@@ -24,7 +24,7 @@
 #include "raft_fsm/commands/verdict.h"
 
 struct command;
-struct roster;
+struct runtime_list;
 struct service_request;
 struct world;
 
@@ -117,8 +117,8 @@ const struct model_node *model_nodes_runtime(const struct model_nodes *m, uint64
 /* Applies a command that sets the authority, or by which a lunatic node joins. */
 struct verdict model_nodes_join(struct model_nodes *m, const struct command *c, uint64_t *revision);
 
-/* Checks a roster that a replica has made. */
-void model_nodes_judge_roster(struct model_nodes *m, const struct roster *made);
+/* Checks a runtime list that a replica has made. */
+void model_nodes_judge_runtime_list(struct model_nodes *m, const struct runtime_list *made);
 
 /* Applies a command about a node. `names` is the number of names that the node holds. *revision
  * increases if the command changes anything. */

@@ -8,7 +8,7 @@
 #include "base/mem.h"
 #include "identity.h"
 #include "model_values.h"
-#include "roster.h"
+#include "runtime_list.h"
 #include "world.h"
 
 enum { DRAIN_POLL_MS = 5, DRAIN_MAX_MS = 3000, LATE_TURN_MAX_US = 3000, HURRY_US = 50 };
@@ -125,13 +125,13 @@ static void on_answer(void *data, struct service_request *r)
     list_push_back(&n->answered, &r->link);
 }
 
-static void on_roster(void *data, struct roster *made)
+static void on_runtime_list(void *data, struct runtime_list *made)
 {
     struct node *n = data;
 
-    model_nodes_judge_roster(&n->world->history.nodes, made);
-    roster_release(n->roster);
-    n->roster = made;
+    model_nodes_judge_runtime_list(&n->world->history.nodes, made);
+    runtime_list_release(n->runtime_list);
+    n->runtime_list = made;
 }
 
 static void on_closed(void *data)
@@ -210,10 +210,10 @@ static void count(struct node *n)
     count_difference(w, SEEN_SNAPSHOT, &n->snapshots, c->consensus.raftio.snapshots_taken);
     count_difference(w, SEEN_FORWARD_DOUBLE, &n->duplicates, c->forward.stats.duplicates);
     count_difference(w, SEEN_WRITE_FORWARDED, &n->forwarded, c->forward.relay.sent);
-    w->seen[SEEN_PIPELINED] += c->consensus.window.count > 1;
-    w->seen[SEEN_WINDOW_FULL] += c->consensus.window.count == WINDOW_ENTRIES_MAX;
-    w->seen[SEEN_WINDOW_LOST] += n->in_flight > 1 && c->consensus.raft.state != RAFT_LEADER;
-    n->in_flight = c->consensus.window.count;
+    w->seen[SEEN_PIPELINED] += c->consensus.pipeline.count > 1;
+    w->seen[SEEN_PIPELINE_FULL] += c->consensus.pipeline.count == PIPELINE_ENTRIES_MAX;
+    w->seen[SEEN_PIPELINE_LOST] += n->in_flight > 1 && c->consensus.raft.state != RAFT_LEADER;
+    n->in_flight = c->consensus.pipeline.count;
 }
 
 static void reset_counts(struct node *n)
@@ -225,7 +225,7 @@ static void reset_counts(struct node *n)
 /* The process has ended. Its memory is not freed. */
 static void go_down(struct node *n)
 {
-    n->world->seen[SEEN_WINDOW_LOST] += n->in_flight > 1;
+    n->world->seen[SEEN_PIPELINE_LOST] += n->in_flight > 1;
     n->in_flight = 0;
     memset(n->phases, 0, sizeof n->phases);
     n->up = false;
@@ -234,8 +234,8 @@ static void go_down(struct node *n)
     n->paused_until_us = 0;
     n->life++;
     n->core = NULL;
-    roster_release(n->roster);
-    n->roster = NULL;
+    runtime_list_release(n->runtime_list);
+    n->runtime_list = NULL;
     list_init(&n->answered);
     judge_forget(n);
     clients_node_down(n);
@@ -445,7 +445,7 @@ static void start(struct node *n, void *arg)
         .write_loss = write_loss,
         .write_note = write_note,
         .answer = on_answer,
-        .roster = on_roster,
+        .runtime_list = on_runtime_list,
         .data = n,
     };
     char why[256] = "";

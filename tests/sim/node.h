@@ -40,7 +40,7 @@ struct node {
     bool draining, closing, closed; /* orderly shutdown */
     unsigned life;                  /* increases with each start and each end */
     struct core *core;
-    struct roster *roster; /* the last one that the core made; NULL: none yet */
+    struct runtime_list *runtime_list; /* the last one that the core made; NULL: none yet */
     struct simdisk disk;
     bool released;                     /* it runs the released program */
     struct greeting greeting, adopted; /* identity.h */

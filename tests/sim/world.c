@@ -167,7 +167,7 @@ static void draw_tuning(struct world *w)
         t->snapshot_threshold = 20;
         t->snapshot_trailing = 1;
     } else if (rng_chance(&w->rng, 100)) {
-        /* Distant replicas and frequent writes fill the window of entries in flight. */
+        /* Distant replicas and frequent writes fill the pipeline of entries in flight. */
         t->election_timeout_ms = 1000;
         t->heartbeat_ms = 100;
         t->latency_us = CHOOSE(w, 40000, 120000, 160000);

@@ -1,5 +1,5 @@
-/* When the core makes rosters, and which modules the leader deletes. Nodes with the same address
- * are tested in tests/sim/directed_runtimes.c. */
+/* When the core makes runtime lists, and which modules the leader deletes. Nodes with the same
+ * address are tested in tests/sim/directed_runtimes.c. */
 #include "core/core_runtimes.h"
 
 #include <setjmp.h>
@@ -13,7 +13,7 @@
 #include "core/core.h"
 #include "raft_fsm/control/control.h"
 #include "raft_fsm/registry/registry_control.h"
-#include "roster.h"
+#include "runtime_list.h"
 
 static const uint8_t hash_key[16] = "test_runtimes";
 
@@ -22,8 +22,8 @@ enum { TERM = 7 };
 struct fixture {
     struct core core; /* its consensus was never started; it leads all the same */
     struct registry *registry;
-    struct roster *roster; /* the last one */
-    unsigned rosters;
+    struct runtime_list *runtime_list; /* the last one */
+    unsigned runtime_lists;
     uint64_t now_ms;
 };
 
@@ -32,13 +32,13 @@ static uint64_t now_ms(void *data)
     return ((struct fixture *)data)->now_ms;
 }
 
-static void on_roster(void *data, struct roster *made)
+static void on_runtime_list(void *data, struct runtime_list *made)
 {
     struct fixture *f = data;
 
-    roster_release(f->roster);
-    f->roster = made;
-    f->rosters++;
+    runtime_list_release(f->runtime_list);
+    f->runtime_list = made;
+    f->runtime_lists++;
 }
 
 static uint64_t apply(struct fixture *f, const struct command *c)
@@ -71,7 +71,7 @@ static int set_up(void **state)
     c->consensus.raft.state = RAFT_LEADER;
     c->consensus.started = true;
     list_init(&c->consensus.queue);
-    c->env = (struct core_env){.now_ms = now_ms, .roster = on_roster, .data = f};
+    c->env = (struct core_env){.now_ms = now_ms, .runtime_list = on_runtime_list, .data = f};
     leases_init(&c->leases, &c->consensus, NULL, NULL);
     c->leases.now_ms = now_ms;
     c->leases.clock = f;
@@ -88,7 +88,7 @@ static int tear_down(void **state)
     struct fixture *f = *state;
 
     leases_fini(&f->core.leases);
-    roster_release(f->roster);
+    runtime_list_release(f->runtime_list);
     registry_free(f->registry);
     free(f);
     return 0;
@@ -117,23 +117,23 @@ static void a_change_is_shown_immediately_and_then_every_50_ms(void **state)
     struct fixture *f = *state;
 
     assert_false(core_runtimes_turn(&f->core));
-    assert_int_equal(f->rosters, 1);
-    assert_true(f->roster->enabled);
+    assert_int_equal(f->runtime_lists, 1);
+    assert_true(f->runtime_list->enabled);
     f->now_ms += 1000;
     assert_false(core_runtimes_turn(&f->core));
-    assert_int_equal(f->rosters, 1); /* nothing has changed */
+    assert_int_equal(f->runtime_lists, 1); /* nothing has changed */
     start(f);
     assert_false(core_runtimes_turn(&f->core));
-    assert_int_equal(f->roster->count, 1);
-    f->now_ms += CORE_ROSTER_MS - 1;
+    assert_int_equal(f->runtime_list->count, 1);
+    f->now_ms += CORE_RUNTIME_LIST_MS - 1;
     start(f);
     assert_true(core_runtimes_turn(&f->core));
-    assert_int_equal(f->roster->count, 1);
+    assert_int_equal(f->runtime_list->count, 1);
     f->now_ms++;
     start(f);
     assert_false(core_runtimes_turn(&f->core));
-    assert_int_equal(f->roster->count, 3);
-    assert_int_equal(f->rosters, 3);
+    assert_int_equal(f->runtime_list->count, 3);
+    assert_int_equal(f->runtime_lists, 3);
 }
 
 /* --- Modules --- */

@@ -1,4 +1,4 @@
-/* Requests of lunatic nodes that wait for a roster. */
+/* Requests of lunatic nodes that wait for a runtime list. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -10,7 +10,7 @@
 #include <cmocka.h>
 
 #include "http/control/node_token.h"
-#include "roster.h"
+#include "runtime_list.h"
 #include "service.h"
 #include "tests/lib/httpfixture.h"
 
@@ -20,14 +20,14 @@ enum { READ_MS = 10000 };
 
 static struct rawhttp_answer answer;
 
-static void set_roster(const struct httpfixture *f, bool enabled)
+static void set_runtime_list(const struct httpfixture *f, bool enabled)
 {
-    struct roster *r = calloc(1, sizeof(*r));
+    struct runtime_list *r = calloc(1, sizeof(*r));
 
     assert_non_null(r);
     atomic_init(&r->references, 1);
     r->enabled = enabled;
-    service_set_roster(testcore_service(f->core), r);
+    service_set_runtime_list(testcore_service(f->core), r);
 }
 
 /* The test's own request has been read once a later one on another connection is answered. */
@@ -46,13 +46,13 @@ static void a_request_waits_until_the_cluster_supports_nodes(void **state)
     const struct httpfixture *f = *state;
     struct rawhttp *c = ask_in_vain(f, NODES);
 
-    set_roster(f, false);
-    set_roster(f, true);
+    set_runtime_list(f, false);
+    set_runtime_list(f, true);
     rawhttp_read(c, false, READ_MS, &answer);
     assert_int_equal(answer.status, 200);
     assert_string_equal(answer.body, "{\"nodes\":[]}");
     rawhttp_close(c);
-    set_roster(f, false);
+    set_runtime_list(f, false);
 }
 
 static void it_is_answered_without_the_level(void **state)
@@ -95,7 +95,7 @@ static void the_core_does_not_answer(void **state)
     const uint8_t uuid[NODE_NAME_BYTES] = {1};
     char token[NODE_TOKEN_MAX], headers[256];
     const struct rawhttp_call call = {"GET", "/nodes", headers, NULL};
-    struct roster *r = calloc(1, sizeof(*r) + sizeof(r->at[0]));
+    struct runtime_list *r = calloc(1, sizeof(*r) + sizeof(r->at[0]));
 
     assert_non_null(r);
     atomic_init(&r->references, 1);
@@ -105,7 +105,7 @@ static void the_core_does_not_answer(void **state)
     r->count = 1;
     r->at[0].runtime = (struct runtime){.id = 5, .uuid = {1}, .state = RUNTIME_STARTED};
     node_token_format(r->authority.secret, uuid, 5, token);
-    service_set_roster(testcore_service(f->core), r);
+    service_set_runtime_list(testcore_service(f->core), r);
     (void)snprintf(headers, sizeof(headers), "Authorization: Bearer %s\r\n", token);
     testcore_hold(f->core, true);
     httpfixture_expect(f, &call, 503, "overloaded", &answer);

@@ -10,12 +10,12 @@
 
 #include "http/control/caller.h"
 #include "http/control/node_token.h"
-#include "roster.h"
+#include "runtime_list.h"
 
 /* A node with id 5 that lives, and one with id 9 that was removed. */
-static struct roster *make_roster(void)
+static struct runtime_list *make_runtime_list(void)
 {
-    struct roster *r = calloc(1, sizeof(*r) + 2 * sizeof(r->at[0]));
+    struct runtime_list *r = calloc(1, sizeof(*r) + 2 * sizeof(r->at[0]));
 
     assert_non_null(r);
     atomic_init(&r->references, 1);
@@ -30,7 +30,7 @@ static struct roster *make_roster(void)
 }
 
 /* Looks for the caller with the token that a node with this id and name has. */
-static enum err find(const struct roster *r, uint64_t id, const uint8_t uuid[NODE_NAME_BYTES],
+static enum err find(const struct runtime_list *r, uint64_t id, const uint8_t uuid[NODE_NAME_BYTES],
                      bool named)
 {
     char token[NODE_TOKEN_MAX], name[NODE_NAME_DIGITS + 1];
@@ -45,10 +45,10 @@ static enum err find(const struct roster *r, uint64_t id, const uint8_t uuid[NOD
     return err;
 }
 
-static void test_nodes_that_the_roster_shows(void **state)
+static void test_nodes_that_the_runtime_list_shows(void **state)
 {
     const uint8_t alive[NODE_NAME_BYTES] = {1, 2, 3}, removed[NODE_NAME_BYTES] = {4, 5, 6};
-    struct roster *r = make_roster();
+    struct runtime_list *r = make_runtime_list();
 
     (void)state;
     assert_int_equal(find(r, 5, alive, false), ERR_OK);
@@ -57,13 +57,13 @@ static void test_nodes_that_the_roster_shows(void **state)
     assert_int_equal(find(r, 9, removed, true), ERR_UNAUTHORIZED);
     /* A record that was forgotten, or never was. */
     assert_int_equal(find(r, 7, alive, true), ERR_UNAUTHORIZED);
-    roster_release(r);
+    runtime_list_release(r);
 }
 
-static void test_a_node_that_the_roster_does_not_show_yet(void **state)
+static void test_a_node_that_the_runtime_list_does_not_show_yet(void **state)
 {
     const uint8_t uuid[NODE_NAME_BYTES] = {8};
-    struct roster *r = make_roster();
+    struct runtime_list *r = make_runtime_list();
 
     (void)state;
     assert_int_equal(find(r, 11, uuid, true), ERR_OK);
@@ -71,13 +71,13 @@ static void test_a_node_that_the_roster_does_not_show_yet(void **state)
     /* A replica that has just started knows no secret. */
     r->authority.kind = AUTHORITY_NONE;
     assert_int_equal(find(r, 11, uuid, true), ERR_NOT_CAUGHT_UP);
-    roster_release(r);
+    runtime_list_release(r);
 }
 
 static void test_forged_tokens(void **state)
 {
     const uint8_t alive[NODE_NAME_BYTES] = {1, 2, 3};
-    struct roster *r = make_roster();
+    struct runtime_list *r = make_runtime_list();
     char token[NODE_TOKEN_MAX];
     uint64_t found = 0;
 
@@ -90,7 +90,7 @@ static void test_forged_tokens(void **state)
     token[strlen(token) - 1] ^= 1;
     assert_int_equal(caller_find(r, token, strlen(token), NULL, &found), ERR_UNAUTHORIZED);
     assert_int_equal(found, 0);
-    roster_release(r);
+    runtime_list_release(r);
 }
 
 static void test_other_tokens(void **state)
@@ -114,8 +114,8 @@ static void test_other_tokens(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_nodes_that_the_roster_shows),
-        cmocka_unit_test(test_a_node_that_the_roster_does_not_show_yet),
+        cmocka_unit_test(test_nodes_that_the_runtime_list_shows),
+        cmocka_unit_test(test_a_node_that_the_runtime_list_does_not_show_yet),
         cmocka_unit_test(test_forged_tokens),
         cmocka_unit_test(test_other_tokens),
     };

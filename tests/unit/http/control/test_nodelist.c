@@ -9,13 +9,13 @@
 #include <cmocka.h>
 
 #include "http/control/nodelist.h"
-#include "roster.h"
+#include "runtime_list.h"
 
 /* Sets a node that lives; `attributes` belongs to the caller. */
-static void set_node(struct roster_node *n, uint64_t id, const char *address,
+static void set_node(struct runtime_list_node *n, uint64_t id, const char *address,
                      const struct buf *attributes)
 {
-    *n = (struct roster_node){
+    *n = (struct runtime_list_node){
         .runtime = {.id = id, .uuid = {(uint8_t)id}, .state = RUNTIME_STARTED},
         .up = true,
         .address = address,
@@ -25,8 +25,8 @@ static void set_node(struct roster_node *n, uint64_t id, const char *address,
     };
 }
 
-static void expect(const struct roster *r, const struct command_attribute *wanted, unsigned count,
-                   const char *text)
+static void expect(const struct runtime_list *r, const struct command_attribute *wanted,
+                   unsigned count, const char *text)
 {
     struct buf out;
 
@@ -46,7 +46,7 @@ static void test_list(void **state)
 {
     struct command_attribute group = {"group", 5, "workers", 7}, zone = {"zone", 4, "a", 1};
     struct command_attribute both[] = {group, zone}, other = {"group", 5, "worker", 6};
-    struct roster *r = calloc(1, sizeof(*r) + 6 * sizeof(r->at[0]));
+    struct runtime_list *r = calloc(1, sizeof(*r) + 6 * sizeof(r->at[0]));
     struct buf none, tags;
     struct nodelist *l;
 
@@ -82,7 +82,7 @@ static void test_list(void **state)
 static void test_longest_node(void **state)
 {
     static const char address[] = "[ffff:ffff:ffff:ffff:ffff:ffff:ffff:ffff]:65535";
-    struct roster *r = calloc(1, sizeof(*r) + sizeof(r->at[0]));
+    struct runtime_list *r = calloc(1, sizeof(*r) + sizeof(r->at[0]));
     struct buf none;
     struct nodelist *l;
 

@@ -1,4 +1,4 @@
-#include "roster.h"
+#include "runtime_list.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -11,9 +11,10 @@
 #include "raft_fsm/registry/registry_nodes.h"
 
 /* Describes the node with its current or last lease. The strings still point into the registry. */
-static struct roster_node describe_node(const struct registry *r, const struct runtime *runtime)
+static struct runtime_list_node describe_node(const struct registry *r,
+                                              const struct runtime *runtime)
 {
-    struct roster_node n = {.runtime = *runtime};
+    struct runtime_list_node n = {.runtime = *runtime};
     struct node_info lease;
 
     if (registry_nodes_find(r, runtime->id, &lease) && lease.state != REGISTRY_NODE_UNLEASED) {
@@ -41,14 +42,15 @@ static const void *keep_text(char **next, const void *text, size_t len)
     return kept;
 }
 
-_Static_assert(sizeof(struct roster) == offsetof(struct roster, at), "no padding before `at`");
+_Static_assert(sizeof(struct runtime_list) == offsetof(struct runtime_list, at),
+               "no padding before `at`");
 
-struct roster *roster_new(const struct registry *r, bool enabled)
+struct runtime_list *runtime_list_new(const struct registry *r, bool enabled)
 {
     const struct runtimes *runtimes = &registry_control(r)->runtimes;
     const struct authority_record *authority = registry_control_authority(r);
-    size_t bytes = sizeof(struct roster) + runtimes->count * sizeof(struct roster_node);
-    struct roster *made = mem_zalloc(1, bytes);
+    size_t bytes = sizeof(struct runtime_list) + runtimes->count * sizeof(struct runtime_list_node);
+    struct runtime_list *made = mem_zalloc(1, bytes);
     char *next;
 
     made->revision = registry_revision(r);
@@ -64,7 +66,7 @@ struct roster *roster_new(const struct registry *r, bool enabled)
     made = mem_resize(made, 1, bytes);
     next = (char *)&made->at[made->count];
     for (unsigned i = 0; i < made->count; i++) {
-        struct roster_node *n = &made->at[i];
+        struct runtime_list_node *n = &made->at[i];
 
         n->address = keep_text(&next, n->address, n->address_len);
         n->attributes = keep_text(&next, n->attributes, n->attributes_len);
@@ -74,28 +76,28 @@ struct roster *roster_new(const struct registry *r, bool enabled)
     return made;
 }
 
-struct roster *roster_empty(void)
+struct runtime_list *runtime_list_empty(void)
 {
-    struct roster *made = mem_zalloc(1, sizeof *made);
+    struct runtime_list *made = mem_zalloc(1, sizeof *made);
 
     atomic_init(&made->references, 1);
     return made;
 }
 
-struct roster *roster_hold(struct roster *r)
+struct runtime_list *runtime_list_hold(struct runtime_list *r)
 {
     atomic_fetch_add_explicit(&r->references, 1, memory_order_relaxed);
     return r;
 }
 
-void roster_release(struct roster *r)
+void runtime_list_release(struct runtime_list *r)
 {
     if (r != NULL && atomic_fetch_sub_explicit(&r->references, 1, memory_order_acq_rel) == 1) {
         free(r);
     }
 }
 
-const struct roster_node *roster_find(const struct roster *r, uint64_t id)
+const struct runtime_list_node *runtime_list_find(const struct runtime_list *r, uint64_t id)
 {
     unsigned low = 0, high = r->count;
 

@@ -1,4 +1,4 @@
-#include "consensus/window.h"
+#include "consensus/pipeline.h"
 
 #include "base/check.h"
 #include "raft_fsm/commands/command.h"
@@ -16,12 +16,12 @@ enum {
     OVERHEAD_BYTES = 256,
 };
 
-static const struct window_entry *newest(const struct window *w)
+static const struct pipeline_entry *newest(const struct pipeline *w)
 {
-    return &w->entries[(w->first + w->count - 1) % WINDOW_ENTRIES_MAX];
+    return &w->entries[(w->first + w->count - 1) % PIPELINE_ENTRIES_MAX];
 }
 
-static uint64_t age_us(const struct window_entry *e, uint64_t now_ms)
+static uint64_t age_us(const struct pipeline_entry *e, uint64_t now_ms)
 {
     if (now_ms <= e->submitted_ms) {
         return 0;
@@ -29,49 +29,49 @@ static uint64_t age_us(const struct window_entry *e, uint64_t now_ms)
     return (now_ms - e->submitted_ms) * US_PER_MS;
 }
 
-enum window_state window_state(const struct window *w, uint64_t now_ms)
+enum pipeline_state pipeline_state(const struct pipeline *w, uint64_t now_ms)
 {
     if (w->count == 0) {
-        return WINDOW_OPEN;
+        return PIPELINE_OPEN;
     }
-    /* An open window has room for any command, and for a mark before it. */
-    if (w->count == WINDOW_ENTRIES_MAX || w->commit_us < SLOW_US ||
-        w->tickets >= WINDOW_TICKETS_MAX ||
-        !window_fits(w, 2, COMMAND_ENCODED_MAX + OVERHEAD_BYTES) ||
+    /* An open pipeline has room for any command, and for a mark before it. */
+    if (w->count == PIPELINE_ENTRIES_MAX || w->commit_us < SLOW_US ||
+        w->tickets >= PIPELINE_TICKETS_MAX ||
+        !pipeline_fits(w, 2, COMMAND_ENCODED_MAX + OVERHEAD_BYTES) ||
         age_us(&w->entries[w->first], now_ms) > OVERDUE_COMMITS * w->commit_us) {
-        return WINDOW_CLOSED;
+        return PIPELINE_CLOSED;
     }
     /* The entries are spread over the time of a commit. */
-    if (age_us(newest(w), now_ms) * WINDOW_ENTRIES_MAX < w->commit_us) {
-        return WINDOW_SOON;
+    if (age_us(newest(w), now_ms) * PIPELINE_ENTRIES_MAX < w->commit_us) {
+        return PIPELINE_SOON;
     }
-    return WINDOW_OPEN;
+    return PIPELINE_OPEN;
 }
 
-bool window_fits(const struct window *w, unsigned commands, size_t bytes)
+bool pipeline_fits(const struct pipeline *w, unsigned commands, size_t bytes)
 {
     return w->commands + commands <= COMMAND_BATCH_COUNT_MAX &&
            w->bytes + bytes + OVERHEAD_BYTES <= COMMAND_BATCH_BYTES_MAX;
 }
 
-unsigned window_next(const struct window *w)
+unsigned pipeline_next(const struct pipeline *w)
 {
-    CHECK(w->count < WINDOW_ENTRIES_MAX);
-    return (w->first + w->count) % WINDOW_ENTRIES_MAX;
+    CHECK(w->count < PIPELINE_ENTRIES_MAX);
+    return (w->first + w->count) % PIPELINE_ENTRIES_MAX;
 }
 
-void window_add(struct window *w, const struct window_entry *e)
+void pipeline_add(struct pipeline *w, const struct pipeline_entry *e)
 {
-    w->entries[window_next(w)] = *e;
+    w->entries[pipeline_next(w)] = *e;
     w->count++;
     w->commands += e->commands;
     w->bytes += e->bytes;
     w->tickets += e->tickets;
 }
 
-void window_remove(struct window *w, bool applied, uint64_t now_ms)
+void pipeline_remove(struct pipeline *w, bool applied, uint64_t now_ms)
 {
-    const struct window_entry *e = &w->entries[w->first];
+    const struct pipeline_entry *e = &w->entries[w->first];
 
     CHECK(w->count > 0);
     if (applied) {
@@ -85,6 +85,6 @@ void window_remove(struct window *w, bool applied, uint64_t now_ms)
     if (w->count == 0) {
         w->first = 0;
     } else {
-        w->first = (w->first + 1) % WINDOW_ENTRIES_MAX;
+        w->first = (w->first + 1) % PIPELINE_ENTRIES_MAX;
     }
 }

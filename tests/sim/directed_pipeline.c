@@ -1,5 +1,5 @@
 /*
- * Several log entries (consensus/window.h) and rounds of the read gate in flight, between real
+ * Several log entries (consensus/pipeline.h) and rounds of the read gate in flight, between real
  * replicas that are far apart.
  */
 #include <setjmp.h>
@@ -53,8 +53,8 @@ static void watch(struct node *leader)
             calls[i].took_us = w->now_us - calls[i].began_us;
         }
     }
-    if (leader->up && consensus_of(leader)->window.count > most_in_flight) {
-        most_in_flight = consensus_of(leader)->window.count;
+    if (leader->up && consensus_of(leader)->pipeline.count > most_in_flight) {
+        most_in_flight = consensus_of(leader)->pipeline.count;
     }
 }
 
@@ -118,10 +118,11 @@ static void a_write_takes_one_round_trip(void **state)
     finish(leader);
     assert_int_equal(count_with(ERR_OK), CALLS);
     assert_in_range(longest_ms(), ROUND_TRIP_MS - 1, ROUND_TRIP_MS * 11 / 10);
-    assert_in_range(most_in_flight, WINDOW_ENTRIES_MAX * 3 / 4, WINDOW_ENTRIES_MAX);
+    assert_in_range(most_in_flight, PIPELINE_ENTRIES_MAX * 3 / 4, PIPELINE_ENTRIES_MAX);
 }
 
-/* libraft commits nothing until the window is full, and its newest entry has been acknowledged. */
+/* libraft commits nothing until the pipeline is full, and its newest entry has been
+ * acknowledged. */
 static void r18_off_takes_two_round_trips(void **state)
 {
     struct node *leader = begin(MS(ROUND_TRIP_MS));
@@ -144,9 +145,9 @@ static void a_fast_network_has_one_entry_in_flight(void **state)
     assert_int_equal(most_in_flight, 1);
 }
 
-/* The writes in the window have an unknown outcome. Later ones stay in the queue, and certainly had
- * no effect. */
-static void a_leader_without_a_majority_fills_the_window_once(void **state)
+/* The writes in the pipeline have an unknown outcome. Later ones stay in the queue, and certainly
+ * had no effect. */
+static void a_leader_without_a_majority_fills_the_pipeline_once(void **state)
 {
     struct node *leader = begin(MS(ROUND_TRIP_MS));
 
@@ -158,8 +159,8 @@ static void a_leader_without_a_majority_fills_the_window_once(void **state)
     }
     write_steadily(leader, CALLS);
     finish(leader);
-    assert_int_equal(most_in_flight, WINDOW_ENTRIES_MAX);
-    assert_in_range(count_with(ERR_OUTCOME_UNKNOWN), WINDOW_ENTRIES_MAX, 2 * ROUND_TRIP_MS);
+    assert_int_equal(most_in_flight, PIPELINE_ENTRIES_MAX);
+    assert_in_range(count_with(ERR_OUTCOME_UNKNOWN), PIPELINE_ENTRIES_MAX, 2 * ROUND_TRIP_MS);
     assert_int_equal(count_with(ERR_OUTCOME_UNKNOWN) + count_with(ERR_NO_LEADER), CALLS);
 }
 
@@ -305,7 +306,7 @@ int main(void)
         cmocka_unit_test_teardown(a_write_takes_one_round_trip, end),
         cmocka_unit_test_teardown(r18_off_takes_two_round_trips, end),
         cmocka_unit_test_teardown(a_fast_network_has_one_entry_in_flight, end),
-        cmocka_unit_test_teardown(a_leader_without_a_majority_fills_the_window_once, end),
+        cmocka_unit_test_teardown(a_leader_without_a_majority_fills_the_pipeline_once, end),
         cmocka_unit_test_teardown(a_refusal_waits_for_the_entries_in_flight, end),
         cmocka_unit_test_teardown(a_read_does_not_wait_for_an_earlier_round, end),
         cmocka_unit_test_teardown(the_slowest_follower_serves_a_read_once_it_has_the_entry, end),
@@ -314,5 +315,5 @@ int main(void)
         cmocka_unit_test_teardown(a_crowd_of_writers_needs_no_messages_for_commits, end),
     };
 
-    return cmocka_run_group_tests_name("window, directed", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("pipeline, directed", tests, NULL, NULL);
 }

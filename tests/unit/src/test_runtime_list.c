@@ -1,5 +1,5 @@
 /* What HTTP threads learn of lunatic nodes, and how they get it from the service. */
-#include "roster.h"
+#include "runtime_list.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -13,7 +13,7 @@
 #include "raft_fsm/registry/registry.h"
 #include "service.h"
 
-static const uint8_t hash_key[16] = "test roster....";
+static const uint8_t hash_key[16] = "test runtimes..";
 
 enum { NOW_MS = 1000000 };
 
@@ -63,7 +63,7 @@ static uint64_t start(struct registry *r, uint64_t id, const char *address)
     return apply(r, &c);
 }
 
-static void assert_address(const struct roster_node *n, const char *address)
+static void assert_address(const struct runtime_list_node *n, const char *address)
 {
     assert_int_equal(n->address_len, strlen(address));
     assert_memory_equal(n->address, address, n->address_len);
@@ -75,32 +75,32 @@ static void test_shows_nodes_and_authority(void **state)
     const uint64_t first = join(r, 1), second = join(r, 2), third = join(r, 3);
     const struct command leave = {.op = COMMAND_RUNTIME_REMOVE, .node_id = third};
     const uint64_t lease = start(r, first, "10.0.0.1:1025");
-    struct roster *seen;
+    struct runtime_list *seen;
 
     (void)state;
     start(r, third, "10.0.0.3:1025");
     start(r, 1000000, "10.0.0.4:1025"); /* no lunatic node */
     apply(r, &leave);
-    seen = roster_new(r, true);
-    registry_free(r); /* the roster borrows nothing */
+    seen = runtime_list_new(r, true);
+    registry_free(r); /* the runtime list borrows nothing */
 
     assert_true(seen->enabled);
     assert_int_equal(seen->authority.kind, AUTHORITY_KEY);
     assert_memory_equal(seen->authority.key, "a private key", 13);
     assert_int_equal(seen->count, 3);
-    assert_null(roster_find(seen, 1000000));
-    assert_true(roster_find(seen, first)->up);
-    assert_int_equal(roster_find(seen, first)->revision, lease);
-    assert_int_equal(roster_find(seen, first)->ttl_ms, 20000);
-    assert_address(roster_find(seen, first), "10.0.0.1:1025");
-    assert_int_equal(roster_find(seen, first)->runtime.uuid[0], 1);
-    assert_false(roster_find(seen, second)->up);
-    assert_int_equal(roster_find(seen, second)->ttl_ms, 0);
-    assert_int_equal(roster_find(seen, second)->runtime.state, RUNTIME_REGISTERED);
-    assert_false(roster_find(seen, third)->up);
-    assert_int_equal(roster_find(seen, third)->runtime.state, RUNTIME_REMOVED);
-    assert_address(roster_find(seen, third), "10.0.0.3:1025");
-    roster_release(seen);
+    assert_null(runtime_list_find(seen, 1000000));
+    assert_true(runtime_list_find(seen, first)->up);
+    assert_int_equal(runtime_list_find(seen, first)->revision, lease);
+    assert_int_equal(runtime_list_find(seen, first)->ttl_ms, 20000);
+    assert_address(runtime_list_find(seen, first), "10.0.0.1:1025");
+    assert_int_equal(runtime_list_find(seen, first)->runtime.uuid[0], 1);
+    assert_false(runtime_list_find(seen, second)->up);
+    assert_int_equal(runtime_list_find(seen, second)->ttl_ms, 0);
+    assert_int_equal(runtime_list_find(seen, second)->runtime.state, RUNTIME_REGISTERED);
+    assert_false(runtime_list_find(seen, third)->up);
+    assert_int_equal(runtime_list_find(seen, third)->runtime.state, RUNTIME_REMOVED);
+    assert_address(runtime_list_find(seen, third), "10.0.0.3:1025");
+    runtime_list_release(seen);
 }
 
 static void count_wake(void *data)
@@ -108,28 +108,28 @@ static void count_wake(void *data)
     (*(unsigned *)data)++;
 }
 
-static void test_service_returns_the_last_roster(void **state)
+static void test_service_returns_the_last_runtime_list(void **state)
 {
     struct registry *r = make_registry();
     unsigned wakes = 0;
     struct service *service = service_new(7, count_wake, &wakes);
     struct service_port *port = service_attach(service, count_wake, &wakes);
-    struct roster *before = service_roster(port), *after;
+    struct runtime_list *before = service_runtime_list(port), *after;
 
     (void)state;
     assert_int_equal(before->count, 0);
     assert_false(before->enabled);
     join(r, 1);
-    service_set_roster(service, roster_new(r, true));
+    service_set_runtime_list(service, runtime_list_new(r, true));
     assert_int_equal(wakes, 1);
-    after = service_roster(port);
+    after = service_runtime_list(port);
     assert_int_equal(after->count, 1);
     assert_int_equal(before->count, 0); /* still readable */
-    roster_release(before);
+    runtime_list_release(before);
     service_detach(port);
     service_free(service);
     assert_int_equal(after->count, 1);
-    roster_release(after);
+    runtime_list_release(after);
     registry_free(r);
 }
 
@@ -137,7 +137,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_shows_nodes_and_authority),
-        cmocka_unit_test(test_service_returns_the_last_roster),
+        cmocka_unit_test(test_service_returns_the_last_runtime_list),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
