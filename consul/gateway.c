@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 #include "base/utf8.h"
-#include "client/c/moves.h"
+#include "client/c/cluster_switch.h"
 #include "consul/agent/services.h"
 #include "consul/agent/upkeep.h"
 #include "consul/catalog/catalog.h"
@@ -132,14 +132,14 @@ void gateway_on_trouble(void *data, const struct callsign_trouble *trouble)
 }
 
 /* The watch gets a reset, which wakes the blocked reads, and outdates the copies of the catalog. */
-static void on_gateway_move(void *data)
+static void on_gateway_switch(void *data)
 {
     struct store *store = data;
 
     cache_forget_all();
     store->has_revision = false;
     store->revision = 0;
-    store->moves++;
+    store->switches++;
 }
 
 static void tick_until_stopped(struct front_server *front, const sigset_t *signals)
@@ -193,11 +193,11 @@ static void run_parts(struct task *t, struct front_server *front, struct consul_
     /* Blocked reads leave some connections for renewals and writes. */
     const unsigned waiters_max = front->lobby.connections_max / 4 * 3;
     struct store *store = t->store;
-    struct move_listener listener = {.on_move = on_gateway_move, .data = store};
+    struct switch_listener listener = {.on_switch = on_gateway_switch, .data = store};
     struct upkeep *upkeep;
 
     store_init(store);
-    moves_add_listener(store->client, &listener);
+    cluster_switch_add_listener(store->client, &listener);
     store->node_name = config->node_name;
     store->datacenter = config->datacenter;
     store->pairs = cache_new_for_pairs();
@@ -214,7 +214,7 @@ static void run_parts(struct task *t, struct front_server *front, struct consul_
     callsign_cancel(store->client);
     upkeep_stop(upkeep);
     changes_stop(store->changes);
-    moves_remove_listener(store->client, &listener);
+    cluster_switch_remove_listener(store->client, &listener);
     convoy_free(store->convoy);
     records_free(store->records);
     cache_free(store->sessions);

@@ -131,7 +131,7 @@ bool call_begin(struct call *call, struct callsign *c, uint32_t timeout_ms,
     }
     *call = (struct call){.c = c, .answer = a, .request.session = c->session};
     call->request.http.ending = c->ending;
-    call->request.moves = transport_moves(c->transport);
+    call->request.switches = transport_switches(c->transport);
     call->channel = transport_take(c->transport, &c->session);
     if (call->channel == NULL) {
         (void)call_finish(a, CALLSIGN_FAILED, "no_memory", "out of memory");
@@ -378,11 +378,11 @@ static void send_in_series(struct call *call, struct transport_result *ret_sent)
 
     if (series != NULL && series->has_begun) {
         call->request.is_bound = true;
-        call->request.moves = series->moves;
+        call->request.switches = series->switches;
     }
     transport_do(call->c->transport, call->channel, &call->request, ret_sent);
     if (series != NULL) {
-        *series = (struct call_series){.has_begun = true, .moves = ret_sent->moves};
+        *series = (struct call_series){.has_begun = true, .switches = ret_sent->switches};
     }
 }
 

@@ -65,7 +65,7 @@ typedef bool (*call_take_cb)(struct call *call, const void *data);
 /* Calls whose results must come from one cluster, such as the pages of a list. Begins as zero. */
 struct call_series {
     bool has_begun;
-    unsigned moves;
+    unsigned switches;
 };
 
 struct call {

@@ -4,8 +4,8 @@
 #include "base/utf8.h"
 #include "client/c/base64.h"
 #include "client/c/call.h"
+#include "client/c/cluster_switch.h"
 #include "client/c/local/local.h"
-#include "client/c/moves.h"
 #include "client/callsign.h"
 
 enum { OP_RESERVED_N = 1, BATCH_RESERVED_N = 3, RANGE_RESERVED_N = 3 };
@@ -330,9 +330,10 @@ static bool check_guards(struct call *call, const struct callsign_batch *batch,
 {
     for (size_t i = 0; i < batch->ops_count; i++) {
         const struct callsign_op *op = &batch->ops[i];
-        const struct move_listener_grant guard = {op->env_id, op->name, op->if_revision};
+        const struct switch_listener_grant guard = {op->env_id, op->name, op->if_revision};
 
-        if (op->kind == CALLSIGN_OP_GUARD && !moves_check_guard(call->c, &guard, call->answer)) {
+        if (op->kind == CALLSIGN_OP_GUARD &&
+            !cluster_switch_check_guard(call->c, &guard, call->answer)) {
             if (ret_refused_index != NULL) {
                 *ret_refused_index = i;
             }

@@ -2,7 +2,7 @@
 #include <string.h>
 
 #include "client/c/call.h"
-#include "client/c/moves.h"
+#include "client/c/cluster_switch.h"
 #include "client/c/value_doc.h"
 #include "client/callsign.h"
 
@@ -99,9 +99,9 @@ static enum callsign_result change_value(struct callsign *c,
     }
     put_key(call.target, change->key, change->env_id);
     if (change->lock != NULL) {
-        const struct move_listener_grant guard = {change->env_id, change->lock, change->token};
+        const struct switch_listener_grant guard = {change->env_id, change->lock, change->token};
 
-        if (!moves_check_guard(c, &guard, a)) {
+        if (!cluster_switch_check_guard(c, &guard, a)) {
             return call_end(&call);
         }
         call_put_text(call.target, "&lock=", change->lock);

@@ -33,10 +33,10 @@
 #include "base/thread.h"
 #include "client/c/base64.h"
 #include "client/c/call.h"
+#include "client/c/cluster_switch.h"
 #include "client/c/local/local.h"
 #include "client/c/mark.h"
 #include "client/c/mirror/mirror.h"
-#include "client/c/moves.h"
 #include "client/c/net/members/scouts.h"
 #include "client/c/net/members/tour.h"
 #include "client/c/net/sse.h"
@@ -51,7 +51,7 @@ struct event_stream {
     struct watch *watch;
     struct tour tour;
     size_t index;       /* the endpoint of the last attempt */
-    unsigned moves;     /* those of the handle before `place` */
+    unsigned switches;  /* those of the handle before `place` */
     bool is_foreign;    /* this stream has turned out to be of another cluster */
     uint64_t resume_ms; /* the end of the pause before the next attempt */
     uint64_t broken_ms; /* when the last stream ended, or the watch began */
@@ -773,7 +773,7 @@ static bool advance_watch(struct event_stream *s, struct channel *ch)
     return try_endpoint(s, ch);
 }
 
-static void on_watch_move(void *data)
+static void on_watch_switch(void *data)
 {
     struct watch *w = data;
 
@@ -789,8 +789,8 @@ static void begin_in_cluster(struct event_stream *s, struct channel *ch)
 
     endpoints_release(s->tour.set);
     transport_begin_tour(w->c->transport, &s->tour);
-    if (s->moves != s->tour.set->moves) {
-        s->moves = s->tour.set->moves;
+    if (s->switches != s->tour.set->switches) {
+        s->switches = s->tour.set->switches;
         forget_place(s);
     }
     s->broken_ms = clock_now_ms();
@@ -809,19 +809,19 @@ static void follow(struct event_stream *s, struct channel *ch)
 {
     const struct callsign *c = s->watch->c;
     const uint64_t deadline_ms = clock_now_ms() + c->timeout_ms;
-    struct move_listener listener = {.on_move = on_watch_move, .data = s->watch};
+    struct switch_listener listener = {.on_switch = on_watch_switch, .data = s->watch};
 
-    s->moves = moves_count(c);
+    s->switches = cluster_switch_count(c);
     transport_await_cache_check(c->transport, c->cancel, deadline_ms);
     transport_catch_up(c->transport, c->cancel, deadline_ms);
-    moves_add_listener(c, &listener);
+    cluster_switch_add_listener(c, &listener);
     begin_in_cluster(s, ch);
     while (advance_watch(s, ch)) {
-        if (s->moves != moves_count(c)) {
+        if (s->switches != cluster_switch_count(c)) {
             begin_in_cluster(s, ch);
         }
     }
-    moves_remove_listener(c, &listener);
+    cluster_switch_remove_listener(c, &listener);
     endpoints_release(s->tour.set);
 }
 

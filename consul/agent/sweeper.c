@@ -85,8 +85,8 @@ static void sweep_if_due(struct sweeper *s, struct task *t)
 
 void sweeper_tick(struct sweeper *s, struct task *t)
 {
-    if (s->moves != t->store->moves) {
-        *s = (struct sweeper){.moves = t->store->moves};
+    if (s->switches != t->store->switches) {
+        *s = (struct sweeper){.switches = t->store->switches};
     }
     sweep_if_due(s, t);
 }

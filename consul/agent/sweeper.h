@@ -19,7 +19,7 @@ enum {
 
 struct sweeper {
     struct session session;
-    unsigned moves; /* store.moves at the last tick */
+    unsigned switches; /* store.switches at the last tick */
     uint64_t ticks;
     uint64_t revisions[SWEEPER_AGE_TICKS]; /* of the last ticks */
     uint64_t clean_revision;               /* at this one, nothing was left to do */

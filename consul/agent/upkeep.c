@@ -30,7 +30,7 @@ struct upkeep {
     struct upkeep_job jobs[JOBS_N];
     bool adopted;            /* only for renew_sessions() */
     uint64_t swept_revision; /* only for sweep_uploads() */
-    unsigned swept_moves;    /* only for sweep_uploads(): store.moves at that revision */
+    unsigned swept_switches; /* only for sweep_uploads(): store.switches at that revision */
     struct sweeper sweeper;  /* only for sweep_keys() */
 
     pthread_mutex_t lock; /* for all that follows */
@@ -136,8 +136,8 @@ static void sweep_uploads(struct upkeep *u)
     struct task t;
 
     task_init(&t, u->store);
-    if (u->swept_moves != u->store->moves) {
-        u->swept_moves = u->store->moves;
+    if (u->swept_switches != u->store->switches) {
+        u->swept_switches = u->store->switches;
         u->swept_revision = 0;
     }
     parts_sweep(&t, &u->swept_revision);

@@ -53,7 +53,7 @@ static bool read_with_fallback(struct task *t, void *data, struct changes_view *
 
 static bool is_index_of_former_cluster(const struct task *t, const struct changes_view *view)
 {
-    return t->moves > 0 && !t->is_stale && t->after > view->revision;
+    return t->switches > 0 && !t->is_stale && t->after > view->revision;
 }
 
 /* The client's index means nothing after a move to another cluster, so the read does not block. */
@@ -61,12 +61,12 @@ bool changes_stale_read(struct task *t, void *data, struct changes_view *view, c
 {
     if (!t->has_read) {
         t->has_read = true;
-        t->moves = t->store->moves;
+        t->switches = t->store->switches;
     }
     if (!read_with_fallback(t, data, view, read)) {
         return false;
     }
-    if (t->store->moves != t->moves || is_index_of_former_cluster(t, view)) {
+    if (t->store->switches != t->switches || is_index_of_former_cluster(t, view)) {
         t->after = 0;
     }
     return true;

@@ -51,7 +51,7 @@ struct store {
     struct changes *changes;
     struct convoy *convoy;
     _Atomic uint64_t revision; /* of the last result */
-    atomic_uint moves;         /* how often the client has moved to another cluster */
+    atomic_uint switches;      /* how often the client has moved to another cluster */
     atomic_bool has_revision;  /* the cluster is known not to be new */
     atomic_bool is_ready;      /* the last store_check_cluster() has succeeded */
 

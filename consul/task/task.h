@@ -40,7 +40,7 @@ struct task {
     bool vital;           /* it uses reserved connections, as for the renewal of a lease */
     int client_fd;        /* a blocking read ends when this socket is closed; -1: none */
     bool has_read;        /* a blocking read has had its first result */
-    unsigned moves;       /* store.moves before that */
+    unsigned switches;    /* store.switches before that */
 
     /* The request. Its strings are UTF-8. */
     const char *literal_path; /* decoded */

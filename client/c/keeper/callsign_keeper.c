@@ -28,8 +28,8 @@
 
 #include "base/clock.h"
 #include "base/thread.h"
+#include "client/c/cluster_switch.h"
 #include "client/c/lock/locker.h"
-#include "client/c/moves.h"
 
 enum {
     RETRY_MS = 500,
@@ -181,8 +181,8 @@ static void begin_lease(struct callsign_keeper *k, struct lease_beat beat)
     k->answered_ms = clock_now_ms();
     atomic_store(&k->ttl_ms, beat.ttl_ms);
     atomic_store(&k->end_ms, beat.sent_ms + beat.ttl_ms);
-    atomic_store(&k->renewed_moves, k->asked_moves);
-    beat.moves = k->asked_moves;
+    atomic_store(&k->renewed_switches, k->asked_switches);
+    beat.switches = k->asked_switches;
     beat.revision = 0;
     if (k->answer.has_revision) {
         beat.revision = k->answer.revision;
@@ -193,11 +193,11 @@ static void begin_lease(struct callsign_keeper *k, struct lease_beat beat)
 
 uint64_t callsign_keeper_left_ms(const struct callsign_keeper *k)
 {
-    const unsigned moves = atomic_load(&k->renewed_moves);
+    const unsigned switches = atomic_load(&k->renewed_switches);
     uint64_t end_ms = atomic_load(&k->end_ms);
     uint64_t now_ms = clock_now_ms();
 
-    if (moves != moves_count(&k->steady)) {
+    if (switches != cluster_switch_count(&k->steady)) {
         return 0;
     }
     return now_ms < end_ms && !call_is_inherited(&k->steady) ? end_ms - now_ms : 0;
@@ -224,7 +224,7 @@ static uint64_t renew(struct callsign_keeper *k, struct lease_beat beat)
 {
     const uint64_t due_ms = beat.sent_ms + heartbeat_interval_ms(k, beat.ttl_ms);
     const uint64_t now_ms = clock_now_ms();
-    const bool has_moved = k->asked_moves != atomic_load(&k->renewed_moves);
+    const bool has_moved = k->asked_switches != atomic_load(&k->renewed_switches);
     bool must_report = has_lease(k) && (k->silent || k->refused);
 
     begin_lease(k, beat);
@@ -438,11 +438,11 @@ static void tend_names(struct callsign_keeper *k)
 
 static void notice_move(struct callsign_keeper *k)
 {
-    const unsigned before = k->asked_moves;
+    const unsigned before = k->asked_switches;
 
-    k->asked_moves = moves_count(&k->steady);
-    if (k->asked_moves != before && k->owner.on_move != NULL) {
-        k->owner.on_move(k->owner.data);
+    k->asked_switches = cluster_switch_count(&k->steady);
+    if (k->asked_switches != before && k->owner.on_switch != NULL) {
+        k->owner.on_switch(k->owner.data);
     }
 }
 
@@ -479,7 +479,7 @@ static void *run(void *data)
 
 static void free_keeper(struct callsign_keeper *k)
 {
-    moves_remove_listener(&k->steady, &k->listener);
+    cluster_switch_remove_listener(&k->steady, &k->listener);
     locker_free(k->locker);
     holdings_fini(&k->holdings);
     (void)pthread_cond_destroy(&k->wake);
@@ -554,10 +554,10 @@ static struct callsign_keeper *new_keeper(struct callsign *c, const struct calls
         free_keeper(k);
         return NULL;
     }
-    k->listener = locker_move_listener(k->locker);
-    moves_add_listener(c, &k->listener);
-    k->asked_moves = moves_count(c);
-    locker_keep_quiet(k->locker, moves_quiet_ms(c, node->ttl_ms));
+    k->listener = locker_switch_listener(k->locker);
+    cluster_switch_add_listener(c, &k->listener);
+    k->asked_switches = cluster_switch_count(c);
+    locker_keep_quiet(k->locker, cluster_switch_quiet_ms(c, node->ttl_ms));
     return k;
 }
 

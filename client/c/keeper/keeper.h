@@ -33,7 +33,7 @@ enum keeper_phase {
 /* Callbacks and settings from the code that starts a keeper. */
 struct keeper_owner {
     callsign_node_cb on_event;
-    void (*on_move)(void *data); /* the handle has moved to another cluster; may be NULL */
+    void (*on_switch)(void *data); /* the handle has moved to another cluster; may be NULL */
     /* Called after each heartbeat that was answered, with a handle for short requests. The
      * heartbeat counts only if it returns true. NULL: each one counts. */
     bool (*on_heartbeat)(void *data, struct callsign *c);
@@ -83,9 +83,9 @@ struct callsign_keeper {
 
     struct holdings holdings;
     struct locker *locker;
-    struct move_listener listener;    /* that of the locker */
-    unsigned asked_moves;             /* moves_count() before the last request about the lease */
-    atomic_uint renewed_moves;        /* moves_count() before the last successful one */
+    struct switch_listener listener; /* that of the locker */
+    unsigned asked_switches; /* cluster_switch_count() before the last request about the lease */
+    atomic_uint renewed_switches;     /* cluster_switch_count() before the last successful one */
     atomic_uint_fast64_t end_ms;      /* the lease lasts at least until then; 0: it was lost */
     atomic_uint_fast64_t incarnation; /* the current incarnation, or 0 */
     _Atomic(uint32_t) ttl_ms;         /* node.ttl_ms, or less if the lease was shortened */

@@ -26,7 +26,7 @@ struct lease_tally {
 /* A request about the lease that has succeeded. */
 struct lease_beat {
     uint64_t sent_ms;
-    unsigned moves;       /* moves_count() before it was sent */
+    unsigned switches;    /* cluster_switch_count() before it was sent */
     uint64_t incarnation; /* 0: none */
     uint64_t revision;    /* 0: not known */
     uint32_t ttl_ms;      /* how long the lease lasts from `sent_ms` */

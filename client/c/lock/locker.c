@@ -7,8 +7,8 @@
 
 #include "base/clock.h"
 #include "base/thread.h"
+#include "client/c/cluster_switch.h"
 #include "client/c/mirror/mirror.h"
-#include "client/c/moves.h"
 
 /* Condition variables do not count the time in which the machine is suspended, but deadlines do. So
  * the lease clock and the wall clock are read at this interval. */
@@ -239,7 +239,7 @@ struct locker *locker_new(const struct callsign *c, const struct callsign_node *
 void locker_renew(struct locker *l, const struct lease_beat *beat)
 {
     enter_locker(l);
-    if (beat->moves == moves_count(&l->c)) {
+    if (beat->switches == cluster_switch_count(&l->c)) {
         tickets_renew(&l->tickets, beat, clock_now_ms());
     }
     l->renewals++;
@@ -258,7 +258,7 @@ void locker_lose(struct locker *l, const struct callsign_answer *end)
     leave_locker(l);
 }
 
-static void on_locker_move(void *data)
+static void on_locker_switch(void *data)
 {
     struct locker *l = data;
     const struct list *all = &l->tickets.all;
@@ -275,7 +275,7 @@ static void on_locker_move(void *data)
     leave_locker(l);
 }
 
-static bool has_former_grant(void *data, const struct move_listener_grant *grant)
+static bool has_former_grant(void *data, const struct switch_listener_grant *grant)
 {
     struct locker *l = data;
     bool is_found = false;
@@ -291,10 +291,10 @@ static bool has_former_grant(void *data, const struct move_listener_grant *grant
     return is_found;
 }
 
-struct move_listener locker_move_listener(struct locker *l)
+struct switch_listener locker_switch_listener(struct locker *l)
 {
-    return (struct move_listener){
-        .on_move = on_locker_move, .has_former_grant = has_former_grant, .data = l};
+    return (struct switch_listener){
+        .on_switch = on_locker_switch, .has_former_grant = has_former_grant, .data = l};
 }
 
 struct tickets_past locker_past(struct locker *l)

@@ -99,8 +99,8 @@ void locker_renew(struct locker *l, const struct lease_beat *beat);
  * otherwise the reason why it will not. */
 void locker_lose(struct locker *l, const struct callsign_answer *end);
 
-/* Returns the callbacks for moves_add_listener(). */
-struct move_listener locker_move_listener(struct locker *l);
+/* Returns the callbacks for cluster_switch_add_listener(). */
+struct switch_listener locker_switch_listener(struct locker *l);
 
 /* Whether the listener asks for the heartbeats, so that they use the connection of its polls. The
  * keeper then sends one on its own only after locker_interval_ms(), when a poll is overdue. */

@@ -26,9 +26,9 @@
 #include <sys/param.h>
 
 #include "base/clock.h"
+#include "client/c/cluster_switch.h"
 #include "client/c/keeper/lease.h"
 #include "client/c/lock/candidate.h"
-#include "client/c/moves.h"
 
 enum {
     BEGIN_POLL_INTERVAL_MS = 50, /* between checks whether the work can begin */
@@ -159,7 +159,7 @@ static void on_node(void *data, enum callsign_node_event event)
     }
 }
 
-static void on_node_move(void *data)
+static void on_node_switch(void *data)
 {
     candidate_lose(data, CALLSIGN_LOSS_NO_PROOF);
 }
@@ -259,7 +259,7 @@ static bool await_begin(struct callsign_leadership *l, struct callsign_answer *a
 
     /* Heartbeats that do not see the token were sent before this confirmation. */
     atomic_store(&l->token, a->entry.revision);
-    k->past.quiet_ms = MAX(k->past.quiet_ms, moves_quiet_ms(&k->c, k->lead.ttl_ms));
+    k->past.quiet_ms = MAX(k->past.quiet_ms, cluster_switch_quiet_ms(&k->c, k->lead.ttl_ms));
     do {
         if (!confirmed) {
             confirmed = confirm_name(l, &k->c, &read);
@@ -343,7 +343,7 @@ static struct callsign_watcher *guard(struct callsign_leadership *l)
 static bool try_without_lock(struct candidate *k, void *data, struct callsign_answer *a)
 {
     const struct keeper_owner owner = {.on_event = on_node,
-                                       .on_move = on_node_move,
+                                       .on_switch = on_node_switch,
                                        .on_heartbeat = on_heartbeat,
                                        .expires_early = true};
     struct lockless_node node = {.rivals = data};

@@ -27,9 +27,9 @@
 #include "base/thread.h"
 #include "client/c/call.h"
 #include "client/c/cancel.h"
+#include "client/c/cluster_switch.h"
 #include "client/c/mirror/mirror.h"
 #include "client/c/mirror/mirror_probe.h"
-#include "client/c/moves.h"
 #include "client/c/watch.h"
 
 enum {
@@ -47,7 +47,7 @@ struct callsign_mirror {
     struct cancel ending;        /* cancels the requests of `inner` */
     struct mirror mirror;        /* changed with `changing` held */
     atomic_bool is_used;         /* there was a lookup since the last probe */
-    struct move_listener listener;
+    struct switch_listener listener;
     bool has_moved; /* the watcher began in a former cluster; needs `changing` */
 
     struct callsign_watch watch;
@@ -91,7 +91,7 @@ static void hurry(struct callsign_mirror *m)
 
 /* --- The watch ------------------------------------------------------------------------ */
 
-static void on_mirror_move(void *data)
+static void on_mirror_switch(void *data)
 {
     struct callsign_mirror *m = data;
 
@@ -307,7 +307,7 @@ static void *run(void *data)
 
 static void free_mirror(struct callsign_mirror *m)
 {
-    moves_remove_listener(&m->inner, &m->listener);
+    cluster_switch_remove_listener(&m->inner, &m->listener);
     mirror_fini(&m->mirror);
     (void)pthread_cond_destroy(&m->moved);
     (void)pthread_cond_destroy(&m->wake);
@@ -354,8 +354,8 @@ static struct callsign_mirror *new_mirror(struct callsign *c,
     (void)pthread_mutex_init(&m->lock, NULL);
     thread_cond_init(&m->wake);
     thread_cond_init(&m->moved);
-    m->listener = (struct move_listener){.on_move = on_mirror_move, .data = m};
-    moves_add_listener(c, &m->listener);
+    m->listener = (struct switch_listener){.on_switch = on_mirror_switch, .data = m};
+    cluster_switch_add_listener(c, &m->listener);
     if (mirroring->prefix != NULL && m->prefix == NULL) {
         free_mirror(m);
         return NULL;

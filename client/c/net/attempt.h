@@ -114,7 +114,7 @@ struct channel_request {
      * a response counts unless it shows another cluster. */
     bool may_be_older;
     bool reports_foreign;
-    unsigned moves; /* those of the client; a connection from before the last one is not used */
+    unsigned switches; /* those of the client; a connection from before the last one is not used */
 };
 
 /* Owned by the channel; valid until its next attempt. */

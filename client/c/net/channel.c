@@ -511,8 +511,8 @@ enum channel_attempt channel_try(struct channel *ch, const char *endpoint,
     bool is_outdated;
     bool sent = false;
 
-    if (ch->connection->moves != request->moves) {
-        ch->connection->moves = request->moves;
+    if (ch->connection->switches != request->switches) {
+        ch->connection->switches = request->switches;
         connection_close(ch->connection);
     }
     /* A kept connection may turn out to be closed only after the request was sent. */

@@ -50,7 +50,7 @@ struct connection {
     struct sockaddr_storage hint; /* address to try first next time; unset if its family is 0 */
     bool skips_hint;              /* begin with the address after `hint` instead */
     uint64_t used_ms;             /* when the last request began */
-    unsigned moves;               /* as in that request */
+    unsigned switches;            /* as in that request */
     uint64_t handshake_ms;        /* time that an unfinished handshake has left; 0: there is none */
     bool is_tls;                  /* libcurl has to read and write */
     uint64_t block_ms;            /* receive timeout of the socket; 0: none */

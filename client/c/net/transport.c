@@ -405,7 +405,7 @@ void transport_resolve_ahead(const struct transport *t)
 /* With the lock held. Takes the reference to `set`. */
 static void install_endpoints(struct transport *t, struct endpoints *set)
 {
-    set->moves = transport_moves(t);
+    set->switches = transport_switches(t);
     memcpy(t->own, set->learning.own.cluster, sizeof(t->own));
     atomic_store(&t->set->is_replaced, true);
     endpoints_release(t->set);
@@ -449,7 +449,7 @@ bool transport_admits(struct transport *t, const struct endpoints *set, const ch
     struct learning_list list;
     bool is_own;
 
-    if (set->moves != transport_moves(t)) {
+    if (set->switches != transport_switches(t)) {
         return false;
     }
     if (json[0] == '\0' || t->config.fixed_endpoints || !learning_parse(json, &list)) {
@@ -478,7 +478,7 @@ void transport_learn(struct transport *t, const struct endpoints *set, size_t in
     }
     (void)pthread_mutex_lock(&t->lock);
     learning = t->set->learning;
-    if (set->moves == transport_moves(t) && learning_take(&learning, index, json)) {
+    if (set->switches == transport_switches(t) && learning_take(&learning, index, json)) {
         keep_cached_ips(t, &learning);
         transport_replace_endpoints(t, &learning);
     }
@@ -556,7 +556,7 @@ void transport_note_round_trip(struct transport *t, uint64_t ms)
 
 /* --- Moves -------------------------------------------------------------------------------- */
 
-void transport_add_listener(struct transport *t, struct move_listener *listener)
+void transport_add_listener(struct transport *t, struct switch_listener *listener)
 {
     (void)pthread_mutex_lock(&t->lock);
     list_push_back(&t->listeners, &listener->link);
@@ -564,7 +564,7 @@ void transport_add_listener(struct transport *t, struct move_listener *listener)
     (void)pthread_mutex_unlock(&t->lock);
 }
 
-void transport_remove_listener(struct transport *t, struct move_listener *listener)
+void transport_remove_listener(struct transport *t, struct switch_listener *listener)
 {
     (void)pthread_mutex_lock(&t->lock);
     list_remove(&listener->link);
@@ -574,13 +574,13 @@ void transport_remove_listener(struct transport *t, struct move_listener *listen
 void transport_tell_listeners(struct list *listeners)
 {
     for (struct list *at = listeners->next; at != listeners; at = at->next) {
-        const struct move_listener *listener = LIST_ENTRY(at, struct move_listener, link);
+        const struct switch_listener *listener = LIST_ENTRY(at, struct switch_listener, link);
 
-        listener->on_move(listener->data);
+        listener->on_switch(listener->data);
     }
 }
 
-bool transport_move(struct transport *t, const struct learning *learning)
+bool transport_switch(struct transport *t, const struct learning *learning)
 {
     struct endpoints *set = endpoints_new(learning, &t->config, NULL);
 
@@ -588,7 +588,7 @@ bool transport_move(struct transport *t, const struct learning *learning)
         return false;
     }
     atomic_store(&t->moved_ms, clock_now_ms());
-    atomic_fetch_add(&t->moves, 1);
+    atomic_fetch_add(&t->switches, 1);
     transport_tell_listeners(&t->listeners);
     transport_tell_listeners(&t->requests);
     for (size_t i = 0; i < t->idle_count; i++) {
@@ -600,9 +600,9 @@ bool transport_move(struct transport *t, const struct learning *learning)
     return true;
 }
 
-unsigned transport_moves(const struct transport *t)
+unsigned transport_switches(const struct transport *t)
 {
-    return atomic_load(&t->moves);
+    return atomic_load(&t->switches);
 }
 
 uint64_t transport_moved_ms(const struct transport *t)
@@ -610,13 +610,13 @@ uint64_t transport_moved_ms(const struct transport *t)
     return atomic_load(&t->moved_ms);
 }
 
-bool transport_has_former_grant(struct transport *t, const struct move_listener_grant *grant)
+bool transport_has_former_grant(struct transport *t, const struct switch_listener_grant *grant)
 {
     bool is_former = false;
 
     (void)pthread_mutex_lock(&t->lock);
     for (struct list *at = t->listeners.next; at != &t->listeners && !is_former; at = at->next) {
-        const struct move_listener *listener = LIST_ENTRY(at, struct move_listener, link);
+        const struct switch_listener *listener = LIST_ENTRY(at, struct switch_listener, link);
 
         if (listener->has_former_grant != NULL) {
             is_former = listener->has_former_grant(listener->data, grant);

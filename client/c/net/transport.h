@@ -50,7 +50,7 @@
 #include <stdint.h>
 
 #include "client/c/net/channel.h"
-#include "client/c/net/move_listener.h"
+#include "client/c/net/switch_listener.h"
 
 struct cancel;
 struct endpoints;
@@ -87,9 +87,9 @@ struct transport_session {
 
 struct transport_request {
     enum transport_kind kind;
-    bool is_ordered; /* a TRANSPORT_KEYED that a lock guards: it gets a number (sequence.h) */
-    bool is_bound;   /* it depends on an earlier response, and follows no move either */
-    unsigned moves;  /* transport_moves() when the request was made up */
+    bool is_ordered;   /* a TRANSPORT_KEYED that a lock guards: it gets a number (sequence.h) */
+    bool is_bound;     /* it depends on an earlier response, and follows no move either */
+    unsigned switches; /* transport_switches() when the request was made up */
     struct transport_session session;
     struct channel_request http; /* transport_do() sets `fresh` and, if it is NULL, `key` */
     struct cancel *cancel;       /* may be NULL */
@@ -109,7 +109,7 @@ struct transport_result {
     bool strange;                     /* the last response was not from callsign */
     bool guarded;                     /* the token may not be sent to any endpoint (channel.h) */
     bool has_lost_attempt;            /* an attempt without a response may still arrive */
-    unsigned moves;                   /* transport_moves() before the last attempt */
+    unsigned switches;                /* transport_switches() before the last attempt */
     char why[CHANNEL_WHY_MAX];        /* why the attempts failed; "" with ANSWERED */
 };
 
@@ -179,12 +179,12 @@ void transport_await_cache_check(struct transport *t, struct cancel *cancel, uin
  * to half of the time until the deadline. */
 void transport_catch_up(struct transport *t, struct cancel *cancel, uint64_t deadline_ms);
 
-/* See moves.h. */
-void transport_add_listener(struct transport *t, struct move_listener *listener);
-void transport_remove_listener(struct transport *t, struct move_listener *listener);
-unsigned transport_moves(const struct transport *t);
+/* See cluster_switch.h. */
+void transport_add_listener(struct transport *t, struct switch_listener *listener);
+void transport_remove_listener(struct transport *t, struct switch_listener *listener);
+unsigned transport_switches(const struct transport *t);
 uint64_t transport_moved_ms(const struct transport *t);
-bool transport_has_former_grant(struct transport *t, const struct move_listener_grant *grant);
+bool transport_has_former_grant(struct transport *t, const struct switch_listener_grant *grant);
 
 /* Whether a given endpoint has led to another cluster in the last survey. */
 bool transport_is_disputed(const struct transport *t);

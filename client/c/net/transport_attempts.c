@@ -48,7 +48,7 @@ struct attempts {
     unsigned denials[ENDPOINTS_MAX];
     unsigned foreign[LEARNING_GIVEN_MAX]; /* responses that did not count */
     bool met_foreign;                     /* in this round, at a given endpoint */
-    unsigned moves;                       /* those of the client before the last round */
+    unsigned switches;                    /* those of the client before the last round */
     unsigned passes;                      /* those of the surveyor before the first round */
     bool skips_given;                     /* this round leaves the given endpoints out */
     bool was_hurried; /* an attempt of this round has run out of a shortened time to connect */
@@ -370,7 +370,7 @@ static bool is_round_outdated(const struct attempts *j)
     if (set->learning.own.cluster[0] == '\0') {
         return atomic_load(&set->is_replaced);
     }
-    return set->moves != transport_moves(j->transport);
+    return set->switches != transport_switches(j->transport);
 }
 
 /* Gets the result of the next attempt of the round. Returns false if there is none. */
@@ -521,10 +521,10 @@ static bool enter_cluster(struct attempts *j)
     const struct transport_request *wanted = j->wanted;
     const bool may_have_effect = j->lost_since_ms != 0 && wanted->kind != TRANSPORT_READ;
 
-    if (j->moves == j->tour.set->moves) {
+    if (j->switches == j->tour.set->switches) {
         return true;
     }
-    j->moves = j->tour.set->moves;
+    j->switches = j->tour.set->switches;
     if (wanted->is_ordered || wanted->is_bound || may_have_effect) {
         channel_explain(j->result->why, "cluster_changed",
                         "this program has moved to another cluster", 0);
@@ -584,7 +584,7 @@ static bool is_interruptible(const struct attempts *j)
 
 static void try_interruptible_rounds(struct attempts *j)
 {
-    struct move_listener listener = {.on_move = hedge_interrupt, .data = &j->hedge};
+    struct switch_listener listener = {.on_switch = hedge_interrupt, .data = &j->hedge};
     struct transport *t = j->transport;
 
     (void)pthread_mutex_lock(&t->lock);
@@ -663,7 +663,7 @@ static void make_attempts(struct transport *t, struct channel *ch,
                          .wanted = request,
                          .result = ret_result,
                          .begun_ms = clock_now_ms(),
-                         .moves = request->moves,
+                         .switches = request->switches,
                          .passes = atomic_load(&t->surveyor.passes),
                          .hold_ms = request->hold_ms,
                          .hedge = {.kind = choose_hedge(request),
@@ -707,7 +707,7 @@ static void make_attempts(struct transport *t, struct channel *ch,
     endpoints_release(j.tour.set);
     channel_free(j.denial);
     text_fini(&j.target);
-    ret_result->moves = j.moves;
+    ret_result->switches = j.switches;
     ret_result->has_lost_attempt = j.lost_since_ms != 0;
 }
 

@@ -38,7 +38,7 @@ struct transport {
     atomic_bool has_session;
     _Atomic(uint64_t) heard_ms; /* the last response of the own cluster */
     _Atomic(uint64_t) moved_ms;
-    atomic_uint moves;
+    atomic_uint switches;
     atomic_bool is_disputed;        /* the last survey found an address other or unusable */
     atomic_bool is_cache_undecided; /* it is not decided yet whether `cached` is used */
     struct learning *cached;        /* from transport_offer_cache(), or NULL */
@@ -85,9 +85,9 @@ void transport_note_round_trip(struct transport *t, uint64_t ms);
 void transport_replace_endpoints(struct transport *t, const struct learning *learning);
 
 /* With the lock held. Moves to the cluster of `learning`. Returns false if out of memory. */
-bool transport_move(struct transport *t, const struct learning *learning);
+bool transport_switch(struct transport *t, const struct learning *learning);
 
-/* With the lock held. Calls `on_move` of each. */
+/* With the lock held. Calls `on_switch` of each. */
 void transport_tell_listeners(struct list *listeners);
 
 /* --- Surveys ------------------------------------------------------------------------------ */

@@ -202,7 +202,7 @@ static void move_to_other(const struct survey_run *run, const char *reason)
             (void)learning_take(&learning, at->index, json);
         }
     }
-    if (!transport_move(t, &learning)) {
+    if (!transport_switch(t, &learning)) {
         t->surveyor.is_due = true;
         return;
     }

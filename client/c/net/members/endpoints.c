@@ -223,7 +223,7 @@ void endpoints_address(const struct endpoint *e, struct channel_request *request
     const char *own = e->set->learning.own.cluster;
 
     request->host = e->host;
-    request->moves = e->set->moves;
+    request->switches = e->set->switches;
     request->members_version = e->version;
     request->cluster = own[0] != '\0' ? own : NULL;
     request->may_be_older = e->kind == ENDPOINT_GIVEN;

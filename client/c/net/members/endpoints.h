@@ -57,7 +57,7 @@ struct endpoint {
 struct endpoints {
     atomic_uint references;
     atomic_bool is_replaced; /* there is a newer set */
-    unsigned moves;          /* those of the client before it got this set */
+    unsigned switches;       /* those of the client before it got this set */
     struct learning learning;
     size_t count;
     size_t counts[ENDPOINT_KINDS_N];
