@@ -5,7 +5,7 @@
  *   registry_locks.c           queues, grants, and entries that are taken away
  *   registry_locks_sessions.c  what follows from changes of leases
  *   registry_locks_commands.c  acquire and release
- *   registry_locks_look.c      reading
+ *   registry_locks_read.c      reading
  */
 #ifndef CALLSIGN_RAFT_FSM_REGISTRY_LOCKS_INTERNAL_H
 #define CALLSIGN_RAFT_FSM_REGISTRY_LOCKS_INTERNAL_H

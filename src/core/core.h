@@ -98,7 +98,7 @@ struct core_stats {
 };
 
 /* The leader's record of the last response from a voter. */
-struct core_heard {
+struct core_contact {
     uint64_t id; /* 0: the record is free */
     uint64_t ms;
     bool broken; /* a connection with the voter was closed after that response */
@@ -156,7 +156,7 @@ struct core {
     bool is_caught_up;  /* this replica has caught up with the current leader */
     bool was_caught_up; /* this replica has caught up at least once, so it may serve stale reads */
     uint64_t seen_leader;
-    struct core_heard heard[CONSENSUS_MEMBERS_MAX];
+    struct core_contact contacts[CONSENSUS_MEMBERS_MAX];
     uint64_t leader_seen_ms;    /* when this replica last knew a leader */
     uint64_t leader_contact_ms; /* when the last message from a leader arrived; 0: never */
     struct clock_pause pause;

@@ -27,7 +27,7 @@
 
 struct core;
 struct core_config;
-struct core_heard;
+struct core_contact;
 
 /* A write waits for a leader until there has been none for this many election timeouts. An ordinary
  * election takes two. After a longer time the cluster has probably no quorum, and clients should
@@ -81,7 +81,7 @@ void core_status_cluster(struct core *c, struct service_request *r);
 /* Answers SERVICE_METRICS. */
 void core_status_metrics(struct core *c, struct service_request *r);
 
-/* --- core_heard.c --- */
+/* --- core_contact.c --- */
 
 /* Returns the time since the last message from a leader. On the leader, returns the time since a
  * majority responded. If confirmations are overdue, the result is at least the age of the last
@@ -91,9 +91,9 @@ uint64_t core_staleness_ms(const struct core *c);
  * after it is replaced. Call it regularly. */
 void core_note_leading(struct core *c);
 /* Returns the record of voter `id`, or NULL if that voter has never responded. */
-struct core_heard *core_find_heard(struct core *c, uint64_t id);
+struct core_contact *core_find_contact(struct core *c, uint64_t id);
 /* Records that voter `from` has responded. */
-void core_note_heard(struct core *c, uint64_t from);
+void core_note_contact(struct core *c, uint64_t from);
 /* Records that a message from the leader has arrived. */
 void core_note_leader(struct core *c);
 /* Call it at the start of each iteration. Returns true if the process was paused for an

@@ -17,7 +17,7 @@ enum err core_on_frame(struct core *c, uint64_t from, const struct frame *f)
     case FRAME_TIMEOUT_NOW:
         e = raftio_receive(&c->consensus.raftio, from, f);
         if (f->type == FRAME_APPEND_ENTRIES_RESULT) {
-            core_note_heard(c, from);
+            core_note_contact(c, from);
         } else if (f->type == FRAME_APPEND_ENTRIES && consensus_leader(&c->consensus) == from) {
             core_note_leader(c);
         }
@@ -52,10 +52,10 @@ enum err core_on_frame(struct core *c, uint64_t from, const struct frame *f)
 
 void core_on_link_down(struct core *c, uint64_t id, bool outgoing)
 {
-    struct core_heard *heard = core_find_heard(c, id);
+    struct core_contact *contact = core_find_contact(c, id);
 
-    if (heard != NULL) {
-        heard->broken = true;
+    if (contact != NULL) {
+        contact->broken = true;
     }
     if (outgoing) {
         raftio_link_down(&c->consensus.raftio, id);
@@ -123,8 +123,8 @@ void core_links_turn(struct core *c)
     }
     c->seen_members = c->members.version;
     for (unsigned i = 0; i < CONSENSUS_MEMBERS_MAX; i++) {
-        if (!core_knows(c, c->heard[i].id)) {
-            c->heard[i] = (struct core_heard){0};
+        if (!core_knows(c, c->contacts[i].id)) {
+            c->contacts[i] = (struct core_contact){0};
         }
     }
     for (unsigned i = 0; i < RAFTIO_PEERS_MAX; i++) {
@@ -136,12 +136,12 @@ void core_links_turn(struct core *c)
 
 static uint64_t heard_ms(void *data, uint64_t id)
 {
-    const struct core_heard *heard = core_find_heard(data, id);
+    const struct core_contact *contact = core_find_contact(data, id);
 
-    if (heard == NULL || heard->broken) {
+    if (contact == NULL || contact->broken) {
         return 0;
     }
-    return heard->ms;
+    return contact->ms;
 }
 
 void core_links_init(struct core *c, const struct core_config *config,

@@ -147,7 +147,7 @@ struct replica {
     uint64_t started_ms;        /* when the log was opened */
     uint64_t founded_ms;        /* when this process bootstrapped a cluster, or 0 */
     /* The peer that claims this replica for another cluster, or 0. While it is set, the replica
-     * "holds off": it serves no clients (replica_second.c). */
+     * "holds off": it serves no clients (replica_second_cluster.c). */
     uint64_t held_by;
     uint64_t unconfirmed_ms; /* time of the last event bootstrap_unconfirmed */
     uint64_t denied_ms;      /* when membership_denied was last logged */
@@ -211,7 +211,7 @@ struct replica {
 /* Marker with a term: this replica may vote in all later terms. */
 #define REPLICA_MARKER_VOTER "voter"
 /* Marker with the id of a peer that claims this replica as a member. If it exists, the cluster that
- * was bootstrapped here may be a duplicate (replica_second.c). */
+ * was bootstrapped here may be a duplicate (replica_second_cluster.c). */
 #define REPLICA_MARKER_SECOND "second"
 
 /* Stores that acknowledged writes after this entry may be lost. `data` is the replica. Returns
@@ -243,8 +243,8 @@ int replica_open_links(struct replica *r, const struct peers_events *events,
 /* replica_confirm.c: looks for the file that --confirm-bootstrap requires. */
 void replica_confirm_beat(struct replica *r);
 
-/* replica_second.c: listens for other replicas before this one bootstraps a cluster alone. If a
- * peer claims this replica as a member of an existing cluster, *ret_member becomes its id. The
+/* replica_second_cluster.c: listens for other replicas before this one bootstraps a cluster alone.
+ * If a peer claims this replica as a member of an existing cluster, *ret_member becomes its id. The
  * caller initializes *ret_member to 0. Returns the exit code; errors are logged. */
 int replica_listen_first(struct replica *r, uint64_t *ret_member);
 /* Records that this replica bootstrapped a cluster. If `member` is not 0, that peer has claimed

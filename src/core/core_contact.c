@@ -24,13 +24,13 @@ static uint64_t majority_heard_ms(const struct core *c)
     for (unsigned i = 0; i < CONSENSUS_MEMBERS_MAX; i++) {
         unsigned at = n;
 
-        if (c->heard[i].id == 0 || !consensus_is_voter(&c->consensus, c->heard[i].id)) {
+        if (c->contacts[i].id == 0 || !consensus_is_voter(&c->consensus, c->contacts[i].id)) {
             continue;
         }
-        for (; at > 0 && times[at - 1] < c->heard[i].ms; at--) {
+        for (; at > 0 && times[at - 1] < c->contacts[i].ms; at--) {
             times[at] = times[at - 1];
         }
-        times[at] = c->heard[i].ms;
+        times[at] = c->contacts[i].ms;
         n++;
     }
     if (n < needed) {
@@ -85,24 +85,24 @@ void core_note_leader(struct core *c)
     c->leader_contact_ms = heard_ms(c);
 }
 
-struct core_heard *core_find_heard(struct core *c, uint64_t id)
+struct core_contact *core_find_contact(struct core *c, uint64_t id)
 {
     for (unsigned i = 0; i < CONSENSUS_MEMBERS_MAX; i++) {
-        if (c->heard[i].id == id) {
-            return &c->heard[i];
+        if (c->contacts[i].id == id) {
+            return &c->contacts[i];
         }
     }
     return NULL;
 }
 
-void core_note_heard(struct core *c, uint64_t from)
+void core_note_contact(struct core *c, uint64_t from)
 {
-    struct core_heard *at = core_find_heard(c, from);
+    struct core_contact *at = core_find_contact(c, from);
 
     if (at == NULL) {
-        at = core_find_heard(c, 0); /* a free record */
+        at = core_find_contact(c, 0); /* a free record */
     }
     if (at != NULL) {
-        *at = (struct core_heard){.id = from, .ms = heard_ms(c)};
+        *at = (struct core_contact){.id = from, .ms = heard_ms(c)};
     }
 }
