@@ -103,15 +103,32 @@ def test_upgrades_has_each_earlier_release():
 @pytest.mark.parametrize("path, stages", [
     ("tests/cluster/test_leaks.py", {"cluster", "long"}),
     ("tests/cluster/test_downgrade.py", {"cluster", "upgrades"}),
-    ("tests/conformance/test_responses.py", {"clients"}),
-    ("tests/conformance/test_faults.py", {"clients", "upgrades"}),  # through an import
-    ("tests/conformance/layouts.py", {"clients"}),
-    ("tests/conformance/name_server.py", {"clients"}),  # tests start these two as programs
+    ("tests/conformance/test_responses.py", {"clients", "compatibility"}),
+    # Another module imports it.
+    ("tests/conformance/test_faults.py", {"clients", "compatibility", "upgrades"}),
+    ("client/go/lock_test.go", {"clients", "compatibility"}),
+    ("client/python/tests/test_locks.py", {"clients", "compatibility"}),
+    ("client/erlang/test/callsign_tests.erl", {"erlang", "compatibility"}),
+    ("tests/conformance/layouts.py", {"clients", "compatibility"}),
+    # Tests start these two as programs.
+    ("tests/conformance/name_server.py", {"clients", "compatibility"}),
     ("tests/cluster/cache_scene.py", {"cluster"}),
     ("docs/internals/testing.md", set()),
 ])
 def test_examples(path, stages):
     assert selected_by(path) == stages
+
+
+@pytest.mark.parametrize("path, stages", [
+    ("src/main.c", {"clients", "erlang"}),
+    ("client/callsign.h", {"clients"}),
+    ("client/go/lock.go", {"clients"}),
+    ("client/python/src/callsign/__init__.py", {"clients"}),
+    ("client/erlang/callsign/src/callsign.erl", {"clients", "erlang"}),
+    ("tests/lib/fixtures.py", {"clients", "erlang"}),
+])
+def test_other_stages_run_what_compatibility_leaves_out(path, stages):
+    assert selected_by(path) >= stages | {"compatibility"}
 
 
 def stages_of_reader(path, own_stages):
@@ -146,7 +163,7 @@ def test_a_procedure_selects_the_stages_that_follow_it(stage, reader, part):
 
 
 def test_each_pattern_matches_a_file():
-    patterns = set(with_rules('echo "${own_files[@]}"').split())
+    patterns = set(with_rules('echo "${own_files[@]}" "$compared_files"').split())
     for label in re.findall(r"^ +(\S+(?: \| \S+)*)\)$", with_rules("declare -f"), re.M):
         patterns.update(label.split(" | "))
     assert patterns >= {"README.md", "consul/*"}

@@ -1,4 +1,7 @@
-"""Each test runs one suite of the release, in a copy of its tree."""
+"""Each test runs one suite of the release, in a copy of its tree.
+
+Other stages run the tests that have not changed since the release, so those are left out here.
+"""
 
 import os
 import re
@@ -10,6 +13,7 @@ from pathlib import Path
 
 import left_out
 import pytest
+from differences import Differences
 
 import cluster as clusters
 import release
@@ -17,6 +21,10 @@ import release
 BUILD = clusters.BUILD.resolve()
 SYSTEM_PYTHON = "/usr/bin/python3"
 JOBS = os.environ.get("CALLSIGN_JOBS", str(4 * os.cpu_count()))  # the tests mostly wait
+# This module always runs, and uses the old drivers for C, Go and Python.
+DRIVER_TESTS = "tests/conformance/test_sessions.py"
+DRIVER_SOURCES = ("client/callsign.h", "tests/client/driver.c", "client/go/internal/driver/*.go",
+                  "client/python/tests/driver.py")
 
 
 class Tree:
@@ -82,6 +90,12 @@ def tree(released: release.Release, folder: Path) -> Tree:
 
 
 @pytest.fixture
+def differences(tree: Tree) -> Differences:
+    """Use it before the tree is modified."""
+    return Differences(tree.top, clusters.TOP)
+
+
+@pytest.fixture
 def python() -> str:
     """An interpreter that has the package of this version."""
     script = clusters.TOP / "client/python/check"
@@ -96,7 +110,14 @@ def delete_matches(path: Path, pattern: str) -> None:
     path.write_text(re.sub(pattern, "", path.read_text(), flags=re.MULTILINE))
 
 
-def test_go(tree: Tree) -> None:
+def test_go(tree: Tree, differences: Differences) -> None:
+    # The files of a package share their helpers, so one difference selects all of them.
+    files = differences.files("client/go/**/*_test.go", "client/go/example/**/*.go",
+                              "client/go/internal/driver/*.go")
+    files -= {f"client/go/{name}" for name in left_out.GO}
+    if not differences.changed(files):
+        print("The stages go and clients run the same tests.")
+        return
     tree.replace_go_packages()
     for name in left_out.GO:
         (tree.top / "client/go" / name).unlink()
@@ -104,12 +125,22 @@ def test_go(tree: Tree) -> None:
              "./...", cwd="client/go")
 
 
-def test_python(tree: Tree, python: str) -> None:
+def test_python(tree: Tree, differences: Differences, python: str) -> None:
+    helpers = "client/python/example.py", "deploy/make-certificates"
+    modules = differences.modules("client/python/tests", helpers, common=[])
+    if not modules:
+        print("The stages python and clients run the same tests.")
+        return
+    paths = sorted(name.removeprefix("client/python/") for name in modules)
     shutil.rmtree(tree.top / "client/python/src")
-    tree.run_pytest(python, *deselect("tests", left_out.PYTHON), cwd="client/python")
+    tree.run_pytest(python, *paths, *deselect("tests", left_out.PYTHON), cwd="client/python")
 
 
-def test_erlang(tree: Tree) -> None:
+def test_erlang(tree: Tree, differences: Differences) -> None:
+    files = differences.files("client/erlang/test/*.erl", "client/erlang/check")
+    if not differences.changed(files):
+        print("The stage erlang runs the same tests.")
+        return
     tests = tree.top / "client/erlang/test"
     modules = [path for path in tests.glob("*_tests.erl")
                if path.stem not in left_out.ERLANG_MODULES]
@@ -134,7 +165,11 @@ def test_c(tree: Tree) -> None:
                     *deselect("tests/cluster", left_out.C))
 
 
-def test_conformance(tree: Tree, python: str) -> None:
+def test_conformance(tree: Tree, differences: Differences, python: str) -> None:
+    helpers = "tests/lib/*", "docs/locks.md"
+    modules = differences.modules("tests/conformance", helpers, common=DRIVER_SOURCES)
+    modules.add(DRIVER_TESTS)
+    modules -= {f"tests/conformance/{name}" for name in left_out.CONFORMANCE}
     tree.compile_c("driver", "drivers/c")
     tree.replace_go_packages()
     tree.run("go", "build", "-o", tree.build / "drivers/go", "./internal/driver", cwd="client/go")
@@ -142,7 +177,6 @@ def test_conformance(tree: Tree, python: str) -> None:
     driver = tree.build / "drivers/python"
     driver.write_text(f'#!/bin/sh\nexec {command} "$@"\n')
     driver.chmod(0o755)
-    ignored = [f"--ignore=tests/conformance/{name}" for name in left_out.CONFORMANCE]
     # Without loadgroup, one worker gets all of the slowest tests.
-    tree.run_pytest(SYSTEM_PYTHON, "tests/conformance", "--dist=loadgroup", *ignored,
+    tree.run_pytest(SYSTEM_PYTHON, *sorted(modules), "--dist=loadgroup",
                     *deselect("tests/conformance", left_out.CONFORMANCE_TESTS))
