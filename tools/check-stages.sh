@@ -510,7 +510,7 @@ stage_debian13-more() {
     once get_system trixie || return
     step_test debian13-more "testing on a minimal Debian 13" '^== [0-9]+ passed' \
         tests/systems/run trixie env CALLSIGN_SEED="${CALLSIGN_SEED:-1}" \
-        ./check unit smoke essentials sim cluster erlang
+        ./check unit smoke essentials lint sim cluster erlang
 }
 
 # The stages upgrade-X.Y.Z belong to no level.
