@@ -18,7 +18,10 @@ if [ -n "${GITHUB_BASE_REF-}" ]; then
 fi
 
 rules_level=ci # or release, for tools/check-rules
-declare -A needed_since=() # by commit: the result of stages_needed_since
+declare -A needed_since=() # by level and commit: the result of stages_needed_since
+# These test the packaging and other systems. After they have passed on a candidate of a release, a
+# correction repeats them only if the rules of ci select them.
+once_per_release=(dist kubernetes packages archives systemd conda-forge debian13)
 
 is_among() { # WORD WORD...
     [[ " ${*:2} " = *" $1 "* ]]
@@ -37,7 +40,7 @@ is_tree_of() { # COMMIT
 }
 
 # Prints the stages that the changes since COMMIT need, or "all" if that cannot be known.
-stages_needed_since() { # COMMIT
+stages_needed_since() { # COMMIT LEVEL
     local files former_rules
     if ! files=$(changed_files "$1"); then
         echo all
@@ -45,20 +48,40 @@ stages_needed_since() { # COMMIT
     fi
     [ -n "$files" ] || return 0
     echo "${default[@]:?}"
-    bash "$rules_file" "$rules_level" <<<"$files" || echo all
+    bash "$rules_file" "$2" <<<"$files" || echo all
     # The rules of COMMIT apply too, so that a change cannot exempt itself with a new pattern.
     if grep -qFx "$rules_file" <<<"$files"; then
         former_rules=$(git show "$1:./$rules_file" 2>/dev/null) || echo all
-        bash -c "$former_rules" "$rules_file" "$rules_level" <<<"$files" || echo all
+        bash -c "$former_rules" "$rules_file" "$2" <<<"$files" || echo all
     fi
 }
 
+# Reads a changelog from standard input. Prints the version of its first section if that has a date.
+dated_version() {
+    grep -m 1 '^## ' | sed -En 's/^## ([0-9.]+), [0-9]{4}-[0-9]{2}-[0-9]{2}$/\1/p'
+}
+
+# Succeeds if the work tree is about to be released, and COMMIT was a candidate of the same release.
+is_candidate() { # COMMIT
+    local version former_version
+    [ -e CHANGELOG.md ] || return
+    version=$(dated_version <CHANGELOG.md)
+    [ -n "$version" ] || return
+    former_version=$(git show "$1:./CHANGELOG.md" 2>/dev/null | dated_version)
+    [ "$former_version" = "$version" ]
+}
+
 is_unchanged_since() { # COMMIT STAGE
+    local applied_level=$rules_level key
     [ -n "$1" ] || return
-    if [ -z "${needed_since[$1]+known}" ]; then
-        needed_since[$1]=$(stages_needed_since "$1" | tr '\n' ' ')
+    if is_among "$2" "${once_per_release[@]}" && is_candidate "$1"; then
+        applied_level=ci
     fi
-    ! is_among all "${needed_since[$1]}" && ! is_among "$2" "${needed_since[$1]}"
+    key=$applied_level-$1
+    if [ -z "${needed_since[$key]+known}" ]; then
+        needed_since[$key]=$(stages_needed_since "$1" "$applied_level" | tr '\n' ' ')
+    fi
+    ! is_among all "${needed_since[$key]}" && ! is_among "$2" "${needed_since[$key]}"
 }
 
 # Reads a record from standard input. Only a full hash counts: a name such as HEAD, or an

@@ -12,6 +12,8 @@ import cluster as clusters
 
 DEFAULT = {"lint", "unit", "smoke", "essentials", "go", "python", "sim"}
 UPGRADES = {"upgrades"}
+ONCE_PER_RELEASE = {"dist", "kubernetes", "packages", "archives", "systemd", "conda-forge",
+                    "debian13"}
 WRITER = "src/storage/writer.c"
 STAGES_OF_WRITER = UPGRADES | {"cluster", "chaos", "asan", "tsan", "compatibility"}
 RULES = "tools/check-rules"
@@ -192,6 +194,34 @@ def test_release_resumes_until_the_product_changes(checkout):
 def test_release_repeats_everything_for_other_files(checkout, path):
     checkout.commit(path)
     assert checkout.due("release") == checkout.due("full")
+
+
+@pytest.fixture
+def candidate(checkout):
+    checkout.write("CHANGELOG.md", "# Changes\n\n## 2.0.0, 2030-01-01\n\n## 1.0.0, 2029-01-01\n")
+    checkout.commit("configure.ac")
+    assert checkout.due("release") == checkout.due("full")
+    assert checkout.check("release").returncode == 0
+    return checkout
+
+
+def test_a_late_fix_repeats_other_systems_only_by_the_rules_of_ci(candidate):
+    always = candidate.due("full") - ONCE_PER_RELEASE
+    candidate.move_to_a_new_machine()
+    candidate.commit(WRITER)
+    assert candidate.due("release") == always
+    candidate.commit("deploy/debian/control")
+    assert candidate.due("release") == always | {"packages", "systemd"}
+    assert candidate.check("dist", FAILING="dist").returncode == 1
+    assert candidate.due("release") == always | {"packages", "systemd", "dist"}
+
+
+@pytest.mark.parametrize("heading, spared", [("2.0.0, 2030-01-02", ONCE_PER_RELEASE),
+                                             ("2.0.1, 2030-01-02", set()), ("Unreleased", set())])
+def test_a_pass_of_a_candidate_counts_only_for_its_release(candidate, heading, spared):
+    candidate.write("CHANGELOG.md", f"## {heading}\n\n## 2.0.0, 2030-01-01\n")
+    candidate.commit(WRITER)
+    assert candidate.due("release") == candidate.due("full") - spared
 
 
 def test_a_failure_outweighs_an_earlier_pass(checkout):
