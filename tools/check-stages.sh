@@ -506,6 +506,31 @@ stage_upgrades-more() {
     done
 }
 
+stage_upgrades-chaos() {
+    local version
+    once build_plain || return
+    for version in "${older_releases[@]}"; do
+        once build_release "$version" && CALLSIGN_RELEASE=$version chaos upgrade
+    done
+}
+
+run_seeded_tests() { # SUITE OPTION...
+    step_pytest "seeded-$1" "running the tests of tests/$1 that use the seed" "$plain" \
+        -p tests.lib.only_seeded -n "$waiting" --dist loadgroup -m "not alone" \
+        "${without_long[@]}" "${@:2}" "tests/$1"
+}
+
+stage_seeded() {
+    local -x TMPDIR=$memory_tmp
+    once build_plain && once build_asan && once build_drivers || return
+    build_releases
+    once get_tool prometheus && get_tool consul || return
+    CALLSIGN_ASAN_BUILDDIR=$top/build/check-asan run_seeded_tests cluster
+    # The stage layouts-more runs that file.
+    run_seeded_tests conformance --ignore tests/conformance/test_layouts.py
+    run_seeded_tests consul
+}
+
 stage_debian13-more() {
     once get_system trixie || return
     step_test debian13-more "testing on a minimal Debian 13" '^== [0-9]+ passed' \

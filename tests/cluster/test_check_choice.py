@@ -34,7 +34,7 @@ quick() {
     "${PROGRAM_OF-}") step_test "$1" what . sh -c "$PROGRAM" ;;
     esac
 }
-for name in "${default[@]}" "${thorough[@]}" "${release[@]}" "${searching[@]}"; do
+for name in "${default[@]}" "${thorough[@]}" "${release[@]}" "${searching[@]}" "${seeded[@]}"; do
     eval "stage_$name() { quick $name; }"
 done
 """
@@ -85,6 +85,9 @@ class Checkout:
         done = self.check("--list", level, **variables)
         assert (done.returncode, done.stderr) == (0, "")
         return set(done.stdout.split())
+
+    def seeded_stages(self):
+        return set(self.check("--list", "soak", "release").stdout.split())
 
     def move_to_a_new_machine(self):
         self.commit()
@@ -281,6 +284,15 @@ def test_soak_draws_new_seeds_until_a_failure(checkout, folder):
     assert checkout.due() == due
 
 
+def test_the_soak_of_a_release_runs_each_seeded_stage_once(checkout):
+    done = checkout.check("soak", "release")
+    assert done.returncode == 0
+    stages = re.findall(r"== soak: CALLSIGN_SEED=\d+ ./check (\S+)", done.stdout)
+    assert sorted(stages) == sorted(checkout.seeded_stages())
+    assert "cluster" not in stages
+    assert checkout.check("soak", "release", FAILING="chaos").returncode == 1
+
+
 def test_soak_begins_nothing_after_its_time(checkout):
     done = checkout.check("soak", "1", BEGINS_AT="60")
     assert done.returncode == 0
@@ -288,7 +300,7 @@ def test_soak_begins_nothing_after_its_time(checkout):
 
 
 @pytest.mark.parametrize("words", ["soak", "soak 0", "soak 1h", "soak 5 unit", "prepare unit",
-                                   "upgrade-0.0.1"])
+                                   "soak release 5", "upgrade-0.0.1"])
 def test_wrong_arguments_are_refused(checkout, words):
     assert checkout.check(*words.split()).returncode == 2
 
@@ -380,5 +392,5 @@ def test_full_and_soak_have_every_stage_and_ignore_the_records(checkout):
     stages = re.findall(r"^stage_(\S+)\(\)", (checkout.top / STAGES).read_text(), re.MULTILINE)
     assert checkout.check("chaos").returncode == 0
     assert "chaos" in checkout.due("full")
-    assert checkout.due("full") | checkout.due("soak") == set(stages)
+    assert checkout.due("full") | checkout.due("soak") | checkout.seeded_stages() == set(stages)
     assert checkout.check("chaos", FAILING="chaos").returncode == 1

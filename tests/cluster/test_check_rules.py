@@ -84,6 +84,18 @@ def test_a_test_selects_the_stages_that_collect_it(own_stages, stage):
         assert not needless
 
 
+def test_the_stage_seeded_collects_each_file_that_uses_the_seed():
+    using = re.compile(r"def test_\w+\([^)]*\brng\b|fixtures\.(seeds|SEED)\b")
+    expected = {str(path.relative_to(TOP)) for directory in SHARED
+                for path in (TOP / directory).glob("test_*.py") if using.search(path.read_text())}
+    expected.remove("tests/conformance/test_layouts.py")  # layouts-more runs it
+    expected.remove("tests/cluster/test_run.py")  # its seeded test needs the whole machine
+    expected.remove("tests/cluster/test_upgrade_locks.py")  # its seeded test is only for 0.3.0
+    collected = collected_files("seeded")
+    assert collected >= expected
+    assert "tests/cluster/test_api.py" not in collected
+
+
 def test_the_other_stages_have_their_own_directories():
     stages = set(output("./check", "--list", "full").split())
     stages -= set(output("./check", "--list").split())
