@@ -15,6 +15,7 @@ Modes, up to gap by default:
     memory        four million names, written three times, next to the sizing rule
 --quick makes the runs so short that they show only that the benchmark works.
 --publish writes results into their blocks in docs/performance.md and docs/internals/benchmarks.md.
+./bench --due prints the modes whose code has changed since their results were published.
 """
 
 import argparse
