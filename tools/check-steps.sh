@@ -91,7 +91,7 @@ concurrently() { # FUNCTION
     background_pids[$1]=$!
 }
 
-# The same at a low priority, so that FUNCTION uses the CPU time that other steps leave.
+# Starts FUNCTION at a low priority, so that it uses the CPU time that other steps leave.
 in_background() { # FUNCTION
     local wrapper=("${low_priority[@]}")
     concurrently "$1"
