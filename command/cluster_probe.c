@@ -10,7 +10,8 @@
 #include "client/c/net/channel.h"
 
 enum {
-    PROBE_TIMEOUT_MS = 2000, /* a silent address delays the command by this time */
+    /* As long as the command waits by default. A silent address delays it by this time. */
+    PROBE_TIMEOUT_MS = 5000,
     /* An address without a scheme is asked with both. */
     PROBE_REQUESTS_MAX = 2 * CALLSIGN_ENDPOINTS_MAX,
 };
@@ -172,22 +173,44 @@ static size_t count_identity(const struct cluster_probe *p, const char *identity
     return count;
 }
 
+/* A replica that has not joined yet has no identity. The next endpoint is asked then, which the
+ * command itself would also reach. */
+static bool take_identity(struct call *call, const void *data)
+{
+    struct call_levels *const *ret_levels = data;
+
+    call_parse_levels(&call->from->doc, *ret_levels);
+    return (*ret_levels)->identity[0] != '\0';
+}
+
+/* This request takes the way of the command itself, also to the cached members. */
+static enum callsign_result ask_own_cluster(struct callsign *c, struct call_levels *ret_levels,
+                                            struct callsign_answer *ret_answer)
+{
+    struct call call;
+
+    if (!call_check(c, ret_answer, NULL, 0) || !call_begin(&call, c, 0, ret_answer)) {
+        return ret_answer->result;
+    }
+    text_put_string(call.target, "/api/cluster");
+    (void)call_send(&call, "GET", TRANSPORT_READ, take_identity, &ret_levels);
+    return call_end(&call);
+}
+
 enum cluster_probe_result cluster_probe_compare(struct callsign *c, const char *const *addresses,
                                                 size_t count, struct callsign_answer *ret_answer)
 {
     struct cluster_probe p = {.multi = NULL};
-    struct callsign_cluster cluster;
     struct call_levels levels;
 
     ask_addresses(&p, addresses, count);
     if (count_identity(&p, "") == p.count) {
         return CLUSTER_PROBE_SILENT;
     }
-    /* This request takes the way of the command itself, also to the cached members. */
-    if (call_status(c, &cluster, &levels, ret_answer) != CALLSIGN_DONE) {
+    if (ask_own_cluster(c, &levels, ret_answer) != CALLSIGN_DONE) {
         return CLUSTER_PROBE_FAILED;
     }
-    if (levels.identity[0] != '\0' && count_identity(&p, levels.identity) > 0) {
+    if (count_identity(&p, levels.identity) > 0) {
         return CLUSTER_PROBE_SAME;
     }
     return CLUSTER_PROBE_OTHER;

@@ -22,7 +22,7 @@ enum cluster_probe_result {
     CLUSTER_PROBE_FAILED, /* the handle's cluster cannot be asked; `ret_answer` says why */
 };
 
-/* Asks the addresses concurrently for the identity of their cluster, for up to 2 s. If any reports
+/* Asks the addresses concurrently for the identity of their cluster, for up to 5 s. If any reports
  * one, then asks `c`. A malformed address is ignored, and so is the path of a URL. `count` is at
  * most CALLSIGN_ENDPOINTS_MAX. */
 enum cluster_probe_result cluster_probe_compare(struct callsign *c, const char *const *addresses,

@@ -56,14 +56,6 @@ static bool is_regular(const char *path)
 
 /* Reports a mistake in the command line or the settings. The text is printed with --json too,
  * because scripts for release 0.8.0 look for it on standard error. */
-static void report_failure(const struct options *o, const struct callsign_answer *answer)
-{
-    (void)fprintf(stderr, "callsign: %s\n", answer->message);
-    if (o->json) {
-        print_failure_json(stdout, answer);
-    }
-}
-
 static void report_usage(const struct options *o, enum callsign_result result, const char *why)
 {
     (void)fprintf(stderr, "callsign: %s\n", why);
@@ -74,6 +66,18 @@ static void report_usage(const struct options *o, enum callsign_result result, c
         /* The message quotes arguments, which may be cut off or not be UTF-8. */
         (void)utf8_copy_printable(why, strlen(why), answer.message, sizeof(answer.message) - 1);
         print_failure_json(stdout, &answer);
+    }
+}
+
+/* Reports why a destructive command does not run. */
+static void report_refusal(const struct options *o, const struct callsign_answer *answer)
+{
+    if (answer->result == CALLSIGN_INVALID) {
+        report_usage(o, answer->result, answer->message);
+    } else if (o->json) {
+        print_failure_json(stdout, answer);
+    } else {
+        (void)fprintf(stderr, "callsign: %s\n", answer->message);
     }
 }
 
@@ -143,7 +147,7 @@ run_with_handle(struct callsign *c, const struct callsign_config *config, const 
     print_use_colors(form != PRINT_JSON && wants_colors(o));
     print_use_headers(o->headers);
     if (!settings_check_destruction(o, c, &refusal)) {
-        report_failure(o, &refusal);
+        report_refusal(o, &refusal);
         result = refusal.result;
     } else if (o->command == OPTIONS_GATEWAY) {
         result = gateway_run(c, o->env_id, &o->gateway);

@@ -189,6 +189,17 @@ def test_the_default_cluster_is_recognized_through_its_cached_members(new_cluste
     check_accepted(remaining, env | {"CALLSIGN_ENDPOINT": url(remaining)})
 
 
+def test_a_replica_that_has_not_joined_is_passed_over(new_cluster, replica, other, tmp_path):
+    waiting = new_cluster(3, name="waiting")[1]
+    waiting.start()
+    clusters.eventually("it responds", lambda: waiting.state().get("id"))
+    assert waiting.state()["identity"] is None
+    env = write_profiles(tmp_path, f"endpoint = {url(waiting)},{url(replica)}\n")
+    done = callsign("env", "remove", 9, env=env | {"CALLSIGN_ENDPOINT": url(replica)})
+    assert done.returncode == DONE, done
+    check_refused(env | {"CALLSIGN_ENDPOINT": url(other)})
+
+
 def test_an_unreachable_default_cluster_is_reported_as_such(other, tmp_path):
     env = write_profiles(tmp_path, f"endpoint = {api.HOST}:{clusters.free_port()}\n")
     done = callsign("env", "remove", 9, env=env | {"CALLSIGN_ENDPOINT": url(other)})
