@@ -192,6 +192,7 @@ def test_the_documents_list_the_events_of_the_log():
         text = path.read_text(encoding="utf-8")
         told.update(re.findall(r"\"([a-z_]+)\"", " ".join(called.findall(text))))
         told.update(re.findall(r"\bcomplain\(\w+, \"([a-z_]+)\"", text))
+        told.update(re.findall(r"\[CATCHUP_\w+\] = \{\"\w+\", \"([a-z_]+)\"", text))
     listed = set(re.findall(r"`([a-z_]+)`", " ".join(
         line.split("|")[1] for line in section("The log").splitlines() if line.startswith("|"))))
     assert len(told) > 30
