@@ -147,9 +147,12 @@ class Scenes:
         _, index = self.system.position()
         return index - snapshot_index(self.system, member)
 
-    def overwrite_until_snapshot(self, members: list[Member]) -> None:
-        """Each write gets an entry of its own, so that their number tells the size of the log."""
-        _, index = self.system.position()
+    def overwrite_until_snapshot(self, members: list[Member], after: int = 0) -> None:
+        """Waits for snapshots after that entry, or by default after the present one.
+
+        Each write gets an entry of its own, so that their number tells the size of the log.
+        """
+        index = after or self.system.position()[1]
         request = size_load.values_batch(self.system, 0)
         for member in members:
             while snapshot_index(self.system, member) <= index:
@@ -180,8 +183,13 @@ class Scenes:
         request_bytes = size_load.VALUES_PER_BATCH * size_load.VALUE_BYTES
         with size_machines.fast_disks(self.disks):
             self.overwrite_until_snapshot(members)
-            oldest = min(members, key=lambda member: snapshot_index(self.system, member))
             bytes_max = NEARLY * max(self.snapshot_bytes(), LOG_BYTES_MIN)
+            # A member that was just ending its cycle has now nearly completed another one.
+            late = [member for member in members
+                    if self.count_entries(member) * request_bytes > bytes_max / 2]
+            for member in late:
+                self.overwrite_until_snapshot([member], after=snapshot_index(self.system, member))
+            oldest = min(members, key=lambda member: snapshot_index(self.system, member))
             operations_max = NEARLY * max(self.snapshot_bytes() / OPERATION_BYTES, OPERATIONS_MIN)
             names = int(operations_max - bytes_max / size_load.VALUE_BYTES)
             first_index = snapshot_index(self.system, oldest)
