@@ -180,8 +180,8 @@ func (a *applications) endpoints(first int) []string {
 }
 
 func (a *applications) repeat(ctx context.Context, p service) {
-	path := filepath.Join(a.run.o.dir, "applications.log")
-	log, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
+	// Each service has a file of its own, because in a shared one some programs overwrite the others.
+	log, err := os.CreateTemp(a.run.o.dir, "application-*.log")
 	if err != nil {
 		a.run.find("harness", "%v", err)
 		return
@@ -190,7 +190,7 @@ func (a *applications) repeat(ctx context.Context, p service) {
 	for wait(ctx, appPause+time.Duration(rand.Int63n(int64(p.rest)+1))) {
 		words := p.words()
 		if err := runProgram(ctx, log, p, words); err != nil && ctx.Err() == nil {
-			a.run.find("application", "%s: %v; see %s", strings.Join(words, " "), err, path)
+			a.run.find("application", "%s: %v; see %s", strings.Join(words, " "), err, log.Name())
 			return
 		}
 	}
