@@ -67,7 +67,8 @@ def lock_once(session, name):
 def lock_until_ended(session, names):
     try:
         while True:
-            with contextlib.suppress(TimeoutError):
+            # The operator can take the lock away between its grant and the start of the block.
+            with contextlib.suppress(TimeoutError, callsign.LockLost):
                 lock_once(session, next_name(names))
     except callsign.Error as error:
         if error.code not in ("closed", "incarnation_ended"):
