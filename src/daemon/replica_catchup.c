@@ -12,12 +12,6 @@ enum {
     COMPLAIN_MS = 60000,
 };
 
-/* Also before its first commit, which may need the replica that is catching up. */
-static bool is_leader(const struct consensus *c)
-{
-    return consensus_leads(c);
-}
-
 static void add_catchup(const struct replica *r, uint64_t id, struct service_catchups *all)
 {
     struct catchup_report report;
@@ -38,7 +32,8 @@ void replica_list_catchups(const struct replica *r, struct service_catchups *ret
     const struct consensus *c = &r->core.consensus;
 
     ret_all->count = 0;
-    if (!is_leader(c)) {
+    /* A leader reports also before its first commit, which may need the replica that is behind. */
+    if (!consensus_leads(c)) {
         add_catchup(r, r->config->id, ret_all);
         return;
     }
@@ -83,7 +78,7 @@ static bool has_succeeded(const struct replica *r, const struct replica_catchup 
     if (logged->id == r->config->id) {
         return c->fsm.restores > logged->restores;
     }
-    if (!is_leader(c)) {
+    if (!consensus_leads(c)) {
         return false;
     }
     consensus_catchup(c, logged->id, &report);
