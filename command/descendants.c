@@ -31,8 +31,8 @@ enum {
 struct process {
     pid_t pid;
     pid_t parent;
+    uint32_t caught; /* a bit for each signal with a handler, except for the real-time ones */
     bool is_reaper;
-    bool catches_sigterm;
     bool descends;
     bool is_hidden;    /* only its parent's list of children shows it */
     bool leads_hidden; /* its process group has a hidden process */
@@ -82,7 +82,7 @@ static struct process read_process(int dir_fd, const char *path, pid_t pid)
     }
     p.parent = (pid_t)parse_field(name_end, FIELD_PARENT);
     p.is_reaper = strstr(text, " (" DESCENDANTS_REAPER_NAME ") ") != NULL;
-    p.catches_sigterm = (parse_field(name_end, FIELD_CAUGHT) & (1UL << (SIGTERM - 1))) != 0;
+    p.caught = (uint32_t)parse_field(name_end, FIELD_CAUGHT);
     return p;
 }
 
@@ -148,9 +148,18 @@ static struct process *find_process(const struct process_table *t, pid_t pid)
     return bsearch(&key, t->at, t->count, sizeof(key), compare_ids);
 }
 
-/* Whether `p` is the reaper of a nested `callsign run` that forwards SIGTERM. A child of this
+/* Whether the `callsign run` in `p` passes that signal on to its job. */
+static bool forwards_signal(const struct process *p, int number)
+{
+    if (number >= SIGRTMIN) {
+        return true;
+    }
+    return number != SIGCONT && (p->caught & (UINT32_C(1) << (number - 1))) != 0;
+}
+
+/* Whether `p` is the reaper of a nested `callsign run` that forwards the signal. A child of this
  * process is none: the command has the name of its reaper until it is executed. */
-static bool is_nested_reaper(const struct process_table *t, const struct process *p)
+static bool is_nested_reaper(const struct process_table *t, const struct process *p, int number)
 {
     const struct process *owner;
 
@@ -158,7 +167,7 @@ static bool is_nested_reaper(const struct process_table *t, const struct process
         return false;
     }
     owner = find_process(t, p->parent);
-    return owner != NULL && owner->catches_sigterm;
+    return owner != NULL && forwards_signal(owner, number);
 }
 
 /* Whether `pid` is this process, or one of the descendants found so far. */
@@ -170,7 +179,7 @@ static bool is_in_family(const struct process_table *t, pid_t pid)
 }
 
 /* Children mostly have higher ids than their parents, so this takes few passes. */
-static void mark_descendants(struct process_table *t, bool skips_nested)
+static void mark_descendants(struct process_table *t, int number)
 {
     if (t->count == 0) {
         return;
@@ -179,7 +188,7 @@ static void mark_descendants(struct process_table *t, bool skips_nested)
     for (bool found = true; found;) {
         found = false;
         for (struct process *p = t->at; p < t->at + t->count; p++) {
-            if (skips_nested && is_nested_reaper(t, p)) {
+            if (is_nested_reaper(t, p, number)) {
                 continue;
             }
             if (!p->descends && p->pid != t->self && is_in_family(t, p->parent)) {
@@ -230,7 +239,7 @@ static void add_hidden_children(struct process_table *t, pid_t parent)
 
 /* A hidden process can have visible children, and these can have hidden ones again. Returns whether
  * there is a descendant. */
-static bool find_descendants(struct process_table *t, bool skips_nested)
+static bool find_descendants(struct process_table *t, int number)
 {
     bool has_found = false;
     size_t count;
@@ -238,7 +247,7 @@ static bool find_descendants(struct process_table *t, bool skips_nested)
     add_hidden_children(t, t->self);
     do {
         count = t->count;
-        mark_descendants(t, skips_nested);
+        mark_descendants(t, number);
         for (size_t i = 0; i < count; i++) {
             if (t->at[i].descends && !t->at[i].is_searched) {
                 has_found = true;
@@ -334,7 +343,7 @@ static enum descendants_result signal_table(struct process_table *t, int number)
 {
     enum descendants_result result = DESCENDANTS_SIGNALLED;
 
-    if (!find_descendants(t, number == SIGTERM) && has_children()) {
+    if (!find_descendants(t, number) && has_children()) {
         return DESCENDANTS_HIDDEN;
     }
     /* SIGKILL needs no groups: the orphans become children of this process, for the next call. */

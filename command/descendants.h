@@ -8,7 +8,7 @@
  * With hidepid, /proc hides even a child of the same user if that has a file capability. Its
  * parent's list of children still has it, unless the parent is hidden too.
  *
- * Threads: one. Memory: 16 bytes for each process of the machine, during the call.
+ * Threads: one. Memory: 20 bytes for each process of the machine, during the call.
  */
 #ifndef CALLSIGN_COMMAND_DESCENDANTS_H
 #define CALLSIGN_COMMAND_DESCENDANTS_H
@@ -26,8 +26,8 @@ enum descendants_result {
     DESCENDANTS_HIDDEN, /* /proc cannot be read, or shows none of them; no signal was sent */
 };
 
-/* A process that begins during the call may be missed. SIGTERM leaves out the job of a nested
- * `callsign run`, which forwards it. */
+/* A process that begins during the call may be missed. Except for SIGKILL, SIGSTOP and SIGCONT, a
+ * signal leaves out the job of a nested `callsign run`, which forwards it. */
 enum descendants_result descendants_signal(int number);
 
 /* Kills and reaps until no descendant is left. Gives up after `most_ms`, or if they are hidden. */

@@ -280,7 +280,8 @@ int main(int argc, char **argv)
     }
     action = options_parse(argc, argv, &options, why);
     if (action == OPTIONS_RUN && options.command == OPTIONS_RUN_JOB) {
-        run_signals_init(); /* a reload may arrive while the settings are read */
+        /* A reload may arrive while the settings are read. */
+        run_signals_init(options.stop_signal);
     }
     if (action == OPTIONS_RUN && options.command == OPTIONS_GATEWAY) {
         gateway_defer_reloads();

@@ -233,6 +233,7 @@ struct options {
     bool restart;
     bool has_stop_timeout;
     uint32_t stop_timeout_ms;
+    int stop_signal; /* 0 without --stop-signal */
     bool is_kill_mode_mixed;
     struct options_health health;
     const char *lock; /* the lock that `health` judges, or NULL for the cluster */

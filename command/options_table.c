@@ -8,6 +8,8 @@
 #include "client/c/net/attempt.h"
 #include "command/options.h"
 #include "command/run/health_url.h"
+#include "command/run/run_signals.h"
+#include "command/run/signal_name.h"
 
 enum {
     RETRIES_MAX = 1000,
@@ -299,6 +301,12 @@ static bool set_stop_timeout(struct options *o, char *value)
     return timespan_parse_wait(value, &o->stop_timeout_ms);
 }
 
+static bool set_stop_signal(struct options *o, char *value)
+{
+    o->stop_signal = signal_name_parse(value);
+    return run_signals_may_stop(o->stop_signal);
+}
+
 static bool set_kill_mode(struct options *o, char *value)
 {
     o->is_kill_mode_mixed = strcmp(value, "mixed") == 0;
@@ -467,12 +475,15 @@ const struct options_spec options_specs[] = {
     {"restart", NULL, SET(ON(RUN_JOB)), NULL, TO(restart),
      "for services: if the name is lost or the command\nis unhealthy, queue again for the next "
      "start"},
+    {"stop-signal", "SIGNAL", SET(ON(RUN_JOB)), set_stop_signal, 0,
+     "asks the command to stop: TERM (default), INT,\nQUIT, HUP, USR1, USR2, WINCH, ALRM, PWR or\n"
+     "RTMIN+N. run itself takes it as it takes SIGTERM"},
     {"stop-timeout", "TIME", SET(ON(RUN_JOB)), set_stop_timeout, 0,
-     "from SIGTERM to SIGKILL when run stops the command\n(7/30 of --ttl); up to 1h, while the "
+     "the time until SIGKILL when run stops the command\n(7/30 of --ttl); up to 1h, while the "
      "lease lasts"},
     {"kill-mode", "MODE", SET(ON(RUN_JOB)), set_kill_mode, 0,
-     "all (default), or mixed for a service with workers:\nonly the command gets SIGTERM and "
-     "SIGHUP"},
+     "all (default), or mixed for a service with workers:\nonly the command gets the stop signal "
+     "and SIGHUP"},
     {"health-cmd", "COMMAND", SET(ON(RUN_JOB)), set_health_cmd, 0,
      "a check for /bin/sh. If it keeps failing, the\ncommand is stopped, and the name is released"},
     {"health-url", "URL", SET(ON(RUN_JOB)), set_health_url, 0,

@@ -20,7 +20,7 @@
 #include "command/shell.h"
 
 enum {
-    ASK_AT = 3,              /* SIGTERM when a third of the lease is left */
+    ASK_AT = 3,              /* the stop signal when a third of the lease is left */
     KILL_AT = LEASE_STOP_AT, /* SIGKILL when a tenth of the lease is left */
     /* The timeout of poll() pauses while the machine is suspended, but the lease does not. So the
      * remaining time of the lease is checked at this interval. */
@@ -31,21 +31,31 @@ enum {
 
 /* --- Signals --------------------------------------------------------------------------------- */
 
-/* Also sends SIGCONT, because a stopped process would not handle SIGTERM. */
+static int stop_signal_of(const struct options *o)
+{
+    if (o->stop_signal != 0) {
+        return o->stop_signal;
+    }
+    return SIGTERM;
+}
+
+/* Also sends SIGCONT, because a stopped process would not handle the stop signal. */
 static void terminate_job(struct cli_job *j)
 {
+    const int number = stop_signal_of(j->o);
+
     j->has_terminated = true;
     job_health_end(j->health);
     if (!j->o->is_kill_mode_mixed) {
-        reaper_send(&j->reaper, REAPER_SIGNAL, SIGTERM);
+        reaper_send(&j->reaper, REAPER_SIGNAL, (uint64_t)number);
     } else if (!j->has_ended) {
-        (void)kill(j->pid, SIGTERM);
+        (void)kill(j->pid, number);
     }
     reaper_send(&j->reaper, REAPER_SIGNAL, SIGCONT);
     cli_notify_set(CLI_NOTIFY_STOPS);
 }
 
-/* Many services give up their clean stop at a second SIGTERM. So a stop, the end of the lease and
+/* Many services give up their clean stop at a second signal. So a stop, the end of the lease and
  * the exit of the command share one. */
 static void terminate_once(struct cli_job *j)
 {
@@ -54,26 +64,27 @@ static void terminate_once(struct cli_job *j)
     }
 }
 
-/* SIGTERM goes to all descendants, as with systemd. The signals of a terminal go to the process
- * group. Other signals go only to the command, because they would kill its children. With
- * --kill-mode mixed, so do SIGTERM and SIGHUP. */
+/* SIGTERM becomes the stop signal, which goes to all descendants, as with systemd. The signals of a
+ * terminal go to the process group. Other signals go only to the command, because they would kill
+ * its children. With --kill-mode mixed, so do the stop signal and SIGHUP. */
 static void forward_signal(struct cli_job *j, int number)
 {
+    const bool is_stop = number == SIGTERM || number == stop_signal_of(j->o);
     const bool of_terminal =
         number == SIGHUP || number == SIGINT || number == SIGQUIT || number == SIGTSTP;
     const bool is_for_group = of_terminal && !(number == SIGHUP && j->o->is_kill_mode_mixed);
 
-    if (number == SIGTERM || (of_terminal && number != SIGTSTP)) {
+    if (is_stop || (of_terminal && number != SIGTSTP)) {
         j->is_interrupted = true;
     }
-    if (number == SIGTERM || number == SIGINT || number == SIGQUIT) {
+    if (is_stop || number == SIGINT || number == SIGQUIT) {
         j->is_last = true;
         job_ending_note_signal(&j->ending, number);
     }
-    if (number == SIGTERM && j->got_sigterm) {
+    if (is_stop && j->got_stop) {
         terminate_job(j); /* the sender has repeated it */
-    } else if (number == SIGTERM) {
-        j->got_sigterm = true;
+    } else if (is_stop) {
+        j->got_stop = true;
         terminate_once(j);
     } else if (!j->has_ended) {
         (void)kill(is_for_group ? -j->pid : j->pid, number);
@@ -283,7 +294,7 @@ static uint64_t enforce(struct cli_job *j, const struct callsign_leadership *l)
     if (loss != CALLSIGN_LOSS_NONE) {
         record_loss(j, loss);
         stop_for_loss(j, "the name was moved, paused, removed or replaced");
-    } else if (left_ms <= ask_ms && !j->got_sigterm) {
+    } else if (left_ms <= ask_ms && !j->got_stop) {
         record_loss(j, CALLSIGN_LOSS_NO_PROOF);
         stop_for_loss(j, "the lease cannot be renewed");
     }

@@ -1,9 +1,9 @@
 /*
  * cli_job.h - supervises the command of `callsign run` while the lock is held.
  *
- * Each stop that this program begins is SIGTERM, the grace period, and SIGKILL. Its causes are a
- * lease of which only a third is left, a removed name, an unhealthy command (job_health.h), and the
- * exit of a command that leaves descendants. A stop is never taken back.
+ * Each stop that this program begins is the stop signal, the grace period, and SIGKILL. Its causes
+ * are a lease of which only a third is left, a lost name, an unhealthy command (job_health.h), and
+ * the exit of a command that leaves descendants. A stop is never taken back.
  *
  * Independently of that, all get SIGKILL a tenth of the lease before a successor can begin: the
  * rest is for the kernel to end them. The name is released when the last one has ended. They are
@@ -47,9 +47,9 @@ struct cli_job {
     int status;            /* the command's status from waitpid() */
     bool has_ended;        /* the command has exited; descendants may be left */
     uint64_t grace_end_ms; /* when the remaining descendants are killed, or 0 */
-    bool has_terminated;   /* SIGTERM was sent */
+    bool has_terminated;   /* the stop signal was sent */
     bool has_killed;
-    bool got_sigterm;    /* this program has got SIGTERM */
+    bool got_stop;       /* this program has got SIGTERM or the stop signal */
     bool is_interrupted; /* this program has got a signal that asks it to end */
     bool is_last;        /* it has got such a signal other than SIGHUP, which often means reload */
     bool is_lost;        /* the command was ended because of the lease or the name */

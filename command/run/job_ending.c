@@ -10,23 +10,17 @@
 #include "base/journal.h"
 #include "base/utf8.h"
 #include "command/cli_state.h"
+#include "command/run/signal_name.h"
 #include "command/shell.h"
 
 enum { PHRASE_BYTES = 40 };
 
-/* sigabbrev_np() would need glibc 2.32. */
-static const char *const signal_names[NSIG] = {
-    [SIGHUP] = "SIGHUP",   [SIGINT] = "SIGINT",   [SIGQUIT] = "SIGQUIT", [SIGILL] = "SIGILL",
-    [SIGTRAP] = "SIGTRAP", [SIGABRT] = "SIGABRT", [SIGBUS] = "SIGBUS",   [SIGFPE] = "SIGFPE",
-    [SIGKILL] = "SIGKILL", [SIGUSR1] = "SIGUSR1", [SIGSEGV] = "SIGSEGV", [SIGUSR2] = "SIGUSR2",
-    [SIGPIPE] = "SIGPIPE", [SIGALRM] = "SIGALRM", [SIGTERM] = "SIGTERM", [SIGXCPU] = "SIGXCPU",
-    [SIGXFSZ] = "SIGXFSZ", [SIGPWR] = "SIGPWR",   [SIGSYS] = "SIGSYS",
-};
-
 static void describe_signal(const char *verb, int number, char ret_phrase[PHRASE_BYTES])
 {
-    if (number < NSIG && signal_names[number] != NULL) {
-        (void)snprintf(ret_phrase, PHRASE_BYTES, "%s by %s", verb, signal_names[number]);
+    const char *name = signal_name_of(number);
+
+    if (name != NULL) {
+        (void)snprintf(ret_phrase, PHRASE_BYTES, "%s by %s", verb, name);
     } else {
         (void)snprintf(ret_phrase, PHRASE_BYTES, "%s by signal %d", verb, number);
     }

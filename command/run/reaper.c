@@ -16,6 +16,7 @@
 #include "base/clock.h"
 #include "command/descendants.h"
 #include "command/run/helper.h"
+#include "command/run/run_signals.h"
 #include "command/shell.h"
 
 enum {
@@ -79,6 +80,7 @@ static _Noreturn void exec_command(const struct reaping *r, pid_t parent)
         (void)helper_export("WATCHDOG_PID", (uint64_t)getpid());
     }
     (void)signal(SIGPIPE, SIG_DFL);
+    run_signals_reset_stop();
     (void)sigprocmask(SIG_SETMASK, &r->mask, NULL);
     (void)execvp(r->words[0], r->words);
     (void)fprintf(stderr, "callsign: %s: %s\n", r->words[0], strerror(errno));

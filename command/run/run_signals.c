@@ -30,7 +30,7 @@ static struct {
     atomic_int state; /* a STATE_ constant, or the signal that has caused the withdrawal */
     sem_t alert;      /* wakes the thread, which does what a handler must not do */
     int queue[2];     /* a pipe of signal numbers, and 0 from run_signals_wake() */
-    bool is_initialized;
+    int stop_signal;  /* that of --stop-signal, or 0 */
     bool had_terminal;
     void (*on_withdraw)(void);
     struct sigaction without_job[JOB_CONTROLS_N];
@@ -47,18 +47,31 @@ static bool has_terminal(void)
     return true;
 }
 
+static bool is_listed(int number, const int *list, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        if (list[i] == number) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool run_signals_may_stop(int number)
+{
+    const bool is_real_time = number >= SIGRTMIN && number <= SIGRTMAX;
+
+    return is_real_time || is_listed(number, stops, sizeof(stops) / sizeof(stops[0])) ||
+           is_listed(number, reloads, sizeof(reloads) / sizeof(reloads[0]));
+}
+
 static bool is_stop(int number)
 {
     /* The sender does not tell a hangup from a reload, because shells pass one on by kill(). */
     if (number == SIGHUP) {
         return signals.had_terminal && !has_terminal();
     }
-    for (size_t i = 0; i < sizeof(stops) / sizeof(stops[0]); i++) {
-        if (stops[i] == number) {
-            return true;
-        }
-    }
-    return false;
+    return is_listed(number, stops, sizeof(stops) / sizeof(stops[0]));
 }
 
 /* Returns false if the process was not waiting. */
@@ -82,6 +95,10 @@ static void on_signal(int number)
 
     if (atomic_load(&signals.state) == STATE_QUEUEING) {
         queue_signal((uint8_t)number);
+    } else if (number == signals.stop_signal && number != SIGINT) {
+        /* An end by SIGQUIT would dump core. One by SIGINT stays, because it ends a shell's loop. */
+        (void)leave_waiting(SIGTERM);
+        (void)sem_post(&signals.alert);
     } else if (is_stop(number)) {
         (void)leave_waiting(number);
         (void)sem_post(&signals.alert);
@@ -125,17 +142,14 @@ void run_signals_catch(int number)
 
     (void)sigemptyset(&action.sa_mask);
     (void)sigaction(number, NULL, &before);
-    if (before.sa_handler != SIG_IGN || number == SIGCHLD) {
+    if (before.sa_handler != SIG_IGN || number == SIGCHLD || number == signals.stop_signal) {
         (void)sigaction(number, &action, NULL);
     }
 }
 
-void run_signals_init(void)
+void run_signals_init(int stop_signal)
 {
-    if (signals.is_initialized) {
-        return;
-    }
-    signals.is_initialized = true;
+    signals.stop_signal = stop_signal;
     signals.had_terminal = has_terminal();
     (void)sem_init(&signals.alert, 0, 0);
     for (size_t i = 0; i < sizeof(reloads) / sizeof(reloads[0]); i++) {
@@ -144,6 +158,16 @@ void run_signals_init(void)
     for (int number = SIGRTMIN; number <= SIGRTMAX; number++) {
         run_signals_catch(number);
     }
+    if (stop_signal != 0) {
+        run_signals_catch(stop_signal);
+    }
+}
+
+void run_signals_reset_stop(void)
+{
+    if (signals.stop_signal != 0) {
+        (void)signal(signals.stop_signal, SIG_DFL);
+    }
 }
 
 bool run_signals_start(void (*on_withdraw)(void))
@@ -151,7 +175,6 @@ bool run_signals_start(void (*on_withdraw)(void))
     pthread_t thread;
     int error;
 
-    run_signals_init();
     signals.on_withdraw = on_withdraw;
     if (pipe2(signals.queue, O_CLOEXEC | O_NONBLOCK) != 0) {
         return false;

@@ -8,6 +8,8 @@
  *   1. While waiting, signals for reloading are dropped, and never reach a later job.
  *   2. Withdrawing is final: no job begins, and the process ends within RUN_SIGNALS_WITHDRAW_MS.
  *   3. A signal that is ignored, as SIGHUP is with nohup, stays ignored, also by the command.
+ *      The exception is that of --stop-signal: a shell starts its background jobs with SIGINT and
+ *      SIGQUIT ignored, and such a command could only be killed.
  *
  * Threads: the main thread, and one of this module until the process ends. Memory: static.
  */
@@ -18,10 +20,15 @@
 
 enum { RUN_SIGNALS_WITHDRAW_MS = 2000 };
 
-/* Makes the signals for reloading harmless. Call it as early as possible; further calls have no
- * effect. It opens no lasting descriptor and starts no thread. */
-void run_signals_init(void);
-/* Also catches the stop signals. Another thread calls `on_withdraw` when withdrawing begins. On
+/* Whether that signal can be the value of --stop-signal. */
+bool run_signals_may_stop(int number);
+
+/* Makes the signals for reloading harmless, and catches `stop_signal` unless that is 0. Call it
+ * once, as early as possible. It opens no lasting descriptor and starts no thread. */
+void run_signals_init(int stop_signal);
+/* In a child, before it unblocks the signals: lets the stop signal end it, as after exec(). */
+void run_signals_reset_stop(void);
+/* Catches the other stop signals. Another thread calls `on_withdraw` when withdrawing begins. On
  * failure, returns false and sets errno. */
 bool run_signals_start(void (*on_withdraw)(void));
 
