@@ -290,11 +290,16 @@ static uint64_t enforce(struct cli_job *j, const struct callsign_leadership *l)
     if (j->has_killed) {
         return UINT64_MAX;
     }
-    /* A short outage does not cut short a stop that a supervisor has begun, and limits. */
-    if (loss != CALLSIGN_LOSS_NONE) {
+    if (j->got_stop && j->grace_end_ms == 0) {
+        /* The supervisor has begun this stop, and limits it. A move, a pause or a short outage does
+         * not cut it short. */
+        if (loss != CALLSIGN_LOSS_NONE && job_removal_poll(&j->removal, l)) {
+            stop_for_loss(j, "the name was removed or replaced");
+        }
+    } else if (loss != CALLSIGN_LOSS_NONE) {
         record_loss(j, loss);
         stop_for_loss(j, "the name was moved, paused, removed or replaced");
-    } else if (left_ms <= ask_ms && !j->got_stop) {
+    } else if (left_ms <= ask_ms) {
         record_loss(j, CALLSIGN_LOSS_NO_PROOF);
         stop_for_loss(j, "the lease cannot be renewed");
     }
@@ -478,6 +483,7 @@ void cli_job_work(void *data, const struct callsign_leadership *l)
         tend_children(j);
         await_events(j, MIN(rest_ms, step_ms));
     }
+    job_removal_fini(&j->removal);
     if (wants_restart(j)) {
         /* Show the next phase now, because the release is slow during an outage. */
         cli_notify_set(j->is_unhealthy ? CLI_NOTIFY_RESTS : CLI_NOTIFY_WAITS);
