@@ -3,6 +3,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/capability.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdbool.h>
@@ -401,6 +402,20 @@ void descendants_kill(uint64_t most_ms)
         }
         (void)poll(NULL, 0, KILL_AGAIN_MS);
     }
+}
+
+bool descendants_can_escape(void)
+{
+    struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
+    struct __user_cap_data_struct sets[_LINUX_CAPABILITY_U32S_3] = {{0}};
+
+    if (syscall(SYS_capget, &header, sets) != 0) {
+        return false;
+    }
+    if ((sets[0].effective & CAP_TO_MASK(CAP_KILL)) != 0) {
+        return false;
+    }
+    return (sets[0].permitted & CAP_TO_MASK(CAP_SETUID)) != 0;
 }
 
 bool descendants_include(pid_t pid)

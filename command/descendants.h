@@ -33,6 +33,9 @@ enum descendants_result descendants_signal(int number);
 /* Kills and reaps until no descendant is left. Gives up after `most_ms`, or if they are hidden. */
 void descendants_kill(uint64_t most_ms);
 
+/* Whether a descendant could change to a user whose processes this one may not signal. */
+bool descendants_can_escape(void);
+
 /* Whether that process is a descendant. False if it was reaped, or if /proc does not show it under
  * this id. Any thread may call it. */
 bool descendants_include(pid_t pid);

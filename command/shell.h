@@ -4,6 +4,8 @@
 #ifndef CALLSIGN_COMMAND_SHELL_H
 #define CALLSIGN_COMMAND_SHELL_H
 
+#include <signal.h>
+#include <stdbool.h>
 #include <sys/wait.h>
 
 /* For a command that a signal has ended, a shell adds the signal to SHELL_SIGNALED. */
@@ -16,6 +18,13 @@ static inline int shell_status(int status)
         return SHELL_SIGNALED + WTERMSIG(status);
     }
     return WEXITSTATUS(status);
+}
+
+/* Whether a program that ends by this signal has crashed. */
+static inline bool shell_is_crash(int number)
+{
+    return number == SIGSEGV || number == SIGABRT || number == SIGBUS || number == SIGFPE ||
+           number == SIGILL || number == SIGTRAP || number == SIGSYS;
 }
 
 #endif

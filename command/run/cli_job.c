@@ -27,6 +27,9 @@ enum {
     POLL_INTERVAL_MS = 500,
     /* Only the first loss wakes this thread, and `node down` may follow a removal. */
     STOPPING_INTERVAL_MS = 20,
+    /* With --kill-mode mixed, the time for processes that exit because the command has, such as the
+     * log collector of PostgreSQL. */
+    MIXED_REST_MS = 1000,
 };
 
 /* --- Signals --------------------------------------------------------------------------------- */
@@ -170,7 +173,7 @@ static void resume(struct cli_job *j)
     run_signals_catch(SIGTSTP);
     /* After a SIGSTOP, the shell has the terminal again. */
     j->has_terminal = j->has_terminal && tcgetpgrp(j->terminal) == j->pid;
-    if (!j->has_killed && !j->has_ended) {
+    if (j->kill_cause == NULL && !j->has_ended) {
         lend_terminal(j);
         (void)kill(-j->pid, SIGCONT);
     }
@@ -217,7 +220,7 @@ static const char *describe_kill(const struct cli_job *j)
     if (remote_work_find_client(j->o->names + 1) != NULL) {
         return "the local processes were killed, but the work that they started may continue";
     }
-    if (j->has_ended) {
+    if (j->ending.kill == JOB_ENDING_KILLED_REST) {
         return "what the command left running was killed";
     }
     return "the command was killed";
@@ -225,13 +228,52 @@ static const char *describe_kill(const struct cli_job *j)
 
 static void kill_all(struct cli_job *j, const char *why)
 {
-    if (!j->has_killed) {
-        j->has_killed = true;
-        if (!j->has_ended && !j->is_unhealthy) {
-            j->is_lost = true;
+    if (j->kill_cause != NULL) {
+        return;
+    }
+    j->kill_cause = why;
+    if (!j->has_ended && !j->is_unhealthy) {
+        j->is_lost = true;
+    }
+    reaper_send(&j->reaper, REAPER_SIGNAL, SIGKILL);
+}
+
+static void on_kill_denied(struct cli_job *j)
+{
+    static const char denial[] =
+        "a process of the command belongs to another user or is hidden, and cannot be killed";
+
+    j->ending.kill = JOB_ENDING_KILL_DENIED;
+    if (j->kill_cause != NULL) {
+        cli_warn(j->kill_cause, "the command must end now");
+    }
+    if (getpid() != 1) {
+        cli_warn(denial, "waiting for it to exit");
+        return;
+    }
+    /* A release would let the successor begin before the kernel has ended that process. */
+    cli_warn(denial, "exiting to end the container; the name is free when the lease expires");
+    _exit(CALLSIGN_UNAVAILABLE);
+}
+
+/* A kill is logged only when no process is left, because it may fail, or find nothing to kill. */
+static void log_kill(const struct cli_job *j)
+{
+    if (j->kill_cause == NULL) {
+        return;
+    }
+    switch (j->ending.kill) {
+    case JOB_ENDING_KILLED_COMMAND:
+    case JOB_ENDING_KILLED_REST:
+        cli_warn(j->kill_cause, describe_kill(j));
+        break;
+    case JOB_ENDING_NO_KILL:
+        if (j->is_lost) {
+            cli_warn(j->kill_cause, "the command has ended");
         }
-        reaper_send(&j->reaper, REAPER_SIGNAL, SIGKILL);
-        cli_warn(why, describe_kill(j));
+        break;
+    case JOB_ENDING_KILL_DENIED:
+        break;
     }
 }
 
@@ -287,7 +329,7 @@ static uint64_t enforce(struct cli_job *j, const struct callsign_leadership *l)
     const uint64_t left_ms = guard_deadline(j, l);
     const uint64_t ask_ms = j->ttl_ms / ASK_AT;
 
-    if (j->has_killed) {
+    if (j->kill_cause != NULL) {
         return UINT64_MAX;
     }
     if (j->got_stop && j->grace_end_ms == 0) {
@@ -313,7 +355,7 @@ static uint64_t enforce(struct cli_job *j, const struct callsign_leadership *l)
  * port while it finishes its work. Returns after how many milliseconds to call this again. */
 static uint64_t watch_health(struct cli_job *j)
 {
-    if (!j->health->is_used || j->has_terminated || j->has_killed) {
+    if (!j->health->is_used || j->has_terminated || j->kill_cause != NULL) {
         return UINT64_MAX;
     }
     if (!job_health_step(j->health, j->continues)) {
@@ -333,7 +375,7 @@ static void record_exit(struct cli_job *j)
     if ((number == SIGINT && j->has_terminal) || (number == SIGHUP && j->is_interrupted)) {
         job_ending_note_signal(&j->ending, number);
     }
-    job_ending_note_exit(&j->ending, j->status);
+    job_ending_note_exit(&j->ending, j->status, stop_signal_of(j->o));
 }
 
 static void on_status(struct cli_job *j, int status)
@@ -347,11 +389,11 @@ static void on_status(struct cli_job *j, int status)
     record_exit(j);
     take_terminal(j);
     begin_stop(j);
-    /* In mixed mode, as in systemd, no process is left that would tell the workers to exit. There
-     * is no message, because there may be nothing to kill. */
-    if (j->o->is_kill_mode_mixed || grace_period_ms(j->o) == 0) {
-        j->has_killed = true;
-        reaper_send(&j->reaper, REAPER_SIGNAL, SIGKILL);
+    /* In mixed mode, no process is left that would tell the workers to exit. */
+    if (j->o->is_kill_mode_mixed) {
+        const uint64_t rest_end_ms = clock_now_ms() + MIXED_REST_MS;
+
+        j->grace_end_ms = MIN(j->grace_end_ms, rest_end_ms);
     }
 }
 
@@ -383,10 +425,12 @@ static bool take_reports(struct cli_job *j)
         } else if (m.word == REAPER_EXPIRED) {
             record_loss(j, CALLSIGN_LOSS_NO_PROOF);
             kill_all(j, describe_loss(CALLSIGN_LOSS_NO_PROOF));
+        } else if (m.word == REAPER_CRASHED) {
+            job_ending_note_crash(&j->ending, (int)m.value);
+        } else if (m.word == REAPER_KILLING) {
+            j->ending.kill = j->has_ended ? JOB_ENDING_KILLED_REST : JOB_ENDING_KILLED_COMMAND;
         } else {
-            cli_warn("a process of the command belongs to another user or is hidden, and "
-                     "cannot be killed",
-                     "waiting for it to exit");
+            on_kill_denied(j);
         }
     }
     return j->reaper.fd >= 0;
@@ -465,6 +509,24 @@ static bool wants_restart(const struct cli_job *j)
     return j->o->restart && was_stopped && !j->is_last && has_helpers;
 }
 
+/* Ends the reaper. If that was killed, this program kills the processes that it has left. */
+static void finish_reaper(struct cli_job *j)
+{
+    const bool had_descendants = j->reaper.fd < 0; /* it has not reported REAPER_EMPTY */
+
+    if (reaper_finish(&j->reaper)) {
+        return;
+    }
+    if (!j->has_ended) {
+        j->status = SIGKILL;
+        cli_warn("the process run-reaper was killed", "the command has ended as well");
+        job_ending_note_failure(&j->ending, "the process run-reaper was killed");
+        record_exit(j);
+    } else if (had_descendants && j->ending.kill == JOB_ENDING_NO_KILL) {
+        j->ending.kill = JOB_ENDING_KILLED_REST;
+    }
+}
+
 void cli_job_work(void *data, const struct callsign_leadership *l)
 {
     struct cli_job *j = data;
@@ -484,16 +546,15 @@ void cli_job_work(void *data, const struct callsign_leadership *l)
         await_events(j, MIN(rest_ms, step_ms));
     }
     job_removal_fini(&j->removal);
+    if (!wants_restart(j)) {
+        finish_reaper(j);
+    }
+    log_kill(j);
+    job_ending_finish(&j->ending);
     if (wants_restart(j)) {
         /* Show the next phase now, because the release is slow during an outage. */
         cli_notify_set(j->is_unhealthy ? CLI_NOTIFY_RESTS : CLI_NOTIFY_WAITS);
         return;
-    }
-    if (!reaper_finish(&j->reaper) && !j->has_ended) {
-        j->status = SIGKILL;
-        cli_warn("the process run-reaper was killed", "the command was killed as well");
-        job_ending_note_failure(&j->ending, "the process run-reaper was killed");
-        record_exit(j);
     }
     take_terminal(j);
     hold_name(j, l, hold_end_ms);

@@ -7,7 +7,8 @@
  *
  * Independently of that, all get SIGKILL a tenth of the lease before a successor can begin: the
  * rest is for the kernel to end them. The name is released when the last one has ended. They are
- * children of the reaper (reaper.h), which kills them if this program cannot.
+ * children of the reaper (reaper.h), which kills them if this program cannot. If one cannot be
+ * killed and this program is process 1, it exits, so that the kernel ends the whole container.
  *
  * With --hold, this program then keeps the name for the rest of that time, unless it has got a
  * signal that asks it to end.
@@ -49,7 +50,7 @@ struct cli_job {
     bool has_ended;        /* the command has exited; descendants may be left */
     uint64_t grace_end_ms; /* when the remaining descendants are killed, or 0 */
     bool has_terminated;   /* the stop signal was sent */
-    bool has_killed;
+    const char *kill_cause; /* why SIGKILL was ordered, or NULL */
     bool got_stop;       /* this program has got SIGTERM or the stop signal */
     bool is_interrupted; /* this program has got a signal that asks it to end */
     bool is_last;        /* it has got such a signal other than SIGHUP, which often means reload */

@@ -9,6 +9,7 @@
 #include "client/c/lock/leftovers.h"
 #include "command/cli.h"
 #include "command/cli_state.h"
+#include "command/descendants.h"
 #include "command/run/cli_job.h"
 #include "command/run/cli_notify.h"
 #include "command/run/job_health.h"
@@ -135,6 +136,10 @@ bool cli_lead_prepare(const struct options *o)
     const bool has_check = options_has_check(&o->health);
 
     health = (struct job_health){.o = &o->health, .is_used = has_check || watchdog_ms > 0};
+    if (descendants_can_escape()) {
+        cli_warn("warning: without CAP_KILL, a command that changes its user cannot be stopped",
+                 "add that capability, or start callsign run as that user (docs/safety.md)");
+    }
     if (!cli_export_lock(o)) {
         return false;
     }

@@ -13,7 +13,9 @@
 #include "command/run/signal_name.h"
 #include "command/shell.h"
 
-enum { PHRASE_BYTES = 40 };
+enum { PHRASE_BYTES = 64 };
+
+static const char FAILED[] = "failed";
 
 static void describe_signal(const char *verb, int number, char ret_phrase[PHRASE_BYTES])
 {
@@ -54,14 +56,12 @@ bool job_ending_wants_log(void)
 
 void job_ending_note_failure(struct job_ending *e, const char *why)
 {
-    (void)decide_outcome(e, "failed", why);
+    (void)decide_outcome(e, FAILED, why);
 }
 
 void job_ending_note_stop(struct job_ending *e, const char *why)
 {
-    if (decide_outcome(e, "stopped", why)) {
-        e->is_asked_to_stop = true;
-    }
+    (void)decide_outcome(e, "stopped", why);
 }
 
 void job_ending_note_signal(struct job_ending *e, int number)
@@ -70,7 +70,7 @@ void job_ending_note_signal(struct job_ending *e, int number)
 
     describe_signal("stopped", number, phrase);
     if (decide_outcome(e, "stopped", phrase)) {
-        e->stop_signal = number;
+        e->got_signal = number;
     }
 }
 
@@ -85,8 +85,26 @@ void job_ending_note_start(struct job_ending *e, const char *name, uint64_t toke
     }
 }
 
-static void judge_status(struct job_ending *e, int status)
+static void append_event(struct job_ending *e, const char *phrase)
 {
+    append_reason(&e->report, ", then ");
+    append_reason(&e->report, phrase);
+}
+
+/* Turns a stop or a success into a failure. */
+static void fail_afterwards(struct job_ending *e, const char *phrase)
+{
+    if (e->report.outcome != FAILED) {
+        e->report.outcome = FAILED;
+        append_event(e, phrase);
+    }
+}
+
+static void judge_status(struct job_ending *e, int status, int stop_signal)
+{
+    /* A shell reports the signal of its child in its exit status, and a JVM its own. */
+    const int number = shell_status(status) - SHELL_SIGNALED;
+    const bool is_by_request = number > 0 && (number == stop_signal || number == e->got_signal);
     char phrase[PHRASE_BYTES];
 
     if (WIFSIGNALED(status)) {
@@ -94,26 +112,61 @@ static void judge_status(struct job_ending *e, int status)
     } else {
         (void)snprintf(phrase, sizeof(phrase), "exit status %d", WEXITSTATUS(status));
     }
-    if (e->is_asked_to_stop && WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL) {
-        e->report = (struct channel_ending){.outcome = NULL};
-        job_ending_note_failure(e, "killed before it had finished its stop");
-    } else if (status == 0) {
+    if (status == 0) {
         (void)decide_outcome(e, "succeeded", phrase);
-    } else if (e->stop_signal == 0) {
+    } else if (e->report.outcome == NULL) {
         job_ending_note_failure(e, phrase);
-    } else if (shell_status(status) != SHELL_SIGNALED + e->stop_signal) {
-        append_reason(&e->report, ", then ");
-        append_reason(&e->report, phrase);
+    } else if (number == SIGKILL && e->kill == JOB_ENDING_KILLED_COMMAND) {
+        return; /* job_ending_finish() explains it */
+    } else if (number == SIGKILL || shell_is_crash(number)) {
+        fail_afterwards(e, phrase);
+    } else if (!is_by_request && e->report.outcome != FAILED) {
+        append_event(e, phrase);
     }
 }
 
-void job_ending_note_exit(struct job_ending *e, int status)
+void job_ending_note_exit(struct job_ending *e, int status, int stop_signal)
+{
+    judge_status(e, status, stop_signal);
+    e->report.has_duration = true;
+    e->report.duration_ms = clock_now_ms() - e->start_ms;
+}
+
+void job_ending_note_crash(struct job_ending *e, int number)
+{
+    if (e->report.outcome != NULL && e->crash_signal == 0) {
+        e->crash_signal = number;
+    }
+}
+
+static void judge_kill(struct job_ending *e)
+{
+    switch (e->kill) {
+    case JOB_ENDING_NO_KILL:
+        break;
+    case JOB_ENDING_KILLED_COMMAND:
+        fail_afterwards(e, "killed before it had finished its stop");
+        break;
+    case JOB_ENDING_KILLED_REST:
+        fail_afterwards(e, "a remaining process had to be killed");
+        break;
+    case JOB_ENDING_KILL_DENIED:
+        fail_afterwards(e, "a process ran too long and could not be killed");
+        break;
+    }
+}
+
+void job_ending_finish(struct job_ending *e)
 {
     char what[CALLSIGN_MESSAGE_MAX];
 
-    judge_status(e, status);
-    e->report.has_duration = true;
-    e->report.duration_ms = clock_now_ms() - e->start_ms;
+    if (e->crash_signal != 0) {
+        char phrase[PHRASE_BYTES];
+
+        describe_signal("a remaining process was killed", e->crash_signal, phrase);
+        fail_afterwards(e, phrase);
+    }
+    judge_kill(e);
     if (job_ending_wants_log()) {
         (void)snprintf(what, sizeof(what), "the command %s after %.1f s", e->report.outcome,
                        (double)e->report.duration_ms / 1000);

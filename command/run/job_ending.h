@@ -2,9 +2,11 @@
  * job_ending.h - records how a job of `callsign run` ended, for its release and for the log.
  *
  * Invariants
- *   1. The first cause wins. So nothing that follows the command's exit changes the outcome.
- *      Only a stop at the cluster's request becomes a failure, if it ends with SIGKILL.
+ *   1. The first cause begins the reason, and the first failure is final.
  *   2. A job has succeeded only if its command exited with status 0 before any stop began.
+ *   3. A stop or a success becomes a failure if a process has to be killed or crashes afterwards.
+ *      So the outcome is known only when the last descendant has gone.
+ *   4. The duration ends with the command, because what it leaves behind may do no work.
  *
  * Threads: the main thread. Memory: that of the caller.
  */
@@ -16,12 +18,20 @@
 
 #include "client/c/net/attempt.h"
 
-/* Begins as zero. */
+enum job_ending_kill {
+    JOB_ENDING_NO_KILL,
+    JOB_ENDING_KILLED_COMMAND,
+    JOB_ENDING_KILLED_REST, /* the command had exited, and left descendants */
+    JOB_ENDING_KILL_DENIED,
+};
+
+/* Begins as zero. The caller sets `kill`. */
 struct job_ending {
     struct channel_ending report;
     uint64_t start_ms;
-    int stop_signal;       /* the signal that was the first cause, or 0 */
-    bool is_asked_to_stop; /* job_ending_note_stop() gave the first cause */
+    int got_signal;   /* the signal that was the first cause, or 0 */
+    int crash_signal; /* that of a descendant that crashed after the first cause, or 0 */
+    enum job_ending_kill kill;
 };
 
 /* These three record a cause. `why` may be any bytes, and is cut to fit. */
@@ -34,7 +44,12 @@ bool job_ending_wants_log(void);
 
 /* Records the start of the command, and logs the grant. */
 void job_ending_note_start(struct job_ending *e, const char *name, uint64_t token);
-/* Records and logs the end of the command. `status` is from waitpid(). */
-void job_ending_note_exit(struct job_ending *e, int status);
+/* Records the end of the command. `status` is from waitpid(). An end by `stop_signal` is an orderly
+ * response to a stop. */
+void job_ending_note_exit(struct job_ending *e, int status, int stop_signal);
+/* Records that another process of the job has crashed with this signal. */
+void job_ending_note_crash(struct job_ending *e, int number);
+/* Decides and logs the outcome. Call it after job_ending_note_exit(), when no process is left. */
+void job_ending_finish(struct job_ending *e);
 
 #endif

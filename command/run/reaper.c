@@ -39,6 +39,7 @@ struct reaping {
     pid_t command; /* 0 until the command is started */
     uint64_t deadline_ms;
     int kill_again_ms; /* the pause before the next SIGKILL, or 0 until killing begins */
+    bool has_killed;   /* SIGKILL was sent at least once */
     bool denied;
 };
 
@@ -113,11 +114,13 @@ static void signal_all(struct reaping *r, int number)
 {
     const enum descendants_result result = descendants_signal(number);
     const bool has_escaped = result == DESCENDANTS_HIDDEN && r->kill_again_ms >= KILL_AGAIN_MAX_MS;
+    /* The first refusal may be for a zombie, which goes with its parent. */
+    const bool is_refused = result == DESCENDANTS_DENIED && r->has_killed;
 
     if (result == DESCENDANTS_HIDDEN) {
         (void)kill(-r->command, number);
     }
-    if ((result == DESCENDANTS_DENIED || has_escaped) && number == SIGKILL && !r->denied) {
+    if ((is_refused || has_escaped) && number == SIGKILL && !r->denied) {
         r->denied = true;
         reaper_send(&r->owner, REAPER_DENIED, 0);
     }
@@ -163,6 +166,8 @@ static bool reap(const struct reaping *r)
     while ((pid = waitpid(-1, &status, WNOHANG | WUNTRACED)) > 0) {
         if (pid == r->command) {
             reaper_send(&r->owner, REAPER_STATUS, (uint64_t)status);
+        } else if (WIFSIGNALED(status) && shell_is_crash(WTERMSIG(status))) {
+            reaper_send(&r->owner, REAPER_CRASHED, (uint64_t)WTERMSIG(status));
         }
     }
     return pid == 0;
@@ -180,8 +185,12 @@ static int enforce_deadline(struct reaping *r)
         reaper_send(&r->owner, REAPER_EXPIRED, 0);
         r->kill_again_ms = KILL_AGAIN_MS;
     }
+    if (!r->has_killed) {
+        reaper_send(&r->owner, REAPER_KILLING, 0);
+    }
     (void)kill(-r->command, SIGKILL); /* reaches most descendants faster than a scan of /proc */
     signal_all(r, SIGKILL);
+    r->has_killed = true;
     if (r->kill_again_ms < KILL_AGAIN_MAX_MS) {
         r->kill_again_ms *= 2;
     }
@@ -204,6 +213,7 @@ static bool await_reset(struct reaping *r)
             r->command = 0;
             r->deadline_ms = 0;
             r->kill_again_ms = 0;
+            r->has_killed = false;
             r->denied = false;
             return true;
         }

@@ -31,6 +31,8 @@ enum reaper_word {
     REAPER_STARTED, /* the id of the command, which is also that of its process group */
     REAPER_STATUS,  /* the command has stopped or ended: its status from waitpid() */
     REAPER_EXPIRED, /* the deadline has passed */
+    REAPER_CRASHED, /* an orphaned descendant has crashed with this signal */
+    REAPER_KILLING, /* descendants were left, and get SIGKILL now */
     REAPER_DENIED,  /* a descendant cannot be killed */
     REAPER_EMPTY,   /* no descendant is left; orders are ignored until REAPER_RESET */
 };
