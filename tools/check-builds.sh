@@ -179,6 +179,7 @@ fill_caches() {
     install_deps release || return
     get_linters
     get_tool prometheus
+    get_tool servers
     get_tool kubernetes
     get_tool typescript
     get_porcupine

@@ -144,7 +144,7 @@ stage_cluster() {
     once build_plain && once build_asan || return
     build_releases
     start_background_work tsan lunatic tidy # an earlier start would delay these builds
-    once get_tool prometheus || return
+    once get_tool prometheus && once get_tool servers || return
     # test_hostile.py uses the daemon with sanitizers.
     CALLSIGN_ASAN_BUILDDIR=$top/build/check-asan \
         step_pytest cluster "running the tests on real daemons" "$plain" \
@@ -364,7 +364,7 @@ run_sanitized_commands() {
 }
 
 stage_cluster-asan() {
-    once build_asan && once get_tool prometheus || return
+    once build_asan && once get_tool prometheus && once get_tool servers || return
     step_pytest cluster-asan "running tests on daemons with ASan and UBSan" \
         "$top/build/check-asan" -n "$waiting" --dist loadgroup \
         tests/cluster/test_{api,datadir,failover,names,process}.py

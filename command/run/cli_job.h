@@ -44,19 +44,19 @@ struct cli_job {
     const struct options *o;
     struct job_health *health; /* borrowed */
     struct reaper reaper;
-    uint32_t ttl_ms;       /* the shortest TTL that the lease has had */
-    pid_t pid;             /* the command's process id, or 0 if it was not started */
-    int status;            /* the command's status from waitpid() */
-    bool has_ended;        /* the command has exited; descendants may be left */
-    uint64_t grace_end_ms; /* when the remaining descendants are killed, or 0 */
-    bool has_terminated;   /* the stop signal was sent */
+    uint32_t ttl_ms;        /* the shortest TTL that the lease has had */
+    pid_t pid;              /* the command's process id, or 0 if it was not started */
+    int status;             /* the command's status from waitpid() */
+    bool has_ended;         /* the command has exited; descendants may be left */
+    uint64_t grace_end_ms;  /* when the remaining descendants are killed, or 0 */
+    bool has_terminated;    /* the stop signal was sent */
     const char *kill_cause; /* why SIGKILL was ordered, or NULL */
-    bool got_stop;       /* this program has got SIGTERM or the stop signal */
-    bool is_interrupted; /* this program has got a signal that asks it to end */
-    bool is_last;        /* it has got such a signal other than SIGHUP, which often means reload */
-    bool is_lost;        /* the command was ended because of the lease or the name */
-    bool is_unhealthy;   /* or because of its health */
-    int terminal;        /* a descriptor of /dev/tty, or -1 without a terminal */
+    bool got_stop;          /* this program has got SIGTERM or the stop signal */
+    bool is_interrupted;    /* this program has got a signal that asks it to end */
+    bool is_last;      /* it has got such a signal other than SIGHUP, which often means reload */
+    bool is_lost;      /* the command was ended because of the lease or the name */
+    bool is_unhealthy; /* or because of its health */
+    int terminal;      /* a descriptor of /dev/tty, or -1 without a terminal */
     bool wants_terminal;
     bool has_terminal;
     bool continues; /* this program was resumed, and has to resume the command */

@@ -1,13 +1,53 @@
 """callsign run for cron: --hold, --skip-status, and standard output."""
 
 import json
+import re
+import select
+import shlex
 import signal
+import time
 
 import pytest
 
 import cluster as clusters
 from command import DONE, NOT_FOUND, REFUSED, UNAVAILABLE, USAGE, callsign
 from test_run import STARTED, run, start
+from test_run_endings import endings
+from test_run_leadership import await_waiters
+
+
+def manual_line(program):
+    """Returns the options and the command of the line in run.md that starts this program."""
+    page = (clusters.TOP / "docs/run.md").read_text()
+    line = re.search(rf"callsign run \w+ (.*) -- ({program} .*)", page)
+    return shlex.split(line[1]), shlex.split(line[2])
+
+
+def test_the_crontab_line_outlasts_an_outage(new_cluster):
+    replica = new_cluster(1).start().wait_ready()[1]
+    options, _ = manual_line("timeout")
+    replica.kill()
+    with (start(replica, "a", "echo ran", *options) as first,
+          start(replica, "a", "echo ran", *options) as second):
+        try:
+            time.sleep(7)  # the outage, which is longer than the timeout of a request
+            replica.start()
+            replica.wait_ready()
+            await_waiters(replica, "a", 1)
+            clusters.eventually("one runs", lambda: select.select(
+                [first.stdout, second.stdout], [], [], 0)[0])
+        finally:
+            first.kill()
+            second.kill()
+        assert first.stdout.read() + second.stdout.read() == "ran\n"
+
+
+def test_the_crontab_line_ends_a_job_that_hangs(shared, name):
+    _, command = manual_line("timeout")
+    limit = [re.sub(r"^\d+[mh]$", "0.5", word) for word in command[:-1]]
+    done = run(shared[1], name, "--", *limit, "sh", "-c", "trap '' TERM; exec sleep 600")
+    assert done.returncode != DONE
+    assert endings(shared[1], name)[0][0] == "failed"
 
 
 @pytest.mark.parametrize("wait", [0, 0.1])

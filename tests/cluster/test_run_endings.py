@@ -3,6 +3,7 @@
 import os
 import pty
 import re
+import shlex
 import signal
 import subprocess
 import time
@@ -42,13 +43,43 @@ def test_a_command_ends_by_itself(shared, name, script, outcome, reason):
 
 
 @pytest.mark.parametrize(("trap", "suffix"), [
-    ("-", ""), ("exit 0", ""), ("exit 3", ", then exit status 3")])
+    ("-", ""), ("exit 0", ""), ("exit 143", ""), ("exit 3", ", then exit status 3")])
 def test_a_requested_stop_is_no_success(shared, name, trap, suffix):
     with start(shared[1], name, f"trap '{trap}' TERM; {LOOP}") as process:
         process.stdout.readline()
         process.terminate()
         process.wait(clusters.WAIT_S)
     assert endings(shared[2], name) == [("stopped", "stopped by SIGTERM" + suffix)]
+
+
+@pytest.mark.parametrize(("wrapper", "trap", "outcome", "suffix"), [
+    ("exec", "exit 143", "stopped", ""),
+    ("exec", "exit 3", "stopped", ", then exit status 3"),
+    ("exec", "exit 134", "failed", ", then exit status 134"),
+    ("exec", "kill -SEGV $$", "failed", ", then killed by SIGSEGV"),
+    ("exec", "kill -KILL $$", "failed", ", then killed by SIGKILL"),
+    ("exec", "", "failed", ", then killed before it had finished its stop"),
+    ("", "exit", "stopped", ""),
+    ("", "", "failed", ", then a remaining process had to be killed"),
+    ("", "while [ -e /proc/$PPID ]; do sleep 0.05; done; kill -SEGV $$", "failed",
+     ", then a remaining process was killed by SIGSEGV")])
+def test_the_last_process_decides_how_a_stop_ended(shared, name, wrapper, trap, outcome, suffix):
+    program = shlex.quote(f"trap '{trap}' TERM; {LOOP}")
+    script = f"ulimit -c 0; {wrapper} sh -c {program}; exit 1"
+    with start(shared[1], name, script, "--stop-timeout", "60" if trap else "2") as process:
+        process.stdout.readline()
+        assert callsign("pause", name, endpoints=[shared[2]]).returncode == DONE
+        assert ("was killed" in process.stderr.read()) == (trap == "")
+    reason = "stopped at the request of the cluster" + suffix
+    assert endings(shared[2], name) == [(outcome, reason)]
+
+
+@pytest.mark.parametrize("mode", ["all", "mixed"])
+def test_a_job_whose_background_work_is_killed_has_failed(shared, name, mode):
+    done = run(shared[1], name, "--kill-mode", mode, "--", "sh", "-c", "trap '' TERM; sleep 600 &")
+    assert done.returncode == DONE and "what the command left running was killed" in done.stderr
+    assert endings(shared[2], name) == [
+        ("failed", "exit status 0, then a remaining process had to be killed")]
 
 
 def test_each_start_has_its_own_ending(shared, name):

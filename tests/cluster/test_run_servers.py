@@ -1,5 +1,6 @@
-"""callsign run stops a real Redis without losing data, and gunicorn without losing a request."""
+"""callsign run stops real databases without losing data, and web servers without losing requests."""
 
+import contextlib
 import os
 import shutil
 import signal
@@ -9,9 +10,13 @@ import pytest
 
 import cluster as clusters
 from cluster import eventually
-from command import url
+from command import DONE, callsign, url
+from test_run_cron import manual_line
+from test_run_descendants import started
+from test_run_endings import endings
 from test_run_leadership import await_waiters, candidate
 from test_run_restart import remove
+from test_run_steering import steer
 
 # A request lasts until its client sends the body.
 APPLICATION = """
@@ -22,6 +27,22 @@ def app(request, respond):
     respond("200 OK", [])
     return [body]
 """
+NGINX = """
+user root; pid nginx.pid; error_log log notice; events {}
+http {
+    access_log off; client_body_temp_path a; proxy_temp_path b; fastcgi_temp_path c;
+    uwsgi_temp_path d; scgi_temp_path e;
+    server { listen 127.0.0.1:PORT; root .; }
+}
+"""
+ORDERLY = ("stopped", "stopped at the request of the cluster")
+
+
+def find_server(pattern):
+    found = list((clusters.TOP / "build/tools/servers").glob(pattern))
+    if not found:
+        pytest.skip("tools/get-servers has not run")
+    return found[0]
 
 
 def test_redis_saves_before_its_successor_loads(shared, name, folder):
@@ -66,3 +87,62 @@ def test_gunicorn_finishes_its_request(shared, name, folder, event):
         link.sendall(b"order")
         with link.makefile("rb") as response:
             assert response.read().endswith(b"\r\n\r\norder")
+
+
+def begin_download(port):
+    with contextlib.suppress(ConnectionRefusedError):
+        with socket.create_connection(("127.0.0.1", port), clusters.WAIT_S) as link:
+            link.sendall(b"GET /page HTTP/1.0\r\n\r\n")
+            response = link.makefile("rb")
+        assert b" 200 " in response.readline()
+        return response
+    return None
+
+
+def test_nginx_finishes_its_download_when_it_is_moved(shared, name, folder):
+    port = clusters.free_port()
+    page = bytes(32 << 20)  # more than the buffers of a connection
+    (folder / "page").write_bytes(page)
+    (folder / "nginx.conf").write_text(NGINX.replace("PORT", str(port)))
+    options, command = manual_line("nginx")
+    server = (*options, "--", find_server("usr/sbin/nginx"), *command[1:],
+              "-e", "stderr", "-p", folder, "-c", "nginx.conf")
+    with candidate(url(shared[1]), name, *server):
+        response = eventually("it serves", lambda: begin_download(port))
+        with response, candidate(url(shared[2]), name, *server):
+            steer(shared[3], "move", name)
+            eventually("it stops", lambda: "shutting down" in (folder / "log").read_text())
+            assert len(response.read().partition(b"\r\n\r\n")[2]) == len(page)
+            eventually("the successor serves", lambda: begin_download(port)).close()
+            assert endings(shared[1], name)[0] == ORDERLY
+
+
+def test_postgresql_shuts_down_cleanly_despite_a_client(shared, name, folder):
+    programs = find_server("usr/lib/postgresql/*/bin")
+    not_root = ["unshare", "--map-user=65534"] if os.geteuid() == 0 else []
+    data, port = folder / "data", str(clusters.free_port())
+    created = clusters.run(*not_root, programs / "initdb", "--no-sync", "--no-locale",
+                           "--username=shop", data)
+    assert created.returncode == 0, created.stderr
+    options, _ = manual_line("postgres")
+    server = (*options, "--", *not_root, programs / "postgres", "-D", data, "-h", "127.0.0.1",
+              "-p", port, "-k", "", "--logging-collector=on", "--log-filename=log")
+    psql = (programs / "psql", "-XAtq", f"postgresql://shop@127.0.0.1:{port}/postgres")
+
+    def ask(query):
+        return clusters.run(*psql, "-c", query).stdout
+
+    with candidate(url(shared[1]), name, *server):
+        eventually("it serves", lambda: ask("select 1"))
+        with candidate(url(shared[2]), name, *server), started(*psql) as client:
+            # The recovery after a crash would empty this table.
+            print("create unlogged table orders as select 17; table orders;", file=client.stdin,
+                  flush=True)
+            assert client.stdout.readline() == "17\n"
+            steer(shared[3], "move", name)
+            eventually("it has moved", lambda: len(endings(shared[1], name)) == 2)
+            eventually("the successor serves", lambda: ask("select 1"))
+            assert ask("table orders") == "17\n"
+            assert callsign("pause", name, endpoints=[shared[1]]).returncode == DONE
+    assert endings(shared[1], name) == [ORDERLY] * 2
+    assert (data / "log/log").read_text().count("database system is shut down") == 2

@@ -2,7 +2,9 @@
 
 import os
 import re
+import signal
 import subprocess
+import time
 
 import pytest
 
@@ -10,10 +12,11 @@ import cluster as clusters
 from command import DONE, REFUSED, UNAVAILABLE, url
 from test_run import STARTED, run, start
 from test_run_endings import holders
-from test_run_leadership import await_waiters, tickets
-from test_run_restart import SERVICE, await_message, service
+from test_run_leadership import await_waiters, candidate, tickets
+from test_run_restart import SERVICE, await_message, remove, service
 from test_run_signals import Run
 from test_run_status import Manager
+from test_run_stop import SLOW
 
 
 def steer(replica, verb, name, **members):
@@ -52,6 +55,28 @@ def test_a_job_that_ignores_the_stop_is_killed(shared, name):
         assert job.wait(clusters.WAIT_S) == UNAVAILABLE
         await_message(job, "the grace period is over")
     assert tickets(shared[1], name) == []
+
+
+@pytest.mark.parametrize("verb", ["move", "pause"])
+@pytest.mark.parametrize("is_removed", [False, True])
+def test_only_a_removal_shortens_the_stop_of_a_supervisor(shared, name, verb, is_removed):
+    with candidate(url(shared[1]), name, "--stop-timeout", "0", *SLOW) as holder:
+        holder.stdout.readline()
+        with service(shared[2], name, SERVICE):
+            holder.terminate()
+            assert holder.stdout.readline() == "stopping\n"
+            steer(shared[3], verb, name)
+            time.sleep(2)  # the length of the stop
+            assert holder.poll() is None
+            if is_removed:
+                remove(shared[3], name)
+                expected = ("", UNAVAILABLE, "failed")
+            else:
+                holder.send_signal(signal.SIGUSR1)
+                expected = ("saved\n", DONE, "stopped")
+            status = holder.wait(clusters.WAIT_S)
+            outcome = holders(shared[1], name)[0]["outcome"]
+            assert (holder.stdout.read(), status, outcome) == expected
 
 
 @pytest.mark.parametrize("wait", [0, 2])

@@ -222,7 +222,9 @@ def test_a_command_that_leaves_nothing_is_not_reported_as_killed(shared, name):
     assert (done.returncode, done.stderr) == (DONE, "")
 
 
-@pytest.mark.parametrize("option", [("--kill-mode", "process"), ("--stop-timeout", "2h")])
+@pytest.mark.parametrize("option", [
+    ("--kill-mode", "process"), ("--stop-timeout", "2h"),
+    *(("--stop-signal", text) for text in ("KILL", "STOP", "SIG", "0", "65", "RTMIN+99", "SIG3"))])
 def test_wrong_options_are_refused(shared, name, option):
     refused = run(shared[1], name, *option, "--", "true")
     assert refused.returncode == USAGE and option[0] in refused.stderr

@@ -1,0 +1,70 @@
+"""callsign run as root without CAP_KILL, with a service that changes its user."""
+
+import contextlib
+import os
+import subprocess
+
+import pytest
+
+import cluster as clusters
+from command import DONE, REFUSED, UNAVAILABLE, url
+from test_run import run
+from test_run_endings import endings
+from test_run_restart import remove
+from test_run_stop import linked
+
+pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="only root can change its user")
+
+CONTAINER = ("unshare", "--pid", "--fork", "--kill-child", "--mount-proc")
+# It locks the file in $0 for as long as it lives, and ends with its input.
+SERVICE = """exec 9>"$0"; flock 9
+    exec setpriv --reuid=65534 --regid=65534 --clear-groups sh -c 'echo started; exec cat'"""
+
+
+@contextlib.contextmanager
+def hardened(wrapper, endpoint, name, file):
+    words = [*wrapper, "setpriv", "--bounding-set=-kill", "--inh-caps=-all", clusters.COMMAND,
+             "run", name, "--endpoint", endpoint, "--ttl", "8", "--", "sh", "-c", SERVICE, file]
+    with subprocess.Popen(words, text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+                          stderr=subprocess.PIPE) as process:
+        try:
+            assert process.stdout.readline() == "started\n"
+            yield process
+        finally:
+            process.kill()
+
+
+@pytest.mark.parametrize(("dropped", "warns"), [("-kill", True), ("-kill,-setuid", False),
+                                                ("-setuid", False)])
+def test_it_warns_if_the_command_could_escape(shared, name, dropped, warns):
+    done = clusters.run("setpriv", f"--bounding-set={dropped}", "--inh-caps=-all", clusters.COMMAND,
+                        "run", name, "--endpoint", url(shared[1]), "--", "true")
+    assert (done.returncode, "CAP_KILL" in done.stderr) == (DONE, warns)
+
+
+@pytest.mark.parametrize("cause", ["outage", "removal"])
+def test_process_1_ends_its_container_before_the_successor_begins(shared, name, folder, cause):
+    file = folder / "lock"
+    with linked(shared[1]) as link, hardened(CONTAINER, link.url, name, file) as container:
+        if cause == "outage":
+            link.cut()
+        else:
+            remove(shared[2], name)
+        assert run(shared[2], name, "--", "flock", "--nonblock", file, "true").returncode == DONE
+        assert container.wait(clusters.WAIT_S) == UNAVAILABLE
+        log = container.stderr.read()
+    assert "exiting to end the container" in log and "was killed" not in log
+
+
+def test_another_process_keeps_the_lock_and_claims_no_kill(shared, name, folder):
+    with hardened((), url(shared[1]), name, folder / "lock") as holder:
+        remove(shared[2], name)
+        for line in holder.stderr:
+            assert "was killed" not in line
+            if "waiting for it to exit" in line:
+                break
+        assert run(shared[2], name, "--wait", 0, "--", "true").returncode == REFUSED
+        holder.stdin.close()
+        assert "was killed" not in holder.stderr.read()
+    [(outcome, reason)] = endings(shared[2], name)
+    assert outcome == "failed" and "could not be killed" in reason
