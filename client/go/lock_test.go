@@ -154,6 +154,11 @@ func TestLocksAreGrantedInOrder(t *testing.T) {
 		full[fmt.Sprint(i)] = "x"
 	}
 	result(nil, s.SetAttributes(ctx, full))(t, "ok")
+
+	// Host and pid would fit only if attributes had no overhead.
+	others := "callsign.host" + ok(os.Hostname())(t) + "callsign.pid" + fmt.Sprint(os.Getpid()) + "zone"
+	large := map[string]string{"zone": strings.Repeat("x", 1024-len(others))}
+	result(nil, s.SetAttributes(ctx, large))(t, "ok")
 }
 
 func TestLostLockBlocksUntilItIsReleased(t *testing.T) {

@@ -16,6 +16,7 @@ const (
 	// The limits of the replicas for the attributes of a node.
 	attributesMax      = 16
 	attributesBytesMax = 1024
+	attributeOverhead  = 3 // bytes that each one counts in addition to its name and value
 )
 
 // Node describes a node that has or had a lease.
@@ -86,7 +87,7 @@ func withIdentity(attributes map[string]string) map[string]string {
 	}
 	bytes := 0
 	for name, value := range result {
-		bytes += len(name) + len(value)
+		bytes += len(name) + len(value) + attributeOverhead
 	}
 	if len(result) > attributesMax || bytes > attributesBytesMax {
 		return attributes
