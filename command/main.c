@@ -19,6 +19,7 @@
 #include "base/standard.h"
 #include "base/utf8.h"
 #include "client/c/call.h"
+#include "client/c/keeper/lease.h"
 #include "client/c/token_file.h"
 #include "client/c/trouble.h"
 #include "client/callsign.h"
@@ -106,6 +107,18 @@ static void warn_of_http(const struct callsign_config *config)
                           "effect; use https:// to encrypt\n");
             return;
         }
+    }
+}
+
+static void warn_of_holder_host(void)
+{
+    const char *host = getenv("CALLSIGN_HOLDER_HOST");
+
+    if (host != NULL && host[0] != '\0' && !lease_is_holder_host(host)) {
+        (void)fprintf(stderr,
+                      "callsign: warning: CALLSIGN_HOLDER_HOST is ignored: it must be 1 to %d "
+                      "printable ASCII characters without spaces\n",
+                      LEASE_HOLDER_HOST_MAX);
     }
 }
 
@@ -203,6 +216,9 @@ static int run(const struct options *o)
         transport_set_ca_updater(c->transport, ca_file_follow_replica);
     }
     warn_of_http(&config);
+    if (o->command == OPTIONS_RUN_JOB) {
+        warn_of_holder_host();
+    }
     if (o->key_file != NULL && o->cert_file == NULL) {
         (void)fputs("callsign: warning: the key is not used without --cert\n", stderr);
     }

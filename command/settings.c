@@ -145,8 +145,11 @@ static bool takes_cluster_of_lock(void);
  * value is in use anyway, the entry is a script's own variable. */
 static const char *find_meant_variable(const char *entry)
 {
-    const char *names[] = {
-        [VARIABLES_N] = "CALLSIGN_PROFILE", "CALLSIGN_FIXED_ENDPOINTS", "CALLSIGN_SANDBOX", NULL};
+    const char *names[] = {[VARIABLES_N] = "CALLSIGN_PROFILE",
+                           "CALLSIGN_FIXED_ENDPOINTS",
+                           "CALLSIGN_HOLDER_HOST",
+                           "CALLSIGN_SANDBOX",
+                           NULL};
     const char *meant, *value;
 
     for (unsigned i = 0; i < VARIABLES_N; i++) {

@@ -224,6 +224,9 @@ static const char other_topics[] =
     ".TP\n.BR CALLSIGN_LOCK_* \", \" CALLSIGN_OUTER_*\n"
     "Set by \\fBrun\\fR: its settings, as in \\fBCALLSIGN_LOCK_ENDPOINTS\\fR, and copies of the\n"
     "variables above, which show whether the job has changed them.\n"
+    ".TP\n.B CALLSIGN_HOLDER_HOST\n"
+    "The host that \\fBrun\\fR reports instead of the system's host name, as in a container.\n"
+    "It is ignored unless it has 1 to 128 printable ASCII characters without spaces.\n"
     ".TP\n.B CALLSIGN_SANDBOX\nThe directory of the sandbox in which a fault is caused.\n"
     ".TP\n.B NO_COLOR\nIf it is set, the output has no colours.\n";
 

@@ -2,9 +2,10 @@
 //
 // The numbered steps are those of docs/election-over-http.md. It reads these variables:
 //
-//   CALLSIGN_ENDPOINTS   the addresses or URLs of all replicas, separated by commas
-//   CALLSIGN_TOKEN_FILE  a file with an access token
-//   CALLSIGN_CA          a PEM file with the certificates of a private CA
+//   CALLSIGN_ENDPOINTS    the addresses or URLs of all replicas, separated by commas
+//   CALLSIGN_TOKEN_FILE   a file with an access token
+//   CALLSIGN_CA           a PEM file with the certificates of a private CA
+//   CALLSIGN_HOLDER_HOST  the name of the machine, if this program runs in a container
 
 import java.io.IOException;
 import java.io.UncheckedIOException;
@@ -373,6 +374,10 @@ public final class Election {
 
     /** InetAddress fails if the name has no address, as in some containers. */
     private static String hostName() throws IOException {
+        String given = variable("CALLSIGN_HOLDER_HOST", "");
+        if (given.matches("[!-~]{1,128}")) {
+            return given;
+        }
         if (IS_LINUX) {
             return Files.readAllLines(Path.of("/proc/sys/kernel/hostname")).get(0);
         }

@@ -3,9 +3,10 @@
 // Node.js runs this file since 22.18, or since 22.6 with --experimental-strip-types. The numbered
 // steps are those of docs/election-over-http.md. It reads these variables:
 //
-//   CALLSIGN_ENDPOINTS   the addresses or URLs of all replicas, separated by commas
-//   CALLSIGN_TOKEN_FILE  a file with an access token
-//   CALLSIGN_CA          a PEM file with the certificates of a private CA
+//   CALLSIGN_ENDPOINTS    the addresses or URLs of all replicas, separated by commas
+//   CALLSIGN_TOKEN_FILE   a file with an access token
+//   CALLSIGN_CA           a PEM file with the certificates of a private CA
+//   CALLSIGN_HOLDER_HOST  the name of the machine, if this program runs in a container
 import { randomInt } from "node:crypto";
 import { readFileSync } from "node:fs";
 import * as http from "node:http";
@@ -30,6 +31,11 @@ async function doOneStep(name: string, token: number): Promise<void> {
 // Unlike performance.now(), this clock continues while a Linux host is suspended.
 function nowMs(): number {
   return uptime() * 1000;
+}
+
+function holderHost(): string {
+  const given = process.env.CALLSIGN_HOLDER_HOST ?? "";
+  return /^[!-~]{1,128}$/.test(given) ? given : hostname();
 }
 
 function randomId(): number {
@@ -163,7 +169,7 @@ class Attempt {
   async #takeLease(): Promise<void> {
     const attributes = {
       "callsign.lead": "1",
-      "callsign.host": hostname(),
+      "callsign.host": holderHost(),
       "callsign.pid": String(process.pid),
     };
     while (this.#isActive()) {

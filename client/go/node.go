@@ -6,6 +6,7 @@ import (
 	"net/url"
 	"os"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -17,6 +18,8 @@ const (
 	attributesMax      = 16
 	attributesBytesMax = 1024
 	attributeOverhead  = 3 // bytes that each one counts in addition to its name and value
+
+	holderHostMax = 128 // bytes; the replicas treat a longer host as unknown
 )
 
 // Node describes a node that has or had a lease.
@@ -75,11 +78,21 @@ func copyAttributes(attributes map[string]string) map[string]string {
 	return result
 }
 
+// holderHost returns CALLSIGN_HOLDER_HOST if that is valid, or else the system's host name.
+func holderHost() (string, error) {
+	given := os.Getenv("CALLSIGN_HOLDER_HOST")
+	isForbidden := func(r rune) bool { return r < '!' || r > '~' }
+	if given == "" || len(given) > holderHostMax || strings.IndexFunc(given, isForbidden) >= 0 {
+		return os.Hostname()
+	}
+	return given, nil
+}
+
 // withIdentity returns the attributes with the host name and pid of this program, if there is room.
 // An operator sees them as the holder of a lock.
 func withIdentity(attributes map[string]string) map[string]string {
 	result := map[string]string{"callsign.pid": strconv.Itoa(os.Getpid())}
-	if host, err := os.Hostname(); err == nil && checkName(host) == nil {
+	if host, err := holderHost(); err == nil && checkName(host) == nil {
 		result["callsign.host"] = host
 	}
 	for name, value := range attributes {

@@ -79,12 +79,13 @@ def test_it_passes_the_strict_drill(folder, command):
 
 
 def test_it_moves_and_pauses_with_tls_and_a_token(secure, candidates):
-    candidates.start(secure.env)
-    candidates.start(secure.env)
+    candidates.start({**secure.env, "CALLSIGN_HOLDER_HOST": "host-a"})
+    candidates.start({**secure.env, "CALLSIGN_HOLDER_HOST": "invalid\n"})
     first = candidates.wait_for_token_above(0)
     eventually("the other waits", lambda: singleton(secure)["standbys"], LONG_WAIT_S)
     standby = singleton(secure)["standbys"][0]
-    assert standby["host"] == socket.gethostname()
+    hosts = {singleton(secure)["holder"]["host"], standby["host"]}
+    assert hosts == {"host-a", socket.gethostname()}
 
     output_of(secure, "move", "scheduler")
     second = candidates.wait_for_token_above(first)

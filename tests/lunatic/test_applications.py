@@ -112,6 +112,16 @@ def test_a_node_with_a_bad_setting_does_not_start(proxy, new_node, name, value):
     assert f'{name} is "{value}", but must be' in node.log
 
 
+@pytest.mark.parametrize(("given", "flags", "host"), [
+    ("host-a", [], "host-a"),
+    ("host a", [], socket.gethostname()),
+    ("host-a", ["--tag", "callsign.host=own"], "own")], ids=["valid", "invalid", "tag"])
+def test_a_variable_names_the_host(cluster, proxy, new_node, given, flags, host):
+    node = new_node("hold", proxy, {"CALLSIGN_HOLDER_HOST": given}, flags=flags)
+    found = cluster[1].ask("GET", f"/api/nodes/{node.id}").json()
+    assert found["attributes"]["callsign.host"] == host
+
+
 def test_tags_are_the_attributes_of_a_node(cluster, proxy, new_node):
     node = new_node("hold", proxy, flags=["--tag", "group=workers", "--tag", "zone=a"])
     found = cluster[1].ask("GET", f"/api/nodes/{node.id}").json()

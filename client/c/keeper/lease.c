@@ -1,6 +1,7 @@
 #include "client/c/keeper/lease.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 #include <sys/random.h>
@@ -27,6 +28,29 @@ static void add_attribute(struct lease_origin *o, const char *name, const char *
     }
 }
 
+bool lease_is_holder_host(const char *text)
+{
+    const size_t len = strlen(text);
+
+    for (size_t i = 0; i < len; i++) {
+        if (text[i] < '!' || text[i] > '~') {
+            return false;
+        }
+    }
+    return len > 0 && len <= LEASE_HOLDER_HOST_MAX;
+}
+
+static void find_holder_host(struct lease_origin *o)
+{
+    const char *given = getenv("CALLSIGN_HOLDER_HOST");
+
+    if (given != NULL && lease_is_holder_host(given)) {
+        (void)snprintf(o->host, sizeof(o->host), "%s", given);
+    } else {
+        (void)gethostname(o->host, sizeof(o->host) - 1);
+    }
+}
+
 const char *const *lease_add_origin(struct lease_origin *o, const char *const *attributes)
 {
     *o = (struct lease_origin){.host = ""};
@@ -36,7 +60,7 @@ const char *const *lease_add_origin(struct lease_origin *o, const char *const *a
         }
         o->attributes[i] = attributes[i];
     }
-    (void)gethostname(o->host, sizeof(o->host) - 1);
+    find_holder_host(o);
     if (o->host[0] != '\0' && utf8_valid(o->host, strlen(o->host))) {
         add_attribute(o, "callsign.host", o->host);
     }

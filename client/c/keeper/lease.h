@@ -15,6 +15,8 @@ struct json_doc;
 
 enum { LEASE_ATTRIBUTES_MAX = 16, LEASE_HOST_MAX = 256 };
 
+enum { LEASE_HOLDER_HOST_MAX = 128 }; /* bytes; the replicas treat a longer host as unknown */
+
 enum { LEASE_STOP_AT = 10 }; /* a holder is told to stop when a tenth of its lease is left */
 
 /* The tickets of a node, in the response to a heartbeat. */
@@ -39,6 +41,9 @@ struct lease_origin {
     char host[LEASE_HOST_MAX];
     char pid[24];
 };
+
+/* Whether CALLSIGN_HOLDER_HOST replaces the system's host name if it has this value. */
+bool lease_is_holder_host(const char *text);
 
 /* Returns `attributes`, which may be NULL, with callsign.host and callsign.pid added if they are
  * missing and fit. The result borrows from both arguments. */

@@ -15,6 +15,26 @@ keys_never_change_test() ->
     ],
     ?assertEqual(Keys, [{Name, callsign_codec:key(Name)} || {Name, _} <- Keys]).
 
+%% Otherwise a pod would take a neighbour with the same pid for its own previous run.
+only_the_system_host_identifies_a_process_test() ->
+    ok = callsign_codec:init(),
+    true = os:putenv("CALLSIGN_HOLDER_HOST", "machine"),
+    try
+        #{attributes := Own} = callsign_codec:this_node(),
+        ?assertMatch(#{<<"callsign.host">> := <<"machine">>}, Own),
+        OsPid = list_to_integer(os:getpid()),
+        ?assertEqual(OsPid, os_process(Own)),
+        ?assertEqual(elsewhere, os_process(Own#{<<"erlang.host">> := <<"another-pod">>})),
+        {System, Released} = maps:take(<<"erlang.host">>, Own),
+        ?assertEqual(elsewhere, os_process(Released)),
+        ?assertEqual(OsPid, os_process(Released#{<<"callsign.host">> := System}))
+    after
+        os:unsetenv("CALLSIGN_HOLDER_HOST")
+    end.
+
+os_process(Attributes) ->
+    callsign_codec:os_process(#{<<"node">> => #{<<"attributes">> => Attributes}}).
+
 a_fun_is_no_name_test() ->
     ?assertError(badarg, callsign_codec:key({a, fun lists:sort/1})).
 

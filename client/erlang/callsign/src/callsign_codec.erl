@@ -12,6 +12,8 @@
 -type key() :: binary().
 
 -define(KEY_BYTES_MAX, 1024).
+%% The replicas treat a longer host as unknown.
+-define(HOLDER_HOST_MAX, 128).
 %% Ids from here on belong to singletons that have no process yet. A pid has at most 60 bits.
 -define(RESERVATIONS, (1 bsl 62)).
 -define(IS_LETTER(C), (C >= $a andalso C =< $z orelse C >= $A andalso C =< $Z)).
@@ -98,18 +100,30 @@ this_node() ->
         attributes => #{
             <<"erlang.creation">> => integer_to_binary(erlang:system_info(creation)),
             <<"erlang.vm">> => persistent_term:get(?MODULE),
-            <<"callsign.host">> => host(),
+            <<"erlang.host">> => system_host(),
+            <<"callsign.host">> => holder_host(),
             <<"callsign.pid">> => list_to_binary(os:getpid())
         }
     }.
 
-host() ->
+holder_host() ->
+    Given = os:getenv("CALLSIGN_HOLDER_HOST", ""),
+    IsPrintable = lists:all(fun(C) -> C >= $! andalso C =< $~ end, Given),
+    case IsPrintable andalso Given =/= "" andalso length(Given) =< ?HOLDER_HOST_MAX of
+        true -> list_to_binary(Given);
+        false -> system_host()
+    end.
+
+system_host() ->
     unicode:characters_to_binary(net_adm:localhost()).
 
 %% The id of the holder's virtual machine in the operating system, if that has this host's name.
+%% Containers may share callsign.host without sharing their processes. So that attribute counts only
+%% for a holder of release 0.9.0 or older, which has no erlang.host.
 -spec os_process(map()) -> integer() | elsewhere | not_erlang.
 os_process(#{<<"node">> := #{<<"attributes">> := #{<<"erlang.vm">> := _} = Attributes}}) ->
-    IsHere = maps:get(<<"callsign.host">>, Attributes, none) =:= host(),
+    Reported = maps:get(<<"callsign.host">>, Attributes, none),
+    IsHere = maps:get(<<"erlang.host">>, Attributes, Reported) =:= system_host(),
     case string:to_integer(maps:get(<<"callsign.pid">>, Attributes, <<>>)) of
         {OsPid, <<>>} when IsHere -> OsPid;
         _ -> elsewhere

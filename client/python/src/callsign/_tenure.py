@@ -6,6 +6,7 @@ import dataclasses
 import logging
 import math
 import os
+import re
 import socket
 import time
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
@@ -31,6 +32,7 @@ _JUMP_GRACE = 3.0  # what a jump leaves for a proof: it may be a correction duri
 _ATTRIBUTES_MAX = 16
 _ATTRIBUTES_BYTES_MAX = 1024
 _ATTRIBUTE_OVERHEAD = 3  # bytes that each one counts in addition to its key and value
+_HOLDER_HOST = re.compile(r"[!-~]{1,128}")  # the replicas treat a longer host as unknown
 
 
 class Tenure:
@@ -195,7 +197,9 @@ def check_margin(margin: float | None, ttl: float) -> float:
 
 def with_identity(attributes: Mapping[str, str]) -> dict[str, str]:
     """Adds the host name and pid for operators, if the limits of a node permit."""
-    host = socket.gethostname().encode(errors="replace").decode()
+    host = os.environ.get("CALLSIGN_HOLDER_HOST", "")
+    if not _HOLDER_HOST.fullmatch(host):
+        host = socket.gethostname().encode(errors="replace").decode()
     extended = {"callsign.host": host, "callsign.pid": str(os.getpid()), **attributes}
     size = sum(len(f"{key}{value}".encode(errors="replace")) for key, value in extended.items())
     size += len(extended) * _ATTRIBUTE_OVERHEAD

@@ -46,6 +46,8 @@ const COLLISIONS_MAX: usize = 16;
 const ATTRIBUTES_MAX: usize = 16;
 const ATTRIBUTES_BYTES_MAX: usize = 1024;
 const ATTRIBUTE_OVERHEAD: usize = 3;
+/// The cluster treats a longer host as unknown.
+const HOLDER_HOST_BYTES: RangeInclusive<usize> = 1..=128;
 
 /// Set by `start`, or without the patches by the first host function. `None`: the program is not a
 /// node. That is remembered, because lunatic's way to say it captures a backtrace.
@@ -91,11 +93,22 @@ pub fn prepare(api_base: &str, token: &str, name: &str, started_url: &mut String
     Ok(true)
 }
 
+/// `CALLSIGN_HOLDER_HOST` if that is valid, or else the system's host name.
+fn holder_host() -> Option<String> {
+    let given = env::var("CALLSIGN_HOLDER_HOST").unwrap_or_default();
+    let is_printable = given.bytes().all(|byte| byte.is_ascii_graphic());
+    if is_printable && HOLDER_HOST_BYTES.contains(&given.len()) {
+        return Some(given);
+    }
+    let name = fs::read_to_string("/proc/sys/kernel/hostname").ok()?;
+    Some(name.trim().to_owned())
+}
+
 /// Adds the host name and pid for operators, if the limits of a node permit. Tags have priority.
 pub fn with_identity(tags: HashMap<String, String>) -> HashMap<String, String> {
     let mut all = HashMap::from([("callsign.pid".to_owned(), process::id().to_string())]);
-    if let Ok(host) = fs::read_to_string("/proc/sys/kernel/hostname") {
-        all.insert("callsign.host".into(), host.trim().into());
+    if let Some(host) = holder_host() {
+        all.insert("callsign.host".into(), host);
     }
     all.extend(tags.clone());
     let sizes = all.iter().map(|(key, value)| key.len() + value.len() + ATTRIBUTE_OVERHEAD);
