@@ -51,6 +51,12 @@ static bool find_daemon(struct sandbox *s)
     if (readlink("/proc/self/exe", self, sizeof(self) - 1) > 0 && strrchr(self, '/') != NULL) {
         const size_t len = (size_t)(strrchr(self, '/') - self);
 
+        /* In a self-contained archive, this is the directory of the loader, and its "callsignd" is
+         * only a link to the loader. */
+        if (has_daemon(s, self, len, "../libexec/callsignd") &&
+            has_daemon(s, self, len, "../bin/callsignd")) {
+            return true;
+        }
         if (has_daemon(s, self, len, "callsignd") ||
             has_daemon(s, self, len, "../sbin/callsignd")) {
             return true;
