@@ -274,6 +274,19 @@ static void act_as_init(void)
     (void)sigaction(SIGCHLD, &reaps, NULL);
 }
 
+/* deploy/archive/launcher renames LD_PRELOAD to hide it from the loader of this program. The other
+ * name begins with LD_ too, so that programs such as sudo remove it from the environment. */
+static void restore_preload(void)
+{
+    const char *preload = secure_getenv("LD_CALLSIGN_PRELOAD");
+
+    if (preload != NULL && setenv("LD_PRELOAD", preload, 1) != 0) {
+        perror("callsign: LD_PRELOAD cannot be passed on");
+        exit(CALLSIGN_FAILED);
+    }
+    (void)unsetenv("LD_CALLSIGN_PRELOAD");
+}
+
 int main(int argc, char **argv)
 {
     char why[OPTIONS_WHY_MAX] = "";
@@ -282,6 +295,7 @@ int main(int argc, char **argv)
     int status = CALLSIGN_DONE;
 
     standard_occupy();
+    restore_preload();
     if (getpid() == 1) {
         act_as_init();
     }

@@ -8,6 +8,25 @@ import pytest
 
 import cluster as clusters
 import sandboxes
+from command import url
+
+# It does ACTION in each process that has the C library of the archive.
+PRELOADED = r"""
+#define _GNU_SOURCE
+#include <dlfcn.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+__attribute__((constructor)) static void act_in_archive(void)
+{
+    Dl_info libc;
+
+    if (dladdr(dlsym(RTLD_NEXT, "puts"), &libc) && strstr(libc.dli_fname, "/unpacked-archive/")) {
+        ACTION;
+    }
+}
+"""
 
 
 @pytest.fixture(scope="module")
@@ -38,5 +57,41 @@ def launch(archive, folder):
     return run
 
 
+def build_library(folder, action):
+    path = folder / "preloaded.so"
+    built = clusters.run("cc", "-shared", "-fPIC", f"-DACTION={action}", "-x", "c", "-", "-o", path,
+                         input=PRELOADED)
+    assert built.returncode == 0, built.stderr
+    return str(path)
+
+
 def test_the_sandbox_finds_the_daemon(launch):
     launch("callsign", "sandbox", "run", "--replicas", "1", "--", "callsign", "put", "a", "3", "42")
+
+
+def test_a_job_and_its_check_get_the_preload_unchanged(shared, name, folder, launch):
+    library = build_library(folder, "_exit(1)")
+    for preload in {}, {"LD_PRELOAD": ""}, {"LD_PRELOAD": f"{library} {library}"}:
+        done = launch("callsign", "run", name, "--endpoint", url(shared[1]),
+                      "--health-cmd", "env >part && mv part checked", "--",
+                      "sh", "-c", "until [ -e checked ]; do sleep 0.05; done; env", **preload)
+        for variables in done.stdout, (folder / "checked").read_text():
+            assert dict(re.findall(r"^(\w*PRELOAD\w*)=(.*)", variables, re.M)) == preload
+        (folder / "checked").unlink()
+
+
+def test_programs_start_each_other_despite_the_preload(folder, launch):
+    library = build_library(folder, "_exit(1)")
+    done = launch("callsign", "sandbox", "run", "--replicas", "1", "--",
+                  "callsign", "run", "job", "--", "printenv", "LD_PRELOAD", LD_PRELOAD=library)
+    assert done.stdout == f"{library}\n"
+
+
+def test_the_daemon_keeps_a_preload_that_works(folder, launch):
+    library = build_library(folder, 'fputs("loaded", stderr)')
+    assert launch("callsignd", "--version", LD_PRELOAD=library).stderr == "loaded"
+
+
+def test_the_daemon_warns_of_a_preload_that_fails(folder, launch):
+    library = build_library(folder, "_exit(1)")
+    assert "LD_PRELOAD is ignored" in launch("callsignd", "--version", LD_PRELOAD=library).stderr
