@@ -8,11 +8,12 @@
 #include "base/decimal.h"
 #include "base/utf8.h"
 #include "http/json.h"
+#include "raft_fsm/shares.h"
 #include "service.h"
 #include "web/head.h"
 #include "web/uri.h"
 
-enum { SUMMARY_BYTES_MAX = 512 }; /* more than the longest host, token, reasons and durations */
+enum { SUMMARY_BYTES_MAX = 768 }; /* more than the longest host, token, reasons and durations */
 
 static const char *const outcomes[SINGLETON_OUTCOMES] = {
     [SINGLETON_SUCCEEDED] = "succeeded",
@@ -65,58 +66,15 @@ struct singleton_report holder_read_report(const struct head *head,
         report.has_duration = decimal_parse(head->duration_ms, head_value_len(head->duration_ms),
                                             &report.duration_ms);
     }
+    if (head->worked_ms != NULL && report.has_duration) {
+        report.has_worked =
+            decimal_parse(head->worked_ms, head_value_len(head->worked_ms), &report.worked_ms);
+        report.worked_ms = MIN(report.worked_ms, report.duration_ms);
+    }
     return report;
 }
 
 /* --- The summary --------------------------------------------------------------------- */
-
-/* The cause of a holder that was asked to stop does not say how it ended, but a report does. */
-static bool has_released(const struct singleton_holder *h)
-{
-    if (h->loss.cause == SINGLETON_MOVED || h->loss.cause == SINGLETON_PAUSED) {
-        return singleton_report_any(&h->report);
-    }
-    return h->loss.cause == SINGLETON_RELEASED;
-}
-
-/* Finds until when a former holder is known to have worked. False if that is unknown. */
-static bool find_end_of_work(const struct singleton_holder *h, uint64_t *ret_ms)
-{
-    const bool is_timed = h->report.has_duration && !h->held_before;
-
-    *ret_ms = h->end_ms;
-    if (h->loss.last_alive_ms != 0) {
-        *ret_ms = h->loss.last_alive_ms;
-    } else if (!has_released(h) && !is_timed) {
-        return false; /* it may have died long before its end */
-    }
-    /* After an outage of the cluster, the release arrives long after the work has stopped. */
-    if (is_timed && h->start_ms < *ret_ms) {
-        *ret_ms = h->start_ms + MIN(h->report.duration_ms, *ret_ms - h->start_ms);
-    }
-    return true;
-}
-
-/* Finds for how long no holder may have worked before holders[index]. False if that is unknown. */
-static bool find_gap(const struct service_singleton *s, unsigned index, uint64_t *ret_gap_ms)
-{
-    uint64_t from_ms;
-
-    if (index == 0 || index >= s->holders_count || s->holders[index].held_before) {
-        return false;
-    }
-    if (s->holders[index - 1].loss.cause == SINGLETON_RESTORE) {
-        return false; /* the successor waits for its ttl after the grant */
-    }
-    if (!find_end_of_work(&s->holders[index - 1], &from_ms)) {
-        return false;
-    }
-    if (s->holders[index].start_ms < from_ms) {
-        return false; /* the clock has stepped back */
-    }
-    *ret_gap_ms = s->holders[index].start_ms - from_ms;
-    return true;
-}
 
 static void say_duration(struct buf *words, uint64_t ms)
 {
@@ -160,11 +118,12 @@ static void say_added_reason(struct buf *words, struct singleton_text reason)
     }
 }
 
-static void say_release(struct buf *words, const struct singleton_holder *h)
+/* The reason comes last, because it is any text, and may itself end with a time. */
+static void say_result(struct buf *words, const struct singleton_holder *h)
 {
-    if (h->report.reason.len > 0) {
-        say_text(words, h->report.reason);
-    } else if (h->report.outcome != SINGLETON_NO_OUTCOME) {
+    struct singleton_text reason = h->report.reason;
+
+    if (h->report.outcome != SINGLETON_NO_OUTCOME) {
         buf_put_string(words, outcomes[h->report.outcome]);
     } else {
         buf_put_string(words, causes[h->loss.cause].phrase);
@@ -172,15 +131,45 @@ static void say_release(struct buf *words, const struct singleton_holder *h)
     buf_put_string(words, " on ");
     say_host(words, h);
     if (h->report.has_duration) {
-        buf_put_string(words, ", after ");
+        buf_put_string(words, " after ");
         say_duration(words, h->report.duration_ms);
     }
+    /* "stopped by SIGTERM" continues the phrase instead of repeating its verb. */
+    if (h->report.outcome == SINGLETON_STOPPED && singleton_text_begins_with(reason, "stopped ")) {
+        reason.at += strlen("stopped ");
+        reason.len -= strlen("stopped ");
+        buf_put_string(words, ", ");
+    } else if (reason.len > 0) {
+        buf_put_string(words, ": ");
+    }
+    say_text(words, reason);
+}
+
+/* Up to release 0.9.0, `lead` ends by deleting its node without a report, just as an operator does.
+ * Only another token, or a later report of the holder, shows that it was not the holder. */
+static bool may_have_deleted_itself(const struct singleton_holder *h)
+{
+    if (h->loss.cause != SINGLETON_NODE_DELETED || singleton_report_any(&h->report)) {
+        return false;
+    }
+    return h->by.len == 0 || h->client == 0 || h->client == shares_user_of(h->by.at, h->by.len);
+}
+
+static void say_count(struct buf *words, const struct singleton_work *work)
+{
+    buf_printf(words, "%" PRIu64 " short failures", (uint64_t)work->folded + 1);
+    if (work->has_several_hosts) {
+        buf_put_string(words, " on several hosts");
+    }
+    if (work->has_several_reasons) {
+        buf_put_string(words, ", for different reasons");
+    }
+    buf_put_string(words, "; most recently, ");
 }
 
 static void say_expiry(struct buf *words, const struct service_singleton *s, unsigned index)
 {
     const struct singleton_holder *h = &s->holders[index];
-    uint64_t gap_ms;
 
     say_host(words, h);
     if (h->loss.last_alive_ms == 0) {
@@ -190,9 +179,9 @@ static void say_expiry(struct buf *words, const struct service_singleton *s, uns
         buf_printf(words, " %s", causes[h->loss.cause].phrase);
     }
     say_added_reason(words, h->report.reason);
-    if (find_gap(s, index + 1, &gap_ms)) {
+    if (index + 1 < s->holders_count && s->gaps[index + 1].is_known) {
         buf_put_string(words, "; up to ");
-        say_duration(words, roundup(gap_ms, 1000));
+        say_duration(words, roundup(s->gaps[index + 1].ms, 1000));
         buf_put_string(words, " without a holder");
     }
 }
@@ -222,8 +211,18 @@ static void put_summary(struct buf *out, const struct service_singleton *s, unsi
     struct buf words;
 
     buf_init(&words, SUMMARY_BYTES_MAX);
-    if (h->loss.cause == SINGLETON_RELEASED) {
-        say_release(&words, h);
+    if (h->work.folded > 0) {
+        say_count(&words, &h->work);
+    }
+    if (h->loss.cause == SINGLETON_RELEASED || h->work.finished_ms != 0) {
+        say_result(&words, h);
+    } else if (h->loss.cause == SINGLETON_NO_CAUSE && h->work.is_checked && h->work.begun_ms == 0) {
+        buf_put_string(&words, "starting on ");
+        say_host(&words, h);
+    } else if (may_have_deleted_itself(h)) {
+        buf_put_string(&words, "ended on ");
+        say_host(&words, h);
+        buf_put_string(&words, " without saying why (node deleted, possibly by the holder itself)");
     } else if (h->loss.cause == SINGLETON_LEASE_EXPIRED) {
         say_expiry(&words, s, index);
     } else {
@@ -262,18 +261,44 @@ void holder_put_report(struct buf *out, const struct singleton_report *report)
     }
 }
 
+static void put_work(struct buf *out, const struct singleton_holder *h)
+{
+    const struct singleton_work *work = &h->work;
+
+    if (work->is_checked) {
+        buf_put_string(out, ",\"checked\":true");
+    }
+    json_put_known_time(out, ",\"working_since\":", work->begun_ms);
+    if (h->report.has_worked) {
+        json_put_number(out, ",\"worked_ms\":", h->report.worked_ms);
+    }
+    json_put_known_time(out, ",\"finished\":", work->finished_ms);
+    if (work->passes > 0) {
+        json_put_number(out, ",\"passes\":", work->passes);
+    }
+    if (work->folded > 0) {
+        json_put_number(out, ",\"count\":", (uint64_t)work->folded + 1);
+        json_put_known_time(out, ",\"first_start\":", work->first_start_ms);
+    }
+    if (work->has_several_hosts) {
+        buf_put_string(out, ",\"several_hosts\":true");
+    }
+    if (work->has_several_reasons) {
+        buf_put_string(out, ",\"several_reasons\":true");
+    }
+}
+
 void holder_put(struct buf *out, const struct service_singleton *s, unsigned index)
 {
     const struct singleton_holder *h = &s->holders[index];
-    uint64_t gap_ms;
 
     json_put_number(out, "{\"token\":", h->token);
     json_put_number(out, ",\"node_id\":", h->node_id);
     json_put_number(out, ",\"process_id\":", h->process_id);
     holder_put_place(out, h->host, h->pid);
     json_put_known_time(out, h->held_before ? ",\"held_before\":" : ",\"start\":", h->start_ms);
-    if (find_gap(s, index, &gap_ms)) {
-        json_put_number(out, ",\"gap_ms\":", gap_ms);
+    if (s->gaps[index].is_known) {
+        json_put_number(out, ",\"gap_ms\":", s->gaps[index].ms);
     }
     json_put_known_time(out, ",\"end\":", h->end_ms);
     if (h->loss.cause != SINGLETON_NO_CAUSE) {
@@ -282,6 +307,7 @@ void holder_put(struct buf *out, const struct service_singleton *s, unsigned ind
     }
     put_known_text(out, ",\"by\":", h->by);
     holder_put_report(out, &h->report);
+    put_work(out, h);
     json_put_known_time(out, ",\"last_alive\":", h->loss.last_alive_ms);
     if (singleton_ended_badly(h)) {
         buf_put_string(out, ",\"bad\":true");

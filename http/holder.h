@@ -19,7 +19,7 @@ enum { HOLDER_JSON_BYTES_MAX = 4096 };
 struct singleton_report holder_read_report(const struct head *head,
                                            char storage[SINGLETON_REASON_MAX]);
 
-/* Appends s->holders[index] as a JSON object. Its neighbours determine the gaps. */
+/* Appends s->holders[index] as a JSON object. */
 void holder_put(struct buf *out, const struct service_singleton *s, unsigned index);
 
 /* Append members to a non-empty JSON object. Unknown values are omitted. */

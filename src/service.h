@@ -384,15 +384,23 @@ struct service_standby {
     bool is_away;
 };
 
+/* The time without work before a holder. */
+struct service_gap {
+    bool is_known;
+    uint64_t ms;
+};
+
 struct service_singleton {
     struct singleton_head head;
     const struct singleton_holder *holders;        /* the last holders_count, the oldest first */
+    const struct service_gap *gaps;                /* one for each of them */
     const struct service_standby *standbys;        /* only the first SERVICE_STANDBYS_MAX */
     const struct service_standby *chosen;          /* the waiter that a move has chosen, or NULL */
     const struct singleton_operation *pause;       /* NULL if the name is not paused */
     const struct singleton_operations *operations; /* only for SERVICE_HISTORY */
     unsigned holders_count;
     unsigned standbys_count;
+    uint32_t ttl_ms; /* in a list: that of the present holder, or 0 */
     bool has_entry;
     bool is_blocked; /* a former holder may still work, even if it is not in the record */
 };

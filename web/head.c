@@ -169,6 +169,8 @@ static void add_own(struct head *h, const char *name, const char *value)
         h->reason = value;
     } else if (strcasecmp(name, "Callsign-Duration-Ms") == 0) {
         h->duration_ms = value;
+    } else if (strcasecmp(name, "Callsign-Worked-Ms") == 0) {
+        h->worked_ms = value;
     }
 }
 

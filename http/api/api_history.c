@@ -201,7 +201,7 @@ static void add_recorded_lines(struct history_scan *s, const struct singleton_ho
     if (h->token > s->start.revision) {
         return;
     }
-    if (!h->held_before) {
+    if (!h->held_before && h->work.passes == 0) {
         line.stamp.time_ms = h->start_ms;
     }
     s->ring[s->count++ % s->limit] = line;

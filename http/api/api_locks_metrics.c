@@ -88,15 +88,26 @@ static bool sample_holder(const struct service_lock_count *count, uint64_t *ret_
     return count->is_held;
 }
 
+/* Alerts compare the two times. So if both are in one second, the earlier gets the second before. */
+static uint64_t to_ordered_seconds(uint64_t own_ms, uint64_t other_ms)
+{
+    const uint64_t seconds = own_ms / 1000;
+
+    if (seconds > 0 && own_ms < other_ms && seconds == other_ms / 1000) {
+        return seconds - 1;
+    }
+    return seconds;
+}
+
 static bool sample_success(const struct service_lock_count *count, uint64_t *ret_value)
 {
-    *ret_value = count->last_success_ms / 1000;
+    *ret_value = to_ordered_seconds(count->last_success_ms, count->last_failure_ms);
     return true;
 }
 
 static bool sample_failure(const struct service_lock_count *count, uint64_t *ret_value)
 {
-    *ret_value = count->last_failure_ms / 1000;
+    *ret_value = to_ordered_seconds(count->last_failure_ms, count->last_success_ms);
     return true;
 }
 

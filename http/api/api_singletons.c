@@ -1,5 +1,6 @@
 /*
- * /api/singletons: lists what runs where and how it last ended, and forgets the record of a name.
+ * /api/singletons: lists what runs where and how it last ended, takes the reports of holders, and
+ * forgets the record of a name.
  */
 #include <sys/param.h>
 
@@ -96,6 +97,25 @@ static void put_singleton_state(struct buf *out, const struct service_singleton 
     json_put_known_time(out, ",\"since\":", since_ms);
 }
 
+/* Released programs compare the state, so what the last holder has said gets members of its own. */
+static void put_kind_and_phase(struct buf *out, const struct singleton_holder *last)
+{
+    const struct singleton_work *work = &last->work;
+
+    if (work->kind != SINGLETON_NO_KIND) {
+        buf_put_string(out, ",\"kind\":");
+        json_put_string(out, work->kind == SINGLETON_SERVICE ? "service" : "job");
+    }
+    if (last->loss.cause != SINGLETON_NO_CAUSE) {
+        return;
+    }
+    if (work->finished_ms != 0) {
+        buf_put_string(out, ",\"phase\":\"holding\"");
+    } else if (work->is_checked && work->begun_ms == 0) {
+        buf_put_string(out, ",\"phase\":\"starting\"");
+    }
+}
+
 static void put_singleton(struct buf *out, const struct service_singleton *s)
 {
     unsigned ended = s->holders_count;
@@ -104,6 +124,12 @@ static void put_singleton(struct buf *out, const struct service_singleton *s)
     buf_put_string(out, ",\"name\":");
     json_put_text(out, s->head.name, s->head.name_len);
     put_singleton_state(out, s);
+    if (s->holders_count > 0) {
+        put_kind_and_phase(out, &s->holders[s->holders_count - 1]);
+    }
+    if (s->ttl_ms != 0) {
+        json_put_number(out, ",\"ttl_ms\":", s->ttl_ms);
+    }
     if (ended > 0 && s->holders[ended - 1].end_ms == 0) {
         ended--;
         buf_put_string(out, ",\"holder\":");
@@ -173,6 +199,91 @@ void api_singletons_list_answer(struct exchange *x)
     exchange_reply(x, MHD_HTTP_OK, "application/json");
 }
 
+/* --- Reporting ----------------------------------------------------------------------- */
+
+struct report_body {
+    struct json_text name;
+    uint64_t node_id;
+    uint64_t token;
+    uint64_t env_id;
+};
+
+enum { REPORT_REQUIRED = (1 << 3) - 1 }; /* the first three members */
+
+static const struct json_member report_members[] = {
+    {"name", JSON_TEXT, offsetof(struct report_body, name)},
+    {"node_id", JSON_ID, offsetof(struct report_body, node_id)},
+    {"token", JSON_ID, offsetof(struct report_body, token)},
+    {"env_id", JSON_ID, offsetof(struct report_body, env_id)},
+};
+
+/* Returns false if the request was refused. An outcome that is misspelt, or is in the body, must not
+ * turn the end of the work into its beginning. */
+static bool read_report_body(struct exchange *x, struct report_body *body)
+{
+    static const struct json_schema schema = {report_members, 4};
+    const struct singleton_report report = holder_read_report(&x->head, x->reason);
+    struct json_result result;
+    const enum err err = json_read((const char *)x->body.data, x->body.len, &schema, body, &result);
+
+    if (err != ERR_OK) {
+        write_refuse_json(x, err, &result);
+        return false;
+    }
+    if ((result.seen & REPORT_REQUIRED) != REPORT_REQUIRED) {
+        exchange_refuse(x, ERR_BAD_JSON, "the body must have name, node_id and token");
+        return false;
+    }
+    if (x->head.outcome != NULL && report.outcome == SINGLETON_NO_OUTCOME) {
+        exchange_refuse(x, ERR_BAD_REQUEST,
+                        "Callsign-Outcome must be succeeded, failed or stopped");
+        return false;
+    }
+    return write_take_only(x, &schema);
+}
+
+/* The request needs no idempotency key: each of the two reports counts once. */
+void api_singletons_report(struct exchange *x)
+{
+    struct command *c = &x->request.command;
+    struct report_body body = {.env_id = query_env_id(&x->query)};
+
+    if (!read_report_body(x, &body)) {
+        return;
+    }
+    *c = (struct command){.op = COMMAND_LOCKS_REPORT,
+                          .flags = COMMAND_IF_REVISION | COMMAND_IF_OWNER,
+                          .env_id = body.env_id,
+                          .name = x->name_buffer,
+                          .node_id = body.node_id,
+                          .if_revision = body.token};
+    if (!json_text_copy(&body.name, x->name_buffer, sizeof(x->name_buffer), &c->name_len) ||
+        !command_name_valid(c->name, c->name_len)) {
+        exchange_refuse(x, ERR_BAD_NAME, NULL);
+        return;
+    }
+    if (write_take_no_conditions(x)) {
+        exchange_prepare(x, SERVICE_WRITE);
+    }
+}
+
+/* Responds with one member, which says whether the record has changed. */
+static void answer_record_change(struct exchange *x, const char *member)
+{
+    if (!exchange_has_succeeded(x)) {
+        return;
+    }
+    buf_printf(&x->out, "{\"%s\":", member);
+    json_put_bool(&x->out, x->request.verdict.removed > 0);
+    buf_put_string(&x->out, "}\n");
+    exchange_reply(x, MHD_HTTP_OK, "application/json");
+}
+
+void api_singletons_report_answer(struct exchange *x)
+{
+    answer_record_change(x, "changed");
+}
+
 /* --- Forgetting ---------------------------------------------------------------------- */
 
 /* The request needs no idempotency key: a retry leaves the name forgotten. */
@@ -193,11 +304,5 @@ void api_singletons_forget(struct exchange *x)
 
 void api_singletons_forget_answer(struct exchange *x)
 {
-    if (!exchange_has_succeeded(x)) {
-        return;
-    }
-    buf_put_string(&x->out, "{\"forgotten\":");
-    json_put_bool(&x->out, x->request.verdict.removed > 0);
-    buf_put_string(&x->out, "}\n");
-    exchange_reply(x, MHD_HTTP_OK, "application/json");
+    answer_record_change(x, "forgotten");
 }

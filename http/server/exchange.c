@@ -161,6 +161,9 @@ static bool has_report(const struct exchange *x)
 {
     const struct head *h = &x->head;
 
+    if (x->route == ROUTE_SINGLETON_REPORT) {
+        return true;
+    }
     if (x->route != ROUTE_LOCKS && x->route != ROUTE_NODE_DELETE) {
         return false;
     }

@@ -3,6 +3,41 @@
 #include "base/utf8.h"
 #include "raft_fsm/commands/command_name.h"
 
+/* Before FEATURE_REPORTS, the bytes with these values were booleans. */
+enum { TIMES_NONE = 0, TIMES_DURATION = 1, TIMES_BOTH = 2 };
+enum { HOLDER_DECLARED = 1, HOLDER_WORK = 2 };
+
+enum { WORK_CHECKED = 1, WORK_SEVERAL_HOSTS = 2, WORK_SEVERAL_REASONS = 4 };
+
+static unsigned flags_of_work(const struct singleton_work *w)
+{
+    unsigned flags = 0;
+
+    if (w->is_checked) {
+        flags |= WORK_CHECKED;
+    }
+    if (w->has_several_hosts) {
+        flags |= WORK_SEVERAL_HOSTS;
+    }
+    if (w->has_several_reasons) {
+        flags |= WORK_SEVERAL_REASONS;
+    }
+    return flags;
+}
+
+static bool has_work(const struct singleton_work *w)
+{
+    const bool has_time = w->first_start_ms != 0 || w->begun_ms != 0 || w->finished_ms != 0;
+    const bool has_count = w->passes != 0 || w->folded != 0;
+
+    return has_time || has_count || w->kind != SINGLETON_NO_KIND || flags_of_work(w) != 0;
+}
+
+bool command_holder_needs_reports(const struct singleton_holder *h)
+{
+    return has_work(&h->work) || h->report.has_worked;
+}
+
 static bool is_text_valid(struct singleton_text text, size_t len_max)
 {
     if (text.len == 0) {
@@ -29,6 +64,9 @@ static bool is_displayable(struct singleton_text text, size_t len_max)
 
 bool command_report_valid(const struct singleton_report *r)
 {
+    if (r->has_worked && (!r->has_duration || r->worked_ms > r->duration_ms)) {
+        return false;
+    }
     return r->outcome < SINGLETON_OUTCOMES && is_displayable(r->reason, SINGLETON_REASON_MAX);
 }
 
@@ -58,7 +96,8 @@ bool command_pause_valid(const struct singleton_pause *p)
 
 static bool is_holder_valid(const struct singleton_holder *h, bool is_last)
 {
-    if (h->loss.cause >= SINGLETON_CAUSES || !command_report_valid(&h->report)) {
+    if (h->loss.cause >= SINGLETON_CAUSES || h->work.kind >= SINGLETON_KINDS ||
+        !command_report_valid(&h->report)) {
         return false;
     }
     if (!is_text_valid(h->host, SINGLETON_HOST_MAX) || !is_text_valid(h->pid, SINGLETON_PID_MAX) ||
@@ -102,12 +141,33 @@ static inline void code_text(struct codec x, struct singleton_text *text)
     }
 }
 
+static unsigned code_count(struct codec x, unsigned count, unsigned count_max)
+{
+    count = codec_u8(x, count);
+    if (count > count_max) {
+        CHECK(x.in != NULL);
+        x.in->bad = true;
+        return 0;
+    }
+    return count;
+}
+
 void command_code_report(struct codec x, struct singleton_report *r)
 {
+    unsigned times = TIMES_NONE;
+
+    if (r->has_duration) {
+        times = r->has_worked ? TIMES_BOTH : TIMES_DURATION;
+    }
     r->outcome = (enum singleton_outcome)codec_u8(x, r->outcome);
-    r->has_duration = codec_bool(x, r->has_duration);
+    times = code_count(x, times, TIMES_BOTH);
+    r->has_duration = times != TIMES_NONE;
+    r->has_worked = times == TIMES_BOTH;
     if (r->has_duration) {
         r->duration_ms = codec_u64(x, r->duration_ms);
+    }
+    if (r->has_worked) {
+        r->worked_ms = codec_u64(x, r->worked_ms);
     }
     code_text(x, &r->reason);
 }
@@ -117,6 +177,42 @@ void command_code_loss(struct codec x, struct singleton_loss *loss)
     loss->cause = (enum singleton_cause)codec_u8(x, loss->cause);
     loss->revision = codec_u64(x, loss->revision);
     loss->last_alive_ms = codec_u64(x, loss->last_alive_ms);
+}
+
+static void code_work(struct codec x, struct singleton_work *w)
+{
+    const unsigned flags = codec_u8(x, flags_of_work(w));
+
+    w->is_checked = (flags & WORK_CHECKED) != 0;
+    w->has_several_hosts = (flags & WORK_SEVERAL_HOSTS) != 0;
+    w->has_several_reasons = (flags & WORK_SEVERAL_REASONS) != 0;
+    w->kind = (enum singleton_kind)codec_u8(x, w->kind);
+    w->passes = codec_u32(x, w->passes);
+    w->folded = codec_u32(x, w->folded);
+    w->first_start_ms = codec_u64(x, w->first_start_ms);
+    w->begun_ms = codec_u64(x, w->begun_ms);
+    w->finished_ms = codec_u64(x, w->finished_ms);
+    /* The digest needs exactly one encoding for each holder. */
+    if (x.in != NULL && (flags != flags_of_work(w) || !has_work(w))) {
+        x.in->bad = true;
+    }
+}
+
+static void code_holder_flags(struct codec x, struct singleton_holder *h)
+{
+    unsigned flags = 0;
+
+    if (h->is_declared) {
+        flags |= HOLDER_DECLARED;
+    }
+    if (has_work(&h->work)) {
+        flags |= HOLDER_WORK;
+    }
+    flags = code_count(x, flags, HOLDER_DECLARED | HOLDER_WORK);
+    h->is_declared = (flags & HOLDER_DECLARED) != 0;
+    if ((flags & HOLDER_WORK) != 0) {
+        code_work(x, &h->work);
+    }
 }
 
 void command_code_holder(struct codec x, struct singleton_holder *h)
@@ -129,7 +225,7 @@ void command_code_holder(struct codec x, struct singleton_holder *h)
     h->start_ms = codec_u64(x, h->start_ms);
     h->end_ms = codec_u64(x, h->end_ms);
     h->held_before = codec_bool(x, h->held_before);
-    h->is_declared = codec_bool(x, h->is_declared);
+    code_holder_flags(x, h);
     command_code_loss(x, &h->loss);
     command_code_report(x, &h->report);
     code_text(x, &h->host);
@@ -145,17 +241,6 @@ void command_code_steering(struct codec x, struct command_steering *s)
     s->action = (enum singleton_action)codec_u8(x, s->action);
     s->elsewhere = codec_bool(x, s->elsewhere);
     code_text(x, &s->text);
-}
-
-static unsigned code_count(struct codec x, unsigned count, unsigned count_max)
-{
-    count = codec_u8(x, count);
-    if (count > count_max) {
-        CHECK(x.in != NULL);
-        x.in->bad = true;
-        return 0;
-    }
-    return count;
 }
 
 void command_code_operations(struct codec x, struct singleton_operations *ops)

@@ -12,6 +12,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <string.h>
 
 #include "base/codec.h"
 
@@ -24,7 +25,7 @@ enum {
     SINGLETON_BY_MAX = 64,
     SINGLETON_REASON_MAX = 120,
     /* Limits on the encoded bytes. */
-    SINGLETON_HOLDER_BYTES_MAX = 576,
+    SINGLETON_HOLDER_BYTES_MAX = 584,
     SINGLETON_OPERATIONS_BYTES_MAX = 1280,
     SINGLETON_PAUSE_BYTES_MAX = 1280,
     SINGLETON_BYTES_MAX = 14 * 1024,
@@ -55,6 +56,14 @@ enum singleton_cause {
     SINGLETON_CAUSES,
 };
 
+/* The attribute callsign.role of a lease. The numbers are part of the format. */
+enum singleton_kind {
+    SINGLETON_NO_KIND = 0,
+    SINGLETON_SERVICE = 1, /* it should always have a holder */
+    SINGLETON_JOB = 2,
+    SINGLETON_KINDS,
+};
+
 /* UTF-8 that is borrowed and not NUL-terminated. If it is empty, `at` may be NULL. */
 struct singleton_text {
     const char *at;
@@ -65,7 +74,9 @@ struct singleton_text {
 struct singleton_report {
     enum singleton_outcome outcome;
     bool has_duration;
+    bool has_worked; /* only with a duration, and with FEATURE_REPORTS */
     uint64_t duration_ms;
+    uint64_t worked_ms;           /* the part of the duration until the last evidence of work */
     struct singleton_text reason; /* has no character for which utf8_is_control() is true */
 };
 
@@ -74,6 +85,19 @@ struct singleton_loss {
     enum singleton_cause cause;
     uint64_t revision; /* of the change that took the entry; 0 while a holder that stops has it */
     uint64_t last_alive_ms; /* the last sign of life, if the lease has expired */
+};
+
+/* What FEATURE_REPORTS adds to a holder. All zero without it. */
+struct singleton_work {
+    enum singleton_kind kind; /* that of its lease, or else of its predecessor */
+    bool is_checked;          /* it does not count as working before it reports that */
+    bool has_several_hosts;   /* among the folded holders */
+    bool has_several_reasons;
+    uint32_t passes;         /* how often its node has passed the lock to another process */
+    uint32_t folded;         /* the earlier holders that this one also stands for */
+    uint64_t first_start_ms; /* of the first of these */
+    uint64_t begun_ms;       /* when it reported the beginning of its work */
+    uint64_t finished_ms;    /* when it reported the end, and kept the lock */
 };
 
 struct singleton_holder {
@@ -88,6 +112,7 @@ struct singleton_holder {
     bool is_declared; /* its lease has the attribute callsign.lead */
     struct singleton_loss loss;
     struct singleton_report report;
+    struct singleton_work work;
     struct singleton_text host; /* host and pid may have control characters */
     struct singleton_text pid;
     struct singleton_text by;           /* the name of the token that caused the loss */
@@ -152,6 +177,16 @@ struct singleton_item {
     struct singleton_operations operations;
 };
 
+static inline bool singleton_text_equals(struct singleton_text a, struct singleton_text b)
+{
+    return a.len == b.len && (a.len == 0 || memcmp(a.at, b.at, a.len) == 0);
+}
+
+static inline bool singleton_text_begins_with(struct singleton_text text, const char *prefix)
+{
+    return text.len >= strlen(prefix) && memcmp(text.at, prefix, strlen(prefix)) == 0;
+}
+
 static inline bool singleton_report_any(const struct singleton_report *r)
 {
     return r->outcome != SINGLETON_NO_OUTCOME || r->has_duration || r->reason.len > 0;
@@ -162,9 +197,15 @@ static inline bool singleton_ended_badly(const struct singleton_holder *h)
     /* The lease can also expire after another cause, such as a pause. */
     const bool has_expired = h->loss.cause == SINGLETON_LEASE_EXPIRED || h->loss.last_alive_ms != 0;
 
+    if (h->work.finished_ms != 0) {
+        return h->report.outcome == SINGLETON_FAILED;
+    }
     return h->report.outcome == SINGLETON_FAILED || has_expired ||
            h->loss.cause == SINGLETON_NEW_INCARNATION;
 }
+
+/* Whether the holder has anything that needs FEATURE_REPORTS. */
+bool command_holder_needs_reports(const struct singleton_holder *h);
 
 bool command_report_valid(const struct singleton_report *r);
 bool command_steering_valid(const struct command_steering *s);

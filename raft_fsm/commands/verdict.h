@@ -64,7 +64,8 @@ struct verdict {
                            otherwise the entry that caused the refusal, if any */
     uint64_t revision;  /* revision of the registry after the command */
 
-    /* NODE_DOWN: how many names were removed with the node. LOCKS_FORGET: see there. */
+    /* NODE_DOWN: how many names were removed with the node. For LOCKS_FORGET and LOCKS_REPORT,
+     * see command.def. */
     uint64_t removed;
 
     /* With SEQUENCE_TOO_LOW, the number that the command would need. */

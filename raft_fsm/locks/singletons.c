@@ -40,8 +40,10 @@ static const uint8_t digest_key[16] = "callsign single";
 struct packed_part {
     uint64_t birth; /* must be first (registry_heap.h) */
     uint64_t digest;
+    uint32_t folded;
     uint16_t charge;
     uint16_t len;
+    uint8_t kind;
     bool has_end;
     bool awaits_report;
     uint8_t bytes[]; /* command_code_holder() or command_code_operations() */
@@ -215,6 +217,14 @@ void singletons_unpack(const struct singleton *s, struct singleton_item *ret_ite
     }
 }
 
+enum singleton_kind singletons_kind(const struct singleton *s)
+{
+    if (s->head.count == 0) {
+        return SINGLETON_NO_KIND;
+    }
+    return (enum singleton_kind)s->holders[s->head.count - 1]->kind;
+}
+
 bool singletons_is_held(const struct singleton *s)
 {
     return s->head.count > 0 && !s->holders[s->head.count - 1]->has_end;
@@ -242,6 +252,8 @@ static struct packed_part *pack_holder(struct singletons *t, const struct single
     buf_reset(&t->scratch);
     command_code_holder(codec_writer(&t->scratch), &h);
     p = pack_scratch(t, charge_holder(s, &h));
+    p->folded = h.work.folded;
+    p->kind = (uint8_t)h.work.kind;
     p->has_end = h.end_ms != 0;
     p->awaits_report = awaits_report(&h);
     return p;
@@ -267,9 +279,9 @@ static void subtract_holder(struct singletons *t, struct singleton *s, unsigned 
 
 static void drop_oldest_holder(struct singletons *t, struct singleton *s)
 {
+    s->head.omitted += (uint64_t)s->holders[0]->folded + 1;
     subtract_holder(t, s, 0);
     s->head.count--;
-    s->head.omitted++;
     memmove(s->holders, s->holders + 1, s->head.count * sizeof(void *));
 }
 
@@ -297,6 +309,17 @@ void singletons_push(struct singletons *t, struct singleton *s, const struct sin
     }
     singletons_set(t, s, s->head.count, h);
     s->head.count++;
+}
+
+void singletons_fold(struct singletons *t, struct singleton *s, const struct singleton_holder *h)
+{
+    const unsigned last = s->head.count - 1;
+
+    CHECK(s->head.count >= 2);
+    singletons_set(t, s, last, h);
+    subtract_holder(t, s, last - 1);
+    s->holders[last - 1] = s->holders[last];
+    s->head.count--;
 }
 
 void singletons_trim(struct singletons *t, struct singleton *s)
@@ -656,6 +679,27 @@ static bool on_merged(void *data, const struct record *r)
 void singletons_merge(struct singletons *t, const struct singletons *from)
 {
     registry_tree_walk(from->tree.root, NULL, on_merged, t);
+}
+
+static bool on_level_checked(void *data, const struct record *r)
+{
+    const struct singleton *s = singletons_of_record(r);
+    bool *needs_reports = data;
+
+    for (unsigned i = 0; i < s->head.count; i++) {
+        const struct singleton_holder h = singletons_holder(s, i);
+
+        *needs_reports |= command_holder_needs_reports(&h);
+    }
+    return !*needs_reports;
+}
+
+bool singletons_need_reports(const struct singletons *t)
+{
+    bool needs_reports = false;
+
+    registry_tree_walk(t->tree.root, NULL, on_level_checked, &needs_reports);
+    return needs_reports;
 }
 
 /* --- Invariants ---------------------------------------------------------------------- */

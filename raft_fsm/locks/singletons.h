@@ -106,6 +106,9 @@ struct singleton_holder singletons_holder(const struct singleton *s, unsigned in
 struct singleton_operations singletons_operations(const struct singleton *s);
 void singletons_unpack(const struct singleton *s, struct singleton_item *ret_item);
 
+/* The kind of the last holder, if there is one. */
+enum singleton_kind singletons_kind(const struct singleton *s);
+
 /* Whether the last holder has no end. */
 bool singletons_is_held(const struct singleton *s);
 
@@ -123,7 +126,7 @@ struct singleton *singletons_find_past(const struct singletons *t, uint64_t env_
 struct singleton *singletons_add(struct singletons *t, const struct singleton_head *head);
 
 /* Returns the record that takes the place of `s`. The caller may change its times and pass it to
- * the next four functions. */
+ * the next five functions. */
 struct singleton *singletons_edit(struct singletons *t, struct singleton *s);
 
 /* Appends a holder. If the record is full, this drops the oldest one. */
@@ -134,6 +137,8 @@ void singletons_set(struct singletons *t, struct singleton *s, unsigned index,
 /* Replaces the operations. The strings of `ops` may be those of the old ones. */
 void singletons_set_operations(struct singletons *t, struct singleton *s,
                                const struct singleton_operations *ops);
+/* Replaces the last two holders with `h`, whose strings may be those of the last one. */
+void singletons_fold(struct singletons *t, struct singleton *s, const struct singleton_holder *h);
 /* Drops all holders except the last one. */
 void singletons_trim(struct singletons *t, struct singleton *s);
 
@@ -155,6 +160,9 @@ enum err singletons_load(struct singletons *t, const struct singleton_item *item
 
 /* Copies all records of `from`, which replace those of the same names. Settle `t` afterwards. */
 void singletons_merge(struct singletons *t, const struct singletons *from);
+
+/* Whether any holder has something that needs FEATURE_REPORTS. */
+bool singletons_need_reports(const struct singletons *t);
 
 /* Compares all derived data with the records, for invariants.h. */
 void singletons_verify(const struct singletons *t, struct findings *f);

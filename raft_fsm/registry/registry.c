@@ -294,6 +294,7 @@ const struct command *registry_writable(const struct registry *r, const struct c
 {
     const bool has_details = singleton_report_any(&c->context.report) || c->context.silence_ms != 0;
     const bool drops_details = has_details && !registry_has(r, FEATURE_SINGLETONS);
+    const bool drops_worked = c->context.report.has_worked && !registry_has(r, FEATURE_REPORTS);
     unsigned unknown = 0;
 
     if (!registry_has(r, FEATURE_BOUND_CLAIMS)) {
@@ -305,11 +306,15 @@ const struct command *registry_writable(const struct registry *r, const struct c
     if (command_is_ordered(c) && !registry_has(r, FEATURE_SEQUENCES)) {
         unknown |= COMMAND_ORDERED;
     }
-    if ((c->flags & unknown) == 0 && !drops_details) {
+    if ((c->flags & unknown) == 0 && !drops_details && !drops_worked) {
         return c;
     }
     *copy = *c;
     copy->flags &= ~unknown;
+    if (drops_worked) {
+        copy->context.report.has_worked = false;
+        copy->context.report.worked_ms = 0;
+    }
     if (drops_details) {
         copy->context.report = (struct singleton_report){.outcome = SINGLETON_NO_OUTCOME};
         copy->context.silence_ms = 0;

@@ -226,7 +226,7 @@ static void pass_on(struct locking *k, const struct command *op, struct lock *ho
     if (own == NULL) {
         own = add_ticket(r, op);
     }
-    registry_recording_note_pass(r, holder);
+    registry_recording_note_pass(r, holder, op->process_id);
     registry_locks_drop(r, holder);
     registry_locks_grant(r, own);
     k->changes = true;
@@ -365,6 +365,8 @@ void registry_locks_apply(struct registry *r, const struct command *c, struct ve
         apply_items(r, c, v);
     } else if (c->op == COMMAND_LOCKS_STEER) {
         registry_steering_apply(r, c, v);
+    } else if (c->op == COMMAND_LOCKS_REPORT) {
+        registry_recording_report_work(r, c, v);
     } else if (c->op == COMMAND_LOCKS_FORGET) {
         if (c->name_len == 0) {
             registry_steering_resume_some(r, c->env_id, v);

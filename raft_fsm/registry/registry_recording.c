@@ -15,6 +15,7 @@
 #include <sys/param.h>
 
 #include "raft_fsm/commands/command.h"
+#include "raft_fsm/locks/folding.h"
 #include "raft_fsm/locks/ticket_key.h"
 #include "raft_fsm/registry/registry_internal.h"
 #include "raft_fsm/registry/registry_singletons.h"
@@ -92,9 +93,10 @@ static struct singleton *find_held(const struct registry *r, const struct lock *
     return s;
 }
 
-/* Updates the times of success and failure. Only the newest holder may set them back. */
-static void count_result(struct singleton_head *head, const struct singleton_holder *h,
-                         bool is_newest)
+/* Without FEATURE_REPORTS, updates the times of success and failure. Only the newest holder may set
+ * them back. */
+static void count_unordered_result(struct singleton_head *head, const struct singleton_holder *h,
+                                   bool is_newest)
 {
     if (h->report.outcome == SINGLETON_SUCCEEDED &&
         (is_newest || h->end_ms > head->last_success_ms)) {
@@ -105,6 +107,53 @@ static void count_result(struct singleton_head *head, const struct singleton_hol
     }
 }
 
+static bool has_result(const struct singleton_holder *h)
+{
+    const bool is_over = h->end_ms != 0 || h->work.finished_ms != 0;
+
+    return is_over && (h->report.outcome == SINGLETON_SUCCEEDED || singleton_ended_badly(h));
+}
+
+static bool has_result_after(const struct singleton *s, unsigned index)
+{
+    for (unsigned i = index + 1; i < s->head.count; i++) {
+        const struct singleton_holder later = singletons_holder(s, i);
+
+        if (has_result(&later)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Updates the times of success and failure. Alerts compare them, so that of the last result is the
+ * higher one, even if the clock has stepped back. */
+static void count_result(struct singleton_head *head, const struct singleton_holder *h,
+                         bool is_last)
+{
+    uint64_t *own_ms = &head->last_failure_ms;
+    uint64_t *other_ms = &head->last_success_ms;
+    uint64_t time_ms = h->end_ms;
+
+    if (!has_result(h)) {
+        return;
+    }
+    if (h->work.finished_ms != 0) {
+        time_ms = h->work.finished_ms;
+    }
+    if (h->report.outcome == SINGLETON_SUCCEEDED) {
+        own_ms = &head->last_success_ms;
+        other_ms = &head->last_failure_ms;
+    }
+    if (is_last) {
+        *own_ms = time_ms;
+        *other_ms = MIN(*other_ms, time_ms - 1);
+    } else if (*own_ms < *other_ms) {
+        time_ms = MIN(time_ms, *other_ms - 1);
+        *own_ms = MAX(*own_ms, time_ms);
+    }
+}
+
 static struct singleton *store_holder(struct registry *r, struct singleton *s, unsigned index,
                                       const struct singleton_holder *h)
 {
@@ -112,8 +161,10 @@ static struct singleton *store_holder(struct registry *r, struct singleton *s, u
     if (h->is_declared) {
         s->head.is_declared = true;
     }
-    if (h->end_ms != 0) {
-        count_result(&s->head, h, index + 1 == s->head.count);
+    if (registry_has(r, FEATURE_REPORTS)) {
+        count_result(&s->head, h, !has_result_after(s, index));
+    } else if (h->end_ms != 0) {
+        count_unordered_result(&s->head, h, index + 1 == s->head.count);
     }
     singletons_set(&r->singletons, s, index, h);
     registry_heap_sweep(&r->heap, REGISTRY_SWEEP_OBJECTS);
@@ -125,6 +176,9 @@ static void end_holder(struct registry *r, struct singleton *s, struct singleton
     h->end_ms = r->recording.time_ms;
     s = store_holder(r, s, s->head.count - 1, h);
     s->head.used_ms = r->log_time_ms;
+    if (registry_has(r, FEATURE_REPORTS) && singleton_ended_badly(h)) {
+        folding_apply(&r->singletons, s);
+    }
 }
 
 static bool was_asked_to_stop(const struct singleton_holder *h)
@@ -198,6 +252,20 @@ static void add_place(struct singleton_holder *h, const struct singleton_place *
     }
 }
 
+/* Describes the next holder of `s`. A migration that borrows the lock of a service has no kind, and
+ * leaves the singleton a service. A holder from before the record has already sent its report. */
+static struct singleton_work begin_work(const struct singleton *s,
+                                        const struct singleton_place *place, bool held_before)
+{
+    struct singleton_work work = {.kind = place->kind,
+                                  .is_checked = place->is_checked && !held_before};
+
+    if (work.kind == SINGLETON_NO_KIND) {
+        work.kind = singletons_kind(s);
+    }
+    return work;
+}
+
 /* `nodes` has the lease of the ticket. */
 static void push_holder(struct registry *r, struct singleton *s, const struct lock *l,
                         const struct nodes *nodes, bool held_before)
@@ -211,6 +279,7 @@ static void push_holder(struct registry *r, struct singleton *s, const struct lo
                                  .client = l->session->terms.client,
                                  .start_ms = r->recording.time_ms,
                                  .held_before = held_before};
+    struct singleton_place place = {.kind = SINGLETON_NO_KIND};
 
     if (l->stage == LOCK_LOST) {
         h.loss.cause = SINGLETON_REMOVED; /* the ticket does not say how or when */
@@ -220,10 +289,12 @@ static void push_holder(struct registry *r, struct singleton *s, const struct lo
     if (!lock_is_live(l)) {
         add_session_loss(&h, l->session);
     } else if (lease != NULL) {
-        const struct singleton_place place = place_of(lease);
-
+        place = place_of(lease);
         add_place(&h, &place);
         h.client = nodes_client_of(lease);
+    }
+    if (registry_has(r, FEATURE_REPORTS)) {
+        h.work = begin_work(s, &place, held_before);
     }
     s = singletons_edit(&r->singletons, s);
     if (h.is_declared) {
@@ -305,6 +376,9 @@ void registry_recording_note_grant(struct registry *r, const struct lock *l, boo
         }
         s = begin_record(r, ticket_key_name(&l->record));
     } else if (singletons_is_held(s)) {
+        if (last_holder(s).token == l->token) {
+            return; /* registry_recording_note_pass() has recorded it */
+        }
         s = singletons_edit(&r->singletons, s);
         end_unswept(r, s, l);
     }
@@ -549,16 +623,26 @@ void registry_recording_note_drop(struct registry *r, const struct lock *l)
     end_holder(r, s, &h);
 }
 
-void registry_recording_note_pass(struct registry *r, const struct lock *l)
+void registry_recording_note_pass(struct registry *r, const struct lock *l, uint64_t process_id)
 {
     const struct singleton_loss loss = {.cause = SINGLETON_REPLACED, .revision = r->revision + 1};
     struct singleton_holder h;
     struct singleton *s = find_held(r, l, &h);
 
-    if (s != NULL) {
+    if (s == NULL) {
+        return;
+    }
+    if (!registry_has(r, FEATURE_REPORTS)) {
         add_loss(&h, &loss, present_token(r));
         end_holder(r, s, &h);
+        return;
     }
+    h.process_id = process_id;
+    h.token = r->revision + 1;
+    if (h.work.passes < UINT32_MAX) {
+        h.work.passes++;
+    }
+    store_holder(r, s, s->head.count - 1, &h);
 }
 
 void registry_recording_end_restored(const struct registry *r, struct singleton_item *item,
@@ -574,9 +658,50 @@ void registry_recording_end_restored(const struct registry *r, struct singleton_
     if (h->end_ms == 0) {
         add_loss(h, &loss, (struct singleton_text){.len = 0});
         h->end_ms = r->recording.time_ms;
-        count_result(&item->head, h, true);
+        if (registry_has(r, FEATURE_REPORTS)) {
+            count_result(&item->head, h, true);
+        } else {
+            count_unordered_result(&item->head, h, true);
+        }
         item->head.used_ms = r->log_time_ms;
     }
+}
+
+/* --- Reports of the present holder ------------------------------------------------------ */
+
+static bool is_from_client(const struct command_context *context, const struct singleton_holder *h)
+{
+    return h->client == shares_user_of(context->name, context->name_len);
+}
+
+/* Each of the two reports counts once, so a retry changes nothing. */
+void registry_recording_report_work(struct registry *r, const struct command *c, struct verdict *v)
+{
+    const struct record_key name = {c->env_id, c->name, c->name_len};
+    const struct command_context *context = present_context(r);
+    struct singleton *s = singletons_find(&r->singletons, &name);
+    struct singleton_holder h;
+
+    if (!registry_has(r, FEATURE_REPORTS) || s == NULL || !singletons_is_held(s)) {
+        return;
+    }
+    h = last_holder(s);
+    if (h.token != c->if_revision || h.node_id != c->node_id || singleton_report_any(&h.report)) {
+        return;
+    }
+    if (context->own_leases && !is_from_client(context, &h)) {
+        return;
+    }
+    if (context->report.outcome != SINGLETON_NO_OUTCOME) {
+        h.report = context->report;
+        h.work.finished_ms = r->recording.time_ms;
+    } else if (h.work.begun_ms == 0) {
+        h.work.begun_ms = r->recording.time_ms;
+    } else {
+        return;
+    }
+    store_holder(r, s, s->head.count - 1, &h);
+    v->removed = 1;
 }
 
 /* --- Reports that come after the loss --------------------------------------------------- */
@@ -610,7 +735,7 @@ static bool may_report(const struct registry *r, const struct singleton_holder *
         return false;
     }
     if (context->own_leases || (is_deletion && present_token(r).len > 0)) {
-        return h->client == shares_user_of(context->name, context->name_len);
+        return is_from_client(context, h);
     }
     return true;
 }
@@ -626,6 +751,7 @@ static void report_late(struct registry *r, struct singleton *s, const struct co
         }
         if (may_report(r, &h)) {
             h.report = present_context(r)->report;
+            h.work.has_several_reasons = h.work.folded > 0;
             store_holder(r, s, i - 1, &h);
         }
         return;
@@ -757,6 +883,9 @@ bool registry_recording_matches_locks(const struct registry *r)
 
     if (!registry_has(r, FEATURE_SINGLETONS)) {
         return r->singletons.count == 0;
+    }
+    if (!registry_has(r, FEATURE_REPORTS) && singletons_need_reports(&r->singletons)) {
+        return false;
     }
     if (r->locks->version == 0) {
         return true; /* this is a backup, which has no tickets */

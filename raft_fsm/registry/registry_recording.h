@@ -60,9 +60,8 @@ void registry_recording_note_stop(struct registry *r, const struct lock *l,
 
 /* The ticket is about to be removed. */
 void registry_recording_note_drop(struct registry *r, const struct lock *l);
-/* The ticket is about to be removed, because its node passes the lock to another of its
- * processes. */
-void registry_recording_note_pass(struct registry *r, const struct lock *l);
+/* The ticket is about to be removed, because its node passes the lock to that process. */
+void registry_recording_note_pass(struct registry *r, const struct lock *l, uint64_t process_id);
 
 /* Call these after a release or a COMMAND_NODE_DOWN with any result. They add the report to a
  * holder that had lost its lock before. */
@@ -74,6 +73,9 @@ void registry_recording_adopt_all(struct registry *r);
 
 /* Adds the present holders to the records from a backup, before they lose their locks. */
 void registry_recording_note_restore(struct registry *r, const struct registry *old);
+
+/* Applies a COMMAND_LOCKS_REPORT. */
+void registry_recording_report_work(struct registry *r, const struct command *c, struct verdict *v);
 
 /* Applies a COMMAND_LOCKS_FORGET. */
 void registry_recording_forget(struct registry *r, const struct command *c, struct verdict *v);

@@ -85,6 +85,22 @@ static bool has_key(const struct command_attribute *a, const char *key)
     return a->key_len == strlen(key) && memcmp(a->key, key, a->key_len) == 0;
 }
 
+static bool has_attribute_value(const struct command_attribute *a, const char *value)
+{
+    return a->value_len == strlen(value) && memcmp(a->value, value, a->value_len) == 0;
+}
+
+static enum singleton_kind kind_of_role(const struct command_attribute *a)
+{
+    if (has_attribute_value(a, "service")) {
+        return SINGLETON_SERVICE;
+    }
+    if (has_attribute_value(a, "job")) {
+        return SINGLETON_JOB;
+    }
+    return SINGLETON_NO_KIND;
+}
+
 struct singleton_place registry_singletons_place(const struct node_info *node)
 {
     struct singleton_place place = {.host = {"", 0}, .pid = {"", 0}};
@@ -98,6 +114,10 @@ struct singleton_place registry_singletons_place(const struct node_info *node)
             place.pid = (struct singleton_text){a.value, a.value_len};
         } else if (has_key(&a, "callsign.lead")) {
             place.is_declared = true;
+        } else if (has_key(&a, "callsign.role")) {
+            place.kind = kind_of_role(&a);
+        } else if (has_key(&a, "callsign.start")) {
+            place.is_checked = has_attribute_value(&a, "checked");
         }
     }
     if (place.host.len == 0 && node->address_len > 0) {

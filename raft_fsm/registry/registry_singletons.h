@@ -6,7 +6,8 @@
  * waiters have only waited for a plain entry.
  *
  * Invariants
- *   1. Records change no revision, no grant, and no result except that of COMMAND_LOCKS_FORGET.
+ *   1. Records change no revision, no grant, and no result except those of COMMAND_LOCKS_FORGET
+ *      and COMMAND_LOCKS_REPORT.
  *   2. A holder without an end has a ticket. Each ticket that blocks a name with a record is its
  *      last holder, unless the ticket is plain.
  *   3. There are no records without FEATURE_SINGLETONS.
@@ -52,6 +53,8 @@ struct singleton_place {
     struct singleton_text host; /* callsign.host, or else the host of the address */
     struct singleton_text pid;
     bool is_declared;
+    bool is_checked;
+    enum singleton_kind kind;
 };
 
 struct singleton_place registry_singletons_place(const struct node_info *node);

@@ -1,7 +1,5 @@
 #include "raft_fsm/registry/registry_steering.h"
 
-#include <string.h>
-
 #include "raft_fsm/commands/command.h"
 #include "raft_fsm/registry/registry_internal.h"
 #include "raft_fsm/state/history.h"
@@ -39,11 +37,6 @@ struct steering {
     struct lock *chosen; /* the chosen waiter, or NULL */
     bool is_plain;       /* the name has an entry that is not a lock */
 };
-
-static bool is_same_text(struct singleton_text a, struct singleton_text b)
-{
-    return a.len == b.len && (a.len == 0 || memcmp(a.at, b.at, a.len) == 0);
-}
 
 static void add_to_history(struct registry *r, const struct record_key *name,
                            const struct singleton_operation *op)
@@ -92,10 +85,10 @@ static bool on_standby(void *data, struct lock *l)
         return true;
     }
     host = registry_recording_host(search->registry, l);
-    if (names_host && !is_same_text(host, search->wish->text)) {
+    if (names_host && !singleton_text_equals(host, search->wish->text)) {
         return true;
     }
-    if (!is_same_text(host, search->holder_host)) {
+    if (!singleton_text_equals(host, search->holder_host)) {
         search->found = l;
         return false;
     }
@@ -114,7 +107,7 @@ static enum err move_holder(struct steering *s)
                                  .wish = &s->command->steering,
                                  .holder_host = registry_recording_host(r, s->holder)};
 
-    if (op.text.len > 0 && is_same_text(op.text, search.holder_host)) {
+    if (op.text.len > 0 && singleton_text_equals(op.text, search.holder_host)) {
         return ERR_OK;
     }
     locks_walk_name(r->locks->tree.root, &s->name, on_standby, &search);
@@ -190,7 +183,7 @@ static enum err apply_pause(struct steering *s)
         return ERR_NOT_A_LOCK;
     }
     if (earlier != NULL) {
-        if (op.text.len == 0 || is_same_text(op.text, earlier->reason)) {
+        if (op.text.len == 0 || singleton_text_equals(op.text, earlier->reason)) {
             return ERR_OK;
         }
         made.time_ms = earlier->time_ms;

@@ -153,6 +153,11 @@ static enum err load_singleton(struct restore *s, const struct registry *r, stru
         return ERR_MALFORMED;
     }
     command_code_singleton(codec_reader(in), &item);
+    for (unsigned i = 0; i < item.head.count; i++) {
+        if (command_holder_needs_reports(&item.holders[i]) && !registry_has(r, FEATURE_REPORTS)) {
+            return ERR_MALFORMED;
+        }
+    }
     registry_recording_end_restored(r, &item, s->revision);
     return singletons_load(&s->table->singletons, &item, s->revision);
 }

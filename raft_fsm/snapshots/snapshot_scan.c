@@ -131,6 +131,9 @@ static bool singletons_follow(struct scan *s, const struct singletons *t)
     if (t->count > 0) {
         require_feature(s, FEATURE_SINGLETONS);
     }
+    if (singletons_need_reports(t)) {
+        require_feature(s, FEATURE_REPORTS);
+    }
     s->singletons_bytes += t->bytes;
     return s->singletons_bytes <= SINGLETONS_BYTES_MAX && keys_follow(&s->singletons_end, &t->tree);
 }

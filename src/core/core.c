@@ -189,7 +189,8 @@ static bool add_limits(struct core *c, struct service_request *r)
 static bool has_fallback(const struct command *k)
 {
     return k->op == COMMAND_LOCKS || k->op == COMMAND_VALUES || k->op == COMMAND_LOCKS_FORGET ||
-           k->op == COMMAND_LOCKS_STEER || command_spares_locks(k) || command_has_bound_author(k);
+           k->op == COMMAND_LOCKS_STEER || k->op == COMMAND_LOCKS_REPORT ||
+           command_spares_locks(k) || command_has_bound_author(k);
 }
 
 /* After a start this replica does not know yet how many names there are, and whether the cluster
@@ -201,6 +202,9 @@ static bool must_catch_up(const struct core *c, const struct service_request *r)
     }
     if (command_is_ordered(&r->command) && !registry_has(registry(c), FEATURE_SEQUENCES)) {
         return true; /* the number may be dropped only if the cluster really lacks the level */
+    }
+    if (r->command.context.report.has_worked && !c->was_caught_up) {
+        return true; /* registry_writable() drops that time while the level seems too low */
     }
     if (r->command.op == COMMAND_LOCKS_STEER) {
         return true; /* this replica may not know the last keys of the gateway */

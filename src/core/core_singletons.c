@@ -5,14 +5,14 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "core/gap.h"
 #include "raft_fsm/registry/registry_singletons.h"
 #include "raft_fsm/registry/registry_steering.h"
 #include "service.h"
 
 enum {
     EXAMINED_MAX = 5000, /* records and tickets after which a page ends */
-    /* The present holder, the last one that has ended, and the one at which its gap began. */
-    LISTED_HOLDERS = 3,
+    LISTED_HOLDERS = 2,  /* the present holder, and the last one that has ended */
     /* PAIR_HIDDEN and PAIR_NOTE of consul/store/pair.h. */
     GATEWAY_HIDDEN = 0x1e,
     GATEWAY_NOTE = 0x1f,
@@ -94,9 +94,11 @@ static struct service_singleton *copy_record(struct singleton_copy *c,
     const unsigned count = MIN(head->count, holders_max);
     struct service_singleton *to = &c->page->at[c->page->count++];
     struct singleton_holder holders[SINGLETON_HOLDERS_MAX];
+    struct service_gap gaps[SINGLETON_HOLDERS_MAX];
 
     for (unsigned i = 0; i < count; i++) {
         holders[i] = registry_singletons_holder(s, head->count - count + i);
+        gaps[i] = gap_before(s, head->count - count + i);
         move_text(c, &holders[i].host);
         move_text(c, &holders[i].pid);
         move_text(c, &holders[i].by);
@@ -106,6 +108,7 @@ static struct service_singleton *copy_record(struct singleton_copy *c,
     *to = (struct service_singleton){.head = *head, .holders_count = count};
     to->head.name = copy_bytes(c, head->name, head->name_len);
     to->holders = copy_bytes(c, holders, count * sizeof holders[0]);
+    to->gaps = copy_bytes(c, gaps, count * sizeof gaps[0]);
     return to;
 }
 
@@ -212,12 +215,32 @@ static bool needs_attention(const struct singleton_source *s)
 {
     for (unsigned i = s->head.count; i > 0; i--) {
         const struct singleton_holder holder = registry_singletons_holder(s->record, i - 1);
+        const bool is_free = i == s->head.count && holder.end_ms != 0 && s->pause == NULL;
 
-        if (holder.end_ms != 0) {
+        if (is_free && holder.work.kind == SINGLETON_SERVICE) {
+            return true;
+        }
+        if (holder.end_ms != 0 || holder.work.finished_ms != 0) {
             return singleton_ended_badly(&holder);
         }
     }
     return false;
+}
+
+/* Returns 0 if there is no present holder, or its lease is gone. */
+static uint32_t find_holder_ttl(const struct registry *registry, const struct service_singleton *s)
+{
+    const struct singleton_holder *last;
+    struct node_info node;
+
+    if (s->holders_count == 0) {
+        return 0;
+    }
+    last = &s->holders[s->holders_count - 1];
+    if (last->end_ms != 0 || !registry_nodes_find(registry, last->node_id, &node)) {
+        return 0;
+    }
+    return node.ttl_ms;
 }
 
 /* Copies the record if the list selects it. Returns false if the page has no space for that. */
@@ -246,6 +269,7 @@ static bool offer_record(struct singleton_paging *g, const struct singleton_sour
         return false;
     }
     to = copy_record(c, head, s->record, LISTED_HOLDERS);
+    to->ttl_ms = find_holder_ttl(g->registry, to);
     to->is_blocked = found.is_blocked;
     to->has_entry = registry_find(g->registry, name.env_id, name.name, name.name_len, &owner);
     if (s->pause != NULL) {

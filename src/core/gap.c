@@ -1,0 +1,130 @@
+#include "core/gap.h"
+
+#include <sys/param.h>
+
+#include "raft_fsm/registry/registry_singletons.h"
+
+/* The clocks of a holder and the leader may differ by this much, plus this part of the time. */
+enum { DRIFT_MIN_MS = 1000, DRIFT_PART = 1000 };
+
+/* The cause of a holder that was asked to stop does not say how it ended, but a report does. */
+static bool has_released(const struct singleton_holder *h)
+{
+    if (h->loss.cause == SINGLETON_MOVED || h->loss.cause == SINGLETON_PAUSED) {
+        return singleton_report_any(&h->report);
+    }
+    return h->loss.cause == SINGLETON_RELEASED;
+}
+
+/* Whether `callsign run` has found a hang, and has not said when it began. Release 0.9.0 does not,
+ * and only its reason shows the hang. */
+static bool has_untimed_hang(const struct singleton_report *report)
+{
+    if (report->has_worked) {
+        return false;
+    }
+    return singleton_text_begins_with(report->reason, "the health check failed") ||
+           singleton_text_begins_with(report->reason, "the watchdog got no ping");
+}
+
+/* Whether `h`, the holder at `index`, may have done no work at all. */
+static bool may_be_idle(const struct singleton *s, unsigned index, const struct singleton_holder *h)
+{
+    if (h->work.folded > 0) {
+        return true; /* the gaps within its row are lost, so all its time counts */
+    }
+    if (h->work.begun_ms != 0 || h->report.has_worked || h->report.outcome == SINGLETON_SUCCEEDED) {
+        return false;
+    }
+    if (h->work.is_checked) {
+        return true;
+    }
+    if (index == 0 || h->loss.last_alive_ms == 0 || h->report.has_duration || h->work.passes > 0) {
+        return false;
+    }
+    /* A standby that has been silent since before its turn may never have got the grant. */
+    return h->loss.last_alive_ms < registry_singletons_holder(s, index - 1).end_ms;
+}
+
+/* Finds until when a former holder is known to have worked. False if that is unknown. */
+static bool find_end_of_work(const struct singleton_holder *h, uint64_t *ret_ms)
+{
+    const struct singleton_report *report = &h->report;
+    const bool is_timed = report->has_duration && !h->held_before;
+    uint64_t end_ms = h->end_ms;
+
+    if (has_untimed_hang(report) || (report->has_worked && !is_timed)) {
+        return false;
+    }
+    if (h->loss.last_alive_ms != 0) {
+        end_ms = h->loss.last_alive_ms;
+    } else if (!has_released(h) && !is_timed && h->work.finished_ms == 0) {
+        return false; /* it may have died long before its end */
+    }
+    if (h->work.finished_ms != 0) {
+        end_ms = MIN(end_ms, h->work.finished_ms);
+    }
+    /* After a hang or an outage of the cluster, the release arrives long after the last work. */
+    if (is_timed && h->start_ms < end_ms) {
+        const uint64_t worked_ms = report->has_worked ? report->worked_ms : report->duration_ms;
+
+        end_ms = h->start_ms + MIN(worked_ms, end_ms - h->start_ms);
+    }
+    *ret_ms = end_ms;
+    return true;
+}
+
+/* Whether the clock has stepped back while `h` had the lock, so that its times do not compare. */
+static bool has_clock_stepped(const struct singleton_holder *h)
+{
+    const uint64_t held_ms = h->end_ms - h->start_ms;
+    const uint64_t drift_ms = DRIFT_MIN_MS + held_ms / DRIFT_PART;
+
+    if (h->end_ms < h->start_ms) {
+        return true;
+    }
+    /* Other holders can outlive the end of their row, or precede its start. */
+    if (h->held_before || !has_released(h) || h->loss.last_alive_ms != 0) {
+        return false;
+    }
+    return h->report.has_worked && h->report.duration_ms > held_ms + drift_ms;
+}
+
+/* Finds the last known work before the holder at `index`. False if there is none. */
+static bool find_last_work(const struct singleton *s, unsigned index, uint64_t *ret_ms)
+{
+    for (unsigned i = index; i > 0; i--) {
+        const struct singleton_holder h = registry_singletons_holder(s, i - 1);
+
+        /* After a restore, the successor waits for its ttl before it works. */
+        if (h.loss.cause == SINGLETON_RESTORE || has_clock_stepped(&h)) {
+            return false;
+        }
+        if (!may_be_idle(s, i - 1, &h)) {
+            return find_end_of_work(&h, ret_ms);
+        }
+    }
+    return false;
+}
+
+struct service_gap gap_before(const struct singleton *s, unsigned index)
+{
+    const struct singleton_holder h = registry_singletons_holder(s, index);
+    const struct service_gap unknown = {.is_known = false};
+    uint64_t until_ms = h.start_ms;
+    uint64_t from_ms;
+
+    if (h.work.is_checked || h.work.begun_ms != 0) {
+        until_ms = h.work.begun_ms;
+    }
+    if (until_ms == 0 || h.held_before || may_be_idle(s, index, &h)) {
+        return unknown;
+    }
+    if (!find_last_work(s, index, &from_ms)) {
+        return unknown;
+    }
+    if (h.start_ms < from_ms || until_ms < h.start_ms) {
+        return unknown; /* the clock has stepped back */
+    }
+    return (struct service_gap){.is_known = true, .ms = until_ms - from_ms};
+}
