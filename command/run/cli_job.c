@@ -42,11 +42,21 @@ static int stop_signal_of(const struct options *o)
     return SIGTERM;
 }
 
+/* Without checks, a command counts as working until its stop begins. After a freeze, the reaper's
+ * kill comes first, so the time stays that of the last call before it. */
+static void presume_work(struct cli_job *j)
+{
+    if (!j->health->is_used && !j->has_terminated && j->kill_cause == NULL) {
+        job_ending_note_work(&j->ending, clock_now_ms());
+    }
+}
+
 /* Also sends SIGCONT, because a stopped process would not handle the stop signal. */
 static void terminate_job(struct cli_job *j)
 {
     const int number = stop_signal_of(j->o);
 
+    presume_work(j);
     j->has_terminated = true;
     job_health_end(j->health);
     if (!j->o->is_kill_mode_mixed) {
@@ -335,7 +345,7 @@ static uint64_t enforce(struct cli_job *j, const struct callsign_leadership *l)
     if (j->got_stop && j->grace_end_ms == 0) {
         /* The supervisor has begun this stop, and limits it. A move, a pause or a short outage does
          * not cut it short. */
-        if (loss != CALLSIGN_LOSS_NONE && job_removal_poll(&j->removal, l)) {
+        if (loss != CALLSIGN_LOSS_NONE && job_errand_find_removal(&j->removal, l)) {
             stop_for_loss(j, "the name was removed or replaced");
         }
     } else if (loss != CALLSIGN_LOSS_NONE) {
@@ -353,8 +363,10 @@ static uint64_t enforce(struct cli_job *j, const struct callsign_leadership *l)
 
 /* Stops an unhealthy command. One that stops already is not checked, because it may have closed its
  * port while it finishes its work. Returns after how many milliseconds to call this again. */
-static uint64_t watch_health(struct cli_job *j)
+static uint64_t watch_health(struct cli_job *j, const struct callsign_leadership *l)
 {
+    uint64_t proof_ms;
+
     if (!j->health->is_used || j->has_terminated || j->kill_cause != NULL) {
         return UINT64_MAX;
     }
@@ -362,6 +374,9 @@ static uint64_t watch_health(struct cli_job *j)
         j->is_unhealthy = true;
         job_ending_note_failure(&j->ending, j->health->why);
         begin_stop(j);
+    } else if (job_health_find_proof(j->health, &proof_ms)) {
+        job_ending_note_work(&j->ending, proof_ms);
+        job_errand_report(&j->report, l, NULL);
     }
     return HEALTH_RULES_STEP_MS;
 }
@@ -497,6 +512,7 @@ static void hold_name(struct cli_job *j, const struct callsign_leadership *l, ui
             cli_warn("the name was lost before the end of --hold", "");
             return;
         }
+        job_errand_report(&j->report, l, &j->ending.report);
         await_events(j, until_ms - now_ms);
     }
 }
@@ -537,15 +553,17 @@ void cli_job_work(void *data, const struct callsign_leadership *l)
     }
     while (take_reports(j)) {
         const uint64_t rest_ms = enforce(j, l);
-        const uint64_t step_ms = watch_health(j);
+        const uint64_t step_ms = watch_health(j, l);
 
+        presume_work(j);
         if (j->continues) {
             resume(j);
         }
         tend_children(j);
         await_events(j, MIN(rest_ms, step_ms));
     }
-    job_removal_fini(&j->removal);
+    job_errand_fini(&j->removal);
+    job_errand_fini(&j->report);
     if (!wants_restart(j)) {
         finish_reaper(j);
     }
@@ -558,6 +576,7 @@ void cli_job_work(void *data, const struct callsign_leadership *l)
     }
     take_terminal(j);
     hold_name(j, l, hold_end_ms);
+    job_errand_fini(&j->report);
 }
 
 bool cli_job_prepare_restart(struct cli_job *j)

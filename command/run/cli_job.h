@@ -32,7 +32,7 @@
 #include <sys/types.h>
 
 #include "command/run/job_ending.h"
-#include "command/run/job_removal.h"
+#include "command/run/job_errand.h"
 #include "command/run/reaper.h"
 
 struct callsign_leadership;
@@ -61,7 +61,8 @@ struct cli_job {
     bool has_terminal;
     bool continues; /* this program was resumed, and has to resume the command */
     struct job_ending ending;
-    struct job_removal removal;
+    struct job_errand removal;
+    struct job_errand report;
 };
 
 /* The callsign_work_cb for the job in `data`. Returns when no descendant is left and --hold is

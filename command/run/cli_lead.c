@@ -5,6 +5,7 @@
 #include "client/c/call.h"
 #include "client/c/cancel.h"
 #include "client/c/keeper/lease.h"
+#include "client/c/lock/candidate.h"
 #include "client/c/lock/lead.h"
 #include "client/c/lock/leftovers.h"
 #include "command/cli.h"
@@ -20,6 +21,7 @@
 #include "command/shell.h"
 
 enum { STATUS_UNHEALTHY = 8 }; /* follows those of enum callsign_result */
+enum { MARKS_MAX = 7 };        /* three keys with their values, and NULL */
 
 /* Ends the wait. It is static because a signal may arrive until the process exits. */
 static struct cancel withdrawal;
@@ -156,6 +158,24 @@ bool cli_lead_prepare(const struct options *o)
     return job_watchdog_start();
 }
 
+/* Tells the cluster what to expect of this holder. A plain run may be a service or a job. */
+static void describe_job(const struct options *o, const char *ret_marks[MARKS_MAX])
+{
+    size_t count = 0;
+
+    ret_marks[count++] = CANDIDATE_ATTRIBUTE;
+    ret_marks[count++] = "1";
+    if (o->restart || o->hold_ms > 0 || o->has_skip_status) {
+        ret_marks[count++] = "callsign.role";
+        ret_marks[count++] = o->restart ? "service" : "job";
+    }
+    if (health.is_used) {
+        ret_marks[count++] = "callsign.start";
+        ret_marks[count++] = "checked";
+    }
+    ret_marks[count] = NULL;
+}
+
 enum callsign_result cli_lead(struct cli_state *r)
 {
     const struct options *o = r->o;
@@ -166,10 +186,13 @@ enum callsign_result cli_lead(struct cli_state *r)
                                  .wait_ms = o->has_wait && o->wait_ms == 0 ? 1 : o->wait_ms,
                                  .address = o->address,
                                  .on_lost = on_lost};
-    struct lead_task task = {.work = work_in_cluster, .data = &j, .ending = &j.ending.report};
+    const char *marks[MARKS_MAX];
+    struct lead_task task = {
+        .work = work_in_cluster, .data = &j, .ending = &j.ending.report, .marks = marks};
     struct callsign candidate = call_detach(r->c, &withdrawal);
     enum callsign_result result;
 
+    describe_job(o, marks);
     cancel_init(&withdrawal, NULL);
     if (!run_signals_start(on_withdraw)) {
         perror("callsign: the command cannot be started");

@@ -4,6 +4,7 @@
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "base/clock.h"
@@ -83,6 +84,12 @@ void job_ending_note_start(struct job_ending *e, const char *name, uint64_t toke
         (void)snprintf(what, sizeof(what), "got the lock '%.80s' with token %" PRIu64, name, token);
         cli_warn(what, "starting the command");
     }
+}
+
+void job_ending_note_work(struct job_ending *e, uint64_t when_ms)
+{
+    e->report.has_worked = true;
+    e->report.worked_ms = MAX(when_ms, e->start_ms) - e->start_ms;
 }
 
 static void append_event(struct job_ending *e, const char *phrase)

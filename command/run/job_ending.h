@@ -44,6 +44,8 @@ bool job_ending_wants_log(void);
 
 /* Records the start of the command, and logs the grant. */
 void job_ending_note_start(struct job_ending *e, const char *name, uint64_t token);
+/* Records that the command was working at that time of clock_now_ms(). */
+void job_ending_note_work(struct job_ending *e, uint64_t when_ms);
 /* Records the end of the command. `status` is from waitpid(). An end by `stop_signal` is an orderly
  * response to a stop. */
 void job_ending_note_exit(struct job_ending *e, int status, int stop_signal);

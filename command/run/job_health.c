@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "base/clock.h"
 #include "command/cli_state.h"
@@ -46,6 +47,9 @@ static bool judge_check(struct job_health *h, const struct checker_result *resul
     const enum health_rules_verdict verdict = health_rules_end_check(&h->rules, has_passed);
     char why[CLI_NOTIFY_DETAIL_BYTES];
 
+    if (has_passed) {
+        h->passed_start_ms = h->check_start_ms;
+    }
     if (is_redirect && !h->has_seen_redirect) {
         h->has_seen_redirect = true;
         cli_warn("warning: the health check passes only by a redirect, which is not followed",
@@ -80,6 +84,10 @@ static bool judge_pings(struct job_health *h)
     const struct job_watchdog_news news = job_watchdog_take();
     char why[CLI_NOTIFY_DETAIL_BYTES];
 
+    if (news.has_ping) {
+        h->pinged_ms = h->stepped_ms;
+    }
+    h->stepped_ms = h->rules.seen_ms;
     if (news.has_trigger) {
         report_unhealthy(h, "the command sent WATCHDOG=trigger");
         return false;
@@ -133,6 +141,7 @@ void job_health_begin(struct job_health *h, uint64_t token)
 {
     h->rules = (struct health_rules){.o = h->o, .seen_ms = clock_now_ms()};
     h->token = token;
+    h->stepped_ms = h->rules.seen_ms;
     job_watchdog_reset();
     cli_notify_explain("");
 }
@@ -151,8 +160,29 @@ bool job_health_step(struct job_health *h, bool was_paused)
     can_check = options_has_check(h->o) && h->check == JOB_HEALTH_IDLE;
     if (can_check && health_rules_begin_check(&h->rules)) {
         h->check = JOB_HEALTH_CHECKING;
+        h->check_start_ms = h->rules.seen_ms;
         checker_begin(&h->checker, h->token);
     }
+    return true;
+}
+
+bool job_health_find_proof(const struct job_health *h, uint64_t *ret_ms)
+{
+    uint64_t proof_ms = h->rules.seen_ms;
+
+    if (options_has_check(h->o)) {
+        if (!h->rules.has_passed) {
+            return false;
+        }
+        proof_ms = h->passed_start_ms;
+    }
+    if (h->rules.is_watched) {
+        if (!h->rules.has_pinged) {
+            return false;
+        }
+        proof_ms = MIN(proof_ms, h->pinged_ms);
+    }
+    *ret_ms = proof_ms;
     return true;
 }
 

@@ -26,6 +26,11 @@ struct job_health {
     enum job_health_check check;
     struct health_rules rules;
     uint64_t token;
+    /* Times of clock_now_ms(). Those in `rules` leave out pauses. */
+    uint64_t check_start_ms;
+    uint64_t passed_start_ms; /* the start of the last check that has passed */
+    uint64_t pinged_ms;       /* the step before the one that took the last ping */
+    uint64_t stepped_ms;
     bool has_seen_redirect;
     unsigned unhealthy_jobs;           /* since the last stable one */
     char why[CLI_NOTIFY_DETAIL_BYTES]; /* why the last of them was unhealthy */
@@ -37,6 +42,10 @@ void job_health_begin(struct job_health *h, uint64_t token);
 /* Call it at least every HEALTH_RULES_STEP_MS until the job stops. `was_paused`: this process has
  * got SIGCONT. Returns false, and reports the reason, if the job is unhealthy. */
 bool job_health_step(struct job_health *h, bool was_paused);
+
+/* Finds the last time at which both the check and the watchdog, as far as they are used, have shown
+ * that the job works. Returns false if they have not yet. */
+bool job_health_find_proof(const struct job_health *h, uint64_t *ret_ms);
 
 /* Cancels the running check, if there is one. */
 void job_health_end(struct job_health *h);

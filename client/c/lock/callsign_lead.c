@@ -159,6 +159,7 @@ enum callsign_result lead_run(struct callsign *c, const struct callsign_lead *le
         .work = task->work,
         .data = task->data,
         .ending = task->ending,
+        .marks = task->marks,
         .past = task->past,
         .until_ms = UINT64_MAX,
     };

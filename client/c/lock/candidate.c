@@ -141,7 +141,7 @@ bool candidate_take_node(struct candidate *k, const struct keeper_owner *owner,
     trouble_init(&l->trouble, k->c.troubles, CALLSIGN_TROUBLE_LEAD, "the leader of '%.80s'",
                  k->lead.name);
     cancel_init(&l->ending, NULL);
-    node.attributes = lease_add_origin(&origin, marks);
+    node.attributes = lease_add_origin(&origin, k->marks != NULL ? k->marks : marks);
     own.on_health = on_health;
     own.data = l;
     own.heartbeats = LOCKER_HEARTBEATS_N;

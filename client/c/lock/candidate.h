@@ -40,6 +40,7 @@ struct candidate {
     callsign_work_cb work;
     void *data;
     const struct channel_ending *ending; /* see struct lead_task */
+    const char *const *marks;            /* see struct lead_task */
     uint64_t until_ms;
     uint64_t unanswered_node_id; /* see struct lead_task */
     struct tickets_past past;

@@ -16,6 +16,8 @@ struct lead_task {
     void *data;
     /* Sent with the release; may be NULL. It is zero before each call, and `work` fills it in. */
     const struct channel_ending *ending;
+    /* The attributes of its nodes, with CANDIDATE_ATTRIBUTE among them; NULL: only that one. */
+    const char *const *marks;
     struct tickets_past past; /* zero before the first call */
     /* After a call: the last node whose creation got no response, or 0. It has no ticket. */
     uint64_t unanswered_node_id;

@@ -71,7 +71,9 @@ struct channel_ending {
     const char *outcome;                 /* a static string; NULL: nothing is sent */
     char reason[CHANNEL_REASON_MAX + 1]; /* without control characters */
     bool has_duration;
+    bool has_worked;
     uint64_t duration_ms;
+    uint64_t worked_ms; /* the part of the duration until the last evidence of work */
 };
 
 struct channel_request {

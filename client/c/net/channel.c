@@ -234,6 +234,11 @@ static void put_ending(struct text_buf *t, const struct channel_ending *ending)
         text_put_u64(t, ending->duration_ms);
         text_put(t, "\r\n", 2);
     }
+    if (ending->has_worked) {
+        text_put_string(t, "Callsign-Worked-Ms: ");
+        text_put_u64(t, ending->worked_ms);
+        text_put(t, "\r\n", 2);
+    }
 }
 
 static void put_token(struct channel *ch)
