@@ -43,6 +43,9 @@ type LeadOptions struct {
 // docs/safety.md, under "Leaders", has the exact guarantee. [Leadership] writes values under this
 // protection.
 //
+// The history of the name shows how work ended. A panic or an error is a failure, unless the error
+// comes from the cancellation. Only the type of the error is sent, never its text.
+//
 // Lead returns the error of work. If the leadership was lost, and work returns nil or an error that
 // matches [context.Canceled], it returns [ErrLeadershipLost]; call Lead again to compete again. If
 // work was not called, the error is that of ctx or a [*RefusedError]. If the deadline of ctx passes
@@ -98,6 +101,7 @@ func (k *candidate) tryNode(ctx context.Context, work leaderWork) (worked bool, 
 		return false, err
 	}
 	locker := k.c.newLocker(id, k.ttl, k.health, k.history)
+	locker.ending = newEnding("stopped", "", 0) // for a grant whose work never begins
 	locker.begin(0, first)
 
 	// Heartbeats continue until work has returned, even after ctx has ended or the lock was lost:
@@ -124,8 +128,10 @@ func (k *candidate) tryNode(ctx context.Context, work leaderWork) (worked bool, 
 		return false, err
 	}
 	limit = k.c.t.timeout
-	err = work(lock.ticket.work)
-	return true, leadResult(err, lock.ticket.work.isLost(leaseClock()))
+	began, result := leaseClock(), errPanicked
+	defer func() { locker.setEnding(endingOf(lock.ticket.work, result, began, k.ttl)) }()
+	result = work(lock.ticket.work)
+	return true, leadResult(result, lock.ticket.work.isLost(leaseClock()))
 }
 
 // awaitLock asks for the lock until it is granted, or this node cannot get it.

@@ -55,8 +55,8 @@ func (k *fallback) tryNode(ctx context.Context, work leaderWork) (worked bool, e
 		heartbeats.stop()
 		ctx, cancel := context.WithTimeout(context.Background(), limit)
 		defer cancel()
-		if err := k.c.removeNode(ctx, id, 0); undecided(err) {
-			k.c.removeNodeLater(id, 0)
+		if err := k.c.removeNode(ctx, id, 0, nil); undecided(err) {
+			k.c.removeNodeLater(id, 0, nil)
 		}
 	}()
 

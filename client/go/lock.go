@@ -115,6 +115,8 @@ type lockContext struct {
 	era    *era         // in which the work has begun
 	stopAt atomic.Int64 // on leaseClock: when the work must begin to stop
 	lost   atomic.Bool
+	// removed is set if the first loss was that of the name, so the lease was intact.
+	removed atomic.Bool
 }
 
 func newLockContext(parent context.Context) *lockContext {
@@ -143,6 +145,9 @@ func (c *lockContext) isLost(now time.Duration) bool {
 }
 
 func (c *lockContext) lose(cause error) {
+	if cause == ErrNameRemoved && !c.lost.Load() {
+		c.removed.Store(true)
+	}
 	c.lost.Store(true)
 	c.cancel(cause)
 }

@@ -38,6 +38,7 @@ var ticketStates = map[string]ticketState{"waiting": ticketWaiting, "held": tick
 // lockBatch is one request with acquires and releases.
 type lockBatch struct {
 	acquires, releases []*ticket
+	ending             ending
 	results            []acquireResult // for each acquire, if the request has succeeded
 	isUncertain        bool            // a copy of the request without a response may have had an effect
 }
@@ -83,7 +84,7 @@ func (k *locker) send(b *lockBatch) error {
 		Release []struct{}      `json:"release"`
 		Acquire []acquireResult `json:"acquire"`
 	}
-	r := &request{method: http.MethodPost, path: "/api/locks", lane: laneLock, needsUpgrade: true}
+	r := &request{method: http.MethodPost, path: "/api/locks", header: b.ending, lane: laneLock, needsUpgrade: true}
 	r.body, _ = json.Marshal(&body) // strings, numbers and booleans cannot fail
 	r.accept = into(&response, func() bool {
 		for _, result := range response.Acquire {

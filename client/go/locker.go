@@ -38,6 +38,7 @@ type locker struct {
 	ended            error           // why no further lock is granted; set with the end of ctx
 	clientAtEnd      context.Context // set with ended; the next Close of the client cancels it
 	leaveSurveyor    func()          // nil before begin
+	ending           ending          // of Lead, whose locker has only one name; nil for a session
 	isClosed         bool
 	senders          int
 	isSenderStarting bool // a sender has not yet taken its first batch
@@ -99,6 +100,10 @@ func (k *locker) lock(ctx, parent context.Context, name string, try bool) (*Lock
 	return &Lock{Guard: Guard{c: k.c, name: name, token: t.work.token, era: t.work.era}, locker: k, ticket: t}, nil
 }
 
+func (k *locker) setEnding(e ending) {
+	k.update(func() { k.ending = e })
+}
+
 // endWork begins the release of a lock. It reports whether that was the last work of a closed locker.
 func (k *locker) endWork(t *ticket) (wasLast bool) {
 	t.work.cancel(context.Canceled)
@@ -151,17 +156,17 @@ func (k *locker) close(ctx context.Context) (err error) {
 	k.isClosed = true
 	hasBegun, hadTickets := k.hasBegun(), k.hadTickets()
 	isIdle := k.working == 0 && len(k.withUse(useForeign)) == 0
-	unwanted := k.withUse(useUnwanted)
+	unwanted, ending := k.withUse(useUnwanted), k.ending
 	k.mu.Unlock()
 	if !hasBegun {
 		return nil
 	}
 	if isIdle {
-		err = k.c.removeNode(ctx, k.nodeID, k.incarnation)
+		err = k.c.removeNode(ctx, k.nodeID, k.incarnation, ending)
 	}
 	if undecided(err) && hadTickets {
 		// A new leader of the cluster restarts the lease, and the next holder would wait for it.
-		k.c.removeNodeLater(k.nodeID, k.incarnation)
+		k.c.removeNodeLater(k.nodeID, k.incarnation, ending)
 	}
 	if err != nil && !leaseEnded(err) {
 		return err
@@ -293,6 +298,9 @@ func (k *locker) runSender(client context.Context) {
 		b := k.takeBatch()
 		if b.size() == 0 {
 			break
+		}
+		if len(b.releases) > 0 {
+			b.ending = k.ending
 		}
 		proof := k.renewal
 		k.startSender()

@@ -186,23 +186,23 @@ func (c *Client) heartbeat(ctx context.Context, of leaseID, l lane, last renewal
 }
 
 // removeNode ends a lease, removes the names of its node and releases its locks.
-func (c *Client) removeNode(ctx context.Context, id, incarnation uint64) error {
+func (c *Client) removeNode(ctx context.Context, id, incarnation uint64, e ending) error {
 	var body struct {
 		Removed *uint64 `json:"removed"`
 	}
 	accept := into(&body, func() bool { return body.Removed != nil })
 	r := newWrite(http.MethodDelete, nodePath(id), incarnationQuery(incarnation), nil, accept)
-	r.lane = laneLease
+	r.lane, r.header = laneLease, e
 	_, err := c.t.do(ctx, r)
 	return err
 }
 
 // removeNodeLater repeats removeNode in the background, until it is decided or the client is closed.
-func (c *Client) removeNodeLater(id, incarnation uint64) {
+func (c *Client) removeNodeLater(id, incarnation uint64, e ending) {
 	ctx := c.t.background.context()
 	go func() {
 		for failures := 0; sleep(ctx, backoff(failures)); failures++ {
-			if !undecided(c.removeNode(ctx, id, incarnation)) {
+			if !undecided(c.removeNode(ctx, id, incarnation, e)) {
 				return
 			}
 		}
