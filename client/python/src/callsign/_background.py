@@ -209,25 +209,27 @@ class Election(_Election):
         return True
 
 
-def _call(callback: Callable[..., object] | None, argument: object) -> bool:
+def _call(callback: Callable[..., object] | None, leadership: "Leadership") -> bool:
     """Returns whether the callback has succeeded."""
     try:
         if callback is not None:
-            callback(argument)
-    except Exception:
+            callback(leadership)
+    except Exception as error:
+        leadership._core._note_error(error)
         log.exception("a callback has failed")
         return False
     return True
 
 
-async def _call_async(callback: Callable[..., object] | None, argument: object) -> bool:
+async def _call_async(callback: Callable[..., object] | None, leadership: AsyncLeadership) -> bool:
     if callback is None:
         return True
     try:
-        result = callback(argument)
+        result = callback(leadership)
         if inspect.isawaitable(result):
             await result
-    except Exception:
+    except Exception as error:
+        leadership._note_error(error)
         log.exception("a callback has failed")
         return False
     return True

@@ -462,7 +462,7 @@ class Client(_Facade[AsyncClient]):
     def _leading(self, make: Callable[[Scope], AsyncLeadership]) -> Iterator[Leadership]:
         core = None
         try:
-            with self._running(make) as core:
+            with self._running(make) as core, core._working():
                 yield Leadership(self._runner(), core)
         finally:
             if core is not None and core._outlives_client:

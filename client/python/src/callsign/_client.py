@@ -335,7 +335,8 @@ class AsyncClient:
 async def _leading(leadership: AsyncLeadership) -> AsyncIterator[AsyncLeadership]:
     try:
         async with running(leadership):
-            yield leadership
+            with leadership._working():
+                yield leadership
     finally:
         if leadership._outlives_client and asyncio._get_running_loop():
             await asyncio.wait([Cleanup(leadership._release_late())])

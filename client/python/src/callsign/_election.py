@@ -8,11 +8,13 @@ ends during the campaign, the candidate begins again with another one.
 import asyncio
 import contextlib
 import itertools
+from collections.abc import Iterator
 from typing import Any
 
 from . import _requests
 from ._activity import Activity, Scope, race
 from ._candidate import Candidate
+from ._ending import Ending
 from ._errors import Cause, Conflict, Error, LeadershipLost, OutcomeUnknown, Refused, Unavailable
 from ._health import Health, OnError
 from ._model import Guard
@@ -60,6 +62,7 @@ class AsyncLeadership(Activity, GuardedWrites):
         )
         self._heartbeat_due = asyncio.Event()
         self._tickets: Tickets | None = None  # of the present node
+        self._ending = Ending()
         self._abandoned = False
         self._interrupted = False
 
@@ -116,6 +119,21 @@ class AsyncLeadership(Activity, GuardedWrites):
     def _limit(self) -> contextlib.AbstractAsyncContextManager[None]:
         """Cancels its body when the leadership ends."""
         return during([self._candidate.term], self._loss)
+
+    @contextlib.contextmanager
+    def _working(self) -> Iterator[None]:
+        """Notes for the release how its body ends. Any thread may use this."""
+        began, term = now(), self._candidate.term
+        try:
+            yield
+        except BaseException as error:
+            self._note_error(error)
+            self._ending.finish(began, term.proven, self.cause or "released")
+            raise
+        self._ending.finish(began, term.proven, self.cause)
+
+    def _note_error(self, error: BaseException) -> None:
+        self._ending.note_error(error, self.cause)
 
     def _loss(self) -> LeadershipLost:
         cause = self.cause
@@ -256,7 +274,10 @@ class AsyncLeadership(Activity, GuardedWrites):
     def _last_requests(self) -> list[Request[Any]]:
         if self._tickets is None:
             return [_requests.drop_lease(self._candidate.node_id)]
-        return self._tickets.last_requests()
+        requests = self._tickets.last_requests()
+        for request in requests:
+            request.headers = self._ending.headers
+        return requests
 
     @property
     def _outlives_client(self) -> bool:

@@ -41,6 +41,7 @@ class Tenure:
     def __init__(self, scope: Scope, margin: float) -> None:
         self.token = 0  # the name is not granted yet
         self.deadline = 0.0
+        self.proven = 0.0  # when the last heartbeat was sent that has extended the time
         self.begun = False  # the program may work
         self.ended: asyncio.Future[None] = scope.transport.loop.create_future()
         self._cause: Cause | None = None
@@ -79,6 +80,8 @@ class Tenure:
         """Takes the proof of a heartbeat that was sent at `renewed`."""
         if self.begun and self.time_left() == 0:
             self.lose("no_proof")  # the proof is too late
+        if self._cause is None:
+            self.proven = max(self.proven, renewed)
         self.deadline = max(self.deadline, renewed + ttl)
         self.margin = min(self._full_margin, ttl / 3)
 
