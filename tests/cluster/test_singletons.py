@@ -145,7 +145,8 @@ def test_the_gap_is_unknown_after_a_restore(new_cluster):
 def test_the_last_failure_outlasts_20_holders(follower, name):
     job = Job(follower)
     job.run(name, FAILURE)
-    assert singleton(follower, name)["last_end"]["summary"] == "exit status 9 on host-a, after 41s"
+    summary = singleton(follower, name)["last_end"]["summary"]
+    assert summary == "failed on host-a after 41s: exit status 9"
     assert gauges(follower, name)["last_success_timestamp_seconds"] == 0
     for _ in range(24):
         job.run(name, SUCCESS)

@@ -1,0 +1,116 @@
+"""The record of a singleton agrees with what the command of callsign run really did."""
+
+import signal
+import time
+
+import pytest
+
+import cluster as clusters
+from cluster import eventually
+from command import DONE, url
+from test_run import run, start
+from test_run_endings import holders
+from test_run_leadership import WORK, await_waiters, candidate, proxy
+from test_singletons import keys, singleton
+from test_upgrade import wait_switched
+
+
+@pytest.fixture
+def replica(shared):
+    wait_switched(shared)
+    return shared.followers()[0]
+
+
+def check_of(file, start_period="1h"):
+    return ("--health-cmd", f"test -e '{file}'", "--health-interval", "0.2",
+            "--health-timeout", "1m", "--health-start-period", start_period)
+
+
+def await_work(replica, name):
+    eventually("it works", lambda: "working_since" in singleton(replica, name)["holder"])
+    return singleton(replica, name)
+
+
+def test_a_gap_covers_a_hang_a_broken_standby_and_a_slow_start(replica, name, folder):
+    healthy, started = folder / "healthy", folder / "started"
+    healthy.touch()
+    with candidate(url(replica), name, *check_of(healthy), *WORK) as first:
+        first.stdout.readline()
+        await_work(replica, name)
+        with candidate(url(replica), name, *check_of(folder / "never", "0"), *WORK):
+            await_waiters(replica, name, 1)
+            with candidate(url(replica), name, *check_of(started), *WORK) as third:
+                await_waiters(replica, name, 2)
+                healthy.unlink()
+                hang = time.monotonic()
+                third.stdout.readline()
+                time.sleep(1)  # the slow start
+                item = singleton(replica, name)
+                assert (item["state"], item["phase"]) == ("running", "starting")
+                assert "gap_ms" not in item["holder"] and "gap_ms" not in item["last_end"]
+                idle_ms = (time.monotonic() - hang) * 1000
+                started.touch()
+                item = await_work(replica, name)
+    assert "phase" not in item and item["holder"]["gap_ms"] >= idle_ms
+
+
+@pytest.mark.parametrize(("status", "result"), [(0, "last_success"), (9, "last_failure")])
+def test_the_result_shows_during_a_hold_and_outlasts_a_crash(replica, name, status, result):
+    with start(replica, name, f"exit {status}", "--hold", "1h", "--ttl", "6") as job:
+        job.stdout.read()
+        try:
+            eventually("the result", lambda: singleton(replica, name).get("phase") == "holding")
+            held = singleton(replica, name)
+            assert bool(keys(replica, name=name, attention="true")) == (status != 0)
+        finally:
+            job.kill()
+    eventually("the expiry", lambda: singleton(replica, name)["state"] == "free")
+    free = singleton(replica, name)
+    for item, holder in (held, held["holder"]), (free, free["last_end"]):
+        assert item["kind"] == "job" and item[result] == holder["finished"]
+        assert item.keys() & {"last_success", "last_failure"} == {result}
+        assert holder["summary"].endswith(f": exit status {status}")
+        assert holder.get("bad", False) == (status != 0)
+
+
+def test_a_crash_loop_keeps_its_cause(replica, name):
+    run(replica, name, "--", "true")
+    run(replica, name, "--restart", "--", "sh", "-c", "kill -KILL $$")
+    for _ in range(25):
+        run(replica, name, "--restart", "--", "false")
+    assert [(row["reason"], row.get("count")) for row in holders(replica, name)] == [
+        ("exit status 0", None), ("killed by SIGKILL", None), ("exit status 1", None),
+        ("exit status 1", 24)]
+
+
+@pytest.mark.parametrize(("options", "kind"), [((), None), (("--restart",), "service"),
+                                               (("--wait", 0, "--skip-status", 0), "job")])
+def test_only_a_service_needs_attention_after_an_orderly_end(replica, name, options, kind):
+    assert run(replica, name, *options, "--", "true").returncode == DONE
+    assert singleton(replica, name).get("kind") == kind
+    assert bool(keys(replica, name=name, attention="true")) == (kind == "service")
+
+
+def test_a_report_without_a_response_delays_no_stop(replica, name, folder):
+    def withhold(request):
+        if not request.path.startswith("/api/singletons/report"):
+            return False
+        request.rfile.read(1)  # until the client leaves
+        return True
+
+    with proxy(replica) as way:
+        way.drops = withhold
+        with candidate(way.url, name, "--fixed-endpoints", "--timeout", "10m", *check_of(folder),
+                       *WORK) as holder:
+            holder.stdout.readline()
+            await_work(replica, name)
+            holder.terminate()
+            assert holder.wait(clusters.WAIT_S) == 128 + signal.SIGTERM
+
+
+def test_a_released_replica_need_not_know_reports(new_cluster, released, folder):
+    cluster = new_cluster(1)
+    cluster[1].daemon = released.DAEMON
+    old = cluster.start().wait_ready()[1]
+    done = run(old, "a", *check_of(folder), "--hold", 2, "--", "sleep", 1)
+    assert (done.returncode, done.stderr) == (DONE, "")
