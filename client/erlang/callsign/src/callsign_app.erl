@@ -18,6 +18,7 @@ start(_Type, []) ->
             callsign_codec:init(),
             callsign_table:init(),
             callsign_tree:init(),
+            callsign_endings:init(),
             {ok, _} = supervisor:start_link({local, callsign_sup}, ?MODULE, top);
         {error, Message} ->
             {error, {bad_config, Message}}
@@ -25,6 +26,7 @@ start(_Type, []) ->
 
 -spec stop(term()) -> ok.
 stop(_State) ->
+    callsign_endings:stop_all(),
     callsign_table:kill_holders(),
     callsign_lease:revoke(),
     callsign_config:unload().

@@ -36,6 +36,7 @@
     stage = asked :: asked | granted | held | reserved | vacant,
     goal :: held | reserved,
     pid :: pid(),
+    process_id = 0 :: non_neg_integer(),
     monitor :: reference() | undefined,
     from :: gen_server:from() | undefined,
     %% Whether the name becomes vacant when its process exits.
@@ -167,6 +168,7 @@ stop_for(Move) ->
 init([]) ->
     process_flag(priority, high),
     callsign_table:kill_holders(),
+    callsign_endings:clear(),
     Now = callsign_clock:now(),
     {_, Lead} = callsign_clock:wall_lead(),
     send_at(Now + ?CLOCK_POLL_MS, poll_clock),
@@ -255,7 +257,8 @@ handle_info(poll_clock, State) ->
     {noreply, notice_jump(State)};
 handle_info(hand_out, State) ->
     {noreply, hand_out_granted(State)};
-handle_info({{down, Ref}, _, process, _, _}, #state{names = Names} = State) ->
+handle_info({{down, Ref}, _, process, _, Reason}, #state{names = Names} = State) ->
+    note_exit(maps:find(Ref, Names), Reason),
     case Names of
         #{Ref := #name{awaits_restart = false}} ->
             {noreply, release(Ref, State)};
@@ -277,6 +280,17 @@ handle_info({late, Ref}, #state{names = Names} = State) ->
     end;
 handle_info(_Other, State) ->
     {noreply, State}.
+
+note_exit({ok, #name{key = Key}}, Reason) -> callsign_endings:note_exit(Key, Reason);
+note_exit(error, _Reason) -> false.
+
+note_loss(Ref, Why, #state{names = Names, stop_at = StopAt}) ->
+    #{Ref := #name{key = Key}} = Names,
+    Ttl = callsign_config:get(ttl_ms),
+    case Why of
+        removed -> callsign_endings:note_stop(Key);
+        _ -> callsign_endings:note_lapse(Key, StopAt + Ttl div 10 - Ttl)
+    end.
 
 %% A singleton never runs without its name. One that unregisters itself is not killed: OTP does that
 %% after a failed init, whose result must reach the supervisor.
@@ -302,6 +316,7 @@ on_late(Ref, Stage, #state{cause = Cause} = State) ->
     Deadline = extended_deadline(Stage, State),
     case callsign_clock:left(Deadline) of
         0 ->
+            note_loss(Ref, no_proof, State),
             drop(Ref, {error, Cause}, State);
         _ ->
             send_at(Deadline, {late, Ref}),
@@ -329,10 +344,12 @@ is_free_for(_Goal, _Pid, #name{pid = Holder}) -> not is_process_alive(Holder).
 
 ask(#name{key = Key, pid = Pid} = Name, Mode, Deadline, #state{refs = Refs} = State) ->
     Ref = erlang:unique_integer([monotonic]),
-    callsign_lease:acquire(Ref, {Key, process_id(Name)}, Mode),
+    Id = process_id(Name),
+    callsign_lease:acquire(Ref, {Key, Id}, Mode),
     send_at(Deadline, {late, Ref}),
     Monitor = monitor(process, Pid, [{tag, {down, Ref}}]),
-    store(Ref, Name#name{monitor = Monitor}, State#state{refs = Refs#{Key => Ref}}).
+    Asked = Name#name{process_id = Id, monitor = Monitor},
+    store(Ref, Asked, State#state{refs = Refs#{Key => Ref}}).
 
 process_id(#name{goal = held, pid = Pid}) -> callsign_codec:process_id(Pid);
 process_id(#name{goal = reserved}) -> callsign_codec:reservation_id().
@@ -349,11 +366,12 @@ grant(Token, #name{token = undefined} = Name) -> grant(Token, Name#name{token = 
 grant(Token, Name) -> Name#name{stage = granted, guard = Token}.
 
 hand_out(Ref, #state{names = Names, begin_from = From, begin_until = Until} = State) ->
-    #{Ref := #name{goal = Goal} = Name} = Names,
+    #{Ref := #name{goal = Goal, key = Key, process_id = Id} = Name} = Names,
     case callsign_clock:now() of
         Now when Now >= From, Now < Until ->
             callsign_table:put_local(Name#name.term, found_as(Name)),
             note_tree(Name),
+            callsign_endings:note_grant(Goal, {Key, Id}, Name#name.guard),
             gen_server:reply(Name#name.from, {ok, granted}),
             store(Ref, Name#name{stage = Goal, from = undefined}, State#state{cause = ?NO_CAUSE});
         _ ->
@@ -398,6 +416,7 @@ expire(#state{stop_at = StopAt} = State) ->
     end.
 
 lose(Losses, #state{names = Names} = State) ->
+    lists:foreach(fun({Ref, Why}) -> note_loss(Ref, Why, State) end, Losses),
     Lost = [map_get(Ref, Names) || {Ref, _Why} <- Losses],
     Held = [Name || #name{stage = held} = Name <- Lost],
     Rows = [{Term, Pid} || #name{term = Term, pid = Pid} <- Held],
@@ -426,7 +445,8 @@ drop(Ref, Reply, #state{names = Names} = State) ->
     release(Ref, State).
 
 release(Ref, #state{names = Names} = State0) ->
-    #{Ref := #name{term = Term}} = Names,
+    #{Ref := #name{term = Term, key = Key}} = Names,
+    callsign_endings:note_stop(Key),
     callsign_tree:delete(Term),
     State = forget(Ref, State0),
     callsign_lease:release(Ref),

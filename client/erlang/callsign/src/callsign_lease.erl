@@ -27,6 +27,9 @@
 -define(POLL_SLACK_MS, 100).
 -define(POLL_PAUSE_MS_MAX, 2000).
 -define(REVOKE_MS, 1000).
+%% For the releases of singletons before that.
+-define(ENDINGS_MS, 500).
+-define(BATCH_MAX, 128).
 %% A restore raises the revision by at least this much.
 -define(RESTORE_LEAP, 500000000).
 
@@ -89,10 +92,25 @@ revoke() ->
         none ->
             ok;
         NodeId ->
+            Used = send_endings(NodeId, callsign_request:new(), callsign_clock:now() + ?ENDINGS_MS),
             Deadline = callsign_clock:now() + ?REVOKE_MS,
-            {_, Client} = callsign_request:send(callsign_request:new(), deletion(NodeId), Deadline),
+            {_, Client} = callsign_request:send(Used, deletion(NodeId), Deadline),
             _ = callsign_request:disconnect(Client),
             persistent_term:put(?MODULE, none)
+    end.
+
+%% The headers of the deletion would apply to all locks of the node.
+send_endings(NodeId, Client0, Deadline) ->
+    case callsign_endings:next(lists:sublist(callsign_endings:releases(), ?BATCH_MAX)) of
+        {[], _} ->
+            Client0;
+        {Releases, Headers} ->
+            callsign_endings:forget(Releases),
+            Post = change(NodeId, #{release => Releases}, Headers),
+            case callsign_request:send(Client0, Post, Deadline) of
+                {{ok, _}, Client} -> send_endings(NodeId, Client, Deadline);
+                {{error, _}, Client} -> Client
+            end
     end.
 
 -spec init([]) -> {ok, #state{}}.
@@ -314,10 +332,19 @@ flush(#state{tickets = Tickets} = State) ->
         Batch -> confirm_releases(send_batch(Batch, State))
     end.
 
-send_batch(Batch, #state{node_id = NodeId} = State0) ->
-    Body = Batch#{node_id => NodeId, env_id => callsign_config:get(env_id)},
-    Post = #{method => "POST", target => "/api/locks", body => Body, expect => <<"acquire">>},
-    {#{body := Results}, State} = request(locks, Post, State0),
+%% No acquire overtakes a release.
+send_batch(#{release := Releases} = Batch, #state{tickets = Tickets} = State) ->
+    case callsign_endings:next(Releases) of
+        {Releases, []} ->
+            send_batch(Batch, [], State);
+        {Chosen, Headers} ->
+            Ordered = callsign_tickets:prefer(Chosen, Tickets),
+            send_batch(#{release => Chosen, acquire => []}, Headers, State#state{tickets = Ordered})
+    end.
+
+send_batch(#{release := Releases} = Batch, Headers, #state{node_id = NodeId} = State0) ->
+    {#{body := Results}, State} = request(locks, change(NodeId, Batch, Headers), State0),
+    callsign_endings:forget(Releases),
     limit_poll(Results, State),
     {Events, _} = Settled = callsign_tickets:settle(Results, State#state.tickets),
     case [Error || {_, {error, _} = Error} <- Events] of
@@ -468,6 +495,11 @@ heartbeat_now(State) ->
 listing(NodeId, After, WaitS) ->
     Query = io_lib:format("/locks?after=~b&wait=~b", [After, WaitS]),
     #{target => [path(NodeId), Query], wait_ms => 1000 * WaitS, expect => <<"locks">>}.
+
+change(NodeId, Batch, Headers) ->
+    Body = Batch#{node_id => NodeId, env_id => callsign_config:get(env_id)},
+    Post = #{method => "POST", target => "/api/locks", body => Body, expect => <<"acquire">>},
+    Post#{headers => Headers}.
 
 deletion(NodeId) ->
     #{method => "DELETE", target => path(NodeId), expect => <<"removed">>}.

@@ -624,6 +624,7 @@ patience(Ms) ->
     min(max(Ms, ?PATIENCE_MS_MIN), ?PATIENCE_MS_MAX).
 
 headers(#{idempotency_key := Key, headers := Lines}) -> ["Idempotency-Key: ", Key, "\r\n", Lines];
+headers(#{headers := Lines}) -> Lines;
 headers(#{}) -> [].
 
 body(#{body := Bytes}) when is_binary(Bytes) -> Bytes;

@@ -7,7 +7,7 @@
 -module(callsign_tickets).
 
 -export([new/1, acquire/4, release/2, batch/1, doubt/2, settle/2, is_proven/2]).
--export([audit/2, audit_changes/3]).
+-export([prefer/2, audit/2, audit_changes/3]).
 -export([known/1, queued/1, has_releases/1, has_waiters/1, is_shared/1]).
 -export_type([tickets/0, ref/0, ticket/0, mode/0, event/0]).
 
@@ -101,6 +101,14 @@ batch(#tickets{acquires = Acquires, releases = Releases}) ->
     Released = [release_item(Standing) || Standing <- lists:sublist(Releases, ?BATCH_MAX)],
     First = gb_trees:next(gb_trees:iterator(Acquires)),
     #{release => Released, acquire => acquire_items(First, ?BATCH_MAX - length(Released))}.
+
+%% Puts these releases of batch/1 first, for a request that has only them.
+-spec prefer([map()], tickets()) -> tickets().
+prefer(Items, #tickets{releases = Releases} = T) ->
+    Batch = lists:sublist(Releases, ?BATCH_MAX),
+    IsChosen = fun(Standing) -> lists:member(release_item(Standing), Items) end,
+    {Chosen, Others} = lists:partition(IsChosen, Batch),
+    T#tickets{releases = Chosen ++ Others ++ lists:nthtail(length(Batch), Releases)}.
 
 %% A waiter may be granted the lock meanwhile. The id of a reservation is never used again, so its
 %% release needs no token. For a process, the next audit releases that grant.
