@@ -156,8 +156,9 @@ func TestLocksAreGrantedInOrder(t *testing.T) {
 	result(nil, s.SetAttributes(ctx, full))(t, "ok")
 
 	// Host and pid would fit only if attributes had no overhead.
-	others := "callsign.host" + ok(os.Hostname())(t) + "callsign.pid" + fmt.Sprint(os.Getpid()) + "zone"
-	large := map[string]string{"zone": strings.Repeat("x", 1024-len(others))}
+	identity := "callsign.host" + ok(os.Hostname())(t) + "callsign.pid" + fmt.Sprint(os.Getpid())
+	quarter := strings.Repeat("x", 255) // of the limit, together with its name
+	large := map[string]string{"a": quarter, "b": quarter, "c": quarter, "d": quarter[len(identity):]}
 	result(nil, s.SetAttributes(ctx, large))(t, "ok")
 }
 

@@ -12,7 +12,9 @@ from lock_scene import LONG_TTL_S, LockScene
 
 import cluster as clusters
 
-CLIENTS = [*drivers.WITH_LEASES, *drivers.LEADERS, "run"]
+# The session of C's driver has no incarnation, and therefore reports no host.
+LIBRARIES = ["c-lead", "go", "python", "erlang"]
+CLIENTS = [*LIBRARIES, "go-lead", "python-lead", "run"]
 INVALID = ["", "x" * 129, "x" * 2000, "two words", "line\n", "\x7f", "m\u00fcnchen",
            os.fsdecode(b"\xff")]
 
@@ -54,7 +56,7 @@ def test_the_variable_names_the_host(scene, client):
     assert singleton["holder"]["host"] == host
 
 
-@pytest.mark.parametrize("client", drivers.WITH_LEASES)
+@pytest.mark.parametrize("client", LIBRARIES)
 def test_an_invalid_host_is_ignored(scene, client):
     for number, host in enumerate(INVALID):
         name = f"name-{number}"
