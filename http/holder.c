@@ -186,15 +186,20 @@ static void say_expiry(struct buf *words, const struct service_singleton *s, uns
     }
 }
 
+static void say_author(struct buf *words, const struct singleton_holder *h)
+{
+    if (h->by.len > 0) {
+        buf_put_string(words, ", by ");
+        say_text(words, h->by);
+    }
+}
+
 static void say_cause(struct buf *words, const struct singleton_holder *h)
 {
     buf_put_string(words, causes[h->loss.cause].phrase);
     buf_put_string(words, h->loss.cause == SINGLETON_MOVED ? " from " : " on ");
     say_host(words, h);
-    if (h->by.len > 0) {
-        buf_put_string(words, ", by ");
-        say_text(words, h->by);
-    }
+    say_author(words, h);
     say_added_reason(words, h->pause_reason);
     /* A holder that merely stopped on request can only guess at the cause. */
     if (h->report.outcome != SINGLETON_STOPPED) {
@@ -216,9 +221,14 @@ static void put_summary(struct buf *out, const struct service_singleton *s, unsi
     }
     if (h->loss.cause == SINGLETON_RELEASED || h->work.finished_ms != 0) {
         say_result(&words, h);
-    } else if (h->loss.cause == SINGLETON_NO_CAUSE && h->work.is_checked && h->work.begun_ms == 0) {
+    } else if (h->loss.cause == SINGLETON_NO_CAUSE && singleton_is_starting(&h->work)) {
         buf_put_string(&words, "starting on ");
         say_host(&words, h);
+    } else if (h->loss.cause == SINGLETON_REPLACED && h->report.outcome == SINGLETON_FAILED) {
+        say_result(&words, h); /* the replacement may only be the restart after this failure */
+        buf_put_string(&words, "; ");
+        buf_put_string(&words, causes[h->loss.cause].phrase);
+        say_author(&words, h);
     } else if (may_have_deleted_itself(h)) {
         buf_put_string(&words, "ended on ");
         say_host(&words, h);
@@ -267,6 +277,9 @@ static void put_work(struct buf *out, const struct singleton_holder *h)
 
     if (work->is_checked) {
         buf_put_string(out, ",\"checked\":true");
+    }
+    if (work->is_awaited) {
+        buf_put_string(out, ",\"awaited\":true");
     }
     json_put_known_time(out, ",\"working_since\":", work->begun_ms);
     if (h->report.has_worked) {

@@ -402,12 +402,14 @@ struct service_singleton {
     unsigned standbys_count;
     uint32_t ttl_ms; /* in a list: that of the present holder, or 0 */
     bool has_entry;
-    bool is_blocked; /* a former holder may still work, even if it is not in the record */
+    bool is_unrecorded; /* its one holder has only what the ticket and the lease show */
+    bool is_blocked;    /* a former holder may still work, even if it is not in the record */
 };
 
 /* A page of singletons, in one allocation. Even an empty one may not be the last: see `more`. */
 struct service_singletons {
-    bool is_recorded; /* the cluster has FEATURE_SINGLETONS */
+    bool is_recorded;   /* the cluster has FEATURE_SINGLETONS */
+    bool has_handovers; /* and FEATURE_HANDOVERS */
     bool more;
     unsigned count;
     uint64_t last_env_id; /* with `more`: the next page begins after this environment and name */

@@ -159,7 +159,8 @@ void api_locks_metrics_answer(struct exchange *x)
                        "When a holder last ended with success, or 0.", sample_success);
         put_lock_gauge(x, "callsign_lock_last_failure_timestamp_seconds",
                        "When a holder last failed or went silent, or 0.", sample_failure);
-        put_lock_gauge(x, "callsign_lock_paused", "1 if the name is paused.", sample_paused);
+        put_lock_gauge(x, "callsign_lock_paused",
+                       "1 if the name is paused, and its holder has stopped.", sample_paused);
     }
     exchange_reply(x, MHD_HTTP_OK, METRICS_CONTENT_TYPE);
 }

@@ -79,7 +79,9 @@ static void put_singleton_state(struct buf *out, const struct service_singleton 
     if (s->holders_count > 0) {
         last = &s->holders[s->holders_count - 1];
     }
-    if (last != NULL && last->end_ms == 0) {
+    if (s->is_unrecorded) {
+        state = s->is_blocked ? "stopping" : "running";
+    } else if (last != NULL && last->end_ms == 0) {
         state = last->loss.cause == SINGLETON_NO_CAUSE ? "running" : "stopping";
         since_ms = last->start_ms;
     } else if (s->is_blocked) {
@@ -111,7 +113,7 @@ static void put_kind_and_phase(struct buf *out, const struct singleton_holder *l
     }
     if (work->finished_ms != 0) {
         buf_put_string(out, ",\"phase\":\"holding\"");
-    } else if (work->is_checked && work->begun_ms == 0) {
+    } else if (singleton_is_starting(work)) {
         buf_put_string(out, ",\"phase\":\"starting\"");
     }
 }
@@ -126,6 +128,9 @@ static void put_singleton(struct buf *out, const struct service_singleton *s)
     put_singleton_state(out, s);
     if (s->holders_count > 0) {
         put_kind_and_phase(out, &s->holders[s->holders_count - 1]);
+    }
+    if (s->is_unrecorded) {
+        buf_put_string(out, ",\"unrecorded\":true");
     }
     if (s->ttl_ms != 0) {
         json_put_number(out, ",\"ttl_ms\":", s->ttl_ms);
@@ -154,6 +159,23 @@ static void put_singleton(struct buf *out, const struct service_singleton *s)
     buf_put_char(out, '}');
 }
 
+/* Says what a list of all environments leaves out. */
+static void put_bindings(struct buf *out, const struct service_request *r)
+{
+    if (!r->list.all_envs || r->tenant.envs_count == 0) {
+        return;
+    }
+    buf_put_string(out, ",\"only_envs\":[");
+    for (unsigned i = 0; i < r->tenant.envs_count; i++) {
+        if (i > 0) {
+            buf_put_char(out, ',');
+        }
+        json_put_number(out, "{\"env_id\":", r->tenant.envs[i]);
+        buf_put_char(out, '}');
+    }
+    buf_put_char(out, ']');
+}
+
 static void put_singletons(struct exchange *x)
 {
     const struct service_singletons *page = x->request.singletons;
@@ -175,6 +197,10 @@ static void put_singletons(struct exchange *x)
         cursor_put_next_in_env(out, last->name, last->name_len, last->env_id);
     } else if (page->more) {
         cursor_put_next_in_env(out, page->last, page->last_len, page->last_env_id);
+    }
+    put_bindings(out, &x->request);
+    if (page->has_handovers) {
+        buf_put_string(out, ",\"reports\":true");
     }
     json_put_known_time(out, ",\"now\":", service_time_ms(x->host->service));
     json_put_number(out, ",\"revision\":", x->request.revision);

@@ -16,6 +16,7 @@ struct steering_body {
     struct json_text text;
     uint64_t token;
     bool elsewhere;
+    bool is_exclusive;
     uint32_t seen;
 };
 
@@ -24,7 +25,7 @@ enum {
     STEERING_NAME = 1 << 0,
     STEERING_ENV_ID = 1 << 1,
     STEERING_TEXT = 1 << 2,
-    STEERING_TOKEN = 1 << 3,
+    STEERING_TOKEN = 1 << 3, /* only of a move */
 };
 
 static const struct json_member move_members[] = {
@@ -39,6 +40,7 @@ static const struct json_member pause_members[] = {
     {"name", JSON_TEXT, offsetof(struct steering_body, name)},
     {"env_id", JSON_ID, offsetof(struct steering_body, env_id)},
     {"reason", JSON_TEXT, offsetof(struct steering_body, text)},
+    {"exclusive", JSON_BOOL, offsetof(struct steering_body, is_exclusive)},
 };
 
 static const struct {
@@ -46,7 +48,7 @@ static const struct {
     const char *text_rule;
 } steering_forms[] = {
     [SINGLETON_MOVE] = {{move_members, 5}, "to must be a host of 1 to 128 bytes, without NUL"},
-    [SINGLETON_PAUSE] = {{pause_members, 3},
+    [SINGLETON_PAUSE] = {{pause_members, 4},
                          "reason must be at most 120 bytes long, without control characters"},
     [SINGLETON_RESUME] = {{pause_members, 2}, NULL},
 };
@@ -65,10 +67,6 @@ static bool read_steering(struct exchange *x, const struct json_schema *schema,
     body->seen = result.seen;
     if ((body->seen & STEERING_NAME) == 0) {
         exchange_refuse(x, ERR_BAD_JSON, "the body must have a name");
-        return false;
-    }
-    if ((body->seen & STEERING_TOKEN) != 0 && body->token == 0) {
-        exchange_refuse(x, ERR_BAD_JSON, "token must not be 0");
         return false;
     }
     if ((x->query.seen & QUERY_ENV_ID) != 0 && body->env_id != x->query.env_id) {
@@ -103,11 +101,17 @@ static void prepare_steering(struct exchange *x, enum singleton_action action)
     if (!read_steering(x, &steering_forms[action].schema, &body)) {
         return;
     }
+    if (action == SINGLETON_MOVE && (body.seen & STEERING_TOKEN) != 0 && body.token == 0) {
+        exchange_refuse(x, ERR_BAD_JSON, "token must not be 0");
+        return;
+    }
     *c = (struct command){.op = COMMAND_LOCKS_STEER,
                           .env_id = body.env_id,
                           .name = x->name_buffer,
                           .if_revision = body.token,
-                          .steering = {.action = action, .elsewhere = body.elsewhere}};
+                          .steering = {.action = action,
+                                       .elsewhere = body.elsewhere,
+                                       .is_exclusive = body.is_exclusive}};
     if (body.token != 0) {
         c->flags |= COMMAND_IF_REVISION;
     }

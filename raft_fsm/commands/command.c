@@ -578,6 +578,8 @@ static void code_of_node(struct codec x, struct command *c)
         code_if_revision(x, c);
     } else if (c->op == COMMAND_LOCKS_END) {
         c->session = codec_u64(x, c->session);
+    } else if (c->op == COMMAND_LOCKS_HEARD) {
+        c->heard_revision = codec_u64(x, c->heard_revision);
     }
 }
 

@@ -192,6 +192,7 @@ struct command {
         struct command_value value; /* SET */
         struct command_range range; /* CHECK_PREFIX, UNSET_PREFIX */
         uint64_t session;           /* LOCKS_END: the number of the session */
+        uint64_t heard_revision;    /* LOCKS_HEARD */
         struct command_node node;   /* NODE_UP */
         struct command_claim claim; /* commands about claims */
         struct command_restore restore;

@@ -7,7 +7,7 @@
 enum { TIMES_NONE = 0, TIMES_DURATION = 1, TIMES_BOTH = 2 };
 enum { HOLDER_DECLARED = 1, HOLDER_WORK = 2 };
 
-enum { WORK_CHECKED = 1, WORK_SEVERAL_HOSTS = 2, WORK_SEVERAL_REASONS = 4 };
+enum { WORK_CHECKED = 1, WORK_SEVERAL_HOSTS = 2, WORK_SEVERAL_REASONS = 4, WORK_AWAITED = 8 };
 
 static unsigned flags_of_work(const struct singleton_work *w)
 {
@@ -15,6 +15,9 @@ static unsigned flags_of_work(const struct singleton_work *w)
 
     if (w->is_checked) {
         flags |= WORK_CHECKED;
+    }
+    if (w->is_awaited) {
+        flags |= WORK_AWAITED;
     }
     if (w->has_several_hosts) {
         flags |= WORK_SEVERAL_HOSTS;
@@ -85,6 +88,9 @@ static bool is_action_valid(enum singleton_action action, struct singleton_text 
 
 bool command_steering_valid(const struct command_steering *s)
 {
+    if (s->is_exclusive && s->action != SINGLETON_PAUSE) {
+        return false;
+    }
     return is_action_valid(s->action, s->text) && (!s->elsewhere || s->action == SINGLETON_MOVE);
 }
 
@@ -184,6 +190,7 @@ static void code_work(struct codec x, struct singleton_work *w)
     const unsigned flags = codec_u8(x, flags_of_work(w));
 
     w->is_checked = (flags & WORK_CHECKED) != 0;
+    w->is_awaited = (flags & WORK_AWAITED) != 0;
     w->has_several_hosts = (flags & WORK_SEVERAL_HOSTS) != 0;
     w->has_several_reasons = (flags & WORK_SEVERAL_REASONS) != 0;
     w->kind = (enum singleton_kind)codec_u8(x, w->kind);
@@ -239,7 +246,11 @@ void command_code_holder(struct codec x, struct singleton_holder *h)
 void command_code_steering(struct codec x, struct command_steering *s)
 {
     s->action = (enum singleton_action)codec_u8(x, s->action);
-    s->elsewhere = codec_bool(x, s->elsewhere);
+    if (s->action == SINGLETON_PAUSE) {
+        s->is_exclusive = codec_bool(x, s->is_exclusive);
+    } else {
+        s->elsewhere = codec_bool(x, s->elsewhere);
+    }
     code_text(x, &s->text);
 }
 

@@ -91,7 +91,8 @@ struct singleton_loss {
 struct singleton_work {
     enum singleton_kind kind; /* that of its lease, or else of its predecessor */
     bool is_checked;          /* it does not count as working before it reports that */
-    bool has_several_hosts;   /* among the folded holders */
+    bool is_awaited; /* it follows a move without checks, so a sign of life stands for its report */
+    bool has_several_hosts; /* among the folded holders */
     bool has_several_reasons;
     uint32_t passes;         /* how often its node has passed the lock to another process */
     uint32_t folded;         /* the earlier holders that this one also stands for */
@@ -132,6 +133,7 @@ struct command_steering {
     bool elsewhere; /* only for a move: never choose a waiter on the holder's host */
     /* Optional. A move: the host of the waiter. A pause: the reason, as in a report. */
     struct singleton_text text;
+    bool is_exclusive; /* only for a pause, with FEATURE_HANDOVERS: fail if the name is paused */
 };
 
 /* A move, pause or resume that has changed something. */
@@ -190,6 +192,12 @@ static inline bool singleton_text_begins_with(struct singleton_text text, const 
 static inline bool singleton_report_any(const struct singleton_report *r)
 {
     return r->outcome != SINGLETON_NO_OUTCOME || r->has_duration || r->reason.len > 0;
+}
+
+/* Whether the beginning of its work is expected, and has not been recorded. */
+static inline bool singleton_is_starting(const struct singleton_work *w)
+{
+    return (w->is_checked || w->is_awaited) && w->begun_ms == 0;
 }
 
 static inline bool singleton_ended_badly(const struct singleton_holder *h)

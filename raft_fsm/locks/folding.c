@@ -10,8 +10,9 @@ enum {
 static bool is_short_failure(const struct singleton_holder *h)
 {
     const enum singleton_cause cause = h->loss.cause;
-    const bool is_own_end = cause == SINGLETON_RELEASED || cause == SINGLETON_LEASE_EXPIRED ||
-                            cause == SINGLETON_NEW_INCARNATION;
+    /* A supervisor of lunatic restarts a crashed child by replacing its entry. */
+    const bool is_own_end = cause == SINGLETON_REPLACED || cause == SINGLETON_RELEASED ||
+                            cause == SINGLETON_LEASE_EXPIRED || cause == SINGLETON_NEW_INCARNATION;
 
     if (!is_own_end || !singleton_ended_badly(h) || h->held_before) {
         return false;

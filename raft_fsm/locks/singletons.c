@@ -8,6 +8,7 @@
  *   by_rank      each record                  environment   its class  the time of its rank
  *   by_expiry    each free record             0             0          when it expires
  *   unreported   holders, see awaits_report   node          0          the inverted token
+ *   awaited      holders, see awaits_sign     node          0          the token
  */
 #include "raft_fsm/locks/singletons.h"
 
@@ -44,8 +45,11 @@ struct packed_part {
     uint16_t charge;
     uint16_t len;
     uint8_t kind;
+    uint8_t cause;
     bool has_end;
     bool awaits_report;
+    bool awaits_sign;
+    bool is_followed;
     uint8_t bytes[]; /* command_code_holder() or command_code_operations() */
 };
 
@@ -69,6 +73,8 @@ void singletons_init(struct singletons *t, struct registry_heap *heap, const uin
     registry_tree_init(&t->by_rank, heap);
     registry_tree_init(&t->by_expiry, heap);
     registry_tree_init(&t->unreported, heap);
+    registry_tree_init(&t->awaited, heap);
+    registry_tree_init(&t->unrecorded, heap);
     list_init(&t->edited);
     shares_init(&t->shares, hash_key);
     buf_init(&t->scratch, MAX(SINGLETON_HOLDER_BYTES_MAX, SINGLETON_OPERATIONS_BYTES_MAX));
@@ -172,6 +178,55 @@ static struct singleton_position holder_position(const struct singleton *s,
     return (struct singleton_position){h->node_id, 0, ~h->token, &s->head};
 }
 
+static struct singleton_position awaited_position(const struct singleton *s,
+                                                  const struct singleton_holder *h)
+{
+    return (struct singleton_position){h->node_id, 0, h->token, &s->head};
+}
+
+struct singleton *singletons_find_awaited(const struct singletons *t, uint64_t node_id)
+{
+    if (t->awaited_count == 0) {
+        return NULL;
+    }
+    return find_first(t, &t->awaited, node_id);
+}
+
+/* --- Names without a record. `process_id` has the token of the holder. ---------------- */
+
+bool singletons_remove_unrecorded(struct singletons *t, const struct record_key *name,
+                                  uint64_t token)
+{
+    const struct record *found;
+    struct record *removed;
+
+    if (t->unrecorded_count == 0) {
+        return false;
+    }
+    found = registry_tree_first(&t->unrecorded, name);
+    if (found == NULL || record_compare(name, found) != 0 || found->process_id > token) {
+        return false;
+    }
+    removed = registry_tree_remove(&t->unrecorded, name, unseen_birth);
+    registry_heap_retire(t->heap, removed);
+    t->unrecorded_count--;
+    return true;
+}
+
+void singletons_add_unrecorded(struct singletons *t, const struct record_key *name, uint64_t token)
+{
+    struct record *made = registry_heap_alloc(t->heap, record_bytes(name->name_len));
+
+    singletons_remove_unrecorded(t, name, UINT64_MAX);
+    made->revision = unseen_birth;
+    made->env_id = name->env_id;
+    made->process_id = token;
+    made->name_len = (uint16_t)name->name_len;
+    memcpy(made->name, name->name, name->name_len);
+    registry_tree_insert(&t->unrecorded, made);
+    t->unrecorded_count++;
+}
+
 /* --- Holders ----------------------------------------------------------------------- */
 
 /* Whether a late deletion of the node may bring a report. */
@@ -186,12 +241,18 @@ static bool awaits_report(const struct singleton_holder *h)
            cause == SINGLETON_NODE_DELETED;
 }
 
+/* Whether a sign of life of the node would begin its work. */
+static bool awaits_sign(const struct singleton_holder *h)
+{
+    return h->work.is_awaited && h->work.begun_ms == 0 && h->loss.cause == SINGLETON_NO_CAUSE;
+}
+
 static uint16_t charge_holder(const struct singleton *s, const struct singleton_holder *h)
 {
     size_t bytes = SINGLETONS_HOLDER_BYTES;
 
     bytes += h->host.len + h->pid.len + h->by.len + h->report.reason.len + h->pause_reason.len;
-    if (awaits_report(h)) {
+    if (awaits_report(h) || awaits_sign(h)) {
         bytes += s->head.name_len;
     }
     return (uint16_t)bytes;
@@ -215,6 +276,12 @@ void singletons_unpack(const struct singleton *s, struct singleton_item *ret_ite
     for (unsigned i = 0; i < s->head.count; i++) {
         ret_item->holders[i] = singletons_holder(s, i);
     }
+}
+
+enum singleton_cause singletons_cause(const struct singleton *s, unsigned index)
+{
+    CHECK(index < s->head.count);
+    return (enum singleton_cause)s->holders[index]->cause;
 }
 
 enum singleton_kind singletons_kind(const struct singleton *s)
@@ -254,8 +321,11 @@ static struct packed_part *pack_holder(struct singletons *t, const struct single
     p = pack_scratch(t, charge_holder(s, &h));
     p->folded = h.work.folded;
     p->kind = (uint8_t)h.work.kind;
+    p->cause = (uint8_t)h.loss.cause;
     p->has_end = h.end_ms != 0;
     p->awaits_report = awaits_report(&h);
+    p->awaits_sign = awaits_sign(&h);
+    p->is_followed = h.work.kind != SINGLETON_NO_KIND || h.work.is_checked || h.work.is_awaited;
     return p;
 }
 
@@ -266,6 +336,12 @@ static void retire_holder(struct singletons *t, const struct singleton *s, unsig
         const struct singleton_holder h = singletons_holder(s, index);
 
         remove_position(&t->unreported, holder_position(s, &h));
+    }
+    if (s->holders[index]->awaits_sign) {
+        const struct singleton_holder h = singletons_holder(s, index);
+
+        remove_position(&t->awaited, awaited_position(s, &h));
+        t->awaited_count--;
     }
     registry_heap_retire(t->heap, s->holders[index]);
 }
@@ -297,6 +373,10 @@ void singletons_set(struct singletons *t, struct singleton *s, unsigned index,
     s->holders[index] = p;
     s->bytes += p->charge;
     s->parts_digest += p->digest;
+    if (p->awaits_sign) {
+        add_position(&t->awaited, awaited_position(s, h));
+        t->awaited_count++;
+    }
     if (p->awaits_report) {
         add_position(&t->unreported, holder_position(s, h));
     }
@@ -424,6 +504,12 @@ static struct singleton_rank rank_of(const struct singleton *s)
 {
     const struct singleton_head *h = &s->head;
 
+    if (singletons_is_held(s) && s->holders[h->count - 1]->is_followed) {
+        if (h->count > 1) {
+            return (struct singleton_rank){SINGLETON_FOLLOWED_WITH_FORMERS, h->since_ms};
+        }
+        return (struct singleton_rank){SINGLETON_FOLLOWED, ~h->since_ms};
+    }
     if (singletons_is_held(s)) {
         if (h->count > 1) {
             return (struct singleton_rank){SINGLETON_HELD_WITH_FORMERS, h->since_ms};
@@ -534,7 +620,9 @@ struct singleton *singletons_add(struct singletons *t, const struct singleton_he
 {
     const struct singleton model = {.head = *head, .bytes = charge_head(head)};
     struct singleton *s = make_record(t, &model);
+    const struct record_key name = record_key(&s->record);
 
+    singletons_remove_unrecorded(t, &name, UINT64_MAX);
     s->head.count = 0;
     registry_tree_insert(&t->tree, &s->record);
     registry_hash_insert(&t->hash, hash_name(t, s), &s->record);
@@ -584,12 +672,18 @@ void singletons_remove(struct singletons *t, struct singleton *s)
 
 struct singleton *singletons_find_past(const struct singletons *t, uint64_t env_id)
 {
+    static const char followed = SINGLETON_FOLLOWED_WITH_FORMERS;
     struct singleton *s = find_first(t, &t->by_rank, env_id);
+    const struct record *key;
 
-    if (s == NULL || s->settled_rank.class == SINGLETON_HELD) {
+    if (s == NULL || s->settled_rank.class < SINGLETON_HELD) {
+        return s;
+    }
+    key = registry_tree_first(&t->by_rank, &(struct record_key){env_id, &followed, 1});
+    if (key == NULL || key->env_id != env_id || key->name[0] != followed) {
         return NULL;
     }
-    return s;
+    return find_indexed(t, key);
 }
 
 static void evict_one(struct singletons *t)
@@ -597,11 +691,16 @@ static void evict_one(struct singletons *t)
     struct singleton *s = find_first(t, &t->by_rank, t->shares.rows[0].user);
 
     CHECK(s != NULL);
-    if (s->settled_rank.class == SINGLETON_HELD_WITH_FORMERS) {
+    if (!singletons_is_held(s)) {
+        singletons_remove(t, s);
+    } else if (s->head.count > 1) {
         s = singletons_edit(t, s);
         singletons_trim(t, s);
         settle_record(t, s);
     } else {
+        const struct record_key name = record_key(&s->record);
+
+        singletons_add_unrecorded(t, &name, singletons_holder(s, 0).token);
         singletons_remove(t, s);
     }
 }
@@ -738,6 +837,9 @@ static void verify_holders(struct singletons_tally *tally, const struct singleto
 
         bytes += charge_holder(s, h);
         digest += siphash_1_3(digest_key, NULL, 0, s->holders[i]->bytes, s->holders[i]->len);
+        if (awaits_sign(h)) {
+            verify_position(tally, &tally->table->awaited, awaited_position(s, h));
+        }
         if (awaits_report(h)) {
             verify_position(tally, &tally->table->unreported, holder_position(s, h));
         }
@@ -786,7 +888,8 @@ static bool on_counted(void *data, const struct record *r)
 
 void singletons_verify(const struct singletons *t, struct findings *f)
 {
-    const struct registry_tree *trees[] = {&t->tree, &t->by_rank, &t->by_expiry, &t->unreported};
+    const struct registry_tree *trees[] = {&t->tree, &t->by_rank, &t->by_expiry, &t->unreported,
+                                           &t->awaited};
     struct singletons_tally tally = {.table = t, .findings = f};
     uint64_t keys = 0;
 

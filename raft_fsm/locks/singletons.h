@@ -12,7 +12,8 @@
  *   3. A record that a view can see never changes, except for the members that views do not read.
  *
  * Threads: one changes and finds; any other may walk a view at the same time.
- * Memory: about 1.5 times the charged bytes, and at most 3 times.
+ * Memory: about 1.5 times the charged bytes, and at most 3 times, plus a copy of each unrecorded
+ * name.
  */
 #ifndef CALLSIGN_RAFT_FSM_SINGLETONS_H
 #define CALLSIGN_RAFT_FSM_SINGLETONS_H
@@ -38,7 +39,7 @@ enum {
     SINGLETONS_UNDECLARED_DAYS = 7,
     SINGLETONS_DECLARED_DAYS = 100, /* longer than the interval of a quarterly job */
     SINGLETONS_EXPIRIES_MAX = 4,    /* records that expire with one command */
-    SINGLETONS_UNREPORTED_MAX = 16, /* holders that one late deletion of a node looks at */
+    SINGLETONS_UNREPORTED_MAX = 16, /* holders that one command about a node looks at */
 };
 
 /* Within an environment, the lowest class gives way first. */
@@ -49,6 +50,9 @@ enum singleton_class {
     SINGLETON_FREE,
     SINGLETON_HELD_WITH_FORMERS,
     SINGLETON_HELD,
+    /* The holder has a kind, or is checked or awaited. Many shards must not displace these. */
+    SINGLETON_FOLLOWED_WITH_FORMERS,
+    SINGLETON_FOLLOWED,
 };
 
 struct singleton_rank {
@@ -78,6 +82,12 @@ struct singletons {
     struct registry_tree by_rank;
     struct registry_tree by_expiry;
     struct registry_tree unreported;
+    struct registry_tree awaited;
+    uint64_t awaited_count;
+    /* The names of held singletons whose record was evicted. This is not replicated state: a list
+     * uses it to find their tickets. Each name lasts as long as the ticket of its holder. */
+    struct registry_tree unrecorded;
+    uint64_t unrecorded_count;
     struct list edited;
     struct shares shares; /* the bytes of each environment */
     struct buf scratch;
@@ -106,6 +116,8 @@ struct singleton_holder singletons_holder(const struct singleton *s, unsigned in
 struct singleton_operations singletons_operations(const struct singleton *s);
 void singletons_unpack(const struct singleton *s, struct singleton_item *ret_item);
 
+/* The cause of a holder's loss, without the cost of singletons_holder(). */
+enum singleton_cause singletons_cause(const struct singleton *s, unsigned index);
 /* The kind of the last holder, if there is one. */
 enum singleton_kind singletons_kind(const struct singleton *s);
 
@@ -116,6 +128,9 @@ bool singletons_is_held(const struct singleton *s);
  * report. Returns the number of these records. */
 unsigned singletons_find_unreported(const struct singletons *t, uint64_t node_id,
                                     struct singleton *ret_records[SINGLETONS_UNREPORTED_MAX]);
+
+/* Returns the record of the node's oldest holder that is awaited and has not begun, or NULL. */
+struct singleton *singletons_find_awaited(const struct singletons *t, uint64_t node_id);
 
 /* Returns a record of the environment that is free or has former holders, or NULL. */
 struct singleton *singletons_find_past(const struct singletons *t, uint64_t env_id);
@@ -144,6 +159,12 @@ void singletons_trim(struct singletons *t, struct singleton *s);
 
 /* The record must be settled. */
 void singletons_remove(struct singletons *t, struct singleton *s);
+
+/* Notes that the ticket with this token holds a singleton that has no record. */
+void singletons_add_unrecorded(struct singletons *t, const struct record_key *name, uint64_t token);
+/* Takes that note back. Returns false if there is none with a token up to `token`. */
+bool singletons_remove_unrecorded(struct singletons *t, const struct record_key *name,
+                                  uint64_t token);
 
 /* Completes the changes, and evicts about as many bytes as they have added beyond the budget. */
 void singletons_settle(struct singletons *t);

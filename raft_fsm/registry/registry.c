@@ -268,6 +268,9 @@ bool registry_permits(const struct registry *r, const struct command *c)
     }
     /* Some flags and members are newer than their operation. The first match decides, so the
      * highest level comes first. */
+    if (c->op == COMMAND_LOCKS_STEER && c->steering.is_exclusive) {
+        return registry_has(r, FEATURE_HANDOVERS);
+    }
     if (command_has_bound_author(c) || command_spares_names(c)) {
         return registry_has(r, FEATURE_CLIENTS);
     }

@@ -235,6 +235,7 @@ void registry_locks_note_change(struct registry *r, const struct record_key *nam
 void registry_locks_grant(struct registry *r, struct lock *l)
 {
     const struct lock_terms terms = {.token = r->revision + 1, .stage = LOCK_HOLDS};
+    const bool was_chosen = l->is_chosen;
     const struct lock *held = locks_change(r->locks, l, &terms, r->revision);
     const struct record_key name = ticket_key_name(&held->record);
     const struct command put = {.op = COMMAND_PUT,
@@ -250,7 +251,7 @@ void registry_locks_grant(struct registry *r, struct lock *l)
     registry_change_entry(r, &change, terms.token);
     registry_heap_sweep(&r->heap, REGISTRY_SWEEP_OBJECTS);
     registry_heap_sweep(r->kept, REGISTRY_SWEEP_OBJECTS);
-    registry_recording_note_grant(r, held, has_waited);
+    registry_recording_note_grant(r, held, has_waited, was_chosen);
     if (has_waited) {
         registry_locks_tell(r, held);
     }

@@ -367,8 +367,10 @@ void registry_locks_apply(struct registry *r, const struct command *c, struct ve
         registry_steering_apply(r, c, v);
     } else if (c->op == COMMAND_LOCKS_REPORT) {
         registry_recording_report_work(r, c, v);
+    } else if (c->op == COMMAND_LOCKS_HEARD) {
+        registry_recording_note_heard(r, c);
     } else if (c->op == COMMAND_LOCKS_FORGET) {
-        if (c->name_len == 0) {
+        if (c->name_len == 0 && !registry_has(r, FEATURE_HANDOVERS)) {
             registry_steering_resume_some(r, c->env_id, v);
         }
         registry_recording_forget(r, c, v);

@@ -41,6 +41,17 @@ static const struct command_context *present_context(const struct registry *r)
     return (c->flags & COMMAND_AUTHORED) != 0 ? &c->context : &none;
 }
 
+/* A replica logs no time of work before FEATURE_REPORTS, and a record must not have one then. */
+static struct singleton_report present_report(const struct registry *r)
+{
+    struct singleton_report report = present_context(r)->report;
+
+    if (!registry_has(r, FEATURE_REPORTS)) {
+        report.has_worked = false;
+    }
+    return report;
+}
+
 /* The name of the command's token, which is empty in a cluster without tokens. */
 static struct singleton_text present_token(const struct registry *r)
 {
@@ -362,7 +373,25 @@ static void end_unswept(struct registry *r, struct singleton *s, const struct lo
     end_holder(r, s, &h);
 }
 
-void registry_recording_note_grant(struct registry *r, const struct lock *l, bool has_waited)
+/* The last holder of `s` has waited for its grant, and may be dead or frozen. If it follows a move,
+ * the operator needs to know that. Other grants are too frequent for a further command. */
+static void await_successor(struct registry *r, struct singleton *s, bool was_chosen)
+{
+    const unsigned last = s->head.count - 1;
+    struct singleton_holder h;
+
+    if (!was_chosen && (last == 0 || singletons_cause(s, last - 1) != SINGLETON_MOVED)) {
+        return;
+    }
+    h = last_holder(s);
+    if (!h.work.is_checked) {
+        h.work.is_awaited = true;
+        singletons_set(&r->singletons, s, last, &h);
+    }
+}
+
+void registry_recording_note_grant(struct registry *r, const struct lock *l, bool has_waited,
+                                   bool was_chosen)
 {
     struct singleton *s;
 
@@ -382,7 +411,11 @@ void registry_recording_note_grant(struct registry *r, const struct lock *l, boo
         s = singletons_edit(&r->singletons, s);
         end_unswept(r, s, l);
     }
+    s = singletons_edit(&r->singletons, s);
     push_holder(r, s, l, &r->nodes, false);
+    if (has_waited && registry_has(r, FEATURE_HANDOVERS)) {
+        await_successor(r, s, was_chosen);
+    }
 }
 
 void registry_recording_note_waiter(struct registry *r, const struct lock *l)
@@ -434,6 +467,35 @@ void registry_recording_adopt_all(struct registry *r)
     registry_tree_walk(r->locks->tree.root, NULL, on_ticket_adopted, r);
 }
 
+static bool on_ticket_loaded(void *data, const struct record *record)
+{
+    struct registry *r = data;
+    const struct lock *l = locks_of_record(record);
+    const struct record_key name = ticket_key_name(record);
+    struct lock_span holders;
+
+    if (lock_is_plain(l) || find_record_of(r, l) != NULL) {
+        return true;
+    }
+    if (!lock_is_waiter(l) && !is_declared(r, record->node_id)) {
+        return true;
+    }
+    holders = find_holders(r, &name);
+    for (unsigned i = 0; i < holders.count; i++) {
+        if (has_held(holders.at[i]) && lock_blocks(holders.at[i])) {
+            singletons_add_unrecorded(&r->singletons, &name, holders.at[i]->token);
+        }
+    }
+    return true;
+}
+
+void registry_recording_find_unrecorded(struct registry *r)
+{
+    if (registry_has(r, FEATURE_SINGLETONS)) {
+        registry_tree_walk(r->locks->tree.root, NULL, on_ticket_loaded, r);
+    }
+}
+
 struct kept_tickets {
     struct registry *registry;
     const struct nodes *nodes; /* the leases before the restore */
@@ -467,6 +529,7 @@ void registry_recording_note_restore(struct registry *r, const struct registry *
     struct kept_tickets kept = {r, &old->nodes};
 
     registry_tree_walk(r->locks->tree.root, NULL, on_ticket_kept, &kept);
+    registry_recording_find_unrecorded(r);
 }
 
 /* --- Moves and pauses ---------------------------------------------------------------- */
@@ -608,6 +671,11 @@ void registry_recording_note_drop(struct registry *r, const struct lock *l)
     struct singleton *s = find_held(r, l, &h);
 
     if (s == NULL) {
+        if (r->singletons.unrecorded_count > 0 && has_held(l)) {
+            const struct record_key name = ticket_key_name(&l->record);
+
+            singletons_remove_unrecorded(&r->singletons, &name, l->token);
+        }
         return;
     }
     if (lock_is_live(l)) {
@@ -618,7 +686,7 @@ void registry_recording_note_drop(struct registry *r, const struct lock *l)
         add_session_loss(&h, l->session);
     }
     if (!singleton_report_any(&h.report)) {
-        h.report = present_context(r)->report;
+        h.report = present_report(r);
     }
     end_holder(r, s, &h);
 }
@@ -630,6 +698,11 @@ void registry_recording_note_pass(struct registry *r, const struct lock *l, uint
     struct singleton *s = find_held(r, l, &h);
 
     if (s == NULL) {
+        const struct record_key name = ticket_key_name(&l->record);
+
+        if (singletons_remove_unrecorded(&r->singletons, &name, l->token)) {
+            singletons_add_unrecorded(&r->singletons, &name, r->revision + 1);
+        }
         return;
     }
     if (!registry_has(r, FEATURE_REPORTS)) {
@@ -704,6 +777,24 @@ void registry_recording_report_work(struct registry *r, const struct command *c,
     v->removed = 1;
 }
 
+void registry_recording_note_heard(struct registry *r, const struct command *c)
+{
+    for (unsigned i = 0; i < SINGLETONS_UNREPORTED_MAX; i++) {
+        struct singleton *s = singletons_find_awaited(&r->singletons, c->node_id);
+        struct singleton_holder h;
+
+        if (s == NULL) {
+            return;
+        }
+        h = last_holder(s);
+        if (h.token > c->heard_revision) {
+            return;
+        }
+        h.work.begun_ms = r->recording.time_ms;
+        store_holder(r, s, s->head.count - 1, &h);
+    }
+}
+
 /* --- Reports that come after the loss --------------------------------------------------- */
 
 /* `op` is a release within the present command, or that command if it deletes a node. */
@@ -750,8 +841,7 @@ static void report_late(struct registry *r, struct singleton *s, const struct co
             continue;
         }
         if (may_report(r, &h)) {
-            h.report = present_context(r)->report;
-            h.work.has_several_reasons = h.work.folded > 0;
+            h.report = present_report(r);
             store_holder(r, s, i - 1, &h);
         }
         return;

@@ -29,8 +29,9 @@ struct registry_recording {
 /* Call this before each command, after the log time was advanced. */
 void registry_recording_begin(struct registry *r, const struct command *c);
 
-/* The ticket has got its name. */
-void registry_recording_note_grant(struct registry *r, const struct lock *l, bool has_waited);
+/* The ticket has got its name. `was_chosen`: by a move. */
+void registry_recording_note_grant(struct registry *r, const struct lock *l, bool has_waited,
+                                   bool was_chosen);
 /* The ticket still waits at the end of its acquire. */
 void registry_recording_note_waiter(struct registry *r, const struct lock *l);
 /* The live session's lease was replaced, and may have other attributes. */
@@ -71,11 +72,17 @@ void registry_recording_report_deletion(struct registry *r);
 /* Begins records for the locks that are singletons when FEATURE_SINGLETONS begins. */
 void registry_recording_adopt_all(struct registry *r);
 
+/* After a snapshot was loaded, finds the held singletons that have no record. */
+void registry_recording_find_unrecorded(struct registry *r);
+
 /* Adds the present holders to the records from a backup, before they lose their locks. */
 void registry_recording_note_restore(struct registry *r, const struct registry *old);
 
 /* Applies a COMMAND_LOCKS_REPORT. */
 void registry_recording_report_work(struct registry *r, const struct command *c, struct verdict *v);
+
+/* Applies a COMMAND_LOCKS_HEARD. */
+void registry_recording_note_heard(struct registry *r, const struct command *c);
 
 /* Applies a COMMAND_LOCKS_FORGET. */
 void registry_recording_forget(struct registry *r, const struct command *c, struct verdict *v);

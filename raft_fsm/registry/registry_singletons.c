@@ -12,26 +12,50 @@ const struct singleton *registry_singletons_find(const struct registry *r, const
     return singletons_find(&r->singletons, &key);
 }
 
-struct records_walk {
-    registry_singletons_visit_cb visit;
-    void *data;
+/* The search for the lowest name in several trees. */
+struct name_search {
+    struct record_key from;
+    bool skips_from;
+    const struct record *lowest;
 };
 
-static bool on_singleton(void *data, const struct record *record)
+static bool on_name_sought(void *data, const struct record *record)
 {
-    const struct records_walk *w = data;
+    struct name_search *search = data;
+    const struct record_key name = record_key(record);
 
-    return w->visit(w->data, singletons_of_record(record));
+    if (search->skips_from && record_compare(&search->from, record) == 0) {
+        return true;
+    }
+    if (search->lowest == NULL || record_compare(&name, search->lowest) < 0) {
+        search->lowest = record;
+    }
+    return false;
 }
 
-void registry_singletons_walk(const struct registry *r, const struct entry *from,
-                              registry_singletons_visit_cb visit, void *data)
+bool registry_singletons_seek(const struct registry *r, const struct entry *from, bool skips_from,
+                              bool only_paused, struct entry *ret_name)
 {
     const char *name = from->name_len > 0 ? from->name : "";
-    const struct record_key key = {from->env_id, name, from->name_len};
-    struct records_walk w = {visit, data};
+    struct name_search search = {{from->env_id, name, from->name_len}, skips_from, NULL};
 
-    registry_tree_walk(r->singletons.tree.root, &key, on_singleton, &w);
+    registry_tree_walk(r->pauses.tree.root, &search.from, on_name_sought, &search);
+    if (!only_paused) {
+        registry_tree_walk(r->singletons.tree.root, &search.from, on_name_sought, &search);
+        registry_tree_walk(r->singletons.unrecorded.root, &search.from, on_name_sought, &search);
+    }
+    if (search.lowest == NULL) {
+        return false;
+    }
+    *ret_name = (struct entry){.env_id = search.lowest->env_id,
+                               .name = search.lowest->name,
+                               .name_len = search.lowest->name_len};
+    return true;
+}
+
+bool registry_singletons_await(const struct registry *r, uint64_t node_id)
+{
+    return singletons_find_awaited(&r->singletons, node_id) != NULL;
 }
 
 const struct singleton_head *registry_singletons_head(const struct singleton *s)

@@ -32,13 +32,14 @@ struct singleton;
 const struct singleton *registry_singletons_find(const struct registry *r,
                                                  const struct entry *name);
 
-/* Return false to end the walk. */
-typedef bool (*registry_singletons_visit_cb)(void *data, const struct singleton *s);
+/* Finds the first name from `from` on, in the order of (env_id, name), that has a pause or, unless `only_paused`, is a singleton.
+ * That includes held ones whose record did not fit into the budget. With `skips_from`, the name is
+ * after `from`. Returns false if there is none. */
+bool registry_singletons_seek(const struct registry *r, const struct entry *from, bool skips_from,
+                              bool only_paused, struct entry *ret_name);
 
-/* Visits the records of all environments in the order of (env_id, name), beginning with the first
- * one that is not before `from`. Its name may be empty. */
-void registry_singletons_walk(const struct registry *r, const struct entry *from,
-                              registry_singletons_visit_cb visit, void *data);
+/* Whether a COMMAND_LOCKS_HEARD for this node would have an effect. */
+bool registry_singletons_await(const struct registry *r, uint64_t node_id);
 
 const struct singleton_head *registry_singletons_head(const struct singleton *s);
 

@@ -12,21 +12,6 @@ const struct singleton_pause *registry_steering_find_pause(const struct registry
     return pauses_find(&r->pauses, &key);
 }
 
-const struct singleton_pause *registry_steering_first_pause(const struct registry *r,
-                                                            const struct entry *from)
-{
-    const char *name = from->name_len > 0 ? from->name : "";
-    const struct record_key key = {from->env_id, name, from->name_len};
-
-    return pauses_first(&r->pauses, &key);
-}
-
-const struct singleton_pause *registry_steering_next_pause(const struct registry *r,
-                                                           const struct singleton_pause *p)
-{
-    return pauses_next(&r->pauses, p);
-}
-
 /* The state while one COMMAND_LOCKS_STEER is applied. */
 struct steering {
     struct registry *registry;
@@ -183,11 +168,16 @@ static enum err apply_pause(struct steering *s)
         return ERR_NOT_A_LOCK;
     }
     if (earlier != NULL) {
+        if (s->command->steering.is_exclusive) {
+            return ERR_NAME_PAUSED;
+        }
         if (op.text.len == 0 || singleton_text_equals(op.text, earlier->reason)) {
             return ERR_OK;
         }
         made.time_ms = earlier->time_ms;
-        made.by = earlier->by;
+        if (!registry_has(r, FEATURE_HANDOVERS)) {
+            made.by = earlier->by;
+        }
     } else if (!pauses_fit(&r->pauses, s->name.env_id)) {
         return ERR_TOO_MANY_LOCKS;
     }

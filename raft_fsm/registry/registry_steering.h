@@ -6,7 +6,7 @@
  *   OK                 `changed` is false if there was nothing to do. For a move, `owner` is the
  *                      entry, if any, and `results` has the chosen waiter as its one owner, if any
  *   NOT_A_LOCK         move, pause: the entry is not a lock
- *   NAME_PAUSED        move
+ *   NAME_PAUSED        move, exclusive pause
  *   PROCESS_NOT_FOUND  move without a token: there is neither a holder nor a chosen waiter
  *   NO_STANDBY         move
  *   TOO_MANY_LOCKS     pause: see pauses_fit()
@@ -36,14 +36,6 @@ struct verdict;
 /* Returns NULL if the name is not paused. name->owner is ignored. */
 const struct singleton_pause *registry_steering_find_pause(const struct registry *r,
                                                            const struct entry *name);
-
-/* Returns the first pause in the order of (env_id, name) that is not before `from`, or NULL. The
- * name of `from` may be empty. */
-const struct singleton_pause *registry_steering_first_pause(const struct registry *r,
-                                                            const struct entry *from);
-/* Returns the pause after `p` in that order, or NULL. */
-const struct singleton_pause *registry_steering_next_pause(const struct registry *r,
-                                                           const struct singleton_pause *p);
 
 /* --- For the rest of the registry ---------------------------------------------- */
 

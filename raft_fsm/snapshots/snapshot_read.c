@@ -340,6 +340,7 @@ static enum err read_all(struct cursor *in, struct registry *r)
         err = ERR_MALFORMED;
     }
     if (err == ERR_OK) {
+        registry_recording_find_unrecorded(r);
         err = check_invariants(r);
     }
     return err;

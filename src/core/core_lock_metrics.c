@@ -17,6 +17,9 @@ static bool count_ticket(void *data, const struct lock_info *i)
 {
     struct service_lock_count *count = data;
 
+    if (i->state != LOCK_STATE_WAITING) {
+        count->is_paused = false; /* not before the holder has stopped */
+    }
     if (i->state == LOCK_STATE_HELD) {
         count->is_held = true;
         count->holder = i->entry.owner.revision;
@@ -42,6 +45,7 @@ static void count_lock(const struct registry *registry, struct service_lock_coun
     struct node_info node;
     struct owner owner;
 
+    count->is_paused = registry_steering_find_pause(registry, name) != NULL;
     registry_locks_walk_name(registry, name, count_ticket, count);
     if (count->is_held) {
         return;
@@ -73,7 +77,5 @@ void core_lock_metrics(const struct registry *registry, struct service_lock_metr
     for (unsigned i = 0; i < lock_metrics->count; i++) {
         count_lock(registry, &lock_metrics->at[i]);
         find_last_ends(registry, &lock_metrics->at[i]);
-        lock_metrics->at[i].is_paused =
-            registry_steering_find_pause(registry, &lock_metrics->at[i].name) != NULL;
     }
 }

@@ -4,13 +4,17 @@
  *   WAITING   It is in the bucket of its node.
  *     -> answered  when there is news or a new ticket, the lease has ended, or its time is over
  *     -> TELLING   when its client has gone, or the node is marked as away although it has not
- *   TELLING   COMMAND_LOCKS_AWAY or COMMAND_LOCKS_BACK is on its way.
+ *   TELLING   COMMAND_LOCKS_AWAY, COMMAND_LOCKS_BACK or COMMAND_LOCKS_HEARD is on its way.
  *     -> answered  after an AWAY, or if the command has failed
- *     -> WAITING   after a BACK
+ *     -> WAITING   after the other two
  *
  * The client may already wait at another replica, or be about to. So an AWAY only begins a roll
  * call: each replica sees it, and one that has a request of the node proposes a BACK. If none comes
  * within ROLL_CALL_MS, the leader proposes COMMAND_LOCKS_SKIP.
+ *
+ * A grant completes all polls that do not know of it. So a poll that waits shows that its client has
+ * received its grants, and it proposes a HEARD if one of them ends a move. All released clients poll
+ * again immediately, however long their lease is. For other programs, the next heartbeat counts.
  */
 #include "core/core_locks.h"
 
@@ -21,6 +25,7 @@
 #include "raft_fsm/registry/registry.h"
 #include "raft_fsm/registry/registry_locks.h"
 #include "raft_fsm/registry/registry_nodes.h"
+#include "raft_fsm/registry/registry_singletons.h"
 
 enum {
     BUCKETS = 1 << CORE_LOCKS_BUCKET_BITS,
@@ -130,8 +135,8 @@ static bool has_news(const struct core *c, const struct service_request *r,
     return !registry_locks_find(registry(c), &ticket, &info) || info.state != LOCK_STATE_WAITING;
 }
 
-/* Proposes AWAY or BACK. These commands encode only the node, so the other fields of r->command
- * can keep their values. */
+/* Proposes AWAY, BACK or HEARD. These commands encode no name, so the fields of r->command that
+ * describe the wait can keep their values. */
 static void propose_presence(struct core *c, struct service_request *r, enum command_op op)
 {
     list_remove(&r->waiter.link);
@@ -146,6 +151,7 @@ static void check_waiter(struct core *c, struct service_request *r)
 {
     const struct lock_standing standing = registry_locks_standing(registry(c), r->command.node_id);
     const enum err err = judge_lease(c, r);
+    const bool is_poll = r->command.name_len == 0;
 
     if (err == ERR_OK && is_gone(r)) {
         return; /* core_locks_check_wait() will report the node as away */
@@ -154,6 +160,22 @@ static void check_waiter(struct core *c, struct service_request *r)
         finish(c, r, err);
     } else if (standing.is_away) {
         propose_presence(c, r, COMMAND_LOCKS_BACK);
+    } else if (is_poll && registry_singletons_await(registry(c), r->command.node_id)) {
+        r->command.heard_revision = registry_revision(registry(c));
+        propose_presence(c, r, COMMAND_LOCKS_HEARD);
+    }
+}
+
+void core_locks_note_heartbeat(struct leases *l, uint64_t node_id)
+{
+    struct core *c = LIST_ENTRY(l, struct core, leases);
+
+    if (registry_singletons_await(registry(c), node_id)) {
+        const struct command heard = {.op = COMMAND_LOCKS_HEARD,
+                                      .node_id = node_id,
+                                      .heard_revision = registry_revision(registry(c))};
+
+        (void)core_decree(c, &heard); /* the next heartbeat tries again */
     }
 }
 
@@ -240,7 +262,7 @@ void core_locks_check_wait(struct core *c, struct service_request *r)
     }
 }
 
-/* After a BACK, the request passes the gate again: this replica may not have applied the command
+/* After a BACK or HEARD, the request passes the gate again: this replica may not have applied the command
  * yet, and would propose it once more. */
 void core_locks_told(struct core *c, struct service_request *r, enum err err)
 {

@@ -9,7 +9,8 @@
  *   1. In each term, the leader lets a lingering session last its whole ttl before it ends it. If
  *      it has ended the lease early in this term, that counts from the last heartbeat (leases.c).
  *   2. A request waits only after the read gate, and as long as this replica is up to date.
- *   3. A request that waits causes no log entry while its client stays connected.
+ *   3. A request that waits causes no log entry while its client stays connected, except for the
+ *      first poll of a move's successor.
  *
  * Threads: the core thread. Memory: 16 KiB; requests are kept by waiter.link.
  */
@@ -22,6 +23,7 @@
 #include "base/list.h"
 
 struct core;
+struct leases;
 struct registry;
 struct service_lock_metrics;
 struct service_locks;
@@ -47,6 +49,9 @@ void core_locks_check_wait(struct core *c, struct service_request *r);
 
 /* Continues a request in state CORE_LOCK_TELLING after its proposal has finished. */
 void core_locks_told(struct core *c, struct service_request *r, enum err err);
+
+/* For `on_renewed` of the core's leases: a heartbeat is a sign of life of a move's successor. */
+void core_locks_note_heartbeat(struct leases *l, uint64_t node_id);
 
 /* Completes the requests whose tickets have changed. On the leader, also ends the lock sessions
  * and roll calls that are due. */

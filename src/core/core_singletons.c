@@ -25,7 +25,7 @@ struct singleton_copy {
     size_t size;
 };
 
-/* A name that has a record, a pause or both. A pause can outlast its record. */
+/* A name in the list. A pause or a held lock can outlast its record. */
 struct singleton_source {
     struct singleton_head head;
     const struct singleton *record;
@@ -39,10 +39,8 @@ struct singleton_paging {
     unsigned envs_count; /* 0: all */
     struct singleton_copy copy;
     unsigned examined;
-    struct singleton_head last;          /* the last name that was examined */
-    const struct singleton_pause *pause; /* the next one of the walk, or NULL */
-    bool stops;                          /* the present walk takes no further name */
-    bool seeks;                          /* the walk continues at `from` */
+    struct singleton_head last; /* the last name that was examined */
+    bool seeks;                 /* the walk continues at `from` */
     struct entry from;
 };
 
@@ -53,6 +51,7 @@ struct standby_search {
     bool has_host; /* one of them is on the host that the list selects */
     struct service_standby first[SERVICE_STANDBYS_MAX];
     bool is_blocked;
+    struct singleton_holder holder; /* as far as its ticket shows; the token is 0 without one */
     bool has_chosen;
     struct service_standby chosen;
 };
@@ -110,6 +109,19 @@ static struct service_singleton *copy_record(struct singleton_copy *c,
     to->holders = copy_bytes(c, holders, count * sizeof holders[0]);
     to->gaps = copy_bytes(c, gaps, count * sizeof gaps[0]);
     return to;
+}
+
+static void copy_unrecorded(struct singleton_copy *c, struct singleton_holder holder,
+                            struct service_singleton *to)
+{
+    const struct service_gap gap = {.is_known = false};
+
+    move_text(c, &holder.host);
+    move_text(c, &holder.pid);
+    to->holders = copy_bytes(c, &holder, sizeof holder);
+    to->gaps = copy_bytes(c, &gap, sizeof gap);
+    to->holders_count = 1;
+    to->is_unrecorded = true;
 }
 
 static void copy_standbys(struct singleton_copy *c, struct standby_search *found,
@@ -179,33 +191,54 @@ static bool selects_host(const struct service_list *list, struct singleton_text 
     return host.len == list->host_len && memcmp(host.at, list->host, host.len) == 0;
 }
 
+static struct singleton_place find_place(const struct registry *registry, uint64_t node_id)
+{
+    struct node_info node;
+
+    if (!registry_nodes_find(registry, node_id, &node)) {
+        return (struct singleton_place){.is_declared = false};
+    }
+    return registry_singletons_place(&node);
+}
+
+static void note_blocker(struct standby_search *found, const struct lock_info *i)
+{
+    found->is_blocked |= i->state == LOCK_STATE_LOST || i->state == LOCK_STATE_EXPIRING;
+    if (i->state != LOCK_STATE_REGISTERED) {
+        found->holder = (struct singleton_holder){.node_id = i->entry.owner.node_id,
+                                                  .process_id = i->entry.owner.process_id,
+                                                  .token = i->entry.owner.revision};
+    }
+}
+
 static bool note_standby(void *data, const struct lock_info *i)
 {
     struct standby_search *found = data;
     const uint64_t node_id = i->entry.owner.node_id;
-    const bool is_listed = found->count < SERVICE_STANDBYS_MAX;
-    struct singleton_place place = {.is_declared = false};
-    struct node_info node;
+    const unsigned slot = MIN(found->count, SERVICE_STANDBYS_MAX - 1U);
+    bool is_listed = found->count < SERVICE_STANDBYS_MAX;
+    struct singleton_place place;
 
     found->paging->examined++;
     if (i->state != LOCK_STATE_WAITING) {
-        found->is_blocked |= i->state == LOCK_STATE_LOST || i->state == LOCK_STATE_EXPIRING;
+        note_blocker(found, i);
         return true;
     }
     found->count++;
     if (!is_listed && !i->is_chosen && found->has_host) {
         return true;
     }
-    if (registry_nodes_find(found->paging->registry, node_id, &node)) {
-        place = registry_singletons_place(&node);
+    place = find_place(found->paging->registry, node_id);
+    if (!found->has_host && selects_host(found->paging->list, place.host)) {
+        found->has_host = true;
+        is_listed = true; /* in a long queue, it takes the last slot */
     }
-    found->has_host |= selects_host(found->paging->list, place.host);
     if (i->is_chosen) {
         found->has_chosen = true;
         found->chosen = (struct service_standby){.node_id = node_id, .host = place.host};
     }
     if (is_listed) {
-        found->first[found->count - 1] = (struct service_standby){
+        found->first[slot] = (struct service_standby){
             .node_id = node_id, .host = place.host, .pid = place.pid, .is_away = i->is_away};
     }
     return true;
@@ -254,6 +287,7 @@ static bool offer_record(struct singleton_paging *g, const struct singleton_sour
     struct singleton_copy *c = &g->copy;
     struct service_singleton *to;
     struct owner owner;
+    bool is_unrecorded;
 
     if (g->list->attention && !needs_attention(s)) {
         return true;
@@ -262,6 +296,14 @@ static bool offer_record(struct singleton_paging *g, const struct singleton_sour
         host = registry_singletons_holder(s->record, head->count - 1).host;
     }
     registry_locks_walk_name(g->registry, &name, note_standby, &found);
+    is_unrecorded = s->record == NULL && found.holder.token != 0;
+    if (is_unrecorded) {
+        const struct singleton_place place = find_place(g->registry, found.holder.node_id);
+
+        found.holder.host = place.host;
+        found.holder.pid = place.pid;
+        host = place.host;
+    }
     if (!found.has_host && !selects_host(g->list, host)) {
         return true;
     }
@@ -269,6 +311,9 @@ static bool offer_record(struct singleton_paging *g, const struct singleton_sour
         return false;
     }
     to = copy_record(c, head, s->record, LISTED_HOLDERS);
+    if (is_unrecorded) {
+        copy_unrecorded(c, found.holder, to);
+    }
     to->ttl_ms = find_holder_ttl(g->registry, to);
     to->is_blocked = found.is_blocked;
     to->has_entry = registry_find(g->registry, name.env_id, name.name, name.name_len, &owner);
@@ -374,54 +419,25 @@ static bool visit_source(struct singleton_paging *g, const struct singleton_sour
     return order == 0;
 }
 
-static void visit_next_pause(struct singleton_paging *g)
-{
-    const struct singleton_pause *p = g->pause;
-    const struct entry name = {.env_id = p->env_id, .name = p->name, .name_len = p->name_len};
-    struct singleton_source source = {
-        .head = {.env_id = p->env_id, .name = p->name, .name_len = p->name_len},
-        .record = registry_singletons_find(g->registry, &name),
-        .pause = p};
-
-    if (source.record != NULL) {
-        source.head = *registry_singletons_head(source.record);
-    }
-    g->pause = registry_steering_next_pause(g->registry, p);
-    g->stops = !visit_source(g, &source);
-}
-
-/* Visits the pauses before the record, and then the record. */
-static bool on_singleton(void *data, const struct singleton *s)
-{
-    struct singleton_paging *g = data;
-    const struct singleton_head *head = registry_singletons_head(s);
-    const struct entry name = {
-        .env_id = head->env_id, .name = head->name, .name_len = head->name_len};
-    const struct singleton_source source = {.head = *head, .record = s};
-    const struct singleton_pause *not_before = registry_steering_first_pause(g->registry, &name);
-
-    while (!g->stops && g->pause != NULL && g->pause != not_before) {
-        visit_next_pause(g);
-    }
-    /* A paused name is visited later, as the next pause. */
-    if (!g->stops && registry_steering_find_pause(g->registry, &name) == NULL) {
-        g->stops = !visit_source(g, &source);
-    }
-    return !g->stops;
-}
-
 static void walk_sources(struct singleton_paging *g)
 {
-    const struct entry from = g->from;
+    struct entry name = g->from;
+    bool is_visited = false;
 
     g->seeks = false;
-    g->stops = false;
-    g->pause = registry_steering_first_pause(g->registry, &from);
-    if (!g->list->paused) {
-        registry_singletons_walk(g->registry, &from, on_singleton, g);
-    }
-    while (!g->stops && g->pause != NULL) {
-        visit_next_pause(g);
+    while (registry_singletons_seek(g->registry, &name, is_visited, g->list->paused, &name)) {
+        struct singleton_source source = {
+            .head = {.env_id = name.env_id, .name = name.name, .name_len = name.name_len},
+            .record = registry_singletons_find(g->registry, &name),
+            .pause = registry_steering_find_pause(g->registry, &name)};
+
+        if (source.record != NULL) {
+            source.head = *registry_singletons_head(source.record);
+        }
+        if (!visit_source(g, &source)) {
+            return;
+        }
+        is_visited = true;
     }
 }
 
@@ -438,6 +454,7 @@ struct service_singletons *core_singletons_page(const struct registry *registry,
     }
     g.copy = begin_copy(list->limit);
     g.copy.page->is_recorded = registry_has(registry, FEATURE_SINGLETONS);
+    g.copy.page->has_handovers = registry_has(registry, FEATURE_HANDOVERS);
     seek_prefix(&g, list->after_env_id);
     if (list->after_len > 0) {
         g.from.name = list->after;

@@ -39,7 +39,14 @@ static bool may_be_idle(const struct singleton *s, unsigned index, const struct 
     if (h->work.is_checked) {
         return true;
     }
-    if (index == 0 || h->loss.last_alive_ms == 0 || h->report.has_duration || h->work.passes > 0) {
+    if (h->report.has_duration) {
+        /* A library releases a grant in this way if its work never began. */
+        return h->report.outcome == SINGLETON_STOPPED && h->report.duration_ms == 0;
+    }
+    if (h->work.is_awaited) {
+        return h->loss.cause != SINGLETON_RELEASED;
+    }
+    if (index == 0 || h->loss.last_alive_ms == 0 || h->work.passes > 0) {
         return false;
     }
     /* A standby that has been silent since before its turn may never have got the grant. */

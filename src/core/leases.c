@@ -211,6 +211,9 @@ static void settle(struct leases *l, struct lease_ask *a)
         restart_clock(l, clock, a);
         a->locks = registry_locks_proof(registry(l), a->node_id);
         l->stats.renewed++;
+        if (l->on_renewed != NULL) {
+            l->on_renewed(l, a->node_id);
+        }
     }
     a->ttl_ms = lease.ttl_ms;
     a->left_ms = left_ms(l, clock, &lease);

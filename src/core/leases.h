@@ -57,7 +57,8 @@ struct leases {
     struct readgate *readgate;
     struct relay relay; /* requests on their way to the leader */
     uint64_t (*now_ms)(void *data);
-    void *clock;       /* argument for now_ms() */
+    void *clock;                                            /* argument for now_ms() */
+    void (*on_renewed)(struct leases *l, uint64_t node_id); /* as leader; may be NULL */
     unsigned pause_ms; /* a gap this long between two iterations is a pause */
     struct clock_pause pause;
 
