@@ -83,3 +83,28 @@ tests:
         values: '-9000+0x2'
       - {series: 'callsign_lock_paused{lock="report", runs_every="hour"}', values: '1 0 1'}
     alert_rule_test: *overdue
+
+  # A success is 15 minutes ahead, which is tolerated. The next is 30 days ahead, and the third is right.
+  - interval: 1m
+    input_series:
+      - series: 'callsign_lock_last_success_timestamp_seconds{lock="report", runs_every="day"}'
+        values: '900 2592000 120'
+      - {series: 'callsign_lock_last_success_timestamp_seconds{lock="mailer"}', values: '2592000+0x2'}
+    alert_rule_test: *overdue
+  - interval: 1m
+    input_series:
+      - series: 'callsign_lock_last_success_timestamp_seconds{lock="report", runs_every="day"}'
+        values: '2592000+0x2'
+      - {series: 'callsign_lock_paused{lock="report", runs_every="day"}', values: '1 0 1'}
+    alert_rule_test: *overdue
+
+  # A job succeeds right after a failure, and stays in its hold without a standby.
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="callsign", instance="a"}', values: '1x120'}
+      - {series: 'callsign_lock_held{lock="report", runs_every="day"}', values: '1+0x120'}
+      - {series: 'callsign_lock_standbys{lock="report", runs_every="day"}', values: '0+0x120'}
+      - {series: 'callsign_lock_last_failure_timestamp_seconds{lock="report", runs_every="day"}', values: '1+0x120'}
+      - {series: 'callsign_lock_last_success_timestamp_seconds{lock="report", runs_every="day"}', values: '2+0x120'}
+    promql_expr_test:
+      - {eval_time: 2h, expr: 'count_over_time(ALERTS[2h])', exp_samples: []}

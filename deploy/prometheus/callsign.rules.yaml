@@ -356,6 +356,7 @@ groups:
             Start the service on another host, or repair that host's connection to the cluster.
             See docs/operations/alerts.md#callsignlocknostandby
       - alert: CallsignJobFailed
+        # The replicas keep the two times in the order of the results, whatever their clocks did.
         expr: >-
           max by (job, env_id, lock) (callsign_lock_last_failure_timestamp_seconds{runs_every!=""})
           > max by (job, env_id, lock) (callsign_lock_last_success_timestamp_seconds)
@@ -367,12 +368,15 @@ groups:
             See docs/operations/alerts.md#callsignjobfailed
       - alert: CallsignJobOverdue
         # A misspelt period gets the shortest limit, so that it cannot turn the alert off.
+        # Nor can a success in the future: a clock was wrong, so its age is unknown.
         expr: >-
-          time() > max by (job, env_id, lock) (
+          (time() > max by (job, env_id, lock) (
           callsign_lock_last_success_timestamp_seconds{runs_every="month"} + 32 * 86400
           or callsign_lock_last_success_timestamp_seconds{runs_every="week"} + 8 * 86400
           or callsign_lock_last_success_timestamp_seconds{runs_every="day"} + 26 * 3600
           or callsign_lock_last_success_timestamp_seconds{runs_every!=""} + 90 * 60)
+          or time() + 15 * 60 < max by (job, env_id, lock) (
+          callsign_lock_last_success_timestamp_seconds{runs_every!=""}))
           unless max by (job, env_id, lock) (callsign_lock_paused) == 1
         labels: {severity: ticket}
         annotations:
