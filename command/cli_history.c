@@ -4,7 +4,7 @@
 
 #include "client/c/call.h"
 #include "command/cli_lease.h"
-#include "command/cli_state.h"
+#include "command/cli_singleton.h"
 #include "command/print_sheet.h"
 #include "consul/keys/whole.h"
 
@@ -148,7 +148,6 @@ struct history_table {
     unsigned list;
     unsigned next; /* the first change in `list` that has no row yet */
     struct print_sheet *rows;
-    bool is_recorded; /* the last put was the grant to a recorded holder */
 };
 
 static uint64_t revision_of_change(const struct json_doc *doc, unsigned change)
@@ -161,39 +160,6 @@ static uint64_t revision_of_change(const struct json_doc *doc, unsigned change)
     return revision;
 }
 
-/* Whether a put is the grant to a recorded holder. */
-static bool is_recorded_grant(const struct json_doc *doc, unsigned change)
-{
-    const unsigned list = json_doc_member(doc, 0, "holders");
-
-    for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE;
-         i = json_doc_after(doc, list, i)) {
-        uint64_t token = 0;
-
-        (void)json_doc_u64(doc, i, "token", &token);
-        if (token == revision_of_change(doc, change)) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* Skips the next change if the table of holders shows it, and returns whether it did. */
-static bool skip_recorded(struct history_table *h)
-{
-    char event[sizeof("remove")] = "";
-
-    (void)json_doc_string(h->doc, h->next, "event", event, sizeof(event));
-    if (strcmp(event, "put") == 0) {
-        h->is_recorded = is_recorded_grant(h->doc, h->next);
-    }
-    if (h->r->form != PRINT_TABLE || !h->is_recorded) {
-        return false;
-    }
-    h->next = json_doc_after(h->doc, h->list, h->next);
-    return true;
-}
-
 /* Adds the rows of the changes before a revision. */
 static void add_changes(struct history_table *h, uint64_t end)
 {
@@ -202,9 +168,6 @@ static void add_changes(struct history_table *h, uint64_t end)
         uint64_t node_id = 0;
         bool is_session;
 
-        if (skip_recorded(h)) {
-            continue;
-        }
         (void)json_doc_u64(h->doc, h->next, "node_id", &node_id);
         is_session = cli_lease_find(h->r, node_id, &lease);
         for (unsigned k = 0; k < h->rows->columns; k++) {
@@ -322,8 +285,7 @@ static void add_large_changes(struct history_table *h)
 static void tabulate_changes(const struct cli_state *r, const struct json_doc *doc, unsigned list,
                              bool of_value, struct print_sheet *ret_rows)
 {
-    struct history_table h = {r,        name_columns, doc, list, json_doc_first(doc, list),
-                              ret_rows, false};
+    struct history_table h = {r, name_columns, doc, list, json_doc_first(doc, list), ret_rows};
     const char *headings[NAME_COLUMNS_N + 1] = {NULL};
     unsigned count = NAME_COLUMNS_N;
 
@@ -386,20 +348,16 @@ static void mention_value(const struct cli_state *r)
     cli_free_body(&body);
 }
 
-/* Scripts expect only changes, so they get the holders on standard error. A terminal shows only
- * the changes that the holders do not explain. */
+/* Scripts expect only changes, so they get the holders on standard error. */
 static void print_singleton(const struct cli_state *r, const struct json_doc *doc, unsigned list)
 {
-    struct print_sheet rows;
     FILE *out = r->form == PRINT_TABLE ? stdout : stderr;
 
-    tabulate_changes(r, doc, list, false, &rows);
-    if (r->form != PRINT_TABLE || has_rows(&rows)) {
-        print_whole_sheet(stdout, r->form, &rows);
+    if (r->form != PRINT_TABLE || r->o->with_changes) {
+        print_changes(r, doc, list, false);
         print_reach(r, doc);
         (void)fputc('\n', out);
     }
-    print_sheet_fini(&rows);
     cli_print_holders(out, doc);
     cli_print_operations(out, doc);
 }
@@ -416,6 +374,9 @@ static void print_history(const struct cli_state *r, const struct cli_body *body
         print_reach(r, &body->doc);
     } else if (json_doc_first(&body->doc, holders) != JSON_DOC_NONE) {
         print_singleton(r, &body->doc, list);
+        if (r->form == PRINT_TABLE && !r->o->with_changes) {
+            return;
+        }
         cli_holder_explain(r, NULL);
     } else {
         print_changes(r, &body->doc, list, false);
@@ -439,6 +400,9 @@ enum callsign_result cli_history(struct cli_state *r)
     list = fetch_changes(r, r->o->name, r->o->with_values, &body);
     if (list != JSON_DOC_NONE) {
         print_history(r, &body, list);
+        if (json_doc_member(&body.doc, 0, "holders") != JSON_DOC_NONE) {
+            cli_warn_if_stale(r->answer.staleness_ms);
+        }
     }
     cli_free_body(&body);
     return cli_finish_quietly(r);

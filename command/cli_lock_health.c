@@ -3,7 +3,7 @@
  *
  * It reads the same metrics. Prometheus counts the changes of the holder in its own samples; this
  * command has none, and counts them in the record of the singleton. The changes of the name count
- * if they show more: a record has only 20 holders, and other locks and older replicas have none.
+ * if they show more: a record has only 20 rows, and other locks and older replicas have none.
  */
 #include <curl/curl.h>
 #include <inttypes.h>
@@ -99,43 +99,102 @@ static bool is_recent(const struct json_doc *doc, unsigned object, const char *m
     return now - cli_read_time(doc, object, member) < (time_t)WINDOW_MINUTES * 60;
 }
 
+/* Whether the replica still has all changes of the window. */
+static bool covers_window(const struct json_doc *doc, time_t now)
+{
+    const unsigned since = json_doc_member(doc, 0, "since");
+    uint64_t revision = 0;
+
+    (void)json_doc_u64(doc, since, "revision", &revision);
+    if (revision == 0) {
+        return true;
+    }
+    return cli_read_time(doc, since, "time") != 0 && !is_recent(doc, since, "time", now);
+}
+
+/* A folded row has only the times of its first and last start. If the window begins between them,
+ * and count_changes() cannot be exact, its starts are taken to be evenly spread. */
+static uint64_t count_recent_starts(const struct json_doc *doc, unsigned row, time_t now)
+{
+    const time_t window_start = now - (time_t)WINDOW_MINUTES * 60;
+    const time_t first = cli_read_time(doc, row, "first_start");
+    const time_t last = cli_read_time(doc, row, "start");
+    uint64_t count = 1;
+
+    if (last <= window_start) {
+        return 0;
+    }
+    if (!json_doc_u64(doc, row, "count", &count) || first > window_start) {
+        return count;
+    }
+    if (covers_window(doc, now)) {
+        return 1;
+    }
+    return 1 + (count - 1) * (uint64_t)(last - window_start) / (uint64_t)(last - first);
+}
+
 /* The first holder of a singleton is no change. */
 static unsigned count_new_holders(const struct json_doc *doc, time_t now)
 {
     const unsigned list = json_doc_member(doc, 0, "holders");
-    uint64_t earlier = 0;
-    unsigned changes = 0;
+    uint64_t earlier = 0, changes = 0;
 
     (void)json_doc_u64(doc, 0, "holders_omitted", &earlier);
     for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE;
          i = json_doc_after(doc, list, i)) {
-        if (earlier > 0 && is_recent(doc, i, "start", now)) {
-            changes++;
+        if (earlier > 0) {
+            changes += count_recent_starts(doc, i, now);
         }
         earlier++;
     }
-    return changes;
+    return (unsigned)MIN(changes, UINT32_MAX);
 }
 
-/* Neither the first holder nor a process that repeats its registration is a change. */
+/* Whether the record says that the lock has passed within this node. */
+static bool is_passed_lock(const struct json_doc *doc, uint64_t node_id)
+{
+    const unsigned list = json_doc_member(doc, 0, "holders");
+
+    for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE;
+         i = json_doc_after(doc, list, i)) {
+        uint64_t holder_id = 0;
+
+        (void)json_doc_u64(doc, i, "node_id", &holder_id);
+        if (holder_id == node_id && json_doc_member(doc, i, "passes") != JSON_DOC_NONE) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Neither the first holder nor a process that repeats its registration is a change. Nor is the
+ * first pass within a node, with which a supervisor gives a new lock to its child. Further passes
+ * are restarts of that child. */
 static unsigned count_changes(const struct json_doc *doc, time_t now)
 {
     const unsigned list = json_doc_member(doc, 0, "changes");
     const unsigned first = json_doc_first(doc, list);
     uint64_t last_node_id = 0, last_process_id = 0;
-    bool was_held = false;
+    bool was_held = false, has_passed = false;
     unsigned changes = 0;
 
     for (unsigned i = first; i != JSON_DOC_NONE; i = json_doc_after(doc, list, i)) {
         char event[sizeof("remove")] = "";
         uint64_t node_id = 0, process_id = 0;
-        bool is_held, is_repeated;
+        bool is_held, is_same_node, is_repeated;
 
         (void)json_doc_string(doc, i, "event", event, sizeof(event));
         (void)json_doc_u64(doc, i, "node_id", &node_id);
         (void)json_doc_u64(doc, i, "process_id", &process_id);
         is_held = strcmp(event, "put") == 0;
-        is_repeated = was_held && node_id == last_node_id && process_id == last_process_id;
+        is_same_node = was_held && node_id == last_node_id;
+        is_repeated = is_same_node && process_id == last_process_id;
+        if (!is_same_node) {
+            has_passed = false;
+        } else if (!is_repeated && !has_passed && is_passed_lock(doc, node_id)) {
+            has_passed = true;
+            is_repeated = true;
+        }
         if (is_held && i != first && !is_repeated && is_recent(doc, i, "time", now)) {
             changes++;
         }

@@ -244,6 +244,7 @@ static void estimate_gap(struct handover *h, const struct json_doc *doc, unsigne
 {
     const unsigned list = json_doc_member(doc, 0, "operations");
     const int64_t start_ms = cli_read_time_ms(doc, holder, "start");
+    const int64_t working_ms = cli_read_time_ms(doc, holder, "working_since");
 
     for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE;
          i = json_doc_after(doc, list, i)) {
@@ -254,7 +255,7 @@ static void estimate_gap(struct handover *h, const struct json_doc *doc, unsigne
         if (strcmp(operation, "move") == 0 && asked_ms != 0 && asked_ms <= start_ms) {
             h->has_gap = true;
             h->is_gap_since_request = true;
-            h->gap_ms = (uint64_t)(start_ms - asked_ms);
+            h->gap_ms = (uint64_t)(MAX(start_ms, working_ms) - asked_ms);
         }
     }
 }
@@ -278,7 +279,7 @@ static void consult_history(const struct cli_state *r, struct handover *h)
     }
     if (holder != JSON_DOC_NONE) {
         take_new_holder(h, &body.doc, holder);
-        if (!h->has_gap) {
+        if (!h->has_gap && !cli_lacks_work(&body.doc, holder)) {
             estimate_gap(h, &body.doc, holder);
         }
     }

@@ -12,9 +12,10 @@ enum {
     PATH_BYTES_MAX = 8192,
     CELL_BYTES = CALLSIGN_NAME_MAX + 1,
     SHORT_BYTES = 64, /* a number, a time or a duration, with a few words */
-    PAGE_ITEMS = 80,  /* each takes up to 180 of the JSON_DOC_NODES_MAX nodes of a response */
+    PAGE_ITEMS = 64,  /* each takes up to 240 of the JSON_DOC_NODES_MAX nodes of a response */
     STANDBYS_SHOWN = 3,
     ENV_COLUMN = 1,
+    STALE_MS = 3000, /* a connected replica is up to date more often; as in the console */
 };
 
 /* --- Cells ------------------------------------------------------------------------------------ */
@@ -34,6 +35,11 @@ static void add_age(struct print_sheet *s, int64_t age_s)
         (void)snprintf(text, sizeof(text), "%" PRId64 "s ago", MAX(age_s, 0));
     }
     print_sheet_add(s, text);
+}
+
+static bool has_member(const struct json_doc *doc, unsigned object, const char *member)
+{
+    return json_doc_member(doc, object, member) != JSON_DOC_NONE;
 }
 
 /* Adds a string or a number. `object` may be JSON_DOC_NONE. */
@@ -127,6 +133,22 @@ bool cli_describe_pause(const struct json_doc *doc, unsigned item, char ret_text
 
 /* --- Requests --------------------------------------------------------------------------------- */
 
+void cli_warn_if_stale(uint64_t staleness_ms)
+{
+    char age[CLI_GAP_BYTES];
+    char why[CLI_GAP_BYTES + SHORT_BYTES] = "the replica has not been up to date since its start";
+
+    if (staleness_ms <= STALE_MS) {
+        return;
+    }
+    if (staleness_ms != UINT64_MAX) {
+        cli_format_gap(staleness_ms, age);
+        (void)snprintf(why, sizeof(why), "the replica was last up to date %s ago", age);
+    }
+    (void)fflush(stdout);
+    cli_warn("this may be stale, and holders may have stopped", why);
+}
+
 unsigned cli_fetch_singleton(struct cli_state *r, uint64_t env_id, const char *name,
                              struct cli_body *ret_body)
 {
@@ -176,6 +198,7 @@ enum callsign_result cli_fetch_singletons(struct cli_state *r, cli_page_cb take)
 struct singleton_list {
     struct print_sheet sheet;
     bool has_other_env; /* some singleton is outside of the environment that other commands use */
+    uint64_t staleness_ms; /* of the oldest page */
 };
 
 static void add_standbys(struct print_sheet *s, const struct json_doc *doc, unsigned item)
@@ -188,9 +211,11 @@ static void add_standbys(struct print_sheet *s, const struct json_doc *doc, unsi
     text_fini(&text);
 }
 
-/* A pause, or a move that is under way, matters more than the last end. */
+/* A pause, a move that is under way, or the result of a job in its hold matters more than the end
+ * of the former holder. */
 static void add_last_end(struct print_sheet *s, const struct json_doc *doc, unsigned item)
 {
+    const unsigned holder = json_doc_member(doc, item, "holder");
     char text[CLI_PAUSE_BYTES];
     char host[CLI_HOST_BYTES];
 
@@ -200,6 +225,8 @@ static void add_last_end(struct print_sheet *s, const struct json_doc *doc, unsi
     } else if (host[0] != '\0') {
         (void)snprintf(text, sizeof(text), "moving to %s", host);
         print_sheet_add(s, text);
+    } else if (has_member(doc, holder, "finished")) {
+        add_member(s, doc, holder, "summary");
     } else {
         add_member(s, doc, json_doc_member(doc, item, "last_end"), "summary");
     }
@@ -220,7 +247,12 @@ static void add_singleton(const struct cli_state *r, const struct json_doc *doc,
     }
     add_member(s, doc, item, "name");
     add_member(s, doc, item, "env_id");
-    add_member(s, doc, item, "state");
+    /* Scripts rely on the five states. */
+    if (r->form == PRINT_TABLE && has_member(doc, item, "phase")) {
+        add_member(s, doc, item, "phase");
+    } else {
+        add_member(s, doc, item, "state");
+    }
     cli_read_host(doc, json_doc_member(doc, item, "holder"), host);
     print_sheet_add(s, host);
     if (r->form == PRINT_TABLE && now != 0 && since != 0) {
@@ -250,11 +282,12 @@ static void print_singleton_json(struct cli_state *r, const struct json_text *me
 
 static void take_singletons(struct cli_state *r, const struct cli_body *page, bool first)
 {
-    const struct singleton_list *list = r->page_data;
+    struct singleton_list *list = r->page_data;
     const struct json_doc *doc = &page->doc;
     const unsigned items = json_doc_member(doc, 0, "singletons");
 
     (void)first;
+    list->staleness_ms = MAX(list->staleness_ms, r->answer.staleness_ms);
     for (unsigned i = json_doc_first(doc, items); i != JSON_DOC_NONE;
          i = json_doc_after(doc, items, i)) {
         if (r->form == PRINT_JSON) {
@@ -306,6 +339,7 @@ enum callsign_result cli_ps(struct cli_state *r)
     if (r->answer.result == CALLSIGN_DONE && r->form != PRINT_JSON) {
         print_singletons(r, &list);
     }
+    cli_warn_if_stale(list.staleness_ms);
     print_sheet_fini(&list.sheet);
     return cli_finish_quietly(r);
 }
@@ -358,27 +392,49 @@ void cli_format_gap(uint64_t gap_ms, char ret_text[CLI_GAP_BYTES])
     }
 }
 
-static void add_holder(struct print_sheet *s, const struct json_doc *doc, unsigned holder)
+bool cli_lacks_work(const struct json_doc *doc, unsigned holder)
+{
+    if (has_member(doc, holder, "count")) {
+        return true;
+    }
+    return has_member(doc, holder, "checked") && !has_member(doc, holder, "working_since");
+}
+
+static void add_gap(struct print_sheet *s, const struct json_doc *doc, unsigned holder)
 {
     const bool is_first = s->count == s->columns;
-    char text[CELL_BYTES];
+    char text[CLI_GAP_BYTES];
     uint64_t gap_ms;
 
     if (json_doc_u64(doc, holder, "gap_ms", &gap_ms)) {
         cli_format_gap(gap_ms, text);
         print_sheet_add(s, text);
+    } else if (is_first || cli_lacks_work(doc, holder)) {
+        print_sheet_add(s, "");
     } else {
-        print_sheet_add(s, is_first ? "" : "unknown");
+        print_sheet_add(s, "unknown");
     }
-    format_utc(cli_read_time(doc, holder, "start"), "", text);
+}
+
+static void add_holder(struct print_sheet *s, const struct json_doc *doc, unsigned holder)
+{
+    const char *start = has_member(doc, holder, "first_start") ? "first_start" : "start";
+    char text[CELL_BYTES];
+
+    add_gap(s, doc, holder);
+    format_utc(cli_read_time(doc, holder, start), "", text);
     if (text[0] == '\0') {
         format_utc(cli_read_time(doc, holder, "held_before"), "before ", text);
     }
     print_sheet_add(s, text);
     format_utc(cli_read_time(doc, holder, "end"), "", text);
-    print_sheet_add(s, text);
+    if (text[0] == '\0' && has_member(doc, holder, "finished")) {
+        print_sheet_add(s, "(holding)");
+    } else {
+        print_sheet_add(s, text);
+    }
     cli_read_host(doc, holder, text);
-    print_sheet_add(s, text);
+    print_sheet_add(s, has_member(doc, holder, "several_hosts") ? "(several)" : text);
     add_member(s, doc, holder, "pid");
     add_member(s, doc, holder, "token");
     add_member(s, doc, holder, "summary");

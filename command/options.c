@@ -38,7 +38,8 @@ static const struct options_health health_defaults = {
 static const struct {
     const char *name;
     const char *meant;
-} shortened[] = {{"h", "help"},
+} shortened[] = {{"ch", "chunk"},
+                 {"h", "help"},
                  {"he", "help"},
                  {"hea", "headers"},
                  {"ho", "hold"},

@@ -242,6 +242,7 @@ struct options {
     bool if_absent;
     bool if_held;
     bool with_values;
+    bool with_changes;
     bool keys_only;
     bool replace;
     bool with_config_map;

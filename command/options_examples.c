@@ -12,6 +12,7 @@ const char *const options_examples[OPTIONS_COMMANDS_N] = {
         "  printf '%s\\n' 'put worker/2 3 43' 'value set owner worker/2' | callsign batch\n",
     [OPTIONS_WATCH] = "  callsign watch --prefix worker/ --json\n",
     [OPTIONS_HISTORY] = ("  callsign history worker/1\n"
+                         "  callsign history scheduler --changes\n"
                          "  callsign history owner --values\n"),
     [OPTIONS_CLAIM] = "  claim=$(callsign claim take worker/3 3 | cut -f 2)\n",
     [OPTIONS_CLAIM_CONFIRM] = "  callsign claim confirm \"$claim\" 44\n",

@@ -410,6 +410,8 @@ const struct options_spec options_specs[] = {
     {"values", NULL, SET(ON(WATCH), ON(HISTORY)), NULL, TO(with_values),
      "watch: also the values whose keys match; with\n--json, their contents in base64. history: "
      "the\nvalue with that key instead of the name"},
+    {"changes", NULL, SET(ON(HISTORY)), NULL, TO(with_changes),
+     "for a singleton on a terminal: also the changes\nof its name and value, and its queue"},
     {"limit", "N", SET(ON(HISTORY)), set_limit, 0, "show the last N changes (100); up to 500"},
     {"keys-only", NULL, SET(ON(VALUE_LIST)), NULL, TO(keys_only),
      "leave out the contents, also with --json"},

@@ -11,7 +11,7 @@ import clocks
 import cluster as clusters
 from cluster import eventually
 from command import DONE, NOT_FOUND, REFUSED, UNKNOWN, USAGE, callsign, url
-from test_command_holders import acquire, lease, shown
+from test_command_holders import Runner, acquire, lease, shown
 from test_command_singletons import SERVICE, piped
 from test_run import run, start
 from test_upgrade import wait_switched
@@ -75,6 +75,13 @@ def test_a_move_waits_through_an_outage_and_happens_once(cluster, replica):
                         out)
     assert piped(replica, "move", "job", "--to", "c") == ["job already runs on c"]
     assert sum(" move " in line for line in shown(replica, "history", "job")) == 1
+
+
+def test_no_gap_is_estimated_before_the_first_passed_check(replica):
+    Runner(replica, 4, "d", start="checked").send("acquire", "job")
+    with stopping(replica, "move", "job", "--to", "d") as move:
+        end(replica, 1)
+        assert finish(move, DONE)[0].endswith(", gap unknown\n")
 
 
 def test_refusals_change_nothing(replica):

@@ -11,7 +11,7 @@ import cluster as clusters
 import release
 from cluster import eventually
 from command import DONE, NOT_FOUND, UNAVAILABLE, USAGE, callsign, wait_renewed
-from test_command_holders import acquire, lease, shown
+from test_command_holders import FAILED, SUCCEEDED, Runner, acquire, lease, shown
 from test_lock_metrics import verdict
 from test_run import run, start
 from test_upgrade import wait_switched
@@ -59,7 +59,7 @@ def test_six_incidents_are_explained_after_a_restart(new_cluster):
     for one in cluster:
         one.kill()
     cluster.start().wait_ready()
-    explanations = ["exit status 9", "SIGKILL", "health check", "stopped by SIGTERM", "removed",
+    explanations = ["exit status 9", "SIGKILL", "health check", "stopped .*by SIGTERM", "removed",
                     r"went silent; up to \S+ without a holder", "exit status 0"]
     for one in cluster:
         lines = shown(one, "history", "a")
@@ -84,7 +84,7 @@ def test_ps_selects_and_forget_removes(replica):
     assert heading == "NAME STATE HOST SINCE STANDBYS LAST END"
     assert re.fullmatch(r"service running a \S+ ago b, c, d, \+2 -", row)
     run(replica, "job", "--env", "7", "--", "sh", "-c", "exit 9")
-    assert re.match(r"job 7 free - \S+ ago - exit status 9 on ", shown(replica, "ps")[2])
+    assert re.match(r"job 7 free - \S+ ago - failed on .*: exit status 9", shown(replica, "ps")[2])
     assert [line.count("\t") for line in piped(replica, "ps", "serv", "--headers")] == [6, 6]
     assert names("j") == names("--env", 7) == ["job"]
     assert names("--host", "a") == names("--host", "f") == ["service"]
@@ -110,7 +110,70 @@ def test_history_says_where_it_is_incomplete(replica):
     piped(replica, "put", "a", 77, 88)
     lines = shown(replica, "history", "a")
     assert lines[-1].endswith("no longer kept: 2")
-    assert [line.split()[3] for line in lines if " put " in line] == ["1", "2", "77"]
+    assert len(lines) == 22
+    puts = [line for line in shown(replica, "history", "a", "--changes") if " put " in line]
+    assert len(puts) == 23 and puts[-1].split()[3] == "77"
+
+
+def test_only_the_option_adds_the_value_to_the_holders(replica):
+    run(replica, "a", "--", "true")
+    piped(replica, "value", "set", "a", "checkpoint")
+    assert len(shown(replica, "history", "a")) == 3
+    assert "the value with this key:" in shown(replica, "history", "a", "--changes")
+    assert piped(replica, "history", "a", "--changes") == piped(replica, "history", "a")
+
+
+def test_only_a_terminal_has_the_phases(replica):
+    Runner(replica, 1, "a", start="checked").send("acquire", "mailer")
+    job = Runner(replica, 2, "b", role="job")
+    job.run("report", SUCCEEDED)
+    job.send("acquire", "report")
+    job.report("report", FAILED)
+    for lines, states in ((shown(replica, "ps")[1:], ["starting", "holding"]),
+                          (piped(replica, "ps"), ["running", "running"])):
+        assert all(state in line.split()[:3] for line, state in zip(lines, states, strict=True))
+        assert "exit status 9" in lines[1]
+    assert "(holding)" in shown(replica, "history", "report")[2]
+
+
+def test_a_crash_loop_is_one_row_and_counts_as_unstable(replica):
+    runners = [Runner(replica, 1, "a"), Runner(replica, 2, "b")]
+    for runner in runners * 4:
+        runner.run("a", FAILED)
+    _, _, folded, _ = shown(replica, "history", "a")
+    assert re.match(r"- .* \(several\) .*\b7 short failures", folded)
+    backup = replica.ask("GET", "/api/snapshot").body
+    assert replica.ask("PUT", "/api/snapshot?replace=true", backup).status == 200
+    done = callsign("health", "--lock", "a", "--json", endpoints=[replica])
+    assert json.loads(done.stdout)["changes"] == 7
+
+
+def test_the_first_pass_within_a_node_is_no_change(replica):
+    for node, passes in (1, 1), (2, 1), (3, 3):
+        Runner(replica, node, "h").send("acquire", "a")
+        for process in range(2, 2 + passes):
+            token = json.loads(piped(replica, "ps", "--json")[0])["holder"]["token"]
+            item = {"name": "a", "process_id": process, "replaces": token}
+            replica.ask("POST", "/api/locks", {"node_id": node, "acquire": [item]})
+        piped(replica, "node", "down", node)
+    done = callsign("health", "--lock", "a", "--json", endpoints=[replica])
+    assert json.loads(done.stdout)["changes"] == 4
+
+
+def test_stale_data_has_a_warning(new_cluster):
+    def warns(*words):
+        done = callsign(*words, "--consistency", "stale", endpoints=[cluster[1]])
+        return done.returncode == DONE and "may be stale" in done.stderr
+
+    cluster = new_cluster(3).start().wait_ready()
+    wait_switched(cluster)
+    Runner(cluster[1], 1, "h").send("acquire", "a")
+    assert callsign("ps", "--fixed-endpoints", endpoints=[cluster[1]]).stderr == ""
+    eventually("it is up to date", lambda: not warns("ps"))
+    cluster[2].kill()
+    cluster[3].kill()
+    eventually("ps warns", lambda: warns("ps"))
+    assert warns("ps", "--json") and warns("history", "a")
 
 
 def test_health_counts_changes_that_only_the_records_have(replica):
