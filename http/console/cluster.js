@@ -8,7 +8,7 @@ const EVERYWHERE = ["0.0.0.0", "[::]"];
 export let cluster; // the last answer
 let answered; // when that was
 let health; // [text, class, why] in the header
-let nowhere; // how many singletons run nowhere after a bad end; undefined: not known
+let alarms; // what is wrong with singletons; "": nothing; undefined: not known
 
 function stateOf(member) {
   if (member.leader) {
@@ -50,8 +50,8 @@ function showFacts() {
 }
 
 function showHealth(text, className, why) {
-  const alarm = nowhere > 0 ? `${nowhere} ${nowhere === 1 ? "singleton runs" : "singletons run"} nowhere` : "";
-  const isPartlyGood = className === "good" && nowhere !== 0;
+  const alarm = alarms ?? "";
+  const isPartlyGood = className === "good" && alarms !== "";
   health = [text, className, why];
   byId("health").textContent = isPartlyGood && alarm !== "" ? "replicas ok" : text;
   byId("health").className = `badge ${isPartlyGood ? "quiet" : className}`;
@@ -60,9 +60,9 @@ function showHealth(text, className, why) {
   document.title = [alarm, "callsign", cluster && `replica ${cluster.id}`, text].filter(Boolean).join(" · ");
 }
 
-// The header is green only if the count is known to be 0.
-export function showAttention(count) {
-  nowhere = count;
+// The header is green only if it is known that there is no alarm.
+export function showAttention(text) {
+  alarms = text;
   showHealth(...health);
 }
 

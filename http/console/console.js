@@ -10,7 +10,8 @@ import {getNodes, showNodes} from "./nodes.js";
 import {namesAreOld, redraw, search, show, showIfChanged, showMore} from "./registry.js";
 import {drawServices, expireServices} from "./services.js";
 import {
-  filterSingletons, getSingletons, showSingletons, startSingletons, surveySingletons, wantMoreSingletons,
+  expireSingletons, filterSingletons, getSingletons, showSingletons, startSingletons, surveySingletons,
+  wantMoreSingletons,
 } from "./singletons.js";
 import {showUsage} from "./usage.js";
 import {getValues, showValues} from "./values.js";
@@ -71,6 +72,7 @@ function showAge() {
   for (const id of ["singletons-age", "names-age", "services-age", "values-age", "nodes-age", "usage-age"]) {
     say(id, age > OLD_MS ? `${reason} ${text}` : "");
   }
+  expireSingletons();
   expireServices(heard === undefined || age > OLD_MS);
   if (namesAreOld() && byId("names-age").hidden) {
     say("names-age", "The names below may have changed.");

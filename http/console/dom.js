@@ -61,8 +61,8 @@ export function clock(time) {
 }
 
 // A time in its largest unit. It is never negative, even if a clock has stepped back.
-export function span(ms) {
+export function span(ms, round = Math.round) {
   const units = [[1000, 1, "ms"], [120e3, 1000, "s"], [7200e3, 60e3, "m"], [172800e3, 3600e3, "h"]];
   const [, unit, name] = units.find(([below]) => ms < below) ?? [Infinity, 86400e3, "d"];
-  return `${Math.round(Math.max(ms, 0) / unit)}${name}`;
+  return `${round(Math.max(ms, 0) / unit)}${name}`;
 }

@@ -1,5 +1,5 @@
-// What runs where. The table has the singletons that ended badly, and then the first of the others.
-// The header counts those that run nowhere, in every view and whatever the filter is.
+// What runs where. The table has the singletons that need attention, and then the first of the others.
+// The header counts the alarms, in every view and whatever the filter is.
 
 import {getStale} from "./api.js";
 import {cluster, showAttention} from "./cluster.js";
@@ -12,39 +12,104 @@ const ROWS = 200; // at first, and for each "Show more"
 const PAGE_MAX = 1000;
 const TIMEOUT_MS = 5000; // for each page
 const REST_FACTOR = 5; // the pause after a survey, as a multiple of its duration
+const FRESH_MS = 3000; // even data that is read each second gets this old
+const UNKNOWN_TTL_MS = 10000; // below feature level 17
+const SHORT_MS = 120000; // a holder that fails within this time may be folded
+const FOLDED_MIN = 5; // with the first failure, the six changes of CallsignLockUnstable
+
+// What the header says about one singleton, and about several; the worst comes first.
+const ALARMS = new Map([
+  ["runs nowhere", ["service runs nowhere", "services run nowhere"]],
+  ["unstable", ["singleton is unstable", "singletons are unstable"]],
+  ["failed", ["singleton has failed", "singletons have failed"]],
+]);
+const RANKS = [...ALARMS.keys(), undefined];
 
 let wanted; // {env, prefix, host, name}; "": any
 let rowsMax = ROWS;
-let listed; // {items, isCut, now}: the first ones that match; undefined: the request was refused
+let listed; // {items, isCut}: the first ones that match; undefined: the request was refused
 let overview = {items: []}; // the last such list without a filter
-let surveyed = {items: []}; // the last unfiltered list of all that ended badly
+let surveyed = {items: []}; // the last unfiltered list of all that need attention
 let nextSurvey = 0; // time
+let shown = []; // the items in the table
+let record; // the history of the wanted name
 
 const lacksRecords = () => cluster.ready && cluster.level < LEVEL;
 const isFiltered = () => Object.values(wanted).some(Boolean);
-const runsNowhere = (singleton) => singleton.state === "free" && singleton.last_end?.bad === true;
 const withoutEmpty = (object) => Object.fromEntries(Object.entries(object).filter(([, value]) => value !== ""));
 const addressOf = (filter) => `#${new URLSearchParams({view: "singletons", ...withoutEmpty(filter)})}`;
 
+// --- Judging ------------------------------------------------------------------
+
+// The holder with the newest result, which may be a job in its hold.
+const resultOf = ({holder, last_end}) => holder?.finished === undefined ? last_end : holder;
+
+// Whether the holder's lease may have expired since the data was up to date.
+function isOutdated({holder, heard, ttl_ms = UNKNOWN_TTL_MS}) {
+  return holder !== undefined && Date.now() - heard > Math.max(ttl_ms, FRESH_MS);
+}
+
+// In a crash loop, the lock may have a holder nearly all the time.
+function isUnstable({kind, phase, last_end, now}) {
+  if (kind === "job" || (last_end?.count ?? 1) < FOLDED_MIN) {
+    return false;
+  }
+  return phase === "starting" || now - Date.parse(last_end.end) < SHORT_MS;
+}
+
+// Returns a key of ALARMS, or undefined. Only a service is known to need a holder.
+function alarmOf(singleton) {
+  const {kind, state, phase, holder, pause} = singleton;
+  if (pause !== undefined) {
+    return undefined;
+  }
+  if (kind === "service" && holder === undefined) {
+    return "runs nowhere";
+  }
+  if (state === "free" || phase === "holding") {
+    return resultOf(singleton)?.bad ? "failed" : undefined;
+  }
+  return isUnstable(singleton) ? "unstable" : undefined;
+}
+
+// By alarm, then those that have recovered, each with the latest bad end first.
+function worstFirst(a, b) {
+  const rank = (singleton) => RANKS.indexOf(alarmOf(singleton));
+  const badEnd = (result) => result?.bad ? Date.parse(result.finished ?? result.end) : 0;
+  return rank(a) - rank(b) || badEnd(resultOf(b)) - badEnd(resultOf(a));
+}
+
+// Returns "" if there is no alarm.
+function describeAlarms(singletons) {
+  const alarms = singletons.map(alarmOf);
+  return [...ALARMS].flatMap(([alarm, [one, several]]) => {
+    const count = alarms.filter((other) => other === alarm).length;
+    return count === 0 ? [] : [`${count} ${count === 1 ? one : several}`];
+  }).join(", ");
+}
+
 // --- Reading ------------------------------------------------------------------
 
-// A page may be short or empty, and still not be the last one.
+// A page may be short or empty, and still not be the last one. Each item gets `now`, the cluster's time,
+// and `heard`, when it was last up to date by the clock of this page.
 async function getFirst(query, count) {
   const items = [];
   let page;
   do {
     const position = {limit: Math.min(count - items.length, PAGE_MAX), ...(page && {cursor: page.next})};
+    const asked = Date.now();
     page = await getStale("/api/singletons", {...query, ...position}, AbortSignal.timeout(TIMEOUT_MS));
-    items.push(...page.singletons);
+    const times = {now: Date.parse(page.now), heard: asked - page.age_ms};
+    items.push(...page.singletons.map((item) => ({...item, ...times})));
   } while (page.next !== undefined && items.length < count);
-  return {items, isCut: page.next !== undefined, now: Date.parse(page.now)};
+  return {items, isCut: page.next !== undefined};
 }
 
-// Reads all singletons that ended badly, if that is due. They may be thousands, so do not wait for it.
+// Reads all singletons that need attention, if that is due. They may be thousands, so do not wait for it.
 export async function surveySingletons() {
   const began = performance.now();
   if (lacksRecords()) {
-    showAttention(0);
+    showAttention("");
     return;
   }
   if (began < nextSurvey) {
@@ -55,13 +120,13 @@ export async function surveySingletons() {
     surveyed = await getFirst({all_envs: true, attention: true}, Infinity);
   } catch (error) {
     nextSurvey = 0;
-    say("survey-note", `Cannot tell which singletons ended badly: ${error.message}`);
-    showAttention(surveyed.items.filter(runsNowhere).length || undefined);
+    say("survey-note", `Cannot tell which singletons need attention: ${error.message}`);
+    showAttention(describeAlarms(surveyed.items) || undefined);
     return;
   }
   nextSurvey = performance.now() + REST_FACTOR * (performance.now() - began);
   say("survey-note", "");
-  showAttention(surveyed.items.filter(runsNowhere).length);
+  showAttention(describeAlarms(surveyed.items));
   draw();
 }
 
@@ -97,18 +162,17 @@ function matches({env_id, name, holder, last_end, standbys = []}) {
     && name.startsWith(wanted.prefix);
 }
 
-// Those that run nowhere, then those that have recovered, each with the latest end first.
-function worstFirst(a, b) {
-  const badEnd = ({last_end}) => last_end?.bad ? Date.parse(last_end.end) : 0;
-  return runsNowhere(b) - runsNowhere(a) || badEnd(b) - badEnd(a);
-}
-
 function stateCell(singleton) {
-  if (runsNowhere(singleton)) {
-    return ["runs nowhere", "bad state"];
+  const alarm = alarmOf(singleton);
+  const state = singleton.phase ?? singleton.state;
+  if (alarm !== undefined) {
+    return [state === "registered" ? state : alarm, "bad state"];
   }
-  const colour = {running: "good", free: "quiet"}[singleton.state] ?? "warn";
-  return [singleton.state, `${colour} state`];
+  if (isOutdated(singleton)) {
+    return [`was ${state}`, "warn state"];
+  }
+  const colour = {running: "good", free: "quiet", holding: "quiet"}[state] ?? "warn";
+  return [state, `${colour} state`];
 }
 
 function describeStandbys({standbys = [], standby_count}) {
@@ -120,21 +184,21 @@ function describeStandbys({standbys = [], standby_count}) {
 }
 
 function endCell(singleton) {
-  const {summary = "", bad} = singleton.last_end ?? {};
+  const {summary = "", bad} = resultOf(singleton) ?? {};
   if (singleton.pause !== undefined) {
     return [describeOperation(singleton.pause), "text warn"];
   }
   if (singleton.moving_to !== undefined) {
     return [`Moving to ${hostOf(singleton.moving_to)}`, "text warn"];
   }
-  if (runsNowhere(singleton)) {
+  if (alarmOf(singleton) !== undefined) {
     return [summary, "text bad"];
   }
   return [summary, bad ? "text warn" : "text quiet"];
 }
 
-function rowOf(singleton, now) {
-  const {env_id, name, holder, since} = singleton;
+function rowOf(singleton) {
+  const {env_id, name, holder, since, now} = singleton;
   const bound = holder?.held_before === undefined ? "" : "over ";
   return [
     [name, "name", addressOf({env: env_id, name})],
@@ -147,12 +211,19 @@ function rowOf(singleton, now) {
   ];
 }
 
+// Shows the same data again, because it ages also while no response arrives.
+export function expireSingletons() {
+  fill("singletons", shown.map(rowOf));
+  const one = listed?.items[0] ?? {};
+  showTimeline(record, {...one, hasAlarm: alarmOf(one) !== undefined, isOutdated: isOutdated(one)});
+}
+
 function draw() {
   const items = [...surveyed.items.filter(matches), ...listed?.items ?? []];
   const unique = new Map(items.map((item) => [`${item.env_id}/${item.name}`, item]));
-  const shown = [...unique.values()].sort(worstFirst).slice(0, rowsMax);
+  shown = [...unique.values()].sort(worstFirst).slice(0, rowsMax);
   const hasMore = listed?.isCut || unique.size > shown.length;
-  fill("singletons", shown.map((item) => rowOf(item, listed?.now ?? surveyed.now)));
+  expireSingletons();
   byId("singletons").parentElement.hidden = shown.length === 0;
   say("singletons-more", hasMore && wanted.name === "" ? `These are the first ${shown.length}. Show more` : "");
 }
@@ -177,12 +248,12 @@ export function showSingletons({of, list, history, refusal}) {
   }
   const hasAny = list?.items.length > 0;
   listed = list;
+  record = history;
   if (!isFiltered()) {
     overview = list ?? overview;
     chooseStartPage(hasAny);
   }
   draw();
-  showTimeline(history, list?.items[0]);
   return refusal ?? (hasAny ? "" : describeNone());
 }
 
@@ -203,7 +274,7 @@ export function startSingletons() {
   rowsMax = ROWS;
   listed = {...overview, items: overview.items.filter(matches)};
   say("singletons-note", "");
-  showTimeline(undefined);
+  record = undefined;
   draw();
 }
 

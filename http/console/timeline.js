@@ -12,53 +12,93 @@ export function describeOperation({operation = "pause", time, to, by, reason}) {
   return words.filter(Boolean).join(" ") + (reason ? `: ${reason}` : "");
 }
 
-function colourOf({bad, end, cause}) {
-  if (bad) {
+// Such a row ends no gap: its time is a part of the next one.
+const lacksWork = ({count, checked, working_since}) => count !== undefined || (checked && working_since === undefined);
+
+function colourOf(holder) {
+  if (holder.bad) {
     return "bad";
   }
-  if (end !== undefined) {
+  if (holder.end !== undefined || holder.finished !== undefined) {
     return "quiet";
   }
-  return cause === undefined ? "good" : "warn";
+  return holder.cause !== undefined || lacksWork(holder) ? "warn" : "good";
 }
 
-function holderPeriod(holder, number, now) {
-  const {start, held_before, end, last_alive, summary, pid, token} = holder;
-  const ms = holder.duration_ms ?? Date.parse(end ?? now) - Date.parse(start ?? held_before);
-  const isExact = start !== undefined || holder.duration_ms !== undefined;
+function describeHolder({summary, start, end, finished, checked, working_since, last_alive, bad}) {
   const reasons = [summary];
+  if (checked && !bad && working_since !== undefined && start !== undefined) {
+    reasons.push(`its start took ${span(Date.parse(working_since) - Date.parse(start))}`);
+  }
+  if (finished !== undefined && end === undefined) {
+    reasons.push("it still holds the lock");
+  }
   if (last_alive !== undefined) {
     reasons.push(`last sign of life at ${clock(last_alive)}`);
   }
+  return reasons.join("; ");
+}
+
+// A folded row lasts from the start of its first holder to the end of its last one.
+function holderPeriod(holder, number, now) {
+  const {held_before, end, count, pid, token} = holder;
+  const start = holder.first_start ?? holder.start;
+  const duration_ms = count === undefined ? holder.duration_ms : undefined;
+  const ms = duration_ms ?? Date.parse(end ?? now) - Date.parse(start ?? held_before);
+  const isExact = start !== undefined || duration_ms !== undefined;
   return {
-    host: hostOf(holder), number, ms, pid, token,
+    ms, pid, token,
+    host: holder.several_hosts ? "several hosts" : hostOf(holder),
+    number: count === undefined ? number : `${number}–${number + count - 1}`,
     colour: colourOf(holder),
     from: start === undefined ? `before ${clock(held_before)}` : clock(start),
     to: end && clock(end),
     length: isExact ? span(ms) : `over ${span(ms)}`,
-    reason: reasons.join("; "),
+    reason: describeHolder(holder),
   };
 }
 
-// The time without a holder after this one. ms: an upper bound; undefined: it is unknown.
-function gapPeriod(former, ms) {
-  return {ms, colour: former.bad ? "gap bad" : "gap quiet", length: ms === undefined ? "unknown length" : `up to ${span(ms)}`};
+// The time without work before a holder. gap_ms: an upper bound; undefined: it is unknown.
+function gapPeriod(former, {gap_ms, checked}) {
+  const parts = [
+    lacksWork(former) ? "with the failed starts" : former.checked && "from the last passed check",
+    checked && "until the next holder passed a check",
+  ];
+  return {
+    ms: gap_ms,
+    label: "no work",
+    colour: former.bad ? "gap bad" : "gap quiet",
+    length: gap_ms === undefined ? "unknown length" : `up to ${span(gap_ms, Math.ceil)}`,
+    reason: parts.filter(Boolean).join(", "),
+  };
+}
+
+// The time since the last holder.
+function freePeriod(last, now, singleton) {
+  const from = last.last_alive ?? last.end;
+  const ms = Date.parse(now) - Date.parse(from);
+  const colour = singleton.hasAlarm ? "gap bad" : "gap quiet";
+  return {ms, colour, label: "no holder", from: clock(from), length: `${span(ms)} so far`};
 }
 
 // Returns the holders and the gaps, oldest first. A gap has no host.
 function periodsOf({holders, holders_omitted = 0, now}, singleton) {
   const periods = [];
+  let number = holders_omitted + 1;
   holders.forEach((holder, i) => {
-    if (i > 0 && holder.gap_ms !== 0) {
-      periods.push(gapPeriod(holders[i - 1], holder.gap_ms));
+    if (i > 0 && holder.gap_ms !== 0 && !lacksWork(holder)) {
+      periods.push(gapPeriod(holders[i - 1], holder));
     }
-    periods.push(holderPeriod(holder, holders_omitted + i + 1, now));
+    periods.push(holderPeriod(holder, number, now));
+    number += holder.count ?? 1;
   });
   const last = holders.at(-1);
-  if (last.end !== undefined && singleton?.state !== "registered") {
-    const from = last.last_alive ?? last.end;
-    const ms = Date.parse(now) - Date.parse(from);
-    periods.push({...gapPeriod(last, ms), from: clock(from), length: `${span(ms)} so far`});
+  const newest = periods.at(-1);
+  if (last.end !== undefined && singleton.state !== "registered") {
+    periods.push(freePeriod(last, now, singleton));
+  } else if (newest.colour === "good" && singleton.isOutdated) {
+    newest.colour = "warn";
+    newest.reason += "; it may have stopped since";
   }
   return periods;
 }
@@ -67,10 +107,10 @@ function drawLanes(periods) {
   const lanes = byId("lanes");
   const hosts = [...new Set(periods.map(({host}) => host).filter((host) => host !== undefined)), undefined];
   const boxes = [
-    ...hosts.map((host, i) => ({text: host ?? "no holder", className: "lane", area: `${i + 1} / 1`})),
+    ...hosts.map((host, i) => ({text: host ?? "gaps", className: "lane", area: `${i + 1} / 1`})),
     ...hosts.map((_, i) => ({className: "track", area: `${i + 1} / 2 / auto / -1`})),
-    ...periods.map(({host, number, colour, length, reason = "no holder"}, i) => ({
-      text: number, className: `bar ${colour}`, area: `${hosts.indexOf(host) + 1} / ${i + 2}`, title: `${length}: ${reason}`,
+    ...periods.map(({host, number, colour, length, label, reason}, i) => ({
+      text: number, className: `bar ${colour}`, area: `${hosts.indexOf(host) + 1} / ${i + 2}`, title: `${length}: ${label ?? reason}`,
     })),
   ];
   const widths = periods.map(({ms = 0}) => `minmax(min-content, ${Math.log2(2 + Math.max(ms, 0) / 1000).toFixed(1)}fr)`);
@@ -87,15 +127,15 @@ function drawLanes(periods) {
   [...lanes.children].slice(boxes.length).forEach((box) => box.remove());
 }
 
-function rowOf({number = "", host, colour, from = "", to = "", length, reason = "", pid = "", token = ""}) {
+function rowOf({number = "", host, label, colour, from = "", to = "", length, reason = "", pid = "", token = ""}) {
   return [
-    [number, "quiet"], host === undefined ? ["no holder", colour] : [host, "text"],
+    [number, "time quiet"], host === undefined ? [label, colour] : [host, "text"],
     [from, "time"], [to, "time"], [length, "time"], [reason, `text ${colour}`],
     [pid, "number quiet"], [token, "number quiet"],
   ];
 }
 
-function describeRecord({holders_since, holders_omitted}, {last_success, last_failure} = {}) {
+function describeRecord({holders_since, holders_omitted}, {last_success, last_failure}) {
   return [
     last_success && `Last success: ${clock(last_success)}.`,
     last_failure && `Last failure: ${clock(last_failure)}.`,
@@ -104,7 +144,8 @@ function describeRecord({holders_since, holders_omitted}, {last_success, last_fa
   ].filter(Boolean).join(" ");
 }
 
-// history: the response of GET /api/history; singleton: its item in the list. Both may be undefined.
+// history: the response of GET /api/history, or undefined.
+// singleton: the members of its item in the list, if any, with `hasAlarm` and `isOutdated`.
 export function showTimeline(history, singleton) {
   const operations = history?.operations ?? [];
   fill("operations", operations.map((one) => [[describeOperation(one), "text"]]).reverse());

@@ -10,14 +10,12 @@ import cluster as clusters
 import test_catchup
 import test_console
 from cluster import eventually
+from test_command_holders import FAILED, SUCCEEDED, Runner
 from test_console import HOSTILE, look_at, open_view, rows, screenshot, shown_names, text
 from test_upgrade import wait_switched
 
 browser = test_console.browser
 new_scene = test_catchup.new_scene
-
-FAILED = {"Callsign-Outcome": "failed", "Callsign-Reason": "exit status 9"}
-SUCCEEDED = {"Callsign-Outcome": "succeeded", "Callsign-Reason": "exit status 0"}
 
 
 @pytest.fixture
@@ -32,32 +30,6 @@ def replica(new_cluster):
     one = new_cluster(count=1).start().wait_ready()
     wait_switched(one)
     return one[1]
-
-
-class Runner:
-    """A node whose locks are singletons."""
-
-    def __init__(self, replica, node, host, headers=None, ttl_ms=600000):
-        self.replica, self.node, self.host, self.headers = replica, node, host, headers or {}
-        attributes = {"callsign.lead": "1", "callsign.host": self.host,
-                      "callsign.pid": str(4700 + self.node)}
-        self.lease = {"ttl_ms": ttl_ms, "attributes": attributes}
-        self.renew()
-
-    def renew(self):
-        answer = self.replica.ask("PUT", f"/api/nodes/{self.node}", self.lease, self.headers)
-        assert answer.status == 200, answer
-
-    def send(self, verb, *names, env=1, outcome=None):
-        for i in range(0, len(names), 100):
-            items = [{"name": name, "process_id": 1} for name in names[i:i + 100]]
-            body = {"node_id": self.node, "env_id": env, verb: items}
-            answer = self.replica.ask("POST", "/api/locks", body, self.headers | (outcome or {}))
-            assert answer.status == 200, answer
-
-    def run(self, name, outcome, env=1):
-        self.send("acquire", name, env=env)
-        self.send("release", name, env=env, outcome=outcome)
 
 
 def await_names(page, names):
@@ -108,12 +80,12 @@ def test_bad_ends_come_first_and_have_a_timeline(page, replica):
     eventually("host-b takes over", lambda: len(rows(page, "singletons")) == 4
                and rows(page, "singletons")[1][2] == "host-b")
     assert [row[:3] for row in rows(page, "singletons")] == [
-        ["report", "runs nowhere", ""], ["scheduler", "running", "host-b"],
+        ["report", "failed", ""], ["scheduler", "running", "host-b"],
         ["backup", "free", ""], ["mailer", "running", "host-c"]]
     report, scheduler, *_ = rows(page, "singletons")
-    assert "exit status 9 on host-a" in report[5]
+    assert "failed on host-a after 41s: exit status 9" in report[5]
     assert scheduler[4] == "host-a, host-c"
-    await_text(page, "attention", "1 singleton runs nowhere")
+    await_text(page, "attention", "1 singleton has failed")
     assert not is_green(page)
     assert text(page, "registry-title") == ""
     check_fits(page, "singletons")
@@ -123,10 +95,10 @@ def test_bad_ends_come_first_and_have_a_timeline(page, replica):
     await_text(page, "holders", "host-a went silent")
     *hosts, gaps = lanes(page)
     assert hosts == [["host-a", "1", "3"], ["host-c", "2"], ["host-b", "4"]]
-    assert gaps[:2] == ["no holder", ""]
-    assert rows(page, "holders")[1][1] == "no holder"
+    assert gaps[:2] == ["gaps", ""]
+    assert rows(page, "holders")[1][1] == "no work"
     assert "exit status 9" in text(page, "holders")
-    await_text(page, "attention", "1 singleton runs nowhere")
+    await_text(page, "attention", "1 singleton has failed")
     check_fits(page, "timeline")
     page.find_element("id", "to-lock").click()
     await_text(page, "tickets", "host-b")
@@ -142,10 +114,72 @@ def test_bad_ends_come_first_and_have_a_timeline(page, replica):
     assert text(page, "attention") == ""
 
 
+def await_state(page, state, colour):
+    eventually(f"it is {state} and {colour}", lambda: page.execute_script("""
+        const cell = document.querySelector("#singletons .state");
+        return [cell?.textContent, cell?.classList[0]]""") == [state, colour])
+
+
+def test_a_service_needs_a_holder(page, replica):
+    Runner(replica, 2, "host-b").run("unknown", {"Callsign-Outcome": "stopped"})
+    runner = Runner(replica, 1, "host-a", role="service", start="checked")
+    runner.send("acquire", "mailer")
+    look_at(page, replica, "")
+    await_state(page, "starting", "warn")
+    runner.report("mailer")
+    await_state(page, "running", "good")
+    runner.send("release", "mailer", outcome={"Callsign-Outcome": "stopped"})
+    await_state(page, "runs nowhere", "bad")
+    await_text(page, "attention", "1 service runs nowhere")
+    assert rows(page, "singletons")[1][:2] == ["unknown", "free"]
+    replica.ask("DELETE", "/api/singletons?name=mailer")
+    eventually("the header is green", lambda: is_green(page))
+
+
+def test_a_hold_has_the_result_of_its_job(page, replica):
+    runner = Runner(replica, 1, "host-a", role="job")
+    runner.send("acquire", "report")
+    runner.report("report", FAILED)
+    look_at(page, replica, "")
+    await_state(page, "failed", "bad")
+    await_text(page, "attention", "1 singleton has failed")
+    assert "exit status 9" in text(page, "singletons")
+    runner.send("release", "report", outcome=FAILED)
+    runner.send("acquire", "report")
+    runner.report("report", SUCCEEDED)
+    await_state(page, "holding", "quiet")
+    eventually("the header is green", lambda: is_green(page))
+
+
+def test_a_crash_loop_is_folded_and_unstable(page, replica):
+    a, b = (Runner(replica, i, f"host-{i}", role="service", start="checked") for i in (1, 2))
+    for runner in [a, b] * 4:
+        runner.run("mailer", FAILED)
+    a.send("acquire", "mailer")
+    look_at(page, replica, "#view=singletons&name=mailer")
+    await_state(page, "unstable", "bad")
+    await_text(page, "attention", "1 singleton is unstable")
+    await_text(page, "holders", "several hosts")
+    assert lanes(page) == [["host-1", "1", "9"], ["several hosts", "2\N{EN DASH}8"], ["gaps"]]
+    check_fits(page, "folded")
+
+
+def test_data_older_than_the_ttl_is_not_green(page, replica):
+    def is_running():
+        Runner(replica, 1, "host-a", ttl_ms=8000).send("acquire", "mailer")
+        return page.find_elements("css selector", "#lanes .good")
+
+    look_at(page, replica, "#view=singletons&name=mailer")
+    eventually("it runs", is_running)
+    replica.kill()
+    await_state(page, "was running", "warn")
+    assert page.find_elements("css selector", "#timeline .good") == []
+
+
 def test_a_pause_shows_its_reason_and_raises_no_alarm(page, replica):
     Runner(replica, 1, "host-a").run("report", FAILED)
     look_at(page, replica, "")
-    await_text(page, "attention", "1 singleton runs nowhere")
+    await_text(page, "attention", "1 singleton has failed")
     replica.ask("POST", "/api/singletons/pause", {"name": "report", "reason": "<b>migration"})
     await_text(page, "singletons", "<b>migration")
     assert rows(page, "singletons")[0][1] == "paused"
@@ -161,7 +195,7 @@ def test_foreign_text_stays_text(page, replica):
     name = HOSTILE[1] + "&view=usage#" + "x" * 100
     runner = Runner(replica, 1, HOSTILE[0] + "\u202e")
     for _ in range(23):
-        runner.run(name, FAILED | {"Callsign-Reason": HOSTILE[1]}, env=2**64 - 1)
+        runner.run(name, SUCCEEDED | {"Callsign-Reason": HOSTILE[1]}, env=2**64 - 1)
     look_at(page, replica, "")
     await_names(page, [name])
     page.find_element("css selector", "#singletons a").click()
@@ -186,13 +220,13 @@ def test_ten_thousand_singletons(page, replica):
     runner = Runner(replica, 1, "host-a")
     runner.send("acquire", *names)
     runner.send("release", names[-1], outcome=FAILED)
-    timed("one has failed", "", "1 singleton runs", names[-1])
+    timed("one has failed", "", "1 singleton has", names[-1])
     await_names(page, [names[-1], *names[:199]])
     page.find_element("id", "singletons-more").click()
     await_names(page, [names[-1], *names[:399]])
-    timed("a prefix", "#view=singletons&prefix=job/777", "1 singleton runs", "job/7770")
+    timed("a prefix", "#view=singletons&prefix=job/777", "1 singleton has", "job/7770")
     runner.send("release", *names[:-1], outcome=FAILED)
-    timed("all have failed", "", "10000 singletons run", "runs nowhere")
+    timed("all have failed", "", "10000 singletons have", "failed")
     assert len(rows(page, "singletons")) == 200
 
 
@@ -238,7 +272,7 @@ def test_a_bound_token_sees_its_environment(page, folder):
         await_text(page, "singletons-note", "outside of the environments")
         open_view(page, "singletons")
         await_names(page, ["ours"])
-        await_text(page, "attention", "1 singleton runs")
+        await_text(page, "attention", "1 singleton has")
 
 
 @pytest.mark.until_release("0.8.0")
