@@ -91,7 +91,7 @@ function describeAlarms(singletons) {
 // --- Reading ------------------------------------------------------------------
 
 // A page may be short or empty, and still not be the last one. Each item gets `now`, the cluster's time,
-// and `heard`, when it was last up to date by the clock of this page.
+// and two times of this page's clock: `received`, and `heard`, when it was last up to date.
 async function getFirst(query, count) {
   const items = [];
   let page;
@@ -99,7 +99,7 @@ async function getFirst(query, count) {
     const position = {limit: Math.min(count - items.length, PAGE_MAX), ...(page && {cursor: page.next})};
     const asked = Date.now();
     page = await getStale("/api/singletons", {...query, ...position}, AbortSignal.timeout(TIMEOUT_MS));
-    const times = {now: Date.parse(page.now), heard: asked - page.age_ms};
+    const times = {now: Date.parse(page.now), received: Date.now(), heard: asked - page.age_ms};
     items.push(...page.singletons.map((item) => ({...item, ...times})));
   } while (page.next !== undefined && items.length < count);
   return {items, isCut: page.next !== undefined};
@@ -198,7 +198,8 @@ function endCell(singleton) {
 }
 
 function rowOf(singleton) {
-  const {env_id, name, holder, since, now} = singleton;
+  const {env_id, name, holder, since, received} = singleton;
+  const now = singleton.now + Date.now() - received;
   const bound = holder?.held_before === undefined ? "" : "over ";
   return [
     [name, "name", addressOf({env: env_id, name})],

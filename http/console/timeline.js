@@ -61,7 +61,7 @@ function holderPeriod(holder, number, now) {
 // The time without work before a holder. gap_ms: an upper bound; undefined: it is unknown.
 function gapPeriod(former, {gap_ms, checked}) {
   const parts = [
-    lacksWork(former) ? "with the failed starts" : former.checked && "from the last passed check",
+    lacksWork(former) ? "with the failed starts" : former.checked && former.worked_ms !== undefined && "from the last passed check",
     checked && "until the next holder passed a check",
   ];
   return {
