@@ -61,6 +61,9 @@ static void work(void *data, const struct callsign_leadership *l)
     struct counter *k = data;
 
     if (!load(k)) {
+        if (!k->stops) {
+            callsign_lead_fail(l, "cannot load the counter");
+        }
         return;
     }
     while (k->count < k->limit && callsign_lead_left_ms(l) > 0 && !k->stops) {

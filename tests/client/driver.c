@@ -515,6 +515,21 @@ static void elect(struct callsign *c, const char *name, const char *ttl_ms)
     }
 }
 
+static void fail_work(void *data, const struct callsign_leadership *l)
+{
+    callsign_lead_fail(l, data);
+    callsign_lead_fail(l, "only the first call counts");
+}
+
+static void lead_and_fail(struct callsign *c, const char *name, char *reason)
+{
+    const struct callsign_lead lead = {
+        .env_id = CALLSIGN_ENV_DEFAULT, .name = name, .ttl_ms = 60000};
+    struct callsign_answer a;
+
+    (void)callsign_lead(c, &lead, fail_work, reason, &a);
+}
+
 int main(int argc, char **argv)
 {
     const char *endpoints[CALLSIGN_ENDPOINTS_MAX], *timeout = getenv("DRIVER_TIMEOUT_MS");
@@ -549,6 +564,8 @@ int main(int argc, char **argv)
         run_locks(c, argv + 2);
     } else if (strcmp(argv[1], "lead") == 0) {
         run_lead(c, argv[2]);
+    } else if (strcmp(argv[1], "fail") == 0) {
+        lead_and_fail(c, argv[2], argv[3]);
     } else if (strcmp(argv[1], "elect") == 0 && argc > 3) {
         elect(c, argv[2], argv[3]);
     } else {

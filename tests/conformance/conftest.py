@@ -37,6 +37,8 @@ driver for each, which reads the usual variables and DRIVER_TIMEOUT_MS:
     lead TTL_MS
         prints ready. For each line lock NAME, it calls lead, and prints held, lost and failed as
         above. The work ends with the loss, and only then is the next line read
+    fail NAME [REASON]
+        (only C) leads once, with work that reports a failure
     lookups
         prints ready. For each line, which is a name, it begins a lookup without waiting for the
         others (C and Rust may wait). Each prints found NAME, not_found NAME or failed NAME MESSAGE

@@ -6,6 +6,7 @@
 #include "client/c/lock/lead.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/clock.h"
 #include "client/c/lock/candidate.h"
@@ -61,6 +62,40 @@ enum callsign_loss callsign_lead_loss(const struct callsign_leadership *l)
 uint64_t callsign_lead_token(const struct callsign_leadership *l)
 {
     return atomic_load(&l->token);
+}
+
+void callsign_lead_fail(const struct callsign_leadership *l, const char *reason)
+{
+    struct channel_ending *ending = &l->candidate->own_ending;
+
+    if (strcmp(ending->outcome, "failed") == 0) {
+        return;
+    }
+    ending->outcome = "failed";
+    for (size_t i = 0; reason != NULL && i < CHANNEL_REASON_MAX && reason[i] != '\0'; i++) {
+        ending->reason[i] = reason[i];
+        if (reason[i] < ' ' || reason[i] > '~') {
+            ending->reason[i] = '?';
+        }
+    }
+}
+
+/* Completes the ending of work that has just returned: "Outcomes" in docs/internals/clients.md. */
+static void finish_ending(const struct callsign_leadership *l, uint64_t began_ms)
+{
+    struct candidate *k = l->candidate;
+    uint64_t ended_ms = clock_now_ms();
+    const enum callsign_loss loss = locker_loss(l->lock);
+
+    if (loss == CALLSIGN_LOSS_LEASE_ENDED || loss == CALLSIGN_LOSS_NO_PROOF) {
+        /* The process may have been suspended since its last proof. */
+        const uint64_t deadline_ms = locker_deadline_ms(l->lock);
+        const uint64_t proven_ms = deadline_ms - MIN(deadline_ms, k->lead.ttl_ms);
+
+        ended_ms = MIN(ended_ms, proven_ms);
+        callsign_lead_fail(l, "lease not renewed");
+    }
+    k->own_ending.duration_ms = MAX(ended_ms, began_ms) - began_ms;
 }
 
 static void on_lock_lost(void *data, struct callsign_lock *lock)
@@ -138,7 +173,12 @@ static bool try_with_lock(struct candidate *k, void *data, struct callsign_answe
         return false;
     }
     if (take_lock(&l, a)) {
+        const uint64_t began_ms = clock_now_ms();
+
         candidate_work(&l, a);
+        if (a->result == CALLSIGN_DONE) {
+            finish_ending(&l, began_ms);
+        }
     }
     if (!call_is_inherited(&k->c)) { /* `work` may have returned in a child */
         k->past = locker_past(l.keeper->locker);
@@ -160,6 +200,7 @@ enum callsign_result lead_run(struct callsign *c, const struct callsign_lead *le
         .data = task->data,
         .ending = task->ending,
         .marks = task->marks,
+        .own_ending = {.outcome = "stopped", .has_duration = true},
         .past = task->past,
         .until_ms = UINT64_MAX,
     };

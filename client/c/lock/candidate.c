@@ -183,6 +183,8 @@ static struct leftover describe_node(const struct callsign_leadership *l)
     (void)snprintf(node.entry.name, sizeof(node.entry.name), "%s", lead->name);
     if (l->candidate->ending != NULL) {
         node.ending = *l->candidate->ending;
+    } else if (!l->candidate->is_lockless) {
+        node.ending = l->candidate->own_ending;
     }
     return node;
 }

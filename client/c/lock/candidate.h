@@ -21,6 +21,7 @@
 #include "client/c/cancel.h"
 #include "client/c/keeper/keeper.h"
 #include "client/c/lock/tickets.h"
+#include "client/c/net/attempt.h"
 #include "client/c/trouble.h"
 
 /* The attribute of a node whose lease ends with its leadership. */
@@ -41,6 +42,7 @@ struct candidate {
     void *data;
     const struct channel_ending *ending; /* see struct lead_task */
     const char *const *marks;            /* see struct lead_task */
+    struct channel_ending own_ending;    /* sent if `ending` is NULL */
     uint64_t until_ms;
     uint64_t unanswered_node_id; /* see struct lead_task */
     struct tickets_past past;

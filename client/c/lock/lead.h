@@ -14,7 +14,8 @@ struct channel_ending;
 struct lead_task {
     callsign_work_cb work;
     void *data;
-    /* Sent with the release; may be NULL. It is zero before each call, and `work` fills it in. */
+    /* Sent with the release. It is zero before each call, and `work` fills it in. NULL: the ending
+     * is that of callsign_lead(). */
     const struct channel_ending *ending;
     /* The attributes of its nodes, with CANDIDATE_ATTRIBUTE among them; NULL: only that one. */
     const char *const *marks;

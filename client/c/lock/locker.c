@@ -614,6 +614,19 @@ uint64_t locker_exclusive_ms(const struct callsign_lock *lock)
     return time_left_ms(lock, tickets_is_exclusive);
 }
 
+uint64_t locker_deadline_ms(const struct callsign_lock *lock)
+{
+    uint64_t deadline_ms;
+
+    if (call_is_inherited(&lock->locker->c)) {
+        return 0;
+    }
+    enter_locker(lock->locker);
+    deadline_ms = lock->ticket.deadline_ms;
+    leave_locker(lock->locker);
+    return deadline_ms;
+}
+
 enum callsign_loss locker_loss(const struct callsign_lock *lock)
 {
     struct locker *l = lock->locker;

@@ -142,6 +142,8 @@ enum callsign_result locker_take(struct locker *l, const struct locker_options *
  * callsign_lock_token(). */
 enum callsign_result locker_release(struct callsign_lock *lock, struct callsign_answer *a);
 uint64_t locker_left_ms(const struct callsign_lock *lock);
+/* The end of the last lease that was proven for the lock, also after its loss. */
+uint64_t locker_deadline_ms(const struct callsign_lock *lock);
 enum callsign_loss locker_loss(const struct callsign_lock *lock);
 uint64_t locker_token(const struct callsign_lock *lock);
 /* As locker_left_ms(), but also for a lost lock for whose release the next grant waits. */

@@ -59,6 +59,7 @@ static void lead_once(void *data, const struct callsign_leadership *l)
     assert_true(callsign_lead_token(l) > o->token);
     o->token = callsign_lead_token(l);
     o->terms++;
+    callsign_lead_fail(l, "has no effect in local mode");
     (void)atomic_fetch_sub(&o->leaders, 1);
 }
 
