@@ -13,7 +13,13 @@
 #include "node.h"
 #include "world.h"
 
-enum { TIMEOUT_MIN_MS = 30, TIMEOUT_MAX_MS = 3000, LONG_NAME_BYTES = 1000, LOCKS_PER_MILLE = 300 };
+enum {
+    TIMEOUT_MIN_MS = 30,
+    TIMEOUT_MAX_MS = 3000,
+    LONG_NAME_BYTES = 1000,
+    WORK_PER_MILLE = 100,
+    LOCKS_PER_MILLE = 300
+};
 
 /* --- Creating requests ------------------------------------------------------- */
 
@@ -142,6 +148,10 @@ static struct singleton_report choose_report(struct world *w)
     r.has_duration = rng_chance(&w->rng, 500);
     if (r.has_duration) {
         r.duration_ms = rng_below(&w->rng, 1000);
+        r.has_worked = rng_chance(&w->rng, 500);
+    }
+    if (r.has_worked) {
+        r.worked_ms = rng_below(&w->rng, r.duration_ms + 1);
     }
     return r;
 }
@@ -155,7 +165,7 @@ static void fill_author(struct world *w, struct client_call *c)
         k->flags |= COMMAND_AUTHORED;
         k->context = (struct command_context){.name = name,
                                               .name_len = (uint8_t)rng_below(&w->rng, sizeof name)};
-        if (k->op == COMMAND_LOCKS || k->op == COMMAND_NODE_DOWN) {
+        if (k->op == COMMAND_LOCKS || k->op == COMMAND_LOCKS_REPORT || k->op == COMMAND_NODE_DOWN) {
             k->context.report = choose_report(w);
         }
     }
@@ -303,6 +313,25 @@ static struct node *some_node(struct world *w)
     return n->exists ? n : &w->nodes[rng_below(&w->rng, w->size)];
 }
 
+/* These come in addition to the other requests, so that rare events do not become rarer. */
+static void submit_about_work(struct world *w)
+{
+    struct node *n = some_node(w);
+    struct client_call *c;
+
+    if (!n->up || n->closing || node_paused(n) || w->tuning.long_names) {
+        return;
+    }
+    c = clients_call(n, TIMEOUT_MAX_MS);
+    if (rng_chance(&w->rng, 400) && clients_locks_fill_report(c)) {
+        fill_author(w, c);
+    } else if (!clients_locks_fill_crash(c)) {
+        clients_drop(c);
+        return;
+    }
+    clients_submit(c);
+}
+
 static void submit_any(struct world *w)
 {
     struct node *n = some_node(w);
@@ -371,6 +400,9 @@ static void on_more(struct world *w, struct node *n, void *data)
     }
     for (; burst > 0 && !clients_done(w); burst--) {
         submit_any(w);
+    }
+    if (rng_chance(&w->rng, WORK_PER_MILLE)) {
+        submit_about_work(w);
     }
     if (!clients_done(w)) {
         world_after(w, 1 + rng_below(&w->rng, 2 * w->tuning.op_gap_us), on_more, NULL);

@@ -234,9 +234,10 @@ void clients_locks_fill_list(struct client_call *c, uint64_t node_id, uint64_t a
 /* Lets most leases say where their client runs, and declares some of them. */
 static void fill_place(struct world *w, struct command *k)
 {
-    static const char declared[] =
-        "\15\1\0callsign.hosta\15\1\0callsign.lead1\14\2\0callsign.pid17";
-    static const char placed[] = "\15\1\0callsign.hostb\14\2\0callsign.pid18";
+    static const char declared[] = "\15\1\0callsign.hosta\15\1\0callsign.lead1\14\2\0callsign.pid17"
+                                   "\15\7\0callsign.roleservice\16\7\0callsign.startchecked";
+    static const char placed[] =
+        "\15\1\0callsign.hostb\14\2\0callsign.pid18\15\3\0callsign.rolejob";
     static const char address[] = "c:1";
 
     if (k->node_id == MODEL_NODES_DECLARED && rng_chance(&w->rng, 800)) {
@@ -343,6 +344,60 @@ bool clients_locks_fill(struct client_call *c)
     } else {
         fill_items(c, node_id);
     }
+    return true;
+}
+
+/* --- Reports and crash loops ---------------------------------------------------------- */
+
+bool clients_locks_fill_report(struct client_call *c)
+{
+    struct world *w = c->node->world;
+    const size_t name = choose_name(c);
+    const struct model_singleton *s = &w->history.names[name].singleton;
+    struct command *k = &c->request.command;
+    const struct model_holder *m;
+
+    if (s->count == 0) {
+        return false;
+    }
+    m = &s->holders[s->count - 1];
+    if (rng_chance(&w->rng, 100)) {
+        m = &s->holders[0];
+    }
+    c->request.op = SERVICE_WRITE;
+    *k = model_name_command(&w->history, name);
+    k->op = COMMAND_LOCKS_REPORT;
+    k->flags = COMMAND_IF_REVISION | COMMAND_IF_OWNER;
+    k->if_revision = m->token;
+    k->node_id = rng_chance(&w->rng, 900) ? m->node_id : MODEL_NODES_DECLARED;
+    return true;
+}
+
+bool clients_locks_fill_crash(struct client_call *c)
+{
+    struct world *w = c->node->world;
+    const struct command named = {.env_id = 1, .name = "loop", .name_len = strlen("loop")};
+    const size_t name = model_name(&w->history, &named);
+    const struct model_lock *held = model_locks_find_holder(&w->history, name);
+    uint64_t node_id = clients_locks_nodes[rng_below(&w->rng, CLIENTS_SESSIONS)];
+    struct command *k = &c->request.command;
+
+    if (held != NULL) {
+        node_id = held->owner.node_id;
+    }
+    if (!w->history.locks.enabled || !lease_of(w, node_id)->up) {
+        return false;
+    }
+    begin_items(c, lease_of(w, node_id)->incarnation);
+    if (held != NULL) {
+        add_release(c, holders_find(w, held->owner.process_id), false);
+    }
+    if (held == NULL || rng_chance(&w->rng, 700)) {
+        add_item(c, add_attempt(c, node_id, name), (struct command){.op = COMMAND_PUT});
+    }
+    k->flags |= COMMAND_AUTHORED;
+    k->context.report.outcome = SINGLETON_FAILED;
+    k->context.report.reason = (struct singleton_text){"x", rng_chance(&w->rng, 300)};
     return true;
 }
 

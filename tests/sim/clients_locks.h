@@ -45,6 +45,11 @@ struct client_session *clients_locks_session(struct world *w, uint64_t node_id);
 void clients_locks_fill_list(struct client_call *c, uint64_t node_id, uint64_t after);
 void clients_locks_fill_acquire(struct client_call *c, uint64_t node_id, const char *name);
 void clients_locks_fill_release(struct client_call *c, struct holder *t);
+
+/* A present or former holder reports on its work. False: there is none. */
+bool clients_locks_fill_report(struct client_call *c);
+/* A service in a crash loop releases its lock, asks for it, or both. False: it has no lease. */
+bool clients_locks_fill_crash(struct client_call *c);
 void clients_locks_fill_poll(struct client_call *c, uint64_t node_id, uint32_t wait_ms);
 
 #endif

@@ -217,7 +217,8 @@ static void apply_first(struct history *h, const struct command *c, const struct
         (c->flags & COMMAND_KEYED) == 0 && c->op >= COMMAND_CLAIM_ABORT && command_claims(c->op);
     h->claims.by_leader = row_of->by_replicas && row_of->submitted == 0;
     row_of->by_replicas |= command_locks(c->op) && c->op != COMMAND_LOCKS &&
-                           c->op != COMMAND_LOCKS_FORGET && c->op != COMMAND_LOCKS_STEER;
+                           c->op != COMMAND_LOCKS_FORGET && c->op != COMMAND_LOCKS_STEER &&
+                           c->op != COMMAND_LOCKS_REPORT;
     call->verdict = model_apply(h, c);
     if (h->claims.wrong != NULL) {
         world_fail(h->world, "entry %" PRIu64 ": %s", index, h->claims.wrong);

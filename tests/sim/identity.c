@@ -37,13 +37,17 @@ void identity_start(struct node *n)
     w->seen[SEEN_RELEASED] += n->released;
 }
 
-/* In some runs the records of singletons begin late, when there already are locks. */
+/* In some runs the records of singletons begin late, when there already are locks. In others the
+ * reports do, when there already are records. */
 static unsigned offered_level(const struct world *w)
 {
     const bool is_early = w->clients.submitted < w->options.ops / 3;
 
     if (w->options.seed % 3 == 0 && is_early) {
         return feature_level(FEATURE_SINGLETONS) - 1;
+    }
+    if (w->options.seed % 4 == 0 && w->clients.submitted < w->options.ops * 2 / 3) {
+        return feature_level(FEATURE_REPORTS) - 1;
     }
     return FEATURE_LEVEL_MAX;
 }

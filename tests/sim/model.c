@@ -634,6 +634,8 @@ void model_originate(struct history *h, const struct command *c)
     h->nodes.clients |= c->op == COMMAND_LEVEL && c->origin.level >= feature_level(FEATURE_CLIENTS);
     h->has_reserves |= c->op == COMMAND_LEVEL && c->origin.level >= feature_level(FEATURE_RESERVES);
     h->vault.enabled |= c->op == COMMAND_LEVEL && c->origin.level >= feature_level(FEATURE_VAULT);
+    h->singletons.has_reports |=
+        c->op == COMMAND_LEVEL && c->origin.level >= feature_level(FEATURE_REPORTS);
     h->claims.offers |=
         c->op == COMMAND_LEVEL && c->origin.level >= feature_level(FEATURE_CLAIM_OFFERS);
     if (c->op == COMMAND_LEVEL && c->origin.level >= feature_level(FEATURE_LOCKS) &&

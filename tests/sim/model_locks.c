@@ -6,6 +6,7 @@
 
 #include "base/mem.h"
 #include "model.h"
+#include "model_reports.h"
 #include "world.h"
 
 /* --- The list --------------------------------------------------------------------- */
@@ -505,7 +506,7 @@ static bool pass_on(struct request *q, size_t name, const struct command *op)
     if (op->if_revision > h->revision || (own != NULL && !waits(own))) {
         return false;
     }
-    model_singletons_passed(h, holder);
+    model_singletons_passed(h, holder, op->process_id);
     drop(h, holder);
     own = find_own(h, name, op);
     grant(h, own != NULL ? own : enqueue(h, name, op), h->revision + 1);
@@ -627,6 +628,8 @@ struct verdict model_locks_apply(struct history *h, const struct command *c)
         v = apply_items(h, c);
     } else if (c->op == COMMAND_LOCKS_FORGET) {
         v.removed = model_singletons_forget(h, model_name(h, c));
+    } else if (c->op == COMMAND_LOCKS_REPORT) {
+        v.removed = model_reports_apply(h, c);
     } else if (c->op == COMMAND_LOCKS_STEER) {
         v = model_steering_apply(h, c);
     } else if (c->op == COMMAND_LOCKS_END) {

@@ -193,6 +193,19 @@ static uint64_t hash_attribute(const struct command *c, const char *key)
     return 0;
 }
 
+static bool has_attribute(const struct command *c, const char *key, const char *value)
+{
+    return hash_attribute(c, key) == model_singletons_hash(value, strlen(value));
+}
+
+static enum singleton_kind kind_of_lease(const struct command *c)
+{
+    if (has_attribute(c, "callsign.role", "job")) {
+        return SINGLETON_JOB;
+    }
+    return has_attribute(c, "callsign.role", "service") ? SINGLETON_SERVICE : SINGLETON_NO_KIND;
+}
+
 static uint64_t hash_host(const struct command *c)
 {
     const uint64_t host = hash_attribute(c, "callsign.host");
@@ -226,6 +239,8 @@ static void take_lease(struct model_nodes *m, const struct command *c, uint64_t 
     }
     raise_longest(n, c->node.ttl_ms);
     n->leads = hash_attribute(c, "callsign.lead") != 0;
+    n->kind = kind_of_lease(c);
+    n->is_checked = has_attribute(c, "callsign.start", "checked");
     n->host = hash_host(c);
     n->pid = hash_attribute(c, "callsign.pid");
     n->incarnation = n->leased ? n->incarnation : 0;
@@ -360,6 +375,8 @@ void model_nodes_restore(struct model_nodes *m, const struct model_lease leases[
         }
         raise_longest(n, leases[i].ttl_ms);
         n->leads = false;
+        n->kind = SINGLETON_NO_KIND;
+        n->is_checked = false;
         n->host = 0;
         n->pid = 0;
         n->client = 0;

@@ -21,6 +21,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "raft_fsm/commands/command_singleton.h"
+
 #include "raft_fsm/commands/verdict.h"
 
 struct command;
@@ -51,6 +53,8 @@ struct model_node {
     uint64_t revision;
     uint64_t incarnation; /* 0: it never began one */
     uint64_t ended;       /* the one before, if any */
+    enum singleton_kind kind;
+    bool is_checked;
     uint32_t ttl_ms;
     uint32_t longest_ms;  /* the longest ttl that a holder may count with */
     uint64_t began_us;    /* since when it has had a lease without a break, in one incarnation */

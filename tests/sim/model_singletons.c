@@ -4,6 +4,7 @@
 #include <sys/param.h>
 
 #include "model.h"
+#include "model_reports.h"
 #include "world.h"
 
 enum { UNREPORTED_MAX = 16 }; /* the newest holders of a node, to which a deletion adds a report */
@@ -15,11 +16,12 @@ uint64_t model_singletons_hash(const char *text, size_t len)
 
 struct model_report model_singletons_report(const struct singleton_report *r)
 {
-    return (struct model_report){r->outcome, r->has_duration, r->duration_ms,
-                                 model_singletons_hash(r->reason.at, r->reason.len)};
+    return (struct model_report){r->outcome,     r->has_duration,
+                                 r->duration_ms, model_singletons_hash(r->reason.at, r->reason.len),
+                                 r->has_worked,  r->worked_ms};
 }
 
-static bool is_given(const struct model_report *r)
+bool model_singletons_is_given(const struct model_report *r)
 {
     return r->outcome != SINGLETON_NO_OUTCOME || r->has_duration || r->reason != 0;
 }
@@ -42,7 +44,20 @@ static struct model_holder *holder_of(const struct history *h, const struct mode
     if (!has_held(t) || s->count == 0 || s->holders[s->count - 1].end_ms != 0) {
         return NULL;
     }
+    if (s->holders[s->count - 1].token != t->owner.revision) {
+        return NULL; /* the ticket has passed its lock on */
+    }
     return &s->holders[s->count - 1];
+}
+
+/* Any change of a holder counts the result of its hold again, which shows if it was forgotten. */
+static void recount_hold(struct history *h, const struct model_lock *t)
+{
+    const struct model_holder *m = holder_of(h, t);
+
+    if (m != NULL && m->finished_ms != 0) {
+        model_reports_note_result(h, &h->names[t->name].singleton, m);
+    }
 }
 
 /* --- Beginning ------------------------------------------------------------------- */
@@ -67,6 +82,21 @@ static void blame(struct model_holder *m, struct model_loss loss)
     }
 }
 
+static void describe_work(struct history *h, const struct model_lock *t, struct model_holder *m)
+{
+    const struct model_singleton *s = &h->names[t->name].singleton;
+
+    if (!t->expiring) {
+        m->kind = node_of(h, t)->kind;
+        m->is_checked = node_of(h, t)->is_checked && !m->held_before;
+    }
+    if (m->kind == SINGLETON_NO_KIND && s->count > 0) {
+        m->kind = s->holders[s->count - 1].kind;
+        h->world->seen[SEEN_KIND_INHERITED] += m->kind != SINGLETON_NO_KIND;
+    }
+    h->world->seen[SEEN_HOLDER_CHECKED] += m->is_checked;
+}
+
 static void append_holder(struct history *h, const struct model_lock *t, bool held_before)
 {
     struct model_singleton *s = &h->names[t->name].singleton;
@@ -86,10 +116,13 @@ static void append_holder(struct history *h, const struct model_lock *t, bool he
     } else {
         copy_place(&m, node_of(h, t));
     }
+    if (h->singletons.has_reports) {
+        describe_work(h, t, &m);
+    }
     if (s->count == MODEL_HOLDERS_MAX) {
         h->world->seen[SEEN_SINGLETON_OMITTED]++;
         s->count--;
-        s->omitted++;
+        s->omitted += 1 + s->holders[0].folded;
         memmove(s->holders, s->holders + 1, s->count * sizeof m);
     }
     s->holders[s->count++] = m;
@@ -142,6 +175,9 @@ void model_singletons_granted(struct history *h, const struct model_lock *t)
 {
     const bool qualifies = t->has_waited || node_of(h, t)->leads;
 
+    if (holder_of(h, t) != NULL) {
+        return; /* the lock has passed within its node */
+    }
     if (qualifies && open_record(h, t->name)) {
         h->world->seen[SEEN_SINGLETON_DECLARED] += !t->has_waited;
     }
@@ -165,6 +201,7 @@ void model_singletons_lost(struct history *h, const struct model_lock *t,
     }
     if (m != NULL) {
         blame(m, (struct model_loss){.cause = cause, .by = h->singletons.author});
+        recount_hold(h, t);
     }
 }
 
@@ -194,7 +231,7 @@ static enum singleton_cause cause_of_lease(const struct history *h, const struct
     if ((c->flags & COMMAND_IF_REVISION) != 0) {
         return SINGLETON_LEASE_EXPIRED;
     }
-    if (is_own || is_given(&h->singletons.report)) {
+    if (is_own || model_singletons_is_given(&h->singletons.report)) {
         return SINGLETON_RELEASED;
     }
     return SINGLETON_NODE_DELETED;
@@ -213,15 +250,20 @@ void model_singletons_lease_ended(struct history *h, struct model_lock *t)
     if (m != NULL) {
         loss.by = h->singletons.author;
         blame(m, loss);
+        recount_hold(h, t);
     }
 }
 
-static void note_result(struct model_singleton *s, const struct model_holder *m)
+static void note_result(struct history *h, struct model_singleton *s, const struct model_holder *m)
 {
     const bool is_last = m == &s->holders[s->count - 1];
     const bool has_vanished =
         m->loss.cause == SINGLETON_LEASE_EXPIRED || m->loss.cause == SINGLETON_NEW_INCARNATION;
 
+    if (h->singletons.has_reports) {
+        model_reports_note_result(h, s, m);
+        return;
+    }
     if (m->end_ms == 0) {
         return;
     }
@@ -243,7 +285,7 @@ static void close_holder(struct history *h, const struct model_lock *t, enum sin
     }
     model_singletons_lost(h, t, cause);
     m->end_ms = h->singletons.time_ms;
-    note_result(&h->names[t->name].singleton, m);
+    note_result(h, &h->names[t->name].singleton, m);
     seen[SEEN_HOLDER_RELEASED] += m->loss.cause == SINGLETON_RELEASED;
     seen[SEEN_HOLDER_DELETED] += m->loss.cause == SINGLETON_NODE_DELETED;
     seen[SEEN_HOLDER_EXPIRED] += m->loss.cause == SINGLETON_LEASE_EXPIRED;
@@ -252,19 +294,35 @@ static void close_holder(struct history *h, const struct model_lock *t, enum sin
     seen[SEEN_HOLDER_REPLACED] += m->loss.cause == SINGLETON_REPLACED;
     seen[SEEN_HOLDER_RESTORED] += m->loss.cause == SINGLETON_RESTORE;
     seen[SEEN_HOLDER_LAST_ALIVE] += m->loss.last_alive_ms != 0;
-    seen[SEEN_HOLDER_REPORTED] += is_given(&m->report);
+    seen[SEEN_HOLDER_REPORTED] += model_singletons_is_given(&m->report);
+    seen[SEEN_HOLDER_WORKED] += m->report.has_worked;
+    seen[SEEN_HOLDER_BEFORE_REPORTS] += !h->singletons.has_reports;
+    seen[SEEN_HOLD_EXPIRED] += m->finished_ms != 0 && m->loss.cause == SINGLETON_LEASE_EXPIRED;
+    if (h->singletons.has_reports) {
+        model_reports_fold(h, &h->names[t->name].singleton);
+    }
 }
 
-void model_singletons_passed(struct history *h, const struct model_lock *t)
+void model_singletons_passed(struct history *h, const struct model_lock *t, uint64_t process_id)
 {
-    close_holder(h, t, SINGLETON_REPLACED);
+    struct model_holder *m = holder_of(h, t);
+
+    if (!h->singletons.has_reports) {
+        close_holder(h, t, SINGLETON_REPLACED);
+    } else if (m != NULL) {
+        h->world->seen[SEEN_HOLDER_PASSED]++;
+        recount_hold(h, t);
+        m->passes++;
+        m->process_id = process_id;
+        m->token = h->revision + 1;
+    }
 }
 
 void model_singletons_ended(struct history *h, const struct model_lock *t)
 {
     struct model_holder *m = holder_of(h, t);
 
-    if (m != NULL && !is_given(&m->report)) {
+    if (m != NULL && !model_singletons_is_given(&m->report)) {
         m->report = h->singletons.report;
     }
     close_holder(h, t, SINGLETON_RELEASED);
@@ -299,7 +357,8 @@ void model_singletons_report_late(struct history *h, size_t name, const struct c
     const struct model_singletons *k = &h->singletons;
     struct model_holder *m = find_meant(h, name, op);
 
-    if (m == NULL || !is_given(&k->report) || is_given(&m->report)) {
+    if (m == NULL || !model_singletons_is_given(&k->report) ||
+        model_singletons_is_given(&m->report)) {
         return;
     }
     if (m->loss.cause == SINGLETON_NO_CAUSE || m->loss.cause == SINGLETON_RELEASED) {
@@ -311,7 +370,8 @@ void model_singletons_report_late(struct history *h, size_t name, const struct c
     h->world->seen[SEEN_HOLDER_REPORTED_LATE]++;
     h->world->seen[SEEN_HOLDER_DELETED_LATE] += op->op == COMMAND_NODE_DOWN;
     m->report = k->report;
-    note_result(&h->names[name].singleton, m);
+    m->has_several_reasons |= m->folded > 0;
+    note_result(h, &h->names[name].singleton, m);
 }
 
 static bool is_unreported(const struct model_holder *m, uint64_t node_id)
@@ -321,7 +381,8 @@ static bool is_unreported(const struct model_holder *m, uint64_t node_id)
                                 cause == SINGLETON_LEASE_EXPIRED ||
                                 cause == SINGLETON_NEW_INCARNATION;
 
-    return m->node_id == node_id && m->is_declared && has_lost_lease && !is_given(&m->report);
+    return m->node_id == node_id && m->is_declared && has_lost_lease &&
+           !model_singletons_is_given(&m->report);
 }
 
 struct unreported_holder {
@@ -445,12 +506,16 @@ void model_singletons_begin(struct history *h, const struct command *c)
     struct model_singletons *k = &h->singletons;
 
     k->command = c;
+    k->revision = h->revision;
     k->author = model_singletons_hash(c->context.name, c->context.name_len);
     k->report = model_singletons_report(&c->context.report);
     if (c->context.time_ms != 0) {
         k->time_ms = c->context.time_ms;
     }
-    if (!k->enabled && (is_given(&k->report) || c->context.silence_ms != 0 ||
+    if (!k->has_reports && (k->report.has_worked || c->op == COMMAND_LOCKS_REPORT)) {
+        world_fail(h->world, "the log has a report on work before its feature level");
+    }
+    if (!k->enabled && (model_singletons_is_given(&k->report) || c->context.silence_ms != 0 ||
                         c->op == COMMAND_LOCKS_FORGET || c->op == COMMAND_LOCKS_STEER)) {
         world_fail(h->world, "the log has details of a singleton before their feature level");
     }
@@ -464,6 +529,9 @@ void model_singletons_settle(struct history *h)
 
         if (!has_held(t) || t->expiring) {
             continue;
+        }
+        if (node_of(h, t)->revision > h->singletons.revision) {
+            recount_hold(h, t);
         }
         if (m != NULL) {
             copy_place(m, node_of(h, t));

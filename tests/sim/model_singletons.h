@@ -33,6 +33,8 @@ struct model_report {
     bool has_duration;
     uint64_t duration_ms;
     uint64_t reason;
+    bool has_worked;
+    uint64_t worked_ms;
 };
 
 struct model_holder {
@@ -43,6 +45,12 @@ struct model_holder {
     bool is_declared;
     struct model_loss loss;
     struct model_report report;
+
+    /* Only with FEATURE_REPORTS. */
+    enum singleton_kind kind;
+    bool is_checked, has_several_hosts, has_several_reasons;
+    uint64_t passes, folded;
+    uint64_t first_start_ms, begun_ms, finished_ms;
 };
 
 struct model_operation {
@@ -64,8 +72,10 @@ struct model_singleton {
 
 struct model_singletons {
     bool enabled;                  /* the cluster has FEATURE_SINGLETONS */
+    bool has_reports;              /* and FEATURE_REPORTS */
     uint64_t time_ms;              /* the leader's wall clock */
     const struct command *command; /* borrowed while it is applied */
+    uint64_t revision;             /* before that command */
     uint64_t author;               /* of that command */
     struct model_report report;
 };
@@ -73,6 +83,7 @@ struct model_singletons {
 /* Returns 0 for an empty string. */
 uint64_t model_singletons_hash(const char *text, size_t len);
 struct model_report model_singletons_report(const struct singleton_report *r);
+bool model_singletons_is_given(const struct model_report *r);
 
 /* To be called before and after each command. */
 void model_singletons_begin(struct history *h, const struct command *c);
@@ -90,7 +101,7 @@ void model_singletons_lost(struct history *h, const struct model_lock *t,
 void model_singletons_stopped(struct history *h, const struct model_lock *t,
                               const struct model_operation *op);
 void model_singletons_lease_ended(struct history *h, struct model_lock *t);
-void model_singletons_passed(struct history *h, const struct model_lock *t);
+void model_singletons_passed(struct history *h, const struct model_lock *t, uint64_t process_id);
 void model_singletons_ended(struct history *h, const struct model_lock *t);
 
 /* These add the report of a release or a deletion to holders that had lost their locks before. */

@@ -39,6 +39,22 @@ static void compare_end(const struct record_comparison *c, const struct singleto
     expect(c, "has_duration", report.has_duration, m->report.has_duration);
     expect(c, "duration_ms", report.duration_ms, m->report.duration_ms);
     expect(c, "reason", report.reason, m->report.reason);
+    expect(c, "has_worked", report.has_worked, m->report.has_worked);
+    expect(c, "worked_ms", report.worked_ms, m->report.worked_ms);
+}
+
+static void compare_work(const struct record_comparison *c, const struct singleton_work *w,
+                         const struct model_holder *m)
+{
+    expect(c, "kind", w->kind, m->kind);
+    expect(c, "is_checked", w->is_checked, m->is_checked);
+    expect(c, "begun_ms", w->begun_ms, m->begun_ms);
+    expect(c, "finished_ms", w->finished_ms, m->finished_ms);
+    expect(c, "passes", w->passes, m->passes);
+    expect(c, "folded", w->folded, m->folded);
+    expect(c, "first_start_ms", w->first_start_ms, m->first_start_ms);
+    expect(c, "has_several_hosts", w->has_several_hosts, m->has_several_hosts);
+    expect(c, "has_several_reasons", w->has_several_reasons, m->has_several_reasons);
 }
 
 static void compare_holder(const struct record_comparison *c, const struct singleton_holder *s,
@@ -55,6 +71,7 @@ static void compare_holder(const struct record_comparison *c, const struct singl
     expect(c, "start_ms", s->start_ms, m->start_ms);
     expect(c, "end_ms", s->end_ms, m->end_ms);
     compare_end(c, s, m);
+    compare_work(c, &s->work, m);
 }
 
 static void compare_operations(const struct record_comparison *c, const struct singleton *s)

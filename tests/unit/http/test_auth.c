@@ -206,6 +206,31 @@ static void bound_to_a_node(void **state)
     assert_int_equal(ask(state, NODE, "DELETE", NAME "?node_id=3&process_id=1", NULL), 200);
 }
 
+#define REPORT               "/api/singletons/report"
+#define REPORT_WITH(members) "{\"name\":\"n\",\"token\":1," members "}"
+
+/* The test core has no locks at its feature level, so it answers 412 to what reaches it. */
+static void a_report_keeps_to_the_bindings(void **state)
+{
+    static const struct {
+        const char *body;
+        enum who who;
+        int status;
+    } cases[] = {
+        {REPORT_WITH("\"node_id\":3"), NOBODY, 401},
+        {REPORT_WITH("\"node_id\":3"), READER, 403},
+        {REPORT_WITH("\"node_id\":3"), WRITER, 412},
+        {REPORT_WITH("\"node_id\":3"), NODE, 412},
+        {REPORT_WITH("\"node_id\":4"), NODE, 403},
+        {REPORT_WITH("\"node_id\":3,\"env_id\":7"), ENV_WRITER, 412},
+        {REPORT_WITH("\"node_id\":3,\"env_id\":2"), ENV_WRITER, 403},
+    };
+
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        assert_int_equal(ask(state, cases[i].who, "POST", REPORT, cases[i].body), cases[i].status);
+    }
+}
+
 static void what_is_no_bearer_token(void **state)
 {
     const struct httpfixture *f = *state;
@@ -292,6 +317,7 @@ int main(void)
         cmocka_unit_test(every_route_names_a_role),
         cmocka_unit_test(bound_to_environments),
         cmocka_unit_test(bound_to_a_node),
+        cmocka_unit_test(a_report_keeps_to_the_bindings),
         cmocka_unit_test(what_is_no_bearer_token),
         cmocka_unit_test(a_refused_body_is_passed_over),
         cmocka_unit_test(refusals_are_counted),

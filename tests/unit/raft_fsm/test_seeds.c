@@ -391,7 +391,10 @@ static void settle_singletons(const struct command *items)
          .if_revision = 1},
         {.op = COMMAND_NODE_DOWN,
          .flags = COMMAND_AUTHORED,
-         .context.report = {SINGLETON_FAILED, true, 41000, {"signal 9", 8}},
+         .context.report = {.outcome = SINGLETON_FAILED,
+                            .has_duration = true,
+                            .duration_ms = 41000,
+                            .reason = {"signal 9", 8}},
          .node_id = 1},
         {.op = COMMAND_LOCKS_FORGET, .env_id = 1, .name = "a", .name_len = 1},
         {.op = COMMAND_LOCKS_FORGET, .env_id = 1, .name = ""},
@@ -409,6 +412,52 @@ static void settle_singletons(const struct command *items)
             buf_fini(&b);
         }
     }
+    registry_free(r);
+}
+
+/* The holder of "a" reports the beginning and the end of its work, and passes the lock on. */
+static void settle_reports(const struct command *items)
+{
+    static const uint8_t key[16] = "test_seeds";
+    static const char service[] =
+        "\15\1\0callsign.lead1\15\7\0callsign.roleservice\16\7\0callsign.startchecked";
+    const struct command_context failure = {.report = {.outcome = SINGLETON_FAILED,
+                                                       .has_duration = true,
+                                                       .has_worked = true,
+                                                       .duration_ms = 9,
+                                                       .worked_ms = 7}};
+    const struct command report = {.op = COMMAND_LOCKS_REPORT,
+                                   .flags = COMMAND_IF_REVISION | COMMAND_IF_OWNER,
+                                   .env_id = 1,
+                                   .name = "a",
+                                   .name_len = 1,
+                                   .node_id = 1,
+                                   .if_revision = 4};
+    struct command all[] = {
+        {.op = COMMAND_LEVEL, .origin.level = 17},
+        {.op = COMMAND_NODE_UP,
+         .node_id = 1,
+         .node = {10000, "h:1", 3, service, sizeof service - 1}},
+        {.op = COMMAND_NODE_UP, .node_id = 2, .node.ttl_ms = 10000},
+        testlocks_put("b", 1, 9),
+        *items,
+        report,
+        report,
+        *items,
+    };
+    const unsigned count = sizeof all / sizeof all[0];
+    struct registry *r = registry_new(key);
+    struct buf b;
+
+    all[count - 2].flags |= COMMAND_AUTHORED;
+    all[count - 2].context = failure;
+    settle_commands("report", all, count);
+    for (unsigned i = 0; i < count; i++) {
+        testlocks_apply(r, &all[i]);
+    }
+    testsnapshot_of(r, &b);
+    settle("snapshot", "reports", &b);
+    buf_fini(&b);
     registry_free(r);
 }
 
@@ -447,6 +496,7 @@ static void seeds_of_locks(void **state)
     items = lock_items(&ops);
     settle_locks(&items);
     settle_singletons(&items);
+    settle_reports(&items);
     settle_steering();
     buf_fini(&ops);
 }

@@ -17,11 +17,13 @@ enum { WORKER = 1, STANDBY = 2, LEADER = 3 };
 enum { NOW_MS = 500000, SILENCE_MS = 10000 };
 
 static const uint64_t day_ms = 24 * 60 * 60 * 1000ULL;
-static const struct command_context failure = {
-    .name = "app",
-    .name_len = 3,
-    .time_ms = NOW_MS + 1,
-    .report = {SINGLETON_FAILED, true, 41000, {"exit status 9", 13}}};
+static const struct command_context failure = {.name = "app",
+                                               .name_len = 3,
+                                               .time_ms = NOW_MS + 1,
+                                               .report = {.outcome = SINGLETON_FAILED,
+                                                          .has_duration = true,
+                                                          .duration_ms = 41000,
+                                                          .reason = {"exit status 9", 13}}};
 static const struct command_context success = {.time_ms = NOW_MS,
                                                .report.outcome = SINGLETON_SUCCEEDED};
 
@@ -66,6 +68,12 @@ static struct registry *new_cluster_at(unsigned level)
 static int new_cluster(void **state)
 {
     *state = new_cluster_at(FEATURE_LEVEL_MAX);
+    return 0;
+}
+
+static int new_older_cluster(void **state)
+{
+    *state = new_cluster_at(feature_level(FEATURE_REPORTS) - 1);
     return 0;
 }
 
@@ -505,8 +513,9 @@ static bool on_items(void *data, unsigned kind, const uint8_t *items, size_t n)
     return is_loaded;
 }
 
-/* Restores a backup of `source`, which has singletons, and `names` plain entries. */
-static bool restore_from(struct registry **registry, struct registry *source, uint64_t names)
+/* Restores a backup of `source`, which needs `feature` and has `names` plain entries. */
+static bool restore_with(struct registry **registry, struct registry *source, uint64_t names,
+                         enum feature feature)
 {
     const struct command commit = {
         .op = COMMAND_RESTORE_COMMIT, .flags = COMMAND_KEYED, .key = "k", .key_len = 1};
@@ -523,13 +532,46 @@ static bool restore_from(struct registry **registry, struct registry *source, ui
     assert_true(
         apply_step(&s, (struct command){.op = COMMAND_RESTORE_BEGIN, .restore.names = names}));
     is_restored = snapshot_scan(&(struct snapshot_scan){on_read, on_items, &s}, &summary) == ERR_OK;
-    assert_int_equal(summary.level, feature_level(FEATURE_SINGLETONS));
+    assert_int_equal(summary.level, feature_level(feature));
     assert_int_equal(apply_step(&s, commit), is_restored);
     restore_fini(&s.restore);
     buf_fini(&backup);
     registry_view_free(view);
     *registry = s.registry;
     return is_restored;
+}
+
+static bool restore_from(struct registry **registry, struct registry *source, uint64_t names)
+{
+    return restore_with(registry, source, names, FEATURE_SINGLETONS);
+}
+
+static void only_a_backup_with_reports_needs_their_level(void **state)
+{
+    struct registry *older = new_cluster_at(feature_level(FEATURE_REPORTS) - 1);
+    struct registry *source = new_cluster_at(FEATURE_LEVEL_MAX);
+    struct command report = testlocks_put("a", LEADER, 0);
+    struct registry *r = *state;
+
+    acquire(source, "a", LEADER);
+    report.op = COMMAND_LOCKS_REPORT;
+    report.flags = COMMAND_IF_REVISION | COMMAND_IF_OWNER;
+    report.if_revision = holder(source, "a", 0).token;
+    apply_as(source, report, failure);
+    assert_false(restore_with(&older, source, 0, FEATURE_REPORTS));
+    assert_true(restore_with(&r, source, 0, FEATURE_REPORTS));
+    *state = r;
+    assert_int_equal(holder(r, "a", 0).work.finished_ms, failure.time_ms);
+    assert_int_equal(head(r, "a")->last_failure_ms, failure.time_ms);
+
+    release_as(source, "a", failure);
+    forget(source, "a");
+    run_job(source, "a", 1);
+    registry_free(older);
+    older = new_cluster_at(feature_level(FEATURE_REPORTS) - 1);
+    assert_true(restore_from(&older, source, 0));
+    registry_free(source);
+    registry_free(older);
 }
 
 static void a_restore_adds_the_missing_records_within_the_budget(void **state)
@@ -870,6 +912,8 @@ static void a_raise_fences_a_holder_that_stops(void **state)
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, new_cluster, free_cluster)
+#define TEST_BEFORE_REPORTS(name)                                                                  \
+    ((struct CMUnitTest){#name "_before_reports", name, new_older_cluster, free_cluster, NULL})
 
 int main(void)
 {
@@ -887,6 +931,7 @@ int main(void)
         TEST(free_records_expire_a_few_at_a_time),
         TEST(forgetting_keeps_present_holders_and_other_environments),
         TEST(the_new_level_adopts_present_singletons),
+        TEST(only_a_backup_with_reports_needs_their_level),
         TEST(a_restore_adds_the_missing_records_within_the_budget),
         TEST(a_restored_record_gets_the_present_holder),
         TEST(a_grant_ends_a_holder_that_has_no_ticket),
@@ -900,6 +945,10 @@ int main(void)
         TEST(operations_reach_the_record_and_only_cursors_that_ask),
         TEST(a_restore_keeps_the_pauses_of_both),
         TEST(a_raise_fences_a_holder_that_stops),
+        TEST_BEFORE_REPORTS(the_last_success_outlasts_its_holder),
+        TEST_BEFORE_REPORTS(an_expiry_survives_steps_and_snapshots),
+        TEST_BEFORE_REPORTS(a_late_report_reaches_only_the_newest_holder_of_its_client),
+        TEST_BEFORE_REPORTS(a_restored_record_gets_the_present_holder),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
