@@ -58,7 +58,7 @@ def test_a_move_happens_once_and_waits_for_the_holder(shared, follower, name):
     assert queue(follower, name) == [(c.id, "held"), (b.id, "waiting")]
     item = singleton(follower, name)
     assert item["last_end"]["summary"] == "moved from a"
-    assert "gap_ms" in item["holder"] and "moving_to" not in item
+    assert item["holder"]["awaited"] and "moving_to" not in item
     assert operations(follower, name) == [("move", "c", None)]
 
 
@@ -145,7 +145,7 @@ def test_pauses_are_limited_and_listed_without_records(new_cluster):
     assert keys(replica, all_envs="true", limit=7) == sorted([*paused, (1, "0005-free"), (2, "a")])
     eventually("the removal",
                lambda: "more" not in replica.ask("DELETE", "/api/environments/1").json())
-    assert keys(replica, all_envs="true") == [(2, "a")]
+    assert keys(replica, all_envs="true") == [*paused, (2, "a")]
 
 
 def test_a_pause_survives_restarts_and_backups(new_cluster, folder):
@@ -198,3 +198,62 @@ def test_the_audit_log_has_each_operation_once(new_cluster, folder):
             for one in lines(path)[3:]] == [
         ("move", "a", "b", None), ("pause", "a", None, "migration"), ("remove", "a", None, None),
         ("resume", "a", None, None), ("put", "a", None, None)]
+
+
+@pytest.mark.parametrize("sign", ["poll", "heartbeat"])
+def test_a_successor_works_from_its_first_sign_of_life(follower, name, sign):
+    a, b = line_up(follower, name, "ab")
+    before = b.tickets().json()["after"]
+    steer(follower, "move", name)
+    b.proof()
+    a.finish(name, SUCCESS)
+    # A frozen standby may have sent this poll, which only delivers the grant.
+    after = b.tickets(f"?after={before}&wait=1").json()["after"]
+    item = singleton(follower, name)
+    assert item["phase"] == "starting" and "gap_ms" not in item["holder"]
+    if sign == "poll":
+        assert b.tickets(f"?after={after}&wait=1").status == 200
+    else:
+        b.proof()
+    eventually("it works", lambda: "phase" not in singleton(follower, name))
+    assert singleton(follower, name)["holder"].keys() >= {"working_since", "gap_ms"}
+
+
+def test_an_exclusive_pause_is_refused_unless_it_is_a_retry(follower, name):
+    key = {"Idempotency-Key": "pause-exclusively"}
+    for _ in range(2):
+        assert steer(follower, "pause", name, key, exclusive=True, reason="a").json()["changed"]
+    assert steer(follower, "pause", name, exclusive=True, reason="b").code == "name_paused"
+    assert singleton(follower, name)["pause"]["reason"] == "a"
+
+
+def test_the_metric_says_paused_when_the_holder_has_stopped(follower, name):
+    (holder,) = line_up(follower, name, "a")
+    steer(follower, "pause", name)
+    assert gauges(follower, name)["paused"] == 0
+    holder.release(name)
+    assert gauges(follower, name)["paused"] == 1
+
+
+def test_the_selected_host_is_among_the_listed_standbys(follower, name):
+    line_up(follower, name, "abcdefghijkl")
+    (item,) = listed(follower, name=name, host="k")
+    assert "".join(standby["host"] for standby in item["standbys"]) == "bcdefghk"
+
+
+def test_a_full_budget_hides_no_singleton(new_cluster):
+    replica = start(new_cluster)[1]
+    shards = Job(replica, "shards")
+    for first in range(0, 10000, 25):
+        shards.acquire_all([f"{number:01000}" for number in range(first, first + 25)], 1)
+    name = "m" * 1024  # longer than what is left of the budget
+    a, b = line_up(replica, name, "ab")
+    (item,) = listed(replica, host="a")
+    assert (item["unrecorded"], item["state"], item["standby_count"]) == (True, "running", 1)
+    assert len(listed(replica, host="shards", limit=1000)) == 10000
+    assert steer(replica, "move", name, token=item["holder"]["token"]).json()["moved"]
+    assert singleton(replica, name)["state"] == "stopping"
+    a.release(name)
+    b.proof()
+    eventually("it works", lambda: "working_since" in singleton(replica, name)["holder"])
+    assert listed(replica, host="a") == []
