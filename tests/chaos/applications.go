@@ -54,13 +54,15 @@ type applications struct {
 	Writes    uint64    `json:"writes"`   // that this program sent
 	Replicas  int       `json:"replicas"`
 	MayBeLate bool      `json:"may_be_late"` // released replicas keep stale streams open
+	records
 
 	mu         sync.Mutex
 	run        *run
 	candidates []*candidate
-	makeRoom   func() // ends the candidates that use locks
-	healed     int64  // when the cluster was ready after all faults, or forever
-	origin     int64  // the beginning of the history, in nanoseconds of CLOCK_MONOTONIC
+	reporting  []*candidate // for reportedName
+	makeRoom   func()       // ends the candidates that use locks
+	healed     int64        // when the cluster was ready after all faults, or forever
+	origin     int64        // the beginning of the history, in nanoseconds of CLOCK_MONOTONIC
 }
 
 func monotonic() int64 {
@@ -72,6 +74,10 @@ func monotonic() int64 {
 func (r *run) newApplications() *applications {
 	a := &applications{Replicas: r.o.replicas, MayBeLate: r.o.released != "", run: r,
 		healed: forever, origin: monotonic() - r.history.now()}
+	a.records = records{Accounts: map[string]*account{}, Epoch: dayAtBoot + a.origin}
+	if a.hasReportedName() {
+		a.reporting = a.reporters()
+	}
 	if r.o.locks {
 		a.candidates = a.allCandidates()
 	} else {
@@ -99,6 +105,13 @@ func (a *applications) runAll(ctx context.Context) {
 	jobs := []func(){func() { a.tick(ctx) }, func() { a.newOperator().operate(ctx) }}
 	if a.hasSteeredName() {
 		jobs = append(jobs, func() { a.newSteerer().steer(ctx) })
+	}
+	if a.hasReportedName() {
+		jobs = append(jobs, func() { a.moveReporters(ctx) })
+		for _, name := range append([]string{reportedName, steeredName}, lockNames...) {
+			name := name
+			jobs = append(jobs, func() { a.collect(ctx, name) })
+		}
 	}
 	queueing, makeRoom := context.WithCancel(ctx)
 	defer makeRoom()
@@ -143,7 +156,7 @@ func fixed(words ...string) func() []string { return func() []string { return wo
 
 func (a *applications) services() []service {
 	var all []service
-	for _, c := range a.candidates {
+	for _, c := range append(append([]*candidate{}, a.candidates...), a.reporting...) {
 		c := c
 		take := func(from *process, line string) { a.takeWork(c, from, line) }
 		all = append(all, service{c.words, take, c.rest, c.outageStatus, !c.lockless})
@@ -189,7 +202,7 @@ func (a *applications) repeat(ctx context.Context, p service) {
 	defer log.Close()
 	for wait(ctx, appPause+time.Duration(rand.Int63n(int64(p.rest)+1))) {
 		words := p.words()
-		if err := runProgram(ctx, log, p, words); err != nil && ctx.Err() == nil {
+		if err := a.runProgram(ctx, log, p, words); err != nil && ctx.Err() == nil {
 			a.run.find("application", "%s: %v; see %s", strings.Join(words, " "), err, log.Name())
 			return
 		}
@@ -197,7 +210,8 @@ func (a *applications) repeat(ctx context.Context, p service) {
 }
 
 // runProgram returns an error unless the program ends as it may during faults.
-func runProgram(ctx context.Context, log *os.File, p service, words []string) error {
+func (a *applications) runProgram(ctx context.Context, log *os.File, p service,
+	words []string) error {
 	const unavailable, unknownOutcome = 4, 5
 	cmd := exec.CommandContext(ctx, words[0], words[1:]...)
 	cmd.Stderr, cmd.SysProcAttr = log, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
@@ -219,9 +233,11 @@ func runProgram(ctx context.Context, log *os.File, p service, words []string) er
 		p.take(started, lines.Text())
 	}
 	err = cmd.Wait()
+	a.noteExit(started)
 	code := cmd.ProcessState.ExitCode()
 	isOutage := code == unavailable || code == unknownOutcome || code == p.outageStatus
-	if isOutage || started.killed.Load() {
+	isPlanned := a.run.o.locks && words[1] == "run" && (code == exitPlanned || code == exitUnhealthy)
+	if isOutage || isPlanned || started.killed.Load() {
 		return nil
 	}
 	return err

@@ -127,29 +127,35 @@ func (a *applications) allCandidates() []*candidate {
 		}
 	}
 	if a.hasLunatic() {
-		all = append(all, a.lunaticCandidate())
+		all = append(all, a.lunaticCandidate(lunaticKind, "compete.wasm"))
 	}
 	return all
 }
 
-// takeWork reads "works TOKEN TIME NAME NODE". `application lead` and `work` omit the last two.
+// takeWork reads "EVENT TOKEN TIME NAME NODE". `application lead` and `work` omit the last two.
 func (a *applications) takeWork(c *candidate, from *process, line string) {
-	if c.kind == lunaticKind && strings.HasPrefix(line, "node ") {
+	isGuest := c.kind == lunaticKind || c.kind == lunaticReporter
+	if isGuest && strings.HasPrefix(line, "node ") {
 		return
 	}
 	t := &turn{Name: appName, Kind: c.kind, Lockless: c.lockless, process: from}
-	n, err := fmt.Sscanf(line, "works %d %d %s %d", &t.Token, &t.To, &t.Name, &t.Node)
-	if n != 2 && err != nil {
+	var event string
+	n, err := fmt.Sscanf(line, "%s %d %d %s %d", &event, &t.Token, &t.To, &t.Name, &t.Node)
+	if n != 3 && err != nil {
 		a.run.find("application", "%s: %q: %v", c.kind, line, err)
 		return
 	}
-	if c.kind == lunaticKind {
+	if isGuest {
 		t.To -= dayAtBoot
 	}
 	t.To -= a.origin
 	t.From = t.To
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	a.noteEvent(event, t)
+	if event != "works" {
+		return
+	}
 	for i := len(a.Turns) - 1; i >= 0; i-- {
 		if known := a.Turns[i]; known.process == from && known.Token == t.Token && known.Name == t.Name {
 			known.To = t.To

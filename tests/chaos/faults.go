@@ -179,6 +179,9 @@ func jump(n *nemesis, rng *rand.Rand) (string, func(), error) {
 	// Other faults may happen to this replica at the same time.
 	n.release(r)
 	offset := time.Duration(rng.Int63n(int64(48*time.Hour))) - 24*time.Hour
+	if n.run.o.locks && offset.Abs() < 2*time.Hour {
+		offset += 4 * time.Hour // hasTrueTimes needs a time outside of the run
+	}
 	if err := setClock(r.clock, offset); err != nil {
 		return "", nil, err
 	}

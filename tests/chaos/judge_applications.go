@@ -24,6 +24,7 @@ func judgeApplications(v *verdict, ops []*op, a *applications) {
 		return
 	}
 	a.judgeTurns(v)
+	a.judgeRecords(v)
 	if a.MayBeLate {
 		return
 	}

@@ -71,7 +71,7 @@ func (a *applications) missing() (missing, lockless []string) {
 	defer a.mu.Unlock()
 	led := map[string]bool{}
 	for _, t := range a.Turns {
-		if t.Name != steeredName && (t.Lockless || t.From > a.healed) {
+		if isLockName(t.Name) && (t.Lockless || t.From > a.healed) {
 			led[t.Kind] = true
 		}
 	}
@@ -95,14 +95,19 @@ func (a *applications) missing() (missing, lockless []string) {
 	for _, what := range a.missingActions() {
 		missing = append(missing, string(what)+" by the operator")
 	}
+	if a.hasReportedName() && len(missing) == 0 {
+		missing = a.judgeRecords(&verdict{}).missing(a.reporting)
+	}
 	return missing, lockless
 }
+
+func isLockName(name string) bool { return name != steeredName && name != reportedName }
 
 // missingActions returns those that have not succeeded yet. To be called with mu held.
 func (a *applications) missingActions() []action {
 	seen := map[action]bool{}
 	for _, d := range a.Deeds {
-		if d.Done != forever && d.Name != steeredName {
+		if d.Done != forever && isLockName(d.Name) {
 			seen[d.Action] = true
 		}
 	}
@@ -125,5 +130,5 @@ func (a *applications) summary() string {
 		deeds[string(d.Action)]++
 	}
 	return fmt.Sprintf(" turns=%d%s deeds=%d%s", len(a.Turns), listCounts(turns), len(a.Deeds),
-		listCounts(deeds))
+		listCounts(deeds)) + a.judgeRecords(&verdict{}).summary()
 }

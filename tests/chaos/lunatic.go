@@ -12,7 +12,8 @@ import (
 
 const (
 	lunaticKind       = "lunatic-lead"
-	lunaticCannotJoin = 1 // exit status
+	lunaticReporter   = "lunatic-reporter" // a second node, for reportedName
+	lunaticCannotJoin = 1                  // exit status
 	proxyPort         = 3030
 	proxyReplicas     = 3
 )
@@ -52,10 +53,10 @@ func (a *applications) lunaticProxy() service {
 	return service{words: fixed(words...), take: func(*process, string) {}}
 }
 
-func (a *applications) lunaticCandidate() *candidate {
+func (a *applications) lunaticCandidate(kind, guest string) *candidate {
 	dir := a.run.o.candidates
 	words := fixed("env", fmt.Sprint("CALLSIGN_LEASE_MS=", leadTTL.Milliseconds()),
 		filepath.Join(dir, "lunatic"), "node", "http://"+a.run.lab.proxyAddress()+"/",
-		"--wasm", filepath.Join(dir, "compete.wasm"))
-	return &candidate{kind: lunaticKind, words: words, rest: restMax, outageStatus: lunaticCannotJoin}
+		"--wasm", filepath.Join(dir, guest))
+	return &candidate{kind: kind, words: words, rest: restMax, outageStatus: lunaticCannotJoin}
 }

@@ -30,7 +30,8 @@
 //	applications.go  real programs that lead, watch and keep a lease; candidates.go:
 //	              those that lead; operator.go: what is done to them
 //	locks.go      a run with only these candidates, of all clients; candidate/ has
-//	              the programs in Go and Python; lunatic.go: a real node
+//	              their programs; lunatic.go: a real node; records.go: what the
+//	              cluster remembers of them
 //	values.go     a run with holders that write checkpoints, also after a freeze
 //	gateways.go   a run with gateways for Consul's API; keys*.go: their clients
 //	history.go    the operations of all clients

@@ -31,7 +31,9 @@ func (a *applications) newSteerer() *operator {
 	return o
 }
 
-func (o *operator) isInChargeOf(name string) bool { return o.isSteerer == (name == steeredName) }
+func (o *operator) isInChargeOf(name string) bool {
+	return name != reportedName && o.isSteerer == (name == steeredName)
+}
 
 // steer moves most holders, and pauses some, also while they move. After the faults, it only resumes.
 func (o *operator) steer(ctx context.Context) {

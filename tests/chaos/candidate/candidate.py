@@ -24,7 +24,23 @@ LONG_SHARE = 0.4
 PATIENCE_MAX = 3 * TTL
 REST_MAX = 1.5
 LOCKS_AT_ONCE = 2
+REPORTED_NAME = "reported"
+FAILURE_SHARE = 0.4
 EXIT_UNAVAILABLE = 4
+
+
+class PlannedError(Exception):
+    pass
+
+
+def say(event, name, node, token, now):
+    # In one piece, because another thread prints too.
+    sys.stdout.buffer.write(f"{event} {token} {int(now * 1e9)} {name} {node}\n".encode())
+    sys.stdout.buffer.flush()
+
+
+def announce(event, name, token):
+    say(event, name, 0, token, time.monotonic())
 
 
 def next_name(names):
@@ -34,7 +50,7 @@ def next_name(names):
 
 def work(name, node, token, holds):
     end = time.monotonic() + STEP + random.uniform(0, SHORT_TURN_MAX)
-    if random.random() < LONG_SHARE:
+    if name != REPORTED_NAME and random.random() < LONG_SHARE:
         end += LONG_TURN
     allowed = 0
     while (now := time.monotonic()) < end:
@@ -42,15 +58,27 @@ def work(name, node, token, holds):
             allowed = now + WIND_DOWN
         if now >= allowed:
             return
-        # In one piece, because another thread prints too.
-        sys.stdout.buffer.write(f"works {token} {int(now * 1e9)} {name} {node}\n".encode())
-        sys.stdout.buffer.flush()
+        say("works", name, node, token, now)
         time.sleep(STEP)
 
 
+def finish(name, leader):
+    if not leader.leading:
+        announce("stops", name, leader.token)
+    elif random.random() < FAILURE_SHARE:
+        announce("fails", name, leader.token)
+        raise PlannedError("secret")
+    else:
+        announce("succeeds", name, leader.token)
+
+
 def lead_once(client, name):
-    with client.lead(name, ttl=TTL, wait=random.uniform(0, PATIENCE_MAX)) as leader:
-        work(name, 0, leader.token, lambda: leader.leading)
+    patience = random.uniform(0, PATIENCE_MAX)
+    with contextlib.suppress(PlannedError), client.lead(name, ttl=TTL, wait=patience) as leader:
+        token = leader.token
+        work(name, 0, token, lambda: leader.leading)
+        finish(name, leader)
+    announce("left", name, token)
 
 
 def lead_forever(client, names):

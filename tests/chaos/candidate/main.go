@@ -4,9 +4,11 @@
 //	candidate lock NAME...   with Session.Lock, two at a time; not with the build tag "lockless"
 //	candidate http NAME...   with plain HTTP, as docs/locks.md describes
 //	candidate work NAME      one turn, as the command of `callsign run`
+//	candidate serve|hang|idle NAME FILE   the same with a health check; see checked.go
 //
-// Each line is "works TOKEN TIME NAME NODE", with the time in nanoseconds of CLOCK_MONOTONIC. NODE
-// is 0 if the node has no other lock. CALLSIGN_ENDPOINTS has the replicas.
+// Each line is "EVENT TOKEN TIME NAME NODE", with the time in nanoseconds of CLOCK_MONOTONIC. NODE
+// is 0 if the node has no other lock. CALLSIGN_ENDPOINTS has the replicas. EVENT is "works" for each
+// step, then a conduct of ../records.go, and "left" when Lead has returned.
 package main
 
 import (
@@ -41,20 +43,34 @@ const (
 	patienceMax  = 3 * ttl // then the candidate cancels its request
 	restMax      = 1500 * time.Millisecond
 
+	reportedName   = "reported" // has only short turns
+	failurePercent = 40
+	cancelPercent  = 20
+
 	exitUnavailable = 4
+	exitPlanned     = 9
 )
+
+type plannedError struct{}
+
+func (plannedError) Error() string { return "secret" }
 
 var modes = map[string]func(names []string) error{
 	"lead": leadForever, "http": competeOverHTTP, "work": workAsCommand,
+	"serve": serve, "hang": hang, "idle": idle,
 }
 
 func main() {
 	log.SetFlags(log.Lmicroseconds)
 	if len(os.Args) < 3 || modes[os.Args[1]] == nil {
-		log.Fatal("usage: candidate lead|lock|http|work NAME...")
+		log.Fatal("usage: candidate lead|lock|http|work NAME... | serve|hang|idle NAME FILE")
 	}
 	rand.Seed(time.Now().UnixNano())
-	if err := modes[os.Args[1]](os.Args[2:]); err != nil {
+	err := modes[os.Args[1]](os.Args[2:])
+	if errors.Is(err, plannedError{}) {
+		os.Exit(exitPlanned)
+	}
+	if err != nil {
 		log.Fatalf("candidate %s: %v", os.Args[1], err)
 	}
 }
@@ -74,11 +90,27 @@ func monotonic() time.Duration {
 	return time.Duration(t.Nano())
 }
 
+func say(event, name string, node, token uint64, at time.Duration) {
+	fmt.Println(event, token, int64(at), name, node)
+}
+
+func announce(event, name string, token uint64) { say(event, name, 0, token, monotonic()) }
+
+// finish chooses the result of a turn.
+func finish(name string, token uint64) error {
+	if rand.Intn(100) < failurePercent {
+		announce("fails", name, token)
+		return plannedError{}
+	}
+	announce("succeeds", name, token)
+	return nil
+}
+
 // work takes one turn. It reads the clock before each check, so a pause cannot make it print a time
 // at which it had no right to work.
 func work(name string, node, token uint64, holds func() bool) {
 	end := monotonic() + step + upTo(shortTurnMax)
-	if rand.Intn(100) < longPercent {
+	if name != reportedName && rand.Intn(100) < longPercent {
 		end += longTurn
 	}
 	var allowed time.Duration
@@ -89,7 +121,7 @@ func work(name string, node, token uint64, holds func() bool) {
 		if now >= allowed {
 			return
 		}
-		fmt.Println("works", token, int64(now), name, node)
+		say("works", name, node, token, now)
 		time.Sleep(step)
 	}
 }
@@ -97,12 +129,16 @@ func work(name string, node, token uint64, holds func() bool) {
 // workAsCommand ignores SIGTERM, so `callsign run` has to kill it in time.
 func workAsCommand(names []string) error {
 	signal.Ignore(syscall.SIGTERM)
+	work(names[0], 0, commandToken(), func() bool { return true })
+	return finish(names[0], commandToken())
+}
+
+func commandToken() uint64 {
 	token, err := strconv.ParseUint(os.Getenv("CALLSIGN_REVISION"), 10, 64)
 	if err != nil {
-		return err
+		log.Fatal(err)
 	}
-	work(names[0], 0, token, func() bool { return true })
-	return nil
+	return token
 }
 
 func newClient() (*callsign.Client, error) {
@@ -121,7 +157,7 @@ func leadForever(names []string) error {
 	for {
 		err := leadOnce(c, nextName(names))
 		expected := errors.Is(err, context.Canceled) || errors.Is(err, callsign.ErrLeadershipLost)
-		if err != nil && !expected {
+		if err != nil && !expected && !errors.Is(err, plannedError{}) {
 			return err
 		}
 	}
@@ -132,10 +168,25 @@ func leadOnce(c *callsign.Client, name string) error {
 	defer cancel()
 	patience := time.AfterFunc(upTo(patienceMax), cancel)
 	defer patience.Stop()
+	var led uint64
 	lead := func(leading context.Context, token uint64) error {
-		patience.Stop()
+		led = token
+		isCancelled := !patience.Stop()
 		work(name, 0, token, func() bool { return leading.Err() == nil })
-		return nil
+		if isCancelled || rand.Intn(100) < cancelPercent {
+			announce("cancels", name, token)
+			cancel()
+			return ctx.Err()
+		}
+		if leading.Err() != nil {
+			announce("stops", name, token)
+			return nil
+		}
+		return finish(name, token)
 	}
-	return c.Lead(ctx, name, callsign.LeadOptions{TTL: ttl}, lead)
+	err := c.Lead(ctx, name, callsign.LeadOptions{TTL: ttl}, lead)
+	if led != 0 {
+		announce("left", name, led)
+	}
+	return err
 }
