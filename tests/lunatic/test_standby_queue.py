@@ -79,6 +79,26 @@ def test_an_operator_moves_and_pauses_a_singleton(cluster, new_hosts):
     assert [node("ask job") for node in nodes] == ["0"] * 3
     holders = cluster[1].ask("GET", f"/api/history?{JOB}").json()["holders"]
     assert [one.get("cause") for one in holders] == ["moved"] * 3 + ["paused", None]
+    assert [one.get("outcome") for one in holders] == ["stopped"] * 4 + [None]
+
+
+def test_the_history_tells_a_crash_from_a_shutdown(cluster, new_hosts):
+    a, b, c = new_hosts("abc", "supervise-as-parent", **ENDLESS_LEASE)
+    first = a("lookup job")
+    a(f"id-kill {process(first)}")
+    wait_for_other(a, "job", first)
+    assert a("ask job") == "0"
+    a.terminate()
+    wait_for_holder(cluster, b)
+    assert b("ask job") == "0"
+    assert b("shutdown-parent -") == "done"
+    wait_for_holder(cluster, c)
+    holders = cluster[1].ask("GET", f"/api/history?{JOB}").json()["holders"]
+    assert [(one["host"], one.get("outcome"), one.get("reason")) for one in holders] == [
+        ("host-a", "failed", "process died"), ("host-a", "stopped", None),
+        ("host-b", "stopped", None), ("host-c", None, None)]
+    assert [one["cause"] for one in holders[1:3]] == ["released"] * 2
+    assert all("gap_ms" in one for one in holders[2:])
 
 
 def test_lookups_find_a_process_during_moves(cluster, new_hosts):

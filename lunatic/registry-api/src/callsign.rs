@@ -19,6 +19,7 @@ use tokio::{sync::Semaphore, task::JoinSet, time::sleep};
 
 use crate::{
     attempts::{detached, Attempts, Outcome},
+    ending::Ending,
     members::Members,
     mirror::{Mirrors, Position},
     moves::{Era, Moves},
@@ -119,6 +120,7 @@ pub(crate) struct Request<'a> {
     pub wait: Duration,
     /// The request begins at the given endpoint if the node has left that for this long.
     pub return_after: Option<Duration>,
+    pub ending: Option<Ending>,
 }
 
 impl Callsign {
@@ -516,7 +518,10 @@ impl Callsign {
 
     pub(crate) fn request(&self, route: &Route, request: &Request<'_>) -> RequestBuilder {
         let builder = route.request(request.method.clone(), request.path).query(&request.query);
-        let builder = self.credentials.add_to(builder);
+        let mut builder = self.credentials.add_to(builder);
+        if let Some(ending) = request.ending {
+            builder = ending.add_to(builder);
+        }
         match &request.body {
             Some(body) => builder.header(CONTENT_TYPE, "application/json").body(body.to_string()),
             None => builder,
@@ -532,7 +537,15 @@ impl Credentials {
 
 impl<'a> Request<'a> {
     pub fn new(method: Method, path: &'a str, query: Vec<(&'a str, String)>) -> Self {
-        Self { method, path, query, body: None, wait: Duration::ZERO, return_after: None }
+        Self {
+            method,
+            path,
+            query,
+            body: None,
+            wait: Duration::ZERO,
+            return_after: None,
+            ending: None,
+        }
     }
 
     pub fn put(env: u64, name: &str, holder: Holder) -> Self {

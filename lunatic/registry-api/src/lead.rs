@@ -23,12 +23,16 @@ use crate::{
     attempts::{ATTEMPT, PAUSE_MAX},
     bid::Candidate,
     callsign::{holder, number, Answer, Callsign, Request, PATIENCE},
+    ending::Outcome,
     lease::{is_lease_over, is_node_gone, now, Lease, Summary, Tenure},
     tickets::{Acquired, Item, List, State, Tickets},
 };
 
 /// How often the deadlines are checked. Timers stand still while the machine is suspended.
 const TICK: Duration = Duration::from_millis(200);
+
+/// How long another way to free a name waits for the releases that say how their work ended.
+const ENDING_WAIT: Duration = Duration::from_millis(500);
 
 /// Refusals of an acquire that pass.
 const PASSING: [&str; 5] =
@@ -40,6 +44,8 @@ pub struct Locks {
     tickets: Mutex<Tickets>,
     /// There may be something to send.
     changed: Notify,
+    /// A request with acquires or releases was answered.
+    answered: Notify,
     /// Where the next changes begin. It is locked during each request that changes `tickets`,
     /// except for the complete list of a proof.
     cursor: AsyncMutex<Option<u64>>,
@@ -90,6 +96,7 @@ impl Locks {
             node,
             tickets: Mutex::default(),
             changed: Notify::new(),
+            answered: Notify::new(),
             cursor: AsyncMutex::default(),
         }
     }
@@ -108,6 +115,42 @@ impl Locks {
     pub fn release(&self, candidate: &Candidate) {
         self.tickets().remove(candidate);
         self.changed.notify_one();
+    }
+
+    /// Records for the release how the work of a leader has ended, unless it had lost its lock.
+    pub fn note_end(&self, candidate: &Candidate, outcome: Outcome) {
+        self.tickets().note_end(candidate, outcome);
+    }
+
+    /// As `release`, but waits briefly for the response if the process has led.
+    pub async fn release_and_wait(&self, candidate: &Candidate) {
+        self.release(candidate);
+        let released = async {
+            loop {
+                let answered = self.answered.notified();
+                if !self.tickets().is_ending(candidate) {
+                    return;
+                }
+                answered.await;
+            }
+        };
+        let _ = timeout(ENDING_WAIT, released).await;
+    }
+
+    /// Releases the locks of a node that is about to leave, because the end of its lease cannot say
+    /// how each has ended. Call it when all processes have stopped.
+    pub async fn end_all(&self, callsign: &Callsign, outcome: Outcome) {
+        let has_endings = self.tickets().note_end_of_all(outcome);
+        if !has_endings || self.tickets().is_shared() {
+            return; // `prepare_to_leave` releases the tickets of a shared lease
+        }
+        self.release_all(callsign, ENDING_WAIT).await;
+    }
+
+    async fn release_all(&self, callsign: &Callsign, limit: Duration) {
+        self.tickets().remove_all();
+        let releases = async { while self.send_next(callsign).await {} };
+        let _ = timeout(limit, releases).await;
     }
 
     /// Does the work of all candidates. `Callsign::keep_lease` must run too. Never returns.
@@ -137,9 +180,7 @@ impl Locks {
         if !self.tickets().is_shared() {
             return true;
         }
-        self.tickets().remove_all();
-        let releases = async { while self.send_next(callsign).await {} };
-        let _ = timeout(ATTEMPT, releases).await;
+        self.release_all(callsign, ATTEMPT).await;
         false
     }
 
@@ -316,6 +357,7 @@ impl Locks {
             let part = &items[..count];
             let request = Request {
                 body: Some(request_body(self.node, part)),
+                ending: self.tickets().ending_of(part),
                 ..Request::new(Method::POST, "locks", vec![])
             };
             let answer = match callsign.ask_if_supported(&request, PATIENCE).await {
@@ -343,6 +385,8 @@ impl Locks {
             Item::Release(..) => None,
         });
         let mut tickets = self.tickets();
+        tickets.forget_endings(items);
+        self.answered.notify_waiters();
         if answer.status.is_success() {
             tickets.on_accepted(items);
         }

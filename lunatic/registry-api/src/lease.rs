@@ -118,6 +118,11 @@ impl Lease {
         Ok(Self { ttl, renew, poll_until, begin: sent + ttl / 2, stop: sent + ttl - ttl / 10 })
     }
 
+    /// When its heartbeat was sent.
+    pub fn sent(&self) -> Duration {
+        self.begin - self.ttl / 2
+    }
+
     /// For all attempts of one heartbeat. Silent attempts must not use up the lease, so new ones
     /// follow sooner as its end nears.
     fn patience(&self) -> Duration {

@@ -8,6 +8,7 @@
 mod attempts;
 pub mod bid;
 pub mod callsign;
+pub mod ending;
 pub mod events;
 pub mod groups;
 mod hosts;

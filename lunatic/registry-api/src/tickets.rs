@@ -26,11 +26,14 @@ use tokio::sync::watch;
 use crate::{
     attempts::PAUSE_MAX,
     bid::Candidate,
+    ending::{Ending, Outcome},
     lease::{now, Beat, Lease, Summary},
 };
 
 /// Of one request.
 const ITEMS_MAX: usize = 128;
+/// If more leaders wait for their release, those that ended alike share a request.
+const SINGLES_MAX: usize = 32;
 const TOKENS_MODULUS: u64 = 1 << 53;
 
 /// What has become of a candidate.
@@ -51,6 +54,15 @@ pub enum Loss {
     Removed,
     LeaseEnded,
     NoProof,
+}
+
+impl Loss {
+    pub fn outcome(self) -> Outcome {
+        match self {
+            Self::Removed => Outcome::Stopped,
+            Self::LeaseEnded | Self::NoProof => Outcome::LeaseNotRenewed,
+        }
+    }
 }
 
 impl fmt::Display for Loss {
@@ -111,6 +123,7 @@ struct Ticket {
     entered: Duration,
     changed: Duration,
     proof: Option<Lease>,
+    ending: Option<Ending>,
     turn: watch::Sender<Option<Turn>>,
 }
 
@@ -125,6 +138,8 @@ pub(crate) struct Tickets {
     /// The cluster has carried out a request for locks, so a late copy may follow.
     is_in_use: bool,
     releases: HashMap<Candidate, Option<u64>>,
+    /// Of former leaders, with their tokens, until their release is answered.
+    endings: HashMap<Candidate, (u64, Ending)>,
     acquires: VecDeque<Candidate>,
     paused: Vec<Candidate>,
     /// When the paused acquires are sent.
@@ -153,8 +168,24 @@ impl Ticket {
     }
 
     fn tell(&mut self, stage: Stage, turn: Turn) {
+        if let Turn::Lost(loss) = turn {
+            self.note_end(loss.outcome());
+        }
         self.set(stage);
         self.turn.send_replace(Some(turn));
+    }
+
+    /// The first ending stays. A leader's ticket has not changed since its work began.
+    fn note_end(&mut self, outcome: Outcome) {
+        if !matches!(self.stage, Stage::Leading(_)) {
+            return;
+        }
+        let ended = match outcome {
+            // The node may have been suspended since its last proof.
+            Outcome::LeaseNotRenewed => self.proof.map_or(self.changed, |lease| lease.sent()),
+            _ => now(),
+        };
+        self.ending.get_or_insert(Ending { outcome, duration: ended.saturating_sub(self.changed) });
     }
 
     /// Whether the cluster has it, as far as this node knows.
@@ -197,14 +228,52 @@ impl Tickets {
         self.processes = Some((lowest.min(process), highest.max(process)));
         let (turn, told) = watch::channel(None);
         let entered = now();
-        let ticket = Ticket { stage: Stage::Unsent, entered, changed: entered, proof: None, turn };
+        let ticket = Ticket {
+            stage: Stage::Unsent,
+            entered,
+            changed: entered,
+            proof: None,
+            ending: None,
+            turn,
+        };
         self.all.insert(candidate.clone(), ticket);
         self.acquires.push_back(candidate.clone());
         told
     }
 
+    pub fn note_end(&mut self, candidate: &Candidate, outcome: Outcome) {
+        if let Some(ticket) = self.all.get_mut(candidate) {
+            ticket.note_end(outcome);
+        }
+    }
+
+    /// Returns whether there is an ending to send. All processes must have stopped.
+    pub fn note_end_of_all(&mut self, outcome: Outcome) -> bool {
+        self.all.values_mut().for_each(|ticket| ticket.note_end(outcome));
+        // A request that was in flight has stopped with them.
+        for (candidate, (token, _)) in &self.endings {
+            self.releases.insert(candidate.clone(), Some(*token));
+        }
+        !self.endings.is_empty() || self.all.values().any(|ticket| ticket.ending.is_some())
+    }
+
+    /// Whether the release of this former leader is not answered yet.
+    pub fn is_ending(&self, candidate: &Candidate) -> bool {
+        self.endings.contains_key(candidate)
+    }
+
+    /// For a request with items of one call of `take_items`.
+    pub fn ending_of(&self, items: &[Item]) -> Option<Ending> {
+        let endings = items.iter().map(|item| match item {
+            Item::Release(candidate, _) => self.endings.get(candidate).map(|(_, ending)| *ending),
+            Item::Acquire(_) => None,
+        });
+        endings.collect::<Option<Vec<_>>>()?.into_iter().min_by_key(|ending| ending.duration)
+    }
+
     /// Queues a release. The process must have ended.
     pub fn remove(&mut self, candidate: &Candidate) {
+        self.note_end(candidate, Outcome::Stopped);
         let Some(ticket) = self.all.remove(candidate) else { return };
         if let Some(state) = ticket.state() {
             self.passive.insert(candidate.clone(), state);
@@ -215,6 +284,9 @@ impl Tickets {
             // The release would be refused too. The next proof finds a ticket, if there is one.
             Stage::Refused => return,
         };
+        if let Some(ended) = token.zip(ticket.ending) {
+            self.endings.insert(candidate.clone(), ended);
+        }
         self.releases.insert(candidate.clone(), token);
     }
 
@@ -238,9 +310,12 @@ impl Tickets {
             self.acquires.extend(paused);
         }
         let mut items = Vec::new();
-        for candidate in self.releases.keys().take(ITEMS_MAX).cloned().collect::<Vec<_>>() {
+        for candidate in self.next_releases() {
             let token = self.releases.remove(&candidate).flatten();
             items.push(Item::Release(candidate, token));
+        }
+        if !self.releases.is_empty() || self.ending_of(&items).is_some() {
+            return items;
         }
         while items.len() < ITEMS_MAX {
             let Some(candidate) = self.acquires.pop_front() else { break };
@@ -249,6 +324,31 @@ impl Tickets {
             items.push(Item::Acquire(candidate));
         }
         items
+    }
+
+    /// Releases that can share their headers. Waiters go first, so that none is granted the lock.
+    fn next_releases(&self) -> Vec<Candidate> {
+        let outcome_of =
+            |candidate: &Candidate| self.endings.get(candidate).map(|(_, ending)| ending.outcome);
+        let with = |outcome, count| -> Vec<Candidate> {
+            let alike = self.releases.keys().filter(|candidate| outcome_of(candidate) == outcome);
+            alike.take(count).cloned().collect()
+        };
+        let waiters = with(None, ITEMS_MAX);
+        if !waiters.is_empty() {
+            return waiters;
+        }
+        let count = if self.releases.len() > SINGLES_MAX { ITEMS_MAX } else { 1 };
+        with(self.releases.keys().find_map(outcome_of), count)
+    }
+
+    /// The cluster has carried out or refused these items.
+    pub fn forget_endings(&mut self, items: &[Item]) {
+        for item in items {
+            if let Item::Release(candidate, _) = item {
+                self.endings.remove(candidate);
+            }
+        }
     }
 
     /// Takes back the items of a request whose outcome is unknown.
@@ -352,6 +452,7 @@ impl Tickets {
     pub fn on_move(&mut self) {
         self.beat = None;
         self.passive.clear();
+        self.endings.clear();
         self.acquires.clear();
         self.paused.clear();
         for candidate in self.candidates(|_| true) {

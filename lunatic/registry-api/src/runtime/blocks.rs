@@ -11,7 +11,7 @@ use tokio::{sync::oneshot, time::sleep};
 use wasmtime::{Caller, Linker};
 
 use super::{
-    ends::{ended, runs},
+    ends::{ended, observe, runs},
     functions::{read_text, reply, write_bytes, write_holder, Reply, State},
     local::{Local, LOCAL_PAUSE},
     names::Names,
@@ -173,13 +173,14 @@ async fn lead_shared(
     };
     match turn {
         Turn::Leads(token) => {
+            let observed = observe(&environment, process);
             let _ = begins.send(Ok(token));
             if entrant.is_repeated {
                 return; // the task of the first call ends the process and the lock
             }
             tokio::select! {
                 loss = entrant.lost() => kill(loss).await,
-                () = ended(&environment, process) => {}
+                end = observed => locks.note_end(&candidate, end.outcome()),
             }
         }
         Turn::Lost(loss) => kill(loss).await,

@@ -12,6 +12,8 @@ use lunatic_process::{env::Environment, DeathReason, Process, Signal};
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 
+use crate::ending::Outcome;
+
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum End {
     Normal,
@@ -20,6 +22,15 @@ pub(crate) enum End {
     Absent,
     /// The process is on a node that has left, or cannot be reached. It may still run.
     Disconnected,
+}
+
+impl End {
+    pub fn outcome(self) -> Outcome {
+        match self {
+            Self::Failure => Outcome::ProcessFailed,
+            Self::Normal | Self::Absent | Self::Disconnected => Outcome::Stopped,
+        }
+    }
 }
 
 /// One direction of a link, because lunatic tells monitors no reason. A process drops the links that

@@ -14,7 +14,7 @@ use lunatic_process::env::Environment;
 use tokio::{sync::watch, time::sleep};
 
 use super::{
-    ends::{ended, runs},
+    ends::{observe, runs},
     node::Node,
     singleton,
     supervisors::Supervisors,
@@ -189,18 +189,21 @@ impl Keeper {
         mut replaced: watch::Receiver<()>,
     ) {
         let over = async {
-            ended(&kept.environment, kept.process).await;
+            let end = observe(&kept.environment, kept.process).await;
             if let Some(supervisor) = kept.supervisor() {
                 self.wait_for_restart(key.0, supervisor).await;
             }
-            self.turns.take(&key).await
+            (end, self.turns.take(&key).await)
         };
-        let turn = tokio::select! {
+        let (end, turn) = tokio::select! {
             biased;
             _ = replaced.changed() => return,
-            turn = over => turn,
+            over = over => over,
         };
         // On the heap, because most of these tasks only wait, and there may be very many.
+        if self.get(&key).is_some_and(|current| current.guard == Guard::Locked) {
+            Box::pin(singleton::release(node, &key, &kept, end.outcome())).await;
+        }
         Box::pin(self.remove_entry(node, &turn, kept.process)).await;
     }
 

@@ -16,7 +16,7 @@ use tokio::{
 };
 
 use super::{
-    ends::ended,
+    ends::{ended, observe},
     keeper::{Guard, Kept},
     node::Node,
     restore::restore,
@@ -28,6 +28,7 @@ use crate::{
     attempts::PAUSE_MAX,
     bid::Candidate,
     callsign::{holder, number, Holder},
+    ending::Outcome,
     events::Bookmark,
     lead::{Loss, Turn},
     lease::{is_same_history, now},
@@ -55,8 +56,7 @@ async fn hold_lock(
     mut record: watch::Receiver<()>,
     begins: oneshot::Sender<Result<bool>>,
 ) {
-    let process = Holder { node: node.id, process: kept.process };
-    let candidate = Candidate { env: key.0, name: key.1.clone(), process };
+    let candidate = candidate_of(node, &key, &kept);
     let locks = node.locks();
     let mut entrant = locks.enter(&candidate);
     let turn = tokio::select! {
@@ -79,10 +79,14 @@ async fn hold_lock(
         let _ = begins.send(may_begin);
         return;
     }
+    let observed = observe(&kept.environment, kept.process);
     let _ = begins.send(may_begin);
     let loss = tokio::select! {
         loss = entrant.lost() => Some(loss),
-        () = ended(&kept.environment, kept.process) => None,
+        end = observed => {
+            locks.note_end(&candidate, end.outcome());
+            None
+        }
     };
     if let Some(loss) = loss {
         stop(node, &key, &kept, loss);
@@ -94,6 +98,19 @@ async fn hold_lock(
         let _ = record.changed().await;
     }
     locks.release(&candidate);
+}
+
+fn candidate_of(node: &Node, key: &Key, kept: &Kept) -> Candidate {
+    let process = Holder { node: node.id, process: kept.process };
+    Candidate { env: key.0, name: key.1.clone(), process }
+}
+
+/// Call it before the entry of an ended process is removed. Otherwise the history would say that
+/// its lock was taken away.
+pub(crate) async fn release(node: &'static Node, key: &Key, kept: &Kept, outcome: Outcome) {
+    let candidate = candidate_of(node, key, kept);
+    node.locks().note_end(&candidate, outcome);
+    node.locks().release_and_wait(&candidate).await;
 }
 
 /// False: the process has lost the name.
@@ -119,6 +136,10 @@ pub(crate) fn stop(node: &'static Node, key: &Key, kept: &Kept, loss: Loss) {
     }
     if kept.supervisor().is_some() {
         expect_restart(node, key.clone());
+    }
+    if kept.guard == Guard::Locked {
+        // The ticket may learn of the loss only after the kill, which is no crash.
+        node.locks().note_end(&candidate_of(node, key, kept), loss.outcome());
     }
     kept.environment.send(kept.process, Signal::Kill);
     log::error!("the singleton '{}' is killed: {loss}", written(node, key));

@@ -14,7 +14,7 @@ use signal_hook::{
 };
 use tokio::runtime::{Builder, Handle};
 
-use crate::{callsign::Callsign, lead::Locks};
+use crate::{callsign::Callsign, ending::Outcome, lead::Locks};
 
 /// For all threads to stop. One may be busy with compiling a module.
 const HALT: Duration = Duration::from_secs(2);
@@ -30,6 +30,8 @@ pub(crate) fn on_signals(callsign: Callsign, locks: &'static Locks) -> Result<()
     thread::Builder::new().name("stop".into()).spawn(move || {
         let signal = signals.forever().next();
         halt(&guests);
+        let outcome = if signal.is_some() { Outcome::Stopped } else { Outcome::NodeFailed };
+        own.block_on(locks.end_all(&callsign, outcome));
         if let Err(error) = own.block_on(leave(&callsign, locks)) {
             log::error!("the names of this node stay until its lease ends: {error:#}");
         }

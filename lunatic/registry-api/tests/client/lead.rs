@@ -9,6 +9,7 @@ use std::{
 use lunatic_registry_api::{
     bid::Candidate,
     callsign::{Callsign, Holder},
+    ending::Outcome,
     lead::{Entrant, Locks, Loss, Turn},
     lease::Tenure,
 };
@@ -172,6 +173,33 @@ async fn wait_for_ticket(replica: &Replica, node: u64, process: u64, state: &str
         ticket["node_id"] == node && ticket["process_id"] == process && ticket["state"] == state
     };
     eventually(async || tickets(replica).await.iter().any(fits)).await;
+}
+
+#[tokio::test]
+async fn leaders_that_end_together_report_their_own_outcomes() {
+    let replica = Replica::start("outcomes");
+    let node = Node::start(&replica, 3).await;
+    for count in [3, 40] {
+        let candidates: Vec<_> =
+            (0..count).map(|n| node.candidate(&format!("{count}-{n}"), 1)).collect();
+        for candidate in &candidates {
+            leads(&mut node.locks.enter(candidate)).await;
+            node.locks.enter(&node.candidate(&candidate.name, 2)); // a waiter begins the record
+        }
+        eventually(async || count_waiting(&replica, 3).await == count).await;
+        for candidate in candidates.iter().step_by(2) {
+            node.locks.note_end(candidate, Outcome::ProcessFailed);
+        }
+        candidates.iter().for_each(|candidate| node.locks.release(candidate));
+        eventually(async || count_waiting(&replica, 3).await == 0).await;
+        for (candidate, outcome) in candidates.iter().zip(["failed", "stopped"].iter().cycle()) {
+            let url =
+                format!("http://127.0.0.1:{}/api/history?name={}", replica.port, candidate.name);
+            let body = reqwest::get(url).await.unwrap().bytes().await.unwrap();
+            let history: Value = serde_json::from_slice(&body).unwrap();
+            assert_eq!(history["holders"][0]["outcome"], *outcome);
+        }
+    }
 }
 
 #[tokio::test]
