@@ -404,11 +404,13 @@ static void on_status(struct cli_job *j, int status)
     record_exit(j);
     take_terminal(j);
     begin_stop(j);
-    /* In mixed mode, no process is left that would tell the workers to exit. */
+    /* In mixed mode, no process is left that would tell the rest to exit. They get SIGTERM, because
+     * the stop signal is that of the command. */
     if (j->o->is_kill_mode_mixed) {
         const uint64_t rest_end_ms = clock_now_ms() + MIXED_REST_MS;
 
         j->grace_end_ms = MIN(j->grace_end_ms, rest_end_ms);
+        reaper_send(&j->reaper, REAPER_SIGNAL, SIGTERM);
     }
 }
 

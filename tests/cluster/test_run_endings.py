@@ -82,6 +82,13 @@ def test_a_job_whose_background_work_is_killed_has_failed(shared, name, mode):
         ("failed", "exit status 0, then a remaining process had to be killed")]
 
 
+def test_a_helper_that_ends_on_request_is_no_failure(shared, name):
+    done = run(shared[1], name, "--kill-mode", "mixed", "--stop-signal", "QUIT", "--",
+               "sh", "-c", "sleep 600 &")
+    assert (done.returncode, done.stderr) == (DONE, "")
+    assert endings(shared[2], name) == [("succeeded", "exit status 0")]
+
+
 def test_each_start_has_its_own_ending(shared, name):
     with service(shared[1], name, SERVICE) as process:
         process.stdout.readline()
