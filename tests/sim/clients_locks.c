@@ -449,6 +449,7 @@ void clients_locks_fill_some_steering(struct client_call *c)
     if (chance < 20) {
         clients_locks_fill_steering(c, name, SINGLETON_PAUSE);
         c->request.command.steering.text = choose_text(w);
+        c->request.command.steering.is_exclusive = chance < 5;
     } else if (chance < 75 && model_steering_find_paused(&w->history, &name)) {
         clients_locks_fill_steering(c, name, SINGLETON_RESUME);
     } else {

@@ -325,7 +325,7 @@ static void grant(struct history *h, struct model_lock *t, uint64_t revision)
     t->owner.revision = revision;
     model_change(h, t->name, (struct history_change){revision, true, t->owner});
     model_claims_end_all(&h->claims, &name);
-    model_singletons_granted(h, t);
+    model_singletons_granted(h, t, t == chosen);
     holders_granted(h->world, t->name, &t->owner);
 }
 
@@ -630,6 +630,8 @@ struct verdict model_locks_apply(struct history *h, const struct command *c)
         v.removed = model_singletons_forget(h, model_name(h, c));
     } else if (c->op == COMMAND_LOCKS_REPORT) {
         v.removed = model_reports_apply(h, c);
+    } else if (c->op == COMMAND_LOCKS_HEARD) {
+        model_singletons_heard(h, c);
     } else if (c->op == COMMAND_LOCKS_STEER) {
         v = model_steering_apply(h, c);
     } else if (c->op == COMMAND_LOCKS_END) {

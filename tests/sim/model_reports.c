@@ -105,7 +105,8 @@ static bool has_failed_soon(const struct model_holder *m)
     const bool is_brief = m->start_ms <= m->end_ms && m->end_ms <= m->start_ms + SHORT_FAILURE_MS;
     const bool has_never_worked = m->is_checked && m->begun_ms == 0;
 
-    if (m->loss.cause != SINGLETON_RELEASED && !has_lost_lease(m)) {
+    if (m->loss.cause != SINGLETON_RELEASED && m->loss.cause != SINGLETON_REPLACED &&
+        !has_lost_lease(m)) {
         return false;
     }
     return is_bad(m) && !m->held_before && (is_brief || has_never_worked);

@@ -171,7 +171,20 @@ void model_singletons_enable(struct history *h)
     }
 }
 
-void model_singletons_granted(struct history *h, const struct model_lock *t)
+static void await_after_move(struct history *h, const struct model_lock *t, bool was_chosen)
+{
+    struct model_singleton *s = &h->names[t->name].singleton;
+    struct model_holder *m = &s->holders[s->count - 1];
+    const bool follows_move =
+        s->count > 1 && s->holders[s->count - 2].loss.cause == SINGLETON_MOVED;
+
+    if (h->singletons.has_reports && t->has_waited && !m->is_checked) {
+        m->is_awaited = was_chosen || follows_move;
+        h->world->seen[SEEN_SUCCESSOR_AWAITED] += m->is_awaited;
+    }
+}
+
+void model_singletons_granted(struct history *h, const struct model_lock *t, bool was_chosen)
 {
     const bool qualifies = t->has_waited || node_of(h, t)->leads;
 
@@ -183,6 +196,7 @@ void model_singletons_granted(struct history *h, const struct model_lock *t)
     }
     if (h->names[t->name].singleton.exists) {
         append_holder(h, t, false);
+        await_after_move(h, t, was_chosen);
     } else {
         h->world->seen[SEEN_SINGLETON_NONE] += h->singletons.enabled;
     }
@@ -370,7 +384,6 @@ void model_singletons_report_late(struct history *h, size_t name, const struct c
     h->world->seen[SEEN_HOLDER_REPORTED_LATE]++;
     h->world->seen[SEEN_HOLDER_DELETED_LATE] += op->op == COMMAND_NODE_DOWN;
     m->report = k->report;
-    m->has_several_reasons |= m->folded > 0;
     note_result(h, &h->names[name].singleton, m);
 }
 
@@ -439,6 +452,23 @@ void model_singletons_report_deletion(struct history *h, const struct command *c
 
 /* --- Commands -------------------------------------------------------------------- */
 
+void model_singletons_heard(struct history *h, const struct command *c)
+{
+    for (size_t i = 0; i < h->locks.count; i++) {
+        const struct model_lock *t = &h->locks.rows[i];
+        struct model_holder *m = holder_of(h, t);
+
+        if (m == NULL || m->node_id != c->node_id || m->token > c->heard_revision) {
+            continue;
+        }
+        if (m->is_awaited && m->begun_ms == 0 && m->loss.cause == SINGLETON_NO_CAUSE) {
+            h->world->seen[SEEN_SUCCESSOR_HEARD]++;
+            m->begun_ms = h->singletons.time_ms;
+            recount_hold(h, t);
+        }
+    }
+}
+
 void model_singletons_steered(struct history *h, size_t name, const struct model_operation *op)
 {
     struct model_singleton *s = &h->names[name].singleton;
@@ -501,6 +531,15 @@ void model_singletons_restore(struct history *h)
     }
 }
 
+static bool needs_reports(const struct command *c)
+{
+    if (c->op == COMMAND_LOCKS_STEER) {
+        return c->steering.is_exclusive;
+    }
+    return c->op == COMMAND_LOCKS_REPORT || c->op == COMMAND_LOCKS_HEARD ||
+           c->context.report.has_worked;
+}
+
 void model_singletons_begin(struct history *h, const struct command *c)
 {
     struct model_singletons *k = &h->singletons;
@@ -512,8 +551,8 @@ void model_singletons_begin(struct history *h, const struct command *c)
     if (c->context.time_ms != 0) {
         k->time_ms = c->context.time_ms;
     }
-    if (!k->has_reports && (k->report.has_worked || c->op == COMMAND_LOCKS_REPORT)) {
-        world_fail(h->world, "the log has a report on work before its feature level");
+    if (!k->has_reports && needs_reports(c)) {
+        world_fail(h->world, "the log has a report or handover before its feature level");
     }
     if (!k->enabled && (model_singletons_is_given(&k->report) || c->context.silence_ms != 0 ||
                         c->op == COMMAND_LOCKS_FORGET || c->op == COMMAND_LOCKS_STEER)) {

@@ -48,7 +48,7 @@ struct model_holder {
 
     /* Only with FEATURE_REPORTS. */
     enum singleton_kind kind;
-    bool is_checked, has_several_hosts, has_several_reasons;
+    bool is_checked, is_awaited, has_several_hosts, has_several_reasons;
     uint64_t passes, folded;
     uint64_t first_start_ms, begun_ms, finished_ms;
 };
@@ -72,7 +72,7 @@ struct model_singleton {
 
 struct model_singletons {
     bool enabled;                  /* the cluster has FEATURE_SINGLETONS */
-    bool has_reports;              /* and FEATURE_REPORTS */
+    bool has_reports;              /* and FEATURE_REPORTS, with FEATURE_HANDOVERS */
     uint64_t time_ms;              /* the leader's wall clock */
     const struct command *command; /* borrowed while it is applied */
     uint64_t revision;             /* before that command */
@@ -95,7 +95,7 @@ void model_singletons_enable(struct history *h);
 void model_singletons_adopt(struct history *h, size_t name);
 
 /* What the present command does to a ticket. The first cause of a holder stays. */
-void model_singletons_granted(struct history *h, const struct model_lock *t);
+void model_singletons_granted(struct history *h, const struct model_lock *t, bool was_chosen);
 void model_singletons_lost(struct history *h, const struct model_lock *t,
                            enum singleton_cause cause);
 void model_singletons_stopped(struct history *h, const struct model_lock *t,
@@ -108,6 +108,8 @@ void model_singletons_ended(struct history *h, const struct model_lock *t);
 void model_singletons_report_late(struct history *h, size_t name, const struct command *op);
 void model_singletons_report_deletion(struct history *h, const struct command *c);
 
+/* Applies COMMAND_LOCKS_HEARD. No run has more awaited holders than one command covers. */
+void model_singletons_heard(struct history *h, const struct command *c);
 /* Adds a move, pause or resume to the record of the name. */
 void model_singletons_steered(struct history *h, size_t name, const struct model_operation *op);
 /* Applies COMMAND_LOCKS_FORGET. Returns the number of records that have changed. */

@@ -48,6 +48,7 @@ static void compare_work(const struct record_comparison *c, const struct singlet
 {
     expect(c, "kind", w->kind, m->kind);
     expect(c, "is_checked", w->is_checked, m->is_checked);
+    expect(c, "is_awaited", w->is_awaited, m->is_awaited);
     expect(c, "begun_ms", w->begun_ms, m->begun_ms);
     expect(c, "finished_ms", w->finished_ms, m->finished_ms);
     expect(c, "passes", w->passes, m->passes);

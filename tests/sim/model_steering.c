@@ -171,8 +171,14 @@ static enum err pause_name(const struct model_steering *s)
         h->world->seen[SEEN_PAUSED_CLAIMED] += model_claims_claimed(&h->claims, s->command);
         *p = (struct model_pause){
             .exists = true, .revision = h->revision + 1, .time_ms = op->time_ms, .by = op->by};
+    } else if (s->command->steering.is_exclusive) {
+        h->world->seen[SEEN_PAUSE_EXCLUDED]++;
+        return ERR_NAME_PAUSED;
     } else if (op->text == 0 || op->text == p->reason) {
         return ERR_OK;
+    } else if (h->singletons.has_reports) {
+        h->world->seen[SEEN_PAUSE_TAKEN_OVER] += p->by != op->by;
+        p->by = op->by;
     }
     p->reason = op->text;
     model_claims_end_all(&h->claims, s->command);

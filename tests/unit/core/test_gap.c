@@ -102,6 +102,19 @@ static void a_dead_standby_counts_into_the_next_gap(void **state)
     assert_int_equal(gap_of(h, 2), 3000);
 }
 
+static void a_grant_whose_work_never_began_ends_no_gap(void **state)
+{
+    struct singleton_holder *h = *state;
+
+    h[1].report = (struct singleton_report){.outcome = SINGLETON_STOPPED, .has_duration = true};
+    assert_int_equal(gap_of(h, 2), THIRD_MS - h[0].end_ms);
+    h[2].work.is_awaited = true;
+    h[2].loss.cause = SINGLETON_LEASE_EXPIRED;
+    assert_int_equal(gap_of(h, 2), UNKNOWN);
+    h[2].work.begun_ms = THIRD_MS + 1;
+    assert_int_equal(gap_of(h, 2), THIRD_MS + 1 - h[0].end_ms);
+}
+
 static void a_gap_without_evidence_is_unknown(void **state)
 {
     static const char hang[] = "the health check failed 3 times";
@@ -142,6 +155,7 @@ int main(void)
         cmocka_unit_test_setup(a_gap_covers_a_hang_a_failed_start_and_a_slow_one, set_up),
         cmocka_unit_test_setup(a_folded_row_counts_into_the_next_gap, set_up),
         cmocka_unit_test_setup(a_dead_standby_counts_into_the_next_gap, set_up),
+        cmocka_unit_test_setup(a_grant_whose_work_never_began_ends_no_gap, set_up),
         cmocka_unit_test_setup(a_gap_without_evidence_is_unknown, set_up),
         cmocka_unit_test_setup(a_gap_across_a_step_back_of_the_clock_is_unknown, set_up),
     };

@@ -1,9 +1,11 @@
 /*
- * What FEATURE_REPORTS adds to the records of singletons, and what they are like without it.
+ * What FEATURE_REPORTS and FEATURE_HANDOVERS add to singletons, and the level before them.
  * test_singletons.c covers backups.
  */
+#include "raft_fsm/locks/singletons.h"
 #include "raft_fsm/registry/registry_nodes.h"
 #include "raft_fsm/registry/registry_singletons.h"
+#include "raft_fsm/registry/registry_steering.h"
 #include "testlocks.h"
 
 /* The nodes, each on its own host. Only SERVICE has a health check, and only PLAIN has no kind. */
@@ -321,6 +323,20 @@ static void folded_expiries_take_a_late_report(void **state)
     assert_true(newest(s).report.has_worked);
 }
 
+static void restarts_by_a_supervisor_fold(void **state)
+{
+    struct scene *s = *state;
+
+    for (unsigned i = 0; i < 4; i++) {
+        acquire(s, JOB);
+        apply_with(s, testlocks_put("a", PLAIN, 2), nothing);
+        release(s, JOB, failure);
+        testlocks_remove(s->registry, "a");
+    }
+    assert_int_equal(newest(s).loss.cause, SINGLETON_REPLACED);
+    assert_int_equal(newest(s).work.folded, 2);
+}
+
 /* --- Clocks and levels ---------------------------------------------------------------- */
 
 static void results_keep_their_order_if_the_clock_steps_back(void **state)
@@ -401,6 +417,163 @@ static void the_lower_level_stores_no_time_of_work(void **state)
     expire(s, JOB);
     release(s, JOB, hang);
     assert_false(newest(s).report.has_worked);
+}
+
+/* --- Moves and pauses ----------------------------------------------------------------- */
+
+static void move_to(struct scene *s, uint64_t node_id)
+{
+    const uint64_t from = newest(s).node_id;
+
+    acquire(s, node_id);
+    apply_with(s, testlocks_steer(SINGLETON_MOVE, "a", ""), nothing);
+    release(s, from, nothing);
+}
+
+static void hear(struct scene *s, uint64_t node_id, uint64_t revision)
+{
+    const struct command c = {
+        .op = COMMAND_LOCKS_HEARD, .node_id = node_id, .heard_revision = revision};
+
+    apply_with(s, c, nothing);
+}
+
+static void reload(struct scene *s)
+{
+    struct registry *loaded = testlocks_reload(s->registry);
+
+    registry_free(s->registry);
+    s->registry = loaded;
+}
+
+static void a_successor_works_from_a_sign_of_life_after_its_grant(void **state)
+{
+    struct scene *s = *state;
+
+    acquire(s, JOB);
+    move_to(s, PLAIN);
+    reload(s);
+    hear(s, JOB, newest(s).token);
+    hear(s, PLAIN, newest(s).token - 1);
+    assert_true(registry_singletons_await(s->registry, PLAIN));
+    hear(s, PLAIN, newest(s).token);
+    assert_false(registry_singletons_await(s->registry, PLAIN));
+    assert_int_equal(newest(s).work.begun_ms, START_MS);
+}
+
+static void a_checked_or_removed_successor_is_not_awaited(void **state)
+{
+    struct scene *s = *state;
+
+    acquire(s, JOB);
+    move_to(s, SERVICE);
+    assert_false(registry_singletons_await(s->registry, SERVICE));
+    move_to(s, PLAIN);
+    pass_lock(s);
+    assert_true(registry_singletons_await(s->registry, PLAIN));
+    testlocks_remove(s->registry, "a");
+    assert_false(registry_singletons_await(s->registry, PLAIN));
+}
+
+static const struct singleton_pause *pause_of(const struct scene *s)
+{
+    return registry_steering_find_pause(s->registry, &(struct entry){1, "a", 1, {0}});
+}
+
+static struct command exclusive_pause(void)
+{
+    struct command c = testlocks_steer(SINGLETON_PAUSE, "a", "first");
+
+    c.steering.is_exclusive = true;
+    return c;
+}
+
+static void forget_environment(struct scene *s)
+{
+    apply_with(s, (struct command){.op = COMMAND_LOCKS_FORGET, .env_id = 1, .name = ""}, nothing);
+}
+
+static void a_pause_lasts_and_names_the_author_of_its_reason(void **state)
+{
+    const struct command exclusive = exclusive_pause();
+    struct scene *s = *state;
+    struct verdict v;
+
+    apply_with(s, exclusive, nothing);
+    registry_apply(s->registry, &exclusive, 1, &v);
+    assert_int_equal(v.err, ERR_NAME_PAUSED);
+    s->context.name = "ops";
+    apply_with(s, testlocks_steer(SINGLETON_PAUSE, "a", "second"), nothing);
+    forget_environment(s);
+    assert_non_null(pause_of(s));
+    assert_memory_equal(pause_of(s)->by.at, "ops", 3);
+}
+
+static void the_lower_level_moves_and_pauses_as_before(void **state)
+{
+    const struct command exclusive = exclusive_pause();
+    struct scene *s = *state;
+
+    acquire(s, JOB);
+    move_to(s, PLAIN);
+    assert_false(registry_singletons_await(s->registry, PLAIN));
+    assert_false(registry_permits(s->registry, &exclusive));
+    apply_with(s, testlocks_steer(SINGLETON_PAUSE, "a", "first"), nothing);
+    s->context.name = "ops";
+    apply_with(s, testlocks_steer(SINGLETON_PAUSE, "a", "second"), nothing);
+    assert_memory_equal(pause_of(s)->by.at, "app", 3);
+}
+
+/* --- The budget ----------------------------------------------------------------------- */
+
+/* This number of names from long_name() exceeds the budget. */
+enum { FLOOD = SINGLETONS_BYTES_MAX / (3 * COMMAND_NAME_MAX) };
+
+static const char *long_name(unsigned number)
+{
+    static char name[COMMAND_NAME_MAX + 1];
+
+    snprintf(name, sizeof name, "%0*u", COMMAND_NAME_MAX, number);
+    return name;
+}
+
+static unsigned count_listed(const struct scene *s)
+{
+    struct entry name = {.env_id = 0};
+    unsigned count = 0;
+
+    while (registry_singletons_seek(s->registry, &name, true, false, &name)) {
+        count++;
+    }
+    return count;
+}
+
+static void a_flood_of_held_locks_is_listed_and_spares_a_service(void **state)
+{
+    static const char lead[] = "\15\1\0callsign.lead1";
+    const struct command declared = {.op = COMMAND_NODE_UP,
+                                     .node_id = PLAIN,
+                                     .node = {TESTLOCKS_TTL_MS, "", 0, lead, sizeof lead - 1}};
+    struct scene *s = *state;
+
+    testlocks_apply(s->registry, &declared);
+    run_for(s, SERVICE, 1, failure);
+    acquire(s, SERVICE);
+    for (unsigned i = 0; i < FLOOD; i++) {
+        assert_int_equal(testlocks_acquire(s->registry, long_name(i), PLAIN, 1), ERR_OK);
+    }
+    assert_true(registry_singletons_count(s->registry) < FLOOD);
+    assert_int_equal(head(s)->count, 2);
+    assert_int_equal(count_listed(s), FLOOD + 1);
+    reload(s);
+    assert_int_equal(count_listed(s), FLOOD + 1);
+    forget_environment(s);
+    assert_int_equal(head(s)->count, 1);
+
+    for (unsigned i = 0; i < FLOOD; i++) {
+        testlocks_release(s->registry, long_name(i), PLAIN, 1);
+    }
+    assert_int_equal(count_listed(s), registry_singletons_count(s->registry));
 }
 
 /* --- Bytes --------------------------------------------------------------------------- */
@@ -494,6 +667,12 @@ int main(void)
         TEST(the_lower_level_records_as_before, before_reports),
         TEST(nothing_new_is_written_before_the_level, before_reports),
         TEST(the_lower_level_stores_no_time_of_work, before_reports),
+        TEST(restarts_by_a_supervisor_fold, with_reports),
+        TEST(a_successor_works_from_a_sign_of_life_after_its_grant, with_reports),
+        TEST(a_checked_or_removed_successor_is_not_awaited, with_reports),
+        TEST(a_pause_lasts_and_names_the_author_of_its_reason, with_reports),
+        TEST(the_lower_level_moves_and_pauses_as_before, before_reports),
+        TEST(a_flood_of_held_locks_is_listed_and_spares_a_service, with_reports),
         cmocka_unit_test(the_largest_holder_and_record_fit),
         cmocka_unit_test(malformed_flags_and_times_are_refused),
     };

@@ -426,6 +426,7 @@ static void settle_reports(const struct command *items)
                                                        .has_worked = true,
                                                        .duration_ms = 9,
                                                        .worked_ms = 7}};
+    const struct command move = testlocks_steer(SINGLETON_MOVE, "a", "");
     const struct command report = {.op = COMMAND_LOCKS_REPORT,
                                    .flags = COMMAND_IF_REVISION | COMMAND_IF_OWNER,
                                    .env_id = 1,
@@ -441,6 +442,11 @@ static void settle_reports(const struct command *items)
         {.op = COMMAND_NODE_UP, .node_id = 2, .node.ttl_ms = 10000},
         testlocks_put("b", 1, 9),
         *items,
+        {.op = COMMAND_LOCKS_HEARD, .node_id = 1, .heard_revision = 4},
+        {.op = COMMAND_LOCKS_STEER,
+         .name = "p",
+         .name_len = 1,
+         .steering = {.action = SINGLETON_PAUSE, .is_exclusive = true}},
         report,
         report,
         *items,
@@ -455,6 +461,8 @@ static void settle_reports(const struct command *items)
     for (unsigned i = 0; i < count; i++) {
         testlocks_apply(r, &all[i]);
     }
+    testlocks_apply(r, &move);
+    testlocks_release(r, "a", 1, 2); /* the successor is awaited */
     testsnapshot_of(r, &b);
     settle("snapshot", "reports", &b);
     buf_fini(&b);

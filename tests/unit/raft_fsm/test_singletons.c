@@ -826,6 +826,7 @@ static void pauses_are_limited_and_end_with_their_environment(void **state)
 {
     struct command other = testlocks_steer(SINGLETON_PAUSE, "other", "");
     struct registry *r = *state;
+    struct entry first = {.env_id = 0};
     unsigned count = 0;
 
     while (apply_as(r, testlocks_steer(SINGLETON_PAUSE, long_name(count), ""), success).changed) {
@@ -841,7 +842,8 @@ static void pauses_are_limited_and_end_with_their_environment(void **state)
         testsnapshot_assert_invariants(r);
     }
     assert_int_equal(testlocks_owner(r, long_name(0)), WORKER);
-    assert_int_equal(registry_steering_first_pause(r, &(struct entry){.env_id = 0})->env_id, 2);
+    assert_true(registry_singletons_seek(r, &first, false, true, &first));
+    assert_int_equal(first.env_id, 2);
 }
 
 static void operations_reach_the_record_and_only_cursors_that_ask(void **state)
@@ -941,7 +943,7 @@ int main(void)
         TEST(the_queue_continues_without_the_chosen_waiter),
         TEST(refused_operations_change_nothing),
         TEST(no_client_gets_a_paused_name),
-        TEST(pauses_are_limited_and_end_with_their_environment),
+        TEST_BEFORE_REPORTS(pauses_are_limited_and_end_with_their_environment),
         TEST(operations_reach_the_record_and_only_cursors_that_ask),
         TEST(a_restore_keeps_the_pauses_of_both),
         TEST(a_raise_fences_a_holder_that_stops),
