@@ -96,7 +96,8 @@ function periodsOf({holders, holders_omitted = 0, now}, singleton) {
   const newest = periods.at(-1);
   if (last.end !== undefined && singleton.state !== "registered") {
     periods.push(freePeriod(last, now, singleton));
-  } else if (newest.colour === "good" && singleton.isOutdated) {
+  } else if (newest.colour === "good" && (singleton.isOutdated || singleton.holder === undefined)) {
+    // The list is read first, so it may lack this holder and its ttl.
     newest.colour = "warn";
     newest.reason += "; it may have stopped since";
   }

@@ -166,7 +166,7 @@ def test_a_crash_loop_is_folded_and_unstable(page, replica):
 
 def test_data_older_than_the_ttl_is_not_green(page, replica):
     def is_running():
-        Runner(replica, 1, "host-a", ttl_ms=8000).send("acquire", "mailer")
+        Runner(replica, 1, "host-a", ttl_ms=6000).send("acquire", "mailer")
         return page.find_elements("css selector", "#lanes .good")
 
     look_at(page, replica, "#view=singletons&name=mailer")
