@@ -13,7 +13,9 @@ export function describeOperation({operation = "pause", time, to, by, reason}) {
 }
 
 // Such a row ends no gap: its time is a part of the next one.
-const lacksWork = ({count, checked, working_since}) => count !== undefined || (checked && working_since === undefined);
+function lacksWork({count, checked, awaited, working_since}) {
+  return count !== undefined || ((checked || awaited) && working_since === undefined);
+}
 
 function colourOf(holder) {
   if (holder.bad) {
