@@ -35,6 +35,7 @@ singleton_test_() ->
         fun its_child_is_found_through_the_supervisors/0,
         fun its_start_does_not_wait_for_an_unreachable_node_that_lives/0,
         fun its_start_outlasts_the_lease_of_a_dead_node/0,
+        fun its_start_does_not_wait_for_a_paused_name/0,
         fun it_starts_during_an_outage/0
     ]).
 
@@ -302,6 +303,15 @@ its_start_does_not_wait_for_an_unreachable_node_that_lives() ->
         {nodes(), whereis(runner)}
     end,
     ?assertEqual({[], undefined}, on(Other, Start)).
+
+%% The limit of the start is beyond that of the test.
+its_start_does_not_wait_for_a_paused_name() ->
+    callsign_fixture:set_timeout(600000),
+    command("pause $E :a"),
+    supervise(0, a),
+    ?assertEqual(undefined, callsign:whereis_name(a)),
+    command("resume $E :a"),
+    ?assertEqual(node(), node(await_other(undefined))).
 
 its_start_outlasts_the_lease_of_a_dead_node() ->
     [Former, Next] = [peer(#{ttl_ms => 4000}), peer(#{})],

@@ -20,6 +20,8 @@
 %% Starts are hurried for this time after one has given up, so that an outage or a netsplit delays
 %% a supervisor once, and not for each singleton.
 -define(HURRY_MS, 500).
+%% A start that waits asks this often whether the name is paused.
+-define(PAUSE_CHECK_MS, 1000).
 
 -record(state, {
     name :: callsign:name(),
@@ -146,11 +148,34 @@ end_start(#state{scout = Scout}) ->
 give_up() ->
     persistent_term:put(?MODULE, callsign_clock:now() + ?HURRY_MS).
 
+%% A second process ends the scout if the name is paused. So a replica that cannot tell that
+%% delays nothing.
 scout(Name) ->
+    Watcher = spawn_link(fun() -> watch_pause(callsign_codec:key(Name), ?RETRY_MS) end),
     case callsign_clock:left(persistent_term:get(?MODULE, callsign_clock:now())) of
         0 -> scout(Name, reach_ms(), patient);
         _ -> scout(Name, ?BRIEF_MS, hurried)
+    end,
+    exit(Watcher, shutdown).
+
+%% A pause concerns one name, so it does not hurry other starts.
+watch_pause(Key, DelayMs) ->
+    timer:sleep(DelayMs),
+    case callsign_config:get(mode) =:= cluster andalso read_singleton(Key) of
+        {ok, #{body := #{<<"singletons">> := [#{<<"pause">> := _}]}}} -> exit(shutdown);
+        %% The replica is older than 0.9.0, or refuses the token.
+        {ok, #{status := Status}} when Status >= 400, Status =< 404 -> ok;
+        _ -> watch_pause(Key, ?PAUSE_CHECK_MS)
     end.
+
+read_singleton(Key) ->
+    Env = integer_to_binary(callsign_config:get(env_id)),
+    Target = ["/api/singletons?env_id=", Env, "&name=", callsign_codec:escape(Key)],
+    Get = #{target => Target, expect => any},
+    Deadline = callsign_clock:now() + reach_ms(),
+    {Result, Client} = callsign_request:send(callsign_request:new(), Get, Deadline),
+    _ = callsign_request:disconnect(Client),
+    Result.
 
 reach_ms() ->
     min(?REACH_MS, callsign_config:get(timeout_ms)).
