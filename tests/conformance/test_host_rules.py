@@ -7,13 +7,13 @@ import os
 import socket
 
 import drivers
+import gateway as gateways
 import pytest
-from lock_scene import LONG_TTL_S, LockScene
+from lock_scene import LEASE, LONG_TTL_S, LockScene
 
 import cluster as clusters
 
-# The session of C's driver has no incarnation, and therefore reports no host.
-LIBRARIES = ["c-lead", "go", "python", "erlang"]
+LIBRARIES = ["c", "c-lead", "go", "python", "erlang"]
 CLIENTS = [*LIBRARIES, "go-lead", "python-lead", "run"]
 INVALID = ["", "x" * 129, "x" * 2000, "two words", "line\n", "\x7f", "m\u00fcnchen",
            os.fsdecode(b"\xff")]
@@ -66,3 +66,40 @@ def test_an_invalid_host_is_ignored(scene, client):
         reported = host_of_last_ticket(scene, name)
         assert reported.split(".")[0] == socket.gethostname().split(".")[0], ascii(host)
         holder.process.kill()
+
+
+def test_a_keeper_adds_its_host_only_for_locks_and_keeps_them(scene):
+    scene.start("c", LONG_TTL_S, 5)
+    holder = scene.start("c", LONG_TTL_S, 6)
+    holder.lock("a")
+    scene.wait_requests("/abort", 1)
+    holder.save("a", "still held")
+    assert host_of_last_ticket(scene, "a")
+    assert not scene.ask("GET", "/api/nodes/5").json().get("attributes")
+
+
+def test_a_keeper_does_not_replace_a_lease_that_was_changed(scene):
+    holder = scene.start("c", 12, 5)
+    scene.ask("PUT", "/api/nodes/5", {"ttl_ms": 600000, "attributes": {"zone": "b"}})
+    holder.lock("a")
+    scene.wait_requests(r"^GET /api/nodes/5(?!/)", 1)
+    scene.wait_heartbeats(1)
+    assert scene.ask("GET", "/api/nodes/5").json()["attributes"] == {"zone": "b"}
+
+
+def test_a_keeper_notices_that_adding_its_host_has_revived_the_lease(scene):
+    holder = scene.start("c", LONG_TTL_S, 5)
+    scene.gateway.set(gateways.LOSE_REQUEST, LEASE)
+    holder.lock("a")
+    holder.release("a")
+    scene.wait_requests("callsign.host", 1)
+    scene.ask("DELETE", "/api/nodes/5")
+    scene.gateway.set(gateways.PASS)
+
+    def leases():
+        return {one.json()["revision"] for one in scene.gateway.seen(LEASE) if one.status == 200}
+
+    # The first lease, the revived one, and the one that the keeper takes after LOST.
+    clusters.eventually("the keeper takes its lease again", lambda: len(leases()) == 3)
+    holder.lock("b")
+    assert host_of_last_ticket(scene, "b")

@@ -27,10 +27,10 @@ static void on_used(void *data)
 {
     struct callsign_keeper *k = data;
     const unsigned before = atomic_exchange(&k->heartbeats, LOCKER_HEARTBEATS_N);
-    const bool needs_origin = callsign_keeper_incarnation(k) != 0;
 
-    atomic_store(&k->needs_origin, needs_origin);
-    if (needs_origin || before != LOCKER_HEARTBEATS_N) {
+    /* The keeper of a leader has begun with both. */
+    if (before != LOCKER_HEARTBEATS_N) {
+        atomic_store(&k->origin.used_ms, clock_now_ms());
         keeper_hurry(k);
     }
 }
@@ -50,27 +50,6 @@ struct locker *keeper_new_locker(struct callsign_keeper *k)
         .hurry = on_hurry, .on_used = on_used, .on_answer = on_answer, .data = k};
 
     return locker_new(&k->steady, &k->node, &owner);
-}
-
-/* The host and pid are added only for a node with an incarnation. Otherwise the request could renew
- * a lease that has just expired, and the keeper would not notice that its names are gone. */
-void keeper_add_origin(struct callsign_keeper *k)
-{
-    struct callsign_node node = k->node;
-    struct callsign_answer a;
-
-    if (!atomic_load(&k->needs_origin)) {
-        return;
-    }
-    node.incarnation = callsign_keeper_incarnation(k);
-    node.timeout_ms = 0;
-    node.attributes = lease_add_origin(&k->origin, k->node.attributes);
-    if (lease_take(&k->hurried, &node, NULL, &a) == CALLSIGN_DONE) {
-        k->node.attributes = node.attributes;
-    }
-    if (a.result == CALLSIGN_DONE || a.result == CALLSIGN_INVALID) { /* INVALID: too large */
-        atomic_store(&k->needs_origin, false);
-    }
 }
 
 /* --- Other runs with the same node id ------------------------------------------------------ */
@@ -98,6 +77,7 @@ void keeper_end_earlier_run(struct callsign_keeper *k)
     if (a.result == CALLSIGN_DONE && beat.tally.held + beat.tally.waiting + beat.tally.lost > 0) {
         node.incarnation = CALLSIGN_INCARNATION_NEW;
         (void)lease_take(&c, &node, NULL, &a);
+        keeper_reset_origin(k, &a);
         k->rolled_back = true;
         k->tend_ms = 0;
     }
@@ -232,6 +212,7 @@ static enum callsign_result take_for_program(struct callsign_keeper *k,
     if (!call_check(k->c, a, NULL, 0) || !check_locking(c, locking, a)) {
         return a->result;
     }
+    atomic_store(&k->origin.env_id, locking->env_id);
     options->cancel = c->cancel;
     options->first_ms = now_ms + c->timeout_ms;
     if (options->is_try) {
