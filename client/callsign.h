@@ -964,9 +964,9 @@ uint64_t callsign_lead_token(const struct callsign_leadership *l);
 
 /* Makes the history of the name show this work as failed; otherwise it is stopped, unless its lease
  * was not renewed. Call it in `work`, one thread at a time. It sends nothing and does not end the
- * leadership. The first call counts. `reason` is copied and may be NULL. All readers of the name see
- * it, so it must have no secrets. It is cut to 120 bytes; those that are not printable ASCII become
- * '?'. */
+ * leadership. The first call counts. `reason` is copied and may be NULL. All readers of the name
+ * see it, so it must have no secrets. It is cut to 120 bytes; those that are not printable ASCII
+ * become '?'. */
 void callsign_lead_fail(const struct callsign_leadership *l, const char *reason);
 
 /* --- Watches ----------------------------------------------------------------- */

@@ -115,4 +115,5 @@ holders(Name) ->
 last_end(Name) ->
     eventually(fun() -> is_map_key(<<"end">>, lists:last([#{} | holders(Name)])) end),
     Holder = lists:last(holders(Name)),
-    list_to_tuple([maps:get(Key, Holder, none) || Key <- [<<"cause">>, <<"outcome">>, <<"reason">>]]).
+    #{<<"cause">> := Cause, <<"outcome">> := Outcome} = Holder,
+    {Cause, Outcome, maps:get(<<"reason">>, Holder, none)}.
