@@ -1,0 +1,192 @@
+#include "command/handover.h"
+
+#include <inttypes.h>
+#include <stdarg.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "base/clock.h"
+#include "client/c/call.h"
+#include "client/c/cancel.h"
+
+enum {
+    POLL_MIN_MS = 10,
+    NOTICE_FIRST_MS = 3000, /* a longer wait is explained */
+    NOTICE_NEXT_MS = 30000,
+};
+
+const char handover_needs_upgrade[] =
+    "move, pause and resume work only when all replicas run release 0.9.0 or later";
+
+void handover_say(FILE *out, const char *format, ...)
+{
+    char line[4 * CALLSIGN_MESSAGE_MAX];
+    va_list args;
+
+    va_start(args, format);
+    (void)vsnprintf(line, sizeof(line), format, args);
+    va_end(args);
+    print_visible(out, line);
+    (void)fputc('\n', out);
+    (void)fflush(out);
+}
+
+bool handover_in_state(const struct json_doc *doc, unsigned item, const char *wanted)
+{
+    char state[CALLSIGN_CODE_MAX] = "";
+
+    (void)json_doc_string(doc, item, "state", state, sizeof(state));
+    return strcmp(state, wanted) == 0;
+}
+
+uint64_t handover_number(const struct json_doc *doc, unsigned object, const char *member)
+{
+    uint64_t number = 0;
+
+    (void)json_doc_u64(doc, object, member, &number);
+    return number;
+}
+
+void handover_put_given(struct text_buf *json, const char *key, const char *value)
+{
+    if (value != NULL) {
+        text_put_string(json, key);
+        text_put_json(json, value);
+    }
+}
+
+void handover_begin_json(struct text_buf *json, const struct handover *h)
+{
+    text_init(json, HANDOVER_TEXT_MAX);
+    handover_put_given(json, "{\"name\":", h->name);
+    call_put_number(json, ",\"env_id\":", h->env_id);
+}
+
+void handover_print_json(struct text_buf *json)
+{
+    text_put_string(json, "}\n");
+    print_foreign_json(stdout, text_string(json));
+    (void)fflush(stdout);
+    text_fini(json);
+}
+
+bool handover_send(struct cli_state *r, const struct handover *h, const char *path,
+                   struct cli_body *ret_body)
+{
+    struct text_buf json;
+    bool is_done;
+
+    handover_begin_json(&json, h);
+    handover_put_given(&json, ",\"to\":", r->o->to);
+    handover_put_given(&json, ",\"reason\":", r->o->reason);
+    if (h->token != 0) {
+        call_put_number(&json, ",\"token\":", h->token);
+    }
+    if (r->o->host != NULL) {
+        text_put_string(&json, ",\"elsewhere\":true");
+    }
+    text_put_string(&json, "}");
+    is_done = cli_post_keyed(r, path, text_string(&json), ret_body);
+    text_fini(&json);
+    return is_done;
+}
+
+static void describe_delay(const struct cli_state *r, const struct json_doc *doc, unsigned item,
+                           char ret_why[CALLSIGN_MESSAGE_MAX])
+{
+    const unsigned holder = json_doc_member(doc, item, "holder");
+    char host[CLI_HOST_BYTES];
+
+    if (r->answer.result != CALLSIGN_DONE) {
+        (void)snprintf(ret_why, CALLSIGN_MESSAGE_MAX,
+                       "the request was accepted, but its result cannot be read: %.1000s",
+                       r->answer.message);
+    } else if (holder != JSON_DOC_NONE) {
+        cli_read_host(doc, holder, host);
+        (void)snprintf(ret_why, CALLSIGN_MESSAGE_MAX,
+                       "the holder on %s was asked to stop, but has not released the lock. If it "
+                       "hangs, end its process. Only if all its work has stopped: callsign node "
+                       "down %" PRIu64,
+                       host, handover_number(doc, holder, "node_id"));
+    } else {
+        (void)snprintf(ret_why, CALLSIGN_MESSAGE_MAX,
+                       "the request was accepted; 'callsign get' shows what the lock waits for");
+    }
+}
+
+/* A holder that was killed has not saved its last checkpoint. */
+static void warn_of_bad_stop(const struct handover *h, const struct json_doc *doc, unsigned item)
+{
+    const unsigned former = json_doc_member(doc, item, "last_end");
+    char summary[CALLSIGN_MESSAGE_MAX] = "";
+    bool is_bad = false;
+
+    (void)json_doc_bool(doc, former, "bad", &is_bad);
+    (void)json_doc_string(doc, former, "summary", summary, sizeof(summary));
+    if (is_bad && (h->token == 0 || h->token == handover_number(doc, former, "token"))) {
+        handover_say(stderr, "callsign: warning: the last holder of %s ended badly: %s", h->name,
+                     summary);
+    }
+}
+
+uint64_t handover_deadline(const struct options *o)
+{
+    return o->has_wait ? clock_now_ms() + o->wait_ms : UINT64_MAX;
+}
+
+void handover_await(struct cli_state *r, struct handover *h, uint64_t until_ms,
+                    handover_judge_cb has_ended)
+{
+    uint64_t notice_ms = clock_now_ms() + NOTICE_FIRST_MS;
+    uint32_t delay_ms = POLL_MIN_MS;
+    char why[CALLSIGN_MESSAGE_MAX];
+
+    for (;;) {
+        struct cli_body body;
+        const unsigned item = cli_fetch_singleton(r, h->env_id, h->name, &body);
+
+        if (r->answer.result == CALLSIGN_DONE) {
+            h->is_pending = !has_ended(r, h, &body.doc, item);
+        }
+        if (!h->is_pending) {
+            warn_of_bad_stop(h, &body.doc, item);
+        }
+        describe_delay(r, &body.doc, item, why);
+        cli_free_body(&body);
+        if (!h->is_pending) {
+            return;
+        }
+        if (r->answer.result == CALLSIGN_INVALID || clock_now_ms() >= until_ms) {
+            (void)call_finish(&r->answer, CALLSIGN_UNKNOWN, "not_finished", why);
+            return;
+        }
+        if (clock_now_ms() >= notice_ms) {
+            handover_say(stderr, "callsign: waiting for %s: %s", h->name, why);
+            notice_ms = clock_now_ms() + NOTICE_NEXT_MS;
+        }
+        (void)cancel_sleep(NULL, delay_ms);
+        delay_ms = MIN(2 * delay_ms, (uint32_t)HANDOVER_POLL_MS);
+    }
+}
+
+bool handover_begin(struct cli_state *r, struct handover *ret_handover)
+{
+    if (!call_check_name(&r->answer, r->o->name)) {
+        return false;
+    }
+    r->needs_upgrade = handover_needs_upgrade;
+    *ret_handover = (struct handover){.env_id = r->o->env_id};
+    (void)snprintf(ret_handover->name, sizeof(ret_handover->name), "%s", r->o->name);
+    return true;
+}
+
+const char *handover_label(const struct cli_state *r, const struct handover *h)
+{
+    static char label[CALLSIGN_MESSAGE_MAX];
+
+    if (h->env_id == r->o->env_id) {
+        return h->name;
+    }
+    (void)snprintf(label, sizeof(label), "%s (environment %" PRIu64 ")", h->name, h->env_id);
+    return label;
+}
