@@ -3,124 +3,26 @@
 
 #include <inttypes.h>
 #include <string.h>
-#include <sys/param.h>
 
 #include "client/c/call.h"
+#include "command/namesakes.h"
 
 void move_take_former(struct handover *h, const struct json_doc *doc, unsigned item)
 {
     const unsigned holder = json_doc_member(doc, item, "holder");
 
     h->token = handover_number(doc, holder, "token");
+    h->node_id = handover_number(doc, holder, "node_id");
     cli_read_host(doc, holder, h->from);
 }
 
-static void take_new_holder(struct handover *h, const struct json_doc *doc, unsigned holder)
+void move_request(struct cli_state *r, struct handover *h, const char *to)
 {
-    h->new_token = handover_number(doc, holder, "token");
-    h->new_node_id = handover_number(doc, holder, "node_id");
-    cli_read_host(doc, holder, h->to);
-    h->is_gap_since_request = false;
-    if (h->new_token != h->token) {
-        h->has_gap = json_doc_u64(doc, holder, "gap_ms", &h->gap_ms);
-    }
-}
-
-/* Older clients do not report when their work has stopped, so the gap counts from the request. */
-static void estimate_gap(struct handover *h, const struct json_doc *doc, unsigned holder)
-{
-    const unsigned list = json_doc_member(doc, 0, "operations");
-    const int64_t start_ms = cli_read_time_ms(doc, holder, "start");
-    const int64_t working_ms = cli_read_time_ms(doc, holder, "working_since");
-
-    for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE;
-         i = json_doc_after(doc, list, i)) {
-        const int64_t asked_ms = cli_read_time_ms(doc, i, "time");
-        char operation[CALLSIGN_CODE_MAX] = "";
-
-        (void)json_doc_string(doc, i, "operation", operation, sizeof(operation));
-        if (strcmp(operation, "move") == 0 && asked_ms != 0 && asked_ms <= start_ms) {
-            h->has_gap = true;
-            h->is_gap_since_request = true;
-            h->gap_ms = (uint64_t)(MAX(start_ms, working_ms) - asked_ms);
-        }
-    }
-}
-
-/* Finds the direct successor, because the lock may have moved again between two polls. */
-static void consult_history(const struct cli_state *r, struct handover *h)
-{
-    struct cli_state own = {.c = r->c, .o = r->o}; /* a failure does not change the result */
-    struct cli_body body;
-    struct text_buf path;
-    unsigned list, holder;
-
-    text_init(&path, HANDOVER_TEXT_MAX);
-    call_put_text(&path, "/api/history?limit=1&name=", h->name);
-    call_put_number(&path, "&env_id=", h->env_id);
-    (void)cli_fetch(&own, text_string(&path), &body);
-    list = json_doc_member(&body.doc, 0, "holders");
-    holder = json_doc_first(&body.doc, list);
-    while (holder != JSON_DOC_NONE && handover_number(&body.doc, holder, "token") <= h->token) {
-        holder = json_doc_after(&body.doc, list, holder);
-    }
-    if (holder != JSON_DOC_NONE) {
-        take_new_holder(h, &body.doc, holder);
-        if (!h->has_gap && !cli_lacks_work(&body.doc, holder)) {
-            estimate_gap(h, &body.doc, holder);
-        }
-    }
-    cli_free_body(&body);
-    text_fini(&path);
-}
-
-bool move_has_missed_holder(const struct cli_state *r, const struct handover *h)
-{
-    if (r->o->host == NULL || h->has_choice) {
-        return false;
-    }
-    return h->new_token > h->token && strcmp(h->to, h->from) == 0;
-}
-
-bool move_has_ended(struct cli_state *r, struct handover *h, const struct json_doc *doc,
-                    unsigned item)
-{
-    const unsigned holder = json_doc_member(doc, item, "holder");
-    unsigned newest = holder;
-    char pause[CLI_PAUSE_BYTES];
-
-    if (holder == JSON_DOC_NONE) {
-        newest = json_doc_member(doc, item, "last_end");
-    }
-    if (handover_number(doc, newest, "token") > h->token) {
-        take_new_holder(h, doc, newest);
-        if (!move_has_missed_holder(r, h)) {
-            consult_history(r, h);
-        }
-        return true;
-    }
-    if (handover_in_state(doc, item, "running")) { /* it was on the wanted host already */
-        take_new_holder(h, doc, holder);
-        return true;
-    }
-    if (cli_describe_pause(doc, item, pause)) {
-        (void)call_finish(&r->answer, CALLSIGN_REFUSED, "name_paused", pause);
-        return true;
-    }
-    if (holder == JSON_DOC_NONE && handover_number(doc, item, "standby_count") == 0) {
-        (void)call_finish(&r->answer, CALLSIGN_REFUSED, "no_holder",
-                          "the holder has stopped, but all standbys have left meanwhile, so the "
-                          "singleton runs nowhere");
-        return true;
-    }
-    return false;
-}
-
-void move_request(struct cli_state *r, struct handover *h)
-{
+    const struct handover_terms terms = {.to = to[0] != '\0' ? to : r->o->to,
+                                         .is_elsewhere = r->o->host != NULL};
     struct cli_body body;
 
-    h->is_pending = handover_send(r, h, "/api/singletons/move", &body);
+    h->is_pending = handover_send(r, h, "/api/singletons/move", &terms, &body);
     if (h->is_pending) {
         const unsigned chosen = json_doc_member(&body.doc, 0, "to");
 
@@ -133,9 +35,11 @@ void move_request(struct cli_state *r, struct handover *h)
 }
 
 /* Adds the hosts to the refusal no_standby. */
-static void list_hosts(struct cli_state *r, const struct handover *h, const struct json_doc *doc,
-                       unsigned item)
+static void list_hosts(struct cli_state *r, const struct handover *h)
 {
+    struct cli_body body;
+    const unsigned item = cli_fetch_singleton(r, h->env_id, h->name, &body);
+    const struct json_doc *doc = &body.doc;
     struct text_buf text;
 
     text_init(&text, HANDOVER_TEXT_MAX);
@@ -155,6 +59,7 @@ static void list_hosts(struct cli_state *r, const struct handover *h, const stru
     }
     (void)call_finish(&r->answer, CALLSIGN_REFUSED, "no_standby", text_string(&text));
     text_fini(&text);
+    cli_free_body(&body);
 }
 
 static void print_move_json(const struct handover *h, const char *outcome)
@@ -177,7 +82,7 @@ static void print_move_json(const struct handover *h, const char *outcome)
 
 enum callsign_result move_report(const struct cli_state *r, const struct handover *h)
 {
-    const bool has_moved = h->new_token != h->token;
+    const bool has_moved = !h->is_unchanged;
     const bool is_other_host = r->o->to != NULL && strcmp(r->o->to, h->to) != 0;
     const bool is_other_node = h->has_choice && h->chosen_node_id != h->new_node_id;
     const char *outcome = has_moved ? "moved" : "unchanged";
@@ -204,29 +109,50 @@ enum callsign_result move_report(const struct cli_state *r, const struct handove
     return is_other_host ? CALLSIGN_REFUSED : CALLSIGN_DONE;
 }
 
-static enum callsign_result move_named(struct cli_state *r)
+/* Asks the present holder to stop. */
+static void request_named(struct cli_state *r, struct handover *h)
 {
+    struct move_heartbeats known = {.count = 0};
+    char to[CLI_HOST_BYTES];
     struct cli_body body;
-    struct handover h;
-    unsigned item;
+    const unsigned item = cli_fetch_singleton(r, h->env_id, h->name, &body);
 
-    if (!handover_begin(r, &h)) {
-        return cli_fail(r);
-    }
-    item = cli_fetch_singleton(r, h.env_id, h.name, &body);
-    if (r->answer.result == CALLSIGN_DONE) {
-        move_take_former(&h, &body.doc, item);
-        move_request(r, &h);
+    move_take_former(h, &body.doc, item);
+    if (r->answer.result == CALLSIGN_DONE && move_choose_standby(r, h, &known, to)) {
+        move_request(r, h, to);
     }
     if (strcmp(r->answer.code, "no_standby") == 0) {
-        list_hosts(r, &h, &body.doc, item);
+        list_hosts(r, h);
     }
     cli_free_body(&body);
-    if (h.is_pending) {
-        handover_await(r, &h, handover_deadline(r->o), move_has_ended);
+}
+
+static enum callsign_result move_named(struct cli_state *r)
+{
+    struct handover h;
+    uint64_t until_ms;
+    unsigned retries = 0;
+
+    if (!handover_begin(r, &h) || !namesakes_check(r)) {
+        return cli_fail(r);
+    }
+    do {
+        request_named(r, &h);
+        if (!h.is_pending) {
+            return cli_fail(r);
+        }
+        until_ms = handover_deadline(r->o);
+        move_await_grant(r, &h, until_ms);
+        retries++;
+    } while (h.is_missed && retries <= MOVE_RETRIES_MAX);
+    if (h.is_granted) {
+        move_await_work(r, &h, until_ms);
     }
     if (r->answer.result != CALLSIGN_DONE) {
         return cli_fail(r);
+    }
+    if (h.is_unproven) {
+        move_warn_unproven();
     }
     return move_report(r, &h);
 }

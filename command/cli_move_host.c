@@ -2,6 +2,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 #include <sys/param.h>
 
 #include "base/clock.h"
@@ -10,14 +11,23 @@
 #include "command/cli_move.h"
 
 enum {
-    TURN_MS = 5000,   /* the next move then starts, so that a hung holder blocks none */
-    RETRIES_MAX = 20, /* for a holder that restarts */
+    TURN_MS = 5000, /* the next move then starts, so that a hung holder blocks none */
+    DOUBTS_SHOWN = 20,
+    SCOPE_BYTES = 512, /* for the 16 environments of a token */
 };
 
 struct drain {
     struct handover *first, **tail; /* owned: the moves to try */
     unsigned count;
-    bool is_host_known;
+    uint64_t until_ms; /* the end of --wait */
+    struct move_heartbeats heartbeats;
+    const struct handover *unseen; /* the first move that the survey has not passed */
+    bool is_host_known;            /* a holder or standby is there */
+    bool is_host_listed;           /* or at least a former holder */
+    char similar_host[CLI_HOST_BYTES];
+    unsigned doubts;         /* holders that may be on the host */
+    char scope[SCOPE_BYTES]; /* the environments of a bound token, or "" */
+    bool has_reports;
     bool has_begun; /* a request may have changed something */
     enum callsign_result result;
 };
@@ -50,7 +60,7 @@ static bool may_move_away(const struct json_doc *doc, unsigned item, const char 
 {
     const unsigned list = json_doc_member(doc, item, "standbys");
 
-    if (json_doc_member(doc, item, "pause") != JSON_DOC_NONE) {
+    if (handover_has(doc, item, "pause") || handover_equals(doc, item, "phase", "holding")) {
         return false;
     }
     for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE;
@@ -77,6 +87,41 @@ static bool read_resident(const struct cli_state *r, const struct json_doc *doc,
     return strcmp(ret_handover->from, r->o->host) == 0;
 }
 
+/* Whether two names differ at most in their case, or by a domain that only one of them has. */
+static bool are_hosts_similar(const char *a, const char *b)
+{
+    const size_t len = MIN(strlen(a), strlen(b));
+
+    if (len == 0 || strncasecmp(a, b, len) != 0) {
+        return false;
+    }
+    return a[len] == b[len] || a[len] == '.' || b[len] == '.';
+}
+
+static void note_host(const struct cli_state *r, const struct json_doc *doc, unsigned process)
+{
+    struct drain *d = r->page_data;
+    char host[CLI_HOST_BYTES];
+
+    cli_read_host(doc, process, host);
+    if (strcmp(host, r->o->host) == 0) {
+        d->is_host_known = true;
+    } else if (are_hosts_similar(host, r->o->host)) {
+        (void)snprintf(d->similar_host, sizeof(d->similar_host), "%s", host);
+    }
+}
+
+static void note_hosts(const struct cli_state *r, const struct json_doc *doc, unsigned item)
+{
+    const unsigned list = json_doc_member(doc, item, "standbys");
+
+    note_host(r, doc, json_doc_member(doc, item, "holder"));
+    for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE;
+         i = json_doc_after(doc, list, i)) {
+        note_host(r, doc, i);
+    }
+}
+
 static void take_movable(struct cli_state *r, const struct cli_body *page, bool first)
 {
     struct drain *d = r->page_data;
@@ -88,7 +133,8 @@ static void take_movable(struct cli_state *r, const struct cli_body *page, bool 
          i = json_doc_after(doc, list, i)) {
         struct handover h, *copy;
 
-        d->is_host_known = true;
+        d->is_host_listed = true;
+        note_hosts(r, doc, i);
         if (!read_resident(r, doc, i, &h) || !may_move_away(doc, i, h.from)) {
             continue;
         }
@@ -125,6 +171,8 @@ static void take_remaining(struct cli_state *r, const struct cli_body *page, boo
         }
         if (handover_in_state(doc, i, "stopping")) {
             why = "remains until its holder has stopped";
+        } else if (handover_equals(doc, i, "phase", "holding")) {
+            why = "remains until its hold ends, because a standby would run the job again";
         } else if (!may_move) {
             why = "remains, because no other host has a connected standby";
         }
@@ -133,64 +181,81 @@ static void take_remaining(struct cli_state *r, const struct cli_body *page, boo
     }
 }
 
-static void report_step(const struct cli_state *r, struct drain *d, const struct handover *h)
+/* --- The moves -------------------------------------------------------------------------------- */
+
+static void report_failure(const struct cli_state *r, struct drain *d, const struct handover *h)
 {
     const enum callsign_result result = r->answer.result;
 
-    if (result == CALLSIGN_DONE) {
-        (void)move_report(r, h);
-    } else if (result != CALLSIGN_NOT_FOUND) { /* otherwise the holder has ended by itself */
+    /* Without a holder, it has ended by itself. */
+    if (result != CALLSIGN_DONE && result != CALLSIGN_NOT_FOUND) {
         report_other(r, h, callsign_result_name(result), r->answer.message);
         note_result(d, result == CALLSIGN_UNKNOWN ? CALLSIGN_UNKNOWN : CALLSIGN_REFUSED);
     }
 }
 
-static void attempt_move(struct cli_state *r, struct handover *h, uint64_t until_ms)
+static void request_resident(struct cli_state *r, struct drain *d, struct handover *h)
 {
-    move_request(r, h);
-    while (r->answer.result == CALLSIGN_UNAVAILABLE && clock_now_ms() < until_ms) {
+    const uint64_t began_ms = clock_now_ms();
+    char to[CLI_HOST_BYTES];
+    const bool may_begin = move_choose_standby(r, h, &d->heartbeats, to);
+
+    /* The wait for a heartbeat is not a part of the hand-over. */
+    if (r->o->has_wait && r->answer.result != CALLSIGN_UNAVAILABLE) {
+        d->until_ms += clock_now_ms() - began_ms;
+    }
+    if (may_begin) {
+        move_request(r, h, to);
+    }
+}
+
+static void attempt_move(struct cli_state *r, struct drain *d, struct handover *h)
+{
+    request_resident(r, d, h);
+    while (r->answer.result == CALLSIGN_UNAVAILABLE && clock_now_ms() < d->until_ms) {
         cli_warn("waiting for the cluster", r->answer.message);
         (void)cancel_sleep(NULL, HANDOVER_POLL_MS);
-        move_request(r, h);
+        request_resident(r, d, h);
     }
     if (h->is_pending) {
         const uint64_t turn_end_ms = clock_now_ms() + TURN_MS;
 
-        handover_await(r, h, MIN(until_ms, turn_end_ms), move_has_ended);
+        move_await_grant(r, h, MIN(d->until_ms, turn_end_ms));
     }
 }
 
 /* The holder may have restarted since the listing: a one-for-all supervisor restarts the siblings
  * of a moved child. During such a restart, the name is briefly a plain entry. */
-static void move_resident(struct cli_state *r, struct handover *h, uint64_t until_ms)
+static void move_resident(struct cli_state *r, struct drain *d, struct handover *h)
 {
-    attempt_move(r, h, until_ms);
-    for (unsigned retries = 0; retries < RETRIES_MAX; retries++) {
-        if (move_has_missed_holder(r, h)) {
+    attempt_move(r, d, h);
+    for (unsigned retries = 0; retries < MOVE_RETRIES_MAX; retries++) {
+        if (h->is_missed) {
             h->token = h->new_token;
-        } else if (strcmp(r->answer.code, "not_a_lock") == 0 && clock_now_ms() < until_ms) {
+            h->is_missed = false;
+        } else if (strcmp(r->answer.code, "not_a_lock") == 0 && clock_now_ms() < d->until_ms) {
             (void)cancel_sleep(NULL, HANDOVER_POLL_MS);
         } else {
             return;
         }
-        attempt_move(r, h, until_ms);
+        attempt_move(r, d, h);
     }
 }
 
 /* Moves one at a time, so that the other hosts do not start everything at the same moment. */
 static void move_each(struct cli_state *r, struct drain *d)
 {
-    const uint64_t until_ms = handover_deadline(r->o);
     unsigned number = 0;
 
+    d->until_ms = handover_deadline(r->o);
     for (struct handover *h = d->first; h != NULL; h = h->next) {
         number++;
         handover_say(stderr, "callsign: moving %u of %u: %s", number, d->count,
                      handover_label(r, h));
         d->has_begun = true;
-        move_resident(r, h, until_ms);
+        move_resident(r, d, h);
         if (!h->is_pending) {
-            report_step(r, d, h);
+            report_failure(r, d, h);
         }
         if (r->answer.result == CALLSIGN_UNAVAILABLE) {
             break;
@@ -198,17 +263,168 @@ static void move_each(struct cli_state *r, struct drain *d)
     }
     for (struct handover *h = d->first; h != NULL; h = h->next) {
         if (h->is_pending) {
-            handover_await(r, h, until_ms, move_has_ended);
-            report_step(r, d, h);
+            move_await_grant(r, h, d->until_ms);
+            report_failure(r, d, h);
         }
     }
 }
 
+/* This follows all hand-overs, so that slow starts neither add up nor count against --wait. */
+static void await_successors(struct cli_state *r, struct drain *d)
+{
+    bool is_unproven = false;
+
+    for (struct handover *h = d->first; h != NULL; h = h->next) {
+        if (!h->is_granted) {
+            continue;
+        }
+        move_await_work(r, h, d->until_ms);
+        if (h->has_worked) {
+            is_unproven |= h->is_unproven;
+            (void)move_report(r, h);
+        }
+        report_failure(r, d, h);
+        if (h->is_pending) {
+            break; /* the cluster cannot be read, and each further one would wait for a timeout */
+        }
+    }
+    if (is_unproven) {
+        move_warn_unproven();
+    }
+}
+
+/* --- The survey of all hosts ------------------------------------------------------------------ */
+
+static int compare_handovers(const struct handover *a, const struct handover *b)
+{
+    if (a->env_id != b->env_id) {
+        return a->env_id < b->env_id ? -1 : 1;
+    }
+    return strcmp(a->name, b->name);
+}
+
+/* The moves are in the order of the list. */
+static const struct handover *find_move(struct drain *d, const struct handover *listed)
+{
+    while (d->unseen != NULL && compare_handovers(d->unseen, listed) < 0) {
+        d->unseen = d->unseen->next;
+    }
+    if (d->unseen == NULL || compare_handovers(d->unseen, listed) != 0) {
+        return NULL;
+    }
+    return d->unseen;
+}
+
+static void note_doubt(const struct cli_state *r, const struct handover *h, const char *why)
+{
+    struct drain *d = r->page_data;
+
+    d->doubts++;
+    if (d->doubts <= DOUBTS_SHOWN) {
+        handover_say(stderr, "callsign: warning: %s may run on %s: it is held by %s, which %s",
+                     handover_label(r, h), r->o->host, h->from, why);
+    }
+}
+
+static void survey_singleton(const struct cli_state *r, const struct json_doc *doc, unsigned item)
+{
+    struct drain *d = r->page_data;
+    const unsigned holder = json_doc_member(doc, item, "holder");
+    struct handover listed;
+    const bool is_resident = read_resident(r, doc, item, &listed);
+    const struct handover *moved = find_move(d, &listed);
+
+    note_hosts(r, doc, item);
+    if (holder != JSON_DOC_NONE && !handover_has(doc, holder, "host")) {
+        note_doubt(r, &listed, "names no host");
+    } else if (d->is_host_known && !is_resident && are_hosts_similar(listed.from, r->o->host)) {
+        note_doubt(r, &listed, "has a similar name");
+    }
+    if (moved != NULL && moved->has_worked) {
+        struct cli_state aside = *r;
+
+        move_check_again(&aside, moved, doc, item);
+        report_failure(&aside, d, moved);
+    }
+}
+
+static void take_scope(struct drain *d, const struct json_doc *doc)
+{
+    const unsigned list = json_doc_member(doc, 0, "only_envs");
+
+    d->has_reports = handover_flag(doc, 0, "reports");
+    for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE;
+         i = json_doc_after(doc, list, i)) {
+        const size_t len = strlen(d->scope);
+
+        (void)snprintf(d->scope + len, sizeof(d->scope) - len, "%s%" PRIu64, len > 0 ? ", " : "",
+                       handover_number(doc, i, "env_id"));
+    }
+}
+
+static void take_survey(struct cli_state *r, const struct cli_body *page, bool first)
+{
+    const struct json_doc *doc = &page->doc;
+    const unsigned list = json_doc_member(doc, 0, "singletons");
+
+    if (first) {
+        take_scope(r->page_data, doc);
+    }
+    for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE;
+         i = json_doc_after(doc, list, i)) {
+        survey_singleton(r, doc, i);
+    }
+}
+
+/* Finds what a list of the host does not have: similar hosts, holders without one, and successors
+ * that have failed meanwhile. */
+static void survey_hosts(struct cli_state *r, struct drain *d)
+{
+    struct text_buf path;
+
+    text_init(&path, HANDOVER_TEXT_MAX);
+    call_put_number(&path, "/api/singletons?limit=", HANDOVER_PAGE_ITEMS);
+    if (r->o->has_env) {
+        call_put_number(&path, "&env_id=", r->o->env_id);
+    } else {
+        text_put_string(&path, "&all_envs=true");
+    }
+    d->unseen = d->first;
+    (void)cli_fetch_list(r, text_string(&path), "singletons", take_survey);
+    text_fini(&path);
+    if (!d->is_host_known && d->similar_host[0] != '\0') {
+        handover_refuse(r, "similar_host",
+                        "no singleton runs or waits on %s, but one does on %s; nothing was changed",
+                        r->o->host, d->similar_host);
+    }
+}
+
+/* --- The command ------------------------------------------------------------------------------ */
+
+static void warn_of_limits(const struct drain *d)
+{
+    if (d->doubts > DOUBTS_SHOWN) {
+        handover_say(stderr, "callsign: warning: %u more may run there; 'callsign ps' shows them",
+                     d->doubts - DOUBTS_SHOWN);
+    }
+    if (d->scope[0] != '\0') {
+        handover_say(stderr, "callsign: warning: the token sees only these environments: %s",
+                     d->scope);
+    }
+    if (!d->has_reports) {
+        handover_say(stderr, "callsign: warning: replicas before release 0.10.0 do not say whether "
+                             "the token or a full budget of records hides singletons");
+    }
+}
+
 /* Names the scope, because singletons of other environments may still run on the host. */
-static void report_empty_host(const struct options *o)
+static void report_empty_host(const struct options *o, const struct drain *d)
 {
     const char *verb = o->dry_run ? "would remain" : "remains";
 
+    if (d->doubts > 0) {
+        verb = "is known to remain";
+    }
     if (o->has_env) {
         handover_say(stdout, "no singleton %s on %s in environment %" PRIu64, verb, o->host,
                      o->env_id);
@@ -218,18 +434,30 @@ static void report_empty_host(const struct options *o)
     }
 }
 
+static void drain_host(struct cli_state *r, struct drain *d)
+{
+    r->page_data = d;
+    if (cli_fetch_singletons(r, take_movable) != CALLSIGN_DONE) {
+        return;
+    }
+    if (!r->o->dry_run) {
+        move_each(r, d);
+        await_successors(r, d);
+    }
+    r->page_data = d;
+    survey_hosts(r, d);
+    /* The host comes last, because a lock can return to it at any time. */
+    if (r->answer.result == CALLSIGN_DONE) {
+        (void)cli_fetch_singletons(r, take_remaining);
+    }
+}
+
 enum callsign_result move_from_host(struct cli_state *r)
 {
     struct drain d = {.tail = &d.first, .result = CALLSIGN_DONE};
 
     r->needs_upgrade = handover_needs_upgrade;
-    r->page_data = &d;
-    if (cli_fetch_singletons(r, take_movable) == CALLSIGN_DONE) {
-        if (!r->o->dry_run) {
-            move_each(r, &d);
-        }
-        (void)cli_fetch_singletons(r, take_remaining);
-    }
+    drain_host(r, &d);
     r->page_data = NULL;
     while (d.first != NULL) {
         struct handover *h = d.first;
@@ -244,10 +472,11 @@ enum callsign_result move_from_host(struct cli_state *r)
         }
         return cli_fail(r);
     }
-    if (!d.is_host_known) {
+    warn_of_limits(&d);
+    if (!d.is_host_listed) {
         cli_warn(r->o->host, "no singleton runs or waits there; 'callsign ps' shows the hosts");
     } else if (d.result == CALLSIGN_DONE && r->form != PRINT_JSON) {
-        report_empty_host(r->o);
+        report_empty_host(r->o, &d);
     }
     return d.result;
 }

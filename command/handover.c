@@ -31,12 +31,42 @@ void handover_say(FILE *out, const char *format, ...)
     (void)fflush(out);
 }
 
+void handover_refuse(struct cli_state *r, const char *code, const char *format, ...)
+{
+    char why[CALLSIGN_MESSAGE_MAX];
+    va_list args;
+
+    va_start(args, format);
+    (void)vsnprintf(why, sizeof(why), format, args);
+    va_end(args);
+    (void)call_finish(&r->answer, CALLSIGN_REFUSED, code, why);
+}
+
+bool handover_has(const struct json_doc *doc, unsigned object, const char *member)
+{
+    return json_doc_member(doc, object, member) != JSON_DOC_NONE;
+}
+
+bool handover_flag(const struct json_doc *doc, unsigned object, const char *member)
+{
+    bool is_set = false;
+
+    (void)json_doc_bool(doc, object, member, &is_set);
+    return is_set;
+}
+
+bool handover_equals(const struct json_doc *doc, unsigned object, const char *member,
+                     const char *wanted)
+{
+    char word[CALLSIGN_CODE_MAX] = "";
+
+    (void)json_doc_string(doc, object, member, word, sizeof(word));
+    return strcmp(word, wanted) == 0;
+}
+
 bool handover_in_state(const struct json_doc *doc, unsigned item, const char *wanted)
 {
-    char state[CALLSIGN_CODE_MAX] = "";
-
-    (void)json_doc_string(doc, item, "state", state, sizeof(state));
-    return strcmp(state, wanted) == 0;
+    return handover_equals(doc, item, "state", wanted);
 }
 
 uint64_t handover_number(const struct json_doc *doc, unsigned object, const char *member)
@@ -71,18 +101,21 @@ void handover_print_json(struct text_buf *json)
 }
 
 bool handover_send(struct cli_state *r, const struct handover *h, const char *path,
-                   struct cli_body *ret_body)
+                   const struct handover_terms *terms, struct cli_body *ret_body)
 {
     struct text_buf json;
     bool is_done;
 
     handover_begin_json(&json, h);
-    handover_put_given(&json, ",\"to\":", r->o->to);
-    handover_put_given(&json, ",\"reason\":", r->o->reason);
+    handover_put_given(&json, ",\"to\":", terms->to);
+    handover_put_given(&json, ",\"reason\":", terms->reason);
     if (h->token != 0) {
         call_put_number(&json, ",\"token\":", h->token);
     }
-    if (r->o->host != NULL) {
+    if (terms->is_exclusive) {
+        text_put_string(&json, ",\"exclusive\":true");
+    }
+    if (terms->is_elsewhere) {
         text_put_string(&json, ",\"elsewhere\":true");
     }
     text_put_string(&json, "}");
@@ -91,7 +124,23 @@ bool handover_send(struct cli_state *r, const struct handover *h, const char *pa
     return is_done;
 }
 
-static void describe_delay(const struct cli_state *r, const struct json_doc *doc, unsigned item,
+bool handover_fetch_history(struct cli_state *r, uint64_t env_id, const char *name,
+                            struct cli_body *ret_body)
+{
+    struct text_buf path;
+    bool is_done;
+
+    text_init(&path, HANDOVER_TEXT_MAX);
+    call_put_text(&path, "/api/history?limit=1&name=", name);
+    call_put_number(&path, "&env_id=", env_id);
+    call_put_consistency(&path, r->o->consistency, r->o->at_least);
+    is_done = cli_fetch(r, text_string(&path), ret_body);
+    text_fini(&path);
+    return is_done;
+}
+
+static void describe_delay(const struct cli_state *r, const struct handover *h,
+                           const struct json_doc *doc, unsigned item,
                            char ret_why[CALLSIGN_MESSAGE_MAX])
 {
     const unsigned holder = json_doc_member(doc, item, "holder");
@@ -101,6 +150,10 @@ static void describe_delay(const struct cli_state *r, const struct json_doc *doc
         (void)snprintf(ret_why, CALLSIGN_MESSAGE_MAX,
                        "the request was accepted, but its result cannot be read: %.1000s",
                        r->answer.message);
+    } else if (h->is_granted) {
+        (void)snprintf(ret_why, CALLSIGN_MESSAGE_MAX, "%s has the lock, but has %s yet", h->to,
+                       handover_flag(doc, holder, "checked") ? "passed no health check"
+                                                             : "shown no sign of life");
     } else if (holder != JSON_DOC_NONE) {
         cli_read_host(doc, holder, host);
         (void)snprintf(ret_why, CALLSIGN_MESSAGE_MAX,
@@ -137,6 +190,7 @@ uint64_t handover_deadline(const struct options *o)
 void handover_await(struct cli_state *r, struct handover *h, uint64_t until_ms,
                     handover_judge_cb has_ended)
 {
+    const bool was_granted = h->is_granted;
     uint64_t notice_ms = clock_now_ms() + NOTICE_FIRST_MS;
     uint32_t delay_ms = POLL_MIN_MS;
     char why[CALLSIGN_MESSAGE_MAX];
@@ -144,19 +198,21 @@ void handover_await(struct cli_state *r, struct handover *h, uint64_t until_ms,
     for (;;) {
         struct cli_body body;
         const unsigned item = cli_fetch_singleton(r, h->env_id, h->name, &body);
+        bool is_limited;
 
         if (r->answer.result == CALLSIGN_DONE) {
             h->is_pending = !has_ended(r, h, &body.doc, item);
         }
-        if (!h->is_pending) {
+        if (!h->is_pending && !was_granted) {
             warn_of_bad_stop(h, &body.doc, item);
         }
-        describe_delay(r, &body.doc, item, why);
+        describe_delay(r, h, &body.doc, item, why);
         cli_free_body(&body);
         if (!h->is_pending) {
             return;
         }
-        if (r->answer.result == CALLSIGN_INVALID || clock_now_ms() >= until_ms) {
+        is_limited = !was_granted || r->answer.result != CALLSIGN_DONE;
+        if (r->answer.result == CALLSIGN_INVALID || (is_limited && clock_now_ms() >= until_ms)) {
             (void)call_finish(&r->answer, CALLSIGN_UNKNOWN, "not_finished", why);
             return;
         }

@@ -13,6 +13,7 @@
 
 enum {
     HANDOVER_TEXT_MAX = 32 << 10,
+    HANDOVER_PAGE_ITEMS = 64,
     HANDOVER_POLL_MS = 250, /* the longest time between two polls */
 };
 
@@ -23,16 +24,30 @@ struct handover {
     char name[CALLSIGN_NAME_MAX + 1];
     uint64_t token; /* of the holder that has to stop */
     char from[CLI_HOST_BYTES];
+    uint64_t node_id;
     bool has_choice;
     uint64_t chosen_node_id;
     bool is_pending; /* the cluster has accepted it, and its end was not seen yet */
     /* The holder afterwards. */
+    bool is_granted;   /* it has got the lock, so --wait no longer applies */
+    bool is_unchanged; /* it is the former one, which was on the wanted host */
+    bool is_missed;    /* the request had no effect, because the former one had restarted */
+    bool is_unproven;  /* the cluster does not record whether it works */
+    bool has_worked;
     uint64_t new_token;
     uint64_t new_node_id;
     char to[CLI_HOST_BYTES];
     bool has_gap;
     bool is_gap_since_request;
     uint64_t gap_ms;
+};
+
+/* The optional members of a request. */
+struct handover_terms {
+    const char *to;
+    const char *reason;
+    bool is_elsewhere;
+    bool is_exclusive;
 };
 
 /* Returns whether the operation has ended. If it has ended badly, sets r->answer. */
@@ -45,13 +60,26 @@ extern const char handover_needs_upgrade[];
 bool handover_begin(struct cli_state *r, struct handover *ret_handover);
 /* Sends the request. Returns false if it fails. Always call cli_free_body() afterwards. */
 bool handover_send(struct cli_state *r, const struct handover *h, const char *path,
-                   struct cli_body *ret_body);
+                   const struct handover_terms *terms, struct cli_body *ret_body);
+/* Reads the recorded holders of a name. It is used like cli_fetch(). */
+bool handover_fetch_history(struct cli_state *r, uint64_t env_id, const char *name,
+                            struct cli_body *ret_body);
+/* Sets r->answer to a refusal. */
+void handover_refuse(struct cli_state *r, const char *code, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
 /* Returns the end of a --wait that begins now, or UINT64_MAX. */
 uint64_t handover_deadline(const struct options *o);
-/* Polls at least once, and through outages. If `h` stays pending, the result is unknown. */
+/* Polls at least once, and through outages. If `h` stays pending, the result is unknown.
+ * After the grant, `until_ms` only ends the wait for a cluster that cannot be read. */
 void handover_await(struct cli_state *r, struct handover *h, uint64_t until_ms,
                     handover_judge_cb has_ended);
 
+bool handover_has(const struct json_doc *doc, unsigned object, const char *member);
+/* Whether the member is `true`. */
+bool handover_flag(const struct json_doc *doc, unsigned object, const char *member);
+/* Whether the member is this word. */
+bool handover_equals(const struct json_doc *doc, unsigned object, const char *member,
+                     const char *wanted);
 bool handover_in_state(const struct json_doc *doc, unsigned item, const char *wanted);
 /* Returns 0 if the object or its member is missing. */
 uint64_t handover_number(const struct json_doc *doc, unsigned object, const char *member);

@@ -3,6 +3,7 @@
 import contextlib
 import json
 import re
+import signal
 import subprocess
 
 import pytest
@@ -38,18 +39,32 @@ def state(replica, name="job"):
 
 
 @contextlib.contextmanager
-def stopping(replica, *words):
-    """Starts the command, and waits until it has asked the holder of "job" to stop."""
+def started(replica, *words):
     with subprocess.Popen([clusters.COMMAND, *words, "--endpoint", url(replica)], text=True,
                           stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
         try:
-            eventually("the request", lambda: state(replica) == "stopping")
             yield process
         finally:
             process.kill()
 
 
-def finish(process, status):
+@contextlib.contextmanager
+def stopping(replica, *words):
+    """Starts the command, and waits until it has asked the holder of "job" to stop."""
+    with started(replica, *words) as process:
+        eventually("the request", lambda: state(replica) == "stopping")
+        yield process
+
+
+def finish(process, status, replica=None):
+    """With a replica, its nodes send heartbeats until the command exits."""
+    def has_exited():
+        for node in replica.ask("GET", "/api/nodes?state=up").json()["nodes"]:
+            replica.ask("POST", f"/api/nodes/{node['node_id']}/heartbeat")
+        return process.poll() is not None
+
+    if replica:
+        eventually("the command exits", has_exited)
     out, err = process.communicate(timeout=clusters.WAIT_S)
     assert process.returncode == status, (out, err)
     return out, err
@@ -70,18 +85,143 @@ def test_a_move_waits_through_an_outage_and_happens_once(cluster, replica):
         assert any("cannot be read" in line for line in move.stderr)
         cluster.start().wait_ready()
         end(replica, 1)
-        out, _ = finish(move, DONE)
+        out, _ = finish(move, DONE, replica)
     assert re.fullmatch(r"job moved from a to c; token \d+, gap [\d.]+s( since the request)?\n",
                         out)
     assert piped(replica, "move", "job", "--to", "c") == ["job already runs on c"]
     assert sum(" move " in line for line in shown(replica, "history", "job")) == 1
 
 
-def test_no_gap_is_estimated_before_the_first_passed_check(replica):
-    Runner(replica, 4, "d", start="checked").send("acquire", "job")
+def await_notice(process, words):
+    assert any(words in line for line in process.stderr)
+
+
+@pytest.mark.parametrize("words", [("job",), ("--from", "a")])
+def test_a_move_ends_at_the_first_passed_check(replica, words):
+    end(replica, 2, 3)
+    successor = Runner(replica, 4, "d", start="checked")
+    successor.send("acquire", "job")
+    with stopping(replica, "move", *words) as move:
+        end(replica, 1)
+        await_notice(move, "d has the lock, but has passed no health check yet")
+        # A retry waits too, and --wait does not limit the start.
+        with started(replica, "move", "job", "--to", "d", "--wait", "0") as retry:
+            await_notice(retry, "passed no health check")
+            successor.report("job")
+            assert finish(retry, DONE)[0] == "job already runs on d\n"
+        assert re.match(r"job moved from a to d; token \d+, gap \d", finish(move, DONE)[0])
+
+
+@pytest.mark.parametrize("role, outcome, status", [
+    ("job", "succeeded", DONE), ("job", "failed", REFUSED), ("job", "stopped", REFUSED),
+    ("service", "succeeded", REFUSED)])
+def test_the_successor_ends_before_its_first_check(replica, role, outcome, status):
+    successor = Runner(replica, 4, "d", start="checked", role=role)
+    successor.send("acquire", "job")
     with stopping(replica, "move", "job", "--to", "d") as move:
         end(replica, 1)
-        assert finish(move, DONE)[0].endswith(", gap unknown\n")
+        successor.send("release", "job", outcome={"Callsign-Outcome": outcome,
+                                                  "Callsign-Reason": "no disk"})
+        _, err = finish(move, status)
+    assert ("now runs on b" in err) == (status == REFUSED)
+    assert outcome != "failed" or "no disk" in err
+
+
+def test_a_crash_loop_between_two_polls_is_a_failure(replica):
+    end(replica, 2, 3)
+    successor = Runner(replica, 4, "d", start="checked")
+    successor.send("acquire", "job")
+    with stopping(replica, "move", "job") as move:
+        move.send_signal(signal.SIGSTOP)
+        end(replica, 1)
+        for _ in range(5):
+            successor.run("job", {"Callsign-Outcome": "failed"})
+        acquire(replica, "job", 4)
+        successor.report("job")
+        move.send_signal(signal.SIGCONT)
+        assert "failed on d" in finish(move, REFUSED)[1]
+
+
+def test_the_successor_passes_its_lock_to_a_child(replica):
+    with stopping(replica, "move", "job", "--json") as move:
+        end(replica, 1)
+        token = json.loads(piped(replica, "ps", "--json")[0])["holder"]["token"]
+        piped(replica, "put", "job", 2, 77, "--if-revision", token)
+        assert json.loads(finish(move, DONE, replica)[0])["token"] > token
+
+
+def test_a_silent_successor_is_no_success(replica):
+    with stopping(replica, "move", "job") as move:
+        end(replica, 1)
+        await_notice(move, "b has the lock, but has shown no sign of life yet")
+        end(replica, 3, 2)
+        assert "now runs nowhere" in finish(move, REFUSED)[1]
+
+
+def test_no_holder_stops_for_an_overdue_standby(replica):
+    ttl_ms = 48000
+    lease(replica, 2, "b", ttl_ms)
+    for name, nodes in ("other", (1, 2, 3)), ("slow", (1, 2)):
+        for node in nodes:
+            acquire(replica, name, node)
+    eventually("the heartbeat is overdue", lambda: replica.ask("GET", "/api/nodes/2").json()[
+        "lease_left_ms"] < ttl_ms * 0.66, clusters.LONG_WAIT_S)
+
+    assert "goes to c" in callsign("move", "other", "--wait", 0, endpoints=[replica]).stderr
+    assert piped(replica, "ps", "other")[0].endswith("moving to c")
+    with started(replica, "move", "job", "--to", "b") as move:
+        await_notice(move, "refused (standby_overdue)")
+        finish(move, REFUSED)
+    assert state(replica) == "running"
+    with started(replica, "move", "slow") as move:
+        await_notice(move, "the standby on b has sent no heartbeat")
+        lease(replica, 2, "b", ttl_ms)
+        eventually("the request", lambda: state(replica, "slow") == "stopping")
+
+
+def test_an_emptied_host_is_no_success_if_a_moved_service_has_failed_since(replica):
+    end(replica, 2, 3)
+    successor = Runner(replica, 4, "d", start="checked")
+    acquire(replica, "later", 1)
+    successor.send("acquire", "job", "later")
+    with stopping(replica, "move", "--from", "a") as move:
+        end(replica, 1)
+        successor.report("job")
+        assert move.stdout.readline().startswith("job moved")
+        successor.send("release", "job", outcome={"Callsign-Outcome": "failed"})
+        successor.report("later")
+        assert re.search("job: .*failed on d.*runs nowhere", finish(move, REFUSED)[0])
+
+
+def test_a_finished_job_is_not_given_to_a_standby(replica):
+    job = Runner(replica, 4, "d", role="job")
+    for node in 4, 2:
+        acquire(replica, "nightly", node)
+    job.report("nightly", {"Callsign-Outcome": "succeeded"})
+    for words in ["nightly"], ["--from", "d"]:
+        done = callsign("move", *words, endpoints=[replica])
+        assert done.returncode == REFUSED and "again" in done.stdout + done.stderr
+    assert state(replica, "nightly") == "running"
+
+
+def test_a_host_that_nearly_matches_is_refused(replica):
+    Runner(replica, 4, "web.eu").send("acquire", "site")
+    for host in "A", "a.example.com", "web", "WEB.eu":
+        done = callsign("move", "--from", host, endpoints=[replica])
+        assert done.returncode == REFUSED and "similar_host" in done.stderr
+    for host in "ab", "we", "web.us":
+        assert callsign("move", "--from", host, endpoints=[replica]).returncode == DONE
+    assert state(replica) == "running"
+
+
+def test_holders_that_may_be_on_the_host_are_listed(replica):
+    Runner(replica, 4, "b.example.com").send("acquire", "site")
+    assert replica.ask("PUT", "/api/nodes/5", {"ttl_ms": 600000}).status == 200
+    for node in 5, 3:
+        acquire(replica, "shard", node)
+    done = callsign("move", "--from", "b", endpoints=[replica])
+    assert done.returncode == DONE and "is known to remain" in done.stdout
+    assert re.search("shard may run on b.*no host\n.*site may run on b", done.stderr)
 
 
 def test_refusals_change_nothing(replica):
@@ -108,7 +248,7 @@ def test_to_still_means_token_file_for_other_commands(replica):
 def test_the_chosen_standby_dies(replica, options, status):
     with stopping(replica, "move", "job", "--json", *options) as move:
         end(replica, 2, 1)
-        out, err = finish(move, status)
+        out, err = finish(move, status, replica)
     assert json.loads(out).items() >= {"outcome": "moved_elsewhere", "to": "c"}.items()
     assert "the queue went on" in err
 
@@ -134,7 +274,7 @@ def test_a_hung_holder_does_not_keep_the_others_on_a_host(replica):
     with stopping(replica, "move", "--from", "a", "--json") as move:
         eventually("the second move", lambda: state(replica, "later") == "stopping")
         end(replica, 4, 1)
-        out, err = finish(move, REFUSED)
+        out, err = finish(move, REFUSED, replica)
     assert sorted(outcomes(out)) == [("job", "moved"), ("later", "moved"), ("local", "remains")]
     assert "moving 2 of 2: later" in err
     assert callsign("move", "--from", "b", "--wait", 0, endpoints=[replica]).returncode == UNKNOWN
@@ -149,7 +289,7 @@ def test_a_holder_that_restarts_after_the_listing_leaves_the_host_too(replica):
         end(replica, 4, 5, 1)
         eventually("the second move", lambda: "\trunning\ta\t" not in piped(replica, "ps")[1])
         end(replica, 6)
-        out, _ = finish(move, DONE)
+        out, _ = finish(move, DONE, replica)
     assert "later moved from a to c" in out and "from a to a" not in out
 
 
@@ -200,7 +340,7 @@ def test_a_pause_does_not_guess_the_environment(cluster):
 
 
 def test_a_pause_warns_if_two_environments_know_the_name(cluster):
-    for env_id in 1, 2:
+    for env_id in 2, 1, 2:
         assert run(cluster[1], "mailer", "--env", env_id, "--", "true").returncode == DONE
     done = callsign("pause", "mailer", endpoints=cluster)
     assert done.returncode == DONE and "also known in environment 2" in done.stderr

@@ -1,0 +1,215 @@
+/*
+ * Keeps a move from stopping its holder for a standby whose heartbeat is overdue.
+ *
+ * A frozen or cut-off standby counts as connected until its lease ends. The cluster chooses the
+ * first connected one on a host, so a request can avoid it only by naming another host.
+ */
+#include <string.h>
+#include <sys/param.h>
+
+#include "base/clock.h"
+#include "client/c/call.h"
+#include "client/c/cancel.h"
+#include "command/cli_move.h"
+
+enum {
+    HEARTBEATS_PER_TTL = 3, /* the fewest that docs/api/nodes.md allows */
+    PATIENCE_MS = 15000,    /* for the next heartbeat of a program that sends fewer */
+};
+
+/* The standbys that a request can select. The first is the cluster's own choice. */
+struct move_candidates {
+    unsigned count;
+    uint64_t node_ids[MOVE_STANDBYS_LISTED];
+    char hosts[MOVE_STANDBYS_LISTED][CLI_HOST_BYTES]; /* "" if it has none */
+};
+
+/* --- Heartbeats ------------------------------------------------------------------------------- */
+
+static struct move_node *find_known_node(struct move_heartbeats *known, uint64_t node_id)
+{
+    struct move_node *node = &known->nodes[known->count % MOVE_NODES_KEPT];
+
+    for (unsigned i = 0; i < MIN(known->count, (unsigned)MOVE_NODES_KEPT); i++) {
+        if (known->nodes[i].node_id == node_id) {
+            return &known->nodes[i];
+        }
+    }
+    known->count++;
+    *node = (struct move_node){.node_id = node_id};
+    return node;
+}
+
+static void take_heartbeat(struct move_node *node, const struct json_doc *doc)
+{
+    const uint64_t ttl_ms = handover_number(doc, 0, "ttl_ms");
+    uint64_t left_ms;
+
+    node->read_ms = clock_now_ms();
+    if (!json_doc_u64(doc, 0, "lease_left_ms", &left_ms)) {
+        return;
+    }
+    node->silent_ms = ttl_ms - MIN(left_ms, ttl_ms);
+    if (node->silent_ms <= ttl_ms / HEARTBEATS_PER_TTL) {
+        node->overdue_since_ms = 0;
+    } else if (node->overdue_since_ms == 0 ||
+               node->silent_ms < node->read_ms - node->overdue_since_ms) {
+        node->overdue_since_ms = node->read_ms;
+    }
+}
+
+/* A node that cannot be read is not held against a move, which still awaits its sign of life. */
+static const struct move_node *read_heartbeat(const struct cli_state *r,
+                                              struct move_heartbeats *known, uint64_t node_id)
+{
+    struct move_node *node = find_known_node(known, node_id);
+    struct cli_state aside = {.c = r->c, .o = r->o};
+    struct cli_body body;
+    struct text_buf path;
+
+    if (known->is_forbidden || clock_now_ms() < node->read_ms + HANDOVER_POLL_MS) {
+        return node;
+    }
+    text_init(&path, HANDOVER_TEXT_MAX);
+    call_put_number(&path, "/api/nodes/", node_id);
+    if (cli_fetch(&aside, text_string(&path), &body)) {
+        take_heartbeat(node, &body.doc);
+    } else if (aside.answer.result != CALLSIGN_NOT_FOUND) {
+        known->is_forbidden = aside.answer.result == CALLSIGN_INVALID;
+        cli_warn("cannot check the heartbeat of a standby", aside.answer.message);
+    }
+    cli_free_body(&body);
+    text_fini(&path);
+    return node;
+}
+
+/* --- Candidates ------------------------------------------------------------------------------- */
+
+static void add_candidate(struct move_candidates *c, uint64_t node_id, const char *host)
+{
+    for (unsigned i = 0; i < c->count; i++) {
+        if (host[0] == '\0' || strcmp(c->hosts[i], host) == 0) {
+            return;
+        }
+    }
+    if (c->count < MOVE_STANDBYS_LISTED) {
+        c->node_ids[c->count] = node_id;
+        (void)snprintf(c->hosts[c->count], CLI_HOST_BYTES, "%s", host);
+        c->count++;
+    }
+}
+
+/* Adds the connected standbys that are on `host` or, without `is_on_it`, the others. */
+static void add_candidates(struct move_candidates *c, const struct json_doc *doc, unsigned item,
+                           const char *host, bool is_on_it)
+{
+    const unsigned list = json_doc_member(doc, item, "standbys");
+
+    for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE;
+         i = json_doc_after(doc, list, i)) {
+        char own[CLI_HOST_BYTES] = "";
+
+        (void)json_doc_string(doc, i, "host", own, sizeof(own));
+        if (handover_flag(doc, i, "connected") && (strcmp(own, host) == 0) == is_on_it) {
+            add_candidate(c, handover_number(doc, i, "node_id"), own);
+        }
+    }
+}
+
+/* Finds none if the request would stop no holder. Refuses the move of a job in its hold. */
+static void take_candidates(struct cli_state *r, const struct cli_body *page, bool first)
+{
+    struct move_candidates *c = r->page_data;
+    const struct json_doc *doc = &page->doc;
+    const unsigned item = json_doc_first(doc, json_doc_member(doc, 0, "singletons"));
+    const bool are_all_listed = handover_number(doc, item, "standby_count") <= MOVE_STANDBYS_LISTED;
+    char from[CLI_HOST_BYTES] = "";
+
+    (void)first;
+    if (!handover_in_state(doc, item, "running")) {
+        return;
+    }
+    (void)json_doc_string(doc, json_doc_member(doc, item, "holder"), "host", from, sizeof(from));
+    if (r->o->to != NULL && strcmp(r->o->to, from) == 0) {
+        return;
+    }
+    if (r->o->host != NULL && strcmp(r->o->host, from) != 0) {
+        return;
+    }
+    if (handover_equals(doc, item, "phase", "holding")) {
+        handover_refuse(
+            r, "job_finished",
+            "the job has ended, and a standby would run it again, so nothing was changed");
+        return;
+    }
+    if (r->o->to != NULL) {
+        add_candidates(c, doc, item, r->o->to, true);
+        return;
+    }
+    add_candidates(c, doc, item, from, false);
+    if (c->count == 0 && r->o->host == NULL && are_all_listed) {
+        add_candidates(c, doc, item, from, true);
+    }
+}
+
+static bool fetch_candidates(struct cli_state *r, const struct handover *h,
+                             struct move_candidates *ret_candidates)
+{
+    struct text_buf path;
+
+    text_init(&path, HANDOVER_TEXT_MAX);
+    call_put_text(&path, "/api/singletons?name=", h->name);
+    call_put_number(&path, "&env_id=", h->env_id);
+    if (r->o->to != NULL) {
+        call_put_text(&path, "&host=", r->o->to); /* lists that standby even in a long queue */
+    }
+    ret_candidates->count = 0;
+    r->page_data = ret_candidates;
+    (void)cli_fetch_list(r, text_string(&path), "singletons", take_candidates);
+    r->page_data = NULL;
+    text_fini(&path);
+    return r->answer.result == CALLSIGN_DONE;
+}
+
+bool move_choose_standby(struct cli_state *r, const struct handover *h,
+                         struct move_heartbeats *known, char ret_to[CLI_HOST_BYTES])
+{
+    char why[CALLSIGN_MESSAGE_MAX] = "";
+    struct move_candidates c;
+
+    ret_to[0] = '\0';
+    while (fetch_candidates(r, h, &c)) {
+        const bool has_waited = why[0] != '\0';
+        uint64_t until_ms = 0;
+
+        if (c.count == 0) {
+            return true; /* the cluster gives the reason */
+        }
+        for (unsigned i = 0; i < c.count; i++) {
+            const struct move_node *node = read_heartbeat(r, known, c.node_ids[i]);
+            char silence[CLI_GAP_BYTES];
+
+            if (node->overdue_since_ms == 0) {
+                if (i > 0) {
+                    handover_say(stderr, "callsign: warning: %s, so %s goes to %s", why, h->name,
+                                 c.hosts[i]);
+                    (void)snprintf(ret_to, CLI_HOST_BYTES, "%s", c.hosts[i]);
+                }
+                return true;
+            }
+            until_ms = MAX(until_ms, node->overdue_since_ms + PATIENCE_MS);
+            cli_format_gap(node->silent_ms, silence);
+            (void)snprintf(why, sizeof(why), "the standby on %.256s has sent no heartbeat for %s",
+                           c.hosts[i][0] != '\0' ? c.hosts[i] : "an unknown host", silence);
+        }
+        if (clock_now_ms() >= until_ms) {
+            handover_refuse(r, "standby_overdue", "%s, so nothing was changed", why);
+            return false;
+        }
+        if (!has_waited) {
+            handover_say(stderr, "callsign: waiting before the move of %s: %s", h->name, why);
+        }
+        (void)cancel_sleep(NULL, HANDOVER_POLL_MS);
+    }
+    return false;
+}

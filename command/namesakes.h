@@ -1,0 +1,22 @@
+/*
+ * namesakes.h - notices a forgotten --env, which is easy because `ps` shows all environments.
+ *
+ * The option counts as forgotten if another environment uses the singleton, and the default one has
+ * had no holder since that use began, and has no standby. So two teams can use the same name.
+ *
+ * Threads: one. Memory: that of two responses.
+ */
+#ifndef CALLSIGN_COMMAND_NAMESAKES_H
+#define CALLSIGN_COMMAND_NAMESAKES_H
+
+#include <stdbool.h>
+
+struct cli_state;
+
+/* For a command that changes r->o->name. Returns false and sets r->answer if --env was forgotten,
+ * or if the cluster cannot be read. */
+bool namesakes_check(struct cli_state *r);
+/* For a command that reads: warns if --env was forgotten. It never fails. */
+void namesakes_mention(const struct cli_state *r, const char *name);
+
+#endif
