@@ -49,6 +49,7 @@ static const struct {
                  {"w", "wait"},
                  {"at", "at-least"},
                  {"d", "datacenter"},
+                 {"ex", "expires"},
                  {"f", "fresh"},
                  {"fr", "fresh"},
                  {"ins", "insecure-token"},
@@ -63,6 +64,10 @@ static const struct {
                  {"loc", "locate"},
                  {"r", "replace"},
                  {"re", "replace"},
+                 {"st", "stop-timeout"},
+                 {"sto", "stop-timeout"},
+                 {"stop", "stop-timeout"},
+                 {"stop-", "stop-timeout"},
                  {"wi", "without-authority"},
                  {"wit", "without-authority"},
                  {"with", "without-authority"}};
