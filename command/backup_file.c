@@ -12,7 +12,8 @@
 
 enum {
     CLUSTER_BYTES = 20,
-    LEVEL_RELEASED = 1, /* backups of this level lack the section SNAPSHOT_ORIGIN */
+    PAUSE_HEAD_BYTES = 18, /* the length of the name, the environment and the time */
+    LEVEL_RELEASED = 1,    /* backups of this level lack the section SNAPSHOT_ORIGIN */
 };
 
 static const char truncated[] = "the file ends too early";
@@ -21,6 +22,7 @@ struct backup_reader {
     int fd;
     uint8_t *piece; /* an owned buffer of SNAPSHOT_PIECE_MAX bytes */
     struct backup_file file;
+    struct backup_pause **pauses_tail;
     char *why;
     size_t why_size;
 };
@@ -116,6 +118,60 @@ static void take_cluster(struct backup_reader *in, uint64_t bytes)
     }
 }
 
+/* Reads the pause at *offset of a section (command_code_pause), and moves behind it. */
+static bool take_pause(struct backup_reader *in, size_t *offset, size_t section_bytes)
+{
+    static const char damaged[] = "a pause is damaged";
+    const size_t name_at = *offset + PAUSE_HEAD_BYTES;
+    size_t by_at, reason_at, end;
+    struct backup_pause *pause;
+
+    if (name_at > section_bytes) {
+        return fail(in, damaged);
+    }
+    by_at = name_at + (size_t)number(in->piece + *offset, 2);
+    if (by_at >= section_bytes) {
+        return fail(in, damaged);
+    }
+    reason_at = by_at + 1 + in->piece[by_at];
+    if (reason_at >= section_bytes) {
+        return fail(in, damaged);
+    }
+    end = reason_at + 1 + in->piece[reason_at];
+    if (end > section_bytes) {
+        return fail(in, damaged);
+    }
+    pause = calloc(1, sizeof(*pause) + end - name_at + 1);
+    if (pause == NULL) {
+        return fail(in, "out of memory");
+    }
+
+    /* The length of each text becomes the end of the one before it. */
+    memcpy(pause->texts, in->piece + name_at, end - name_at);
+    pause->texts[by_at - name_at] = '\0';
+    pause->texts[reason_at - name_at] = '\0';
+    pause->env_id = number(in->piece + *offset + 2, 8);
+    pause->name = pause->texts;
+    pause->by = &pause->texts[by_at - name_at + 1];
+    pause->reason = &pause->texts[reason_at - name_at + 1];
+    *in->pauses_tail = pause;
+    in->pauses_tail = &pause->next;
+    *offset = end;
+    return true;
+}
+
+static bool take_pauses(struct backup_reader *in, size_t section_bytes)
+{
+    size_t offset = 0;
+
+    while (offset < section_bytes) {
+        if (!take_pause(in, &offset, section_bytes)) {
+            return false;
+        }
+    }
+    return true;
+}
+
 /* Reads one section. */
 static bool read_section(struct backup_reader *in, uint32_t *ret_kind, uint64_t *ret_count)
 {
@@ -144,6 +200,8 @@ static bool read_section(struct backup_reader *in, uint32_t *ret_kind, uint64_t 
         take_cluster(in, bytes);
     } else if (*ret_kind == SNAPSHOT_VAULT) {
         in->file.has_credentials = true;
+    } else if (*ret_kind == SNAPSHOT_PAUSES) {
+        return take_pauses(in, (size_t)bytes);
     }
     return true;
 }
@@ -197,6 +255,7 @@ bool backup_file_read(int fd, struct backup_file *ret_file, char *ret_why, size_
     bool whole;
 
     in.why = ret_why;
+    in.pauses_tail = &in.file.pauses;
     in.piece = malloc(SNAPSHOT_PIECE_MAX);
     if (in.piece == NULL) {
         return fail(&in, "out of memory");
@@ -208,6 +267,18 @@ bool backup_file_read(int fd, struct backup_file *ret_file, char *ret_why, size_
     free(in.piece);
     if (whole) {
         *ret_file = in.file;
+    } else {
+        backup_file_fini(&in.file);
     }
     return whole;
+}
+
+void backup_file_fini(struct backup_file *file)
+{
+    while (file->pauses != NULL) {
+        struct backup_pause *pause = file->pauses;
+
+        file->pauses = pause->next;
+        free(pause);
+    }
 }

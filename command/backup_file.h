@@ -5,7 +5,7 @@
  * header, the order of the sections, all checksums and the number of names. Replicas check the
  * contents.
  *
- * Threads: one. Memory: 1 MiB while it reads.
+ * Threads: one. Memory: 1 MiB while it reads, and the pauses.
  */
 #ifndef CALLSIGN_COMMAND_BACKUP_FILE_H
 #define CALLSIGN_COMMAND_BACKUP_FILE_H
@@ -14,7 +14,15 @@
 #include <stddef.h>
 #include <stdint.h>
 
+struct backup_pause {
+    struct backup_pause *next; /* owned */
+    uint64_t env_id;
+    const char *name, *by, *reason; /* in `texts`; the last two may be empty */
+    char texts[];
+};
+
 struct backup_file {
+    struct backup_pause *pauses; /* owned */
     uint64_t bytes;
     uint64_t revision;
     uint64_t log_time_ms; /* the time of the last change in the backup, since 1970 */
@@ -30,7 +38,9 @@ struct backup_file {
 };
 
 /* Reads `fd` to its end. Returns false if the file cannot be read or is not a complete backup, and
- * writes the reason to `ret_why`. */
+ * writes the reason to `ret_why`. After a success, call backup_file_fini(). */
 bool backup_file_read(int fd, struct backup_file *ret_file, char *ret_why, size_t why_size);
+/* Frees the pauses. The other members stay valid. */
+void backup_file_fini(struct backup_file *file);
 
 #endif

@@ -5,6 +5,7 @@
 #include "client/c/call.h"
 #include "command/cli_lease.h"
 #include "command/cli_singleton.h"
+#include "command/namesakes.h"
 #include "command/print_sheet.h"
 #include "consul/keys/whole.h"
 
@@ -400,6 +401,9 @@ enum callsign_result cli_history(struct cli_state *r)
     list = fetch_changes(r, r->o->name, r->o->with_values, &body);
     if (list != JSON_DOC_NONE) {
         print_history(r, &body, list);
+        if (!r->o->with_values) {
+            namesakes_mention(r, r->o->name);
+        }
         if (json_doc_member(&body.doc, 0, "holders") != JSON_DOC_NONE) {
             cli_warn_if_stale(r->answer.staleness_ms);
         }

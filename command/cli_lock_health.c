@@ -15,7 +15,8 @@
 #include "base/decimal.h"
 #include "client/c/call.h"
 #include "client/c/cancel.h"
-#include "command/cli_state.h"
+#include "command/handover.h"
+#include "command/namesakes.h"
 
 enum {
     /* As in the alert CallsignLockUnstable. */
@@ -28,6 +29,7 @@ enum {
 struct lock_health {
     uint64_t held;
     uint64_t paused;
+    bool is_stopping; /* for a pause */
     bool knows_standbys;
     uint64_t standbys;
     unsigned changes;
@@ -227,11 +229,38 @@ static bool fetch_changes(struct cli_state *r, struct lock_health *h)
     return is_done;
 }
 
+/* The metrics do not show a pause whose holder still works; those of 0.9.0 call it paused. */
+static bool fetch_pause(struct cli_state *r, struct lock_health *h)
+{
+    struct cli_state aside = {.c = r->c, .o = r->o, .needs_upgrade = handover_needs_upgrade};
+    struct cli_body body;
+    const unsigned item = cli_fetch_singleton(&aside, r->o->env_id, r->o->lock, &body);
+
+    h->is_stopping = false;
+    if (handover_in_state(&body.doc, item, "paused")) {
+        h->paused = 1;
+    } else {
+        h->is_stopping = handover_has(&body.doc, item, "pause");
+    }
+    cli_free_body(&body);
+    /* Replicas before 0.9.0 have neither the route nor pauses. */
+    if (aside.answer.result != CALLSIGN_DONE &&
+        strcmp(aside.answer.code, "upgrade_in_progress") != 0) {
+        r->answer = aside.answer;
+        return false;
+    }
+    return true;
+}
+
 /* The most urgent problem comes first. If the state is not known, the verdict has no word. */
 static struct lock_verdict judge_lock(struct cli_state *r, struct lock_health *h)
 {
-    if (!fetch_samples(r, h) || !fetch_changes(r, h)) {
+    if (!fetch_samples(r, h) || !fetch_changes(r, h) || !fetch_pause(r, h)) {
         return (struct lock_verdict){.result = r->answer.result};
+    }
+    if (h->is_stopping) {
+        return (struct lock_verdict){"stopping", "a pause waits for the holder to stop",
+                                     CALLSIGN_REFUSED};
     }
     if (h->paused != 0) {
         return (struct lock_verdict){"paused", "'callsign ps' shows by whom, and why",
@@ -284,6 +313,9 @@ enum callsign_result cli_lock_health(struct cli_state *r)
         print_lock_json(&verdict, &h);
     } else {
         print_health(stdout, verdict.word, verdict.why);
+    }
+    if (h.held == 0) {
+        namesakes_mention(r, r->o->lock);
     }
     return verdict.result;
 }

@@ -55,7 +55,7 @@ static void list_hosts(struct cli_state *r, const struct handover *h)
     }
     if (handover_number(doc, item, "standby_count") > 0) {
         text_put_string(&text, "; standbys: ");
-        cli_put_standbys(&text, doc, item, MOVE_STANDBYS_LISTED);
+        cli_put_standbys(&text, doc, item, MOVE_STANDBYS_LISTED, NULL);
     }
     (void)call_finish(&r->answer, CALLSIGN_REFUSED, "no_standby", text_string(&text));
     text_fini(&text);

@@ -50,6 +50,44 @@ static enum callsign_result finish_switch(const struct cli_state *r, bool is_cha
     return cli_finish(r, "%s", done);
 }
 
+/* Returns whether the request has changed something. Replicas of 0.9.0 have no exclusive pause, and
+ * would show a second reason under the name of the first author. */
+static bool request_pause(struct cli_state *r, const struct handover *h)
+{
+    char earlier[CLI_PAUSE_BYTES] = "paused";
+    struct cli_body body;
+    const unsigned item = cli_fetch_singleton(r, h->env_id, h->name, &body);
+    const bool was_paused = cli_describe_pause(&body.doc, item, earlier);
+    const bool is_old = !handover_flag(&body.doc, 0, "reports");
+    struct handover_terms terms = {.reason = r->o->reason,
+                                   .is_exclusive = r->o->exclusive && !is_old};
+    bool is_changed = false;
+
+    cli_free_body(&body);
+    if (r->answer.result != CALLSIGN_DONE) {
+        return false;
+    }
+    if (is_old && was_paused && terms.reason != NULL) {
+        terms.reason = NULL;
+        cli_warn("the first reason stays", "replicas before 0.10.0 cannot record a second author");
+    }
+    if (!was_paused || !r->o->exclusive) {
+        is_changed = switch_pause(r, h, "/api/singletons/pause", &terms);
+    }
+    if (r->answer.result != CALLSIGN_DONE) {
+        return false;
+    }
+    if (r->o->exclusive && !is_changed) {
+        handover_refuse(r, "name_paused", "it is already %s", earlier);
+    } else if (was_paused || !is_changed) {
+        handover_say(stderr, "callsign: warning: %s was already %s; one resume ends both pauses",
+                     h->name, earlier);
+    } else if (r->o->exclusive && is_old) {
+        cli_warn("--exclusive may miss a simultaneous pause", "a replica is older than 0.10.0");
+    }
+    return is_changed;
+}
+
 enum callsign_result cli_pause(struct cli_state *r)
 {
     struct handover h;
@@ -61,8 +99,7 @@ enum callsign_result cli_pause(struct cli_state *r)
     if (!namesakes_check(r)) {
         return cli_fail(r);
     }
-    is_changed = switch_pause(r, &h, "/api/singletons/pause",
-                              &(struct handover_terms){.reason = r->o->reason});
+    is_changed = request_pause(r, &h);
     if (r->answer.result == CALLSIGN_DONE) {
         h.is_pending = true;
         handover_await(r, &h, handover_deadline(r->o), has_holder_stopped);

@@ -86,20 +86,25 @@ static void format_utc(time_t when, const char *before, char ret_text[SHORT_BYTE
 }
 
 void cli_put_standbys(struct text_buf *text, const struct json_doc *doc, unsigned item,
-                      unsigned count_max)
+                      unsigned count_max, const char *wanted)
 {
     const unsigned list = json_doc_member(doc, item, "standbys");
     uint64_t shown = 0, count = 0;
 
-    for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE && shown < count_max;
+    for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE;
          i = json_doc_after(doc, list, i)) {
         char host[CLI_HOST_BYTES];
         bool is_connected = true;
 
+        cli_read_host(doc, i, host);
+        if (wanted != NULL && strcmp(host, wanted) == 0) {
+            wanted = NULL;
+        } else if (shown >= count_max) {
+            continue;
+        }
         if (shown > 0) {
             text_put_string(text, ", ");
         }
-        cli_read_host(doc, i, host);
         text_put_string(text, host);
         (void)json_doc_bool(doc, i, "connected", &is_connected);
         if (!is_connected) {
@@ -201,12 +206,13 @@ struct singleton_list {
     uint64_t staleness_ms; /* of the oldest page */
 };
 
-static void add_standbys(struct print_sheet *s, const struct json_doc *doc, unsigned item)
+static void add_standbys(struct print_sheet *s, const struct json_doc *doc, unsigned item,
+                         const char *host)
 {
     struct text_buf text;
 
-    text_init(&text, STANDBYS_SHOWN * (CLI_HOST_BYTES + SHORT_BYTES));
-    cli_put_standbys(&text, doc, item, STANDBYS_SHOWN);
+    text_init(&text, (STANDBYS_SHOWN + 1) * (CLI_HOST_BYTES + SHORT_BYTES));
+    cli_put_standbys(&text, doc, item, STANDBYS_SHOWN, host);
     print_sheet_add(s, text_string(&text));
     text_fini(&text);
 }
@@ -260,7 +266,7 @@ static void add_singleton(const struct cli_state *r, const struct json_doc *doc,
     } else {
         add_member(s, doc, item, "since");
     }
-    add_standbys(s, doc, item);
+    add_standbys(s, doc, item, r->o->host);
     add_last_end(s, doc, item);
 }
 
@@ -397,7 +403,10 @@ bool cli_lacks_work(const struct json_doc *doc, unsigned holder)
     if (has_member(doc, holder, "count")) {
         return true;
     }
-    return has_member(doc, holder, "checked") && !has_member(doc, holder, "working_since");
+    if (has_member(doc, holder, "working_since")) {
+        return false;
+    }
+    return has_member(doc, holder, "checked") || has_member(doc, holder, "awaited");
 }
 
 static void add_gap(struct print_sheet *s, const struct json_doc *doc, unsigned holder)

@@ -26,13 +26,14 @@ enum callsign_result cli_fetch_singletons(struct cli_state *r, cli_page_cb take)
 /* Warns if a response of this age comes from a replica that has lost contact with its leader. */
 void cli_warn_if_stale(uint64_t staleness_ms);
 
-/* Whether a row ends no gap: it is folded, or its holder has passed none of its health checks. */
+/* Whether a row ends no gap: it is folded, or its holder is not known to have worked. */
 bool cli_lacks_work(const struct json_doc *doc, unsigned holder);
 /* Names the host of a holder or standby, or else its node. Gives "" for JSON_DOC_NONE. */
 void cli_read_host(const struct json_doc *doc, unsigned process, char ret_host[CLI_HOST_BYTES]);
-/* Appends the hosts of up to `count_max` standbys, and the number of the others. */
+/* Appends the hosts of up to `count_max` standbys, and the number of the others. The first one on
+ * the host `wanted`, which may be NULL, is always named. */
 void cli_put_standbys(struct text_buf *text, const struct json_doc *doc, unsigned item,
-                      unsigned count_max);
+                      unsigned count_max, const char *wanted);
 /* Writes "paused by NAME since TIME: REASON". Returns false if the item has no pause. */
 bool cli_describe_pause(const struct json_doc *doc, unsigned item, char ret_text[CLI_PAUSE_BYTES]);
 /* A gap is an upper bound, so it is rounded up. */

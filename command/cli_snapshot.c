@@ -16,7 +16,7 @@
 #include "base/file.h"
 #include "client/c/call.h"
 #include "command/backup_file.h"
-#include "command/cli_state.h"
+#include "command/handover.h"
 
 enum {
     PATH_BYTES_MAX = 64 << 10,
@@ -141,6 +141,7 @@ static enum callsign_result verify(struct cli_state *r, int fd, struct backup_fi
     if (lseek(fd, 0, SEEK_SET) != 0 || !backup_file_read(fd, ret_file, why, sizeof(why))) {
         return cli_fail_here(r, "the replica sent an incomplete backup", why);
     }
+    backup_file_fini(ret_file);
     if (r->o->with_credentials && !ret_file->has_credentials) {
         return cli_fail_here(r, "the replica sent a backup without credentials",
                              "nothing was saved");
@@ -402,6 +403,36 @@ static void compare_with_clock(const struct cli_state *r)
     }
 }
 
+static void print_pauses(FILE *out, const char *before, const struct backup_file *file)
+{
+    for (const struct backup_pause *p = file->pauses; p != NULL; p = p->next) {
+        const char *by = p->by[0] != '\0' ? p->by : CLI_UNNAMED_AUTHOR;
+        const char *reason = p->reason[0] != '\0' ? p->reason : "no reason was given";
+
+        (void)fputs(before, out);
+        handover_say(out, "%s in environment %" PRIu64 ", by %s: %s", p->name, p->env_id, by,
+                     reason);
+    }
+}
+
+/* Prints the member "pauses", if there are any. */
+static void print_pauses_json(const struct backup_file *file)
+{
+    for (const struct backup_pause *p = file->pauses; p != NULL; p = p->next) {
+        struct text_buf json;
+
+        text_init(&json, HANDOVER_TEXT_MAX);
+        text_put_string(&json, p == file->pauses ? ",\"pauses\":[" : ",");
+        call_put_number(&json, "{\"env_id\":", p->env_id);
+        handover_put_given(&json, ",\"name\":", p->name);
+        print_put_member(&json, ",\"by\":", p->by);
+        print_put_member(&json, ",\"reason\":", p->reason);
+        text_put_string(&json, p->next == NULL ? "}]" : "}");
+        print_foreign_json(stdout, text_string(&json));
+        text_fini(&json);
+    }
+}
+
 static enum callsign_result send_file(struct cli_state *r, const struct restore_terms *how, int fd,
                                       const struct backup_file *file)
 {
@@ -422,6 +453,7 @@ static enum callsign_result send_file(struct cli_state *r, const struct restore_
     if (r->form == PRINT_JSON) {
         (void)printf("{\"revision\":%" PRIu64 ",\"names\":%" PRIu64, r->answer.revision,
                      file->names);
+        print_pauses_json(file);
         print_end_with_count(stdout, "values", file->values);
     } else {
         (void)printf("revision\t%" PRIu64 "\nnames\t%" PRIu64 "\n", r->answer.revision,
@@ -430,6 +462,7 @@ static enum callsign_result send_file(struct cli_state *r, const struct restore_
             (void)printf("values\t%" PRIu64 "\n", file->values);
         }
     }
+    print_pauses(stderr, "callsign: warning: paused until 'callsign resume': ", file);
     compare_with_clock(r);
     return CALLSIGN_DONE;
 }
@@ -473,6 +506,7 @@ enum callsign_result cli_restore_file(struct cli_state *r, const struct restore_
     }
     if (backup_file_read(fd, &file, why, sizeof(why))) {
         result = send_file(r, how, fd, &file);
+        backup_file_fini(&file);
     } else {
         result = cli_fail_here(r, how->path, why);
     }
@@ -515,9 +549,11 @@ static void print_file(const struct cli_state *r, const struct backup_file *f)
         (void)printf("{\"revision\":%" PRIu64 ",\"last_change\":\"%s\",\"names\":%" PRIu64
                      ",\"nodes\":%" PRIu64 ",\"claims\":%" PRIu64 ",\"keys\":%" PRIu64
                      ",\"digest\":\"%016" PRIx64 "\",\"bytes\":%" PRIu64 ",\"identity\":%s"
-                     ",\"level\":%" PRIu64 ",\"credentials\":%s,\"values\":%" PRIu64 "}\n",
+                     ",\"level\":%" PRIu64 ",\"credentials\":%s,\"values\":%" PRIu64,
                      f->revision, when, f->names, f->nodes, f->claims, f->keys, f->digest, f->bytes,
                      identity, f->level, f->has_credentials ? "true" : "false", f->values);
+        print_pauses_json(f);
+        (void)puts("}");
         return;
     }
     (void)printf("revision\t%" PRIu64 "\nlast change\t%s\nnames\t%" PRIu64 "\nnodes\t%" PRIu64
@@ -526,6 +562,7 @@ static void print_file(const struct cli_state *r, const struct backup_file *f)
                  f->revision, when, f->names, f->nodes, f->claims, f->keys, f->digest, f->bytes,
                  has_identity ? f->identity : "-", f->level, f->has_credentials ? "yes" : "no",
                  f->values);
+    print_pauses(stdout, "paused\t", f);
 }
 
 enum callsign_result cli_snapshot_inspect(struct cli_state *r)
@@ -544,5 +581,6 @@ enum callsign_result cli_snapshot_inspect(struct cli_state *r)
         return cli_fail_here(r, r->o->name, why);
     }
     print_file(r, &file);
+    backup_file_fini(&file);
     return CALLSIGN_DONE;
 }

@@ -265,6 +265,7 @@ struct options {
     const char *host;      /* of --host or --from; NULL selects all hosts */
     const char *to;        /* NULL: the next standby */
     const char *reason;    /* of a pause, or NULL */
+    bool exclusive;
     bool dry_run;
     bool has_node;
     bool unleased;

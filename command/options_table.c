@@ -458,6 +458,7 @@ const struct options_spec options_specs[] = {
      "move each singleton of that host that has a\nstandby elsewhere, and list those that remain"},
     {"dry-run", NULL, SET(ON(MOVE)), NULL, TO(dry_run), "with --from: only show what would move"},
     {"reason", "TEXT", SET(ON(PAUSE)), set_reason, 0, "why it is paused, in up to 120 bytes"},
+    {"exclusive", NULL, SET(ON(PAUSE)), NULL, TO(exclusive), "exit with 3 if it is already paused"},
     {"consistency", "LEVEL", SET(ON_READ), set_consistency, 0,
      "linearizable (default), or stale: served\nimmediately, even without a quorum"},
     {"at-least", "REVISION", SET(ON_READ), set_at_least, 0, "read at that revision or a later one"},

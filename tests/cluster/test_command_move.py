@@ -15,6 +15,7 @@ from command import DONE, NOT_FOUND, REFUSED, UNKNOWN, USAGE, callsign, url
 from test_command_holders import Runner, acquire, lease, shown
 from test_command_singletons import SERVICE, piped
 from test_run import run, start
+from test_tokens import new_token
 from test_upgrade import wait_switched
 
 
@@ -146,7 +147,8 @@ def test_the_successor_passes_its_lock_to_a_child(replica):
     with stopping(replica, "move", "job", "--json") as move:
         end(replica, 1)
         token = json.loads(piped(replica, "ps", "--json")[0])["holder"]["token"]
-        piped(replica, "put", "job", 2, 77, "--if-revision", token)
+        child = {"name": "job", "process_id": 77, "replaces": token}
+        assert replica.ask("POST", "/api/locks", {"node_id": 2, "acquire": [child]}).status == 200
         assert json.loads(finish(move, DONE, replica)[0])["token"] > token
 
 
@@ -302,6 +304,7 @@ def test_a_pause_waits_for_the_holder_and_is_shown(replica):
     with stopping(replica, "pause", "job", "--reason", 'a "migration"') as pause:
         assert callsign("pause", "job", "--wait", 0, endpoints=[replica]).returncode == UNKNOWN
         assert pause.poll() is None
+        assert shown(replica, "health", "--lock", "job", status=REFUSED)[0].startswith("stopping")
         end(replica, 1)
         finish(pause, DONE)
     for lines in piped(replica, "ps"), shown(replica, "get", "job", status=NOT_FOUND):
@@ -339,11 +342,86 @@ def test_a_pause_does_not_guess_the_environment(cluster):
     assert callsign("pause", "mailer", "--env", 1, endpoints=cluster).returncode == DONE
 
 
+def test_one_rule_finds_a_forgotten_environment(cluster):
+    for env_id in 1, 2:
+        assert run(cluster[1], "mailer", "--env", env_id, "--", "true").returncode == DONE
+    for words, status in [("pause", REFUSED), ("resume", REFUSED), ("move", REFUSED),
+                          ("history", DONE), ("health --lock", NOT_FOUND)]:
+        done = callsign(*words.split(), "mailer", endpoints=cluster)
+        assert done.returncode == status and "in use in environment 2" in done.stderr
+    piped(cluster[1], "pause", "mailer", "--env", 1)
+    assert callsign("resume", "mailer", endpoints=cluster).returncode == DONE
+
+
+def test_a_second_pause_is_refused_or_warns(cluster):
+    for options, status in (["--exclusive"], DONE), (["--exclusive"], REFUSED), ([], DONE):
+        done = callsign("pause", "job", "--reason", "backup", *options, endpoints=cluster)
+        assert done.returncode == status
+    assert re.search("already paused by .*: backup", done.stderr)
+
+
+def test_removals_and_backups_list_pauses(cluster, tmp_path):
+    def run_command(*words):
+        done = callsign(*words, endpoints=cluster)
+        assert done.returncode == DONE, done.stderr
+        return done
+
+    backup, line = tmp_path / "backup", "a in environment 7, by an operator: new data\n"
+    run_command("pause", "a", "--env", 7, "--reason", "new data")
+    run_command("pause", 'b"')
+    assert "a stays paused" in run_command("env", "remove", 7).stderr
+    run_command("snapshot", "save", backup)
+    assert f"paused\t{line}" in run_command("snapshot", "inspect", backup).stdout
+    restored = run_command("snapshot", "restore", backup, "--replace", "--json")
+    assert line in restored.stderr
+    for done in restored, run_command("snapshot", "inspect", backup, "--json"):
+        assert [one["name"] for one in json.loads(done.stdout)["pauses"]] == ['b"', "a"]
+
+
+def test_ps_names_the_wanted_host_in_a_long_queue(replica):
+    for node in range(4, 14):
+        lease(replica, node, f"h{node}")
+        acquire(replica, "job", node)
+    assert "\tb, c, h4, h13, +8\t" in piped(replica, "ps", "--host", "h13")[0]
+
+
+def test_a_bound_token_is_told_its_environments(new_cluster, folder):
+    secret = folder / "team.token"
+    secret.touch(0o600)
+    secret.write_text(new_token(folder / "tokens", "team", "write", "env=7,8"))
+    replica = new_cluster(1, ["--tokens", str(folder / "tokens")]).start()[1]
+    replica.wait_ready()
+    eventually("the warning", lambda: "only these environments: 7, 8" in callsign(
+        "move", "--from", "a", "--token-file", secret, endpoints=[replica]).stderr)
+
+
+@pytest.mark.only_release("0.9.0")
+def test_older_replicas_are_steered_with_warnings(released_cluster):
+    replica = released_cluster(1).start().wait_ready()[1]
+    eventually("the level", lambda: replica.ask("GET", "/api/singletons").status == 200)
+    for node, host in enumerate("ab", 1):
+        lease(replica, node, host)
+        acquire(replica, "job", node)
+    with stopping(replica, "move", "--from", "a") as move:
+        end(replica, 1)
+        assert "not known whether a successor works" in finish(move, DONE)[1]
+    with stopping(replica, "pause", "job", "--exclusive") as pause:
+        assert shown(replica, "health", "--lock", "job", status=REFUSED)[0].startswith("stopping")
+        end(replica, 2)
+        assert "simultaneous" in finish(pause, DONE)[1]
+    for words, status, warning in [("pause job --exclusive", REFUSED, "already paused"),
+                                   ("pause job --reason mine", DONE, "the first reason stays"),
+                                   ("env remove 1", DONE, "the removal resumes job")]:
+        done = callsign(*words.split(), endpoints=[replica])
+        assert done.returncode == status and warning in done.stderr
+
+
 def test_a_pause_warns_if_two_environments_know_the_name(cluster):
     for env_id in 2, 1, 2:
         assert run(cluster[1], "mailer", "--env", env_id, "--", "true").returncode == DONE
     done = callsign("pause", "mailer", endpoints=cluster)
     assert done.returncode == DONE and "also known in environment 2" in done.stderr
+    assert callsign("resume", "mailer", endpoints=cluster).stderr == ""
     assert callsign("pause", "mailer", "--env", 1, endpoints=cluster).stderr == ""
 
 

@@ -55,4 +55,6 @@ def test_a_removed_value_stays_away(operate, mailer):
     (procedure,) = (block for block in blocks if "env remove" in block)
     operate(procedure)
     assert mailer.stdout.readline() == "saved\n"
+    assert "the mailer\tpaused" in operate("callsign ps --env 7 | cut -f 1,3")
+    operate("callsign resume --env 7 'the mailer'")
     assert mailer.stdout.readline() == "starts at \n"
