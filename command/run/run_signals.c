@@ -96,7 +96,8 @@ static void on_signal(int number)
     if (atomic_load(&signals.state) == STATE_QUEUEING) {
         queue_signal((uint8_t)number);
     } else if (number == signals.stop_signal && number != SIGINT) {
-        /* An end by SIGQUIT would dump core. One by SIGINT stays, because it ends a shell's loop. */
+        /* An end by SIGQUIT would dump core. One by SIGINT stays, because it ends a shell's
+         * loop. */
         (void)leave_waiting(SIGTERM);
         (void)sem_post(&signals.alert);
     } else if (is_stop(number)) {

@@ -88,7 +88,8 @@ static bool sample_holder(const struct service_lock_count *count, uint64_t *ret_
     return count->is_held;
 }
 
-/* Alerts compare the two times. So if both are in one second, the earlier gets the second before. */
+/* Alerts compare the two times. So if both are in one second, the earlier gets the second
+ * before. */
 static uint64_t to_ordered_seconds(uint64_t own_ms, uint64_t other_ms)
 {
     const uint64_t seconds = own_ms / 1000;

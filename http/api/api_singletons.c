@@ -243,8 +243,8 @@ static const struct json_member report_members[] = {
     {"env_id", JSON_ID, offsetof(struct report_body, env_id)},
 };
 
-/* Returns false if the request was refused. An outcome that is misspelt, or is in the body, must not
- * turn the end of the work into its beginning. */
+/* Returns false if the request was refused. An outcome that is misspelt, or is in the body, must
+ * not turn the end of the work into its beginning. */
 static bool read_report_body(struct exchange *x, struct report_body *body)
 {
     static const struct json_schema schema = {report_members, 4};

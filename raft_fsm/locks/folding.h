@@ -6,7 +6,8 @@
  *     killed by SIGKILL | exit status 1 | exit status 1, 29 times
  *
  * The first of equal short failures keeps its row, and the further ones share the next. Reasons may
- * also alternate between hosts, or contain a time. So from its fifth row on, a series takes no more.
+ * also alternate between hosts, or contain a time. So from its fifth row on, a series takes no
+ * more.
  *
  * These rules are part of the format (FEATURE_REPORTS).
  *

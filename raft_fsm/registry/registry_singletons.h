@@ -32,9 +32,9 @@ struct singleton;
 const struct singleton *registry_singletons_find(const struct registry *r,
                                                  const struct entry *name);
 
-/* Finds the first name from `from` on, in the order of (env_id, name), that has a pause or, unless `only_paused`, is a singleton.
- * That includes held ones whose record did not fit into the budget. With `skips_from`, the name is
- * after `from`. Returns false if there is none. */
+/* Finds the first name from `from` on, in the order of (env_id, name), that has a pause or, unless
+ * `only_paused`, is a singleton. That includes held ones whose record did not fit into the budget.
+ * With `skips_from`, the name is after `from`. Returns false if there is none. */
 bool registry_singletons_seek(const struct registry *r, const struct entry *from, bool skips_from,
                               bool only_paused, struct entry *ret_name);
 

@@ -12,9 +12,10 @@
  * call: each replica sees it, and one that has a request of the node proposes a BACK. If none comes
  * within ROLL_CALL_MS, the leader proposes COMMAND_LOCKS_SKIP.
  *
- * A grant completes all polls that do not know of it. So a poll that waits shows that its client has
- * received its grants, and it proposes a HEARD if one of them ends a move. All released clients poll
- * again immediately, however long their lease is. For other programs, the next heartbeat counts.
+ * A grant completes all polls that do not know of it. So a poll that waits shows that its client
+ * has received its grants, and it proposes a HEARD if one of them ends a move. All released clients
+ * poll again immediately, however long their lease is. For other programs, the next heartbeat
+ * counts.
  */
 #include "core/core_locks.h"
 
@@ -262,8 +263,8 @@ void core_locks_check_wait(struct core *c, struct service_request *r)
     }
 }
 
-/* After a BACK or HEARD, the request passes the gate again: this replica may not have applied the command
- * yet, and would propose it once more. */
+/* After a BACK or HEARD, the request passes the gate again: this replica may not have applied the
+ * command yet, and would propose it once more. */
 void core_locks_told(struct core *c, struct service_request *r, enum err err)
 {
     if (err != ERR_OK) {

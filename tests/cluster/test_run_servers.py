@@ -1,4 +1,4 @@
-"""callsign run stops real databases without losing data, and web servers without losing requests."""
+"""callsign run stops real servers without losing data or requests."""
 
 import contextlib
 import os
