@@ -857,8 +857,8 @@ struct callsign_locking {
  * again with the next one. With DONE *ret_lock is set, before on_lost is called; the response has
  * the entry, and at least half of the lease is left.
  *
- * Within about a second of its first request for a lock, the keeper adds callsign.host and
- * callsign.pid to the attributes of its node. libcallsign(3) has the exceptions.
+ * With its first request for a lock, the keeper adds callsign.host and callsign.pid to the
+ * attributes of its node. libcallsign(3) has the exceptions.
  *
  * REFUSED: "name_taken" or "name_claimed" after wait_ms; "too_many_locks"; "incarnation_ended".
  * UNAVAILABLE, UNKNOWN: wait_ms has passed during an outage, or the call was cancelled. INVALID

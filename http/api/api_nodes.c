@@ -123,7 +123,11 @@ void api_nodes_put(struct exchange *x)
     enum err err;
 
     x->request.command.node_id = x->path_id;
-    if (!write_take_no_conditions(x) || !write_take_key(x)) {
+    if (x->head.if_none_match != NULL) {
+        exchange_refuse(x, ERR_BAD_HEADER, "this request does not support If-None-Match");
+        return;
+    }
+    if (!write_take_revision(x, c) || !write_take_key(x)) {
         return;
     }
     err = json_read((const char *)x->body.data, x->body.len, &node_schema, &body, &result);

@@ -485,8 +485,8 @@ static bool is_lease_valid(const struct command *c)
     if (c->env_id != 0) {
         return false;
     }
-    if (c->op == COMMAND_NODE_UP) {
-        return command_node_valid(&c->node);
+    if (c->op == COMMAND_NODE_UP && !command_node_valid(&c->node)) {
+        return false;
     }
     return (c->flags & COMMAND_IF_REVISION) != 0 || c->if_revision == 0;
 }
@@ -574,6 +574,7 @@ static void code_of_node(struct codec x, struct command *c)
     c->node_id = codec_u64(x, c->node_id);
     if (c->op == COMMAND_NODE_UP) {
         command_node_code(x, &c->node);
+        code_if_revision(x, c);
     } else if (c->op == COMMAND_NODE_DOWN) {
         code_if_revision(x, c);
     } else if (c->op == COMMAND_LOCKS_END) {

@@ -271,6 +271,9 @@ bool registry_permits(const struct registry *r, const struct command *c)
     if (c->op == COMMAND_LOCKS_STEER && c->steering.is_exclusive) {
         return registry_has(r, FEATURE_HANDOVERS);
     }
+    if (c->op == COMMAND_NODE_UP && (c->flags & COMMAND_IF_REVISION) != 0) {
+        return registry_has(r, FEATURE_HANDOVERS);
+    }
     if (command_has_bound_author(c) || command_spares_names(c)) {
         return registry_has(r, FEATURE_CLIENTS);
     }

@@ -183,6 +183,11 @@ static void set_client(const struct registry *r, const struct command *c, bool c
 }
 
 /* Takes or replaces the lease. */
+static bool has_running_revision(const struct node *node, uint64_t revision)
+{
+    return has_lease(node) && node->lease->up && node->lease->revision == revision;
+}
+
 static void node_up(struct registry *r, const struct command *c, struct verdict *v)
 {
     const struct runtime *runtime = runtimes_find(&r->control.runtimes, c->node_id);
@@ -210,6 +215,10 @@ static void node_up(struct registry *r, const struct command *c, struct verdict 
     }
     if (has_incarnation && !begins && !was_up) {
         v->err = ERR_NODE_DOWN; /* the incarnation ended with the lease */
+        return;
+    }
+    if ((c->flags & COMMAND_IF_REVISION) != 0 && !has_running_revision(node, c->if_revision)) {
+        v->err = ERR_PRECONDITION_FAILED;
         return;
     }
     set_client(r, c, was_up && !begins, &terms);
@@ -262,7 +271,7 @@ static enum err judge_down(const struct registry *r, const struct command *c,
         return ERR_PRECONDITION_FAILED;
     }
     if ((c->flags & COMMAND_IF_REVISION) != 0) {
-        if (has_lease(node) && node->lease->up && node->lease->revision == c->if_revision) {
+        if (has_running_revision(node, c->if_revision)) {
             return ERR_OK;
         }
         return ERR_PRECONDITION_FAILED;

@@ -188,6 +188,9 @@ static bool add_limits(struct core *c, struct service_request *r)
  * up. */
 static bool has_fallback(const struct command *k)
 {
+    if (k->op == COMMAND_NODE_UP && (k->flags & COMMAND_IF_REVISION) != 0) {
+        return true;
+    }
     return k->op == COMMAND_LOCKS || k->op == COMMAND_VALUES || k->op == COMMAND_LOCKS_FORGET ||
            k->op == COMMAND_LOCKS_STEER || k->op == COMMAND_LOCKS_REPORT ||
            command_spares_locks(k) || command_has_bound_author(k);

@@ -72,22 +72,25 @@ def test_a_keeper_adds_its_host_only_for_locks_and_keeps_them(scene):
     scene.start("c", LONG_TTL_S, 5)
     holder = scene.start("c", LONG_TTL_S, 6)
     holder.lock("a")
-    scene.wait_requests("/abort", 1)
-    holder.save("a", "still held")
     assert host_of_last_ticket(scene, "a")
+    holder.save("a", "still held")
     assert not scene.ask("GET", "/api/nodes/5").json().get("attributes")
+
+
+def await_refusal(scene):
+    clusters.eventually("the host is refused",
+                        lambda: any(one.status == 412 for one in scene.gateway.seen(LEASE)))
 
 
 def test_a_keeper_does_not_replace_a_lease_that_was_changed(scene):
     holder = scene.start("c", 12, 5)
     scene.ask("PUT", "/api/nodes/5", {"ttl_ms": 600000, "attributes": {"zone": "b"}})
     holder.lock("a")
-    scene.wait_requests(r"^GET /api/nodes/5(?!/)", 1)
-    scene.wait_heartbeats(1)
+    await_refusal(scene)
     assert scene.ask("GET", "/api/nodes/5").json()["attributes"] == {"zone": "b"}
 
 
-def test_a_keeper_notices_that_adding_its_host_has_revived_the_lease(scene):
+def test_adding_its_host_revives_no_lease_of_a_keeper(scene):
     holder = scene.start("c", LONG_TTL_S, 5)
     scene.gateway.set(gateways.LOSE_REQUEST, LEASE)
     holder.lock("a")
@@ -95,11 +98,6 @@ def test_a_keeper_notices_that_adding_its_host_has_revived_the_lease(scene):
     scene.wait_requests("callsign.host", 1)
     scene.ask("DELETE", "/api/nodes/5")
     scene.gateway.set(gateways.PASS)
-
-    def leases():
-        return {one.json()["revision"] for one in scene.gateway.seen(LEASE) if one.status == 200}
-
-    # The first lease, the revived one, and the one that the keeper takes after LOST.
-    clusters.eventually("the keeper takes its lease again", lambda: len(leases()) == 3)
+    await_refusal(scene)
     holder.lock("b")
     assert host_of_last_ticket(scene, "b")

@@ -214,7 +214,6 @@ static void notice_restore(struct callsign_keeper *k, bool has_moved)
 {
     if (lease_saw_restore(&k->answer, &k->revision) || has_moved) {
         k->rolled_back = k->expects_names = true;
-        k->tend_ms = 0;
         holdings_lose(&k->holdings);
     }
 }
@@ -350,7 +349,7 @@ static enum callsign_result take_lease(struct callsign_keeper *k, struct callsig
     }
     if (result == CALLSIGN_DONE) {
         atomic_store(&k->incarnation, k->answer.incarnation);
-        keeper_reset_origin(k, &k->answer);
+        k->lease_revision = k->answer.revision;
     }
     return result;
 }
@@ -434,10 +433,7 @@ static void tend_names(struct callsign_keeper *k)
     }
     if (keeper_remove_ended(k) != KEEPER_MORE) {
         k->tend_ms = UINT64_MAX;
-        if (!keeper_add_origin(k)) {
-            (void)lose(k);
-            k->send_ms = 0;
-        }
+        keeper_add_origin(k);
     }
 }
 

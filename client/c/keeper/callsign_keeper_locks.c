@@ -30,7 +30,7 @@ static void on_used(void *data)
 
     /* The keeper of a leader has begun with both. */
     if (before != LOCKER_HEARTBEATS_N) {
-        atomic_store(&k->origin.used_ms, clock_now_ms());
+        atomic_store(&k->needs_origin, true);
         keeper_hurry(k);
     }
 }
@@ -50,6 +50,33 @@ struct locker *keeper_new_locker(struct callsign_keeper *k)
         .hurry = on_hurry, .on_used = on_used, .on_answer = on_answer, .data = k};
 
     return locker_new(&k->steady, &k->node, &owner);
+}
+
+/* The request names the incarnation or the revision of the lease. Otherwise it could renew a lease
+ * that has just expired, and the keeper would not notice that its names are gone. */
+void keeper_add_origin(struct callsign_keeper *k)
+{
+    struct callsign_node node = k->node;
+    struct callsign_answer a;
+
+    if (!atomic_load(&k->needs_origin)) {
+        return;
+    }
+    node.incarnation = callsign_keeper_incarnation(k);
+    node.timeout_ms = 0;
+    node.attributes = lease_add_origin(&k->origin, k->node.attributes);
+    if (node.incarnation != 0) {
+        (void)lease_take(&k->hurried, &node, NULL, &a);
+    } else {
+        (void)lease_replace(&k->hurried, &node, k->lease_revision, &a);
+    }
+    /* After a refusal, the next lease gets them. */
+    if (a.result == CALLSIGN_DONE || a.result == CALLSIGN_REFUSED) {
+        k->node.attributes = node.attributes;
+    }
+    if (callsign_outcome(a.result) == CALLSIGN_OUTCOME_DECIDED || lock_call_is_unsupported(&a)) {
+        atomic_store(&k->needs_origin, false);
+    }
 }
 
 /* --- Other runs with the same node id ------------------------------------------------------ */
@@ -77,7 +104,7 @@ void keeper_end_earlier_run(struct callsign_keeper *k)
     if (a.result == CALLSIGN_DONE && beat.tally.held + beat.tally.waiting + beat.tally.lost > 0) {
         node.incarnation = CALLSIGN_INCARNATION_NEW;
         (void)lease_take(&c, &node, NULL, &a);
-        keeper_reset_origin(k, &a);
+        k->lease_revision = a.revision;
         k->rolled_back = true;
         k->tend_ms = 0;
     }
@@ -212,7 +239,6 @@ static enum callsign_result take_for_program(struct callsign_keeper *k,
     if (!call_check(k->c, a, NULL, 0) || !check_locking(c, locking, a)) {
         return a->result;
     }
-    atomic_store(&k->origin.env_id, locking->env_id);
     options->cancel = c->cancel;
     options->first_ms = now_ms + c->timeout_ms;
     if (options->is_try) {

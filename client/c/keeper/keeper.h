@@ -1,6 +1,6 @@
 /*
  * keeper.h - a keeper, shared by its thread (callsign_keeper.c) and the requests about its names
- * (callsign_keeper_names.c), locks (callsign_keeper_locks.c) and host (callsign_keeper_origin.c).
+ * (callsign_keeper_names.c) and locks (callsign_keeper_locks.c).
  *
  * Threads: members are used by the keeper's thread, except `holdings`, `locker`, those that
  * are atomic, and those after `lock`, which it protects.
@@ -28,30 +28,6 @@ enum keeper_phase {
     KEEPER_LOST,
     KEEPER_RETURNING,
     KEEPER_REPLACED,
-};
-
-enum keeper_origin_step {
-    KEEPER_ORIGIN_READ,
-    KEEPER_ORIGIN_CLAIM,
-    KEEPER_ORIGIN_PUT,
-    KEEPER_ORIGIN_VERIFY,
-    KEEPER_ORIGIN_FINISHED,
-};
-
-struct keeper_origin {
-    /* Attributes with host and pid. `node` points to them once the cluster has accepted them. */
-    struct lease_origin texts;
-    atomic_uint_fast64_t used_ms; /* time of the first ticket; 0: there is nothing to add */
-
-    /* Only without an incarnation: */
-    atomic_uint_fast64_t env_id; /* that of the newest lock, where the token may also claim */
-    enum keeper_origin_step step;
-    uint64_t lease_revision; /* at which the keeper took its lease */
-    struct callsign_claimed witness;
-    uint64_t witness_end_ms;   /* until then, the claim lasts as long as the lease */
-    char key[CHANNEL_KEY_MAX]; /* of the PUT, or "" if none is undecided */
-    bool has_retried;          /* an earlier PUT had that key */
-    bool reads_again;          /* READ follows VERIFY */
 };
 
 /* Callbacks and settings from the code that starts a keeper. */
@@ -101,7 +77,11 @@ struct callsign_keeper {
     char key[CHANNEL_KEY_MAX]; /* its Idempotency-Key, or "" if there is no such request */
     uint64_t begun_ms;         /* when it was sent first */
 
-    struct keeper_origin origin;
+    /* Attributes with host and pid. `node` points to them once the cluster has accepted them. */
+    struct lease_origin origin;
+    atomic_bool needs_origin;
+    uint64_t lease_revision; /* at which the keeper last took its lease */
+
     struct holdings holdings;
     struct locker *locker;
     struct switch_listener listener; /* that of the locker */
@@ -153,11 +133,8 @@ enum keeper_progress keeper_remove_ended(struct callsign_keeper *k);
 /* Makes the locker of a new keeper. Returns NULL if out of memory. */
 struct locker *keeper_new_locker(struct callsign_keeper *k);
 
-/* Adds the host and the process to the attributes of the node, once it uses locks. Sends at most
- * one request, and sets k->tend_ms if another is due. Returns false if the lease was lost. */
-bool keeper_add_origin(struct callsign_keeper *k);
-/* Must get the response to each request that has taken a lease for the keeper. */
-void keeper_reset_origin(struct callsign_keeper *k, const struct callsign_answer *taken);
+/* Adds the host and the process to the attributes of the node, once it uses locks. */
+void keeper_add_origin(struct callsign_keeper *k);
 
 /* Called after the first lease was taken. Ends an earlier run of the node if that has tickets. The
  * result is in k->answer. */

@@ -195,6 +195,22 @@ enum callsign_result lease_take(struct callsign *c, const struct callsign_node *
     return call_end(&call);
 }
 
+enum callsign_result lease_replace(struct callsign *c, const struct callsign_node *node,
+                                   uint64_t revision, struct callsign_answer *ret_answer)
+{
+    struct call call;
+
+    if (!check(c, node, ret_answer) || !call_begin(&call, c, node->timeout_ms, ret_answer)) {
+        return ret_answer->result;
+    }
+    call.request.http.is_optional = true;
+    call_put_number(call.target, "/api/nodes/", node->node_id);
+    call_if_match(&call, revision);
+    put_body(call.body, node);
+    (void)call_send(&call, "PUT", TRANSPORT_KEYED, take_lease, &node->incarnation);
+    return call_end(&call);
+}
+
 bool lease_read_tally(const struct json_doc *doc, unsigned node, struct lease_tally *tally)
 {
     return json_doc_u64(doc, node, "held", &tally->held) &&

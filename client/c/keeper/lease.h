@@ -70,6 +70,10 @@ bool lease_saw_restore(const struct callsign_answer *a, uint64_t *revision);
  * the same key begin an incarnation only once. If `key` is NULL, a new one is made. */
 enum callsign_result lease_take(struct callsign *c, const struct callsign_node *node,
                                 const char *key, struct callsign_answer *ret_answer);
+/* Replaces the lease only while the one with that revision runs; otherwise REFUSED. Older replicas
+ * give INVALID or "upgrade_in_progress". Not in local mode. */
+enum callsign_result lease_replace(struct callsign *c, const struct callsign_node *node,
+                                   uint64_t revision, struct callsign_answer *ret_answer);
 
 /* Renews the lease like callsign_node_heartbeat(), but returns REFUSED if a later incarnation has
  * begun. If `incarnation` is 0, the request names none. */
