@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "client/c/call.h"
-#include "command/handover.h"
+#include "command/cli_handover.h"
 #include "command/print_table.h"
 
 enum { PATH_BYTES_MAX = 8192 };

@@ -4,8 +4,8 @@
 
 #include "client/c/call.h"
 #include "command/cli_lease.h"
+#include "command/cli_namesakes.h"
 #include "command/cli_singleton.h"
-#include "command/namesakes.h"
 #include "command/print_sheet.h"
 #include "consul/keys/whole.h"
 

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "client/c/call.h"
-#include "command/namesakes.h"
+#include "command/cli_namesakes.h"
 
 void move_take_former(struct handover *h, const struct json_doc *doc, unsigned item)
 {

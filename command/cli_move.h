@@ -10,7 +10,7 @@
 #ifndef CALLSIGN_COMMAND_CLI_MOVE_H
 #define CALLSIGN_COMMAND_CLI_MOVE_H
 
-#include "command/handover.h"
+#include "command/cli_handover.h"
 
 enum {
     MOVE_STANDBYS_LISTED = 8, /* by /api/singletons */

@@ -2,8 +2,8 @@
 #include <inttypes.h>
 
 #include "client/c/call.h"
-#include "command/handover.h"
-#include "command/namesakes.h"
+#include "command/cli_handover.h"
+#include "command/cli_namesakes.h"
 
 static bool has_holder_stopped(struct cli_state *r, struct handover *h, const struct json_doc *doc,
                                unsigned item)

@@ -16,7 +16,7 @@
 #include "base/file.h"
 #include "client/c/call.h"
 #include "command/backup_file.h"
-#include "command/handover.h"
+#include "command/cli_handover.h"
 
 enum {
     PATH_BYTES_MAX = 64 << 10,

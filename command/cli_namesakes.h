@@ -1,13 +1,13 @@
 /*
- * namesakes.h - notices a forgotten --env, which is easy because `ps` shows all environments.
+ * cli_namesakes.h - notices a forgotten --env.
  *
  * The option counts as forgotten if another environment uses the singleton, and the default one has
  * had no holder since that use began, and has no standby. So two teams can use the same name.
  *
  * Threads: one. Memory: that of two responses.
  */
-#ifndef CALLSIGN_COMMAND_NAMESAKES_H
-#define CALLSIGN_COMMAND_NAMESAKES_H
+#ifndef CALLSIGN_COMMAND_CLI_NAMESAKES_H
+#define CALLSIGN_COMMAND_CLI_NAMESAKES_H
 
 #include <stdbool.h>
 

@@ -1,13 +1,13 @@
 /*
- * handover.h - what callsign move, pause and resume share: the request, and the wait for its end.
+ * cli_handover.h - what move, pause and resume share: the request, and the wait for its end.
  *
  * The cluster responds as soon as it has asked the holder to stop, and the command then polls the
  * singleton. From then on, a failure to see the end is an unknown outcome: the operation continues.
  *
  * Threads: one. Memory: that of a response.
  */
-#ifndef CALLSIGN_COMMAND_HANDOVER_H
-#define CALLSIGN_COMMAND_HANDOVER_H
+#ifndef CALLSIGN_COMMAND_CLI_HANDOVER_H
+#define CALLSIGN_COMMAND_CLI_HANDOVER_H
 
 #include "command/cli_singleton.h"
 

@@ -1,4 +1,4 @@
-#include "command/handover.h"
+#include "command/cli_handover.h"
 
 #include <inttypes.h>
 #include <stdarg.h>
