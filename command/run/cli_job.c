@@ -250,19 +250,25 @@ static void kill_all(struct cli_job *j, const char *why)
 
 static void on_kill_denied(struct cli_job *j)
 {
-    static const char denial[] =
-        "a process of the command belongs to another user or is hidden, and cannot be killed";
-
     j->ending.kill = JOB_ENDING_KILL_DENIED;
     if (j->kill_cause != NULL) {
         cli_warn(j->kill_cause, "the command must end now");
     }
-    if (getpid() != 1) {
-        cli_warn(denial, "waiting for it to exit");
+    cli_warn("a process of the command belongs to another user or is hidden, and cannot be killed",
+             getpid() == 1 ? "" : "waiting for it to exit");
+}
+
+/* As process 1, ends the processes that cannot be killed, if they have to go. Those of a command
+ * that has exited by itself may finish while the lock lasts. */
+static void end_container(const struct cli_job *j, const struct callsign_leadership *l)
+{
+    const bool has_lock = callsign_lead_left_ms(l) > j->ttl_ms / KILL_AT;
+
+    if (has_lock && !j->is_lost && !j->is_unhealthy) {
         return;
     }
-    /* A release would let the successor begin before the kernel has ended that process. */
-    cli_warn(denial, "exiting to end the container; the name is free when the lease expires");
+    /* A release would let the successor begin before the kernel has ended those processes. */
+    cli_warn("exiting to end the container", "the name is free when the lease expires");
     _exit(CALLSIGN_UNAVAILABLE);
 }
 
@@ -339,6 +345,10 @@ static uint64_t enforce(struct cli_job *j, const struct callsign_leadership *l)
     const uint64_t left_ms = guard_deadline(j, l);
     const uint64_t ask_ms = j->ttl_ms / ASK_AT;
 
+    if (j->ending.kill == JOB_ENDING_KILL_DENIED && getpid() == 1) {
+        end_container(j, l);
+        return STOPPING_INTERVAL_MS;
+    }
     if (j->kill_cause != NULL) {
         return UINT64_MAX;
     }

@@ -10,7 +10,7 @@ import cluster as clusters
 from command import DONE, REFUSED, UNAVAILABLE, url
 from test_run import run
 from test_run_endings import endings
-from test_run_restart import remove
+from test_run_restart import await_message, remove
 from test_run_stop import linked
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="only root can change its user")
@@ -22,9 +22,9 @@ SERVICE = """exec 9>"$0"; flock 9
 
 
 @contextlib.contextmanager
-def hardened(wrapper, endpoint, name, file):
+def hardened(wrapper, endpoint, name, file, script=SERVICE):
     words = [*wrapper, "setpriv", "--bounding-set=-kill", "--inh-caps=-all", clusters.COMMAND,
-             "run", name, "--endpoint", endpoint, "--ttl", "8", "--", "sh", "-c", SERVICE, file]
+             "run", name, "--endpoint", endpoint, "--ttl", "8", "--", "sh", "-c", script, file]
     with subprocess.Popen(words, text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
                           stderr=subprocess.PIPE) as process:
         try:
@@ -68,3 +68,17 @@ def test_another_process_keeps_the_lock_and_claims_no_kill(shared, name, folder)
         assert "was killed" not in holder.stderr.read()
     [(outcome, reason)] = endings(shared[2], name)
     assert outcome == "failed" and "could not be killed" in reason
+
+
+@pytest.mark.parametrize("is_cut_off", [False, True])
+def test_process_1_waits_for_the_rest_of_a_job_while_it_may(shared, name, folder, is_cut_off):
+    file = folder / "lock"
+    script = f"trap '' TERM; exec 3<&0; ({SERVICE}) <&3 &"
+    with linked(shared[1]) as link, hardened(CONTAINER, link.url, name, file, script) as container:
+        await_message(container, "cannot be killed")
+        if is_cut_off:
+            link.cut()
+        else:
+            container.stdin.close()
+        assert run(shared[2], name, "--", "flock", "--nonblock", file, "true").returncode == DONE
+        assert container.wait(clusters.WAIT_S) == (UNAVAILABLE if is_cut_off else DONE)
