@@ -194,6 +194,22 @@ static void say_author(struct buf *words, const struct singleton_holder *h)
     }
 }
 
+/* Returns "exit status 3" of "stopped by SIGTERM, then exit status 3", or else nothing. */
+static struct singleton_text find_sequel(struct singleton_text reason)
+{
+    static const char mark[] = ", then ";
+    const char *found = NULL;
+
+    if (reason.len > 0) {
+        found = memmem(reason.at, reason.len, mark, strlen(mark));
+    }
+    if (found == NULL) {
+        return (struct singleton_text){.len = 0};
+    }
+    found += strlen(mark);
+    return (struct singleton_text){found, (size_t)(reason.at + reason.len - found)};
+}
+
 static void say_cause(struct buf *words, const struct singleton_holder *h)
 {
     buf_put_string(words, causes[h->loss.cause].phrase);
@@ -204,6 +220,8 @@ static void say_cause(struct buf *words, const struct singleton_holder *h)
     /* A holder that merely stopped on request can only guess at the cause. */
     if (h->report.outcome != SINGLETON_STOPPED) {
         say_added_reason(words, h->report.reason);
+    } else {
+        say_added_reason(words, find_sequel(h->report.reason));
     }
     if (h->loss.last_alive_ms != 0) {
         buf_put_string(words, "; it went silent without a release");

@@ -71,6 +71,7 @@ def test_the_last_process_decides_how_a_stop_ended(shared, name, wrapper, trap, 
         assert callsign("pause", name, endpoints=[shared[2]]).returncode == DONE
         assert ("was killed" in process.stderr.read()) == (trap == "")
     reason = "stopped at the request of the cluster" + suffix
+    assert suffix.removeprefix(", then ") in holders(shared[2], name)[0]["summary"]
     assert endings(shared[2], name) == [(outcome, reason)]
 
 
