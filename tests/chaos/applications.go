@@ -47,6 +47,7 @@ type stamp struct {
 type applications struct {
 	Turns     []*turn   `json:"turns"`
 	Deeds     []*deed   `json:"deeds"`    // of the operator
+	Scripts   []*script `json:"scripts"`  // those that have ended
 	Lookups   []lookup  `json:"lookups"`  // of the operator
 	Ticks     []stamp   `json:"ticks"`    // acknowledged changes of a name
 	Seen      [][]stamp `json:"seen"`     // by watcher: what it printed
@@ -112,6 +113,10 @@ func (a *applications) runAll(ctx context.Context) {
 			name := name
 			jobs = append(jobs, func() { a.collect(ctx, name) })
 		}
+	}
+	for i := 0; a.hasScripts() && i < len(standbys); i++ {
+		i := i
+		jobs = append(jobs, func() { a.runScripts(ctx, i) })
 	}
 	queueing, makeRoom := context.WithCancel(ctx)
 	defer makeRoom()

@@ -25,6 +25,7 @@ func judgeApplications(v *verdict, ops []*op, a *applications) {
 	}
 	a.judgeTurns(v)
 	a.judgeRecords(v)
+	a.judgeScripts(v)
 	if a.MayBeLate {
 		return
 	}

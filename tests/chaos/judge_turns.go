@@ -82,7 +82,7 @@ func (a *applications) judgePauses(v *verdict, t *turn) {
 
 func (a *applications) mayBeResumed(pause *deed, before int64) bool {
 	for _, d := range a.Deeds {
-		resumes := d.Action == removeEnvironment || (d.Action == resumeName && d.Name == pause.Name)
+		resumes := d.Action == resumeName && d.Name == pause.Name
 		if resumes && d.Sent < before && d.Done > pause.Sent {
 			return true
 		}

@@ -51,6 +51,7 @@ func (a *applications) awaitProgress(ctx context.Context) {
 			a.makeRoom()
 		}
 		missing = append(missing, lockless...)
+		missing = append(missing, a.missingStatuses()...)
 		if len(missing) == 0 {
 			a.run.note("all candidates have led")
 			return
@@ -101,6 +102,15 @@ func (a *applications) missing() (missing, lockless []string) {
 	return missing, lockless
 }
 
+func (a *applications) missingStatuses() []string {
+	if !a.hasScripts() {
+		return nil
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.judgeScripts(&verdict{}).missing()
+}
+
 func isLockName(name string) bool { return name != steeredName && name != reportedName }
 
 // missingActions returns those that have not succeeded yet. To be called with mu held.
@@ -130,5 +140,5 @@ func (a *applications) summary() string {
 		deeds[string(d.Action)]++
 	}
 	return fmt.Sprintf(" turns=%d%s deeds=%d%s", len(a.Turns), listCounts(turns), len(a.Deeds),
-		listCounts(deeds)) + a.judgeRecords(&verdict{}).summary()
+		listCounts(deeds)) + a.judgeRecords(&verdict{}).summary() + a.judgeScripts(&verdict{}).summary()
 }

@@ -31,7 +31,8 @@
 //	              those that lead; operator.go: what is done to them
 //	locks.go      a run with only these candidates, of all clients; candidate/ has
 //	              their programs; lunatic.go: a real node; records.go: what the
-//	              cluster remembers of them
+//	              cluster remembers of them; scripts.go: the commands move and pause;
+//	              relay.go: the network of a standby
 //	values.go     a run with holders that write checkpoints, also after a freeze
 //	gateways.go   a run with gateways for Consul's API; keys*.go: their clients
 //	history.go    the operations of all clients

@@ -32,7 +32,8 @@ func (a *applications) newSteerer() *operator {
 }
 
 func (o *operator) isInChargeOf(name string) bool {
-	return name != reportedName && o.isSteerer == (name == steeredName)
+	hasOwnOperator := name == reportedName || strings.HasPrefix(name, scriptPrefix)
+	return !hasOwnOperator && o.isSteerer == (name == steeredName)
 }
 
 // steer moves most holders, and pauses some, also while they move. After the faults, it only resumes.

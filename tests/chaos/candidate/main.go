@@ -5,6 +5,7 @@
 //	candidate http NAME...   with plain HTTP, as docs/locks.md describes
 //	candidate work NAME      one turn, as the command of `callsign run`
 //	candidate serve|hang|idle NAME FILE   the same with a health check; see checked.go
+//	candidate service NAME FILE           works until SIGTERM; see service.go
 //
 // Each line is "EVENT TOKEN TIME NAME NODE", with the time in nanoseconds of CLOCK_MONOTONIC. NODE
 // is 0 if the node has no other lock. CALLSIGN_ENDPOINTS has the replicas. EVENT is "works" for each
@@ -57,13 +58,13 @@ func (plannedError) Error() string { return "secret" }
 
 var modes = map[string]func(names []string) error{
 	"lead": leadForever, "http": competeOverHTTP, "work": workAsCommand,
-	"serve": serve, "hang": hang, "idle": idle,
+	"serve": serve, "hang": hang, "idle": idle, "service": serveUntilStopped,
 }
 
 func main() {
 	log.SetFlags(log.Lmicroseconds)
 	if len(os.Args) < 3 || modes[os.Args[1]] == nil {
-		log.Fatal("usage: candidate lead|lock|http|work NAME... | serve|hang|idle NAME FILE")
+		log.Fatal("usage: candidate lead|lock|http|work NAME... | serve|hang|idle|service NAME FILE")
 	}
 	rand.Seed(time.Now().UnixNano())
 	err := modes[os.Args[1]](os.Args[2:])

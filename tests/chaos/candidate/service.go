@@ -1,0 +1,30 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"os/signal"
+	"syscall"
+	"time"
+)
+
+// serveUntilStopped starts and stops slowly, so that a `move` or `pause` that returns early is seen.
+// The arguments are the name and a path. After the first step, it creates the file with that path
+// and its token, for a health check.
+func serveUntilStopped(args []string) error {
+	stop := make(chan os.Signal, 1)
+	signal.Notify(stop, syscall.SIGTERM)
+	time.Sleep(startDelay)
+	token := commandToken()
+	announce("works", args[0], token)
+	if err := os.WriteFile(fmt.Sprint(args[1], token), nil, 0o644); err != nil {
+		return err
+	}
+	for end := monotonic() + windDown; len(stop) == 0 || monotonic() < end; time.Sleep(step) {
+		if len(stop) == 0 {
+			end = monotonic() + windDown
+		}
+		announce("works", args[0], token)
+	}
+	return nil
+}
