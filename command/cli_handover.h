@@ -34,6 +34,7 @@ struct handover {
     bool is_missed;    /* the request had no effect, because the former one had restarted */
     bool is_unproven;  /* the cluster does not record whether it works */
     bool has_worked;
+    uint64_t silent_ms; /* at the last poll, if its lease was renewed since the grant */
     uint64_t new_token;
     uint64_t new_node_id;
     char to[CLI_HOST_BYTES];

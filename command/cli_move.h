@@ -23,6 +23,7 @@ struct move_node {
     uint64_t read_ms;
     uint64_t overdue_since_ms; /* when the command first saw that; 0 if it is not overdue */
     uint64_t silent_ms;
+    bool is_up; /* false if it could not be read */
 };
 
 /* What is known of the heartbeats of standbys. Many shards share a few nodes. Begins zeroed. */
@@ -38,6 +39,9 @@ void move_take_former(struct handover *h, const struct json_doc *doc, unsigned i
  * overdue, waits briefly for a heartbeat. Returns false if the move must not begin. */
 bool move_choose_standby(struct cli_state *r, const struct handover *h,
                          struct move_heartbeats *known, char ret_to[CLI_HOST_BYTES]);
+/* Reads when a node has sent its last heartbeat. If that fails, it does not become overdue. */
+const struct move_node *move_read_heartbeat(const struct cli_state *r,
+                                            struct move_heartbeats *known, uint64_t node_id);
 /* Sends the request. If the cluster accepts it, `h` is pending. */
 void move_request(struct cli_state *r, struct handover *h, const char *to);
 /* Waits until `h` is granted, missed or has failed. At `until_ms`, it stays pending. */

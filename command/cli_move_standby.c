@@ -46,6 +46,7 @@ static void take_heartbeat(struct move_node *node, const struct json_doc *doc)
     uint64_t left_ms;
 
     node->read_ms = clock_now_ms();
+    node->is_up = handover_equals(doc, 0, "state", "up");
     if (!json_doc_u64(doc, 0, "lease_left_ms", &left_ms)) {
         return;
     }
@@ -59,8 +60,8 @@ static void take_heartbeat(struct move_node *node, const struct json_doc *doc)
 }
 
 /* A node that cannot be read is not held against a move, which still awaits its sign of life. */
-static const struct move_node *read_heartbeat(const struct cli_state *r,
-                                              struct move_heartbeats *known, uint64_t node_id)
+const struct move_node *move_read_heartbeat(const struct cli_state *r,
+                                            struct move_heartbeats *known, uint64_t node_id)
 {
     struct move_node *node = find_known_node(known, node_id);
     struct cli_state aside = {.c = r->c, .o = r->o};
@@ -186,7 +187,7 @@ bool move_choose_standby(struct cli_state *r, const struct handover *h,
             return true; /* the cluster gives the reason */
         }
         for (unsigned i = 0; i < c.count; i++) {
-            const struct move_node *node = read_heartbeat(r, known, c.node_ids[i]);
+            const struct move_node *node = move_read_heartbeat(r, known, c.node_ids[i]);
             char silence[CLI_GAP_BYTES];
 
             if (node->overdue_since_ms == 0) {

@@ -1,9 +1,15 @@
 /* Follows a move to its end: first the grant, and then the work of the direct successor. */
+#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
 #include "client/c/call.h"
 #include "command/cli_move.h"
+
+enum {
+    SETTLE_MS = 1000,           /* a program that cannot start usually exits within this time */
+    FIRST_HEARTBEAT_MS = 10000, /* a long lease must not delay a move any further */
+};
 
 enum successor_state { SUCCESSOR_STARTS, SUCCESSOR_HAS_WORKED, SUCCESSOR_HAS_FAILED };
 
@@ -127,6 +133,56 @@ static bool has_job_run(const struct json_doc *doc, unsigned row)
     return handover_equals(doc, row, "cause", "released");
 }
 
+static bool has_ended_unasked(const struct json_doc *doc, unsigned row)
+{
+    return handover_has(doc, row, "cause") && !handover_equals(doc, row, "cause", "moved") &&
+           !handover_equals(doc, row, "cause", "paused");
+}
+
+/* Whether a holder that works according to its row must still be watched. */
+static bool is_in_doubt(const struct cli_state *r, struct handover *h, const struct json_doc *doc,
+                        unsigned row, int64_t now_ms)
+{
+    const int64_t working_ms = cli_read_time_ms(doc, row, "working_since");
+    const uint64_t held_ms = (uint64_t)llabs(now_ms - cli_read_time_ms(doc, row, "start"));
+    struct move_heartbeats known = {.count = 0};
+    const struct move_node *node;
+
+    if (handover_has(doc, row, "end") || handover_has(doc, row, "finished")) {
+        return false;
+    }
+    if (handover_flag(doc, row, "awaited") && llabs(now_ms - working_ms) < SETTLE_MS) {
+        return true;
+    }
+    if (working_ms != 0 && !h->is_unchanged) {
+        return false;
+    }
+
+    /* This move has not caused its grant, so only its heartbeats show that it lives. */
+    node = move_read_heartbeat(r, &known, h->new_node_id);
+    if (known.is_forbidden) {
+        return false;
+    }
+    if (!node->is_up || node->overdue_since_ms != 0) {
+        return true;
+    }
+    if (working_ms != 0) {
+        return false;
+    }
+    if (node->silent_ms < held_ms) {
+        /* An election or a restore also renews a lease, so a new holder needs a second renewal. */
+        const bool is_renewed_again = node->silent_ms < h->silent_ms;
+
+        h->silent_ms = node->silent_ms;
+        return !is_renewed_again && held_ms < FIRST_HEARTBEAT_MS;
+    }
+    if (held_ms < FIRST_HEARTBEAT_MS) {
+        return true;
+    }
+    cli_warn(h->name, "the holder has sent no heartbeat since its grant, but none is due yet");
+    return false;
+}
+
 static enum successor_state judge_successor(const struct json_doc *doc, unsigned row,
                                             bool is_service)
 {
@@ -134,6 +190,9 @@ static enum successor_state judge_successor(const struct json_doc *doc, unsigned
         handover_flag(doc, row, "checked") || handover_flag(doc, row, "awaited");
 
     if (row == JSON_DOC_NONE || handover_flag(doc, row, "bad")) {
+        return SUCCESSOR_HAS_FAILED;
+    }
+    if (is_service && has_ended_unasked(doc, row)) {
         return SUCCESSOR_HAS_FAILED;
     }
     if (!needs_proof || handover_has(doc, row, "working_since")) {
@@ -205,6 +264,10 @@ static bool has_start_ended(struct cli_state *r, struct handover *h, const struc
     take_gap(h, rows, row);
     (void)json_doc_string(rows, row, "summary", summary, sizeof(summary));
     state = judge_successor(rows, row, handover_equals(doc, item, "kind", "service"));
+    if (state == SUCCESSOR_HAS_WORKED && handover_flag(doc, 0, "reports") &&
+        is_in_doubt(r, h, rows, row, cli_read_time_ms(doc, 0, "now"))) {
+        state = SUCCESSOR_STARTS;
+    }
     cli_free_body(&history);
 
     h->is_unproven = !handover_flag(doc, 0, "reports") || handover_flag(doc, item, "unrecorded");

@@ -5,6 +5,7 @@ import json
 import re
 import signal
 import subprocess
+import time
 
 import pytest
 
@@ -150,6 +151,39 @@ def test_the_successor_passes_its_lock_to_a_child(replica):
         child = {"name": "job", "process_id": 77, "replaces": token}
         assert replica.ask("POST", "/api/locks", {"node_id": 2, "acquire": [child]}).status == 200
         assert json.loads(finish(move, DONE, replica)[0])["token"] > token
+
+
+def test_a_successor_without_checks_is_watched_for_a_second(replica):
+    with stopping(replica, "move", "job") as move:
+        began = time.monotonic()
+        end(replica, 1)
+        finish(move, DONE, replica)
+    assert time.monotonic() - began > 0.9
+
+
+def test_a_service_that_has_exited_is_no_success(replica):
+    successor = Runner(replica, 4, "d", start="checked", role="service")
+    successor.send("acquire", "job")
+    with stopping(replica, "move", "job", "--to", "d") as move:
+        move.send_signal(signal.SIGSTOP)
+        end(replica, 1)
+        successor.report("job")
+        successor.send("release", "job", outcome={"Callsign-Outcome": "succeeded"})
+        move.send_signal(signal.SIGCONT)
+        assert "now runs on b" in finish(move, REFUSED)[1]
+
+
+def test_a_holder_on_the_wanted_host_needs_a_heartbeat(replica):
+    end(replica, 2, 3)
+    for node, host, ttl_ms in (4, "b", 5000), (5, "c", 600000):
+        lease(replica, node, host, ttl_ms)
+        acquire(replica, "job", node)
+    time.sleep(0.2)  # the registrations clearly precede the grant
+    end(replica, 1)
+    assert callsign("move", "job", "--to", "b", endpoints=[replica]).returncode == REFUSED
+    eventually("the next grant", lambda: "\trunning\tc\t" in piped(replica, "ps")[0])
+    with started(replica, "move", "job", "--to", "c") as move:
+        assert finish(move, DONE, replica)[0] == "job already runs on c\n"
 
 
 def test_a_silent_successor_is_no_success(replica):
