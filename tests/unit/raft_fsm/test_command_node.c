@@ -179,7 +179,7 @@ static void commands_with_fields_of_others_are_refused(void **state)
 
     (void)state;
     assert_int_equal(command_check(&c), ERR_OK);
-    c.flags = COMMAND_IF_REVISION;
+    c.flags = COMMAND_IF_OWNER;
     assert_int_equal(command_check(&c), ERR_MALFORMED);
     c.flags = 0;
     c.env_id = 1;
