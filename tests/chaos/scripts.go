@@ -239,12 +239,13 @@ func (p *performance) serviceWords(kind standby) []string {
 	}
 	words := []string{callsign, "run", p.Name, "--env", p.o.env(), "--ttl", leadTTL.String(),
 		"--restart"}
+	startPeriod := firstStepMax.String()
+	if kind.Broken {
+		mode, startPeriod = "idle", "0.6"
+	}
 	if kind.Checked {
 		words = append(words, "--health-cmd", fmt.Sprintf("test -e %q$CALLSIGN_REVISION", healthy),
-			"--health-interval", "0.2", "--health-start-period", "0.6")
-	}
-	if kind.Broken {
-		mode = "idle"
+			"--health-interval", "0.2", "--health-start-period", startPeriod)
 	}
 	return append(words, "--", filepath.Join(p.o.run.o.candidates, "go"), mode, p.Name, healthy)
 }
