@@ -98,15 +98,17 @@ static bool are_hosts_similar(const char *a, const char *b)
     return a[len] == b[len] || a[len] == '.' || b[len] == '.';
 }
 
+/* A similar host with only standbys is empty either way, so a script may try both of its names. */
 static void note_host(const struct cli_state *r, const struct json_doc *doc, unsigned process)
 {
     struct drain *d = r->page_data;
+    const bool is_holder = handover_has(doc, process, "token");
     char host[CLI_HOST_BYTES];
 
     cli_read_host(doc, process, host);
     if (strcmp(host, r->o->host) == 0) {
         d->is_host_known = true;
-    } else if (are_hosts_similar(host, r->o->host)) {
+    } else if (is_holder && are_hosts_similar(host, r->o->host)) {
         (void)snprintf(d->similar_host, sizeof(d->similar_host), "%s", host);
     }
 }
@@ -394,7 +396,7 @@ static void survey_hosts(struct cli_state *r, struct drain *d)
     text_fini(&path);
     if (!d->is_host_known && d->similar_host[0] != '\0') {
         handover_refuse(r, "similar_host",
-                        "no singleton runs or waits on %s, but one does on %s; nothing was changed",
+                        "no singleton runs or waits on %s, but one runs on %s; nothing was changed",
                         r->o->host, d->similar_host);
     }
 }

@@ -245,7 +245,7 @@ def test_a_host_that_nearly_matches_is_refused(replica):
     for host in "A", "a.example.com", "web", "WEB.eu":
         done = callsign("move", "--from", host, endpoints=[replica])
         assert done.returncode == REFUSED and "similar_host" in done.stderr
-    for host in "ab", "we", "web.us":
+    for host in "ab", "we", "web.us", "b.example.com":
         assert callsign("move", "--from", host, endpoints=[replica]).returncode == DONE
     assert state(replica) == "running"
 
