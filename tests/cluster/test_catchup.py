@@ -228,15 +228,22 @@ def test_a_leader_that_cannot_read_any_snapshot_says_so(new_scene):
 
 
 def test_a_snapshot_that_does_not_fit_is_logged_and_repeated(new_cluster):
-    cluster = new_cluster(1, ["--disk-low-mib", "1", "--snapshot-log-mib", "30"])
+    cluster = new_cluster(1, ["--disk-low-mib", "1", "--snapshot-log-mib", "45"])
     replica = cluster[1]
-    with faults.disks([replica], mib=160) as disks:
+
+    def write_until_it_fails():
+        answer = replica.ask("PUT", "/api/values/more", os.urandom(VALUE_BYTES))
+        assert answer.status in (200, 201) or answer.code == "disk_low"  # during an attempt
+        return faults.events(replica.log, "snapshot_failed")
+
+    with faults.disks([replica], mib=240) as disks:
         cluster.start().wait_ready()
-        write_values(replica, 900)
+        write_values(replica, 1400)
+        # The rest has room for two new segments, and for the two without which writes are refused.
         filler = disks[1].folder / "filler"
         with filler.open("wb") as file:
-            os.posix_fallocate(file.fileno(), 0, shutil.disk_usage(filler).free - (14 << 20))
-        write_values(replica, 70, prefix="more")
+            os.posix_fallocate(file.fileno(), 0, shutil.disk_usage(filler).free - (36 << 20))
+        eventually("an attempt", write_until_it_fails)
         eventually("two attempts", lambda: len(faults.events(replica.log, "snapshot_failed")) > 1)
         first, second = faults.events(replica.log, "snapshot_failed")[:2]
         assert "No space left on device" in first
