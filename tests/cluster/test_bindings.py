@@ -110,6 +110,8 @@ def requests_of(method, path, operation, claim_id):
     body = {name: values.get(name) for name in schema["required"]} or None
     if "acquire" in schema.get("properties", {}):
         body["acquire"] = [{"name": "theirs", "process_id": 2}]
+    if operation["operationId"] == "reportWork":  # it has a fencing token, and no query
+        return [(method, path, {**body, "token": 1, "env_id": ENV})]
     requests = [(method, target_of(path, used, values), body)]
     for single in {"name", "key"} & query.keys():
         if not query[single].get("required"):

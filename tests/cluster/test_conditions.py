@@ -136,7 +136,10 @@ def test_requests_without_conditions(shared, method, target, body):
         for condition in ({"if_absent": True}, {"ifRevision": 1}):
             refused = a.request(method, target, {**body, **condition})
             assert refused.status == 400 and next(iter(condition)) in refused.json()["detail"]
-        assert a.request(method, target, body, {"If-Match": '"1"'}).status == 400
+        assert a.request(method, target, body, {"If-None-Match": "*"}).status == 400
+        # A lease can have this condition, and this node has no lease.
+        status = 412 if method == "PUT" else 400
+        assert a.request(method, target, body, {"If-Match": '"1"'}).status == status
 
 
 def test_attributes_are_free(shared):
