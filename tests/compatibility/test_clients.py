@@ -177,6 +177,7 @@ def test_conformance(tree: Tree, differences: Differences, python: str) -> None:
     driver = tree.build / "drivers/python"
     driver.write_text(f'#!/bin/sh\nexec {command} "$@"\n')
     driver.chmod(0o755)
-    # Without loadgroup, one worker gets all of the slowest tests.
-    tree.run_pytest(SYSTEM_PYTHON, *sorted(modules), "--dist=loadgroup",
+    # Without loadgroup, one worker gets all of the slowest tests. These tests wait for leases, so
+    # the usual number of workers leaves most of the CPU idle.
+    tree.run_pytest(SYSTEM_PYTHON, *sorted(modules), "--dist=loadgroup", f"-n{2 * int(JOBS)}",
                     *deselect("tests/conformance", left_out.CONFORMANCE_TESTS))
