@@ -175,8 +175,10 @@ def test_all_replicas_keep_a_forwarded_refusal(new_cluster):
 
     assert team.ask(*claim).code == "node_down"
     succeed(team, *PUT_NAME)
+    cluster.wait_same()  # a follower may respond before it has applied and counted the name
     first = team.ask(*batch, KEY)
-    assert (refusal(first), first.json()["index"]) == ("too_many_names", 1)
+    assert refusal(first) == "too_many_names", first
+    assert first.json()["index"] == 1
 
     succeed(admin, "DELETE", "/api/registry/a")
     assert admin.lease(NODE + 1).status == 200
