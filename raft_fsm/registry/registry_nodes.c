@@ -182,12 +182,12 @@ static void set_client(const struct registry *r, const struct command *c, bool c
     }
 }
 
-/* Takes or replaces the lease. */
 static bool has_running_revision(const struct node *node, uint64_t revision)
 {
     return has_lease(node) && node->lease->up && node->lease->revision == revision;
 }
 
+/* Takes or replaces the lease. */
 static void node_up(struct registry *r, const struct command *c, struct verdict *v)
 {
     const struct runtime *runtime = runtimes_find(&r->control.runtimes, c->node_id);
