@@ -423,20 +423,23 @@ def test_many_requests_need_few_descriptors_and_delay_no_heartbeat(program):
                     return await client.get("late", wait=30)
                 except callsign.NotFound:
                     pass
+        async def renew(session):
+            renewed = session._renewed
+            session._heartbeat_due.set()  # asks for a heartbeat
+            while session._renewed == renewed:
+                await asyncio.sleep(0.02)
         async def main():
             async with connect(callsign.AsyncClient) as client, client.session(ttl=600) as session:
                 waits = asyncio.gather(*(await_name(client) for _ in range(1100)))
                 await session.put("a")
                 print(len(await asyncio.gather(*(client.get("a") for _ in range(1500)))))
+                await renew(session)  # its connection closes if the lookups take 15 s
                 files = []
                 try:
                     while True:
                         files.append(os.dup(0))
                 except OSError:
-                    renewed = session._renewed
-                session._heartbeat_due.set()  # asks for a heartbeat
-                while session._renewed == renewed:
-                    await asyncio.sleep(0.02)
+                    await renew(session)
                 for file in files:
                     os.close(file)
                 await session.put("late")

@@ -229,7 +229,7 @@ class Pools:
     """Two pools for each endpoint.
 
     Vital requests have their own connections, which also serve while the program has used up all
-    file descriptors.
+    file descriptors. That needs a heartbeat every 15 s, after which aiohttp closes an idle one.
     """
 
     def __init__(self, endpoints: Sequence[Endpoint]) -> None:
