@@ -17,9 +17,9 @@ enum {
 };
 
 struct drain {
-    struct handover *first, **tail; /* owned: the moves to try */
-    unsigned count;
-    uint64_t until_ms; /* the end of --wait */
+    struct handover *first, **tail; /* owned: the moves to try or to await */
+    unsigned count;                 /* of those to try */
+    uint64_t until_ms;              /* the end of --wait */
     struct move_heartbeats heartbeats;
     const struct handover *unseen; /* the first move that the survey has not passed */
     bool is_host_known;            /* a holder or standby is there */
@@ -124,6 +124,23 @@ static void note_hosts(const struct cli_state *r, const struct json_doc *doc, un
     }
 }
 
+/* Returns whether an earlier move has left the host, and its successor does not work yet. A retry
+ * must wait for it too, because the standby on the host is its fallback. */
+static bool read_unfinished(const struct cli_state *r, const struct json_doc *doc, unsigned item,
+                            struct handover *h)
+{
+    const unsigned former = json_doc_member(doc, item, "last_end");
+
+    if (!handover_equals(doc, item, "phase", "starting") ||
+        !handover_equals(doc, former, "cause", "moved")) {
+        return false;
+    }
+    h->token = handover_number(doc, former, "token");
+    h->is_granted = true;
+    cli_read_host(doc, former, h->from);
+    return strcmp(h->from, r->o->host) == 0;
+}
+
 static void take_movable(struct cli_state *r, const struct cli_body *page, bool first)
 {
     struct drain *d = r->page_data;
@@ -134,10 +151,16 @@ static void take_movable(struct cli_state *r, const struct cli_body *page, bool 
     for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE;
          i = json_doc_after(doc, list, i)) {
         struct handover h, *copy;
+        bool is_wanted;
 
         d->is_host_listed = true;
         note_hosts(r, doc, i);
-        if (!read_resident(r, doc, i, &h) || !may_move_away(doc, i, h.from)) {
+        if (read_resident(r, doc, i, &h)) {
+            is_wanted = may_move_away(doc, i, h.from);
+        } else {
+            is_wanted = read_unfinished(r, doc, i, &h);
+        }
+        if (!is_wanted) {
             continue;
         }
         copy = malloc(sizeof(*copy));
@@ -148,7 +171,9 @@ static void take_movable(struct cli_state *r, const struct cli_body *page, bool 
         *copy = h;
         *d->tail = copy;
         d->tail = &copy->next;
-        d->count++;
+        if (!h.is_granted) {
+            d->count++;
+        }
     }
 }
 
@@ -251,6 +276,9 @@ static void move_each(struct cli_state *r, struct drain *d)
 
     d->until_ms = handover_deadline(r->o);
     for (struct handover *h = d->first; h != NULL; h = h->next) {
+        if (h->is_granted) {
+            continue;
+        }
         number++;
         handover_say(stderr, "callsign: moving %u of %u: %s", number, d->count,
                      handover_label(r, h));

@@ -229,6 +229,25 @@ def test_an_emptied_host_is_no_success_if_a_moved_service_has_failed_since(repli
         assert re.search("job: .*failed on d.*runs nowhere", finish(move, REFUSED)[0])
 
 
+@pytest.mark.parametrize("status", [DONE, REFUSED])
+def test_a_retry_awaits_the_successor_of_an_emptied_host(replica, status):
+    end(replica, 2, 3)
+    successor = Runner(replica, 4, "d", start="checked")
+    successor.send("acquire", "job")
+    lease(replica, 5, "a")
+    acquire(replica, "job", 5)
+    assert callsign("move", "--from", "a", "--wait", 0, endpoints=[replica]).returncode == UNKNOWN
+    end(replica, 1)
+    with started(replica, "move", "--from", "a") as retry:
+        await_notice(retry, "d has the lock, but has passed no health check yet")
+        if status == DONE:
+            successor.report("job")
+        else:
+            successor.send("release", "job", outcome={"Callsign-Outcome": "failed"})
+        out, _ = finish(retry, status)
+    assert ("job moved from a to d" if status == DONE else "failed on d") in out
+
+
 def test_a_finished_job_is_not_given_to_a_standby(replica):
     job = Runner(replica, 4, "d", role="job")
     for node in 4, 2:
