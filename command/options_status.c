@@ -43,8 +43,9 @@ const char options_run_statuses[] =
     "started; 4: it was stopped because the lease\nwas lost; 8: it was stopped because it was "
     "unhealthy";
 
-const char options_lock_statuses[] = "0 ok or paused; 1 no holder; 3 no standby, or\nthe holder "
-                                     "keeps changing; 4 the state is not known";
+const char options_lock_statuses[] =
+    "0 ok or paused; 1 no holder; 3 no standby, or\nthe holder keeps changing, or a pause waits "
+    "for it to stop;\n4 the state is not known";
 
 bool options_writes(enum options_command command)
 {
