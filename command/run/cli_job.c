@@ -12,6 +12,7 @@
 #include "client/c/lock/candidate.h"
 #include "client/c/lock/lead.h"
 #include "command/cli_state.h"
+#include "command/descendants.h"
 #include "command/run/cli_notify.h"
 #include "command/run/helper.h"
 #include "command/run/job_health.h"
@@ -258,6 +259,13 @@ static void on_kill_denied(struct cli_job *j)
              getpid() == 1 ? "" : "waiting for it to exit");
 }
 
+/* A release would let the successor begin before the kernel has ended the other processes. */
+static _Noreturn void exit_as_init(void)
+{
+    cli_warn("exiting to end the container", "the name is free when the lease expires");
+    _exit(CALLSIGN_UNAVAILABLE);
+}
+
 /* As process 1, ends the processes that cannot be killed, if they have to go. Those of a command
  * that has exited by itself may finish while the lock lasts. */
 static void end_container(const struct cli_job *j, const struct callsign_leadership *l)
@@ -267,9 +275,7 @@ static void end_container(const struct cli_job *j, const struct callsign_leaders
     if (has_lock && !j->is_lost && !j->is_unhealthy) {
         return;
     }
-    /* A release would let the successor begin before the kernel has ended those processes. */
-    cli_warn("exiting to end the container", "the name is free when the lease expires");
-    _exit(CALLSIGN_UNAVAILABLE);
+    exit_as_init();
 }
 
 /* A kill is logged only when no process is left, because it may fail, or find nothing to kill. */
@@ -541,9 +547,17 @@ static bool wants_restart(const struct cli_job *j)
 static void finish_reaper(struct cli_job *j)
 {
     const bool had_descendants = j->reaper.fd < 0; /* it has not reported REAPER_EMPTY */
+    const enum reaper_end end = reaper_finish(&j->reaper);
 
-    if (reaper_finish(&j->reaper)) {
+    if (end == REAPER_END_ORDERLY) {
         return;
+    }
+    if (end == REAPER_END_DENIED) {
+        on_kill_denied(j);
+        if (getpid() == 1) {
+            exit_as_init();
+        }
+        descendants_kill(UINT64_MAX);
     }
     if (!j->has_ended) {
         j->status = SIGKILL;

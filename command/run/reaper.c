@@ -276,11 +276,16 @@ bool reaper_start(struct reaper *r, char **words, bool is_watched)
     return r->pid > 0;
 }
 
-bool reaper_finish(struct reaper *r)
+enum reaper_end reaper_finish(struct reaper *r)
 {
     if (helper_finish(r->pid, &r->fd)) {
-        return true;
+        return REAPER_END_ORDERLY;
+    }
+    /* The first refusal may be for a zombie, which goes with its parent. */
+    descendants_kill(KILL_AGAIN_MS);
+    if (descendants_signal(SIGKILL) == DESCENDANTS_DENIED) {
+        return REAPER_END_DENIED;
     }
     descendants_kill(UINT64_MAX);
-    return false;
+    return REAPER_END_KILLED;
 }

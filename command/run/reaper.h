@@ -57,8 +57,13 @@ void reaper_send(const struct reaper *r, enum reaper_word word, uint64_t value);
  * -1 if the reaper has ended. */
 bool reaper_receive(struct reaper *r, bool waits, struct reaper_message *ret);
 
-/* Returns when the reaper and all descendants of the command have ended. If the reaper was killed,
- * kills them itself, and returns false. */
-bool reaper_finish(struct reaper *r);
+enum reaper_end {
+    REAPER_END_ORDERLY,
+    REAPER_END_KILLED, /* the reaper was killed, so this process has killed the descendants */
+    REAPER_END_DENIED, /* the reaper was killed, and has left a descendant that cannot be killed */
+};
+
+/* Returns when the reaper and, except with REAPER_END_DENIED, all descendants have ended. */
+enum reaper_end reaper_finish(struct reaper *r);
 
 #endif

@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import signal
 import subprocess
 
 import pytest
@@ -9,6 +10,7 @@ import pytest
 import cluster as clusters
 from command import DONE, REFUSED, UNAVAILABLE, url
 from test_run import run
+from test_run_descendants import children
 from test_run_endings import endings
 from test_run_restart import await_message, remove
 from test_run_stop import linked
@@ -54,6 +56,15 @@ def test_process_1_ends_its_container_before_the_successor_begins(shared, name, 
         assert container.wait(clusters.WAIT_S) == UNAVAILABLE
         log = container.stderr.read()
     assert "exiting to end the container" in log and "was killed" not in log
+
+
+def test_process_1_ends_its_container_if_the_reaper_is_killed(shared, name, folder):
+    with hardened(CONTAINER, url(shared[1]), name, folder / "lock") as container:
+        [first] = children(container.pid)
+        [reaper] = children(first)
+        os.kill(reaper, signal.SIGKILL)
+        assert container.wait(clusters.WAIT_S) == UNAVAILABLE
+        assert "exiting to end the container" in container.stderr.read()
 
 
 def test_another_process_keeps_the_lock_and_claims_no_kill(shared, name, folder):
