@@ -7,13 +7,15 @@
 /* The clocks of a holder and the leader may differ by this much, plus this part of the time. */
 enum { DRIFT_MIN_MS = 1000, DRIFT_PART = 1000 };
 
-/* The cause of a holder that was asked to stop does not say how it ended, but a report does. */
-static bool has_released(const struct singleton_holder *h)
+/* Only a report makes a release evidence of work. A holder that has stopped during an outage of the
+ * cluster releases its lock afterwards, and without a report that looks like an orderly end. */
+static bool has_reported_release(const struct singleton_holder *h)
 {
-    if (h->loss.cause == SINGLETON_MOVED || h->loss.cause == SINGLETON_PAUSED) {
-        return singleton_report_any(&h->report);
-    }
-    return h->loss.cause == SINGLETON_RELEASED;
+    const enum singleton_cause cause = h->loss.cause;
+    const bool is_release =
+        cause == SINGLETON_RELEASED || cause == SINGLETON_MOVED || cause == SINGLETON_PAUSED;
+
+    return is_release && singleton_report_any(&h->report);
 }
 
 /* Whether `callsign run` has found a hang, and has not said when it began. Release 0.9.0 does not,
@@ -65,7 +67,7 @@ static bool find_end_of_work(const struct singleton_holder *h, uint64_t *ret_ms)
     }
     if (h->loss.last_alive_ms != 0) {
         end_ms = h->loss.last_alive_ms;
-    } else if (!has_released(h) && !is_timed && h->work.finished_ms == 0) {
+    } else if (!has_reported_release(h) && !is_timed && h->work.finished_ms == 0) {
         return false; /* it may have died long before its end */
     }
     if (h->work.finished_ms != 0) {
@@ -91,7 +93,7 @@ static bool has_clock_stepped(const struct singleton_holder *h)
         return true;
     }
     /* Other holders can outlive the end of their row, or precede its start. */
-    if (h->held_before || !has_released(h) || h->loss.last_alive_ms != 0) {
+    if (h->held_before || !has_reported_release(h) || h->loss.last_alive_ms != 0) {
         return false;
     }
     return h->report.has_worked && h->report.duration_ms > held_ms + drift_ms;

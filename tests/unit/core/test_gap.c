@@ -23,7 +23,8 @@ static int set_up(void **state)
         holders[i] = (struct singleton_holder){.token = i + 1,
                                                .start_ms = start_ms,
                                                .end_ms = start_ms + HELD_MS,
-                                               .loss.cause = SINGLETON_RELEASED};
+                                               .loss.cause = SINGLETON_RELEASED,
+                                               .report.outcome = SINGLETON_STOPPED};
     }
     *state = holders;
     return 0;
@@ -133,6 +134,15 @@ static void a_gap_without_evidence_is_unknown(void **state)
     assert_int_equal(gap_of(h, 2), UNKNOWN);
 }
 
+static void a_release_without_a_report_is_no_evidence(void **state)
+{
+    struct singleton_holder *h = *state;
+
+    h[0].report.outcome = SINGLETON_NO_OUTCOME;
+    assert_int_equal(gap_of(h, 1), UNKNOWN);
+    assert_int_equal(gap_of(h, 2), HANDOVER_MS);
+}
+
 static void a_gap_across_a_step_back_of_the_clock_is_unknown(void **state)
 {
     struct singleton_holder *h = *state;
@@ -157,6 +167,7 @@ int main(void)
         cmocka_unit_test_setup(a_dead_standby_counts_into_the_next_gap, set_up),
         cmocka_unit_test_setup(a_grant_whose_work_never_began_ends_no_gap, set_up),
         cmocka_unit_test_setup(a_gap_without_evidence_is_unknown, set_up),
+        cmocka_unit_test_setup(a_release_without_a_report_is_no_evidence, set_up),
         cmocka_unit_test_setup(a_gap_across_a_step_back_of_the_clock_is_unknown, set_up),
     };
 
