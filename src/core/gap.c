@@ -79,6 +79,10 @@ static bool find_end_of_work(const struct singleton_holder *h, uint64_t *ret_ms)
 
         end_ms = h->start_ms + MIN(worked_ms, end_ms - h->start_ms);
     }
+    /* No work lasts until an expiry. The duration includes a freeze, as with `run` of 0.9.0. */
+    if (h->loss.cause == SINGLETON_LEASE_EXPIRED && end_ms == h->end_ms) {
+        return false;
+    }
     *ret_ms = end_ms;
     return true;
 }

@@ -143,6 +143,17 @@ static void a_release_without_a_report_is_no_evidence(void **state)
     assert_int_equal(gap_of(h, 2), HANDOVER_MS);
 }
 
+static void a_duration_beyond_the_expiry_is_no_evidence(void **state)
+{
+    struct singleton_holder *h = *state;
+
+    h[0].loss.cause = SINGLETON_LEASE_EXPIRED;
+    h[0].report = (struct singleton_report){.has_duration = true, .duration_ms = HELD_MS + 1};
+    assert_int_equal(gap_of(h, 1), UNKNOWN);
+    h[0].report.duration_ms = 7000;
+    assert_int_equal(gap_of(h, 1), 3000);
+}
+
 static void a_gap_across_a_step_back_of_the_clock_is_unknown(void **state)
 {
     struct singleton_holder *h = *state;
@@ -168,6 +179,7 @@ int main(void)
         cmocka_unit_test_setup(a_grant_whose_work_never_began_ends_no_gap, set_up),
         cmocka_unit_test_setup(a_gap_without_evidence_is_unknown, set_up),
         cmocka_unit_test_setup(a_release_without_a_report_is_no_evidence, set_up),
+        cmocka_unit_test_setup(a_duration_beyond_the_expiry_is_no_evidence, set_up),
         cmocka_unit_test_setup(a_gap_across_a_step_back_of_the_clock_is_unknown, set_up),
     };
 
