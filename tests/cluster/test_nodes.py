@@ -281,8 +281,8 @@ def test_a_leader_without_a_majority_expires_no_live_node(new_cluster):
     ended = time.monotonic() + TTL_S
     while time.monotonic() < ended:
         assert leader.ask("POST", "/api/nodes/7/heartbeat").status == 503
-    for follower in followers:
-        follower.resume()
+    # The leader has closed its silent connections, so two followers could elect another one.
+    followers[0].resume()
 
     def only_the_dead_node_has_expired():
         assert leader.ask("POST", "/api/nodes/7/heartbeat").status in (200, 503)
@@ -290,6 +290,7 @@ def test_a_leader_without_a_majority_expires_no_live_node(new_cluster):
     clusters.eventually("the node without heartbeats expires", only_the_dead_node_has_expired)
     assert leader.ask("GET", "/api/registry/7%2F0").status == 200
     assert leader.state()["term"] == term
+    followers[1].resume()
 
 
 def test_a_restart_grants_the_full_time(cluster):
