@@ -69,6 +69,11 @@ func GuardOp(name string, token uint64) Op {
 	return Op{kind: "guard", name: name, token: token}
 }
 
+// entry returns what a put has registered.
+func (op Op) entry(revision uint64) Entry {
+	return Entry{Name: op.name, NodeID: op.nodeID, ProcessID: op.processID, Revision: revision}
+}
+
 func (op Op) isOfValue() bool { return op.kind == "set" || op.kind == "unset" || op.kind == "check" }
 
 func (op Op) accepts(condition string) bool {
@@ -126,45 +131,62 @@ type BatchResult struct {
 	Revisions []uint64 // of the entry or value that was written, removed or read; 0 if there was none
 }
 
-// Commit is [Client.Batch] with the revisions in its result.
-func (c *Client) Commit(ctx context.Context, ops ...Op) (BatchResult, error) {
+// batchResponse is the response to a batch that was applied.
+type batchResponse struct {
+	Revision uint64     `json:"revision"`
+	Results  []opResult `json:"results"`
+}
+
+type opResult struct {
+	Revision uint64 `json:"revision"` // of a value
+	Entry    *Entry `json:"entry"`
+}
+
+func (r opResult) revision() uint64 {
+	if r.Entry != nil {
+		return r.Entry.Revision
+	}
+	return r.Revision
+}
+
+// newBatch returns the request for a batch, which stores its result in *response.
+func (c *Client) newBatch(ops []Op, response *batchResponse) (*request, error) {
 	list := make([]object, len(ops))
-	var guardedIn *era
 	for i, op := range ops {
 		fields, err := op.fields()
 		if err != nil {
 			refusal(err).Index = i
-			return BatchResult{}, err
+			return nil, err
 		}
 		fields["op"] = op.kind
 		list[i] = fields
-		if op.kind == "guard" && guardedIn == nil {
-			guardedIn = c.t.era()
-		}
-		if op.guardedIn != nil && op.guardedIn.isOver.Load() {
-			guardedIn = op.guardedIn
-		}
 	}
-	var body struct {
-		Revision uint64 `json:"revision"`
-		Results  []struct {
-			Revision uint64 `json:"revision"`
-			Entry    *Entry `json:"entry"`
-		} `json:"results"`
-	}
-	accept := into(&body, func() bool { return body.Results != nil && len(body.Results) == len(ops) })
-	r := newWrite(http.MethodPost, "/api/batch", c.query(), object{"ops": list}, accept)
-	r.guardedIn = guardedIn
-	if err := c.t.change(ctx, r); err != nil {
+	accept := into(response, func() bool { return response.Results != nil && len(response.Results) == len(ops) })
+	return newWrite(http.MethodPost, "/api/batch", c.query(), object{"ops": list}, accept), nil
+}
+
+// Commit is [Client.Batch] with the revisions in its result.
+func (c *Client) Commit(ctx context.Context, ops ...Op) (BatchResult, error) {
+	var response batchResponse
+	r, err := c.newBatch(ops, &response)
+	if err != nil {
 		return BatchResult{}, err
 	}
-	done := BatchResult{Revision: body.Revision}
-	for _, result := range body.Results {
-		if result.Entry != nil {
-			result.Revision = result.Entry.Revision
+	for _, op := range ops {
+		if op.kind == "guard" && r.guardedIn == nil {
+			r.guardedIn = c.t.era()
 		}
+		if op.guardedIn != nil && op.guardedIn.isOver.Load() {
+			r.guardedIn = op.guardedIn
+		}
+	}
+	if _, err := c.t.change(ctx, r); err != nil {
+		return BatchResult{}, err
+	}
+	done := BatchResult{Revision: response.Revision}
+	for _, result := range response.Results {
 		done.Entries = append(done.Entries, result.Entry)
-		done.Revisions = append(done.Revisions, result.Revision)
+		done.Revisions = append(done.Revisions, result.revision())
 	}
 	return done, nil
 }

@@ -46,7 +46,13 @@ func (c *Client) withLeadership(name string, work func(context.Context, uint64) 
 
 // SetValue is the guarded form of [Client.SetValue].
 func (g Guard) SetValue(ctx context.Context, key string, data []byte, conds ...Condition) (uint64, error) {
-	return g.change(ctx, SetValueOp(key, data, conds...))
+	op := SetValueOp(key, data, conds...)
+	alone := func(ctx context.Context) (uint64, error) { return g.change(ctx, op) }
+	w := g.c.newSharable(op, alone)
+	w.kind.lock = g.name
+	w.kind.token = g.token
+	w.kind.guardedIn = g.era
+	return w.do(ctx)
 }
 
 // RemoveValue is the guarded form of [Client.RemoveValue].

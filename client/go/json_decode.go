@@ -148,6 +148,39 @@ func (v *ListedValue) scanObject(s *scanner) {
 	}
 }
 
+func (b *batchResponse) scan(data []byte) bool {
+	s := &scanner{data: data}
+	for s.expect('{'); s.more('}'); {
+		switch string(s.key()) {
+		case "revision":
+			b.Revision = s.number()
+		case "results":
+			scanItems(s, &b.Results, (*opResult).scanObject)
+		default:
+			s.skip(0)
+		}
+	}
+	return s.isComplete()
+}
+
+func (r *opResult) scanObject(s *scanner) {
+	for s.expect('{'); s.more('}'); {
+		switch string(s.key()) {
+		case "revision":
+			r.Revision = s.number()
+		case "entry":
+			if r.Entry != nil { // encoding/json merges a repeated member
+				s.giveUp()
+			}
+			var w wireEntry
+			w.scanObject(s)
+			r.Entry = &w.Entry
+		default:
+			s.skip(0)
+		}
+	}
+}
+
 func (e *streamEvent) scan(data []byte) bool {
 	s := &scanner{data: data}
 	for s.expect('{'); s.more('}'); {

@@ -17,6 +17,8 @@ var replicaDocuments = []string{
 	`{"values":[{"key":"k","env_id":1,"revision":2,"size":2,"value":"+/8="},{"key":"e","value":""}],"revision":2}`,
 	`{"locks":[{"name":"a","env_id":1,"process_id":2,"state":"held","token":9}],"after":4,"more":false,` +
 		`"summary":{"held":1,"waiting":0,"lost":0,"tokens":9}}`,
+	`{"revision":6,"results":[{"status":200,"entry":{"node_id":3,"process_id":42,"name":"a","env_id":1,` +
+		`"revision":4}},{"status":201,"revision":6},{"status":404}]}`,
 	`{"key":"k","revision":7,"mark":"1-2","value":"YQ==","later":[{"A":[true,false,null,"]"]},1]}`,
 }
 
@@ -106,10 +108,11 @@ func compareDecoders(t *testing.T, document string) {
 	compareAs[ValuePage](t, document)
 	compareAs[streamEvent](t, document)
 	compareAs[ticketPage](t, document)
+	compareAs[batchResponse](t, document)
 }
 
 func newScannables() []scannable {
-	return []scannable{&entryPage{}, &ValuePage{}, &streamEvent{}, &ticketPage{}}
+	return []scannable{&entryPage{}, &ValuePage{}, &streamEvent{}, &ticketPage{}, &batchResponse{}}
 }
 
 func TestDecodeEqualsEncodingJSON(t *testing.T) {

@@ -76,9 +76,19 @@ func (c *Client) get(ctx context.Context, l lane, name string, opts ...ReadOptio
 //
 // The name stays until it is removed or the node loses its lease. Use [Session.Put] for a name
 // that ends with this program.
+//
+// Concurrent calls share requests, so different names may get the same revision.
 func (c *Client) Put(ctx context.Context, name string, nodeID, processID uint64, conds ...Condition) (Entry, error) {
-	e, _, err := c.apply(ctx, PutOp(name, nodeID, processID, conds...))
-	return e, err
+	op := PutOp(name, nodeID, processID, conds...)
+	alone := func(ctx context.Context) (uint64, error) {
+		e, _, err := c.apply(ctx, op)
+		return e.Revision, err
+	}
+	revision, err := c.newSharable(op, alone).do(ctx)
+	if err != nil {
+		return Entry{}, err
+	}
+	return op.entry(revision), nil
 }
 
 // Remove removes a name and returns its last entry, or [ErrNotFound]. It accepts [IfRevision] and

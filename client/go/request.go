@@ -155,6 +155,7 @@ func (t *transport) do(ctx context.Context, r *request) (attempt, error) {
 		first, cause = c.runInEra(ctx)
 	}
 	if c.decision != nil && c.decision.verdict != decided {
+		c.decision.uncertain = c.lost
 		return *c.decision, c.decision.err
 	}
 	hasSucceeded := c.decision != nil && c.decision.err == nil

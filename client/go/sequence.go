@@ -3,7 +3,7 @@ package callsign
 import (
 	"context"
 	"encoding/json"
-	"fmt"
+	"errors"
 	"sync"
 )
 
@@ -54,10 +54,9 @@ func (s *sequence) end(number uint64, isSettled bool) {
 }
 
 // change sends a write. If it is guarded, it is sent again while a later one overtakes it.
-func (t *transport) change(ctx context.Context, r *request) error {
+func (t *transport) change(ctx context.Context, r *request) (attempt, error) {
 	if r.guardedIn == nil {
-		_, err := t.do(ctx, r)
-		return err
+		return t.do(ctx, r)
 	}
 	if _, ok := ctx.Deadline(); !ok {
 		var cancel context.CancelFunc
@@ -69,17 +68,18 @@ func (t *transport) change(ctx context.Context, r *request) error {
 		r.sequence = t.sequence.begin(least)
 		a, err := t.do(ctx, r)
 		t.sequence.end(r.sequence, !a.uncertain)
-		if least != 0 && undecided(err) {
-			return fmt.Errorf("%w; %s", err, overtakenAdvice)
+		var open *undecidedError
+		if least != 0 && errors.As(err, &open) {
+			open.detail += "; " + overtakenAdvice
 		}
 		if refusal(err).Code != "sequence_too_low" {
-			return err
+			return a, err
 		}
 		var body struct {
 			Sequence uint64 `json:"sequence"`
 		}
 		if json.Unmarshal(a.body, &body) != nil || body.Sequence <= r.sequence {
-			return err
+			return a, err
 		}
 		least = body.Sequence
 	}

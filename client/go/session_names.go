@@ -35,6 +35,7 @@ type change struct {
 
 	identified bool // the attributes were sent after the first lock
 	r          *request
+	put        *write // of a put, which uses r unless it shares a request
 	entry      Entry
 	epoch      int
 	sent       time.Duration
@@ -164,7 +165,7 @@ func (s *Session) settle(ctx context.Context, t *turn) error {
 	if ch == nil {
 		return nil
 	}
-	if ch.op.kind == "put" && leaseClock()-ch.sent > repeatMax {
+	if ch.put != nil && (leaseClock()-ch.sent > repeatMax || !ch.put.canRepeat()) {
 		// The key may be forgotten, and a repetition could replace a later holder.
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -193,15 +194,37 @@ func (s *Session) begin(ctx context.Context, t *turn, ch change) (_ Entry, err e
 			return Entry{}, err
 		}
 	}
+	if ch.op.kind == "put" {
+		ch.put = s.c.newSharable(ch.op, func(ctx context.Context) (uint64, error) {
+			_, err := s.c.t.do(ctx, ch.r)
+			return ch.entry.Revision, err
+		})
+		ch.put.kind.incarnation = l.incarnation
+	}
 	if err := s.send(ctx, t, &ch); err != nil {
 		return Entry{}, err
 	}
 	return ch.entry, nil
 }
 
+// transmit sends a change, or repeats it if it is pending.
+func (s *Session) transmit(ctx context.Context, t *turn, ch *change) error {
+	if ch.put == nil {
+		_, err := s.c.t.do(ctx, ch.r)
+		return err
+	}
+	send := ch.put.do
+	if t.pending == ch {
+		send = ch.put.repeat
+	}
+	revision, err := send(ctx)
+	ch.entry = ch.op.entry(revision)
+	return err
+}
+
 // send sends a change and records its outcome.
 func (s *Session) send(ctx context.Context, t *turn, ch *change) error {
-	_, err := s.c.t.do(ctx, ch.r)
+	err := s.transmit(ctx, t, ch)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {

@@ -28,6 +28,7 @@ type transport struct {
 	running     [laneCount]chan struct{} // a value for each running request; nil without a limit
 	background  background
 	lookups     lookups
+	writes      *writes
 	sequence    sequence
 	lastFailure atomic.Pointer[string] // of any attempt since the last decision
 }
@@ -48,7 +49,7 @@ func newTransport(cfg Config) (*transport, error) {
 	if err := cfg.applyFixedEndpoints(); err != nil {
 		return nil, err
 	}
-	t := &transport{timeout: cfg.Timeout, logger: cfg.Logger}
+	t := &transport{timeout: cfg.Timeout, logger: cfg.Logger, writes: newWrites()}
 	for _, l := range []lane{laneRequest, laneClaim} {
 		t.running[l] = make(chan struct{}, laneWidth[l])
 	}

@@ -68,9 +68,12 @@ func (c *Client) getValue(ctx context.Context, key string, opts []ReadOption) (V
 }
 
 // SetValue stores up to [ValueSizeMax] bytes, and returns their revision. It accepts [IfAbsent] and
-// [IfRevision]. The holder of a lock uses [Guard.SetValue] instead.
+// [IfRevision]. The holder of a lock uses [Guard.SetValue] instead. Concurrent calls share requests,
+// so different keys may get the same revision.
 func (c *Client) SetValue(ctx context.Context, key string, data []byte, conds ...Condition) (uint64, error) {
-	return c.changeValue(ctx, SetValueOp(key, data, conds...))
+	op := SetValueOp(key, data, conds...)
+	alone := func(ctx context.Context) (uint64, error) { return c.changeValue(ctx, op) }
+	return c.newSharable(op, alone).do(ctx)
 }
 
 // RemoveValue removes a value, or returns [ErrNotFound]. It accepts [IfRevision].
@@ -101,7 +104,7 @@ func (c *Client) changeValue(ctx context.Context, op Op, guard ...string) (uint6
 		r.header["If-None-Match"] = "*"
 	}
 	r.guardedIn = op.guardedIn
-	if err := c.t.change(ctx, r); err != nil {
+	if _, err := c.t.change(ctx, r); err != nil {
 		return 0, err
 	}
 	return v.Revision, nil

@@ -1,0 +1,230 @@
+package callsign
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+)
+
+const (
+	// With writesAhead requests in flight, further writes gather until one of them ends, but at most
+	// for gatherMax.
+	writesAhead = 2
+	// sharedBytesMax limits the names and values of a shared request. Replicas take 64 KiB of values.
+	sharedBytesMax = 60 << 10
+	// sharedValueMax is the size above which base64 costs more than sharing saves.
+	sharedValueMax = 4 << 10
+	// successesBeforeSharing is how many writes must succeed alone after a refusal or a failed shared
+	// request. Each of those costs the other writes of its request a round trip.
+	successesBeforeSharing = 1000
+)
+
+// writeKind is what the writes of one request have in common.
+type writeKind struct {
+	env           uint64
+	op            string // "put" or "set"
+	isConditional bool
+	incarnation   uint64 // of a session, or 0
+	lock          string // of a guard, with its token and era
+	token         uint64
+	guardedIn     *era
+}
+
+// write is a put or a set, which may share a request with others (docs/decisions/0146-shared-writes.md).
+// One goroutine at a time may use it.
+type write struct {
+	c     *Client
+	op    Op
+	kind  writeKind
+	alone func(context.Context) (revision uint64, _ error) // sends it in a request of its own
+
+	deadline time.Time
+	shared   *sharedWrite // the request that it has joined, until that is known to have had no effect
+	index    int          // of its result in that request
+}
+
+// writes lets concurrent writes share requests.
+type writes struct {
+	// running has a value for each write that may share. So no more of them overlap than without
+	// sharing, which matters for the soft limits of a cluster.
+	running chan struct{}
+
+	mu        sync.Mutex
+	inFlight  map[writeKind]int
+	gathering map[writeKind]*sharedWrite
+	// successesOwed counts down to the next shared request. Its key is isConditional, because
+	// conditions that often fail say nothing about the other writes.
+	successesOwed map[bool]int
+}
+
+func newWrites() *writes {
+	return &writes{
+		running:       make(chan struct{}, laneWidth[laneRequest]),
+		inFlight:      map[writeKind]int{},
+		gathering:     map[writeKind]*sharedWrite{},
+		successesOwed: map[bool]int{},
+	}
+}
+
+// newSharable returns a write for a put or a set.
+func (c *Client) newSharable(op Op, alone func(context.Context) (uint64, error)) *write {
+	kind := writeKind{env: c.env, op: op.kind, isConditional: len(op.conds) > 0}
+	return &write{c: c, op: op, kind: kind, alone: alone}
+}
+
+// do applies the write, and returns its revision.
+func (w *write) do(ctx context.Context) (uint64, error) {
+	t := w.c.t
+	ctx, cancel := t.limit(ctx, 0)
+	defer cancel()
+	w.deadline, _ = ctx.Deadline()
+	if !w.mayShare(ctx) {
+		return w.alone(ctx)
+	}
+	if !acquire(ctx, t.writes.running) {
+		return 0, t.interrupted(ctx, "behind other writes")
+	}
+	defer func() { <-t.writes.running }()
+	if t.writes.join(w) {
+		revision, err := w.awaitShared(ctx)
+		if err != errNotApplied {
+			return revision, err
+		}
+		t.writes.enter(w.kind)
+	}
+	revision, err := w.alone(ctx)
+	t.writes.leaveAlone(w.kind, err)
+	return revision, err
+}
+
+// repeat continues a write whose outcome is unknown. It is still applied at most once.
+func (w *write) repeat(ctx context.Context) (uint64, error) {
+	if w.shared != nil {
+		revision, err := w.settle(ctx)
+		if err != errNotApplied {
+			return revision, err
+		}
+	}
+	return w.alone(ctx)
+}
+
+// canRepeat is false if the outcome of the write will stay unknown.
+func (w *write) canRepeat() bool { return w.shared == nil || w.shared.obstacle() == nil }
+
+// mayShare is false for a write that would spoil a shared request, or has no time for a second one.
+func (w *write) mayShare(ctx context.Context) bool {
+	if len(w.op.data) > sharedValueMax {
+		return false
+	}
+	if ctx.Err() != nil || time.Until(w.deadline) < writeAgainMin {
+		return false
+	}
+	_, err := w.op.fields()
+	return err == nil
+}
+
+// join adds w to a shared request. If it returns false, the caller sends its own, and then calls
+// leaveAlone.
+func (ws *writes) join(w *write) bool {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	s := ws.gathering[w.kind]
+	if s != nil && s.bytes+w.size() > sharedBytesMax {
+		ws.dispatch(s)
+		s = nil
+	}
+	mayBegin := s == nil && ws.inFlight[w.kind] < writesAhead
+	// Two writes of one name need two revisions.
+	isRepeated := s != nil && s.has(w.op.name)
+	if mayBegin || isRepeated || ws.successesOwed[w.kind.isConditional] > 0 {
+		ws.inFlight[w.kind]++
+		return false
+	}
+	if s == nil {
+		s = ws.gather(w)
+	}
+	s.add(w)
+	return true
+}
+
+func (w *write) size() int { return len(w.op.name) + len(w.op.data) }
+
+// gather begins a shared request for the writes that are like w. The caller holds the mutex.
+func (ws *writes) gather(w *write) *sharedWrite {
+	s := newSharedWrite(w.c, w.kind)
+	s.timer = time.AfterFunc(gatherMax, func() {
+		ws.mu.Lock()
+		defer ws.mu.Unlock()
+		if ws.gathering[s.kind] == s {
+			ws.dispatch(s)
+		}
+	})
+	ws.gathering[s.kind] = s
+	return s
+}
+
+// withdraw takes w out of its shared request. It returns false if the gathering has ended.
+func (ws *writes) withdraw(w *write) bool {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	if ws.gathering[w.kind] != w.shared {
+		return false
+	}
+	w.shared.remove(w)
+	return true
+}
+
+// dispatch ends the gathering. The caller holds the mutex.
+func (ws *writes) dispatch(s *sharedWrite) {
+	delete(ws.gathering, s.kind)
+	s.timer.Stop()
+	if len(s.members) < 2 || ws.successesOwed[s.kind.isConditional] > 0 {
+		close(s.done)
+		return
+	}
+	ws.inFlight[s.kind]++
+	ctx := s.prepare()
+	go func() {
+		s.send(ctx)
+		ws.leaveShared(s)
+		close(s.done)
+	}()
+}
+
+func (ws *writes) enter(kind writeKind) {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	ws.inFlight[kind]++
+}
+
+func (ws *writes) leaveAlone(kind writeKind, err error) {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	if errors.Is(err, ErrRefused) {
+		ws.successesOwed[kind.isConditional] = successesBeforeSharing
+	} else if err == nil && ws.successesOwed[kind.isConditional] > 0 {
+		ws.successesOwed[kind.isConditional]--
+	}
+	ws.leave(kind)
+}
+
+func (ws *writes) leaveShared(s *sharedWrite) {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	if s.err != nil {
+		ws.successesOwed[s.kind.isConditional] = successesBeforeSharing
+	}
+	ws.leave(s.kind)
+}
+
+// leave ends a request. The caller holds the mutex.
+func (ws *writes) leave(kind writeKind) {
+	ws.inFlight[kind]--
+	if ws.inFlight[kind] == 0 {
+		delete(ws.inFlight, kind)
+	}
+	if s := ws.gathering[kind]; s != nil && ws.inFlight[kind] < writesAhead {
+		ws.dispatch(s)
+	}
+}
