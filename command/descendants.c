@@ -389,19 +389,18 @@ static bool reap_children(void)
     return pid == 0;
 }
 
-void descendants_kill(uint64_t most_ms)
+bool descendants_kill(uint64_t most_ms)
 {
     const uint64_t begin_ms = clock_now_ms();
 
     while (reap_children()) {
-        if (descendants_signal(SIGKILL) == DESCENDANTS_HIDDEN) {
-            return;
-        }
+        (void)descendants_signal(SIGKILL);
         if (clock_now_ms() - begin_ms >= most_ms) {
-            return;
+            return false;
         }
         (void)poll(NULL, 0, KILL_AGAIN_MS);
     }
+    return true;
 }
 
 bool descendants_can_escape(void)

@@ -30,8 +30,8 @@ enum descendants_result {
  * signal leaves out the job of a nested `callsign run`, which forwards it. */
 enum descendants_result descendants_signal(int number);
 
-/* Kills and reaps until no descendant is left. Gives up after `most_ms`, or if they are hidden. */
-void descendants_kill(uint64_t most_ms);
+/* Kills and reaps until no descendant is left. Returns false if one is left after `most_ms`. */
+bool descendants_kill(uint64_t most_ms);
 
 /* Whether a descendant could change to a user whose processes this one may not signal. */
 bool descendants_can_escape(void);

@@ -97,7 +97,7 @@ static int signal_instance(struct warden_report *state, int number)
         (void)descendants_signal(SIGSTOP); /* for processes that were forked meanwhile */
     }
     if (number == SIGKILL) {
-        descendants_kill(KILL_MS);
+        (void)descendants_kill(KILL_MS);
         state->pid = 0;
     }
     return 0;
@@ -162,7 +162,7 @@ static _Noreturn void become_warden(int socket, int terminal, char **command, un
         _exit(EXIT_FAILURE);
     }
     serve_orders(command, children);
-    descendants_kill(KILL_MS);
+    (void)descendants_kill(KILL_MS);
     _exit(EXIT_SUCCESS);
 }
 

@@ -228,7 +228,7 @@ static struct checker_result run_check(const struct checker_process *p, uint64_t
     /* Read first: a shell may report the death of its child before it is killed itself. */
     read_output(&a);
     (void)kill(-a.pid, SIGKILL); /* unlike a scan of /proc, this cannot be outrun by forks */
-    descendants_kill(KILL_WAIT_MS);
+    (void)descendants_kill(KILL_WAIT_MS);
     close_output(&a);
 
     result.outcome = classify_check(p->o, &a);
@@ -330,7 +330,7 @@ void checker_finish(struct checker *c)
         return;
     }
     if (!helper_finish(c->pid, &c->fd) || was_killed) {
-        descendants_kill(KILL_WAIT_MS);
+        (void)descendants_kill(KILL_WAIT_MS);
     }
     c->pid = 0;
 }

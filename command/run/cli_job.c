@@ -547,7 +547,7 @@ static bool wants_restart(const struct cli_job *j)
 static void finish_reaper(struct cli_job *j)
 {
     const bool had_descendants = j->reaper.fd < 0; /* it has not reported REAPER_EMPTY */
-    const enum reaper_end end = reaper_finish(&j->reaper);
+    const enum reaper_end end = reaper_finish(&j->reaper, j->pid);
 
     if (end == REAPER_END_ORDERLY) {
         return;
@@ -557,7 +557,7 @@ static void finish_reaper(struct cli_job *j)
         if (getpid() == 1) {
             exit_as_init();
         }
-        descendants_kill(UINT64_MAX);
+        (void)descendants_kill(UINT64_MAX);
     }
     if (!j->has_ended) {
         j->status = SIGKILL;
@@ -613,7 +613,7 @@ bool cli_job_prepare_restart(struct cli_job *j)
     run_signals_end_job();
     await_events(j, 0); /* a signal may have arrived during the release */
     if (j->is_last) {
-        (void)reaper_finish(&j->reaper);
+        (void)reaper_finish(&j->reaper, 0);
         return false;
     }
     if (j->terminal >= 0) {

@@ -205,7 +205,7 @@ enum callsign_result cli_lead(struct cli_state *r)
     cli_notify_set(CLI_NOTIFY_STOPS);
     cli_notify_stop();
     if (j.pid == 0) {
-        (void)reaper_finish(&j.reaper);
+        (void)reaper_finish(&j.reaper, 0);
     }
     checker_finish(&health.checker);
     if (run_signals_is_withdrawing()) {

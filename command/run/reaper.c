@@ -110,17 +110,29 @@ static void start_command(struct reaping *r, uint64_t token)
     reaper_send(&r->owner, REAPER_STARTED, (uint64_t)r->command);
 }
 
+/* Signals all descendants, or else the command's group. Returns false if one is out of reach, and
+ * earlier rounds of SIGKILL have not ended it either. */
+static bool reach_descendants(const struct reaping *r, int number)
+{
+    switch (descendants_signal(number)) {
+    case DESCENDANTS_SIGNALLED:
+        break;
+    case DESCENDANTS_DENIED:
+        return !r->has_killed; /* the first refusal may be for a zombie, which goes with its parent */
+    case DESCENDANTS_HIDDEN:
+        if (r->command > 0) {
+            (void)kill(-r->command, number);
+        }
+        return r->kill_again_ms < KILL_AGAIN_MAX_MS;
+    }
+    return true;
+}
+
 static void signal_all(struct reaping *r, int number)
 {
-    const enum descendants_result result = descendants_signal(number);
-    const bool has_escaped = result == DESCENDANTS_HIDDEN && r->kill_again_ms >= KILL_AGAIN_MAX_MS;
-    /* The first refusal may be for a zombie, which goes with its parent. */
-    const bool is_refused = result == DESCENDANTS_DENIED && r->has_killed;
+    const bool is_reached = reach_descendants(r, number);
 
-    if (result == DESCENDANTS_HIDDEN) {
-        (void)kill(-r->command, number);
-    }
-    if ((is_refused || has_escaped) && number == SIGKILL && !r->denied) {
+    if (!is_reached && number == SIGKILL && !r->denied) {
         r->denied = true;
         reaper_send(&r->owner, REAPER_DENIED, 0);
     }
@@ -173,6 +185,14 @@ static bool reap(const struct reaping *r)
     return pid == 0;
 }
 
+static void note_kill(struct reaping *r)
+{
+    r->has_killed = true;
+    if (r->kill_again_ms < KILL_AGAIN_MAX_MS) {
+        r->kill_again_ms *= 2;
+    }
+}
+
 /* Kills all descendants if it is time. Returns after how many milliseconds to call this again. */
 static int enforce_deadline(struct reaping *r)
 {
@@ -190,10 +210,7 @@ static int enforce_deadline(struct reaping *r)
     }
     (void)kill(-r->command, SIGKILL); /* reaches most descendants faster than a scan of /proc */
     signal_all(r, SIGKILL);
-    r->has_killed = true;
-    if (r->kill_again_ms < KILL_AGAIN_MAX_MS) {
-        r->kill_again_ms *= 2;
-    }
+    note_kill(r);
     return r->kill_again_ms;
 }
 
@@ -276,16 +293,18 @@ bool reaper_start(struct reaper *r, char **words, bool is_watched)
     return r->pid > 0;
 }
 
-enum reaper_end reaper_finish(struct reaper *r)
+enum reaper_end reaper_finish(struct reaper *r, pid_t command)
 {
+    struct reaping orphans = {.command = command, .kill_again_ms = KILL_AGAIN_MS};
+
     if (helper_finish(r->pid, &r->fd)) {
         return REAPER_END_ORDERLY;
     }
-    /* The first refusal may be for a zombie, which goes with its parent. */
-    descendants_kill(KILL_AGAIN_MS);
-    if (descendants_signal(SIGKILL) == DESCENDANTS_DENIED) {
-        return REAPER_END_DENIED;
+    while (!descendants_kill((uint64_t)orphans.kill_again_ms)) {
+        note_kill(&orphans);
+        if (!reach_descendants(&orphans, SIGKILL)) {
+            return REAPER_END_DENIED;
+        }
     }
-    descendants_kill(UINT64_MAX);
     return REAPER_END_KILLED;
 }

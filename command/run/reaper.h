@@ -63,7 +63,8 @@ enum reaper_end {
     REAPER_END_DENIED, /* the reaper was killed, and has left a descendant that cannot be killed */
 };
 
-/* Returns when the reaper and, except with REAPER_END_DENIED, all descendants have ended. */
-enum reaper_end reaper_finish(struct reaper *r);
+/* Returns when the reaper and, except with REAPER_END_DENIED, all descendants have ended.
+ * `command` is the id from REAPER_STARTED, or 0. */
+enum reaper_end reaper_finish(struct reaper *r, pid_t command);
 
 #endif

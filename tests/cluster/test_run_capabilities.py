@@ -67,6 +67,24 @@ def test_process_1_ends_its_container_if_the_reaper_is_killed(shared, name, fold
         assert "exiting to end the container" in container.stderr.read()
 
 
+@pytest.mark.parametrize("leaves_group", [False, True])
+def test_a_killed_reaper_leaves_no_hidden_worker_beside_a_successor(shared, name, folder,
+                                                                    leaves_group):
+    """The worker locks the file, and ends with its input. An empty /proc hides it."""
+    file = folder / "lock"
+    worker = f"{'setsid' if leaves_group else ''} sh -c 'echo started; exec cat'"
+    script = f'exec 9>"$0" 3<&0; flock 9; mount -t tmpfs none /proc; {worker} <&3 & wait'
+    wrapper = ("unshare", "--mount", "env", "ASAN_OPTIONS=detect_leaks=0")
+    with hardened(wrapper, url(shared[1]), name, file, script) as holder:
+        [reaper] = children(holder.pid)
+        os.kill(reaper, signal.SIGKILL)
+        if leaves_group:
+            await_message(holder, "waiting for it to exit")
+            assert run(shared[2], name, "--wait", 0, "--", "true").returncode == REFUSED
+            holder.stdin.close()
+        assert run(shared[2], name, "--", "flock", "--nonblock", file, "true").returncode == DONE
+
+
 def test_another_process_keeps_the_lock_and_claims_no_kill(shared, name, folder):
     with hardened((), url(shared[1]), name, folder / "lock") as holder:
         remove(shared[2], name)
