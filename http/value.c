@@ -1,8 +1,8 @@
 #include "http/value.h"
 
-#include <gnutls/gnutls.h>
 #include <stdlib.h>
 
+#include "base/base64_decode.h"
 #include "base/base64_encode.h"
 #include "base/buf.h"
 #include "base/mem.h"
@@ -48,35 +48,40 @@ void value_put_in_folder(struct buf *out, const struct value *v, size_t folder_l
     buf_put_char(out, '}');
 }
 
-static enum err decode_base64(const gnutls_datum_t *text, struct buf *out)
+static enum err decode_base64(const char *text, size_t len, struct buf *out)
 {
-    gnutls_datum_t plain;
+    uint8_t *bytes;
+    size_t digits;
 
-    if (gnutls_base64_decode2(text, &plain) != 0) {
+    if (!base64_decode_count(text, len, &digits) || base64_decode_has_stray_bits(text, digits)) {
         return ERR_BAD_JSON;
     }
-    buf_put(out, plain.data, plain.size);
-    gnutls_free(plain.data);
-    /* GnuTLS stops silently at a hyphen, which would cut off a value in base64url. */
-    if (value_base64_len(plain.size) != text->size) {
+    bytes = buf_extend(out, base64_decode_size(digits));
+    if (bytes == NULL) {
+        return ERR_BODY_TOO_LARGE;
+    }
+    if (!base64_decode_into(text, digits, bytes)) {
         return ERR_BAD_JSON;
     }
-    return out->overflow ? ERR_BODY_TOO_LARGE : ERR_OK;
+    return ERR_OK;
 }
 
 enum err value_decode(const struct json_text *text, struct buf *ret_bytes)
 {
     enum err err = ERR_BAD_JSON;
-    unsigned char *unescaped;
+    char *unescaped;
     size_t len;
 
     buf_reset(ret_bytes);
     if (text->raw_len == 0) {
         return ERR_OK;
     }
+    if (!text->escaped) {
+        return decode_base64(text->raw, text->raw_len, ret_bytes);
+    }
     unescaped = mem_alloc(text->raw_len);
-    if (json_text_copy(text, (char *)unescaped, text->raw_len, &len)) {
-        err = decode_base64(&(gnutls_datum_t){unescaped, (unsigned)len}, ret_bytes);
+    if (json_text_copy(text, unescaped, text->raw_len, &len)) {
+        err = decode_base64(unescaped, len, ret_bytes);
     }
     free(unescaped);
     return err;

@@ -1,15 +1,14 @@
 #include "client/c/base64.h"
 
 #include <stdint.h>
-#include <string.h>
 #include <sys/param.h>
 
+#include "base/base64_decode.h"
 #include "base/base64_encode.h"
 #include "client/c/json_doc.h"
 #include "client/c/text.h"
 
 enum {
-    NO_DIGIT = 64,
     BLOCK_DIGITS = 256, /* converted at a time; a multiple of 4 */
     BLOCK_BYTES = BLOCK_DIGITS / 4 * 3,
 };
@@ -26,52 +25,21 @@ void base64_put(struct text_buf *out, const void *bytes, size_t n)
     }
 }
 
-/* Fills a table with the value of each digit, and NO_DIGIT for all other characters. */
-static void invert_digits(uint8_t values[UINT8_MAX + 1])
-{
-    memset(values, NO_DIGIT, UINT8_MAX + 1);
-    for (unsigned i = 0; i < NO_DIGIT; i++) {
-        values[(uint8_t)BASE64_DIGITS[i]] = (uint8_t)i;
-    }
-}
-
-/* Appends the whole bytes in up to BLOCK_DIGITS digits, which have no padding. */
-static bool read_block(const uint8_t *values, const char *text, size_t len, struct text_buf *out)
-{
-    uint8_t block[BLOCK_DIGITS] = {0};
-    unsigned all = 0;
-
-    for (size_t i = 0; i < len; i++) {
-        block[i] = values[(uint8_t)text[i]];
-        all |= block[i];
-    }
-    for (size_t from = 0, to = 0; from < len; from += 4, to += 3) {
-        block[to] = (uint8_t)(block[from] << 2 | block[from + 1] >> 4);
-        block[to + 1] = (uint8_t)(block[from + 1] << 4 | block[from + 2] >> 2);
-        block[to + 2] = (uint8_t)(block[from + 2] << 6 | block[from + 3]);
-    }
-    if ((all & NO_DIGIT) != 0) {
-        return false;
-    }
-    text_put(out, block, len * 3 / 4);
-    return true;
-}
-
 bool base64_decode(const char *text, size_t len, struct text_buf *out)
 {
-    uint8_t values[UINT8_MAX + 1];
+    size_t digits;
 
-    if (len % 4 != 0) {
+    if (!base64_decode_count(text, len, &digits)) {
         return false;
     }
-    for (unsigned padding = 0; padding < 2 && len > 0 && text[len - 1] == '='; padding++) {
-        len--;
-    }
-    invert_digits(values);
-    for (size_t at = 0; at < len; at += BLOCK_DIGITS) {
-        if (!read_block(values, text + at, MIN(len - at, (size_t)BLOCK_DIGITS), out)) {
+    for (size_t at = 0; at < digits; at += BLOCK_DIGITS) {
+        const size_t n = MIN(digits - at, (size_t)BLOCK_DIGITS);
+        uint8_t block[BLOCK_BYTES];
+
+        if (!base64_decode_into(text + at, n, block)) {
             return false;
         }
+        text_put(out, block, base64_decode_size(n));
     }
     return !out->failed;
 }
