@@ -70,8 +70,8 @@ func TestConnectionsAreReusedOnlyAfterCompleteResponses(t *testing.T) {
 	}
 }
 
+// It is not parallel: the child of another test would keep the server's sockets open until its exec.
 func TestWriteToClosedConnectionHasNoEffect(t *testing.T) {
-	t.Parallel()
 	server := httptest.NewServer(reply(200, entryJSON))
 	c := newClient(t, callsign.Config{Endpoints: []string{server.URL}, Timeout: limit})
 	ok(c.Get(testContext(t), "a"))(t)
