@@ -174,6 +174,29 @@ static void add_own(struct head *h, const char *name, const char *value)
     }
 }
 
+/* Whether a line of Accept names that media type, and does not give it the weight 0. */
+static bool accepts_type(const char *value, const char *type)
+{
+    const char *end = strcasestr(value, type);
+    const char *weight;
+
+    if (end == NULL) {
+        return false;
+    }
+    end += strlen(type);
+    end += strspn(end, " \t");
+    if (*end != ';') {
+        return *end == ',' || *end == '\0';
+    }
+    weight = strcasestr(end, "q=");
+    if (weight == NULL || weight > end + strcspn(end, ",")) {
+        return true;
+    }
+    weight += strlen("q=");
+    weight += strspn(weight, "0.");
+    return *weight >= '1' && *weight <= '9';
+}
+
 void head_add(struct head *h, const char *name, const char *value)
 {
     if (!is_token(name)) {
@@ -222,6 +245,7 @@ void head_add(struct head *h, const char *name, const char *value)
         h->traceparent = h->traceparent == NULL ? value : "";
     } else if (strcasecmp(name, "Accept") == 0) {
         h->accepts_events = h->accepts_events || strcasestr(value, "text/event-stream") != NULL;
+        h->accepts_raw_page = h->accepts_raw_page || accepts_type(value, HEAD_RAW_PAGE);
     } else if (strcasecmp(name, "Last-Event-ID") == 0) {
         add_once(h, &h->last_event_id, value, "Last-Event-ID appears twice");
     } else if (strcasecmp(name, "Idempotency-Key") == 0) {

@@ -20,6 +20,9 @@
 
 #define HEAD_NO_HOST "a request in HTTP/1.1 needs the header Host"
 
+/* A page of values as a line of JSON, followed by their bytes. */
+#define HEAD_RAW_PAGE "application/vnd.callsign.values"
+
 #define HEAD_SEQUENCE_MAX ((UINT64_C(1) << 53) - 1) /* JavaScript misreads larger numbers */
 
 enum {
@@ -40,6 +43,8 @@ struct head {
     bool names_only;     /* the request has Callsign-Names-Only */
     bool keys_only;      /* the request has Callsign-Keys-Only */
     bool asks_members;   /* the request has Callsign-Members */
+    /* Accept has HEAD_RAW_PAGE. */
+    bool accepts_raw_page;
     uint64_t content_length;
     const char *host;   /* NULL if absent */
     const char *origin; /* the origin of the page that sent the request; NULL if absent */

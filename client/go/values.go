@@ -1,6 +1,7 @@
 package callsign
 
 import (
+	"bytes"
 	"context"
 	"net/http"
 	"strconv"
@@ -10,7 +11,11 @@ import (
 // ValueSizeMax is the largest size of a value, in bytes.
 const ValueSizeMax = 32 << 10
 
-const valueType = "application/octet-stream"
+const (
+	valueType = "application/octet-stream"
+	// rawPageType is a page as a line of JSON, followed by the bytes of its values.
+	rawPageType = "application/vnd.callsign.values"
+)
 
 // Value is a small piece of state under a key. Keys are separate from names. A value has no holder,
 // and stays until it is removed.
@@ -34,9 +39,14 @@ func (c *Client) GetValue(ctx context.Context, key string, opts ...ReadOption) (
 	return reading[Value]{ofValues: true, alone: alone, result: (*sharedLookup).value}.do(ctx, c, key, opts)
 }
 
+func mediaType(header http.Header) string {
+	name, _, _ := strings.Cut(header.Get("Content-Type"), ";")
+	return name
+}
+
 // valueRevision returns the revision of a value, or 0 if the body is not its plain bytes.
 func valueRevision(header http.Header) uint64 {
-	if mediaType, _, _ := strings.Cut(header.Get("Content-Type"), ";"); mediaType != valueType {
+	if mediaType(header) != valueType {
 		return 0
 	}
 	if coding := header.Get("Content-Encoding"); coding != "" && coding != "identity" {
@@ -173,14 +183,36 @@ func (c *Client) ListValuesPage(ctx context.Context, prefix string, at PageOptio
 		q.Set("keys_only", "true")
 	}
 	var page ValuePage
-	accept := into(&page, func() bool {
-		return page.Values != nil && (page.Next == "" || page.Next != at.Cursor)
-	})
+	accept := func(a *attempt) bool { return page.read(a) && (page.Next == "" || page.Next != at.Cursor) }
 	r := &request{method: http.MethodGet, path: "/api/values", query: q, accept: accept, needsUpgrade: true}
+	r.header = map[string]string{"Accept": rawPageType + ", application/json"}
 	a, err := c.t.do(ctx, r)
 	if err != nil {
 		return ValuePage{}, err
 	}
 	recycleBody(a.body)
 	return page, nil
+}
+
+// read decodes a response in either format. Replicas before release 0.10.0 send only JSON.
+func (p *ValuePage) read(a *attempt) bool {
+	if a.status/100 != 2 {
+		return false
+	}
+	if mediaType(a.header) != rawPageType {
+		return decode(a.body, p) == nil && p.Values != nil
+	}
+	line, rest, _ := bytes.Cut(a.body, []byte{'\n'})
+	if decode(line, p) != nil || p.Values == nil {
+		return false
+	}
+	for i := range p.Values {
+		v := &p.Values[i]
+		if v.Size < 0 || v.Size > len(rest) {
+			return false
+		}
+		v.Data = append([]byte{}, rest[:v.Size]...) // a copy, so that one value does not keep the page
+		rest = rest[v.Size:]
+	}
+	return len(rest) == 0
 }

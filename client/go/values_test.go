@@ -5,7 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"path/filepath"
+	"reflect"
+	"strings"
 	"sync"
 	"testing"
 
@@ -151,4 +154,46 @@ func TestConcurrentReadsGetTheirOwnValues(t *testing.T) {
 		}(n % (2 * stored))
 	}
 	readers.Wait()
+}
+
+func TestPagesOfValuesInBothFormats(t *testing.T) {
+	t.Parallel()
+	box, ctx := callsigntest.Start(t, callsigntest.Replicas(1)), testContext(t)
+	var want []callsign.Value
+	for i, data := range []string{"", "\n", "\x00\xff{\n", `"env_id":1`, ""} {
+		key := fmt.Sprint("a\n", i)
+		revision := ok(box.Client().SetValue(ctx, key, []byte(data)))(t)
+		want = append(want, callsign.Value{Key: key, Data: []byte(data), Revision: revision})
+	}
+	for _, wantedType := range []string{"application/vnd.callsign.values", "application/json"} {
+		wantedType, proxy := wantedType, proxyTo(t, box.Endpoints[0])
+		proxy.ModifyResponse = func(resp *http.Response) error {
+			if got := resp.Header.Get("Content-Type"); got != wantedType {
+				t.Error(got)
+			}
+			return nil
+		}
+		c := clientOf(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if wantedType == "application/json" {
+				r.Header.Del("Accept") // as an older replica ignores it
+			}
+			proxy.ServeHTTP(w, r)
+		}))
+		if got, _, err := c.ListValues(ctx, ""); err != nil || !reflect.DeepEqual(got, want) {
+			t.Fatal(wantedType, got, err)
+		}
+	}
+}
+
+func TestDamagedRawPageIsNoResult(t *testing.T) {
+	t.Parallel()
+	const line = `{"values":[{"key":"a","revision":1,"size":2}],"revision":1}`
+	for _, body := range []string{"", line, line + "\na", line + "\nabc", strings.Replace(line, "2", "-1", 1) + "\n"} {
+		body := body
+		c := clientOf(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set("Content-Type", "application/vnd.callsign.values")
+			reply(200, body)(w, r)
+		}))
+		result(c.ListValuesPage(testContext(t), "", callsign.PageOptions{}))(t, "unavailable")
+	}
 }

@@ -145,7 +145,7 @@ void api_lookup_values_answer(struct exchange *x)
     x->staleness_ms = r->staleness_ms;
     json_put_number(&x->out, "{\"revision\":", r->revision);
     buf_put_string(&x->out, ",\"values\":[");
-    for (unsigned i = 0; i < page->count && exchange_budget_for_value(x, &page->at[i]); i++) {
+    for (unsigned i = 0; i < page->count && exchange_budget_for_value(x, &page->at[i], 0); i++) {
         if (i > 0) {
             buf_put_char(&x->out, ',');
         }

@@ -117,25 +117,28 @@ void api_values_list(struct exchange *x)
     ask_values(x);
 }
 
-void api_values_list_answer(struct exchange *x)
+/* Appends the page as one line of JSON. Returns the number of values that fit. */
+static unsigned put_page(struct exchange *x, bool omits_bytes)
 {
     const struct service_values *page = x->request.values;
-    unsigned count = 0;
+    size_t omitted_bytes = 0;
+    unsigned count;
 
-    if (x->name != NULL) {
-        api_values_get_answer(x);
-        return;
-    }
-    set_read_headers(x);
     buf_put_string(&x->out, "{\"values\":[");
-    while (count < page->count && (count == 0 || exchange_budget_for_value(x, &page->at[count]))) {
-        const struct value *v = &page->at[count];
+    for (count = 0; count < page->count; count++) {
+        struct value v = page->at[count];
 
         if (count > 0) {
+            if (!exchange_budget_for_value(x, &v, omitted_bytes)) {
+                break;
+            }
             buf_put_char(&x->out, ',');
         }
-        value_put_in_folder(&x->out, v, service_folder_len(&x->request.list, v->key, v->key_len));
-        count++;
+        if (omits_bytes) {
+            omitted_bytes += v.size;
+            v.bytes = NULL;
+        }
+        value_put_in_folder(&x->out, &v, service_folder_len(&x->request.list, v.key, v.key_len));
     }
     json_put_number(&x->out, "],\"revision\":", x->request.revision);
     if (count < page->count) {
@@ -146,6 +149,37 @@ void api_values_list_answer(struct exchange *x)
         cursor_put_next(&x->out, page->last, page->last_len);
     }
     buf_put_string(&x->out, "}\n");
+    return count;
+}
+
+static void reply_raw_page(struct exchange *x)
+{
+    const struct value *values = x->request.values->at;
+    const unsigned count = put_page(x, true);
+
+    if (x->query.ids_are_strings) {
+        json_quote_ids(&x->out);
+    }
+    for (unsigned i = 0; i < count; i++) {
+        buf_put(&x->out, values[i].bytes, values[i].size);
+    }
+    x->is_raw = true;
+    exchange_reply(x, MHD_HTTP_OK, HEAD_RAW_PAGE);
+}
+
+void api_values_list_answer(struct exchange *x)
+{
+    if (x->name != NULL) {
+        api_values_get_answer(x);
+        return;
+    }
+    set_read_headers(x);
+    x->varies_by_accept = true;
+    if (x->head.accepts_raw_page && !x->request.list.keys_only) {
+        reply_raw_page(x);
+        return;
+    }
+    (void)put_page(x, false);
     exchange_reply(x, MHD_HTTP_OK, "application/json");
 }
 

@@ -230,7 +230,8 @@ struct exchange {
     bool replayed;         /* Idempotent-Replayed: the outcome of an earlier request */
     bool no_cache;         /* send Cache-Control: no-cache */
     bool page;             /* a console file: add security headers */
-    bool is_raw;           /* `out` has the bytes of a value */
+    bool is_raw;           /* `out` has the bytes of values */
+    bool varies_by_accept; /* send Vary: Accept */
     bool closes;           /* send Connection: close */
     bool as_event;         /* `out` is an event, sent with status 200 instead of a 5xx */
     uint64_t revision;

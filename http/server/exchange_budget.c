@@ -107,7 +107,7 @@ static size_t values_budget(const struct service_list *list)
     return bytes;
 }
 
-bool exchange_budget_for_value(const struct exchange *x, const struct value *v)
+bool exchange_budget_for_value(const struct exchange *x, const struct value *v, size_t later_bytes)
 {
     const size_t folder_len = service_folder_len(&x->request.list, v->key, v->key_len);
     size_t bytes = VALUE_JSON_BYTES + escaped(v->key_len + folder_len);
@@ -115,7 +115,7 @@ bool exchange_budget_for_value(const struct exchange *x, const struct value *v)
     if (v->bytes != NULL) {
         bytes += value_base64_len(v->size);
     }
-    return x->out.len + bytes <= values_budget(&x->request.list);
+    return x->out.len + later_bytes + bytes <= values_budget(&x->request.list);
 }
 
 /* Memory for a page of values with its last key, and for its JSON with the cursor. */

@@ -48,7 +48,8 @@ bool exchange_budget_overtake(struct exchange *x);
 bool exchange_budget_for_entry(const struct exchange *x);
 bool exchange_budget_for_node(const struct exchange *x);
 bool exchange_budget_for_singleton(const struct exchange *x);
-bool exchange_budget_for_value(const struct exchange *x, const struct value *v);
+/* `later_bytes` will be appended for the values before this one. */
+bool exchange_budget_for_value(const struct exchange *x, const struct value *v, size_t later_bytes);
 
 /* Shrinks the reservation to the real size, once the response is formatted and the core's data is
  * freed. */

@@ -203,6 +203,9 @@ static void add_headers(struct exchange *x, struct MHD_Response *r)
     if (x->is_raw) {
         add(r, "X-Content-Type-Options", "nosniff"); /* a browser must not run a value */
     }
+    if (x->varies_by_accept) {
+        add(r, "Vary", "Accept");
+    }
     if (x->no_cache || x->page) {
         add(r, "Cache-Control", "no-cache");
     }

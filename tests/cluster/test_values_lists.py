@@ -1,7 +1,9 @@
 """Lists by folder, lists of linked values, and streams of keys: in HTTP, and in libcallsign, which
 gives the same results with replicas that lack them."""
 
+import base64
 import itertools
+import json
 import subprocess
 import urllib.parse
 
@@ -166,3 +168,42 @@ def test_library_with_older_replicas(released_cluster):
     replica = released_cluster(1).start().wait_ready()[1]
     assert replica.ask("GET", "/api/values?separator=/").code == "bad_query"
     check_library(replica)
+
+
+RAW_PAGE = "application/vnd.callsign.values"
+
+
+def read_raw_page(answer) -> dict:
+    """Returns the page as it would be in JSON."""
+    line, _, rest = answer.body.partition(b"\n")
+    page = json.loads(line)
+    for item in page["values"]:
+        assert "value" not in item
+        item["value"] = base64.b64encode(rest[:item["size"]]).decode()
+        rest = rest[item["size"]:]
+    assert rest == b""
+    return page
+
+
+def test_a_raw_page_equals_the_page_in_json(new_cluster):
+    replica = start(new_cluster)[1]
+    contents = [b"", b"\n", b'{"env_id":1}', bytes(range(256)), FULL]
+    for n in range(200):
+        assert write(replica, f"k/{n % 7}/{n}", contents[n % len(contents)]).status == 201
+    for query in "limit=1000", "limit=3&ids=string", "prefix=k/&separator=/", "prefix=none":
+        target = f"/api/values?{query}"
+        while target:
+            plain = replica.ask("GET", target)
+            raw = replica.ask("GET", target, None, {"Accept": f"{RAW_PAGE}, application/json"})
+            assert raw.headers["Content-Type"] == RAW_PAGE
+            assert plain.headers["Vary"] == raw.headers["Vary"] == "Accept"
+            assert read_raw_page(raw) == plain.json()
+            cursor = plain.json().get("next")
+            target = cursor and f"/api/values?{query}&cursor={cursor}"
+
+    for query, accept in [("keys_only=true", RAW_PAGE), ("", "*/*"), ("", f"{RAW_PAGE};q=0.0, */*"),
+                          ("", f"{RAW_PAGE}2")]:
+        answer = replica.ask("GET", f"/api/values?{query}", None, {"Accept": accept})
+        assert answer.headers["Content-Type"] == "application/json"
+    answer = replica.ask("GET", "/api/values", None, {"Accept": f"*/*;q=0, {RAW_PAGE} ; q=0.5"})
+    assert answer.headers["Content-Type"] == RAW_PAGE
