@@ -203,6 +203,7 @@ stage_chaos() {
     chaos upgrade
     once chaos_short
     chaos gateways
+    chaos sharing
     # The run with locks leaves a core free.
     if is_chosen erlang && once build_erlang; then
         concurrently stage_erlang

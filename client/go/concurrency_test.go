@@ -16,6 +16,15 @@ import (
 
 func isPut(r *http.Request) bool { return r.Method == http.MethodPost && r.URL.Path == "/api/registry" }
 
+// countPuts adds the puts in a request to count, and reports whether there are any.
+func countPuts(r *http.Request, count *atomic.Int32) bool {
+	if !isPut(r) && !isBatch(r) {
+		return false
+	}
+	count.Add(int32(strings.Count(peekBody(r), `"process_id"`)))
+	return true
+}
+
 // gated returns a client whose requests pass a gate.
 func gated(t *testing.T, box *callsigntest.Sandbox, holds func(*http.Request) bool) (*callsign.Client, *gate) {
 	g := newGate(t, newProxy(t, box), holds)
@@ -40,19 +49,20 @@ func TestSessionChangesNamesTogether(t *testing.T) {
 	t.Parallel()
 	box, ctx := callsigntest.Start(t, callsigntest.Replicas(1)), testContext(t)
 	var restoring atomic.Bool
-	restores := newGate(t, newProxy(t, box), func(r *http.Request) bool { return isPut(r) && restoring.Load() })
-	puts := newGate(t, proxyTo(t, restores.url), isPut)
+	var sent, restored atomic.Int32
+	restores := newGate(t, newProxy(t, box), func(r *http.Request) bool { return restoring.Load() && countPuts(r, &restored) })
+	puts := newGate(t, proxyTo(t, restores.url), func(r *http.Request) bool { return countPuts(r, &sent) })
 	c := newClient(t, callsign.Config{Endpoints: []string{puts.url}, Timeout: limit})
 	s := newSession(t, c, callsign.SessionOptions{TTL: 10 * time.Minute})
 	wait := together(t, 50, func(i int) error { _, err := s.Put(ctx, fmt.Sprint(i), 1); return err })
-	puts.await(50)
+	eventually(t, "all puts are on their way", func() bool { return sent.Load() >= 50 })
 	puts.open()
 	wait()
 
 	restoring.Store(true)
 	revoke(t, box, s.NodeID())
 	result(nil, s.SetAttributes(ctx, nil))(t, "ok") // notices the loss
-	restores.await(20)
+	eventually(t, "many names are on their way", func() bool { return restored.Load() >= 20 })
 	restores.open()
 	eventually(t, "all names are back", func() bool { return len(ok(c.List(ctx, ""))(t)) == 50 })
 }

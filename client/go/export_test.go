@@ -1,6 +1,9 @@
 package callsign
 
-import "context"
+import (
+	"context"
+	"time"
+)
 
 // SetResolver replaces the name server of a client that has not been used yet.
 func SetResolver(c *Client, lookUp func(ctx context.Context, host string) ([]string, error)) {
@@ -18,4 +21,36 @@ func PutOffChecks(c *Client) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.schedule(leaseClock() - checkInterval)
+}
+
+// GatherWrites makes all writes that may share a request wait for SendGathered.
+func GatherWrites(c *Client) {
+	ws := c.t.writes
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	ws.ahead = 0
+	ws.gatherMax = time.Hour
+}
+
+// CountGathered returns the number of writes that wait for SendGathered.
+func CountGathered(c *Client) (count int) {
+	ws := c.t.writes
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	for _, s := range ws.gathering {
+		count += len(s.members)
+	}
+	return count
+}
+
+// SendGathered ends the effect of GatherWrites.
+func SendGathered(c *Client) {
+	ws := c.t.writes
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	ws.ahead = writesAhead
+	ws.gatherMax = gatherMax
+	for _, s := range ws.gathering {
+		ws.dispatch(s)
+	}
 }

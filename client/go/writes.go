@@ -51,6 +51,8 @@ type writes struct {
 	running chan struct{}
 
 	mu        sync.Mutex
+	ahead     int           // writesAhead, except in tests
+	gatherMax time.Duration // the constant, except in tests
 	inFlight  map[writeKind]int
 	gathering map[writeKind]*sharedWrite
 	// successesOwed counts down to the next shared request. Its key is isConditional, because
@@ -61,6 +63,8 @@ type writes struct {
 func newWrites() *writes {
 	return &writes{
 		running:       make(chan struct{}, laneWidth[laneRequest]),
+		ahead:         writesAhead,
+		gatherMax:     gatherMax,
 		inFlight:      map[writeKind]int{},
 		gathering:     map[writeKind]*sharedWrite{},
 		successesOwed: map[bool]int{},
@@ -134,7 +138,7 @@ func (ws *writes) join(w *write) bool {
 		ws.dispatch(s)
 		s = nil
 	}
-	mayBegin := s == nil && ws.inFlight[w.kind] < writesAhead
+	mayBegin := s == nil && ws.inFlight[w.kind] < ws.ahead
 	// Two writes of one name need two revisions.
 	isRepeated := s != nil && s.has(w.op.name)
 	if mayBegin || isRepeated || ws.successesOwed[w.kind.isConditional] > 0 {
@@ -153,7 +157,7 @@ func (w *write) size() int { return len(w.op.name) + len(w.op.data) }
 // gather begins a shared request for the writes that are like w. The caller holds the mutex.
 func (ws *writes) gather(w *write) *sharedWrite {
 	s := newSharedWrite(w.c, w.kind)
-	s.timer = time.AfterFunc(gatherMax, func() {
+	s.timer = time.AfterFunc(ws.gatherMax, func() {
 		ws.mu.Lock()
 		defer ws.mu.Unlock()
 		if ws.gathering[s.kind] == s {
@@ -224,7 +228,7 @@ func (ws *writes) leave(kind writeKind) {
 	if ws.inFlight[kind] == 0 {
 		delete(ws.inFlight, kind)
 	}
-	if s := ws.gathering[kind]; s != nil && ws.inFlight[kind] < writesAhead {
+	if s := ws.gathering[kind]; s != nil && ws.inFlight[kind] < ws.ahead {
 		ws.dispatch(s)
 	}
 }

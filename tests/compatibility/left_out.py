@@ -8,7 +8,10 @@ GO = {
     "survey_test.go": "is part of the package, and calls private functions",
     "transport_test.go": "is part of the package, and calls private functions",
 }
-GO_TESTS = {}
+GO_TESTS = {
+    "TestSessionChangesNamesTogether": "counts single requests, which concurrent writes now share",
+    "TestWriteToClosedConnectionHasNoEffect": "fails if a parallel test forks at the wrong moment",
+}
 
 # In client/python/tests.
 PYTHON = {}
