@@ -48,6 +48,9 @@ static bool take_value_page(struct call *call, const void *data)
         !call->from->has_revision) {
         return false;
     }
+    if (!value_doc_check_raw_values(call)) {
+        return false;
+    }
     *end = page->start;
     for (unsigned i = first; i != JSON_DOC_NONE; i = json_doc_after(doc, values, i)) {
         if (!value_doc_read_key(doc, i, page->list->env_id, key)) {
@@ -82,6 +85,7 @@ static enum callsign_result read_value_page(struct call *call, const struct valu
     if (list->keys_only) {
         text_put_string(target, "&keys_only=true");
     }
+    call->request.http.accepts_raw_page = !list->keys_only;
     if (page->is_selected && list->separator != NULL) {
         call_put_text(target, "&separator=", list->separator);
     }

@@ -30,12 +30,54 @@ bool value_doc_read_key(const struct json_doc *doc, unsigned node, uint64_t env_
     return read_item(doc, node, ret_key, &item);
 }
 
-static bool decode_bytes(struct call *call, unsigned node, struct text_buf *bytes,
-                         struct callsign_value_item *item)
+bool value_doc_check_raw_values(const struct call *call)
 {
     const struct json_doc *doc = &call->from->doc;
+    const unsigned values = json_doc_member(doc, 0, "values");
+    size_t left = call->from->raw_values_size;
 
-    if (base64_read(doc, json_doc_member(doc, node, "value"), bytes) && bytes->len == item->size) {
+    if (call->from->raw_values == NULL) {
+        return true;
+    }
+    for (unsigned i = json_doc_first(doc, values); i != JSON_DOC_NONE;
+         i = json_doc_after(doc, values, i)) {
+        uint64_t size;
+
+        if (!json_doc_u64(doc, i, "size", &size) || size > left) {
+            return false;
+        }
+        left -= (size_t)size;
+    }
+    return left == 0;
+}
+
+/* The bytes of the values in a response, one after the other. */
+struct contents {
+    struct text_buf bytes; /* of the current value */
+    size_t raw_at;         /* in a raw page: the offset of the next one */
+};
+
+static bool read_contents(const struct channel_answer *from, unsigned node, size_t size,
+                          struct contents *c)
+{
+    if (from->raw_values == NULL) {
+        return base64_read(&from->doc, json_doc_member(&from->doc, node, "value"), &c->bytes);
+    }
+    if (size > from->raw_values_size - c->raw_at) {
+        return false;
+    }
+    text_clear(&c->bytes);
+    text_put(&c->bytes, from->raw_values + c->raw_at, size);
+    c->raw_at += size;
+    return !c->bytes.failed;
+}
+
+static bool decode_bytes(struct call *call, unsigned node, struct contents *c,
+                         struct callsign_value_item *item)
+{
+    const struct text_buf *bytes = &c->bytes;
+
+    if (read_contents(call->from, node, item->size, c) && bytes->len == item->size) {
         item->bytes = text_string(bytes);
         return true;
     }
@@ -54,22 +96,22 @@ bool value_doc_visit(struct call *call, bool keys_only, callsign_value_cb visit,
     const unsigned values = json_doc_member(doc, 0, "values");
     struct callsign_value_item item = {.as_of = call->from->revision};
     char key[CALLSIGN_NAME_MAX + 1];
-    struct text_buf bytes;
+    struct contents contents = {.raw_at = 0};
     bool more = true;
 
-    text_init(&bytes, call->from->body.len);
+    text_init(&contents.bytes, call->from->body.len);
     for (unsigned i = json_doc_first(doc, values); more && i != JSON_DOC_NONE;
          i = json_doc_after(doc, values, i)) {
         if (!read_item(doc, i, key, &item)) {
             continue;
         }
         if (!keys_only) {
-            more = decode_bytes(call, i, &bytes, &item);
+            more = decode_bytes(call, i, &contents, &item);
         }
         if (more) {
             more = visit(data, &item);
         }
     }
-    text_fini(&bytes);
+    text_fini(&contents.bytes);
     return more;
 }

@@ -17,6 +17,9 @@ struct json_doc;
 bool value_doc_read_key(const struct json_doc *doc, unsigned node, uint64_t env_id,
                         char ret_key[CALLSIGN_NAME_MAX + 1]);
 
+/* Returns false if the response is a raw page whose sizes do not add up to its bytes. */
+bool value_doc_check_raw_values(const struct call *call);
+
 /* Visits the values in the response, and skips each null. Returns false if `visit` does, or if
  * bytes cannot be decoded; then the result of the call becomes FAILED. */
 bool value_doc_visit(struct call *call, bool keys_only, callsign_value_cb visit, void *data);

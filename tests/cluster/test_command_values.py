@@ -69,6 +69,30 @@ def test_an_export_has_the_last_state_of_each_key():
         {"key": "a", "value": "Ag=="}, {"key": "b", "value": "AQ=="}, {"count": 2, "revision": 8}]
 
 
+@pytest.mark.parametrize("contents", ["", "\n", "\nab", "\nabc", "\nabcd"])
+def test_a_raw_page_counts_only_if_it_is_complete(contents):
+    values = [{"key": key, "env_id": 1, "revision": 1, "size": size}
+              for key, size in {"a": 1, "b": 0, "c": 2}.items()]
+    body = json.dumps({"values": values, "revision": 1}) + contents
+
+    class RawPage(http.server.BaseHTTPRequestHandler):
+        def do_GET(self):
+            kind = self.headers["Accept"].split(",")[0]
+            self.wfile.write(f"HTTP/1.1 200 OK\r\nContent-Type: {kind}\r\nCallsign-Revision: 1\r\n"
+                             f"Connection: close\r\n\r\n{body}".encode())
+
+    is_complete = contents == "\nabc"
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), RawPage) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        done = callsign("value", "list", "--json", "--timeout", 30 if is_complete else 1,
+                        "--endpoint", f"127.0.0.1:{server.server_port}")
+        server.shutdown()
+    rows = map(json.loads, done.stdout.splitlines())
+    listed = [base64.b64decode(row["value"]) for row in rows if "key" in row]
+    assert (done.returncode == DONE) == is_complete
+    assert listed == ([b"a", b"", b"bc"] if is_complete else [])
+
+
 def test_an_incomplete_file_changes_nothing(shared):
     store(shared[1], 4, {"a": b"1", "b": b"2"})
     text = output(shared[1], "value", "export", "", "-", "--env", 4)

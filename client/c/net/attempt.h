@@ -84,6 +84,7 @@ struct channel_request {
     size_t value_size;
     const char *condition;               /* a complete header line, or NULL */
     bool keys_only;                      /* asks for a stream without the contents of values */
+    bool accepts_raw_page;               /* asks for a page of values without base64 */
     const char *key;                     /* Idempotency-Key, or NULL */
     uint64_t sequence;                   /* Callsign-Sequence, or 0 */
     const struct channel_ending *ending; /* may be NULL */
@@ -123,8 +124,10 @@ struct channel_request {
 struct channel_answer {
     long status; /* the HTTP status, or 0 without a response */
     struct text_buf body;
-    struct text_buf members;     /* Callsign-Members; empty if the header is missing */
-    struct json_doc doc;         /* the body; no nodes if it is not JSON */
+    struct text_buf members; /* Callsign-Members; empty if the header is missing */
+    struct json_doc doc;     /* the body; no nodes if it is not JSON */
+    const char *raw_values;  /* in a raw page: the rest of the body after `doc`; else NULL */
+    size_t raw_values_size;
     char code[CHANNEL_CODE_MAX]; /* the error code, or "" */
     bool has_revision;
     char type[CHANNEL_TYPE_MAX];    /* Content-Type, "" if there is none */

@@ -14,6 +14,9 @@
 #include "client/c/net/credentials.h"
 #include "client/c/net/roundtrip.h"
 
+/* A page of values as a line of JSON, followed by their bytes. */
+#define RAW_PAGE_TYPE "application/vnd.callsign.values"
+
 enum {
     REQUEST_MAX = 1 << 20, /* enough for the largest batch */
     HEADERS_MAX = 16 << 10,
@@ -296,6 +299,9 @@ static bool set_out(struct channel *ch, const struct channel_request *request)
     if (request->keys_only) {
         put_header(t, "Callsign-Keys-Only: ", "1");
     }
+    if (request->accepts_raw_page) {
+        put_header(t, "Accept: ", RAW_PAGE_TYPE ", application/json");
+    }
     if (request->idle_ms != 0) {
         put_header(t, "Callsign-Ping: ", "1");
     }
@@ -343,9 +349,27 @@ void channel_forget_answer(struct channel *ch)
     reset_answer(&ch->answer);
 }
 
+/* Finds the bytes of the values if the response is a raw page. */
+static void find_raw_values(struct channel_answer *a)
+{
+    const char *body = text_string(&a->body);
+    const size_t type_len = strcspn(a->type, "; ");
+    const char *line_end;
+
+    if (type_len != strlen(RAW_PAGE_TYPE) || memcmp(a->type, RAW_PAGE_TYPE, type_len) != 0) {
+        return;
+    }
+    line_end = memchr(body, '\n', a->body.len);
+    if (line_end != NULL) {
+        a->raw_values = line_end + 1;
+        a->raw_values_size = a->body.len - (size_t)(a->raw_values - body);
+    }
+}
+
 static void read_answer(struct channel_answer *a)
 {
-    (void)json_doc_read(&a->doc, text_string(&a->body), a->body.len);
+    find_raw_values(a);
+    (void)json_doc_read(&a->doc, text_string(&a->body), a->body.len - a->raw_values_size);
     if (a->status >= 400) {
         (void)json_doc_string(&a->doc, 0, "code", a->code, sizeof(a->code));
         (void)json_doc_u64(&a->doc, 0, "leader", &a->leader);
