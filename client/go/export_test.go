@@ -29,6 +29,7 @@ func GatherWrites(c *Client) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	ws.ahead = 0
+	ws.trip = 0
 	ws.gatherMax = time.Hour
 }
 

@@ -52,6 +52,11 @@ func (g Guard) SetValue(ctx context.Context, key string, data []byte, conds ...C
 	w.kind.lock = g.name
 	w.kind.token = g.token
 	w.kind.guardedIn = g.era
+
+	// The write also counts as running while it gathers. Otherwise the number would rise between any two
+	// batches, and overtake other processes that write under this lock.
+	number := g.c.t.sequence.begin(0)
+	defer g.c.t.sequence.end(number, true)
 	return w.do(ctx)
 }
 

@@ -49,6 +49,7 @@ type request struct {
 	lease       renewal
 	isHeartbeat bool
 	// isOptional ends the request with its first failed attempt, because the caller has another way.
+	// A write still waits for the attempts that run.
 	isOptional bool
 }
 
@@ -569,7 +570,9 @@ func (c *call) record(a *attempt) {
 			a.verdict = unreachable
 		}
 	}
-	if a.verdict == decided || (c.r.isOptional && !a.cut) {
+	// Ending a write while another attempt runs would make its outcome unknown.
+	givesUp := c.r.isOptional && !a.cut && (c.r.key == "" || c.pending == 0)
+	if a.verdict == decided || givesUp {
 		c.decision = a
 	}
 	c.lost = c.lost || a.verdict == lost || a.resent

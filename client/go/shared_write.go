@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// A shared request is a batch. It runs only while all of its callers wait, and ends with its first
-// failed attempt. So the client sends no write whose call has returned.
+// A shared request is a batch. It runs only while all of its callers wait, and is not retried
+// once its attempts have failed. So the client sends no write whose call has returned.
 //
 // If the batch may have been applied, its idempotency key settles that. The client sends a harmless
 // request with the same key, the fence:

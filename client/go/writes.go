@@ -18,6 +18,11 @@ const (
 	// successesBeforeSharing is how many writes must succeed alone after a refusal or a failed shared
 	// request. Each of those costs the other writes of its request a round trip.
 	successesBeforeSharing = 1000
+	// recoveryTrips is the most that a write needs if another one spoils its request: that request, two
+	// to settle it, its own, and two new connections with TLS.
+	recoveryTrips = 10
+	// assumedTrip applies until a write has succeeded. It lets writes with the default time limit share.
+	assumedTrip = 400 * time.Millisecond
 )
 
 // writeKind is what the writes of one request have in common.
@@ -47,12 +52,13 @@ type write struct {
 // writes lets concurrent writes share requests.
 type writes struct {
 	// running has a value for each write that may share. So no more of them overlap than without
-	// sharing, which matters for the soft limits of a cluster.
+	// sharing, which bounds their backlog in the cluster, and their excess over a soft limit.
 	running chan struct{}
 
 	mu        sync.Mutex
 	ahead     int           // writesAhead, except in tests
 	gatherMax time.Duration // the constant, except in tests
+	trip      time.Duration // how long the last successful request took
 	inFlight  map[writeKind]int
 	gathering map[writeKind]*sharedWrite
 	// successesOwed counts down to the next shared request. Its key is isConditional, because
@@ -65,6 +71,7 @@ func newWrites() *writes {
 		running:       make(chan struct{}, laneWidth[laneRequest]),
 		ahead:         writesAhead,
 		gatherMax:     gatherMax,
+		trip:          assumedTrip,
 		inFlight:      map[writeKind]int{},
 		gathering:     map[writeKind]*sharedWrite{},
 		successesOwed: map[bool]int{},
@@ -97,8 +104,9 @@ func (w *write) do(ctx context.Context) (uint64, error) {
 		}
 		t.writes.enter(w.kind)
 	}
+	began := time.Now()
 	revision, err := w.alone(ctx)
-	t.writes.leaveAlone(w.kind, err)
+	t.writes.leaveAlone(w.kind, time.Since(began), err)
 	return revision, err
 }
 
@@ -116,12 +124,9 @@ func (w *write) repeat(ctx context.Context) (uint64, error) {
 // canRepeat is false if the outcome of the write will stay unknown.
 func (w *write) canRepeat() bool { return w.shared == nil || w.shared.obstacle() == nil }
 
-// mayShare is false for a write that would spoil a shared request, or has no time for a second one.
+// mayShare is false for a write that would spoil a shared request.
 func (w *write) mayShare(ctx context.Context) bool {
-	if len(w.op.data) > sharedValueMax {
-		return false
-	}
-	if ctx.Err() != nil || time.Until(w.deadline) < writeAgainMin {
+	if len(w.op.data) > sharedValueMax || ctx.Err() != nil {
 		return false
 	}
 	_, err := w.op.fields()
@@ -141,7 +146,8 @@ func (ws *writes) join(w *write) bool {
 	mayBegin := s == nil && ws.inFlight[w.kind] < ws.ahead
 	// Two writes of one name need two revisions.
 	isRepeated := s != nil && s.has(w.op.name)
-	if mayBegin || isRepeated || ws.successesOwed[w.kind.isConditional] > 0 {
+	isUrgent := time.Until(w.deadline) < recoveryTrips*ws.trip+writeAgainMin
+	if mayBegin || isRepeated || isUrgent || ws.successesOwed[w.kind.isConditional] > 0 {
 		ws.inFlight[w.kind]++
 		return false
 	}
@@ -202,9 +208,12 @@ func (ws *writes) enter(kind writeKind) {
 	ws.inFlight[kind]++
 }
 
-func (ws *writes) leaveAlone(kind writeKind, err error) {
+func (ws *writes) leaveAlone(kind writeKind, took time.Duration, err error) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
+	if err == nil {
+		ws.trip = took
+	}
 	if errors.Is(err, ErrRefused) {
 		ws.successesOwed[kind.isConditional] = successesBeforeSharing
 	} else if err == nil && ws.successesOwed[kind.isConditional] > 0 {
@@ -216,7 +225,9 @@ func (ws *writes) leaveAlone(kind writeKind, err error) {
 func (ws *writes) leaveShared(s *sharedWrite) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
-	if s.err != nil {
+	if s.err == nil {
+		ws.trip = leaseClock() - s.began
+	} else {
 		ws.successesOwed[s.kind.isConditional] = successesBeforeSharing
 	}
 	ws.leave(s.kind)

@@ -335,6 +335,70 @@ func TestSharedWriteKeepsItsDeadline(t *testing.T) {
 	writes[0].expect("ok")
 }
 
+func TestWriteWithoutTimeForARecoveryTravelsAlone(t *testing.T) {
+	t.Parallel()
+	const trip = 300 * time.Millisecond
+	proxy := newProxy(t, callsigntest.Start(t, callsigntest.Replicas(1)))
+	c := clientOf(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if isBatch(r) {
+			t.Error("the writes have shared a request")
+		}
+		time.Sleep(trip)
+		proxy.ServeHTTP(w, r)
+	}))
+	for round := 0; round < 2; round++ { // the second one knows the round trip
+		together(t, 20, func(i int) error {
+			_, err := c.Put(timeout(t, 10*trip), fmt.Sprint(i), 1, 1)
+			if errors.Is(err, context.DeadlineExceeded) {
+				return nil // on an overloaded machine
+			}
+			return err
+		})()
+	}
+}
+
+func TestSlowSharedRequestOutlastsAFailedAttemptElsewhere(t *testing.T) {
+	t.Parallel()
+	var failures atomic.Int32
+	g := newGate(t, newProxy(t, callsigntest.Start(t, callsigntest.Replicas(1))), isBatch)
+	failing := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !strings.Contains(peekBody(r), `"op":"put"`) {
+			t.Error("the batch was given up")
+		}
+		failures.Add(1)
+		problem(503, "no_leader")(w, r)
+	}))
+	t.Cleanup(failing.Close)
+	c := newClient(t, callsign.Config{Endpoints: []string{g.url, failing.URL}, Timeout: limit, FixedEndpoints: true})
+	writes := share(t, c, putCall(c, "a"), putCall(c, "b"))
+	eventually(t, "the other endpoint has failed twice", func() bool { return failures.Load() >= 2 })
+	g.open()
+	writes[0].expect("ok")
+	writes[1].expect("ok")
+}
+
+func TestGatheredWritesKeepTheSequenceNumber(t *testing.T) {
+	t.Parallel()
+	box, ctx := callsigntest.Start(t, callsigntest.Replicas(1)), testContext(t)
+	numbers := make(chan string, 100)
+	c, _ := gated(t, box, func(r *http.Request) bool {
+		if number := r.Header.Get("Callsign-Sequence"); number != "" {
+			numbers <- number
+		}
+		return false
+	})
+	lock := ok(newSession(t, c, long).Lock(ctx, "job"))(t)
+	writes := gather(t, c, guardedCall(lock.Guard, "a"), guardedCall(lock.Guard, "b"))
+	ok(lock.SetValue(ctx, "a", nil))(t)
+	callsign.SendGathered(c)
+	writes[0].expect("ok")
+	writes[1].expect("ok")
+	if first, second := <-numbers, <-numbers; first != second {
+		t.Fatal(first, second)
+	}
+	result(nil, lock.Release(ctx))(t, "ok")
+}
+
 func TestLostRefusalOfASharedRequest(t *testing.T) {
 	t.Parallel()
 	box := callsigntest.Start(t, callsigntest.Replicas(1))

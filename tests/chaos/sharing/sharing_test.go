@@ -140,7 +140,7 @@ func (r *round) perform(ctx context.Context, kind string, index int, id uint64) 
 func (r *round) work(random *rand.Rand, firstID uint64) {
 	for id := firstID; id < firstID+callsEach; id++ {
 		kind, index := r.kinds[random.Intn(len(r.kinds))], random.Intn(keys)
-		ctx, cancel := context.WithTimeout(context.Background(), 150*time.Millisecond<<random.Intn(8))
+		ctx, cancel := context.WithTimeout(context.Background(), 500*time.Millisecond<<random.Intn(7))
 		if random.Intn(r.odds) == 0 {
 			time.AfterFunc(time.Duration(random.Intn(8000))*time.Microsecond, cancel)
 		}
