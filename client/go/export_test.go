@@ -1,9 +1,6 @@
 package callsign
 
-import (
-	"context"
-	"time"
-)
+import "context"
 
 // SetResolver replaces the name server of a client that has not been used yet.
 func SetResolver(c *Client, lookUp func(ctx context.Context, host string) ([]string, error)) {
@@ -28,9 +25,8 @@ func GatherWrites(c *Client) {
 	ws := c.t.writes
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
-	ws.ahead = 0
+	ws.isHeld = true
 	ws.trip = 0
-	ws.gatherMax = time.Hour
 }
 
 // CountGathered returns the number of writes that wait for SendGathered.
@@ -49,8 +45,7 @@ func SendGathered(c *Client) {
 	ws := c.t.writes
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
-	ws.ahead = writesAhead
-	ws.gatherMax = gatherMax
+	ws.isHeld = false
 	for _, s := range ws.gathering {
 		ws.dispatch(s)
 	}

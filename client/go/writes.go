@@ -3,14 +3,16 @@ package callsign
 import (
 	"context"
 	"errors"
+	"runtime"
 	"sync"
 	"time"
 )
 
 const (
-	// With writesAhead requests in flight, further writes gather until one of them ends, but at most
-	// for gatherMax.
-	writesAhead = 2
+	// With writesAlone requests in flight, further writes gather while other goroutines are ready to run.
+	writesAlone = 2
+	// With writesAhead requests, they also wait until one of those ends, but at most for gatherMax.
+	writesAhead = 4
 	// sharedBytesMax limits the names and values of a shared request. Replicas take 64 KiB of values.
 	sharedBytesMax = 60 << 10
 	// sharedValueMax is the size above which base64 costs more than sharing saves.
@@ -56,8 +58,7 @@ type writes struct {
 	running chan struct{}
 
 	mu        sync.Mutex
-	ahead     int           // writesAhead, except in tests
-	gatherMax time.Duration // the constant, except in tests
+	isHeld    bool          // by a test: writes gather until it sends them
 	trip      time.Duration // how long the last successful request took
 	inFlight  map[writeKind]int
 	gathering map[writeKind]*sharedWrite
@@ -69,8 +70,6 @@ type writes struct {
 func newWrites() *writes {
 	return &writes{
 		running:       make(chan struct{}, laneWidth[laneRequest]),
-		ahead:         writesAhead,
-		gatherMax:     gatherMax,
 		trip:          assumedTrip,
 		inFlight:      map[writeKind]int{},
 		gathering:     map[writeKind]*sharedWrite{},
@@ -143,7 +142,7 @@ func (ws *writes) join(w *write) bool {
 		ws.dispatch(s)
 		s = nil
 	}
-	mayBegin := s == nil && ws.inFlight[w.kind] < ws.ahead
+	mayBegin := s == nil && ws.inFlight[w.kind] < writesAlone && !ws.isHeld
 	// Two writes of one name need two revisions.
 	isRepeated := s != nil && s.has(w.op.name)
 	isUrgent := time.Until(w.deadline) < recoveryTrips*ws.trip+writeAgainMin
@@ -163,15 +162,30 @@ func (w *write) size() int { return len(w.op.name) + len(w.op.data) }
 // gather begins a shared request for the writes that are like w. The caller holds the mutex.
 func (ws *writes) gather(w *write) *sharedWrite {
 	s := newSharedWrite(w.c, w.kind)
-	s.timer = time.AfterFunc(ws.gatherMax, func() {
-		ws.mu.Lock()
-		defer ws.mu.Unlock()
-		if ws.gathering[s.kind] == s {
-			ws.dispatch(s)
-		}
-	})
+	s.timer = time.AfterFunc(gatherMax, func() { ws.endGathering(s) })
 	ws.gathering[s.kind] = s
+	ws.hasten(s)
 	return s
+}
+
+// hasten ends the gathering early, unless many requests are in flight. The callers of a finished request
+// often write again, so it lets them run first. The caller holds the mutex.
+func (ws *writes) hasten(s *sharedWrite) {
+	if ws.inFlight[s.kind] >= writesAhead {
+		return
+	}
+	go func() {
+		runtime.Gosched()
+		ws.endGathering(s)
+	}()
+}
+
+func (ws *writes) endGathering(s *sharedWrite) {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	if ws.gathering[s.kind] == s && !ws.isHeld {
+		ws.dispatch(s)
+	}
 }
 
 // withdraw takes w out of its shared request. It returns false if the gathering has ended.
@@ -197,8 +211,8 @@ func (ws *writes) dispatch(s *sharedWrite) {
 	ctx := s.prepare()
 	go func() {
 		s.send(ctx)
-		ws.leaveShared(s)
 		close(s.done)
+		ws.leaveShared(s)
 	}()
 }
 
@@ -239,7 +253,7 @@ func (ws *writes) leave(kind writeKind) {
 	if ws.inFlight[kind] == 0 {
 		delete(ws.inFlight, kind)
 	}
-	if s := ws.gathering[kind]; s != nil && ws.inFlight[kind] < ws.ahead {
-		ws.dispatch(s)
+	if s := ws.gathering[kind]; s != nil {
+		ws.hasten(s)
 	}
 }
