@@ -52,6 +52,17 @@ func clientOf(t *testing.T, handler http.Handler) *callsign.Client {
 	return newClient(t, callsign.Config{Endpoints: []string{server.URL}, Timeout: limit})
 }
 
+func countingBatches(t *testing.T, box *callsigntest.Sandbox) (*callsign.Client, *atomic.Int32) {
+	var batches atomic.Int32
+	c, _ := gated(t, box, func(r *http.Request) bool {
+		if isBatch(r) {
+			batches.Add(1)
+		}
+		return false
+	})
+	return c, &batches
+}
+
 type writeCall func(context.Context) (revision uint64, _ error)
 
 func putCall(c *callsign.Client, name string, conds ...callsign.Condition) writeCall {
@@ -113,13 +124,7 @@ func share(t *testing.T, c *callsign.Client, calls ...writeCall) []*runningWrite
 func TestConcurrentWritesShareRequests(t *testing.T) {
 	t.Parallel()
 	box, ctx := callsigntest.Start(t, callsigntest.Replicas(1)), testContext(t)
-	var batches atomic.Int32
-	c, _ := gated(t, box, func(r *http.Request) bool {
-		if isBatch(r) {
-			batches.Add(1)
-		}
-		return false
-	})
+	c, batches := countingBatches(t, box)
 	ok(c.Put(ctx, "alone", 1, 1))(t)
 	if batches.Load() != 0 {
 		t.Fatal("a lone write was sent in a batch")
@@ -190,13 +195,7 @@ func TestForbiddenWriteFailsNoOther(t *testing.T) {
 func TestWritesTravelAloneWhileConditionsFail(t *testing.T) {
 	t.Parallel()
 	box, ctx := callsigntest.Start(t, callsigntest.Replicas(1)), testContext(t)
-	var batches atomic.Int32
-	c, _ := gated(t, box, func(r *http.Request) bool {
-		if isBatch(r) {
-			batches.Add(1)
-		}
-		return false
-	})
+	c, batches := countingBatches(t, box)
 	result(c.Put(ctx, "a", 1, 1, callsign.IfRevision(99)))(t, "refused precondition_failed")
 	together(t, 200, func(i int) error { _, err := c.Put(ctx, fmt.Sprint(i), 1, 1, callsign.IfAbsent()); return err })()
 	if batches.Load() != 0 {

@@ -118,7 +118,8 @@ static bool reach_descendants(const struct reaping *r, int number)
     case DESCENDANTS_SIGNALLED:
         break;
     case DESCENDANTS_DENIED:
-        return !r->has_killed; /* the first refusal may be for a zombie, which goes with its parent */
+        /* The first refusal may be for a zombie, which goes with its parent. */
+        return !r->has_killed;
     case DESCENDANTS_HIDDEN:
         if (r->command > 0) {
             (void)kill(-r->command, number);
