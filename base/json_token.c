@@ -6,6 +6,8 @@
 
 #include "base/utf8.h"
 
+#define EACH_BYTE UINT64_C(0x0101010101010101) /* times a byte: eight copies of it */
+
 /* --- Strings, numbers and words -------------------------------------------------- */
 
 /* Each skip_*() moves *at to the end of the token and returns NULL. After an error it moves *at to
@@ -91,6 +93,35 @@ static const char *skip_escape(const char **at, const char *end)
     return NULL;
 }
 
+/* Whether any of the eight bytes is below `limit`, which may be up to 128. */
+static bool has_byte_below(uint64_t word, unsigned limit)
+{
+    return ((word - EACH_BYTE * limit) & ~word & EACH_BYTE * 0x80) != 0;
+}
+
+static bool has_byte(uint64_t word, uint8_t byte)
+{
+    return has_byte_below(word ^ EACH_BYTE * byte, 1);
+}
+
+/* Skips the bytes of a string that stand for themselves. Values in base64 are long, so it begins
+ * with eight at a time. */
+static const char *skip_plain(const char *at, const char *end)
+{
+    uint64_t word;
+
+    for (; (size_t)(end - at) >= sizeof(word); at += sizeof(word)) {
+        memcpy(&word, at, sizeof(word));
+        if (has_byte_below(word, 0x20) || has_byte(word, '"') || has_byte(word, '\\')) {
+            break;
+        }
+    }
+    while (at < end && (unsigned char)*at >= 0x20 && *at != '"' && *at != '\\') {
+        at++;
+    }
+    return at;
+}
+
 /* Begins after the opening quote, and moves *at past the closing one. */
 static const char *skip_string(const char **at, const char *end, struct json_text *ret_text)
 {
@@ -99,9 +130,7 @@ static const char *skip_string(const char **at, const char *end, struct json_tex
     for (;;) {
         const char *why;
 
-        while (*at < end && (unsigned char)**at >= 0x20 && **at != '"' && **at != '\\') {
-            (*at)++;
-        }
+        *at = skip_plain(*at, end);
         if (*at == end) {
             return "an unterminated string";
         }

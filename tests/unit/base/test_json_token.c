@@ -1,4 +1,4 @@
-/* Names of the members of one object. The readers that use json_token.c test the rest. */
+/* Long strings, and names of members. The readers that use json_token.c test the rest. */
 #include "base/json_token.h"
 
 #include <setjmp.h>
@@ -61,10 +61,32 @@ static void equal_hashes_are_no_equal_names(void **state)
     }
 }
 
+/* Strings are scanned a word at a time. */
+static void each_byte_is_seen_at_each_place_of_a_string(void **state)
+{
+    (void)state;
+    for (size_t at = 1; at <= 24; at++) {
+        for (int byte = 0; byte < 0x80; byte++) {
+            char text[] = "\"////////////////////////////\"";
+            const bool is_special = byte == '"' || byte == '\\';
+            struct json_value value;
+            struct json_scan s;
+
+            text[at] = (char)byte;
+            assert_true(json_scan_start(&s, text, sizeof(text) - 1));
+            assert_int_equal(json_scan_value(&s, NULL, NULL, &value), byte >= 0x20);
+            if (byte >= 0x20) {
+                assert_int_equal(value.text.raw_len == at - 1 || value.text.escaped, is_special);
+            }
+        }
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_name_is_found_however_it_is_escaped),
+        cmocka_unit_test(each_byte_is_seen_at_each_place_of_a_string),
         cmocka_unit_test(equal_hashes_are_no_equal_names),
     };
 
