@@ -2,8 +2,14 @@ package callsign
 
 import (
 	"context"
+	"encoding/base64"
+	"encoding/json"
 	"net/http"
+	"strconv"
 )
+
+// opBytes is enough for the JSON of most operations, without their name and value.
+const opBytes = 100
 
 // Condition restricts an operation. If it does not hold, the error is a [*RefusedError]. A
 // condition that does not apply to the operation is refused too; none is ignored.
@@ -151,18 +157,53 @@ func (r opResult) revision() uint64 {
 
 // newBatch returns the request for a batch, which stores its result in *response.
 func (c *Client) newBatch(ops []Op, response *batchResponse) (*request, error) {
-	list := make([]object, len(ops))
+	size := 0
+	for _, op := range ops {
+		size += opBytes + len(op.name) + base64.StdEncoding.EncodedLen(len(op.data))
+	}
+	body := append(make([]byte, 0, size), `{"ops":[`...)
 	for i, op := range ops {
 		fields, err := op.fields()
 		if err != nil {
 			refusal(err).Index = i
 			return nil, err
 		}
-		fields["op"] = op.kind
-		list[i] = fields
+		if i > 0 {
+			body = append(body, ',')
+		}
+		body = appendOp(body, op.kind, fields)
 	}
 	accept := into(response, func() bool { return response.Results != nil && len(response.Results) == len(ops) })
-	return newWrite(http.MethodPost, "/api/batch", c.query(), object{"ops": list}, accept), nil
+	r := newWrite(http.MethodPost, "/api/batch", c.query(), nil, accept)
+	r.body = append(body, "]}"...)
+	return r, nil
+}
+
+// appendOp appends an operation as JSON. With encoding/json, that would take a seventh of the client's
+// time for shared writes.
+func appendOp(b []byte, kind string, fields object) []byte {
+	b = appendAll(b, `{"op":"`, kind, `"`)
+	for name, value := range fields {
+		b = appendAll(b, `,"`, name, `":`)
+		switch value := value.(type) {
+		case uint64:
+			b = strconv.AppendUint(b, value, 10)
+		case []byte:
+			b = appendBase64(b, value)
+		default:
+			text, _ := json.Marshal(value) // strings and booleans cannot fail
+			b = append(b, text...)
+		}
+	}
+	return append(b, '}')
+}
+
+func appendBase64(b, data []byte) []byte {
+	b = append(b, '"')
+	start := len(b)
+	b = append(b, make([]byte, base64.StdEncoding.EncodedLen(len(data)))...)
+	base64.StdEncoding.Encode(b[start:], data)
+	return append(b, '"')
 }
 
 // Commit is [Client.Batch] with the revisions in its result.

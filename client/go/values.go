@@ -211,7 +211,9 @@ func (p *ValuePage) read(a *attempt) bool {
 		if v.Size < 0 || v.Size > len(rest) {
 			return false
 		}
-		v.Data = append([]byte{}, rest[:v.Size]...) // a copy, so that one value does not keep the page
+		data := make([]byte, v.Size) // a copy, so that one value does not keep the page
+		copy(data, rest)
+		v.Data = data
 		rest = rest[v.Size:]
 	}
 	return len(rest) == 0

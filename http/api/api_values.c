@@ -4,6 +4,7 @@
  * A write is a COMMAND_VALUES: the guard, if there is one, and then the change. So a former holder
  * learns that it has lost its lock, even if its other condition fails too.
  */
+#include <string.h>
 #include <sys/param.h>
 
 #include "base/check.h"
@@ -156,12 +157,20 @@ static void reply_raw_page(struct exchange *x)
 {
     const struct value *values = x->request.values->at;
     const unsigned count = put_page(x, true);
+    size_t size = 0;
+    char *at;
 
     if (x->query.ids_are_strings) {
         json_quote_ids(&x->out);
     }
     for (unsigned i = 0; i < count; i++) {
-        buf_put(&x->out, values[i].bytes, values[i].size);
+        size += values[i].size;
+    }
+    at = buf_extend(&x->out, size); /* in one step, because growing copies the buffer */
+    CHECK(at != NULL);
+    for (unsigned i = 0; i < count; i++) {
+        memcpy(at, values[i].bytes, values[i].size);
+        at += values[i].size;
     }
     x->is_raw = true;
     exchange_reply(x, MHD_HTTP_OK, HEAD_RAW_PAGE);
