@@ -25,7 +25,10 @@ Figures = jobs_run.Figures
 System = jobs_systems.Callsign | jobs_systems.Etcd
 
 SYSTEMS: dict[str, type[System]] = {"callsign": jobs_systems.Callsign, "etcd": jobs_systems.Etcd}
-PROCESSES = 4  # among which the programs are divided
+PROCESSES = 4  # among which most programs are divided
+# One program in this many is a witness. These have a process of their own, which needs little CPU
+# time. So they lose their locks only if the members are at fault, or get no CPU time either.
+WITNESS_ODDS = 50
 LIMIT_S = 300  # of one run
 SETTLE_S = 10  # until connections that only the start needed are closed
 IDLE_S = 10
@@ -58,8 +61,9 @@ class Fleet:
         endpoints = ",".join(member.url for member in system.members)
         self.errors = system.folder / "programs.log"
         errors = stack.enter_context(open(self.errors, "a", encoding="utf-8"))
-        for number in range(PROCESSES):
-            share = len(range(number, size, PROCESSES))
+        witnesses = max(size // WITNESS_ODDS, 1)
+        shares = [len(range(number, size - witnesses, PROCESSES)) for number in range(PROCESSES)]
+        for number, share in enumerate([*shares, witnesses]):
             line = [*jobs_run.PROGRAMS["go"], "--endpoint", endpoints, "--ca", system.members[0].ca,
                     *system.credentials(), "--prefix", f"/{number}", "--programs", share,
                     system.name, "fleet"]
@@ -76,7 +80,9 @@ class Fleet:
             line = process.stdout.readline()
             if not line:
                 raise jobs_run.Failed(self.errors.read_text()[-2000:])
-            total.update(json.loads(line))
+            figures = json.loads(line)
+            total.update(figures)
+        total["witnesses_lost"] = figures["lost"]
         return total
 
     def count_stale_watches(self) -> int:
@@ -132,6 +138,11 @@ def fail_one(system: System, member: systems.Member, fault: str) -> None:
         restart(system, member)
 
 
+def count_losses(fleet: Fleet, fault: str) -> Figures:
+    counts = fleet.ask("count")
+    return {fault: counts["lost"], f"{fault}_witnesses": counts["witnesses_lost"]}
+
+
 def report_progress(system: System, began: float, figures: Figures) -> None:
     text = " ".join(f"{key}={value:.4g}" for key, value in figures.items())
     print(f"{system.name}, {time.monotonic() - began:.0f} s: {text}", file=sys.stderr, flush=True)
@@ -147,7 +158,7 @@ def measure(options: Options, system: System, figures: Figures, hits_leader: boo
         figures["start_s"] = time.monotonic() - began
         figures["stale"] = fleet.count_stale_watches()
         figures |= measure_idle(system, fleet)
-        figures["none"] = fleet.ask("count")["lost"]
+        figures |= count_losses(fleet, "none")
         for fault in options.faults:
             report_progress(system, began, figures)
             fleet.ask("start")
@@ -158,7 +169,7 @@ def measure(options: Options, system: System, figures: Figures, hits_leader: boo
             else:
                 fail_one(system, max(system.members, key=descriptors), fault)
             figures["stale"] += fleet.count_stale_watches()
-            figures[fault] = fleet.ask("count")["lost"]
+            figures |= count_losses(fleet, fault)
         figures["final_descriptors"] = max(map(descriptors, system.members))
         report_progress(system, began, figures)
 
@@ -167,13 +178,21 @@ def figure_of(key: str) -> Callable[[Figures], float]:
     return lambda figures: figures[key]
 
 
+def describe_losses(figures: Figures, fault: str) -> str:
+    if fault not in figures:
+        return "unfinished"
+    if figures[fault] == 0:
+        return "0"
+    return f"{figures[fault]:.0f} ({figures[f'{fault}_witnesses']:.0f})"
+
+
 def tables(options: Options, measured: jobs.BySystem) -> list[str]:
     ratio = ["ratio"] if len(measured) > 1 else []
     costs = [[label, *jobs.compared(measured, figure_of(key))] for key, label in COSTS.items()]
     labels = {"none": "no fault", **{fault: FAULTS[fault] for fault in options.faults}}
     losses = []
     for key, label in labels.items():
-        cells = [", ".join(f"{one[key]:.0f}" if key in one else "unfinished" for one in series.runs)
+        cells = [", ".join(describe_losses(one, key) for one in series.runs)
                  for series in measured.values()]
         losses.append([label, *cells])
     return [report.table([f"{options.programs:,} programs", *measured, *ratio], costs),
@@ -196,7 +215,9 @@ def run(options: Options, folder: pathlib.Path) -> None:
     page = report.Report(options.results, "fleet", "Fleet")
     for table in tables(options, measured):
         page.say(table)
-    page.say(f"The first table has the medians of {options.runs} runs.")
+    page.say(f"The first table has the medians of {options.runs} runs. "
+             "In parentheses are the losses among the witnesses, which are one program in "
+             f"{WITNESS_ODDS}.")
     for name, series in measured.items():
         if stale := sum(one["stale"] for one in series.runs):
             page.say(f"{stale:.0f} watches of {name} lacked a change after {WATCHES_S} s.")
