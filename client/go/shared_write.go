@@ -77,7 +77,7 @@ func (s *sharedWrite) remove(w *write) {
 // prepare lists the operations, and returns the context of the request.
 func (s *sharedWrite) prepare() context.Context {
 	s.ops = make([]Op, 0, len(s.members)+1)
-	if s.kind.guardedIn != nil {
+	if s.kind.lock != "" {
 		s.ops = append(s.ops, GuardOp(s.kind.lock, s.kind.token))
 	}
 	deadline := s.members[0].deadline
