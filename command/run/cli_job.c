@@ -557,6 +557,7 @@ static void finish_reaper(struct cli_job *j)
         if (getpid() == 1) {
             exit_as_init();
         }
+        checker_finish(&j->health->checker); /* if it is hidden too, it would never exit */
         (void)descendants_kill(UINT64_MAX);
     }
     if (!j->has_ended) {

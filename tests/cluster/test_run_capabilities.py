@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import pathlib
 import signal
 import subprocess
 
@@ -24,9 +25,10 @@ SERVICE = """exec 9>"$0"; flock 9
 
 
 @contextlib.contextmanager
-def hardened(wrapper, endpoint, name, file, script=SERVICE):
+def hardened(wrapper, endpoint, name, file, script=SERVICE, options=()):
     words = [*wrapper, "setpriv", "--bounding-set=-kill", "--inh-caps=-all", clusters.COMMAND,
-             "run", name, "--endpoint", endpoint, "--ttl", "8", "--", "sh", "-c", script, file]
+             "run", name, "--endpoint", endpoint, "--ttl", "8", *options,
+             "--", "sh", "-c", script, file]
     with subprocess.Popen(words, text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
                           stderr=subprocess.PIPE) as process:
         try:
@@ -67,16 +69,18 @@ def test_process_1_ends_its_container_if_the_reaper_is_killed(shared, name, fold
         assert "exiting to end the container" in container.stderr.read()
 
 
+@pytest.mark.parametrize("options", [(), ("--health-cmd", "true")])
 @pytest.mark.parametrize("leaves_group", [False, True])
 def test_a_killed_reaper_leaves_no_hidden_worker_beside_a_successor(shared, name, folder,
-                                                                    leaves_group):
+                                                                    leaves_group, options):
     """The worker locks the file, and ends with its input. An empty /proc hides it."""
     file = folder / "lock"
     worker = f"{'setsid' if leaves_group else ''} sh -c 'echo started; exec cat'"
     script = f'exec 9>"$0" 3<&0; flock 9; mount -t tmpfs none /proc; {worker} <&3 & wait'
     wrapper = ("unshare", "--mount", "env", "ASAN_OPTIONS=detect_leaks=0")
-    with hardened(wrapper, url(shared[1]), name, file, script) as holder:
-        [reaper] = children(holder.pid)
+    with hardened(wrapper, url(shared[1]), name, file, script, options) as holder:
+        [reaper] = (pid for pid in children(holder.pid)
+                    if pathlib.Path(f"/proc/{pid}/comm").read_text() == "run-reaper\n")
         os.kill(reaper, signal.SIGKILL)
         if leaves_group:
             await_message(holder, "waiting for it to exit")
