@@ -113,6 +113,24 @@ bool utf8_is_control(uint32_t code_point)
     return false;
 }
 
+size_t utf8_find_json_control(const void *json, size_t len)
+{
+    const uint8_t *bytes = json;
+
+    for (size_t at = 0; at < len; at++) {
+        size_t n;
+
+        if (bytes[at] < 0x7f) {
+            continue;
+        }
+        n = utf8_sequence(bytes + at, len - at);
+        if (n > 0 && utf8_is_control(utf8_decode(bytes + at, n))) {
+            return at;
+        }
+    }
+    return len;
+}
+
 size_t utf8_copy_printable(const char *text, size_t len, char *to, size_t size)
 {
     size_t used = 0;

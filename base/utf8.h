@@ -22,6 +22,11 @@ uint32_t utf8_decode(const void *bytes, size_t n);
  * the bidirectional controls, which reorder the text around them. All are below U+10000. */
 bool utf8_is_control(uint32_t code_point);
 
+/* Returns the offset of the first character that controls a display although JSON allows it
+ * unescaped, or `len` if there is none. In valid JSON it is within a string, so the caller can
+ * replace it with \uXXXX. */
+size_t utf8_find_json_control(const void *json, size_t len);
+
 /* Copies as many whole characters as fit into `size` bytes, with '?' for each invalid byte and each
  * character that controls a display. Returns the length of the copy, which has no NUL. */
 size_t utf8_copy_printable(const char *text, size_t len, char *to, size_t size);

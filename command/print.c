@@ -39,22 +39,18 @@ void print_foreign_json(FILE *out, const char *json)
 {
     size_t left = strlen(json);
 
-    while (left > 0) {
-        const size_t sequence = utf8_sequence(json, left);
-        const size_t n = MAX(sequence, (size_t)1);
-        uint32_t code_point = 0;
+    for (;;) {
+        const size_t plain = utf8_find_json_control(json, left);
+        size_t n;
 
-        if (sequence > 0) {
-            code_point = utf8_decode(json, n);
+        (void)fwrite(json, 1, plain, out);
+        if (plain == left) {
+            return;
         }
-        /* In valid JSON, these characters occur only in strings, where escapes are allowed. */
-        if (code_point >= 0x7f && utf8_is_control(code_point)) {
-            (void)fprintf(out, "\\u%04x", (unsigned)code_point);
-        } else {
-            (void)fwrite(json, 1, n, out);
-        }
-        json += n;
-        left -= n;
+        n = utf8_sequence(json + plain, left - plain);
+        (void)fprintf(out, "\\u%04x", (unsigned)utf8_decode(json + plain, n));
+        json += plain + n;
+        left -= plain + n;
     }
 }
 

@@ -23,6 +23,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/thread.h"
+#include "base/utf8.h"
 #include "base/wakeup.h"
 #include "http/change.h"
 #include "http/config.h"
@@ -290,6 +291,31 @@ static bool write_lines(struct auditlog *a)
 
 /* --- The history -------------------------------------------------------------------- */
 
+/* Escapes the characters after `start` that would control the terminal of the file's reader. */
+static void escape_controls(struct buf *out, size_t start)
+{
+    size_t at = start;
+
+    for (;;) {
+        char escape[sizeof("\\u0000")];
+        const size_t escape_len = sizeof(escape) - 1;
+        size_t n, rest;
+
+        at += utf8_find_json_control(out->data + at, out->len - at);
+        if (at == out->len) {
+            return;
+        }
+        n = utf8_sequence(out->data + at, out->len - at);
+        (void)snprintf(escape, sizeof(escape), "\\u%04x", (uint16_t)utf8_decode(out->data + at, n));
+        rest = out->len - at - n;
+        (void)buf_extend(out, escape_len - n);
+        CHECK(!out->overflow);
+        memmove(out->data + at + escape_len, out->data + at + n, rest);
+        memcpy(out->data + at, escape, escape_len);
+        at += escape_len;
+    }
+}
+
 static void put_change(struct buf *out, const struct history_change *c)
 {
     const struct singleton_report report = {.outcome = c->stamp.outcome, .reason = c->stamp.reason};
@@ -311,6 +337,7 @@ static void put_change(struct buf *out, const struct history_change *c)
     buf_put_string(out, "}\n");
     CHECK(!out->overflow);
     out->data[brace] = ',';
+    escape_controls(out, brace);
 }
 
 /* Opens the cursor before the oldest change. */

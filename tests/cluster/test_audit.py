@@ -215,6 +215,20 @@ def test_a_deleted_file_is_created_again(new_cluster, folder):
     assert log.events() == [("put", 1), ("put", 2)]
 
 
+def test_no_character_of_a_line_controls_a_terminal(new_cluster, folder):
+    controls = "\x1b\x7f\x9b\u061c\u200f\u2028\u202e\u2066"
+    names = [f"\u00fc{controls}\u00db", "\x7f" * 1024, "\u202e" * 341]
+    log = Logged(new_cluster, folder)
+    with log.replica.api() as a:
+        for name in names:
+            assert a.put(name, 1, 1).status == 201
+    assert log.events() == [("put", 1), ("put", 2), ("put", 3)]
+    text = log.path.read_text(encoding="utf-8")
+    assert not set(text) & set(controls)
+    assert "\u00fc" in text
+    assert [json.loads(line)["name"] for line in text.splitlines()] == names
+
+
 def test_a_restore_is_logged_once(new_cluster, folder):
     log = Logged(new_cluster, folder)
     log.put()

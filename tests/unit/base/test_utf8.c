@@ -149,6 +149,18 @@ static void finds_controls(void **state)
     assert_false(utf8_is_control(0x200d)); /* joins emoji and letters */
 }
 
+static void finds_the_controls_that_json_allows(void **state)
+{
+    (void)state;
+    assert_int_equal(utf8_find_json_control("", 0), 0);
+    assert_int_equal(utf8_find_json_control("{}\n\t\xc3\xbc", 6), 6);
+    assert_int_equal(utf8_find_json_control("a\x7f", 2), 1);
+    assert_int_equal(utf8_find_json_control("\xc3\xbc\xc2\x9b", 4), 2);
+    assert_int_equal(utf8_find_json_control("\xff\xe2\x80\xae", 4), 1);
+    assert_int_equal(utf8_find_json_control("\xe2\x80\xae", 2), 2);
+    assert_int_equal(utf8_find_json_control("\xc3\x9b", 2), 2); /* 0x9b only continues it */
+}
+
 static void copies_whole_printable_characters(void **state)
 {
     static const char text[] = "a\n\xff\xc2\x9b\xc3\xbcz";
@@ -169,6 +181,7 @@ int main(void)
         cmocka_unit_test(every_code_point),
         cmocka_unit_test(every_short_sequence),
         cmocka_unit_test(finds_controls),
+        cmocka_unit_test(finds_the_controls_that_json_allows),
         cmocka_unit_test(copies_whole_printable_characters),
     };
 
