@@ -6,12 +6,19 @@
 //   CALLSIGN_TOKEN_FILE   a file with an access token
 //   CALLSIGN_CA           a PEM file with the certificates of a private CA
 //   CALLSIGN_HOLDER_HOST  the name of the machine, if this program runs in a container
+//
+// Both files may be replaced while it runs. Java needs the name server even while a connection is
+// open: if that fails, the work stops. "Host names" on that page says how to avoid this.
 
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import java.io.ByteArrayInputStream;
 import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.net.InetAddress;
 import java.net.URI;
 import java.net.http.HttpClient;
+import java.net.http.HttpClient.Version;
 import java.net.http.HttpRequest;
 import java.net.http.HttpRequest.BodyPublishers;
 import java.net.http.HttpResponse.BodyHandlers;
@@ -22,6 +29,7 @@ import java.security.KeyStore;
 import java.security.SecureRandom;
 import java.security.cert.CertificateFactory;
 import java.util.List;
+import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.TimeUnit;
@@ -92,7 +100,11 @@ public final class Election {
         // The thread for heartbeats shares these. Only synchronized methods change them.
         private volatile long ttlMs = TTL_MS;
         private volatile long token; // 0 until the name is won
-        private long deadlineMs = nowMs() + TTL_MS;
+        private long renewedMs = nowMs(); // when the last successful renewal was sent
+        private long deadlineMs = renewedMs + TTL_MS;
+        private boolean isDismissed; // the name was moved, paused or removed
+
+        private Map<String, String> outcome = outcome("stopped", "", 0); // if no work begins
 
         void run() throws InterruptedException {
             var heartbeats = new Thread(this::keepRenewing, "heartbeats");
@@ -109,9 +121,14 @@ public final class Election {
             }
         }
 
-        /** Leaves time for the last step of the work. Once false, it stays false. */
+        /** Once false, it stays false. */
         private synchronized boolean isActive() {
-            return !isStopping && deadlineMs - nowMs() > ttlMs / 4;
+            return !isStopping && !isDismissed && !hasLapsed();
+        }
+
+        /** Leaves time for the last step of the work. */
+        private synchronized boolean hasLapsed() {
+            return deadlineMs - nowMs() <= ttlMs / 4;
         }
 
         private synchronized void giveUp() {
@@ -125,7 +142,7 @@ public final class Election {
                  "attributes": {"callsign.lead": "1", "callsign.host": %s, "callsign.pid": "%s"}}
                 """.formatted(TTL_MS, quote(host), ProcessHandle.current().pid());
             while (isActive()) {
-                Reply reply = cluster.send("PUT", nodePath, body, 0);
+                Reply reply = cluster.send("PUT", nodePath, body, 0, Map.of());
                 if (reply.kind() == Kind.OK) {
                     return;
                 }
@@ -148,7 +165,7 @@ public final class Election {
             while (isActive()) {
                 long sentMs = nowMs();
                 boolean hadWon = token != 0;
-                Reply reply = cluster.send("POST", nodePath + "/heartbeat", "", 0);
+                Reply reply = cluster.send("POST", nodePath + "/heartbeat", "", 0, Map.of());
                 if (reply.kind() != Kind.FAILED) {
                     onHeartbeat(reply, sentMs, hadWon);
                     return;
@@ -157,16 +174,20 @@ public final class Election {
         }
 
         private synchronized void onHeartbeat(Reply reply, long sentMs, boolean hadWon) {
-            if (reply.kind() == Kind.NO_LEASE || !isActive()) {
+            if (!isActive()) {
+                return;
+            }
+            if (reply.kind() == Kind.NO_LEASE) {
                 giveUp();
                 return;
             }
             rebuildGuard.onHeartbeat(reply.revision());
             if (token == 0 || token == reply.number("tokens")) {
                 ttlMs = Math.min(ttlMs, reply.number("ttl_ms"));
+                renewedMs = sentMs;
                 deadlineMs = sentMs + ttlMs;
             } else if (hadWon) {
-                giveUp(); // the name was moved, paused or removed
+                isDismissed = true;
             }
         }
 
@@ -177,7 +198,7 @@ public final class Election {
                 {"node_id": %s, "acquire": [{"name": %s, "process_id": %s}]}
                 """.formatted(nodeId, quote(name), randomId());
             while (token == 0 && isActive()) {
-                Reply reply = cluster.send("POST", path, body, WAIT_S);
+                Reply reply = cluster.send("POST", path, body, WAIT_S, Map.of());
                 switch (reply.word("state")) {
                     case "held" -> onGrant(reply.number("token"));
                     case "lost" -> giveUp();
@@ -204,10 +225,34 @@ public final class Election {
             while (isActive() && !mayBegin()) {
                 Thread.sleep(RETRY_MS);
             }
-            while (isActive()) {
-                doOneStep(token);
+            if (!isActive()) {
+                return;
+            }
+            long beganMs = nowMs();
+            try {
+                while (isActive()) {
+                    doOneStep(token);
+                }
+                outcome = outcomeOfStop(beganMs);
+            } catch (Throwable e) {
+                // Report only the type, because the message may contain secrets.
+                outcome = outcome("failed", e.getClass().getName(), workedMs(beganMs));
+                throw e;
             }
             System.err.println("giving up " + name);
+        }
+
+        private synchronized Map<String, String> outcomeOfStop(long beganMs) {
+            if (hasLapsed() && !isDismissed) {
+                return outcome("failed", "lease not renewed", workedMs(beganMs));
+            }
+            return outcome("stopped", "", workedMs(beganMs));
+        }
+
+        /** After a lapse, the process may have been suspended since its last renewal. */
+        private synchronized long workedMs(long beganMs) {
+            long endedMs = hasLapsed() ? renewedMs : nowMs();
+            return Math.max(0, endedMs - beganMs);
         }
 
         // Step 4. If it fails, the lease expires by itself.
@@ -215,7 +260,7 @@ public final class Election {
             giveUp();
             long untilMs = nowMs() + TTL_MS / 2;
             while (nowMs() < untilMs) {
-                Reply reply = cluster.send("DELETE", nodePath, "", 0);
+                Reply reply = cluster.send("DELETE", nodePath, "", 0, outcome);
                 if (reply.kind() != Kind.FAILED) {
                     return;
                 }
@@ -271,31 +316,26 @@ public final class Election {
     private static final class Cluster {
         private final List<URI> endpoints;
         private final AtomicInteger current;
-        private final String accessToken;
-        private final HttpClient http;
+        private final FollowedFile<String> tokenFile;
+        private final FollowedFile<HttpClient> caFile;
 
         Cluster() throws IOException, GeneralSecurityException {
             String list = variable("CALLSIGN_ENDPOINTS", "127.0.0.1:8101");
             endpoints = Stream.of(list.split(",")).map(String::strip).map(Cluster::toUri).toList();
             current = new AtomicInteger(RANDOM.nextInt(endpoints.size()));
-
-            String tokenFile = variable("CALLSIGN_TOKEN_FILE", "");
-            accessToken = tokenFile.isEmpty() ? "" : Files.readString(Path.of(tokenFile)).strip();
-
-            var builder = HttpClient.newBuilder().version(HttpClient.Version.HTTP_1_1);
-            String caFile = variable("CALLSIGN_CA", "");
-            if (!caFile.isEmpty()) {
-                builder.sslContext(trustOnly(Path.of(caFile)));
-            }
-            http = builder.build();
+            tokenFile = new FollowedFile<>("CALLSIGN_TOKEN_FILE", Cluster::parseToken, "");
+            caFile = new FollowedFile<>("CALLSIGN_CA", pem -> newClient(trustOnly(pem)),
+                    newClient(SSLContext.getDefault()));
         }
 
         /** Tries once. It pauses after a failure, so the caller can retry immediately. */
-        Reply send(String method, String path, String body, long waitS)
+        Reply send(String method, String path, String body, long waitS, Map<String, String> headers)
                 throws InterruptedException {
             int used = current.get();
             URI uri = endpoints.get(used).resolve(path);
             var request = HttpRequest.newBuilder(uri).method(method, BodyPublishers.ofString(body));
+            headers.forEach(request::header);
+            String accessToken = tokenFile.get();
             if (!accessToken.isEmpty()) {
                 request.header("Authorization", "Bearer " + accessToken);
             }
@@ -317,7 +357,7 @@ public final class Election {
         private Reply exchange(HttpRequest request, long timeoutMs)
                 throws IOException, InterruptedException {
             // The timeout of an HttpRequest would not cover the body of the response.
-            var pending = http.sendAsync(request, BodyHandlers.ofString());
+            var pending = caFile.get().sendAsync(request, BodyHandlers.ofString());
             try {
                 var response = pending.get(timeoutMs, TimeUnit.MILLISECONDS);
                 String json = response.body().strip();
@@ -338,14 +378,28 @@ public final class Election {
             }
         }
 
-        private static SSLContext trustOnly(Path ca) throws IOException, GeneralSecurityException {
+        private static String parseToken(String text) throws IOException {
+            if (!text.matches("[!-~]+")) {
+                throw new IOException("the file must contain one token");
+            }
+            return text;
+        }
+
+        private static HttpClient newClient(SSLContext tls) {
+            return HttpClient.newBuilder().version(Version.HTTP_1_1).sslContext(tls).build();
+        }
+
+        private static SSLContext trustOnly(String pem)
+                throws IOException, GeneralSecurityException {
             var store = KeyStore.getInstance(KeyStore.getDefaultType());
             store.load(null, null);
             var parser = CertificateFactory.getInstance("X.509");
-            try (var pem = Files.newInputStream(ca)) {
-                for (var certificate : parser.generateCertificates(pem)) {
-                    store.setCertificateEntry("ca-" + store.size(), certificate);
-                }
+            var input = new ByteArrayInputStream(pem.getBytes(UTF_8));
+            for (var certificate : parser.generateCertificates(input)) {
+                store.setCertificateEntry("ca-" + store.size(), certificate);
+            }
+            if (store.size() == 0) {
+                throw new IOException("the file must contain a certificate");
             }
             var trust = TrustManagerFactory.getInstance(TrustManagerFactory.getDefaultAlgorithm());
             trust.init(store);
@@ -353,6 +407,58 @@ public final class Election {
             context.init(null, trust.getTrustManagers(), null);
             return context;
         }
+    }
+
+    private interface Parser<T> {
+        T parse(String text) throws IOException, GeneralSecurityException;
+    }
+
+    /** The last valid content of the file that a variable names. It must be valid at the start. */
+    private static final class FollowedFile<T> {
+        private final String path;
+        private final Parser<T> parser;
+        private final boolean isFollowed;
+        private String text;
+        private T value;
+
+        FollowedFile(String key, Parser<T> parser, T fallback)
+                throws IOException, GeneralSecurityException {
+            this.path = variable(key, "");
+            this.parser = parser;
+            isFollowed = Files.isRegularFile(Path.of(path)); // a pipe can be read only once
+            value = fallback;
+            if (!path.isEmpty()) {
+                read();
+            }
+        }
+
+        synchronized T get() {
+            try {
+                if (isFollowed) {
+                    read();
+                }
+            } catch (IOException | GeneralSecurityException e) {
+                System.err.println("keeping the former content of " + path + ": " + e);
+            }
+            return value;
+        }
+
+        private void read() throws IOException, GeneralSecurityException {
+            byte[] bytes = Files.readAllBytes(Path.of(path));
+            String latest = new String(bytes, UTF_8).replace("\uFEFF", "").strip(); // without a BOM
+            if (!latest.equals(text)) {
+                value = parser.parse(latest);
+                text = latest;
+            }
+        }
+    }
+
+    /** Returns the headers that tell `callsign ps` and `callsign history` how the work ended. */
+    private static Map<String, String> outcome(String result, String reason, long durationMs) {
+        return Map.of(
+                "Callsign-Outcome", result,
+                "Callsign-Reason", reason.replaceAll("[^ -~]", "?"),
+                "Callsign-Duration-Ms", Long.toString(durationMs));
     }
 
     /** On Linux, System.nanoTime() stands still while the host is suspended. */

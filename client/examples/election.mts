@@ -7,8 +7,10 @@
 //   CALLSIGN_TOKEN_FILE   a file with an access token
 //   CALLSIGN_CA           a PEM file with the certificates of a private CA
 //   CALLSIGN_HOLDER_HOST  the name of the machine, if this program runs in a container
-import { randomInt } from "node:crypto";
-import { readFileSync } from "node:fs";
+//
+// Both files may be replaced while it runs.
+import { randomInt, X509Certificate } from "node:crypto";
+import { readFileSync, statSync } from "node:fs";
 import * as http from "node:http";
 import * as https from "node:https";
 import { hostname, uptime } from "node:os";
@@ -42,9 +44,57 @@ function randomId(): number {
   return randomInt(1, 2 ** 48);
 }
 
-function readFileFrom(variable: string): string | undefined {
-  const path = process.env[variable];
-  return path ? readFileSync(path, "utf8").trim() : undefined;
+function parseToken(content: string): string {
+  if (!/^[!-~]+$/.test(content)) throw new Error("the file must contain one token");
+  return content;
+}
+
+// The module https would silently ignore an incomplete certificate.
+function parseCertificates(content: string): string[] {
+  const blocks = content.match(/-----BEGIN CERTIFICATE-----[^-]*(-----END CERTIFICATE-----)?/g);
+  if (!blocks) throw new Error("the file must contain a certificate");
+  return blocks.map((block) => new X509Certificate(block).toString());
+}
+
+/** The last valid content of the file that a variable names. It must be valid at the start. */
+class FollowedFile<Value> {
+  readonly #path: string;
+  readonly #parse: (content: string) => Value;
+  readonly #isFollowed: boolean;
+  #content?: string;
+  #value?: Value;
+
+  constructor(variable: string, parse: (content: string) => Value) {
+    this.#path = process.env[variable] ?? "";
+    this.#parse = parse;
+    this.#isFollowed = this.#path !== "" && statSync(this.#path).isFile(); // not a pipe
+    if (this.#path !== "") this.#read();
+  }
+
+  get(): Value | undefined {
+    try {
+      if (this.#isFollowed) this.#read();
+    } catch (error) {
+      console.error(`keeping the former content of ${this.#path}: ${String(error)}`);
+    }
+    return this.#value;
+  }
+
+  #read(): void {
+    const latest = readFileSync(this.#path, "utf8").trim(); // also removes a BOM
+    if (latest === this.#content) return;
+    this.#value = this.#parse(latest);
+    this.#content = latest;
+  }
+}
+
+// Returns the headers that tell `callsign ps` and `callsign history` how the work ended.
+function outcome(result: string, reason: string, durationMs: number): Record<string, string> {
+  return {
+    "Callsign-Outcome": result,
+    "Callsign-Reason": reason.replace(/[^ -~]/g, "?"),
+    "Callsign-Duration-Ms": String(Math.floor(durationMs)),
+  };
 }
 
 function toUrl(endpoint: string): string {
@@ -52,6 +102,7 @@ function toUrl(endpoint: string): string {
   return endpoint.includes("://") ? endpoint : scheme + endpoint.trim();
 }
 
+type Extras = { body?: object; waitS?: number; headers?: Record<string, string> };
 type Reply<Body> =
   | { kind: "ok"; body: Body; revision: number }
   | { kind: "no lease" }
@@ -65,17 +116,21 @@ type Ticket =
 /** Sends requests to one replica until it fails, and then to the next. */
 class Cluster {
   readonly #endpoints = (process.env.CALLSIGN_ENDPOINTS || "127.0.0.1:8101").split(",").map(toUrl);
-  readonly #accessToken = readFileFrom("CALLSIGN_TOKEN_FILE");
-  readonly #ca = readFileFrom("CALLSIGN_CA");
+  readonly #tokenFile = new FollowedFile("CALLSIGN_TOKEN_FILE", parseToken);
+  readonly #caFile = new FollowedFile("CALLSIGN_CA", parseCertificates);
   #current = randomInt(this.#endpoints.length);
 
   /** Tries once. It pauses after a failure, so the caller can retry immediately. */
-  async send<Body>(method: string, path: string, body?: object, waitS = 0): Promise<Reply<Body>> {
+  async send<Body>(method: string, path: string, extras: Extras = {}): Promise<Reply<Body>> {
+    const { body, waitS = 0 } = extras;
     const used = this.#current;
     const url = new URL(path, this.#endpoints[used]);
     const signal = AbortSignal.timeout(Math.round(TTL_MS / 6) + waitS * 1000);
+    const headers = { ...extras.headers };
+    const accessToken = this.#tokenFile.get();
+    if (accessToken) headers.Authorization = `Bearer ${accessToken}`;
     try {
-      return await this.#exchange<Body>(url, { method, signal }, body);
+      return await this.#exchange<Body>(url, { method, signal, headers }, body);
     } catch (error) {
       console.error(`${method} ${url.href}: ${signal.aborted ? "timed out" : String(error)}`);
       if (this.#current === used) this.#current = (used + 1) % this.#endpoints.length;
@@ -87,9 +142,8 @@ class Cluster {
   // fetch() has no option for a private CA.
   async #exchange<Body>(url: URL, init: http.RequestOptions, body?: object): Promise<Reply<Body>> {
     const transport = url.protocol === "https:" ? https : http;
-    const headers = this.#accessToken ? { Authorization: `Bearer ${this.#accessToken}` } : {};
     const response = await new Promise<http.IncomingMessage>((resolve, reject) => {
-      const request = transport.request(url, { ...init, headers, ca: this.#ca }, resolve);
+      const request = transport.request(url, { ...init, ca: this.#caFile.get() }, resolve);
       request.on("error", reject);
       request.end(JSON.stringify(body));
     });
@@ -137,8 +191,11 @@ class Attempt {
   readonly #nodeId = randomId();
   readonly #nodePath = `/api/nodes/${this.#nodeId}`;
   #ttlMs = TTL_MS;
-  #deadlineMs = nowMs() + TTL_MS;
+  #renewedMs = nowMs(); // when the last successful renewal was sent
+  #deadlineMs = this.#renewedMs + TTL_MS;
   #token?: number;
+  #isDismissed = false; // the name was moved, paused or removed
+  #outcome = outcome("stopped", "", 0); // if no work begins
 
   async run(): Promise<void> {
     try {
@@ -156,9 +213,14 @@ class Attempt {
     return this.#deadlineMs - nowMs();
   }
 
-  // Leaves time for the last step of the work. Once false, it stays false.
+  // Once false, it stays false.
   #isActive(): boolean {
-    return !isStopping && this.#remainingMs() > this.#ttlMs / 4;
+    return !isStopping && !this.#isDismissed && !this.#hasLapsed();
+  }
+
+  // Leaves time for the last step of the work.
+  #hasLapsed(): boolean {
+    return this.#remainingMs() <= this.#ttlMs / 4;
   }
 
   #giveUp(): void {
@@ -172,8 +234,9 @@ class Attempt {
       "callsign.host": holderHost(),
       "callsign.pid": String(process.pid),
     };
+    const body = { ttl_ms: TTL_MS, attributes };
     while (this.#isActive()) {
-      const reply = await cluster.send("PUT", this.#nodePath, { ttl_ms: TTL_MS, attributes });
+      const reply = await cluster.send("PUT", this.#nodePath, { body });
       if (reply.kind === "ok") return;
     }
   }
@@ -197,9 +260,10 @@ class Attempt {
       rebuildGuard.onHeartbeat(reply.revision);
       if (this.#token === undefined || this.#token === reply.body.locks?.tokens) {
         this.#ttlMs = Math.min(this.#ttlMs, reply.body.ttl_ms);
+        this.#renewedMs = sentMs;
         this.#deadlineMs = sentMs + this.#ttlMs;
       } else if (hadWon) {
-        this.#giveUp(); // the name was moved, paused or removed
+        this.#isDismissed = true;
       }
       return;
     }
@@ -209,8 +273,9 @@ class Attempt {
   async #acquire(): Promise<number | undefined> {
     const path = `/api/locks?wait=${WAIT_S}&env_id=${ENV_ID}`;
     const body = { node_id: this.#nodeId, acquire: [{ name, process_id: randomId() }] };
+    const extras = { body, waitS: WAIT_S };
     while (this.#isActive()) {
-      const reply = await cluster.send<{ acquire: [Ticket] }>("POST", path, body, WAIT_S);
+      const reply = await cluster.send<{ acquire: [Ticket] }>("POST", path, extras);
       if (reply.kind !== "ok") continue;
 
       const [ticket] = reply.body.acquire;
@@ -238,8 +303,32 @@ class Attempt {
 
   async #work(token: number): Promise<void> {
     while (this.#isActive() && !this.#mayBegin()) await sleep(RETRY_MS);
-    while (this.#isActive()) await doOneStep(name, token);
+    if (!this.#isActive()) return;
+
+    const beganMs = nowMs();
+    try {
+      while (this.#isActive()) await doOneStep(name, token);
+      this.#outcome = this.#outcomeOfStop(beganMs);
+    } catch (error) {
+      // Report only the type, because the message may contain secrets.
+      const type = error instanceof Error ? error.constructor.name : typeof error;
+      this.#outcome = outcome("failed", type, this.#workedMs(beganMs));
+      throw error;
+    }
     console.error(`giving up ${name}`);
+  }
+
+  #outcomeOfStop(beganMs: number): Record<string, string> {
+    if (this.#hasLapsed() && !this.#isDismissed) {
+      return outcome("failed", "lease not renewed", this.#workedMs(beganMs));
+    }
+    return outcome("stopped", "", this.#workedMs(beganMs));
+  }
+
+  // After a lapse, the process may have been suspended since its last renewal.
+  #workedMs(beganMs: number): number {
+    const endedMs = this.#hasLapsed() ? this.#renewedMs : nowMs();
+    return Math.max(0, endedMs - beganMs);
   }
 
   // Step 4. If it fails, the lease expires by itself.
@@ -247,7 +336,7 @@ class Attempt {
     this.#giveUp();
     const untilMs = nowMs() + TTL_MS / 2;
     while (nowMs() < untilMs) {
-      const reply = await cluster.send("DELETE", this.#nodePath);
+      const reply = await cluster.send("DELETE", this.#nodePath, { headers: this.#outcome });
       if (reply.kind !== "failed") return;
     }
   }
