@@ -167,13 +167,6 @@ def test_voters_count_from_their_promotion_until_their_removal(tmp_path):
         expect(stranger, 0, 0)
 
 
-MONITORING = (clusters.TOP / "docs/operations/monitoring.md").read_text(encoding="utf-8")
-
-
-def section(title):
-    return re.search(rf"^## {title}\n(.*?)(?=^## |\Z)", MONITORING, re.M | re.S)[1]
-
-
 def test_the_documents_list_the_metrics_as_they_are(shared):
     with shared[1].api() as a:
         page = a.request("GET", "/metrics").body.decode()
@@ -184,7 +177,7 @@ def test_the_documents_list_the_metrics_as_they_are(shared):
 
 
 def test_the_documents_list_the_events_of_the_log():
-    """docs/operations/monitoring.md has each event name that the sources pass to log_event()."""
+    """The page has each event name that the sources pass to log_event()."""
     told = set()
     called = re.compile(r"\blog_event\(([^\"]*\"[a-z_]+\"[^\"]*(?:\"[a-z_]+\",)?)")
     folders = "base", "src", "http", "web"
@@ -193,13 +186,15 @@ def test_the_documents_list_the_events_of_the_log():
         told.update(re.findall(r"\"([a-z_]+)\"", " ".join(called.findall(text))))
         told.update(re.findall(r"\bcomplain\(\w+, \"([a-z_]+)\"", text))
         told.update(re.findall(r"\[CATCHUP_\w+\] = \{\"\w+\", \"([a-z_]+)\"", text))
+    page = (clusters.TOP / "docs/operations/log-events.md").read_text(encoding="utf-8")
     listed = set(re.findall(r"`([a-z_]+)`", " ".join(
-        line.split("|")[1] for line in section("The log").splitlines() if line.startswith("|"))))
+        line.split("|")[1] for line in page.splitlines() if line.startswith("|"))))
     assert len(told) > 30
     assert told == listed
 
 
 ALERTS = (clusters.TOP / "docs/operations/alerts.md").read_text(encoding="utf-8")
+MONITORING = (clusters.TOP / "docs/operations/monitoring.md").read_text(encoding="utf-8")
 RULES = DEPLOY / "prometheus/callsign.rules.yaml"
 
 

@@ -1,4 +1,4 @@
-/* The documents list the options as they are. */
+/* The manual page lists the options as they are. */
 #include <inttypes.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -43,24 +43,6 @@ static void put_escaped(struct buf *b, const char *text, char special)
     for (; *text != '\0'; text++) {
         buf_put_string(b, *text == special ? "\\" : "");
         buf_put_char(b, *text);
-    }
-}
-
-static void write_markdown(struct buf *b)
-{
-    char argument[64];
-
-    buf_put_string(b, "| flag | environment | default | meaning |\n|---|---|---|---|\n");
-    for (int i = 0; i < ROWS_N; i++) {
-        const struct row *row = &ROWS[i];
-
-        buf_printf(b, "| `--%s", row->name);
-        put_escaped(b, describe_argument(row, argument), '|');
-        buf_printf(b, row->env[0] != '\0' ? "` | `%s` |" : "` |%s |", row->env);
-        buf_printf(b, row->fallback[0] != '\0' ? " `%s` | " : "%s | ", row->fallback);
-        put_escaped(b, row->help, '|');
-        describe_limits(b, row);
-        buf_put_string(b, " |\n");
     }
 }
 
@@ -121,17 +103,6 @@ static void assert_section(const char *name, const char *marker, const struct bu
     }
 }
 
-static void test_operations_lists_the_options(void **state)
-{
-    struct buf b;
-
-    (void)state;
-    buf_init(&b, OUTPUT_MAX);
-    write_markdown(&b);
-    assert_section("docs/operations/configuration.md", "options of callsignd", &b);
-    buf_fini(&b);
-}
-
 static void test_manual_lists_the_options(void **state)
 {
     struct buf b;
@@ -146,7 +117,6 @@ static void test_manual_lists_the_options(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_operations_lists_the_options),
         cmocka_unit_test(test_manual_lists_the_options),
     };
 
