@@ -3,10 +3,12 @@ package callsign_test
 import (
 	"bufio"
 	"fmt"
+	"go/format"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -73,6 +75,63 @@ func TestExample(t *testing.T) {
 	revoke(t, box, second)
 	if expect("remove workers/%d") != second {
 		t.Fatal("the wrong worker was removed")
+	}
+}
+
+// buildFromReadme builds the program whose comment begins with this word.
+func buildFromReadme(t *testing.T, word string) string {
+	t.Helper()
+	_, rest, _ := strings.Cut(string(ok(os.ReadFile("README.md"))(t)), "```go\n// "+word)
+	rest, _, _ = strings.Cut(rest, "```")
+	source := "// " + word + rest
+	if string(ok(format.Source([]byte(source)))(t)) != source {
+		t.Error("gofmt would change the program in README.md")
+	}
+	path := filepath.Join(t.TempDir(), "main.go")
+	result(nil, os.WriteFile(path, []byte(source), 0o600))(t, "ok")
+	return build(t, path)
+}
+
+func TestCounterOfTheReadmeRepeatsNoStep(t *testing.T) {
+	t.Parallel()
+	counter, box := buildFromReadme(t, "Counter"), callsigntest.Start(t, callsigntest.Replicas(1))
+	// Both instances append to one file, so it has their lines in the order of the steps.
+	path := filepath.Join(t.TempDir(), "output")
+	out := ok(os.OpenFile(path, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600))(t)
+	defer out.Close()
+	start := func() *exec.Cmd {
+		cmd := exec.Command(counter)
+		cmd.Env, cmd.Stdout = box.Environ(), out
+		result(nil, cmd.Start())(t, "ok")
+		t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
+		return cmd
+	}
+	steps := func() []string { return strings.Fields(string(ok(os.ReadFile(path))(t))) }
+	awaitSteps := func() {
+		t.Helper()
+		wanted := len(steps()) + 2
+		eventually(t, "an instance counts", func() bool { return len(steps()) >= wanted })
+	}
+
+	start()
+	awaitSteps()
+	second := start()
+	eventually(t, "the second instance waits", func() bool {
+		return strings.Contains(command(t, box, "ps", "--json"), `"standby_count":1`)
+	})
+	command(t, box, "move", "counter")
+	awaitSteps()
+	result(nil, second.Process.Signal(syscall.SIGTERM))(t, "ok")
+	result(nil, second.Wait())(t, "ok")
+	awaitSteps()
+	command(t, box, "pause", "counter")
+	command(t, box, "resume", "counter")
+	awaitSteps()
+
+	for i, step := range steps() {
+		if step != strconv.Itoa(i+1) {
+			t.Fatal("a step is repeated or missing:", steps())
+		}
 	}
 }
 

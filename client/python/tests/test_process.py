@@ -1,6 +1,7 @@
 """Forks, signals, threads, and the programs."""
 
 import gc
+import re
 import signal
 import subprocess
 import sys
@@ -8,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
-from support import DRIVER, LIMIT, holder, run_python, spawn, until
+from support import DRIVER, LIMIT, command, holder, run_python, spawn, until
 
 from callsign import Closed, OutcomeUnknown, Unavailable
 
@@ -94,6 +95,25 @@ def test_example_and_ctrl_c(sandbox, own_client):
 def test_example_is_short_and_in_the_readme():
     assert len(EXAMPLE.read_text().splitlines()) <= 25
     assert EXAMPLE.read_text() in EXAMPLE.with_name("README.md").read_text()
+
+
+@pytest.mark.callsign_sandbox(replicas=1)
+def test_counter_of_the_readme_continues_after_a_move(sandbox, own_client):
+    readme = EXAMPLE.with_name("README.md").read_text()
+    program = re.search(r'```python\n("""Counts .*?)```', readme, re.S)[1]
+
+    def run_command(*words):
+        return subprocess.check_output(command(*words, "--timeout", LIMIT), text=True)
+
+    with spawn(sys.executable, "-c", program) as first:
+        assert first.stdout.readline() == "1\n"
+        with spawn(sys.executable, "-c", program) as second:
+            until(lambda: '"standby_count":1' in run_command("ps", "--json"))
+            run_command("move", "counter")
+            first.terminate()
+            steps = [1, *map(int, first.stdout), int(second.stdout.readline())]
+    assert steps == list(range(1, len(steps) + 1))
+    assert int(own_client.get_value("count").data) >= steps[-2]
 
 
 @pytest.mark.callsign_sandbox(replicas=1)
