@@ -117,12 +117,12 @@ def test_ten_lines(installed, shared, folder):
 
 def documented_programs():
     page = (clusters.TOP / "docs/libcallsign.3").read_text().split(".SH EXAMPLE\n.nf\n")[1]
-    tutorial = (clusters.TOP / "docs/tutorial.md").read_text()
+    readme = (clusters.TOP / "client/c/README.md").read_text()
     return page.split(".fi\n")[0].replace("\\e", "\\"), re.findall(
-        "^```c\n(.*?)^```$", tutorial, re.M | re.S)[0]
+        "^```c\n(.*?)^```$", readme, re.M | re.S)[0]
 
 
-@pytest.mark.parametrize("text", documented_programs(), ids=("page", "tutorial"))
+@pytest.mark.parametrize("text", documented_programs(), ids=("page", "readme"))
 def test_a_documented_program_without_one_line(installed, folder, text):
     """Without one of its lines, the program does not compile or reports an error. It never crashes;
     here it has a wrong endpoint."""

@@ -1,8 +1,7 @@
 """The commands of docs/tutorial.md work on three real replicas, and print what the page shows.
 
-`sh` blocks must succeed. `console` blocks show commands with their output on a terminal. `text`
-blocks show what the watcher in the second terminal prints next. The output of a command that starts
-or kills a candidate is what the candidates print next.
+`sh` blocks must succeed. `bash` and `python` blocks are the files of the service. `console` blocks
+show commands with their output on a terminal, and with the lines that the hosts print meanwhile.
 
 The quick start of the README is run too. It shows output in comments that begin with `#>`.
 """
@@ -18,17 +17,20 @@ import pytest
 
 import api
 import cluster as clusters
-from test_library import is_sanitized
 
 PAGE = (clusters.TOP / "docs/tutorial.md").read_text(encoding="utf-8")
 BLOCK = re.compile(r"^```(\w+)\n(.*?)^```$", re.M | re.S)
 COMMAND = re.compile(r"^\$ ([^\n]*)\n(.*?)(?=^\$ |\Z)", re.M | re.S)
 CONTROL = re.compile(r"\x1b\[[0-9;]*m|\r")
-CANDIDATE = re.compile(r"(.*) & (\w)=\$!")
+CANDIDATE = re.compile(r"CALLSIGN_HOLDER_HOST=(\S+) (.*) & (\w)=\$!")
+ANNOUNCEMENT = re.compile(r"^\S+ works: .*\n", re.M)
 SHOWN = re.compile(r"^#> (.*\n)", re.M)
 KILLED_JOB = re.compile(r"^bash: line \d+: +\d+ Killed .*\n", re.M)
 # The pages leave these lines out. They have durations, and a killed candidate may not print them.
-RUN_LOG = re.compile(r"callsign: (got the lock|the command (succeeded|stopped) after) .*\n")
+RUN_LOG = re.compile(r"callsign: (got the lock|the command (succeeded|stopped) after"
+                     r"|the name was (moved,|lost:)) .*\n")
+TIME = re.compile(r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d|\b\d+(\.\d)?s\b")
+HOLDER_PID = re.compile(r"(?<=host-\w) +\d+ ")
 NEEDS_CURL = pytest.mark.skipif(shutil.which("curl") is None, reason="curl is not installed")
 # The real ./quickstart compiles, and uses fixed ports. This one leaves the same revision.
 QUICKSTART = """#!/bin/sh -e
@@ -83,8 +85,6 @@ class Reader:
         self.directory = directory
         self.http = three_free_ports()
         self.exports = ""
-        self.watcher = None
-        self.watched = ""  # what the page has shown of the watcher's output
         self.candidates = []
         self.announced = ""  # what the page has shown of the candidates' output
         (directory / "build").mkdir()
@@ -100,12 +100,10 @@ class Reader:
 
     def follow(self, language, block):
         block = self.with_own_ports(block)
-        if language == "c":
-            (self.directory / "lookup.c").write_text(block)
+        if language == "bash":
+            (self.directory / "billing.sh").write_text(block)
         elif language == "python":
-            (self.directory / "candidate.py").write_text(block)
-        elif language == "text":
-            self.expect_events(block)
+            (self.directory / "billing.py").write_text(block)
         elif language == "sh":
             for line in block.splitlines():
                 self.type(line)
@@ -128,11 +126,10 @@ class Reader:
             assert line.split()[-1] in (clusters.TOP / "tools/dependencies").read_text().split()
         elif line.startswith("python3 -m venv "):
             self.link_python_environment(line.split()[3])
-        elif line.startswith("make "):  # tests do not build the project
-            assert (clusters.BUILD / line.split()[-1]).exists()
+        elif line == "wait":
+            for candidate in self.candidates:
+                candidate.process.wait(clusters.LONG_WAIT_S)
         else:
-            if line.startswith("cc "):
-                line += " -Wall -Werror" + " -fsanitize=address,undefined" * is_sanitized()
             status, printed = self.run(line)
             assert status == 0, f"{line}: {printed}"
 
@@ -144,32 +141,35 @@ class Reader:
 
     def compare(self, line, shown):
         candidate = CANDIDATE.fullmatch(line)
-        if line.startswith("callsign watch "):
-            self.watcher = Terminal(f"{self.exports}exec {line}", self.directory)
-            self.expect_events(shown)
-        elif candidate:
+        own_output = without_times(ANNOUNCEMENT.sub("", shown))
+        if candidate:
             self.start_candidate(*candidate.groups())
-            self.expect_announcements(shown)
-        elif line.startswith(("export ", "kill ")):
+        elif line.startswith("kill "):
             self.type(line)
-            self.expect_announcements(shown)
+        elif line == "callsign ps":  # a former holder needs a moment to wait again
+            clusters.eventually(f"ps prints {shown}",
+                                lambda: without_times(self.run(line)[1]) == own_output)
         else:
-            assert self.run(line)[1] == shown, line
+            assert without_times(self.run(line)[1]) == own_output, line
+        self.expect_announcements("".join(ANNOUNCEMENT.findall(shown)))
 
-    def start_candidate(self, line, variable):
+    def start_candidate(self, host, line, variable):
         """Returns when the candidate holds the name or waits for it."""
-        before = self.count_tickets()
-        self.candidates.append(Terminal(f"{self.exports}exec {line}", self.directory))
+        line = f"{self.exports}CALLSIGN_HOLDER_HOST={host} exec {line}"
+        self.candidates.append(Terminal(line, self.directory))
         self.exports += f"{variable}={self.candidates[-1].process.pid}\n"
-        clusters.eventually("the candidate has a ticket", lambda: self.count_tickets() > before,
+        clusters.eventually(f"{host} holds or waits", lambda: host in self.present_hosts(),
                             clusters.LONG_WAIT_S)
 
-    def count_tickets(self):
-        with api.Api(self.http) as replica:
-            return len(replica.request("GET", "/api/locks?name=scheduler").json()["locks"])
+    def present_hosts(self):
+        """Returns the columns of the holder and of the standbys."""
+        _, columns = self.run("callsign ps | cut -f 4,6")
+        return columns
 
     def announcements(self):
-        return "".join(candidate.text() for candidate in self.candidates)
+        """Returns the lines of all candidates, in the order of their runs."""
+        lines = "".join(candidate.text() for candidate in self.candidates).splitlines(keepends=True)
+        return "".join(sorted(lines, key=lambda line: line.partition(" works: ")[2]))
 
     def expect_announcements(self, shown):
         self.announced += shown
@@ -178,27 +178,16 @@ class Reader:
                             clusters.LONG_WAIT_S)
         assert self.announcements() == self.announced
 
-    def events(self):
-        return re.sub(r"^bookmark.*\n?", "", self.watcher.text(), flags=re.M)
-
-    def expect_events(self, shown):
-        self.watched += shown
-        clusters.eventually(f"the watcher prints {shown}",
-                            lambda: self.events().count("\n") >= self.watched.count("\n"),
-                            clusters.LONG_WAIT_S)
-        assert self.events() == self.watched
-
     def close(self):
         for candidate in self.candidates:
             candidate.close()
-        if self.watcher is not None:
-            self.watcher.close()
         self.run("./quickstart stop")
 
 
 def without_times(output):
     """Returns the words of each line, because the width of a column depends on its times."""
-    return [re.sub(r"\b\d+s\b", "Ns", line).split() for line in output.splitlines()]
+    output = HOLDER_PID.sub(" PID ", TIME.sub("TIME", output))
+    return [line.split() for line in output.splitlines()]
 
 
 @NEEDS_CURL
@@ -229,7 +218,7 @@ def test_the_example_of_locks_continues_after_a_loss(folder, cluster):
     reader.link_python_environment("venv")
     reader.follow(*BLOCK.findall((clusters.TOP / "docs/locks.md").read_text(encoding="utf-8"))[0])
     endpoints = f"CALLSIGN_ENDPOINTS={api.HOST}:{cluster[1].http_port}"
-    program = Terminal(f"{endpoints} exec venv/bin/python candidate.py", folder)
+    program = Terminal(f"{endpoints} exec venv/bin/python billing.py", folder)
     try:
         clusters.eventually("it counts", lambda: has_counted_beyond(1), clusters.LONG_WAIT_S)
         assert cluster[1].ask("DELETE", "/api/registry/shard/7").status == 200
@@ -242,12 +231,10 @@ def test_the_example_of_locks_continues_after_a_loss(folder, cluster):
 @NEEDS_CURL
 def test_the_commands_of_the_page(folder):
     blocks = BLOCK.findall(PAGE)
-    assert {language for language, _ in blocks} == {"sh", "console", "text", "c", "python"}
+    assert {language for language, _ in blocks} == {"sh", "bash", "console", "python"}
     reader = Reader(folder)
     try:
         for language, block in blocks:
-            if block == "./quickstart stop\n":
-                assert reader.watcher.process.poll() is None, "the watcher has exited"
             reader.follow(language, block)
     finally:
         reader.close()

@@ -1,5 +1,5 @@
 """The commands of docs/install.md lead from the sources, and from the packages, to a running
-replica and to the C program of the tutorial."""
+replica and to the first program of the C client."""
 
 import re
 
@@ -45,7 +45,7 @@ class Newcomer:
 
     def take_first_steps(self):
         commands, build = blocks("Check the installation")
-        program = blocks("Look up a name from C", "tutorial.md")[0]
+        program = blocks("Look up a name", "../client/c/README.md")[0]
         self.type(commands)
         (self.root.path / "root/lookup.c").write_text(program.replace("8101", self.port))
         assert self.type(build).endswith("\nprocess 43 of node 4\n")
