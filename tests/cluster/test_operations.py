@@ -334,12 +334,43 @@ def rotate_ca_with_services() -> str:
     return page["Rotate the CA"].replace("ca update\n", f"ca update\n{copies}")
 
 
+# The page shows `ps` and `history` on a terminal, after the holder's first health check.
+ON_TERMINAL = """
+on_terminal() {
+    while callsign ps --timeout 30 --json | grep -q '"phase":"starting"'; do sleep 0.1; done
+    NO_COLOR=1 script --quiet --return --command "$*" /dev/null </dev/null | tr -d '\\r'
+}
+"""
+
+
+def with_terminal(commands: str) -> str:
+    return re.sub(r"^callsign (ps|history)\b", r"on_terminal \g<0>", commands, flags=re.M)
+
+
+def pattern_of(shown: str) -> str:
+    """Matches the output that a page shows, with any times and process ids."""
+    words = []
+    for word in re.findall(r"\d+[sm]\b|\d+\.\d+m?s\b|host-\d+|\d+| +|.", shown, re.S):
+        if re.fullmatch(r"[\d.]+(m?s|m)", word):
+            words.append(r"[\d.]+ ?(m?s|m)(\d+s)?")
+        elif word.isdigit() and len(word) > 1:
+            words.append(r"\d+")
+        elif word[0] == " ":
+            words.append(" +")
+        else:
+            words.append(re.escape(word))
+    return "".join(words)
+
+
 def test_the_production_page_from_top_to_bottom(folder: pathlib.Path) -> None:
     page = operations.commands(PAGES)
+    page.update({heading: with_terminal(page[heading]) for heading in PRODUCTION})
     restore = page["After the loss of all hosts"].replace("restore credentials.backup",
                                                           "restore callsign-backup")
     operations.run(machines_in(folder), [
         INSTALL_MAILER,
+        ON_TERMINAL,
+        "rm deploy\n",  # the page needs nothing from the source tree
         f"exec 3>&1 >'{folder}/output'\n",
         *(page[heading] for heading in PRODUCTION if heading not in (HANG, PAUSE)),
         mailer_ran_on(11, 12),
@@ -361,12 +392,11 @@ def test_the_production_page_from_top_to_bottom(folder: pathlib.Path) -> None:
         "env $(cat shop.env) callsign get shop/cart\n",
     ])
 
-    # The page shows the real results, except for ids, revisions and process ids.
+    # The page shows the real results.
     text = operations.PRODUCTION_PAGE.read_text(encoding="utf-8")
     output = (folder / "output").read_text(encoding="utf-8")
     for shown in re.findall(r"```text\n(.*?)```", text, re.S):
-        pattern = re.sub(r"(?<![- ])\b\d+", r"\\d+", re.escape(shown))
-        found = re.search(pattern, output)
+        found = re.search(pattern_of(shown), output)
         assert found, f"{shown}is not in:\n{output}"
         output = output[found.end():]
 
@@ -408,6 +438,7 @@ def test_programs_keep_working(folder: pathlib.Path) -> None:
     page["Bootstrap the other replicas"] = "".join(others)
     for heading in CONNECT, SERVICE:  # the old release lacks these bindings
         page[heading] = re.sub(r"env=\d own-leases[^>]*", "", page[heading])
+    page[SERVICE] = re.sub(r"callsign (health|ps).*\n", "", page[SERVICE])  # and singletons
     page["Restart the new replicas"] = page["Rolling restart"].replace("1 2 3", "6 7 8")
     page["Rotate the CA"] = rotate_ca_with_services()
     page[MOVE] = page[MOVE].replace("sleep", f"{point_name(1, 2, 3)}programs rivals\nsleep")
