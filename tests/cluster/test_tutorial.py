@@ -103,7 +103,7 @@ class Reader:
         if language == "bash":
             (self.directory / "billing.sh").write_text(block)
         elif language == "python":
-            (self.directory / "billing.py").write_text(block)
+            (self.directory / "candidate.py").write_text(block)
         elif language == "sh":
             for line in block.splitlines():
                 self.type(line)
@@ -218,7 +218,7 @@ def test_the_example_of_locks_continues_after_a_loss(folder, cluster):
     reader.link_python_environment("venv")
     reader.follow(*BLOCK.findall((clusters.TOP / "docs/locks.md").read_text(encoding="utf-8"))[0])
     endpoints = f"CALLSIGN_ENDPOINTS={api.HOST}:{cluster[1].http_port}"
-    program = Terminal(f"{endpoints} exec venv/bin/python billing.py", folder)
+    program = Terminal(f"{endpoints} exec venv/bin/python candidate.py", folder)
     try:
         clusters.eventually("it counts", lambda: has_counted_beyond(1), clusters.LONG_WAIT_S)
         assert cluster[1].ask("DELETE", "/api/registry/shard/7").status == 200
