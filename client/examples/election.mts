@@ -350,3 +350,4 @@ for (const signal of ["SIGINT", "SIGTERM"]) {
 while (!isStopping) {
   await new Attempt().run();
 }
+process.exit(); // Node.js would wait for all lookups that a silent name server has left unfinished

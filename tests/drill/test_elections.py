@@ -328,6 +328,17 @@ def test_java_stops_in_time_while_a_lookup_hangs(single, folder, candidates, com
     candidates.wait_for_token_above(token)
 
 
+@pytest.mark.parametrize("command", [COMMANDS["typescript"]], ids=["typescript"])
+def test_typescript_exits_while_a_lookup_hangs(folder, candidates, command):
+    silent = folder / "silent.cjs"
+    silent.write_text('require("node:dns").lookup = () => setInterval(() => {}, 1000);\n')
+    candidates.command = [command[0], "--require", silent, command[1]]
+    candidates.start(environment(folder) | {"CALLSIGN_ENDPOINTS": "replica.test:8101"})
+    candidates.wait_for_text("timed out")
+    candidates.processes[0].terminate()
+    assert candidates.processes[0].wait(LONG_WAIT_S) == 0
+
+
 def test_it_waits_for_one_ttl_in_a_rebuilt_cluster(folder, candidates):
     with Sandbox(folder, "--replicas", "1") as sandbox:
         for number in range(20):
