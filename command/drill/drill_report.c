@@ -268,9 +268,10 @@ static void print_tail(const struct drill *d, unsigned instance)
     }
 }
 
-/* Prints the command that plays the scenes from `first` up to the one that failed. A shell must
- * get the user's own words back, so the text has them without escapes. */
-static void print_command(const struct drill *d, const char *before, unsigned first)
+/* Prints the command that plays the scenes up to the one that failed, which may need the state that
+ * the earlier ones have left. A shell must get the user's own words back, so the text has them
+ * without escapes. */
+static void print_command(const struct drill *d, const char *before)
 {
     static const char plain[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
                                 "0123456789+,-./:=@_";
@@ -278,8 +279,8 @@ static void print_command(const struct drill *d, const char *before, unsigned fi
 
     text_init(&t, STRING_BYTES_MAX);
     text_put_string(&t, "callsign sandbox drill --scenes ");
-    for (unsigned i = first; i <= d->scene; i++) {
-        text_put_string(&t, comma_before(i - first));
+    for (unsigned i = 0; i <= d->scene; i++) {
+        text_put_string(&t, comma_before(i));
         text_put_string(&t, d->o.scenes[i]->name);
     }
     for (int i = 1; d->o.words[i] != NULL; i++) {
@@ -321,7 +322,7 @@ static void print_json(const struct drill *d)
     if (d->verdict == DRILL_FAILED) {
         print_string(d, ",\"rule\":", rules[d->finding.rule].name);
         print_string(d, ",\"cause\":", rules[d->finding.rule].cause);
-        print_command(d, ",\"repeat\":", d->scene);
+        print_command(d, ",\"repeat\":");
         (void)fputs(",\"proof\":[", stdout);
         print_proof(d);
         (void)putchar(']');
@@ -368,10 +369,7 @@ static void print_failure(const struct drill *d)
         print_string(d, "The lock, unless you give --lock: ", d->lock->name);
     }
     print_string(d, "Usual cause: ", rules[d->finding.rule].cause);
-    print_command(d, "Repeat the scene: ", d->scene);
-    if (d->scene > 0) {
-        print_command(d, "With those before it: ", 0);
-    }
+    print_command(d, "Repeat the scene: ");
 }
 
 static void print_pass(const struct drill *d)

@@ -44,6 +44,15 @@ def test_a_failure_has_lanes_proof_cause_and_a_command_that_repeats_it(folder):
     assert drill(folder, *command[3:])["rule"] == "position"
 
 
+def test_the_command_that_repeats_a_failure_has_the_earlier_scenes(folder):
+    fails_in_second_term = f'mkdir "$CALLSIGN_SANDBOX/$CALLSIGN_INSTANCE" || exit 3; {WORK}'
+    command = ["callsign", "run", "job", "--", "sh", "-c", fails_in_second_term]
+    report = drill(folder, "--scenes", "stop,stop,remove", "--", *command)
+    words = shlex.split(report["repeat"])
+    assert words[3:5] == ["--scenes", "stop,stop"]
+    assert drill(folder, *words[3:])["rule"] == report["rule"] == "exit"
+
+
 def test_an_exit_is_allowed_only_with_restart(folder):
     words = ["--scenes", "remove", "--env", 7, "--",
              "callsign", "run", "job", "--env", 7, "--", "sleep", 1000]
