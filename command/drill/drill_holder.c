@@ -81,6 +81,54 @@ static enum callsign_result look_up(struct drill *d, struct drill_name *name,
     return answer.result;
 }
 
+/* Returns the instance that has last renewed the lease of the node, or DRILL_ANY. */
+static unsigned find_renewer(const struct drill *d, uint64_t node_id)
+{
+    struct proxy_renewal renewal;
+
+    if (!proxy_find_renewal(d->s->proxy, node_id, &renewal)) {
+        return DRILL_ANY;
+    }
+    if (renewal.group < SANDBOX_GROUP_INSTANCES) {
+        return DRILL_ANY;
+    }
+    return renewal.group - SANDBOX_GROUP_INSTANCES;
+}
+
+static bool is_healthy(const struct drill *d, unsigned instance)
+{
+    const struct drill_instance *in = &d->instances[instance];
+
+    if (!in->is_wanted || !in->warden.runs || in->is_frozen) {
+        return false;
+    }
+    return drill_group(d, instance).fault == PROXY_HEALTHY;
+}
+
+static bool is_lock_entry(const struct drill *d, const struct callsign_entry *entry)
+{
+    if (d->lock == NULL || entry->env_id != d->o.env_id) {
+        return false;
+    }
+    return strcmp(entry->name, d->lock->name) == 0;
+}
+
+/* A program may have its own way to detect a failed holder, and may remove the name of that. */
+void drill_check_removals(struct drill *d, unsigned instance)
+{
+    const unsigned other = 1 - instance;
+    struct callsign_entry removed;
+
+    while (proxy_take_removal(d->s->proxy, SANDBOX_GROUP_INSTANCES + instance, &removed)) {
+        const bool was_of_other = find_renewer(d, removed.node_id) == other;
+
+        if (is_lock_entry(d, &removed) && was_of_other && is_healthy(d, other)) {
+            drill_fail(d, JUDGE_REMOVAL, "%s removed the name while %s held it with token %" PRIu64,
+                       judge_instance_name(instance), judge_instance_name(other), removed.revision);
+        }
+    }
+}
+
 static void observe_lock(struct drill *d)
 {
     struct drill_entry now = {.instance = DRILL_ANY, .seen_ms = clock_now_ms()};

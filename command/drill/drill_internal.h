@@ -174,6 +174,8 @@ struct proxy_group drill_group(const struct drill *d, unsigned instance);
 struct drill_name *drill_enter_name(struct drill *d, const char *name);
 /* Looks the lock up, and some of the names in new lines. */
 void drill_observe(struct drill *d);
+/* Fails if the instance has removed the lock from the other one since the last call. */
+void drill_check_removals(struct drill *d, unsigned instance);
 /* Waits until an instance holds a lock, and sets d->lock. Returns false if none does. */
 bool drill_find_lock(struct drill *d);
 /* Waits for a holder that works, and sets d->holder. It must be `instance`, unless that is

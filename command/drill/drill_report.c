@@ -37,6 +37,9 @@ static const struct {
                             "CALLSIGN_INSTANCE."},
     [JUDGE_STOP] = {"stop", "No handler for SIGTERM stops the work and releases the lock, or a "
                             "wrapper such as a shell does not pass the signal on."},
+    [JUDGE_REMOVAL] = {"removal", "A former holder cleans up by removing the name without a "
+                                  "condition. Release the lock instead, or make the removal "
+                                  "depend on the holder's own token."},
 };
 
 /* --- Recording ---------------------------------------------------------------------- */

@@ -79,10 +79,28 @@ bool drill_was_starved(const struct drill *d)
     return d->starved_ms > (clock_now_ms() - d->expected_ms) / 4;
 }
 
+static bool depends_on_time(enum judge_rule rule)
+{
+    switch (rule) {
+    case JUDGE_NO_RULE:
+    case JUDGE_OVERLAP:
+    case JUDGE_POSITION:
+    case JUDGE_EXIT:
+    case JUDGE_REMOVAL:
+        return false;
+    case JUDGE_ZOMBIE:
+    case JUDGE_STALL:
+    case JUDGE_VIEW:
+    case JUDGE_STOP:
+        break;
+    }
+    return true;
+}
+
 /* Whether a correct program may have broken the rule, because it ran too slowly. */
 static bool is_excused(const struct drill *d, enum judge_rule rule)
 {
-    if (rule == JUDGE_OVERLAP || rule == JUDGE_POSITION || rule == JUDGE_EXIT) {
+    if (!depends_on_time(rule)) {
         return false;
     }
     if (drill_was_starved(d)) {
@@ -174,6 +192,7 @@ static void run_round(struct drill *d)
     }
     for (unsigned i = 0; i < DRILL_INSTANCES; i++) {
         drill_follow(d, i);
+        drill_check_removals(d, i);
     }
     drill_take_findings(d);
 }

@@ -3,7 +3,7 @@
  *
  * A term consists of the lines with one name and token. Lines are read in rounds, and those of
  * neighbouring rounds may have been written in either order. A line is late if it certainly follows
- * the first line of a higher token. docs/failover-testing.md states the rules.
+ * the first line of a higher token. docs/drill-rules.md states the rules.
  *
  * Invariants
  *   1. No rule depends on a duration.
@@ -40,6 +40,7 @@ enum judge_rule {
     JUDGE_VIEW,
     JUDGE_EXIT,
     JUDGE_STOP,
+    JUDGE_REMOVAL,
 };
 
 struct judge_line {

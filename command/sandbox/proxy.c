@@ -646,6 +646,16 @@ bool proxy_find_renewal(struct proxy *p, uint64_t node_id, struct proxy_renewal 
     return true;
 }
 
+bool proxy_take_removal(struct proxy *p, unsigned group, struct callsign_entry *ret_entry)
+{
+    bool is_taken;
+
+    (void)pthread_mutex_lock(&p->lock);
+    is_taken = proxy_http_take_removal(&p->http, group, ret_entry);
+    (void)pthread_mutex_unlock(&p->lock);
+    return is_taken;
+}
+
 void proxy_stop(struct proxy *p)
 {
     struct list *link;

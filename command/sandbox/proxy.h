@@ -23,11 +23,14 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "client/callsign.h"
+
 enum {
     PROXY_ROUTES_MAX = 256,
     PROXY_FILES_SPARED = 64, /* descriptors that connections leave to the rest of the process */
     PROXY_QUEUE_MAX = 1 << 20,
     PROXY_GROUPS = 4,
+    PROXY_REMOVALS_MAX = 8, /* for each group */
 };
 
 /* A fault of all routes in a group. Only PROXY_CUT works with TLS. Requests for data are those for
@@ -96,5 +99,9 @@ struct proxy_group proxy_get_group(struct proxy *p, unsigned group);
 
 /* Returns false if there was no renewal, or if that of another node has displaced it. */
 bool proxy_find_renewal(struct proxy *p, uint64_t node_id, struct proxy_renewal *ret_renewal);
+
+/* Takes the oldest entry that the group has removed by a DELETE without a condition. Returns false
+ * if there is none. Entries beyond PROXY_REMOVALS_MAX are not recorded. */
+bool proxy_take_removal(struct proxy *p, unsigned group, struct callsign_entry *ret_entry);
 
 #endif

@@ -5,8 +5,12 @@
 
 #include "base/clock.h"
 #include "base/decimal.h"
+#include "client/c/json_doc.h"
 
-enum { LINE_BYTES = 128 }; /* the prefix of a line that is examined */
+enum {
+    LINE_BYTES = 128,  /* the prefix of a line that is examined */
+    HEAD_BYTES = 8192, /* the same for the line and the headers of a removal */
+};
 
 static void copy_first_line(const char *bytes, size_t n, char ret_line[LINE_BYTES])
 {
@@ -66,6 +70,53 @@ static bool is_for_data(const char *line)
         }
     }
     return false;
+}
+
+/* Whether the chunk is a whole request that removes a name, whichever process has it. */
+static bool is_unconditional_removal(const char *line, const char *bytes, size_t n)
+{
+    char head[HEAD_BYTES];
+    const size_t len = MIN(n, sizeof(head) - 1);
+
+    if (!begins_with(line, "DELETE /api/registry")) {
+        return false;
+    }
+    memcpy(head, bytes, len);
+    head[len] = '\0';
+    if (strstr(head, "\r\n\r\n") == NULL) {
+        return false;
+    }
+    return strstr(head, "node_id=") == NULL && strcasestr(head, "\nIf-Match:") == NULL;
+}
+
+static bool read_entry(const struct json_doc *doc, struct callsign_entry *entry)
+{
+    if (!json_doc_u64(doc, 0, "node_id", &entry->node_id)) {
+        return false;
+    }
+    if (!json_doc_u64(doc, 0, "env_id", &entry->env_id)) {
+        return false;
+    }
+    if (!json_doc_u64(doc, 0, "revision", &entry->revision)) {
+        return false;
+    }
+    return json_doc_string(doc, 0, "name", entry->name, sizeof(entry->name));
+}
+
+/* Records the removed entry, if this chunk of the response has the whole body. */
+static void record_removal(struct proxy_http_removals *removals, const char *bytes, size_t n)
+{
+    const char *body = memchr(bytes, '{', n);
+    struct callsign_entry entry = {.node_id = 0};
+    struct json_doc doc = {.count = 0};
+
+    if (body == NULL || removals->count == PROXY_REMOVALS_MAX) {
+        return;
+    }
+    if (json_doc_read(&doc, body, (size_t)(bytes + n - body)) && read_entry(&doc, &entry)) {
+        removals->entries[removals->count++] = entry;
+    }
+    json_doc_fini(&doc);
 }
 
 static void close_write(struct proxy_http_connection *c, bool is_lost)
@@ -139,6 +190,19 @@ void proxy_http_lose_response(struct proxy_http *h, uint64_t routes)
     h->is_armed = true;
 }
 
+bool proxy_http_take_removal(struct proxy_http *h, unsigned group, struct callsign_entry *ret_entry)
+{
+    struct proxy_http_removals *removals = &h->removals[group];
+
+    if (removals->count == 0) {
+        return false;
+    }
+    *ret_entry = removals->entries[0];
+    removals->count--;
+    memmove(removals->entries, removals->entries + 1, removals->count * sizeof(*ret_entry));
+    return true;
+}
+
 bool proxy_http_pass_request(struct proxy_http *h, struct proxy_http_connection *c,
                              const struct proxy_route *route, const char *bytes, size_t n)
 {
@@ -148,6 +212,7 @@ bool proxy_http_pass_request(struct proxy_http *h, struct proxy_http_connection 
     copy_first_line(bytes, n, line);
     if (find_path(line)[0] != '\0') {
         c->lag_ms = 0;
+        c->is_removing = is_unconditional_removal(line, bytes, n);
     }
     if (is_renewal(line, &node_id)) {
         if (route->has_muted_node && node_id == route->muted_node) {
@@ -177,6 +242,12 @@ bool proxy_http_pass_response(struct proxy_http *h, struct proxy_http_connection
     copy_first_line(bytes, n, line);
     if (begins_with(line, "HTTP/1.1 100")) {
         return true;
+    }
+    if (begins_with(line, "HTTP/1.1 ") && !begins_with(line, "HTTP/1.1 200")) {
+        c->is_removing = false;
+    }
+    if (c->is_removing) {
+        record_removal(&h->removals[c->group - h->groups], bytes, n);
     }
     c->began_in_cut = false;
     close_write(c, c->is_deaf || c->group->fault == PROXY_CUT || begins_with(line, "HTTP/1.1 5"));
