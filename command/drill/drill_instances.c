@@ -169,6 +169,18 @@ void drill_signal(struct drill *d, unsigned instance, int number)
     }
 }
 
+void drill_kill_first(struct drill *d, unsigned instance)
+{
+    if (d->verdict != DRILL_RUNNING) {
+        return;
+    }
+    d->instances[instance].is_wanted = false;
+    if (!warden_kill_first(&d->instances[instance].warden)) {
+        lose_control(d, instance);
+    }
+    drill_signal(d, instance, SIGCONT);
+}
+
 void drill_start(struct drill *d, unsigned instance)
 {
     const uint16_t *ports = d->s->routes[sandbox_party_of(d->s, instance)];

@@ -40,6 +40,9 @@ static const struct {
     [JUDGE_REMOVAL] = {"removal", "A former holder cleans up by removing the name without a "
                                   "condition. Release the lock instead, or make the removal "
                                   "depend on the holder's own token."},
+    [JUDGE_ORPHAN] = {"orphan", "A child process renews the lease, and does not exit when its "
+                                "parent dies. Renew the lease in the process that works, or let "
+                                "the child exit when a pipe from its parent is closed."},
 };
 
 /* --- Recording ---------------------------------------------------------------------- */
@@ -143,8 +146,8 @@ bool drill_has_judged_overlap(const struct drill *d)
 static void note_missing_lines(struct drill *d, const struct drill_name *lock)
 {
     if (judge_newest(&lock->judge) == NULL) {
-        drill_note_gap(d, "overlap, zombie, position, and whether a holder works: there were no "
-                          "\"work\" lines for the lock");
+        drill_note_gap(d, "overlap, zombie, position, orphan, and whether a holder works: there "
+                          "were no \"work\" lines for the lock");
     } else if (!lock->judge.has_positions) {
         drill_note_gap(d, "position: the \"work\" lines have none that rises");
     }

@@ -25,6 +25,12 @@ enum {
     LAG_SPARE_MS = 500, /* for the delayed response to arrive */
 };
 
+/* The death of the holder's first process. */
+struct drill_crash {
+    uint64_t at_ms;
+    uint64_t token; /* in the registry, which may differ from the printed one */
+};
+
 static unsigned other_than(unsigned instance)
 {
     return 1 - instance;
@@ -92,6 +98,26 @@ static bool has_tried_late(struct drill *d, const void *token)
         }
     }
     return false;
+}
+
+/* Whether the holder has done a step that cannot have been under way at `since_ms`. */
+static bool has_kept_working(struct drill *d, uint64_t since_ms)
+{
+    const struct judge_term *term = judge_find(&d->lock->judge, d->holder.token);
+
+    return term != NULL && term->last_work.at_ms > since_ms + STEP_MS;
+}
+
+/* Whether the processes that have outlived the holder's first one do not block the lock: they have
+ * exited, they have lost the lock, or they use it. */
+static bool are_orphans_harmless(struct drill *d, const void *data)
+{
+    const struct drill_crash *crash = data;
+
+    if (!d->instances[d->holder.instance].warden.has_processes) {
+        return true;
+    }
+    return d->entry.token != crash->token || has_kept_working(d, crash->at_ms);
 }
 
 /* A holder need not report itself. */
@@ -187,16 +213,77 @@ static void await_takeover(struct drill *d)
     drill_await_holder(d, other_than(d->holder.instance), d->holder.token + 1);
 }
 
-/* Kills the holder, heals the other instance, and waits until that works. */
+/* Kills what is left of the frozen holder, heals the other instance, and waits until that works. */
 static void hand_over_by_crash(struct drill *d)
 {
     const unsigned victim = d->holder.instance;
 
-    freeze_holder(d);
-    send_signal(d, victim, SIGKILL, "SIGKILL");
-    set_fault(d, other_than(victim), PROXY_HEALTHY);
+    if (d->instances[victim].warden.has_processes) {
+        drill_note(d, DRILL_FAULTS, "SIGKILL to %s", judge_instance_name(victim));
+    }
+    drill_signal(d, victim, SIGKILL);
+    if (drill_group(d, other_than(victim)).fault != PROXY_HEALTHY) {
+        set_fault(d, other_than(victim), PROXY_HEALTHY);
+    }
     await_takeover(d);
     drill_start(d, victim);
+}
+
+static void report_orphan(struct drill *d, uint64_t within_ms)
+{
+    const char *who = judge_instance_name(d->holder.instance);
+
+    drill_fail(d, JUDGE_ORPHAN,
+               "%s reports no work, but still renews its lease %g s after its first process died",
+               who, (double)within_ms / 1000);
+}
+
+/* Orphans may take a while to exit, so only a renewal after the time for a recovery counts. */
+static void check_orphans(struct drill *d)
+{
+    const struct drill_crash crash = {.at_ms = clock_now_ms(), .token = d->entry.token};
+    const uint64_t within_ms = drill_within_ms(d);
+    bool are_harmless = drill_expect(d, are_orphans_harmless, &crash);
+
+    if (!are_harmless) {
+        are_harmless = drill_until(d, are_orphans_harmless, &crash, d->ttl_ms);
+    }
+    if (has_kept_working(d, crash.at_ms)) {
+        drill_note_gap(d, "orphan: the work continued after the first process was killed");
+    }
+    if (!are_harmless && d->entry.renewed_ms > crash.at_ms + within_ms) {
+        report_orphan(d, within_ms);
+    }
+}
+
+/* Kills the first process of the frozen holder, heals the other instance, and follows the orphans.
+ * Those that are left are frozen again.
+ *
+ * Only `work` lines tell a child that merely renews the lease from a program that works below a
+ * wrapper. So this does nothing without them, or if they might die with the first process. */
+static void leave_orphans(struct drill *d)
+{
+    const unsigned victim = d->holder.instance;
+    const struct warden *warden = &d->instances[victim].warden;
+
+    if (judge_newest(&d->lock->judge) == NULL) {
+        return;
+    }
+    if (warden->has_piped_output) {
+        drill_note_gap(d, "orphan: the first process may relay the output of another one");
+        return;
+    }
+    if (d->entry.instance != victim) {
+        drill_note_gap(d, "orphan: the holder was not seen to renew the lease of its lock");
+        return;
+    }
+    drill_note(d, DRILL_FAULTS, "%s's first process dies", judge_instance_name(victim));
+    drill_kill_first(d, victim);
+    set_fault(d, other_than(victim), PROXY_HEALTHY);
+    check_orphans(d);
+    if (warden->has_processes) {
+        freeze_holder(d);
+    }
 }
 
 /* Heals the instance when a request has failed for longer than its timeout. */
@@ -304,6 +391,7 @@ static void cut_at_write(struct drill *d)
     set_fault(d, first, PROXY_CUT);
     await_takeover(d);
     drill_pass_time(d, STEP_MS / 2);
+    freeze_holder(d);
     hand_over_by_crash(d); /* so that no later write repairs the effect of the delayed one */
 }
 
@@ -431,6 +519,8 @@ static void play_standby(struct drill *d)
     set_fault(d, other_than(d->holder.instance), PROXY_CUT);
     outlast_lease(d);
     drill_await_holder(d, DRILL_ANY, 0);
+    freeze_holder(d);
+    leave_orphans(d);
     hand_over_by_crash(d);
 }
 

@@ -92,6 +92,7 @@ static bool depends_on_time(enum judge_rule rule)
     case JUDGE_STALL:
     case JUDGE_VIEW:
     case JUDGE_STOP:
+    case JUDGE_ORPHAN:
         break;
     }
     return true;

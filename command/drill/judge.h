@@ -41,6 +41,7 @@ enum judge_rule {
     JUDGE_EXIT,
     JUDGE_STOP,
     JUDGE_REMOVAL,
+    JUDGE_ORPHAN,
 };
 
 struct judge_line {

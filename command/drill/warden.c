@@ -1,5 +1,6 @@
 #include "command/drill/warden.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -11,6 +12,7 @@
 #include <sys/prctl.h>
 #include <sys/signalfd.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <termios.h>
 #include <unistd.h>
 
@@ -23,16 +25,18 @@
 enum { KILL_MS = 10000, ENDPOINTS_BYTES = 512 };
 
 struct warden_order {
-    int signal; /* 0 to start the command */
+    int signal;        /* 0 to start the command */
+    bool is_for_first; /* the other processes do not get the signal */
     char endpoints[ENDPOINTS_BYTES];
     char dir[PATH_MAX];
 };
 
 struct warden_report {
-    bool is_response; /* to an order; otherwise the first process has exited */
+    bool is_response; /* to an order; otherwise the first or the last process has exited */
     int error;
     pid_t pid; /* of the first process, or 0 if it does not run */
     int status;
+    bool has_processes, has_piped_output;
 };
 
 /* --- The warden, whose standard input is the socket --------------------------------- */
@@ -81,38 +85,85 @@ static int spawn_instance(char **command, const struct warden_order *order, pid_
     return error;
 }
 
-/* Returns 0 or an errno value. */
-static int signal_instance(struct warden_report *state, int number)
+static bool is_piped(pid_t pid, int fd)
 {
-    if (number == SIGTERM) {
-        if (state->pid != 0 && kill(state->pid, SIGTERM) != 0) {
-            return errno;
-        }
-        return 0;
+    char path[64];
+    struct stat file;
+
+    (void)snprintf(path, sizeof(path), "/proc/%d/fd/%d", (int)pid, fd);
+    if (stat(path, &file) != 0) {
+        return false;
     }
+    return S_ISFIFO(file.st_mode) || S_ISSOCK(file.st_mode);
+}
+
+static bool find_piped_output(void)
+{
+    DIR *proc = opendir("/proc");
+    const struct dirent *entry;
+    bool is_found = false;
+
+    if (proc == NULL) {
+        return false;
+    }
+    while (!is_found && (entry = readdir(proc)) != NULL) {
+        const pid_t pid = (pid_t)strtol(entry->d_name, NULL, 10);
+
+        if (descendants_include(pid)) {
+            is_found = is_piped(pid, STDOUT_FILENO) || is_piped(pid, STDERR_FILENO);
+        }
+    }
+    (void)closedir(proc);
+    return is_found;
+}
+
+/* Returns 0 or an errno value. */
+static int signal_first(const struct warden_report *state, int number)
+{
+    if (state->pid != 0 && kill(state->pid, number) != 0) {
+        return errno;
+    }
+    return 0;
+}
+
+/* Returns 0 or an errno value. */
+static int signal_all(struct warden_report *state, int number)
+{
     if (descendants_signal(number) != DESCENDANTS_SIGNALLED) {
         return EPERM;
     }
     if (number == SIGSTOP) {
         (void)descendants_signal(SIGSTOP); /* for processes that were forked meanwhile */
+        state->has_piped_output = find_piped_output();
     }
     if (number == SIGKILL) {
         (void)descendants_kill(KILL_MS);
         state->pid = 0;
+        state->has_processes = false;
     }
     return 0;
 }
 
-static void report_exit(struct warden_report *state)
+static void report_exits(struct warden_report *state)
 {
+    bool has_news = false;
     int status;
     pid_t pid;
 
     while ((pid = waitpid(-1, &status, WNOHANG)) > 0) {
         if (pid == state->pid) {
-            *state = (struct warden_report){.status = shell_status(status)};
-            (void)send(STDIN_FILENO, state, sizeof(*state), MSG_NOSIGNAL);
+            state->pid = 0;
+            state->status = shell_status(status);
+            has_news = true;
         }
+    }
+    if (pid < 0 && state->has_processes) {
+        state->has_processes = false;
+        has_news = true;
+    }
+    if (has_news) {
+        state->is_response = false;
+        (void)send(STDIN_FILENO, state, sizeof(*state), MSG_NOSIGNAL);
     }
 }
 
@@ -128,14 +179,17 @@ static void serve_orders(char **command, int children)
 
         (void)poll(fds, 2, -1);
         (void)!read(children, &ignored, sizeof(ignored));
-        report_exit(&state);
+        report_exits(&state);
         if (!helper_receive(&fds[0].fd, false, &order, sizeof(order))) {
             continue;
         }
         if (order.signal == 0) {
             state.error = spawn_instance(command, &order, &state.pid);
+            state.has_processes = state.error == 0;
+        } else if (order.is_for_first) {
+            state.error = signal_first(&state, order.signal);
         } else {
-            state.error = signal_instance(&state, order.signal);
+            state.error = signal_all(&state, order.signal);
         }
         state.is_response = true;
         (void)send(STDIN_FILENO, &state, sizeof(state), MSG_NOSIGNAL);
@@ -219,6 +273,8 @@ static bool take_reports(struct warden *w, bool awaits_response)
     while (helper_receive(&w->socket, awaits_response, &report, sizeof(report))) {
         w->runs = report.pid != 0;
         w->status = report.status;
+        w->has_processes = report.has_processes;
+        w->has_piped_output = report.has_piped_output;
         if (report.is_response) {
             errno = report.error;
             return report.error == 0;
@@ -247,7 +303,14 @@ bool warden_start(struct warden *w, const char *endpoints, const char *dir)
 
 bool warden_signal(struct warden *w, int number)
 {
-    const struct warden_order order = {.signal = number};
+    const struct warden_order order = {.signal = number, .is_for_first = number == SIGTERM};
+
+    return give_order(w, &order);
+}
+
+bool warden_kill_first(struct warden *w)
+{
+    const struct warden_order order = {.signal = SIGKILL, .is_for_first = true};
 
     return give_order(w, &order);
 }
