@@ -141,6 +141,7 @@ static void observe_lock(struct drill *d)
     }
     if (now.token == d->entry.token) {
         now.instance = d->entry.instance;
+        now.held_ms = d->entry.held_ms;
         now.renewed_ms = d->entry.renewed_ms;
     } else if (d->entry.instance != DRILL_ANY) {
         drill_note(d, d->entry.instance, "no longer holds");
@@ -149,6 +150,7 @@ static void observe_lock(struct drill *d)
         renewal.group >= SANDBOX_GROUP_INSTANCES) {
         if (now.instance == DRILL_ANY) {
             now.instance = renewal.group - SANDBOX_GROUP_INSTANCES;
+            now.held_ms = clock_now_ms();
             drill_note(d, now.instance, "holds token %" PRIu64, now.token);
         }
         now.node_id = node.node_id;

@@ -80,6 +80,7 @@ static void take_line(struct drill *d, unsigned instance)
     struct judge_line line = {.instance = instance,
                               .round = d->round,
                               .at_ms = d->round_ms,
+                              .after_ms = in->read_ms,
                               .blocked_round = in->blocked_round};
     struct drill_name *name;
     const char *word;
@@ -133,18 +134,21 @@ static void take_byte(struct drill *d, unsigned instance, char byte)
 
 static void read_output(struct drill *d, unsigned instance)
 {
+    const uint64_t begin_ms = clock_now_ms();
+
     for (ssize_t total = 0; total < ROUND_BYTES_MAX;) {
         char bytes[READ_BYTES];
         const ssize_t n = read(d->instances[instance].warden.output, bytes, sizeof(bytes));
 
         if (n <= 0) {
-            return;
+            break;
         }
         for (ssize_t i = 0; i < n; i++) {
             take_byte(d, instance, bytes[i]);
         }
         total += n;
     }
+    d->instances[instance].read_ms = begin_ms;
 }
 
 /* --- Processes ---------------------------------------------------------------------- */

@@ -61,6 +61,7 @@ struct drill_instance {
     uint64_t lost_writes;   /* those of its group in the last round */
     uint64_t port_error_ms; /* when it last printed that an address is in use; 0 after `work` */
     uint64_t started_ms;
+    uint64_t read_ms;     /* all that it had printed before this time has been read */
     uint64_t connections; /* those of its group before its start */
     char line[DRILL_LINE_MAX + 1];
     size_t line_len;
@@ -82,6 +83,7 @@ struct drill_entry {
     uint64_t node_id;
     unsigned instance;
     uint64_t seen_ms;    /* when that lookup began */
+    uint64_t held_ms;    /* a time at which the instance already had this token */
     uint64_t renewed_ms; /* when the instance last renewed the lease */
 };
 
@@ -153,6 +155,9 @@ void drill_take_findings(struct drill *d);
 /* Sets the verdict: failed, or none if a starved machine can explain it. */
 void drill_fail(struct drill *d, enum judge_rule rule, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
+/* The same for a finding that has its own proof, from the lines for `name`. */
+void drill_convict(struct drill *d, const struct drill_name *name,
+                   const struct judge_finding *finding);
 void drill_give_up(struct drill *d, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
 /* drill_instances.c */

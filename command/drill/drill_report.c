@@ -35,8 +35,8 @@ static const struct {
     [JUDGE_EXIT] = {"exit", "An outage or a lost lock is not handled. If a supervisor restarts "
                             "the program, give --restart. If it has a port, choose that by "
                             "CALLSIGN_INSTANCE."},
-    [JUDGE_STOP] = {"stop", "No handler for SIGTERM stops the work and releases the lock, or a "
-                            "wrapper such as a shell does not pass the signal on."},
+    [JUDGE_STOP] = {"stop", "No handler for SIGTERM waits for the last step and then releases the "
+                            "lock, or a wrapper such as a shell does not pass the signal on."},
     [JUDGE_REMOVAL] = {"removal", "A former holder cleans up by removing the name without a "
                                   "condition. Release the lock instead, or make the removal "
                                   "depend on the holder's own token."},

@@ -20,6 +20,7 @@ enum {
     AIM_SPREAD_MS = 50,
     PAUSES_MAX = 3,
     RELEASE_MS = 300,   /* for a release that was sent just before the exit */
+    REPORT_MS = 200,    /* for the line of a step that has ended together with the release */
     GRANT_MS = 50,      /* for a new holder to learn of its grant */
     LAG_PERCENT = 40,   /* of the lease; more than a holder's margin and the delay of an expiry */
     LAG_SPARE_MS = 500, /* for the delayed response to arrive */
@@ -86,6 +87,18 @@ static bool is_between_steps(struct drill *d, const void *data)
         return false;
     }
     return drill_group(d, d->holder.instance).open_writes == 0;
+}
+
+static uint64_t count_tries(const struct drill *d)
+{
+    const struct judge_term *term = judge_find(&d->lock->judge, d->holder.token);
+
+    return term != NULL ? term->tries : 0;
+}
+
+static bool has_tried_again(struct drill *d, const void *tries)
+{
+    return count_tries(d) > *(const uint64_t *)tries;
 }
 
 static bool has_tried_late(struct drill *d, const void *token)
@@ -500,10 +513,43 @@ static void check_release(struct drill *d, unsigned stopped)
     }
 }
 
+/* The rule "overlap" misses this if the successor begins its own first step later. */
+static void check_last_step(struct drill *d, struct drill_holder stopped)
+{
+    const struct judge_term *term = judge_find(&d->lock->judge, stopped.token);
+    const unsigned successor = other_than(stopped.instance);
+    struct judge_finding finding = {.rule = JUDGE_STOP};
+
+    if (term == NULL || d->entry.instance != successor) {
+        return;
+    }
+    if (term->last_work.after_ms <= d->entry.held_ms + REPORT_MS) {
+        return;
+    }
+    (void)snprintf(finding.message, sizeof(finding.message),
+                   "%s finished a step with token %" PRIu64 " after the lock had passed to %s",
+                   judge_instance_name(stopped.instance), stopped.token,
+                   judge_instance_name(successor));
+    judge_cite(&finding, &term->last_work);
+    drill_convict(d, d->lock, &finding);
+}
+
+/* Aims at the beginning of a step. Without `try` lines, the last `work` has just been read. */
+static void await_next_step(struct drill *d)
+{
+    const uint64_t tries = count_tries(d);
+
+    if (tries > 0) {
+        (void)drill_until(d, has_tried_again, &tries, STEP_MS);
+    }
+}
+
 static void play_stop(struct drill *d)
 {
-    const unsigned stopped = d->holder.instance;
+    const struct drill_holder holder = d->holder;
+    const unsigned stopped = holder.instance;
 
+    await_next_step(d);
     send_signal(d, stopped, SIGTERM, "SIGTERM");
     if (!drill_expect(d, has_exited, &stopped)) {
         drill_fail(d, JUDGE_STOP, "%s did not exit within %g s after SIGTERM",
@@ -511,6 +557,7 @@ static void play_stop(struct drill *d)
     }
     check_release(d, stopped);
     await_takeover(d);
+    check_last_step(d, holder);
     drill_start(d, stopped);
 }
 

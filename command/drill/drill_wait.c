@@ -115,8 +115,8 @@ static bool is_excused(const struct drill *d, enum judge_rule rule)
     return true;
 }
 
-static void convict(struct drill *d, const struct drill_name *name,
-                    const struct judge_finding *finding)
+void drill_convict(struct drill *d, const struct drill_name *name,
+                   const struct judge_finding *finding)
 {
     if (d->verdict != DRILL_RUNNING) {
         return;
@@ -157,7 +157,7 @@ void drill_fail(struct drill *d, enum judge_rule rule, const char *format, ...)
     if (d->lock != NULL) {
         cite_last_lines(d->lock, &finding);
     }
-    convict(d, d->lock, &finding);
+    drill_convict(d, d->lock, &finding);
 }
 
 void drill_take_findings(struct drill *d)
@@ -166,7 +166,7 @@ void drill_take_findings(struct drill *d)
         const struct drill_name *name = d->names[i];
 
         if (name->is_registered && name->judge.finding.rule != JUDGE_NO_RULE) {
-            convict(d, name, &name->judge.finding);
+            drill_convict(d, name, &name->judge.finding);
         }
     }
 }

@@ -50,6 +50,7 @@ struct judge_line {
     uint64_t token;
     int64_t position;
     uint64_t round, at_ms;  /* when it was read */
+    uint64_t after_ms;      /* it was printed after this time */
     uint64_t blocked_round; /* when its instance was last frozen, or lost a response to a write */
     uint64_t write_rounds[JUDGE_INSTANCES]; /* when each instance last had an open write */
     bool is_quoted;                         /* it was found in JSON or logfmt */
