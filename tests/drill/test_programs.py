@@ -49,6 +49,15 @@ def assert_breaks(folder, rules, *command):
     return report
 
 
+def drill_with_enough_cpu(folder, take_machine, *words):
+    report = drill(folder, *words)
+    # Other drills take all CPUs while their instances start. Rules about time then get no verdict.
+    if report["verdict"] == "none" and "overloaded" in report["message"]:
+        take_machine()
+        report = drill(folder, *words)
+    return report
+
+
 @pytest.mark.parametrize("name", WITH_LINES)
 def test_a_program_with_lines_passes(folder, name):
     report = assert_passes(folder, *WITH_LINES[name])
@@ -111,12 +120,7 @@ def test_the_bug_of_the_page_is_found(folder):
     ("python", "CrashesAtStart", "exit"),
 ])
 def test_a_bug_is_found(folder, take_machine, name, bug, rules):
-    command = [*LEDGERS[name], bug]
-    report = drill(folder, "--", *command)
-    # Other drills take all CPUs while their instances start. Rules about time then get no verdict.
-    if report["verdict"] == "none" and "overloaded" in report["message"]:
-        take_machine()
-        report = drill(folder, "--", *command)
+    report = drill_with_enough_cpu(folder, take_machine, "--", *LEDGERS[name], bug)
     assert report.get("rule") in rules.split(), report.get("message")
 
 
@@ -125,10 +129,43 @@ def test_a_bug_is_found(folder, take_machine, name, bug, rules):
     (TICKER, "MissesLossAtStart", "--scenes remove,remove", "overlap"),
     (LEDGERS["python"], "ReleasesDuringStep", "--scenes remove,remove", "overlap"),
     (LEDGERS["python"], "StartsTwoWorkers", "--scenes deaf --repeat 50", "position"),
+    (LEDGERS["python"], "RemovesSuccessor", "--scenes pause", "removal"),
 ])
 def test_a_bug_is_found_by_its_scene(folder, program, bug, options, rule):
     report = drill(folder, *options.split(), "--", *program, bug)
     assert report.get("rule") == rule, report.get("message")
+
+
+@pytest.mark.parametrize(("program", "bug", "options", "rule"), [
+    (TICKER, "ChildKeepsLease", "--scenes standby --within 15", "orphan"),
+    (LEDGERS["python"], "ReleasesBeforeLastJob", "--scenes stop", "stop"),
+])
+def test_a_bug_is_found_by_its_scene_in_time(folder, take_machine, program, bug, options, rule):
+    report = drill_with_enough_cpu(folder, take_machine, *options.split(), "--", *program, bug)
+    assert report.get("rule") == rule, report.get("message")
+
+
+@pytest.mark.parametrize(("program", "style", "scenes"), [
+    (LEDGERS["python"], "CorrectWithRemoval", "pause"),
+    (LEDGERS["python"], "CorrectWithPool", "stop"),
+    (TICKER, "CorrectWithChild", "standby"),
+])
+def test_the_fix_of_a_bug_passes_its_scene(folder, program, style, scenes):
+    report = drill(folder, "--scenes", scenes, "--", *program, style)
+    assert report["verdict"] == "passed", report["message"]
+
+
+@pytest.mark.parametrize("script", ['"$@"; exit', 'mkfifo $$; "$@" >$$ & exec cat $$'],
+                         ids=["waits", "relays"])
+def test_a_program_that_outlives_its_wrapper_is_no_orphan(folder, script):
+    report = drill(folder, "--scenes", "standby", "--", "sh", "-c", script, "sh", *TICKER)
+    assert report["verdict"] == "passed", report["message"]
+    assert [gap for gap in report["not_judged"] if gap.startswith("orphan:")]
+
+
+def test_a_second_timer_with_new_positions_is_not_found(folder):
+    report = drill(folder, "--scenes", "remove", "--", *LEDGERS["python"], "AddsTimerAgain")
+    assert report["verdict"] == "passed", report["message"]
 
 
 @pytest.mark.parametrize(("right", "wrong"), [("[ $? = 1 ]", "true"), (" --if-held", "")],

@@ -1,10 +1,11 @@
 """A holder on plain HTTP, whose work relies on the lock alone, and which logs in JSON:
-ticker_http.py [CountsFromResponse|MissesLossAtStart]
+ticker_http.py [CountsFromResponse|MissesLossAtStart|ChildKeepsLease|CorrectWithChild]
 """
 
 import contextlib
 import http.client
 import json
+import multiprocessing
 import os
 import random
 import signal
@@ -31,12 +32,22 @@ def call(method, path, body=None):
         raise
 
 
+def send_heartbeats(node, parent):
+    """Runs in a child, so that a busy parent does not lose its lease."""
+    while BUG == "ChildKeepsLease" or os.getppid() == parent:
+        with contextlib.suppress(*FAILURES):
+            call("POST", f"nodes/{node}/heartbeat")
+        time.sleep(TTL / 5)
+
+
 class Term:
     def __init__(self):
         self.node = random.randrange(1, 2**53)
         self.token, self.deadline = None, 0
         self.has_started = False
         self.worker = threading.Thread(target=self.work, daemon=True)
+        self.child = multiprocessing.get_context("fork").Process(
+            target=send_heartbeats, args=[self.node, os.getpid()])
 
     def is_held(self):
         return time.monotonic() < self.deadline - TTL / 10
@@ -64,6 +75,8 @@ class Term:
             call("PUT", f"nodes/{self.node}", {"ttl_ms": TTL * 1000})
             self.token = call("POST", "locks?wait=2", ticket)["acquire"][0].get("token")
         self.renew()
+        if BUG in ("ChildKeepsLease", "CorrectWithChild"):
+            self.child.start()
         self.worker.start()
         while self.is_held():
             time.sleep(0.2)
@@ -74,6 +87,8 @@ class Term:
         self.deadline = 0
         if self.has_started:
             self.worker.join()
+        if self.child.is_alive():
+            self.child.kill()
         call("DELETE", f"nodes/{self.node}")
 
 
