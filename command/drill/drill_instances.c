@@ -173,16 +173,15 @@ void drill_signal(struct drill *d, unsigned instance, int number)
     }
 }
 
-void drill_kill_first(struct drill *d, unsigned instance)
+void drill_signal_first(struct drill *d, unsigned instance, int number)
 {
     if (d->verdict != DRILL_RUNNING) {
         return;
     }
     d->instances[instance].is_wanted = false;
-    if (!warden_kill_first(&d->instances[instance].warden)) {
+    if (!warden_signal_first(&d->instances[instance].warden, number)) {
         lose_control(d, instance);
     }
-    drill_signal(d, instance, SIGCONT);
 }
 
 void drill_start(struct drill *d, unsigned instance)

@@ -166,8 +166,8 @@ void drill_give_up(struct drill *d, const char *format, ...) __attribute__((form
 void drill_start(struct drill *d, unsigned instance);
 /* See warden_signal(). */
 void drill_signal(struct drill *d, unsigned instance, int number);
-/* Kills only the first process of an instance. The others continue, even if they were frozen. */
-void drill_kill_first(struct drill *d, unsigned instance);
+/* Signals only the first process of an instance. From then on, that process may exit. */
+void drill_signal_first(struct drill *d, unsigned instance, int number);
 /* Reads everything that the instance had printed before the call, and handles its exit. */
 void drill_follow(struct drill *d, unsigned instance);
 /* Gives up if an instance has found its port in use, shortly before `since_ms` or later. Call it

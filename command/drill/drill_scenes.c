@@ -24,6 +24,7 @@ enum {
     GRANT_MS = 50,      /* for a new holder to learn of its grant */
     LAG_PERCENT = 40,   /* of the lease; more than a holder's margin and the delay of an expiry */
     LAG_SPARE_MS = 500, /* for the delayed response to arrive */
+    ALONE_PERCENT = 75, /* of the lease; the time for which a frozen child may miss its renewals */
 };
 
 /* The death of the holder's first process. */
@@ -114,11 +115,11 @@ static bool has_tried_late(struct drill *d, const void *token)
 }
 
 /* Whether the holder has done a step that cannot have been under way at `since_ms`. */
-static bool has_kept_working(struct drill *d, uint64_t since_ms)
+static bool has_kept_working(struct drill *d, const void *since_ms)
 {
     const struct judge_term *term = judge_find(&d->lock->judge, d->holder.token);
 
-    return term != NULL && term->last_work.at_ms > since_ms + STEP_MS;
+    return term != NULL && term->last_work.at_ms > *(const uint64_t *)since_ms + STEP_MS;
 }
 
 /* Whether the processes that have outlived the holder's first one do not block the lock: they have
@@ -130,7 +131,7 @@ static bool are_orphans_harmless(struct drill *d, const void *data)
     if (!d->instances[d->holder.instance].warden.has_processes) {
         return true;
     }
-    return d->entry.token != crash->token || has_kept_working(d, crash->at_ms);
+    return d->entry.token != crash->token || has_kept_working(d, &crash->at_ms);
 }
 
 /* A holder need not report itself. */
@@ -251,6 +252,21 @@ static void report_orphan(struct drill *d, uint64_t within_ms)
                who, (double)within_ms / 1000);
 }
 
+/* Lets only the first process of the frozen holder continue, and returns whether it works alone.
+ * A process that merely passes on the lines of another one does not. */
+static bool is_first_the_worker(struct drill *d)
+{
+    const uint64_t since_ms = clock_now_ms();
+    const uint64_t lease_end_ms = d->entry.renewed_ms + d->ttl_ms * ALONE_PERCENT / 100;
+    const uint64_t end_ms = MIN(since_ms + 2 * (uint64_t)STEP_MS, lease_end_ms);
+
+    if (end_ms <= since_ms + STEP_MS) {
+        return false;
+    }
+    drill_signal_first(d, d->holder.instance, SIGCONT);
+    return drill_until(d, has_kept_working, &since_ms, end_ms - since_ms);
+}
+
 /* Orphans may take a while to exit, so only a renewal after the time for a recovery counts. */
 static void check_orphans(struct drill *d)
 {
@@ -261,7 +277,7 @@ static void check_orphans(struct drill *d)
     if (!are_harmless) {
         are_harmless = drill_until(d, are_orphans_harmless, &crash, d->ttl_ms);
     }
-    if (has_kept_working(d, crash.at_ms)) {
+    if (has_kept_working(d, &crash.at_ms)) {
         drill_note_gap(d, "orphan: the work continued after the first process was killed");
     }
     if (!are_harmless && d->entry.renewed_ms > crash.at_ms + within_ms) {
@@ -273,28 +289,29 @@ static void check_orphans(struct drill *d)
  * Those that are left are frozen again.
  *
  * Only `work` lines tell a child that merely renews the lease from a program that works below a
- * wrapper. So this does nothing without them, or if they might die with the first process. */
+ * wrapper. So this kills nothing without them, or if they might die with the first process. */
 static void leave_orphans(struct drill *d)
 {
     const unsigned victim = d->holder.instance;
-    const struct warden *warden = &d->instances[victim].warden;
 
     if (judge_newest(&d->lock->judge) == NULL) {
-        return;
-    }
-    if (warden->has_piped_output) {
-        drill_note_gap(d, "orphan: the first process may relay the output of another one");
         return;
     }
     if (d->entry.instance != victim) {
         drill_note_gap(d, "orphan: the holder was not seen to renew the lease of its lock");
         return;
     }
+    if (!is_first_the_worker(d)) {
+        drill_note_gap(d, "orphan: the first process was not seen to do the work itself");
+        freeze_holder(d);
+        return;
+    }
     drill_note(d, DRILL_FAULTS, "%s's first process dies", judge_instance_name(victim));
-    drill_kill_first(d, victim);
+    drill_signal_first(d, victim, SIGKILL);
+    drill_signal(d, victim, SIGCONT);
     set_fault(d, other_than(victim), PROXY_HEALTHY);
     check_orphans(d);
-    if (warden->has_processes) {
+    if (d->instances[victim].warden.has_processes) {
         freeze_holder(d);
     }
 }

@@ -1,6 +1,5 @@
 #include "command/drill/warden.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -12,7 +11,6 @@
 #include <sys/prctl.h>
 #include <sys/signalfd.h>
 #include <sys/socket.h>
-#include <sys/stat.h>
 #include <termios.h>
 #include <unistd.h>
 
@@ -36,7 +34,7 @@ struct warden_report {
     int error;
     pid_t pid; /* of the first process, or 0 if it does not run */
     int status;
-    bool has_processes, has_piped_output;
+    bool has_processes;
 };
 
 /* --- The warden, whose standard input is the socket --------------------------------- */
@@ -85,38 +83,6 @@ static int spawn_instance(char **command, const struct warden_order *order, pid_
     return error;
 }
 
-static bool is_piped(pid_t pid, int fd)
-{
-    char path[64];
-    struct stat file;
-
-    (void)snprintf(path, sizeof(path), "/proc/%d/fd/%d", (int)pid, fd);
-    if (stat(path, &file) != 0) {
-        return false;
-    }
-    return S_ISFIFO(file.st_mode) || S_ISSOCK(file.st_mode);
-}
-
-static bool find_piped_output(void)
-{
-    DIR *proc = opendir("/proc");
-    const struct dirent *entry;
-    bool is_found = false;
-
-    if (proc == NULL) {
-        return false;
-    }
-    while (!is_found && (entry = readdir(proc)) != NULL) {
-        const pid_t pid = (pid_t)strtol(entry->d_name, NULL, 10);
-
-        if (descendants_include(pid)) {
-            is_found = is_piped(pid, STDOUT_FILENO) || is_piped(pid, STDERR_FILENO);
-        }
-    }
-    (void)closedir(proc);
-    return is_found;
-}
-
 /* Returns 0 or an errno value. */
 static int signal_first(const struct warden_report *state, int number)
 {
@@ -134,7 +100,6 @@ static int signal_all(struct warden_report *state, int number)
     }
     if (number == SIGSTOP) {
         (void)descendants_signal(SIGSTOP); /* for processes that were forked meanwhile */
-        state->has_piped_output = find_piped_output();
     }
     if (number == SIGKILL) {
         (void)descendants_kill(KILL_MS);
@@ -274,7 +239,6 @@ static bool take_reports(struct warden *w, bool awaits_response)
         w->runs = report.pid != 0;
         w->status = report.status;
         w->has_processes = report.has_processes;
-        w->has_piped_output = report.has_piped_output;
         if (report.is_response) {
             errno = report.error;
             return report.error == 0;
@@ -308,9 +272,9 @@ bool warden_signal(struct warden *w, int number)
     return give_order(w, &order);
 }
 
-bool warden_kill_first(struct warden *w)
+bool warden_signal_first(struct warden *w, int number)
 {
-    const struct warden_order order = {.signal = SIGKILL, .is_for_first = true};
+    const struct warden_order order = {.signal = number, .is_for_first = true};
 
     return give_order(w, &order);
 }

@@ -20,8 +20,6 @@ struct warden {
     bool runs;          /* the first process of the instance has not exited */
     int status;         /* otherwise its exit status, as a shell reports it */
     bool has_processes; /* the first process or any other is left */
-    /* At the last SIGSTOP, a process had a pipe or socket as its standard output or error. */
-    bool has_piped_output;
 };
 
 /* Each function returns false on failure, and sets errno. EPIPE means that the warden has ended. */
@@ -35,8 +33,8 @@ bool warden_start(struct warden *w, const char *endpoints, const char *dir);
 /* Sends SIGTERM to the first process, or another signal to all. SIGKILL waits for their end. */
 bool warden_signal(struct warden *w, int number);
 
-/* Sends SIGKILL to the first process only, and does not wait for its end. */
-bool warden_kill_first(struct warden *w);
+/* Sends a signal to the first process only. SIGKILL does not wait for its end. */
+bool warden_signal_first(struct warden *w, int number);
 
 /* Updates `runs`, `status` and `has_processes`. */
 bool warden_poll(struct warden *w);

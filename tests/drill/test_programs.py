@@ -155,10 +155,14 @@ def test_the_fix_of_a_bug_passes_its_scene(folder, program, style, scenes):
     assert report["verdict"] == "passed", report["message"]
 
 
-@pytest.mark.parametrize("script", ['"$@"; exit', 'mkfifo $$; "$@" >$$ & exec cat $$'],
-                         ids=["waits", "relays"])
+@pytest.mark.parametrize("script", [
+    '"$@"; exit',
+    'mkfifo $$; "$@" >$$ & exec cat $$',
+    ': >$$; "$@" >>$$ & exec tail -f $$',
+], ids=["waits", "relays-a-pipe", "relays-a-file"])
 def test_a_program_that_outlives_its_wrapper_is_no_orphan(folder, script):
-    report = drill(folder, "--scenes", "standby", "--", "sh", "-c", script, "sh", *TICKER)
+    command = ["sh", "-c", script, "sh", *LEDGERS["python"]]
+    report = drill(folder, "--scenes", "standby", "--", *command)
     assert report["verdict"] == "passed", report["message"]
     assert [gap for gap in report["not_judged"] if gap.startswith("orphan:")]
 
