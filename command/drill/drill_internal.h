@@ -155,7 +155,7 @@ void drill_take_findings(struct drill *d);
 /* Sets the verdict: failed, or none if a starved machine can explain it. */
 void drill_fail(struct drill *d, enum judge_rule rule, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
-/* The same for a finding that has its own proof, from the lines for `name`. */
+/* Sets the verdict as drill_fail() does, for a finding with its own proof from `name`. */
 void drill_convict(struct drill *d, const struct drill_name *name,
                    const struct judge_finding *finding);
 void drill_give_up(struct drill *d, const char *format, ...) __attribute__((format(printf, 2, 3)));
