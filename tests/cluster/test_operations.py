@@ -341,6 +341,18 @@ on_terminal() {
     NO_COLOR=1 script --quiet --return --command "$*" /dev/null </dev/null | tr -d '\\r'
 }
 """
+# After the crash of replica 1, the reader waits for an alert. Meanwhile the new leader gets
+# heartbeats, from the holder and the standby in turn. It needs one of the holder to say later when
+# that went silent.
+AWAIT_HEARTBEATS = """
+count_heartbeats() {
+    sed 's/^/Authorization: Bearer /' admin.token |
+        curl --silent --cacert ca.crt --header @- 'https://10.0.0.[2-3]:8101/metrics' |
+        awk '$1 == "callsign_leases_renewed_total" { sum += $2 } END { print sum + 0 }'
+}
+enough=$(($(count_heartbeats) + 3))
+until [ "$(count_heartbeats)" -ge $enough ]; do sleep 0.1; done
+"""
 
 
 def with_terminal(commands: str) -> str:
@@ -365,6 +377,7 @@ def pattern_of(shown: str) -> str:
 def test_the_production_page_from_top_to_bottom(folder: pathlib.Path) -> None:
     page = operations.commands(PAGES)
     page.update({heading: with_terminal(page[heading]) for heading in PRODUCTION})
+    page[REPLICA_CRASH] += AWAIT_HEARTBEATS
     restore = page["After the loss of all hosts"].replace("restore credentials.backup",
                                                           "restore callsign-backup")
     operations.run(machines_in(folder), [
