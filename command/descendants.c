@@ -43,6 +43,7 @@ struct process {
 struct process_table {
     DIR *proc;
     pid_t self;
+    pid_t spared;       /* a descendant that is not to be signalled, or 0 */
     struct process *at; /* sorted by ascending process id */
     size_t count, capacity;
 };
@@ -324,6 +325,9 @@ static bool signal_descendant(const struct process_table *t, const struct proces
     if (p->leads_hidden) {
         return signal_by_id(t, -p->pid, number);
     }
+    if (p->pid == t->spared && t->self == getpid()) {
+        return true;
+    }
     if (leader != NULL && leader->leads_hidden) {
         return true; /* it gets the signal with its group */
     }
@@ -362,9 +366,9 @@ static enum descendants_result signal_table(struct process_table *t, int number)
     return result;
 }
 
-enum descendants_result descendants_signal(int number)
+enum descendants_result descendants_signal_others(int number, pid_t spared)
 {
-    struct process_table t = {.proc = opendir("/proc")};
+    struct process_table t = {.proc = opendir("/proc"), .spared = spared};
     enum descendants_result result = DESCENDANTS_HIDDEN;
 
     if (t.proc == NULL) {
@@ -376,6 +380,11 @@ enum descendants_result descendants_signal(int number)
     free(t.at);
     (void)closedir(t.proc);
     return result;
+}
+
+enum descendants_result descendants_signal(int number)
+{
+    return descendants_signal_others(number, 0);
 }
 
 /* Returns false if no child is left. */

@@ -30,6 +30,10 @@ enum descendants_result {
  * signal leaves out the job of a nested `callsign run`, which forwards it. */
 enum descendants_result descendants_signal(int number);
 
+/* Signals all descendants but `spared`. That one gets the signal too if /proc has other ids than
+ * kill(), or if it shares its group with a hidden process. */
+enum descendants_result descendants_signal_others(int number, pid_t spared);
+
 /* Kills and reaps until no descendant is left. Returns false if one is left after `most_ms`. */
 bool descendants_kill(uint64_t most_ms);
 

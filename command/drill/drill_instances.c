@@ -173,15 +173,28 @@ void drill_signal(struct drill *d, unsigned instance, int number)
     }
 }
 
-void drill_signal_first(struct drill *d, unsigned instance, int number)
+void drill_freeze_others(struct drill *d, unsigned instance)
 {
     if (d->verdict != DRILL_RUNNING) {
         return;
     }
     d->instances[instance].is_wanted = false;
-    if (!warden_signal_first(&d->instances[instance].warden, number)) {
+    d->instances[instance].is_frozen = true;
+    if (!warden_freeze_others(&d->instances[instance].warden)) {
         lose_control(d, instance);
     }
+}
+
+void drill_kill_first(struct drill *d, unsigned instance)
+{
+    if (d->verdict != DRILL_RUNNING) {
+        return;
+    }
+    d->instances[instance].is_wanted = false;
+    if (!warden_kill_first(&d->instances[instance].warden)) {
+        lose_control(d, instance);
+    }
+    drill_signal(d, instance, SIGCONT);
 }
 
 void drill_start(struct drill *d, unsigned instance)

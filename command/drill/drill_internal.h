@@ -166,8 +166,10 @@ void drill_give_up(struct drill *d, const char *format, ...) __attribute__((form
 void drill_start(struct drill *d, unsigned instance);
 /* See warden_signal(). */
 void drill_signal(struct drill *d, unsigned instance, int number);
-/* Signals only the first process of an instance. From then on, that process may exit. */
-void drill_signal_first(struct drill *d, unsigned instance, int number);
+/* Freezes all processes of an instance but the first. From then on, that process may exit. */
+void drill_freeze_others(struct drill *d, unsigned instance);
+/* Kills only the first process of an instance. The others continue, even if they were frozen. */
+void drill_kill_first(struct drill *d, unsigned instance);
 /* Reads everything that the instance had printed before the call, and handles its exit. */
 void drill_follow(struct drill *d, unsigned instance);
 /* Gives up if an instance has found its port in use, shortly before `since_ms` or later. Call it

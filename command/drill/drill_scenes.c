@@ -252,19 +252,46 @@ static void report_orphan(struct drill *d, uint64_t within_ms)
                who, (double)within_ms / 1000);
 }
 
-/* Lets only the first process of the frozen holder continue, and returns whether it works alone.
- * A process that merely passes on the lines of another one does not. */
+/* Freezes the holder's other processes for a while, and returns whether the first one works alone.
+ * A process that merely passes on the lines of another one does not. The first process itself gets
+ * no signal meanwhile, because a launcher would forward SIGCONT to its child. */
 static bool is_first_the_worker(struct drill *d)
 {
-    const uint64_t since_ms = clock_now_ms();
+    uint64_t since_ms = clock_now_ms();
     const uint64_t lease_end_ms = d->entry.renewed_ms + d->ttl_ms * ALONE_PERCENT / 100;
     const uint64_t end_ms = MIN(since_ms + 2 * (uint64_t)STEP_MS, lease_end_ms);
+    bool works_alone;
 
     if (end_ms <= since_ms + STEP_MS) {
         return false;
     }
-    drill_signal_first(d, d->holder.instance, SIGCONT);
-    return drill_until(d, has_kept_working, &since_ms, end_ms - since_ms);
+    drill_freeze_others(d, d->holder.instance);
+    works_alone = drill_until(d, has_kept_working, &since_ms, end_ms - since_ms);
+    drill_signal(d, d->holder.instance, SIGCONT);
+    if (!works_alone) {
+        /* Lines may have waited for a frozen child such as tee. A kill must not discard them. */
+        since_ms = clock_now_ms();
+        (void)drill_until(d, has_kept_working, &since_ms, 2 * (uint64_t)STEP_MS);
+    }
+    return works_alone;
+}
+
+/* Only `work` lines tell a child that merely renews the lease from a program that works below a
+ * wrapper. So there is no verdict without them, or if they might end with the first process. */
+static bool can_judge_orphans(struct drill *d)
+{
+    if (judge_newest(&d->lock->judge) == NULL) {
+        return false;
+    }
+    if (d->entry.instance != d->holder.instance) {
+        drill_note_gap(d, "orphan: the holder was not seen to renew the lease of its lock");
+        return false;
+    }
+    if (!is_first_the_worker(d)) {
+        drill_note_gap(d, "orphan: the first process was not seen to do the work itself");
+        return false;
+    }
+    return true;
 }
 
 /* Orphans may take a while to exit, so only a renewal after the time for a recovery counts. */
@@ -285,35 +312,16 @@ static void check_orphans(struct drill *d)
     }
 }
 
-/* Kills the first process of the frozen holder, heals the other instance, and follows the orphans.
- * Those that are left are frozen again.
- *
- * Only `work` lines tell a child that merely renews the lease from a program that works below a
- * wrapper. So this kills nothing without them, or if they might die with the first process. */
+/* Kills the first process of the holder, heals the other instance, and follows the orphans. */
 static void leave_orphans(struct drill *d)
 {
     const unsigned victim = d->holder.instance;
 
-    if (judge_newest(&d->lock->judge) == NULL) {
-        return;
-    }
-    if (d->entry.instance != victim) {
-        drill_note_gap(d, "orphan: the holder was not seen to renew the lease of its lock");
-        return;
-    }
-    if (!is_first_the_worker(d)) {
-        drill_note_gap(d, "orphan: the first process was not seen to do the work itself");
-        freeze_holder(d);
-        return;
-    }
+    freeze_holder(d);
     drill_note(d, DRILL_FAULTS, "%s's first process dies", judge_instance_name(victim));
-    drill_signal_first(d, victim, SIGKILL);
-    drill_signal(d, victim, SIGCONT);
+    drill_kill_first(d, victim);
     set_fault(d, other_than(victim), PROXY_HEALTHY);
     check_orphans(d);
-    if (d->instances[victim].warden.has_processes) {
-        freeze_holder(d);
-    }
 }
 
 /* Heals the instance when a request has failed for longer than its timeout. */
@@ -583,8 +591,12 @@ static void play_standby(struct drill *d)
     set_fault(d, other_than(d->holder.instance), PROXY_CUT);
     outlast_lease(d);
     drill_await_holder(d, DRILL_ANY, 0);
-    freeze_holder(d);
-    leave_orphans(d);
+    if (can_judge_orphans(d)) {
+        leave_orphans(d);
+    }
+    if (d->instances[d->holder.instance].warden.has_processes) {
+        freeze_holder(d);
+    }
     hand_over_by_crash(d);
 }
 

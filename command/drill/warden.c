@@ -25,6 +25,7 @@ enum { KILL_MS = 10000, ENDPOINTS_BYTES = 512 };
 struct warden_order {
     int signal;        /* 0 to start the command */
     bool is_for_first; /* the other processes do not get the signal */
+    bool spares_first; /* only the other processes get it */
     char endpoints[ENDPOINTS_BYTES];
     char dir[PATH_MAX];
 };
@@ -93,13 +94,13 @@ static int signal_first(const struct warden_report *state, int number)
 }
 
 /* Returns 0 or an errno value. */
-static int signal_all(struct warden_report *state, int number)
+static int signal_all(struct warden_report *state, int number, pid_t spared)
 {
-    if (descendants_signal(number) != DESCENDANTS_SIGNALLED) {
+    if (descendants_signal_others(number, spared) != DESCENDANTS_SIGNALLED) {
         return EPERM;
     }
     if (number == SIGSTOP) {
-        (void)descendants_signal(SIGSTOP); /* for processes that were forked meanwhile */
+        (void)descendants_signal_others(SIGSTOP, spared); /* for those forked meanwhile */
     }
     if (number == SIGKILL) {
         (void)descendants_kill(KILL_MS);
@@ -154,7 +155,7 @@ static void serve_orders(char **command, int children)
         } else if (order.is_for_first) {
             state.error = signal_first(&state, order.signal);
         } else {
-            state.error = signal_all(&state, order.signal);
+            state.error = signal_all(&state, order.signal, order.spares_first ? state.pid : 0);
         }
         state.is_response = true;
         (void)send(STDIN_FILENO, &state, sizeof(state), MSG_NOSIGNAL);
@@ -272,9 +273,16 @@ bool warden_signal(struct warden *w, int number)
     return give_order(w, &order);
 }
 
-bool warden_signal_first(struct warden *w, int number)
+bool warden_kill_first(struct warden *w)
 {
-    const struct warden_order order = {.signal = number, .is_for_first = true};
+    const struct warden_order order = {.signal = SIGKILL, .is_for_first = true};
+
+    return give_order(w, &order);
+}
+
+bool warden_freeze_others(struct warden *w)
+{
+    const struct warden_order order = {.signal = SIGSTOP, .spares_first = true};
 
     return give_order(w, &order);
 }

@@ -33,8 +33,11 @@ bool warden_start(struct warden *w, const char *endpoints, const char *dir);
 /* Sends SIGTERM to the first process, or another signal to all. SIGKILL waits for their end. */
 bool warden_signal(struct warden *w, int number);
 
-/* Sends a signal to the first process only. SIGKILL does not wait for its end. */
-bool warden_signal_first(struct warden *w, int number);
+/* Sends SIGKILL to the first process only, and does not wait for its end. */
+bool warden_kill_first(struct warden *w);
+
+/* Sends SIGSTOP to all processes but the first. */
+bool warden_freeze_others(struct warden *w);
 
 /* Updates `runs`, `status` and `has_processes`. */
 bool warden_poll(struct warden *w);

@@ -155,12 +155,28 @@ def test_the_fix_of_a_bug_passes_its_scene(folder, program, style, scenes):
     assert report["verdict"] == "passed", report["message"]
 
 
+# It relays a file, and passes SIGCONT on to its child as dumb-init does.
+FORWARDS_SIGCONT = """exec python3 -c '
+import os, signal, subprocess, sys, time
+path = str(os.getpid())
+child = subprocess.Popen(sys.argv[1:], stdout=open(path, "wb"))
+signal.signal(signal.SIGCONT, lambda number, _: child.send_signal(number))
+log = open(path, "rb", 0)
+while True:
+    os.write(1, log.read())
+    time.sleep(0.01)
+' "$@"
+"""
+
+
 @pytest.mark.parametrize("script", [
     '"$@"; exit',
     'mkfifo $$; "$@" >$$ & exec cat $$',
     ': >$$; "$@" >>$$ & exec tail -f $$',
-], ids=["waits", "relays-a-pipe", "relays-a-file"])
-def test_a_program_that_outlives_its_wrapper_is_no_orphan(folder, script):
+    'mkfifo $$; cat $$ & exec "$@" >$$',
+    FORWARDS_SIGCONT,
+], ids=["waits", "relays-a-pipe", "relays-a-file", "prints-through-a-child", "forwards-sigcont"])
+def test_a_program_with_a_wrapper_or_relay_is_no_orphan(folder, script):
     command = ["sh", "-c", script, "sh", *LEDGERS["python"]]
     report = drill(folder, "--scenes", "standby", "--", *command)
     assert report["verdict"] == "passed", report["message"]
