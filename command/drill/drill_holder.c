@@ -347,6 +347,13 @@ static bool has_holder(struct drill *d, const void *data)
     return true;
 }
 
+bool drill_has_worked(struct drill *d, unsigned instance, uint64_t since_ms)
+{
+    const struct drill_wanted wanted = {.instance = instance, .since_ms = since_ms};
+
+    return has_holder(d, &wanted);
+}
+
 static bool has_other_work(const struct drill *d)
 {
     for (unsigned i = 0; i < d->names_count; i++) {

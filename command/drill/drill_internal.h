@@ -187,6 +187,8 @@ void drill_observe(struct drill *d);
 void drill_check_removals(struct drill *d, unsigned instance);
 /* Waits until an instance holds a lock, and sets d->lock. Returns false if none does. */
 bool drill_find_lock(struct drill *d);
+/* Whether `instance` has worked as the holder after `since_ms`. If so, sets d->holder. */
+bool drill_has_worked(struct drill *d, unsigned instance, uint64_t since_ms);
 /* Waits for a holder that works, and sets d->holder. It must be `instance`, unless that is
  * DRILL_ANY, and have at least `token_min`. */
 void drill_await_holder(struct drill *d, unsigned instance, uint64_t token_min);

@@ -68,6 +68,13 @@ static bool has_exited(struct drill *d, const void *instance)
     return !d->instances[*(const unsigned *)instance].warden.runs;
 }
 
+static bool has_worked_or_exited(struct drill *d, const void *since_ms)
+{
+    const unsigned instance = d->holder.instance;
+
+    return has_exited(d, &instance) || drill_has_worked(d, instance, *(const uint64_t *)since_ms);
+}
+
 static bool was_observed(struct drill *d, const void *since_ms)
 {
     return d->entry.seen_ms >= *(const uint64_t *)since_ms;
@@ -252,12 +259,23 @@ static void report_orphan(struct drill *d, uint64_t within_ms)
                who, (double)within_ms / 1000);
 }
 
+/* Lets all processes of the holder continue, and waits for its new work. Lines may have waited for
+ * a frozen child such as tee, and the freeze may have cost the holder its token. */
+static void thaw_holder(struct drill *d)
+{
+    const uint64_t settled_ms = clock_now_ms() + STEP_MS;
+
+    send_signal(d, d->holder.instance, SIGCONT, "SIGCONT");
+    (void)drill_expect(d, has_worked_or_exited, &settled_ms);
+}
+
 /* Freezes the holder's other processes for a while, and returns whether the first one works alone.
  * A process that merely passes on the lines of another one does not. The first process itself gets
  * no signal meanwhile, because a launcher would forward SIGCONT to its child. */
 static bool is_first_the_worker(struct drill *d)
 {
-    uint64_t since_ms = clock_now_ms();
+    const unsigned instance = d->holder.instance;
+    const uint64_t since_ms = clock_now_ms();
     const uint64_t lease_end_ms = d->entry.renewed_ms + d->ttl_ms * ALONE_PERCENT / 100;
     const uint64_t end_ms = MIN(since_ms + 2 * (uint64_t)STEP_MS, lease_end_ms);
     bool works_alone;
@@ -265,15 +283,11 @@ static bool is_first_the_worker(struct drill *d)
     if (end_ms <= since_ms + STEP_MS) {
         return false;
     }
-    drill_freeze_others(d, d->holder.instance);
+    drill_note(d, DRILL_FAULTS, "%s's children freeze", judge_instance_name(instance));
+    drill_freeze_others(d, instance);
     works_alone = drill_until(d, has_kept_working, &since_ms, end_ms - since_ms);
-    drill_signal(d, d->holder.instance, SIGCONT);
-    if (!works_alone) {
-        /* Lines may have waited for a frozen child such as tee. A kill must not discard them. */
-        since_ms = clock_now_ms();
-        (void)drill_until(d, has_kept_working, &since_ms, 2 * (uint64_t)STEP_MS);
-    }
-    return works_alone;
+    thaw_holder(d);
+    return works_alone && !has_exited(d, &instance);
 }
 
 /* Only `work` lines tell a child that merely renews the lease from a program that works below a

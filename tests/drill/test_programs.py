@@ -181,6 +181,14 @@ def test_a_program_with_a_wrapper_or_relay_is_no_orphan(folder, script):
     report = drill(folder, "--scenes", "standby", "--", *command)
     assert report["verdict"] == "passed", report["message"]
     assert [gap for gap in report["not_judged"] if gap.startswith("orphan:")]
+    assert [event for event in report["timeline"] if event["text"].endswith("children freeze")]
+
+
+def test_a_holder_is_followed_if_the_freeze_of_its_children_costs_its_lock(folder):
+    """Unless the drill aims at the steps of the new token, its kill discards lines in script."""
+    run = f"callsign run counter --restart --ttl 6 -- sh '{COUNTER}'"
+    report = drill(folder, "--scenes", "standby", "--", "script", "-qefc", run, "/dev/null")
+    assert report["verdict"] == "passed", report["message"]
 
 
 def test_a_second_timer_with_new_positions_is_not_found(folder):
