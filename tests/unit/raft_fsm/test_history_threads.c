@@ -25,7 +25,8 @@ struct reader {
     pthread_barrier_t *begun;
     atomic_bool *stop;
     bool seeks; /* looks its place up again each time */
-    uint64_t seen, changes, late, bad;
+    atomic_bool has_read;
+    uint64_t seen, late, bad;
 };
 
 static unsigned group_of(uint64_t revision)
@@ -49,7 +50,7 @@ static bool follow(struct reader *r, struct history_cursor *c)
 
     while ((next = history_next(c, &change)) == HISTORY_CHANGE) {
         in_group++;
-        r->changes++;
+        atomic_store_explicit(&r->has_read, true, memory_order_relaxed);
         r->bad += change.revision != r->seen + 1;
         r->bad += change.entry.owner.process_id != in_group;
         r->bad += change.last != (in_group == group_of(change.revision));
@@ -99,6 +100,16 @@ static void append(struct history *h, uint64_t revision)
     history_commit(h, revision);
 }
 
+/* On a busy machine, a reader might otherwise get no turn before the last revision. */
+static void await_readers(struct reader *readers)
+{
+    for (unsigned i = 0; i < READERS; i++) {
+        while (!atomic_load(&readers[i].has_read)) {
+            sched_yield();
+        }
+    }
+}
+
 static void test_readers_see_everything_in_order(void **state)
 {
     struct history *h = history_new(KEPT, HISTORY_ITEM_MAX);
@@ -122,6 +133,9 @@ static void test_readers_see_everything_in_order(void **state)
         } else {
             append(h, revision);
         }
+        if (revision == 1) {
+            await_readers(readers);
+        }
         if (revision % 256 == 0) {
             sched_yield(); /* where there is one processor, the others get their turn */
         }
@@ -131,7 +145,6 @@ static void test_readers_see_everything_in_order(void **state)
         assert_int_equal(pthread_join(readers[i].thread, NULL), 0);
         assert_int_equal(readers[i].bad, 0);
         assert_int_equal(readers[i].seen, REVISIONS);
-        assert_true(readers[i].changes > 0);
     }
     pthread_barrier_destroy(&begun);
     history_free(h);
