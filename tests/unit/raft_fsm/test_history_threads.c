@@ -15,7 +15,9 @@
 
 #include <cmocka.h>
 
+#include "base/clock.h"
 #include "raft_fsm/state/history.h"
+#include "tests/lib/wait.h"
 
 enum { READERS = 2, REVISIONS = 60000, GROUP_MAX = 5, RESTART_EVERY = 9973, KEPT = 2000 };
 
@@ -103,8 +105,10 @@ static void append(struct history *h, uint64_t revision)
 /* On a busy machine, a reader might otherwise get no turn before the last revision. */
 static void await_readers(struct reader *readers)
 {
+    const uint64_t deadline_ms = clock_now_ms() + WAIT_MS;
+
     for (unsigned i = 0; i < READERS; i++) {
-        while (!atomic_load(&readers[i].has_read)) {
+        while (!atomic_load(&readers[i].has_read) && clock_now_ms() < deadline_ms) {
             sched_yield();
         }
     }
@@ -145,6 +149,7 @@ static void test_readers_see_everything_in_order(void **state)
         assert_int_equal(pthread_join(readers[i].thread, NULL), 0);
         assert_int_equal(readers[i].bad, 0);
         assert_int_equal(readers[i].seen, REVISIONS);
+        assert_true(atomic_load(&readers[i].has_read));
     }
     pthread_barrier_destroy(&begun);
     history_free(h);
