@@ -81,7 +81,8 @@ static void take_line(struct drill *d, unsigned instance)
                               .round = d->round,
                               .at_ms = d->round_ms,
                               .after_ms = in->read_ms,
-                              .blocked_round = in->blocked_round};
+                              .blocked_round = in->blocked_round,
+                              .lossy_round = d->lossy_round};
     struct drill_name *name;
     const char *word;
 
@@ -180,6 +181,7 @@ void drill_freeze_others(struct drill *d, unsigned instance)
     }
     d->instances[instance].is_wanted = false;
     d->instances[instance].is_frozen = true;
+    d->instances[instance].may_lose_lines = true;
     if (!warden_freeze_others(&d->instances[instance].warden)) {
         lose_control(d, instance);
     }
@@ -213,6 +215,7 @@ void drill_start(struct drill *d, unsigned instance)
         d->names[i]->sees[instance].verb = JUDGE_NO_LINE;
     }
     in->is_wanted = true;
+    in->may_lose_lines = false;
     in->started_ms = clock_now_ms();
     in->connections = drill_group(d, instance).connections;
     (void)snprintf(endpoints, sizeof(endpoints),
@@ -233,6 +236,9 @@ static void track_blocking(struct drill *d, unsigned instance)
 
     if (in->is_frozen || has_lost_write || d->is_round_slow) {
         in->blocked_round = d->round;
+    }
+    if (in->may_lose_lines) {
+        d->lossy_round = d->round;
     }
     in->lost_writes = group.lost_writes;
 }

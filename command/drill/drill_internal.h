@@ -57,6 +57,7 @@ struct drill_instance {
     struct warden warden;
     bool is_wanted; /* it was started, and not told to stop */
     bool is_frozen;
+    bool may_lose_lines;    /* they may be waiting in a child that is or was frozen */
     uint64_t blocked_round; /* see struct judge_line */
     uint64_t lost_writes;   /* those of its group in the last round */
     uint64_t port_error_ms; /* when it last printed that an address is in use; 0 after `work` */
@@ -115,6 +116,7 @@ struct drill {
     bool is_outage;     /* the cluster is not expected to respond */
     bool is_round_slow; /* the machine may have frozen the instances too */
     uint64_t began_ms, round, round_ms, observed_ms;
+    uint64_t lossy_round;                   /* see struct judge_line */
     uint64_t write_rounds[DRILL_INSTANCES]; /* see struct judge_line */
     uint64_t expected_ms;                   /* when the last drill_expect() began */
     uint64_t starved_ms; /* for how long the machine or the cluster was too slow since then */
@@ -166,7 +168,8 @@ void drill_give_up(struct drill *d, const char *format, ...) __attribute__((form
 void drill_start(struct drill *d, unsigned instance);
 /* See warden_signal(). */
 void drill_signal(struct drill *d, unsigned instance, int number);
-/* Freezes all processes of an instance but the first. From then on, that process may exit. */
+/* Freezes all processes of an instance but the first. From then on, that process may exit.
+ * Sets `may_lose_lines`, which the next start clears. */
 void drill_freeze_others(struct drill *d, unsigned instance);
 /* Kills only the first process of an instance. The others continue, even if they were frozen. */
 void drill_kill_first(struct drill *d, unsigned instance);

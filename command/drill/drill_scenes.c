@@ -260,13 +260,18 @@ static void report_orphan(struct drill *d, uint64_t within_ms)
 }
 
 /* Lets all processes of the holder continue, and waits for its new work. Lines may have waited for
- * a frozen child such as tee, and the freeze may have cost the holder its token. */
+ * a frozen child such as tee, and the freeze may have cost the holder its token. Only new work
+ * shows that no line is waiting any more. */
 static void thaw_holder(struct drill *d)
 {
+    const unsigned instance = d->holder.instance;
     const uint64_t settled_ms = clock_now_ms() + STEP_MS;
 
-    send_signal(d, d->holder.instance, SIGCONT, "SIGCONT");
+    send_signal(d, instance, SIGCONT, "SIGCONT");
     (void)drill_expect(d, has_worked_or_exited, &settled_ms);
+    if (drill_has_worked(d, instance, settled_ms)) {
+        d->instances[instance].may_lose_lines = false;
+    }
 }
 
 /* Freezes the holder's other processes for a while, and returns whether the first one works alone.
@@ -283,7 +288,7 @@ static bool is_first_the_worker(struct drill *d)
     if (end_ms <= since_ms + STEP_MS) {
         return false;
     }
-    drill_note(d, DRILL_FAULTS, "%s's children freeze", judge_instance_name(instance));
+    drill_note(d, DRILL_FAULTS, "any child of %s freezes", judge_instance_name(instance));
     drill_freeze_others(d, instance);
     works_alone = drill_until(d, has_kept_working, &since_ms, end_ms - since_ms);
     thaw_holder(d);
@@ -301,11 +306,13 @@ static bool can_judge_orphans(struct drill *d)
         drill_note_gap(d, "orphan: the holder was not seen to renew the lease of its lock");
         return false;
     }
-    if (!is_first_the_worker(d)) {
-        drill_note_gap(d, "orphan: the first process was not seen to do the work itself");
-        return false;
+    if (is_first_the_worker(d)) {
+        return true;
     }
-    return true;
+    if (d->verdict == DRILL_RUNNING) {
+        drill_note_gap(d, "orphan: the first process was not seen to keep its lock and work alone");
+    }
+    return false;
 }
 
 /* Orphans may take a while to exit, so only a renewal after the time for a recovery counts. */
@@ -383,6 +390,10 @@ static void check_recovery(struct drill *d)
     drill_await_holder(d, DRILL_ANY, 0);
     for (unsigned i = 0; i < d->names_count; i++) {
         judge_check_handovers(&d->names[i]->judge);
+        if (d->names[i]->is_registered && d->names[i]->judge.has_doubtful_skip) {
+            drill_note_gap(d, "position: steps are missing, but the freeze of the holder's "
+                              "children may have cost their lines");
+        }
     }
     drill_take_findings(d);
     standby = other_than(d->holder.instance);

@@ -272,12 +272,21 @@ static bool check_lateness(struct judge *j, struct judge_term *term, const struc
     return false;
 }
 
-/* Without `try`, one step may have been done and not reported. */
-static bool skips(const struct judge *j, int64_t reach, const struct judge_line *line)
+/* Whether steps were certainly skipped between two lines. Without `try`, one step may have been
+ * done and not reported. */
+static bool check_skip(struct judge *j, int64_t reach, const struct judge_line *previous,
+                       const struct judge_line *line)
 {
     const int64_t unreported = j->has_tries ? 0 : 1;
 
-    return line->position > reach + unreported + 1;
+    if (line->position <= reach + unreported + 1) {
+        return false;
+    }
+    if (line->lossy_round > previous->round) {
+        j->has_doubtful_skip = true;
+        return false;
+    }
+    return true;
 }
 
 static bool goes_back(const struct judge *j, const struct judge_line *done,
@@ -319,8 +328,11 @@ static void check_doubling(struct judge *j, struct judge_term *term, const struc
 
 static void check_position(struct judge *j, struct judge_term *term, const struct judge_line *line)
 {
-    const bool is_gap = term->reach != JUDGE_NO_POSITION && skips(j, term->reach, line);
+    bool is_gap = false;
 
+    if (term->reach != JUDGE_NO_POSITION) {
+        is_gap = check_skip(j, term->reach, &term->last, line);
+    }
     if (line->verb == JUDGE_WORK && has_position(&term->last_work)) {
         j->has_positions |= line->position > term->last_work.position;
         if (is_gap || goes_back(j, &term->last_work, line)) {
@@ -394,8 +406,9 @@ void judge_check_handovers(struct judge *j)
 
         if (done != NULL && has_position(&term->first_work)) {
             const struct judge_line *start = j->has_tries ? &term->first : &term->first_work;
+            const bool is_gap = check_skip(j, reach, done, start);
 
-            if (skips(j, reach, start) || goes_back(j, done, &term->first_work)) {
+            if (is_gap || goes_back(j, done, &term->first_work)) {
                 refuse_position(j, done, &term->first_work);
             }
         }

@@ -52,6 +52,7 @@ struct judge_line {
     uint64_t round, at_ms;  /* when it was read */
     uint64_t after_ms;      /* it was printed after this time */
     uint64_t blocked_round; /* when its instance was last frozen, or lost a response to a write */
+    uint64_t lossy_round;   /* when a fault last may have destroyed lines of either instance */
     uint64_t write_rounds[JUDGE_INSTANCES]; /* when each instance last had an open write */
     bool is_quoted;                         /* it was found in JSON or logfmt */
 };
@@ -79,6 +80,7 @@ struct judge_finding {
 struct judge {
     int64_t repeat;                /* steps that may be done again */
     bool has_tries, has_positions; /* `try` and `work` come with positions, which rise */
+    bool has_doubtful_skip;        /* steps are missing whose lines may have been destroyed */
     bool has_worked[JUDGE_INSTANCES];
     struct judge_finding finding;
     unsigned count;

@@ -22,10 +22,12 @@
 
 enum { KILL_MS = 10000, ENDPOINTS_BYTES = 512 };
 
+/* The processes that get a signal. */
+enum warden_target { WARDEN_ALL, WARDEN_FIRST, WARDEN_OTHERS };
+
 struct warden_order {
-    int signal;        /* 0 to start the command */
-    bool is_for_first; /* the other processes do not get the signal */
-    bool spares_first; /* only the other processes get it */
+    int signal; /* 0 to start the command */
+    enum warden_target target;
     char endpoints[ENDPOINTS_BYTES];
     char dir[PATH_MAX];
 };
@@ -152,10 +154,12 @@ static void serve_orders(char **command, int children)
         if (order.signal == 0) {
             state.error = spawn_instance(command, &order, &state.pid);
             state.has_processes = state.error == 0;
-        } else if (order.is_for_first) {
+        } else if (order.target == WARDEN_FIRST) {
             state.error = signal_first(&state, order.signal);
+        } else if (order.target == WARDEN_OTHERS) {
+            state.error = signal_all(&state, order.signal, state.pid);
         } else {
-            state.error = signal_all(&state, order.signal, order.spares_first ? state.pid : 0);
+            state.error = signal_all(&state, order.signal, 0);
         }
         state.is_response = true;
         (void)send(STDIN_FILENO, &state, sizeof(state), MSG_NOSIGNAL);
@@ -268,21 +272,22 @@ bool warden_start(struct warden *w, const char *endpoints, const char *dir)
 
 bool warden_signal(struct warden *w, int number)
 {
-    const struct warden_order order = {.signal = number, .is_for_first = number == SIGTERM};
+    const enum warden_target target = number == SIGTERM ? WARDEN_FIRST : WARDEN_ALL;
+    const struct warden_order order = {.signal = number, .target = target};
 
     return give_order(w, &order);
 }
 
 bool warden_kill_first(struct warden *w)
 {
-    const struct warden_order order = {.signal = SIGKILL, .is_for_first = true};
+    const struct warden_order order = {.signal = SIGKILL, .target = WARDEN_FIRST};
 
     return give_order(w, &order);
 }
 
 bool warden_freeze_others(struct warden *w)
 {
-    const struct warden_order order = {.signal = SIGSTOP, .spares_first = true};
+    const struct warden_order order = {.signal = SIGSTOP, .target = WARDEN_OTHERS};
 
     return give_order(w, &order);
 }

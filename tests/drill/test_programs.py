@@ -181,7 +181,8 @@ def test_a_program_with_a_wrapper_or_relay_is_no_orphan(folder, script):
     report = drill(folder, "--scenes", "standby", "--", *command)
     assert report["verdict"] == "passed", report["message"]
     assert [gap for gap in report["not_judged"] if gap.startswith("orphan:")]
-    assert [event for event in report["timeline"] if event["text"].endswith("children freeze")]
+    assert not [gap for gap in report["not_judged"] if gap.startswith("position:")]
+    assert [event for event in report["timeline"] if event["text"].startswith("any child of")]
 
 
 def test_a_holder_is_followed_if_the_freeze_of_its_children_costs_its_lock(folder):
@@ -189,6 +190,13 @@ def test_a_holder_is_followed_if_the_freeze_of_its_children_costs_its_lock(folde
     run = f"callsign run counter --restart --ttl 6 -- sh '{COUNTER}'"
     report = drill(folder, "--scenes", "standby", "--", "script", "-qefc", run, "/dev/null")
     assert report["verdict"] == "passed", report["message"]
+
+
+@pytest.mark.parametrize("reaction", ["exits", "replaces"])
+def test_lines_that_the_freeze_costs_are_no_skipped_steps(folder, reaction):
+    report = drill(folder, "--scenes", "standby", "--", PYTHON, APPS / "logs_by_child.py", reaction)
+    assert report["verdict"] == "passed", report["message"]
+    assert [gap for gap in report["not_judged"] if gap.startswith("position: steps are missing")]
 
 
 def test_a_second_timer_with_new_positions_is_not_found(folder):

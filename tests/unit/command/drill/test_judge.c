@@ -12,7 +12,7 @@ static struct judge j;
 
 /* Lines are separated by commas, and begin with their instance. One with "~" after that is read in
  * the next round, and any other two rounds later. One with "!" follows a freeze. During one
- * with "+", A has an open write. */
+ * with "+", A has an open write. Before one with "?", lines may have been destroyed. */
 static enum judge_rule rule_of(const char *lines)
 {
     struct judge_line line = {.round = 0};
@@ -25,6 +25,9 @@ static enum judge_rule rule_of(const char *lines)
         line.round += at[1] == '~' ? 1 : 2;
         if (at[1] == '!') {
             line.blocked_round = line.round - 1;
+        }
+        if (at[1] == '?') {
+            line.lossy_round = line.round;
         }
         if (at[1] == '+') {
             line.write_rounds[0] = line.round;
@@ -155,6 +158,21 @@ static void a_step_that_was_tried_may_be_skipped(void **state)
     assert_int_equal(rule_of("A work n 1 5,B work n 2 8"), JUDGE_POSITION);
 }
 
+static void a_skip_is_doubtful_only_where_lines_may_be_missing(void **state)
+{
+    (void)state;
+    assert_int_equal(rule_of("A work n 1 1,B?work n 2 9,B work n 2 10"), JUDGE_NO_RULE);
+    assert_true(j.has_doubtful_skip);
+    assert_int_equal(rule_of("A work n 1 1,A?try n 1 9,A work n 1 9"), JUDGE_NO_RULE);
+    assert_true(j.has_doubtful_skip);
+    assert_int_equal(rule_of("A work n 1 1,B?work n 2 2"), JUDGE_NO_RULE);
+    assert_false(j.has_doubtful_skip);
+
+    assert_int_equal(rule_of("A work n 1 1,A?work n 1 2,B work n 2 9"), JUDGE_POSITION);
+    assert_int_equal(rule_of("A work n 1 1,B?work n 2 9,B work n 2 19"), JUDGE_POSITION);
+    assert_int_equal(rule_of("A work n 1 9,B?work n 2 1"), JUDGE_POSITION);
+}
+
 static void the_lowest_tokens_are_forgotten(void **state)
 {
     (void)state;
@@ -181,6 +199,7 @@ int main(void)
         cmocka_unit_test(the_fourth_late_line_makes_a_zombie),
         cmocka_unit_test(one_step_may_be_repeated),
         cmocka_unit_test(a_step_that_was_tried_may_be_skipped),
+        cmocka_unit_test(a_skip_is_doubtful_only_where_lines_may_be_missing),
         cmocka_unit_test(the_lowest_tokens_are_forgotten),
     };
 
