@@ -260,18 +260,13 @@ static void report_orphan(struct drill *d, uint64_t within_ms)
 }
 
 /* Lets all processes of the holder continue, and waits for its new work. Lines may have waited for
- * a frozen child such as tee, and the freeze may have cost the holder its token. Only new work
- * shows that no line is waiting any more. */
+ * a frozen child such as tee, and the freeze may have cost the holder its token. */
 static void thaw_holder(struct drill *d)
 {
-    const unsigned instance = d->holder.instance;
     const uint64_t settled_ms = clock_now_ms() + STEP_MS;
 
-    send_signal(d, instance, SIGCONT, "SIGCONT");
+    send_signal(d, d->holder.instance, SIGCONT, "SIGCONT");
     (void)drill_expect(d, has_worked_or_exited, &settled_ms);
-    if (drill_has_worked(d, instance, settled_ms)) {
-        d->instances[instance].may_lose_lines = false;
-    }
 }
 
 /* Freezes the holder's other processes for a while, and returns whether the first one works alone.
@@ -291,6 +286,8 @@ static bool is_first_the_worker(struct drill *d)
     drill_note(d, DRILL_FAULTS, "any child of %s freezes", judge_instance_name(instance));
     drill_freeze_others(d, instance);
     works_alone = drill_until(d, has_kept_working, &since_ms, end_ms - since_ms);
+    /* Nothing shows when a slow child has caught up, so the doubt lasts until the next start. */
+    d->instances[instance].may_lose_lines = !works_alone;
     thaw_holder(d);
     return works_alone && !has_exited(d, &instance);
 }

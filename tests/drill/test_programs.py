@@ -199,6 +199,13 @@ def test_lines_that_the_freeze_costs_are_no_skipped_steps(folder, reaction):
     assert [gap for gap in report["not_judged"] if gap.startswith("position: steps are missing")]
 
 
+def test_a_slow_logger_need_not_catch_up_before_the_kill(folder):
+    logger = 'while read -r line; do echo "$line"; sleep 0.035; done'
+    command = ["bash", "-c", f'exec "$@" > >({logger})', "bash", *LEDGERS["python"]]
+    report = drill(folder, "--scenes", "standby", "--", *command)
+    assert report["verdict"] == "passed", report["message"]
+
+
 def test_a_second_timer_with_new_positions_is_not_found(folder):
     report = drill(folder, "--scenes", "remove", "--", *LEDGERS["python"], "AddsTimerAgain")
     assert report["verdict"] == "passed", report["message"]
