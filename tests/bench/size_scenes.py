@@ -48,6 +48,11 @@ def padding_bytes(entries: int) -> int:
     return entries * ENTRY_BYTES if entries > NEARLY * ENTRIES_MIN else 0
 
 
+def has_begun_snapshot(member: Member, after: int) -> bool:
+    files = member.folder.glob("data/**/*snap-*")  # also the temporary one
+    return size_machines.last_index(files) > after
+
+
 class Scenes:
     """`length_s` is the time of a reboot, and the least time of the steady scene."""
 
@@ -66,12 +71,8 @@ class Scenes:
         _, self.first_index = self.system.position()
         if not self.is_callsign:
             return  # etcd counts only entries, and its cycle is short
-
-        def has_begun() -> bool:
-            files = follower.folder.glob("data/**/*snap-*")  # also the temporary one
-            return size_machines.last_index(files) > self.first_index
-
-        size_load.overwrite(self.system, follower, until=has_begun)
+        size_load.overwrite(self.system, follower,
+                            until=lambda: has_begun_snapshot(follower, self.first_index))
 
     def wait_snapshot(self, member: Member, after: int) -> None:
         wait("a snapshot", lambda: snapshot_index(self.system, member) > after, CYCLE_LIMIT_S)
@@ -147,16 +148,33 @@ class Scenes:
         _, index = self.system.position()
         return index - snapshot_index(self.system, member)
 
-    def overwrite_until_snapshot(self, members: list[Member], after: int = 0) -> None:
-        """Waits for snapshots after that entry, or by default after the present one.
+    def overwrite_until_snapshot(self, members: list[Member]) -> None:
+        """Waits for snapshots after the present entry.
 
         Each write gets an entry of its own, so that their number tells the size of the log.
         """
-        index = after or self.system.position()[1]
+        _, index = self.system.position()
         request = size_load.values_batch(self.system, 0)
         for member in members:
             while snapshot_index(self.system, member) <= index:
                 size_load.repeat(self.system, request, 50)
+
+    def shorten_logs(self, entries_max: float) -> Member:
+        """Ends cycles until no log has more entries, and returns the member with the longest.
+
+        The members' cycles begin at different times. The writes pause during each snapshot,
+        because they would otherwise fill nearly a third of the next cycle.
+        """
+        request = size_load.values_batch(self.system, 0)
+        for _ in range(len(self.system.members) + 1):
+            oldest = max(self.system.members, key=self.count_entries)
+            if self.count_entries(oldest) <= entries_max:
+                return oldest
+            index = snapshot_index(self.system, oldest)
+            while not has_begun_snapshot(oldest, index):
+                size_load.repeat(self.system, request, 50)
+            self.wait_snapshot(oldest, index)
+        raise RuntimeError("the members' cycles are too far apart to fill all logs together")
 
     def absence(self) -> Figures:
         leader = self.system.leader()
@@ -184,14 +202,9 @@ class Scenes:
         with size_machines.fast_disks(self.disks):
             self.overwrite_until_snapshot(members)
             bytes_max = NEARLY * max(self.snapshot_bytes(), LOG_BYTES_MIN)
-            # A member that was just ending its cycle has now nearly completed another one.
-            late = [member for member in members
-                    if self.count_entries(member) * request_bytes > bytes_max / 2]
-            for member in late:
-                self.overwrite_until_snapshot([member], after=snapshot_index(self.system, member))
-            oldest = min(members, key=lambda member: snapshot_index(self.system, member))
             operations_max = NEARLY * max(self.snapshot_bytes() / OPERATION_BYTES, OPERATIONS_MIN)
             names = int(operations_max - bytes_max / size_load.VALUE_BYTES)
+            oldest = self.shorten_logs((bytes_max - names * NAME_BYTES) / request_bytes)
             first_index = snapshot_index(self.system, oldest)
             log_bytes = self.count_entries(oldest) * request_bytes + names * NAME_BYTES
             size_load.overwrite_names(self.system, self.names, names)
