@@ -339,6 +339,7 @@ static void lead(void)
 {
     run_beside("rule", 4);
     run_beside("rule", 4);
+    message_receive(NULL, 0, UINT64_MAX); /* `lunatic run` ends with its first process */
 }
 
 EXPORT("take_turn") void take_turn(void)
