@@ -214,6 +214,9 @@ func judge(e *endpoint, resp *http.Response) attempt {
 	return a
 }
 
+// concernsRequest reports whether a failure may be due to the request, and not only to its endpoint.
+func (a *attempt) concernsRequest() bool { return a.status != 0 && !detachedCodes[a.code] }
+
 func (a *attempt) fromReplica() bool { return a.header.Get("Callsign-Served-By") != "" }
 
 // revision returns the revision of the registry that the response reflects, if it has one.

@@ -156,7 +156,7 @@ func (r opResult) revision() uint64 {
 }
 
 // newBatch returns the request for a batch, which stores its result in *response.
-func (c *Client) newBatch(ops []Op, response *batchResponse) (*request, error) {
+func (c *Client) newBatch(ops []Op, key string, response *batchResponse) (*request, error) {
 	size := 0
 	for _, op := range ops {
 		size += opBytes + len(op.name) + base64.StdEncoding.EncodedLen(len(op.data))
@@ -174,7 +174,7 @@ func (c *Client) newBatch(ops []Op, response *batchResponse) (*request, error) {
 		body = appendOp(body, op.kind, fields)
 	}
 	accept := into(response, func() bool { return response.Results != nil && len(response.Results) == len(ops) })
-	r := newWrite(http.MethodPost, "/api/batch", c.query(), nil, accept)
+	r := &request{method: http.MethodPost, path: "/api/batch", query: c.query(), accept: accept, key: key}
 	r.body = append(body, "]}"...)
 	return r, nil
 }
@@ -209,10 +209,11 @@ func appendBase64(b, data []byte) []byte {
 // Commit is [Client.Batch] with the revisions in its result.
 func (c *Client) Commit(ctx context.Context, ops ...Op) (BatchResult, error) {
 	var response batchResponse
-	r, err := c.newBatch(ops, &response)
+	r, err := c.newBatch(ops, randomKey(), &response)
 	if err != nil {
 		return BatchResult{}, err
 	}
+	r.after = c.abandonedBefore(ops...)
 	for _, op := range ops {
 		if op.kind == "guard" && r.guardedIn == nil {
 			r.guardedIn = c.t.era()

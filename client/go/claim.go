@@ -36,6 +36,7 @@ func (c *Client) Claim(ctx context.Context, name string, nodeID uint64, opts Cla
 	accept := into(&body, func() bool { return body.ID != "" || (body.Name == name && body.Revision != 0) })
 	fields := object{"name": name, "node_id": nodeID, "ttl_ms": ttlOrDefault(opts.TTL).Milliseconds()}
 	r := newWrite(http.MethodPost, "/api/claims", c.query(), fields, accept)
+	r.after = c.abandonedBefore(GetOp(name))
 	if opts.Wait > 0 {
 		r.hold, r.lane = opts.Wait, laneClaim
 	}
@@ -53,6 +54,7 @@ func (c *Client) Claim(ctx context.Context, name string, nodeID uint64, opts Cla
 func (cl *Claim) Confirm(ctx context.Context, processID uint64) (Entry, error) {
 	var e Entry
 	r := newWrite(http.MethodPost, cl.path("/confirm"), nil, object{"process_id": processID}, intoEntry(&e, cl.name))
+	r.after = cl.c.abandonedBefore(GetOp(cl.name))
 	if _, err := cl.c.t.do(ctx, r); err != nil {
 		return Entry{}, err
 	}

@@ -35,6 +35,9 @@ type Config struct {
 	// FixedEndpoints keeps the client to Endpoints: it learns no members. The environment variable
 	// CALLSIGN_FIXED_ENDPOINTS=1 has the same effect on every client of the program.
 	FixedEndpoints bool
+	// SeparateWrites gives each Put and SetValue a request and a revision of its own. By default,
+	// concurrent calls share requests, which is faster.
+	SeparateWrites bool
 }
 
 // applyFixedEndpoints reads the variable that counts whatever the source of the other settings is.

@@ -63,6 +63,22 @@ func (c *connection) hasNewHandshake() bool {
 // abort closes the connection without blocking, and interrupts its request.
 func (c *connection) abort() { c.tcp.Close() }
 
+// reset is abort, but also discards what the kernel has not yet delivered.
+func (c *connection) reset() {
+	if tcp, ok := c.tcp.(*net.TCPConn); ok {
+		_ = tcp.SetLinger(0) // fails only if it is closed
+	}
+	c.abort()
+}
+
+// abortWith interrupts r when ctx ends, unless stop is called first.
+func (c *connection) abortWith(ctx context.Context, r *request) (stop func() bool) {
+	if r.brake != nil {
+		return afterDone(ctx, c.reset)
+	}
+	return afterDone(ctx, c.abort)
+}
+
 func (c *connection) close() { c.stream.Close() }
 
 // exchange sends a request, and returns the response without reading its body.
@@ -94,14 +110,18 @@ func (p *pool) roundTrip(ctx context.Context, r *request, message []byte) (_ *ht
 		if err != nil {
 			return nil, copies, err
 		}
+		if !r.brake.admit() {
+			p.give(c, true)
+			return nil, copies, errStopped
+		}
 		copies++
 		exchange := p.exchange
-		if c.hasNewHandshake() && r.hold == 0 && r.lane != laneStream {
+		if c.hasNewHandshake() && r.hold == 0 && r.lane != laneStream && r.brake == nil {
 			exchange = p.exchangeToEnd
 		}
 		began := time.Now()
 		settle := p.dialer.book.expect(ctx, c.address, r.hold+patience)
-		resp, err := exchange(ctx, c, r.method, message)
+		resp, err := exchange(ctx, c, r, message)
 		settle(err)
 		if err == nil {
 			return resp, copies, nil
@@ -120,10 +140,10 @@ func (p *pool) roundTrip(ctx context.Context, r *request, message []byte) (_ *ht
 }
 
 // exchange passes the connection to the body of the response, or closes it.
-func (p *pool) exchange(ctx context.Context, c *connection, method string, message []byte) (*http.Response, error) {
-	stop := afterDone(ctx, c.abort)
+func (p *pool) exchange(ctx context.Context, c *connection, r *request, message []byte) (*http.Response, error) {
+	stop := c.abortWith(ctx, r)
 	sent := leaseClock()
-	resp, err := c.exchange(method, message)
+	resp, err := c.exchange(r.method, message)
 	if err != nil {
 		stop()
 		p.give(c, false)
@@ -138,13 +158,13 @@ func (p *pool) exchange(ctx context.Context, c *connection, method string, messa
 
 // exchangeToEnd is exchange, but if ctx ends, it awaits the response in the background and keeps the
 // connection. Otherwise, a time limit that suffices only for the handshake would waste each one.
-func (p *pool) exchangeToEnd(ctx context.Context, c *connection, method string, message []byte) (*http.Response, error) {
+func (p *pool) exchangeToEnd(ctx context.Context, c *connection, r *request, message []byte) (*http.Response, error) {
 	extended, abort := context.WithCancel(context.Background())
 	var resp *http.Response
 	result := make(chan error)
 	go func() {
 		var err error
-		resp, err = p.exchange(extended, c, method, message)
+		resp, err = p.exchange(extended, c, r, message)
 		select {
 		case result <- err:
 			<-ctx.Done() // the caller reads the body

@@ -40,6 +40,27 @@ func CountGathered(c *Client) (count int) {
 	return count
 }
 
+// AgeAbandonedWrites has the effect of five minutes on the abandoned writes.
+func AgeAbandonedWrites(c *Client) {
+	as := &c.t.writes.abandoned
+	as.mu.Lock()
+	defer as.mu.Unlock()
+	for _, writes := range as.bySubject {
+		for _, a := range writes {
+			a.shared.began -= repeatMax
+		}
+	}
+}
+
+// CountAbandoned returns the number of names and keys with abandoned writes that still matter.
+func CountAbandoned(c *Client) int {
+	as := &c.t.writes.abandoned
+	as.mu.Lock()
+	defer as.mu.Unlock()
+	as.sweep()
+	return len(as.bySubject)
+}
+
 // SendGathered ends the effect of GatherWrites.
 func SendGathered(c *Client) {
 	ws := c.t.writes

@@ -52,6 +52,7 @@ func (g Guard) SetValue(ctx context.Context, key string, data []byte, conds ...C
 	w.kind.lock = g.name
 	w.kind.token = g.token
 	w.kind.guardedIn = g.era
+	w.kind.isCheckpoint = len(key)+len(data) < checkpointBytes
 
 	// The write also counts as running while it gathers. Otherwise the number would rise between any two
 	// batches, and overtake other processes that write under this lock.
@@ -74,8 +75,7 @@ func (g Guard) GuardOp() Op {
 }
 
 func (g Guard) change(ctx context.Context, op Op) (uint64, error) {
-	op.guardedIn = g.era
-	revision, err := g.c.changeValue(ctx, op, "lock", g.name, "token", decimal(g.token))
+	revision, err := g.c.changeValue(ctx, op, g.GuardOp())
 	if g.isLeader && errors.Is(err, ErrLockNotHeld) {
 		err = deposedError{err}
 	}

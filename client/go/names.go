@@ -122,7 +122,9 @@ func (c *Client) newChange(op Op, incarnation uint64, e *Entry) (*request, error
 		q.Set("incarnation", decimal(incarnation))
 	}
 	if op.kind == "put" {
-		return newWrite(http.MethodPost, "/api/registry", q, fields, intoEntry(e, op.name)), nil
+		r := newWrite(http.MethodPost, "/api/registry", q, fields, intoEntry(e, op.name))
+		r.after = c.abandonedBefore(op)
+		return r, nil
 	}
 	q.Set("name", op.name)
 	for _, name := range []string{"node_id", "process_id"} {
@@ -131,6 +133,7 @@ func (c *Client) newChange(op Op, incarnation uint64, e *Entry) (*request, error
 		}
 	}
 	r := newWrite(http.MethodDelete, "/api/registry", q, nil, intoEntry(e, op.name))
+	r.after = c.abandonedBefore(op)
 	if revision, ok := fields["if_revision"].(uint64); ok {
 		r.header = map[string]string{"If-Match": `"` + decimal(revision) + `"`}
 	}

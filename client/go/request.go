@@ -51,6 +51,8 @@ type request struct {
 	// isOptional ends the request with its first failed attempt, because the caller has another way.
 	// A write still waits for the attempts that run.
 	isOptional bool
+	brake      *brake           // of a shared write; nil otherwise
+	after      []abandonedWrite // are finished before it is sent
 }
 
 var errNeedsUpgrade = RefusedError{
@@ -143,6 +145,9 @@ func (t *transport) do(ctx context.Context, r *request) (attempt, error) {
 	r.hold = (r.hold + time.Second - 1).Truncate(time.Second) // replicas take whole seconds
 	ctx, cancel := t.limit(ctx, r.hold)
 	defer cancel()
+	if err := finishAll(ctx, r.after); err != nil {
+		return attempt{}, err
+	}
 	c := &call{t: t, r: r, began: leaseClock(), results: make(chan *attempt, pendingMax)}
 	if !c.isPaced() {
 		t.surveyor.catchUp(ctx, c.began)
@@ -400,6 +405,10 @@ func (c *call) run(ctx context.Context) {
 			if ctx.Err() != nil || c.decision != nil || c.mustNotRepeat() || c.r.isStranded() {
 				return
 			}
+			if c.r.brake.isApplied() {
+				c.collect(ctx, time.Until(deadline), func() bool { return c.pending == 0 })
+				return
+			}
 			if round > 0 || i > 0 {
 				c.visit(ctx, &c.stations[i])
 			}
@@ -574,6 +583,8 @@ func (c *call) record(a *attempt) {
 	givesUp := c.r.isOptional && !a.cut && (c.r.key == "" || c.pending == 0)
 	if a.verdict == decided || givesUp {
 		c.decision = a
+	} else if c.r.brake != nil && a.concernsRequest() {
+		c.r.brake.apply() // on a long round trip, another attempt would always run
 	}
 	c.lost = c.lost || a.verdict == lost || a.resent
 	c.admitted = c.admitted || (a.verdict != denied && a.fromReplica())

@@ -26,6 +26,14 @@ type turn struct {
 	pending *change // its outcome is unknown
 }
 
+// clear ends the repetition of the pending change, if there is one.
+func (t *turn) clear() {
+	if t.pending != nil && t.pending.put != nil {
+		t.pending.put.isCompleted.Store(true)
+	}
+	t.pending = nil
+}
+
 // change is a put, a remove or new attributes. While its outcome is unknown, it is repeated with
 // the same key, and no other change of its name is sent. So a late copy cannot undo a later change.
 type change struct {
@@ -169,7 +177,7 @@ func (s *Session) settle(ctx context.Context, t *turn) error {
 		// The key may be forgotten, and a repetition could replace a later holder.
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		t.pending = nil
+		t.clear()
 		s.keep(ch, 0)
 		return nil
 	}
@@ -178,6 +186,16 @@ func (s *Session) settle(ctx context.Context, t *turn) error {
 		return nil
 	}
 	return err
+}
+
+// complete settles the pending change of a name, for a later change that is not the session's.
+func (s *Session) complete(ctx context.Context, name string) error {
+	t, err := s.takeTurn(ctx, name)
+	if err != nil {
+		return err
+	}
+	defer s.endTurn(name, t)
+	return s.settle(ctx, t)
 }
 
 // begin sends a new change under the current lease.
@@ -200,6 +218,7 @@ func (s *Session) begin(ctx context.Context, t *turn, ch change) (_ Entry, err e
 			return ch.entry.Revision, err
 		})
 		ch.put.kind.incarnation = l.incarnation
+		ch.put.session = s
 	}
 	if err := s.send(ctx, t, &ch); err != nil {
 		return Entry{}, err
@@ -236,7 +255,7 @@ func (s *Session) send(ctx context.Context, t *turn, ch *change) error {
 	case undecided(err), refusal(err).Status == http.StatusUnauthorized:
 		// This says nothing about an earlier copy, and the token may be valid again later.
 	default:
-		t.pending = nil
+		t.clear()
 		s.record(ch, err)
 	}
 	if leaseEnded(err) {

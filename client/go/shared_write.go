@@ -4,19 +4,28 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"sync"
+	"sync/atomic"
 	"time"
 )
 
-// A shared request is a batch. It runs only while all of its callers wait, and is not retried
-// once its attempts have failed. So the client sends no write whose call has returned.
+// A shared request is a batch (docs/decisions/0146-shared-writes.md).
 //
-// If the batch may have been applied, its idempotency key settles that. The client sends a harmless
-// request with the same key, the fence:
+//	gathering --> running --> stopped --> decided --> settled
 //
-//   - If the fence succeeds, it has taken the key. The batch was not applied, and the cluster refuses
-//     any late copy of it. Each write that is still wanted is then sent alone.
-//   - If the fence gets "idempotency_mismatch", the batch was decided. Sending it again changes nothing,
-//     and returns its results.
+// Each state may also lead directly to "settled", in which the outcome is known.
+//
+//	to running   the gathering ends                          writes.dispatch
+//	to stopped   a caller leaves, or the batch has failed    leave, send, call.record
+//	to decided   the fence gets "idempotency_mismatch"       fence
+//	to settled   the batch has a definite result             send
+//	             it ends before it was sent                  writes.dispatch, leave
+//	             the fence takes the key                     fence
+//	             the decided batch returns its results       replay
+//
+// A stopped batch begins no further attempt, but accepts a response until its last caller has left.
+// Meanwhile, the other callers send the fence: a harmless request with the same idempotency key.
+// Once the batch is decided or settled, no late copy of it has an effect.
 
 var (
 	errNotApplied = errors.New("the shared request has had no effect")
@@ -33,24 +42,25 @@ type sharedWrite struct {
 	members []*write
 	bytes   int
 	ops     []Op
+	key     string
+	era     *era               // the request and its fence are sent in no later one
+	began   time.Duration      // on leaseClock
 	cancel  context.CancelFunc // nil if no request is sent
 
-	// These fields are constant once done is closed.
-	done        chan struct{}
-	r           *request      // nil if none was sent
-	began       time.Duration // on leaseClock
-	err         error
-	isUncertain bool // a copy may have been applied, or may still be
+	brake     brake         // applied in the state "stopped" and all later ones
+	departed  atomic.Int32  // callers that have left before it was settled
+	turn      chan struct{} // its holder sends the fence or the replay
+	isDecided atomic.Bool
 
-	// If the outcome is unknown then, the holder of turn changes these fields until it is settled.
-	turn      chan struct{}
-	isSettled bool
-	outcome   error
-	response  batchResponse
+	concluded sync.Once
+	settled   chan struct{}
+	results   []opResult // constant once settled is closed; nil if the request has had no effect
 }
 
 func newSharedWrite(c *Client, kind writeKind) *sharedWrite {
-	return &sharedWrite{c: c, kind: kind, done: make(chan struct{}), turn: make(chan struct{}, 1)}
+	s := &sharedWrite{c: c, kind: kind, settled: make(chan struct{}), turn: make(chan struct{}, 1)}
+	s.brake.applied = make(chan struct{})
+	return s
 }
 
 func (s *sharedWrite) has(name string) bool {
@@ -76,15 +86,19 @@ func (s *sharedWrite) remove(w *write) {
 
 // prepare lists the operations, and returns the context of the request.
 func (s *sharedWrite) prepare() context.Context {
+	s.key = randomKey()
+	s.began = leaseClock()
+	s.era = s.c.t.members.era.Load()
 	s.ops = make([]Op, 0, len(s.members)+1)
-	if s.kind.lock != "" {
-		s.ops = append(s.ops, GuardOp(s.kind.lock, s.kind.token))
+	if s.kind.isGuarded() {
+		s.era = s.kind.guardedIn
+		s.ops = append(s.ops, s.kind.guard())
 	}
-	deadline := s.members[0].deadline
+	var deadline time.Time
 	for _, w := range s.members {
 		w.index = len(s.ops)
 		s.ops = append(s.ops, w.op)
-		if w.deadline.Before(deadline) {
+		if w.deadline.After(deadline) {
 			deadline = w.deadline
 		}
 	}
@@ -93,29 +107,25 @@ func (s *sharedWrite) prepare() context.Context {
 	return ctx
 }
 
-func (s *sharedWrite) send(ctx context.Context) {
-	defer s.cancel()
-	s.r, s.err = s.c.newBatch(s.ops, &s.response)
-	if s.err != nil {
-		return
+// newRequest returns the batch, which stores its result in *response.
+func (s *sharedWrite) newRequest(response *batchResponse) (*request, error) {
+	r, err := s.c.newBatch(s.ops, s.key, response)
+	if err != nil {
+		return nil, err
 	}
 	if s.kind.incarnation != 0 {
-		s.r.query.Set("incarnation", decimal(s.kind.incarnation))
+		r.query.Set("incarnation", decimal(s.kind.incarnation))
 	}
-	s.r.accept = into(&s.response, s.hasAllResults)
-	s.r.guardedIn = s.kind.guardedIn
-	s.r.isOptional = true
-	s.began = leaseClock()
-	var a attempt
-	a, s.err = s.c.t.change(ctx, s.r)
-	s.isUncertain = a.uncertain // also after a refusal, because the key may not have kept that
+	r.accept = into(response, func() bool { return s.matches(response.Results) })
+	r.guardedIn = s.era
+	return r, nil
 }
 
-func (s *sharedWrite) hasAllResults() bool {
-	if len(s.response.Results) != len(s.ops) {
+func (s *sharedWrite) matches(results []opResult) bool {
+	if len(results) != len(s.ops) {
 		return false
 	}
-	for i, result := range s.response.Results {
+	for i, result := range results {
 		if result.revision() == 0 {
 			return false
 		}
@@ -126,103 +136,54 @@ func (s *sharedWrite) hasAllResults() bool {
 	return true
 }
 
-// awaitShared returns the result of w in its shared request, or errNotApplied.
-func (w *write) awaitShared(ctx context.Context) (uint64, error) {
-	s, t := w.shared, w.c.t
-	select {
-	case <-s.done:
-	case <-ctx.Done():
-		if t.writes.withdraw(w) {
-			return 0, t.interrupted(ctx, "before a request shared with other writes")
-		}
+// send makes the attempts of the batch, and reports whether it has succeeded with all of its callers.
+func (s *sharedWrite) send(ctx context.Context) bool {
+	defer s.cancel()
+	var response batchResponse
+	r, err := s.newRequest(&response)
+	if err != nil {
+		s.conclude(nil)
+		return false
+	}
+	r.isOptional = true
+	r.brake = &s.brake
+	var a attempt
+	if s.kind.isGuarded() {
+		a, err = s.c.t.change(ctx, r)
+	} else {
+		a, err = s.c.t.do(ctx, r)
+	}
+	switch {
+	case err == nil:
+		s.conclude(response.Results)
+	case a.uncertain: // also after a refusal, because the key may not have kept that
+		s.brake.apply()
+	default:
+		s.conclude(nil)
+	}
+	return err == nil && s.departed.Load() == 0
+}
+
+// conclude settles the request, and ends its attempts. results is nil if it has had no effect.
+func (s *sharedWrite) conclude(results []opResult) {
+	s.concluded.Do(func() {
+		s.results = results
+		close(s.settled)
+		s.brake.apply()
 		if s.cancel != nil {
 			s.cancel()
 		}
-		<-s.done
-	}
-	for failures := 0; ; failures++ {
-		revision, err := w.settle(ctx)
-		switch {
-		case err == nil:
-			return revision, nil
-		case err == errNotApplied && w.endOf(ctx) == nil:
-			return 0, errNotApplied
-		case err == errNotApplied:
-			return 0, w.failure(ctx, s, ErrUnavailable)
-		case s.obstacle() != nil:
-			return 0, &undecidedError{kind: ErrUnknown, detail: s.obstacle().Error(), cause: ctx.Err(), failed: true}
-		}
-		if !sleep(ctx, backoff(failures)) {
-			return 0, w.failure(ctx, s, ErrUnknown)
-		}
-	}
+	})
 }
 
-// endOf returns the error of the write's context. The shared request may notice the deadline first.
-func (w *write) endOf(ctx context.Context) error {
-	if ctx.Err() == nil && !time.Now().Before(w.deadline) {
-		return context.DeadlineExceeded
-	}
-	return ctx.Err()
-}
+func (s *sharedWrite) isSettled() bool { return isClosed(s.settled) }
 
-// failure returns the error of a write whose context has ended after s was sent.
-func (w *write) failure(ctx context.Context, s *sharedWrite, kind error) error {
-	own := &undecidedError{kind: kind, detail: "in a request shared with other writes", cause: w.endOf(ctx)}
-	if s.err == nil {
-		return own
-	}
-	var shared *undecidedError
-	if errors.As(s.err, &shared) {
-		own.detail += ": " + shared.detail
-		own.failed = shared.failed
-	} else {
-		own.detail += ": " + reason(s.err)
-		own.failed = true
-	}
-	if last := w.c.t.lastFailure.Load(); last != nil {
-		own.detail += "; last cause: " + *last
-		own.failed = true
-	}
-	return own
-}
-
-// settle returns the revision of w in its shared request, or errNotApplied. After any other error,
-// the outcome is still unknown.
-func (w *write) settle(ctx context.Context) (uint64, error) {
-	s := w.shared
-	err := s.settle(ctx)
-	if err == errNotApplied {
-		w.shared = nil
-	}
-	if err != nil {
-		return 0, err
-	}
-	return s.response.Results[w.index].revision(), nil
-}
-
-// settle returns nil if the request was applied, and errNotApplied if it never will be.
-func (s *sharedWrite) settle(ctx context.Context) error {
-	if s.r != nil && s.err == nil {
-		return nil
-	}
-	if !s.isUncertain {
-		return errNotApplied
-	}
-	if !acquire(ctx, s.turn) {
-		return s.c.t.interrupted(ctx, "after a request shared with other writes")
-	}
-	defer func() { <-s.turn }()
-	if !s.isSettled {
-		s.outcome = s.findOutcome(ctx)
-		s.isSettled = s.outcome == nil || s.outcome == errNotApplied
-	}
-	return s.outcome
-}
+// isFenced reports whether a late copy of the request would have no effect.
+func (s *sharedWrite) isFenced() bool { return s.isSettled() || s.isDecided.Load() }
 
 // obstacle returns why the key of the request can no longer show its outcome, or nil.
 func (s *sharedWrite) obstacle() error {
-	if s.r.isStranded() {
+	if s.era.isOver.Load() {
 		return errMoved
 	}
 	if leaseClock()-s.began >= repeatMax {
@@ -231,49 +192,162 @@ func (s *sharedWrite) obstacle() error {
 	return nil
 }
 
-// findOutcome sends the fence, and then the request again if that was decided.
-func (s *sharedWrite) findOutcome(ctx context.Context) error {
-	ctx, cancel := s.c.t.limit(ctx, 0)
-	defer cancel()
-	ctx, cancel = context.WithTimeout(ctx, repeatMax-(leaseClock()-s.began))
-	defer cancel()
+// leave stops the request for a caller that no longer waits. It does not block.
+func (s *sharedWrite) leave() {
+	departed := s.departed.Add(1)
+	wasSent := s.brake.apply()
+	if !wasSent {
+		s.conclude(nil)
+	}
+	if int(departed) == len(s.members) {
+		s.cancel()
+	}
+	if s.kind.isGuarded() { // the batch may still run, so the next change needs a higher number
+		s.c.t.sequence.advance()
+	}
+}
 
-	// Each token that may write in an environment may also read a name there.
-	fence, err := s.c.newBatch([]Op{GetOp(s.ops[0].name)}, &batchResponse{})
-	if err != nil {
+// settle finds the outcome of a stopped request. After an error, that is still unknown.
+func (s *sharedWrite) settle(ctx context.Context) error {
+	if err := s.fence(ctx); err != nil {
 		return err
 	}
-	fence.key = s.r.key
-	err = s.sendInSameEra(ctx, fence)
-	if err == nil {
-		return errNotApplied
+	return s.inTurn(ctx, s.isSettled, s.replay)
+}
+
+// fence makes sure that no late copy of a stopped request has an effect.
+func (s *sharedWrite) fence(ctx context.Context) error {
+	return s.inTurn(ctx, s.isFenced, s.sendFence)
+}
+
+// inTurn lets one goroutine at a time call step, until isDone. A response to the batch interrupts it.
+func (s *sharedWrite) inTurn(ctx context.Context, isDone func() bool, step func(context.Context) error) error {
+	if isDone() {
+		return nil
 	}
-	if refusal(err).Code != "idempotency_mismatch" {
-		return unsettledBy(err)
+	ctx, cancel := s.c.t.limit(ctx, 0)
+	defer cancel()
+	if !acquire(ctx, s.turn) {
+		return s.c.t.interrupted(ctx, "after a request shared with other writes")
+	}
+	defer func() { <-s.turn }()
+	if isDone() {
+		return nil
 	}
 
-	again := *s.r
-	again.isOptional = false
-	err = s.sendInSameEra(ctx, &again)
-	if refusal(err).Code == "batch_refused" {
-		return errNotApplied
+	ctx, interrupt := context.WithTimeout(ctx, repeatMax-(leaseClock()-s.began))
+	defer interrupt()
+	go func() {
+		select {
+		case <-s.settled:
+			interrupt()
+		case <-ctx.Done():
+		}
+	}()
+	err := step(ctx)
+	if isDone() {
+		return nil
 	}
 	return unsettledBy(err)
 }
 
-// sendInSameEra sends r only to the cluster that has got the shared request.
-func (s *sharedWrite) sendInSameEra(ctx context.Context, r *request) error {
-	r.guardedIn = s.r.beganIn
-	_, err := s.c.t.do(ctx, r)
+func (s *sharedWrite) sendFence(ctx context.Context) error {
+	// Each token that may write in an environment may also read a name there.
+	r, err := s.c.newBatch([]Op{GetOp(s.ops[0].name)}, s.key, &batchResponse{})
+	if err != nil {
+		return err
+	}
+	r.guardedIn = s.era
+	_, err = s.c.t.do(ctx, r)
+	if err == nil {
+		s.conclude(nil)
+	} else if refusal(err).Code == "idempotency_mismatch" {
+		s.isDecided.Store(true)
+	}
 	return err
 }
 
-// unsettledBy hides a refusal, because that is not the result of any write. A session still needs to
+// replay sends a decided request again, which only returns its results.
+func (s *sharedWrite) replay(ctx context.Context) error {
+	var response batchResponse
+	r, err := s.newRequest(&response)
+	if err != nil {
+		return err
+	}
+	if s.kind.isGuarded() {
+		r.sequence = 1 // a known key counts before the number, so this can overtake nothing
+	}
+	_, err = s.c.t.do(ctx, r)
+	if err == nil {
+		s.conclude(response.Results)
+	} else if refusal(err).Code == "batch_refused" {
+		s.conclude(nil)
+	}
+	return err
+}
+
+func isDenial(err error) bool {
+	status := refusal(err).Status
+	return status == http.StatusUnauthorized || status == http.StatusForbidden
+}
+
+// unsettledBy hides a refusal, because that is not the result of any write. A caller still needs to
 // know if its token was refused.
 func unsettledBy(err error) error {
-	switch refusal(err).Status {
-	case 0, http.StatusUnauthorized, http.StatusForbidden:
+	if undecided(err) || isDenial(err) {
 		return err
 	}
 	return &undecidedError{kind: ErrUnknown, detail: reason(err), failed: true}
+}
+
+// awaitShared returns the result of w in its shared request, or errNotApplied.
+func (w *write) awaitShared(ctx context.Context) (uint64, error) {
+	s, t := w.shared, w.c.t
+	select {
+	case <-s.brake.applied:
+	case <-ctx.Done():
+		if t.writes.withdraw(w) {
+			return 0, t.interrupted(ctx, "before a request shared with other writes")
+		}
+	}
+	for failures := 0; !s.isSettled() && ctx.Err() == nil && s.obstacle() == nil; failures++ {
+		if err := s.settle(ctx); err != nil {
+			sleepOrWake(ctx, backoff(failures), s.settled)
+		}
+	}
+	if !s.isSettled() {
+		s.leave()
+	}
+	if !s.isSettled() {
+		t.writes.abandoned.add(w)
+		return 0, s.failure(ctx, ErrUnknown)
+	}
+	revision, err := w.result()
+	if err != nil && ctx.Err() != nil {
+		return 0, s.failure(ctx, ErrUnavailable)
+	}
+	return revision, err
+}
+
+// result returns the revision of w in its settled request, or errNotApplied.
+func (w *write) result() (uint64, error) {
+	results := w.shared.results
+	if results == nil {
+		w.shared = nil
+		return 0, errNotApplied
+	}
+	return results[w.index].revision(), nil
+}
+
+// failure returns the error of a write that has left s.
+func (s *sharedWrite) failure(ctx context.Context, kind error) error {
+	if kind == ErrUnknown && s.obstacle() != nil {
+		return &undecidedError{kind: kind, detail: s.obstacle().Error(), cause: ctx.Err(), failed: true}
+	}
+	err := s.c.t.interrupted(ctx, "in a request shared with other writes")
+	err.kind = kind
+	if s.began != 0 && leaseClock()-s.began >= responseMax {
+		err.failed = true
+	}
+	return err
 }

@@ -49,7 +49,7 @@ func newTransport(cfg Config) (*transport, error) {
 	if err := cfg.applyFixedEndpoints(); err != nil {
 		return nil, err
 	}
-	t := &transport{timeout: cfg.Timeout, logger: cfg.Logger, writes: newWrites()}
+	t := &transport{timeout: cfg.Timeout, logger: cfg.Logger, writes: newWrites(cfg.SeparateWrites)}
 	for _, l := range []lane{laneRequest, laneClaim} {
 		t.running[l] = make(chan struct{}, laneWidth[l])
 	}
@@ -157,7 +157,7 @@ func (t *transport) enter(ctx context.Context, l lane) error {
 }
 
 // interrupted returns the error of a call whose context has ended while it waited for other requests.
-func (t *transport) interrupted(ctx context.Context, where string) error {
+func (t *transport) interrupted(ctx context.Context, where string) *undecidedError {
 	detail := fmt.Sprintf("%v, %s", ctx.Err(), where)
 	failure := t.lastFailure.Load()
 	if failure != nil {
@@ -211,6 +211,9 @@ func (t *transport) send(ctx context.Context, e *endpoint, r *request, with acce
 		return nil, 0, err
 	}
 	resp, copies, err := with.pools.of(e).roundTrip(ctx, r, message)
+	if err == errStopped { // this says nothing about the endpoint
+		return nil, copies, err
+	}
 	if err == nil {
 		err = t.checkOrigin(e, present, named, resp)
 	}

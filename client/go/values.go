@@ -82,25 +82,25 @@ func (c *Client) getValue(ctx context.Context, key string, opts []ReadOption) (V
 // so different keys may get the same revision.
 func (c *Client) SetValue(ctx context.Context, key string, data []byte, conds ...Condition) (uint64, error) {
 	op := SetValueOp(key, data, conds...)
-	alone := func(ctx context.Context) (uint64, error) { return c.changeValue(ctx, op) }
+	alone := func(ctx context.Context) (uint64, error) { return c.changeValue(ctx, op, Op{}) }
 	return c.newSharable(op, alone).do(ctx)
 }
 
 // RemoveValue removes a value, or returns [ErrNotFound]. It accepts [IfRevision].
 func (c *Client) RemoveValue(ctx context.Context, key string, conds ...Condition) error {
-	_, err := c.changeValue(ctx, RemoveValueOp(key, conds...))
+	_, err := c.changeValue(ctx, RemoveValueOp(key, conds...), Op{})
 	return err
 }
 
-// changeValue sends one operation. guard has further pairs for the query.
-func (c *Client) changeValue(ctx context.Context, op Op, guard ...string) (uint64, error) {
+// changeValue sends one operation. guard is empty unless it is guarded.
+func (c *Client) changeValue(ctx context.Context, op, guard Op) (uint64, error) {
 	fields, err := op.fields()
 	if err != nil {
 		return 0, err
 	}
 	var v Value
 	accept := into(&v, func() bool { return v.Key == op.name && v.Revision != 0 })
-	r := newWrite(http.MethodDelete, "/api/values", c.query(guard...), nil, accept)
+	r := newWrite(http.MethodDelete, "/api/values", c.query(), nil, accept)
 	r.query.Set("key", op.name)
 	r.needsUpgrade = true
 	if op.kind == "set" {
@@ -113,7 +113,12 @@ func (c *Client) changeValue(ctx context.Context, op Op, guard ...string) (uint6
 	if fields["if_absent"] != nil {
 		r.header["If-None-Match"] = "*"
 	}
-	r.guardedIn = op.guardedIn
+	if guard.kind != "" {
+		r.query.Set("lock", guard.name)
+		r.query.Set("token", decimal(guard.token))
+		r.guardedIn = guard.guardedIn
+	}
+	r.after = c.abandonedBefore(op, guard)
 	if _, err := c.t.change(ctx, r); err != nil {
 		return 0, err
 	}

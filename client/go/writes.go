@@ -5,6 +5,7 @@ import (
 	"errors"
 	"runtime"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -17,6 +18,11 @@ const (
 	sharedBytesMax = 60 << 10
 	// sharedValueMax is the size above which base64 costs more than sharing saves.
 	sharedValueMax = 4 << 10
+	// checkpointBytes is the size from which a guarded change no longer overtakes the large writes of
+	// its client at a replica (http/server/write_window.c).
+	checkpointBytes = 2 << 10
+	// checkpointOpBytes is the most that a replica counts for an operation, without its name and value.
+	checkpointOpBytes = 128 + 48
 	// successesBeforeSharing is how many writes must succeed alone after a refusal or a failed shared
 	// request. Each of those costs the other writes of its request a round trip.
 	successesBeforeSharing = 1000
@@ -36,6 +42,25 @@ type writeKind struct {
 	lock          string // of a guard, with its token and era
 	token         uint64
 	guardedIn     *era
+	isCheckpoint  bool // guarded, and so small that it may overtake large writes
+}
+
+func (k writeKind) isGuarded() bool { return k.lock != "" }
+
+// guard returns the operation that guards the writes, or an empty one.
+func (k writeKind) guard() Op {
+	if !k.isGuarded() {
+		return Op{}
+	}
+	return GuardOp(k.lock, k.token)
+}
+
+// bytesMax limits the sum of the sizes of the writes in one request.
+func (k writeKind) bytesMax() int {
+	if k.isCheckpoint {
+		return checkpointBytes - checkpointOpBytes - len(k.lock)
+	}
+	return sharedBytesMax
 }
 
 // write is a put or a set, which may share a request with others (docs/decisions/0146-shared-writes.md).
@@ -46,6 +71,9 @@ type write struct {
 	kind  writeKind
 	alone func(context.Context) (revision uint64, _ error) // sends it in a request of its own
 
+	session     *Session    // repeats the write after ErrUnknown; may be nil
+	isCompleted atomic.Bool // the session no longer repeats it
+
 	deadline time.Time
 	shared   *sharedWrite // the request that it has joined, until that is known to have had no effect
 	index    int          // of its result in that request
@@ -55,7 +83,9 @@ type write struct {
 type writes struct {
 	// running has a value for each write that may share. So no more of them overlap than without
 	// sharing, which bounds their backlog in the cluster, and their excess over a soft limit.
-	running chan struct{}
+	running   chan struct{}
+	isOff     bool
+	abandoned abandonedWrites
 
 	mu        sync.Mutex
 	isHeld    bool          // by a test: writes gather until it sends them
@@ -67,8 +97,9 @@ type writes struct {
 	successesOwed map[bool]int
 }
 
-func newWrites() *writes {
+func newWrites(isOff bool) *writes {
 	return &writes{
+		isOff:         isOff,
 		running:       make(chan struct{}, laneWidth[laneRequest]),
 		trip:          assumedTrip,
 		inFlight:      map[writeKind]int{},
@@ -112,9 +143,11 @@ func (w *write) do(ctx context.Context) (uint64, error) {
 // repeat continues a write whose outcome is unknown. It is still applied at most once.
 func (w *write) repeat(ctx context.Context) (uint64, error) {
 	if w.shared != nil {
-		revision, err := w.settle(ctx)
-		if err != errNotApplied {
-			return revision, err
+		if err := w.shared.settle(ctx); err != nil {
+			return 0, err
+		}
+		if revision, err := w.result(); err == nil {
+			return revision, nil
 		}
 	}
 	return w.alone(ctx)
@@ -125,7 +158,13 @@ func (w *write) canRepeat() bool { return w.shared == nil || w.shared.obstacle()
 
 // mayShare is false for a write that would spoil a shared request.
 func (w *write) mayShare(ctx context.Context) bool {
-	if len(w.op.data) > sharedValueMax || ctx.Err() != nil {
+	if w.c.t.writes.isOff || ctx.Err() != nil {
+		return false
+	}
+	if len(w.op.data) > sharedValueMax || 2*w.size() > w.kind.bytesMax() {
+		return false
+	}
+	if len(w.c.abandonedBefore(w.op, w.kind.guard())) > 0 { // its own request finishes them
 		return false
 	}
 	_, err := w.op.fields()
@@ -138,7 +177,7 @@ func (ws *writes) join(w *write) bool {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	s := ws.gathering[w.kind]
-	if s != nil && s.bytes+w.size() > sharedBytesMax {
+	if s != nil && s.bytes+w.size() > w.kind.bytesMax() {
 		ws.dispatch(s)
 		s = nil
 	}
@@ -157,7 +196,13 @@ func (ws *writes) join(w *write) bool {
 	return true
 }
 
-func (w *write) size() int { return len(w.op.name) + len(w.op.data) }
+func (w *write) size() int {
+	size := len(w.op.name) + len(w.op.data)
+	if w.kind.isCheckpoint {
+		size += checkpointOpBytes
+	}
+	return size
+}
 
 // gather begins a shared request for the writes that are like w. The caller holds the mutex.
 func (ws *writes) gather(w *write) *sharedWrite {
@@ -204,15 +249,14 @@ func (ws *writes) dispatch(s *sharedWrite) {
 	delete(ws.gathering, s.kind)
 	s.timer.Stop()
 	if len(s.members) < 2 || ws.successesOwed[s.kind.isConditional] > 0 {
-		close(s.done)
+		s.conclude(nil)
 		return
 	}
 	ws.inFlight[s.kind]++
 	ctx := s.prepare()
 	go func() {
-		s.send(ctx)
-		close(s.done)
-		ws.leaveShared(s)
+		hasSucceeded := s.send(ctx)
+		ws.leaveShared(s, hasSucceeded)
 	}()
 }
 
@@ -236,10 +280,10 @@ func (ws *writes) leaveAlone(kind writeKind, took time.Duration, err error) {
 	ws.leave(kind)
 }
 
-func (ws *writes) leaveShared(s *sharedWrite) {
+func (ws *writes) leaveShared(s *sharedWrite, hasSucceeded bool) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
-	if s.err == nil {
+	if hasSucceeded {
 		ws.trip = leaseClock() - s.began
 	} else {
 		ws.successesOwed[s.kind.isConditional] = successesBeforeSharing

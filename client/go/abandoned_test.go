@@ -1,0 +1,446 @@
+package callsign_test
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"callsign.example/callsign"
+	"callsign.example/callsign/callsigntest"
+)
+
+func isFence(r *http.Request) bool {
+	return isBatch(r) && strings.HasPrefix(peekBody(r), `{"ops":[{"op":"get"`)
+}
+
+func isSharedWrite(r *http.Request) bool { return isBatch(r) && !isFence(r) }
+
+func setCall(c *callsign.Client, key string) writeCall {
+	return func(ctx context.Context) (uint64, error) { return c.SetValue(ctx, key, []byte("first")) }
+}
+
+func refusingFences(next http.Handler, refuses *atomic.Bool) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		if refuses.Load() && isFence(r) {
+			problem(503, "no_leader")(w, r)
+		} else {
+			next.ServeHTTP(w, r)
+		}
+	}
+}
+
+// lateBatch has a client whose first batch is delayed until the test delivers it.
+type lateBatch struct {
+	*callsign.Client
+	t             *testing.T
+	gate          *gate
+	refusesFences atomic.Bool
+}
+
+func newLateBatch(t *testing.T, box *callsigntest.Sandbox) *lateBatch {
+	b := &lateBatch{t: t}
+	b.gate = newGate(t, refusingFences(newProxy(t, box), &b.refusesFences), firstBatch())
+	b.Client = newClient(t, callsign.Config{Endpoints: []string{b.gate.url}, Timeout: limit})
+	return b
+}
+
+// abandon cancels all calls while their batch is on its way.
+func (b *lateBatch) abandon(calls ...writeCall) {
+	b.t.Helper()
+	b.refusesFences.Store(true)
+	writes := share(b.t, b.Client, calls...)
+	b.gate.await(1)
+	for _, w := range writes {
+		w.cancel()
+		w.expect("unknown")
+	}
+}
+
+func (b *lateBatch) deliver() {
+	b.t.Helper()
+	b.gate.open()
+	eventually(b.t, "the batch has arrived", func() bool { return b.gate.delivered.Load() == 1 })
+}
+
+// stored describes the entry and the value of a name, with their revisions.
+func stored(t *testing.T, c *callsign.Client, name string) string {
+	e, entryErr := c.Get(testContext(t), name)
+	v, valueErr := c.GetValue(testContext(t), name)
+	return fmt.Sprintf("%v %s, %q %d %s", e, outcome(entryErr), v.Data, v.Revision, outcome(valueErr))
+}
+
+func TestCancelledSharedWriteReplacesNoLaterChange(t *testing.T) {
+	t.Parallel()
+	box, ctx := callsigntest.Start(t, callsigntest.Replicas(1)), testContext(t)
+	var (
+		c    *lateBatch
+		s    *callsign.Session
+		lock *callsign.Lock
+		name string
+	)
+	later := []byte("later")
+	errorOf := func(_ any, err error) error { return err }
+	ofNames := map[string]func() error{
+		"put":         func() error { return errorOf(c.Put(ctx, name, 2, 2)) },
+		"removal":     func() error { return errorOf(c.Remove(ctx, name)) },
+		"batch":       func() error { return errorOf(c.Batch(ctx, callsign.PutOp("other", 2, 2), callsign.RemoveOp(name))) },
+		"session put": func() error { return errorOf(s.Put(ctx, name, 2)) },
+		"session removal": func() error {
+			return errorOf(s.Remove(ctx, name, 1))
+		},
+		"shared put": func() error {
+			together(t, 20, func(i int) error { return errorOf(c.Put(ctx, name, 2, uint64(i))) })()
+			return nil
+		},
+	}
+	ofValues := map[string]func() error{
+		"set":             func() error { return errorOf(c.SetValue(ctx, name, later)) },
+		"removal":         func() error { return c.RemoveValue(ctx, name) },
+		"batch":           func() error { return errorOf(c.Commit(ctx, callsign.SetValueOp(name, later))) },
+		"guarded set":     func() error { return errorOf(lock.SetValue(ctx, name, later)) },
+		"guarded removal": func() error { return lock.RemoveValue(ctx, name) },
+		"guarded batch":   func() error { return errorOf(c.Commit(ctx, lock.GuardOp(), callsign.SetValueOp(name, later))) },
+	}
+	sessionPut := func(name string) writeCall {
+		return func(ctx context.Context) (uint64, error) { return 0, errorOf(s.Put(ctx, name, 1)) }
+	}
+	for first, kind := range map[string]struct {
+		call    func(name string) writeCall
+		changes map[string]func() error
+	}{
+		"put":         {func(name string) writeCall { return putCall(c.Client, name) }, ofNames},
+		"session put": {sessionPut, ofNames},
+		"set":         {func(key string) writeCall { return setCall(c.Client, key) }, ofValues},
+		"guarded set": {func(key string) writeCall { return guardedCall(lock.Guard, key) }, ofValues},
+	} {
+		for second, change := range kind.changes {
+			name = second + " after " + first
+			c = newLateBatch(t, box)
+			s = newSession(t, c.Client, long)
+			lock = ok(s.Lock(ctx, "lock of "+name))(t)
+			ok(c.Put(ctx, name, s.NodeID(), 1))(t)
+			ok(c.SetValue(ctx, name, nil))(t)
+			c.abandon(kind.call("neighbour of "+name), kind.call(name))
+
+			c.refusesFences.Store(false)
+			if err := change(); err != nil {
+				t.Fatal(name, err)
+			}
+			acknowledged := stored(t, c.Client, name)
+			c.deliver()
+			if final := stored(t, c.Client, name); final != acknowledged {
+				t.Errorf("%s: %s has replaced %s", name, final, acknowledged)
+			}
+			result(nil, lock.Release(ctx))(t, "ok")
+		}
+	}
+}
+
+func TestCancelledSharedPutReplacesNoLockOrClaim(t *testing.T) {
+	t.Parallel()
+	box, ctx := callsigntest.Start(t, callsigntest.Replicas(1)), testContext(t)
+	for _, name := range []string{"lock", "claim"} {
+		c := newLateBatch(t, box)
+		s := newSession(t, c.Client, long)
+		c.abandon(putCall(c.Client, "other"), putCall(c.Client, name))
+		c.refusesFences.Store(false)
+		if name == "lock" {
+			defer ok(s.Lock(ctx, name))(t).Release(ctx)
+		} else {
+			_, claim, err := c.Claim(ctx, name, s.NodeID(), callsign.ClaimOptions{TTL: long.TTL})
+			ok(ok(claim, err)(t).Confirm(ctx, 2))(t)
+		}
+		c.deliver()
+		if e := ok(c.Get(ctx, name))(t); e.NodeID != s.NodeID() {
+			t.Fatal(e)
+		}
+	}
+}
+
+func TestLaterChangeWithAnOldReplica(t *testing.T) {
+	t.Parallel()
+	c, ctx := newLateBatch(t, startReleased(t)), testContext(t)
+	c.abandon(putCall(c.Client, "a"), putCall(c.Client, "b"))
+	c.refusesFences.Store(false)
+	later := ok(c.Put(ctx, "b", 2, 2))(t)
+	c.deliver()
+	if e := ok(c.Get(ctx, "b"))(t); e != later {
+		t.Fatal(e, later)
+	}
+}
+
+func TestLaterChangeFollowsAnAppliedBatch(t *testing.T) {
+	t.Parallel()
+	c, ctx := newLateBatch(t, callsigntest.Start(t, callsigntest.Replicas(1))), testContext(t)
+	c.abandon(setCall(c.Client, "a"), setCall(c.Client, "b"))
+	c.deliver()
+	c.refusesFences.Store(false)
+	ok(c.SetValue(ctx, "a", []byte("later")))(t)
+	for key, want := range map[string]string{"a": "later", "b": "first"} {
+		if v := ok(c.GetValue(ctx, key))(t); string(v.Data) != want {
+			t.Fatal(v)
+		}
+	}
+	if n := callsign.CountAbandoned(c.Client); n != 0 {
+		t.Fatal(n, "writes are still kept")
+	}
+}
+
+func TestOnlyChangesOfItsNameWaitForTheFence(t *testing.T) {
+	t.Parallel()
+	c, ctx := newLateBatch(t, callsigntest.Start(t, callsigntest.Replicas(1))), testContext(t)
+	s, waiter := newSession(t, c.Client, long), newSession(t, c.Client, long)
+	lock := ok(s.Lock(ctx, "job"))(t)
+	c.abandon(putCall(c.Client, "a"), putCall(c.Client, "b"))
+	_, locked := background(t, func(ctx context.Context) error { _, err := waiter.Lock(ctx, "a"); return err })
+
+	result(c.Put(timeout(t, 300*time.Millisecond), "a", 2, 2))(t, "unavailable")
+	result(s.TryLock(timeout(t, 300*time.Millisecond), "a"))(t, "unavailable")
+	result(c.Get(ctx, "a"))(t, "not_found")
+	ok(c.Put(ctx, "c", 2, 2))(t)
+	ok(c.InEnvironment(2).Put(ctx, "a", 2, 2))(t)
+	ok(lock.SetValue(ctx, "a", nil))(t)
+	result(nil, lock.Release(ctx))(t, "ok")
+	result(nil, s.Close())(t, "ok")
+	result(nil, waiter.Close())(t, "ok")
+	if err := receive(t, "the end of Lock", locked); !errors.Is(err, callsign.ErrSessionEnded) {
+		t.Fatal(err)
+	}
+	c.Close()
+
+	callsign.AgeAbandonedWrites(c.Client)
+	ok(c.Put(ctx, "a", 2, 2))(t)
+	if n := callsign.CountAbandoned(c.Client); n != 0 {
+		t.Fatal(n, "writes are still kept")
+	}
+}
+
+func TestNoFenceIsNeededInAnotherCluster(t *testing.T) {
+	t.Parallel()
+	c, ctx := startTwoClusters(t), testContext(t)
+	var arrived atomic.Bool
+	var fail http.HandlerFunc = func(w http.ResponseWriter, r *http.Request) {
+		arrived.Store(true)
+		problem(504, "outcome_unknown")(w, r)
+	}
+	c.onWrite.Store(&fail)
+	writes := share(t, c.Client, putCall(c.Client, "a"), putCall(c.Client, "b"))
+	eventually(t, "the batch has arrived", arrived.Load)
+	for _, w := range writes {
+		w.cancel()
+		w.expect("unknown")
+	}
+	_, later := background(t, func(ctx context.Context) error { _, err := c.Put(ctx, "a", 2, 2); return err })
+	c.pointTo(secondIP)
+	ok(c.Get(ctx, "in/second"))(t)
+	result(nil, receive(t, "the later write", later))(t, "ok")
+	if e := ok(c.second.Get(ctx, "a"))(t); e.NodeID != 2 {
+		t.Fatal(e)
+	}
+}
+
+func TestLaterChangeWaitsWhileASessionRepeatsItsPut(t *testing.T) {
+	t.Parallel()
+	box, ctx := callsigntest.Start(t, callsigntest.Replicas(1)), testContext(t)
+	c := &lateBatch{t: t}
+	isPut := func(r *http.Request) bool { return r.Method == http.MethodPost && r.URL.Path == "/api/registry" }
+	puts := newGate(t, newProxy(t, box), isPut)
+	c.gate = newGate(t, refusingFences(proxyTo(t, puts.url), &c.refusesFences), firstBatch())
+	c.Client = newClient(t, callsign.Config{Endpoints: []string{c.gate.url}, Timeout: limit})
+	s := newSession(t, c.Client, long)
+	c.abandon(sessionCall(s, "a"), sessionCall(s, "b"))
+	c.refusesFences.Store(false)
+	puts.await(1)
+
+	result(c.Remove(timeout(t, 300*time.Millisecond), "a"))(t, "unavailable")
+	puts.open()
+	ok(c.Remove(ctx, "a"))(t)
+	c.deliver()
+	result(c.Get(ctx, "a"))(t, "not_found")
+}
+
+// The neighbour keeps the batch running, and no fence gets through.
+func TestCancelledGuardedWriteIsOvertakenWhileItsBatchRuns(t *testing.T) {
+	t.Parallel()
+	c, ctx := newLateBatch(t, callsigntest.Start(t, callsigntest.Replicas(1))), testContext(t)
+	lock := ok(newSession(t, c.Client, long).Lock(ctx, "job"))(t)
+	c.refusesFences.Store(true)
+	writes := share(t, c.Client, guardedCall(lock.Guard, "a"), guardedCall(lock.Guard, "b"))
+	c.gate.await(1)
+	writes[0].cancel()
+	writes[0].expect("unknown")
+	ok(lock.SetValue(ctx, "c", nil))(t)
+
+	c.deliver()
+	writes[1].expect("ok")
+	result(c.GetValue(ctx, "a"))(t, "not_found")
+	result(nil, lock.Release(ctx))(t, "ok")
+}
+
+// No fence gets through, so only the response to the batch can complete the neighbour.
+func TestSharedRequestOutlastsTheDeadlineOfOneCaller(t *testing.T) {
+	t.Parallel()
+	c := newLateBatch(t, callsigntest.Start(t, callsigntest.Replicas(1)))
+	c.refusesFences.Store(true)
+	writes := share(t, c.Client, setCall(c.Client, "patient"), func(ctx context.Context) (uint64, error) {
+		ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+		defer cancel()
+		return setCall(c.Client, "hasty")(ctx)
+	})
+	c.gate.await(1)
+	writes[1].expect("unknown")
+	c.deliver()
+	writes[0].expect("ok")
+	if v := ok(c.GetValue(testContext(t), "patient"))(t); v.Revision != writes[0].revision {
+		t.Fatal(v, writes[0].revision)
+	}
+}
+
+// twoEndpoints returns a client whose first endpoint holds all batches.
+func twoEndpoints(t *testing.T, next, second http.Handler) (*callsign.Client, *gate) {
+	g := newGate(t, next, isBatch)
+	server := httptest.NewServer(second)
+	t.Cleanup(server.Close)
+	return newClient(t, callsign.Config{Endpoints: []string{g.url, server.URL}, Timeout: limit, FixedEndpoints: true}), g
+}
+
+func TestSharedRequestBeginsNoAttemptAfterACallerHasLeft(t *testing.T) {
+	t.Parallel()
+	var batches, fences atomic.Int32
+	proxy := newProxy(t, callsigntest.Start(t, callsigntest.Replicas(1)))
+	c, g := twoEndpoints(t, proxy, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if isFence(r) {
+			fences.Add(1)
+		} else {
+			batches.Add(1)
+		}
+		problem(503, "no_leader")(w, r)
+	}))
+	writes := share(t, c, putCall(c, "a"), putCall(c, "b"))
+	g.await(1)
+	writes[0].cancel()
+	writes[0].expect("unknown")
+	allowed := batches.Load() + 1 // one may be on its way
+	eventually(t, "the fence has made several rounds", func() bool { return fences.Load() >= 5 })
+	if n := batches.Load(); n > allowed {
+		t.Fatal(n, "attempts instead of", allowed)
+	}
+	g.open()
+	writes[1].expect("ok")
+}
+
+func TestRefusalEndsASharedRequestWhileAnotherAttemptRuns(t *testing.T) {
+	t.Parallel()
+	box := callsigntest.Start(t, callsigntest.Replicas(1))
+	for i, refuse := range []http.HandlerFunc{problem(403, "forbidden"), problem(503, "overloaded"), reply(413, "")} {
+		refuse, proxy := refuse, newProxy(t, box)
+		c, _ := twoEndpoints(t, proxy, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if isSharedWrite(r) {
+				refuse(w, r)
+			} else {
+				proxy.ServeHTTP(w, r)
+			}
+		}))
+		c = c.InEnvironment(uint64(1 + i))
+		for _, w := range share(t, c, putCall(c, "a", callsign.IfAbsent()), putCall(c, "b", callsign.IfAbsent())) {
+			w.expect("ok")
+		}
+	}
+}
+
+func TestLastCallerResetsTheConnection(t *testing.T) {
+	t.Parallel()
+	ended, arrived := make(chan error, 1), make(chan struct{})
+	isFirst := firstBatch()
+	c := clientOf(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !isFirst(r) {
+			problem(503, "no_leader")(w, r)
+			return
+		}
+		peekBody(r)
+		conn, _, err := w.(http.Hijacker).Hijack()
+		close(arrived)
+		if err == nil {
+			defer conn.Close()
+			_, err = io.ReadAll(conn)
+		}
+		ended <- err
+	}))
+	writes := share(t, c, putCall(c, "a"), putCall(c, "b"))
+	receive(t, "the batch", arrived)
+	for _, w := range writes {
+		w.cancel()
+		w.expect("unknown")
+	}
+	if err := receive(t, "the end of the connection", ended); !errors.Is(err, syscall.ECONNRESET) {
+		t.Fatal(err)
+	}
+}
+
+func TestSharedWriteThatWasNeverSentIsUnavailable(t *testing.T) {
+	t.Parallel()
+	silent := ok(net.Listen("tcp", "127.0.0.1:0"))(t) // no handshake ends
+	defer silent.Close()
+	c := newClient(t, callsign.Config{Endpoints: []string{"https://" + silent.Addr().String()}, Timeout: limit})
+	writes := share(t, c, putCall(c, "a"), putCall(c, "b"))
+	defer ok(silent.Accept())(t).Close()
+	for _, w := range writes {
+		w.cancel()
+		w.expect("unavailable")
+	}
+}
+
+func TestSharedCheckpointsStaySmall(t *testing.T) {
+	t.Parallel()
+	box, ctx := callsigntest.Start(t, callsigntest.Replicas(1)), testContext(t)
+	var batches atomic.Int32
+	c, _ := gated(t, box, func(r *http.Request) bool {
+		var body struct {
+			Ops []struct {
+				Name, Key string
+				Value     []byte
+			}
+		}
+		if !isBatch(r) || json.Unmarshal([]byte(peekBody(r)), &body) != nil {
+			return false
+		}
+		batches.Add(1)
+		cost := 0 // at least that of write_window_cost()
+		for _, op := range body.Ops {
+			cost += 128 + 48 + len(op.Name) + len(op.Key) + len(op.Value)
+		}
+		if cost > 2048 {
+			t.Error("a batch of checkpoints costs", cost)
+		}
+		return false
+	})
+	lock := ok(newSession(t, c, long).Lock(ctx, "job"))(t)
+	eventually(t, "checkpoints have shared a request", func() bool {
+		together(t, 300, func(i int) error {
+			_, err := lock.SetValue(ctx, fmt.Sprint(i), make([]byte, 200+i%3*500))
+			return err
+		})()
+		return batches.Load() > 0
+	})
+	result(nil, lock.Release(ctx))(t, "ok")
+}
+
+func TestSeparateWritesShareNoRequest(t *testing.T) {
+	t.Parallel()
+	cfg := callsigntest.Start(t, callsigntest.Replicas(1)).Config()
+	cfg.SeparateWrites = true
+	cfg.Timeout = limit
+	c := newClient(t, cfg)
+	callsign.GatherWrites(c) // a write that shares would never return
+	together(t, 100, func(i int) error { _, err := putCall(c, fmt.Sprint(i))(testContext(t)); return err })()
+}
