@@ -304,6 +304,13 @@ static bool take_back(struct core *c, struct proposal *p)
 
 /* --- Reads ------------------------------------------------------------------------ */
 
+static void on_majority(void *data)
+{
+    struct core *c = data;
+
+    leases_note_majority(&c->leases);
+}
+
 static void on_gate_open(void *data, struct readgate_waiter *w)
 {
     struct core *c = data;
@@ -665,6 +672,7 @@ enum err core_init(struct core *c, const struct core_config *config, const struc
     c->readgate.now_ms = env->now_ms;
     c->readgate.round = c->readgate.ended = config->life >> 1;
     c->readgate.ready = on_gate_open;
+    c->readgate.confirmed = on_majority;
     c->readgate.clock = env->data;
     c->readgate.data = c;
     forward_init(&c->forward, &c->consensus, &c->members, env->net);

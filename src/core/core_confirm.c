@@ -12,7 +12,7 @@
 #include "core/core_internal.h"
 
 enum {
-    CONFIRM_MS = 250, /* see also LEASES_UNCONFIRMED_MS */
+    CONFIRM_MS = READGATE_CONFIRM_MS,
     /* A confirmation is valid for this long, or for CORE_LEADER_PATIENCE election timeouts if that
      * is longer: an ordinary election must not outlast it. */
     VALID_MIN_MS = 2000,
@@ -66,7 +66,6 @@ void core_confirm_passed(struct core *c)
     c->is_caught_up = true;
     c->was_caught_up = true;
     c->before_pause_ms = 0;
-    leases_note_majority(&c->leases);
 }
 
 uint64_t core_confirmed_until_ms(const struct core *c)

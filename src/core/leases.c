@@ -47,8 +47,8 @@
  *   - the end of the last time in which the leader lacked a majority (`leases_note_majority`).
  *
  * Pauses and the lack of a majority only move granted_ms forward, and never beyond the present.
- * Each confirmation lets the leases advance by up to LEASES_UNCONFIRMED_MS, so they also end if all
- * confirmations are slow.
+ * Each confirmed round lets the leases advance by up to LEASES_UNCONFIRMED_MS. The rounds overlap,
+ * so a long round trip does not stop the leases; only a gap between the responses does.
  *
  *   waiting --turn--> confirming --gate--> done, or held --end settled--> waiting
  *
@@ -513,6 +513,9 @@ void leases_turn(struct leases *l, uint64_t leader)
     }
     if (consensus_leads_for_sure(l->consensus)) {
         relay_flush(&l->relay, 0, now_ms); /* requeues requests sent to the previous leader */
+        if (leases_leads(l)) {
+            count_unconfirmed(l, &l->relay.queue); /* they may be taken back before a scan */
+        }
         list_splice_back(&l->waiting, &l->relay.queue);
         turn_as_leader(l, now_ms, gap_ms);
     } else if (!consensus_leads(l->consensus)) {

@@ -16,7 +16,8 @@
  *      lease.
  *   4. The leases stand still from LEASES_UNCONFIRMED_MS after this replica was last confirmed as
  *      leader until it is confirmed again, because no heartbeat can succeed meanwhile.
- *   5. A heartbeat that waits here for its confirmation already delays the end of its lease.
+ *   5. A heartbeat that waits here for its confirmation already delays the end of its lease, even
+ *      if its request times out.
  *
  * leases.c explains why no lease ends early.
  *
@@ -41,7 +42,7 @@ struct readgate;
 enum {
     LEASES_SCAN_MS = 25,    /* shortest time between two scans for expired leases */
     LEASES_RIVAL_MS = 6000, /* longer than the 5 s between heartbeats of a lunatic node */
-    /* Twice the interval of core_confirm.c, so that a healthy leader does not reach it. */
+    /* Twice READGATE_CONFIRM_MS, so that a leader with a majority does not reach it. */
     LEASES_UNCONFIRMED_MS = 500,
     /* After the leases have stood still for this long, none expires for as long again: followers
      * and clients need some time to deliver their heartbeats. */
@@ -93,8 +94,8 @@ void leases_confirmed(struct leases *l);
  * before consensus_flush. */
 void leases_turn(struct leases *l, uint64_t leader);
 
-/* Call it when a periodic confirmation of this replica has succeeded (core_confirm.c). If it leads,
- * the leases continue from the time at which they stopped (invariant 4). */
+/* Call it when a majority has confirmed any round of the read gate. The leases continue from the
+ * time at which they stopped (invariant 4). */
 void leases_note_majority(struct leases *l);
 
 /* As leader: the latest deadline that may be treated as passed. That is the current time, unless

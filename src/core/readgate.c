@@ -21,6 +21,7 @@
  *
  * If answers are slow, further rounds begin before the first one has ended. The response to a round
  * also counts for the reads of earlier ones, because its request was asked after their t as well.
+ * A leader also retries with a new round, so that each response shows that its majority still runs.
  *
  * No clock is trusted. A replica without persistent state (probation.h) does not confirm
  * its term (`no_answers`), because it may have persisted T' before it lost its disk.
@@ -46,7 +47,7 @@
  *     entries before it in the log of L, and not C'. So it is older than the log of that voter,
  *     which does not vote for L'. L' cannot have been elected.
  *
- * A voter that is added during a round is asked when the round asks again. One that is removed is
+ * A voter that is added during a round is asked in the next round. One that is removed is
  * no longer counted. A leader is never removed, because it transfers leadership first (members.h).
  *
  *   pending --begin_round--> confirming --majority--> applying --applied--> ready
@@ -58,6 +59,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/buf.h"
 #include "base/mem.h"
@@ -70,7 +72,7 @@ enum {
     /* A round begins while others are open only if the last one began this long ago. So a fast
      * network has one round at a time, which all reads share. */
     OVERLAP_MS = 5,
-    OPEN_ROUNDS_MAX = 64,
+    OPEN_ROUNDS_MAX = 64, /* beyond this, reads wait for the next retry */
 };
 
 void readgate_init(struct readgate *g, struct consensus *consensus, const struct net *net,
@@ -195,7 +197,6 @@ static void ask_terms(struct readgate *g)
         }
     }
     buf_fini(&b);
-    g->round_asked_ms = g->now_ms(g->clock);
 }
 
 static bool majority_said_yes(const struct readgate *g, uint64_t round)
@@ -222,6 +223,7 @@ static void end_confirmed_rounds(struct readgate *g)
     while (is_busy(g) && majority_said_yes(g, g->ended + 1)) {
         g->ended++;
         g->stats.confirmations++;
+        g->confirmed(g->data);
     }
     for (w = first_up_to(g, g->ended); w != NULL; w = first_up_to(g, g->ended)) {
         if (w->from != 0) {
@@ -256,18 +258,26 @@ static void on_answer(struct readgate *g, uint64_t from, uint64_t round, uint64_
     }
 }
 
+static bool is_leader_retry_due(const struct readgate *g)
+{
+    const unsigned interval_ms = MIN(g->retry_ms, READGATE_CONFIRM_MS);
+
+    return is_busy(g) && g->now_ms(g->clock) - g->round_began_ms >= interval_ms;
+}
+
 static void turn_as_leader(struct readgate *g)
 {
     struct consensus *c = g->consensus;
 
     end_confirmed_rounds(g);
-    if (may_begin(g) && consensus_leads_for_sure(c)) {
+    if (!consensus_leads_for_sure(c)) {
+        return;
+    }
+    if (may_begin(g) || is_leader_retry_due(g)) {
         g->round_term = consensus_term(c);
         begin_round(g, consensus_commit_index(c));
         ask_terms(g);
         end_confirmed_rounds(g); /* the only voter confirms the round immediately */
-    } else if (is_busy(g) && g->now_ms(g->clock) - g->round_asked_ms >= g->retry_ms) {
-        ask_terms(g);
     }
 }
 

@@ -20,7 +20,13 @@ struct consensus;
 struct frame;
 struct net;
 
-enum { READGATE_VOTERS_MAX = 16, READGATE_REMOTE_MAX = 1024 };
+enum {
+    READGATE_VOTERS_MAX = 16,
+    READGATE_REMOTE_MAX = 1024,
+    /* A leader begins a round at least this often, however long the responses take: the gate does
+     * so while a round is open, and core_confirm.c otherwise. */
+    READGATE_CONFIRM_MS = 250,
+};
 
 struct readgate_stats {
     uint64_t confirmations; /* rounds in which a majority confirmed the leader */
@@ -34,7 +40,8 @@ struct readgate {
     uint64_t (*now_ms)(void *data);
     void *clock;                                          /* argument for now_ms() */
     void (*ready)(void *data, struct readgate_waiter *w); /* must not submit a read */
-    void *data;                                           /* argument for ready() */
+    void (*confirmed)(void *data); /* a majority has confirmed a round of this leader */
+    void *data;                    /* argument for ready() and confirmed() */
     unsigned retry_ms;
     bool no_answers; /* this replica is on probation (probation.h) and does not confirm its term */
 
@@ -48,7 +55,7 @@ struct readgate {
      * before a restart. */
     uint64_t round;
     uint64_t ended;
-    uint64_t round_began_ms, round_asked_ms; /* when the newest round began, and was last sent */
+    uint64_t round_began_ms; /* when the newest round began */
 
     /* State of a leader. */
     uint64_t round_term;
@@ -58,8 +65,9 @@ struct readgate {
     } yes[READGATE_VOTERS_MAX]; /* the newest round that a voter has confirmed */
 
     /* State of a follower. */
-    uint64_t asked;      /* the leader that was asked; 0: none */
-    uint64_t refused_ms; /* when a replica last answered that it does not lead */
+    uint64_t asked;          /* the leader that was asked; 0: none */
+    uint64_t round_asked_ms; /* when the newest round was last sent */
+    uint64_t refused_ms;     /* when a replica last answered that it does not lead */
     struct readgate_stats stats;
 };
 

@@ -230,26 +230,64 @@ static void a_pause_of_all_replicas_is_added_once(void **state)
     end();
 }
 
-/* Returns how long a lease lasts if the leader's messages take `delay_ms`. */
-static uint64_t measure_lease(uint64_t delay_ms)
+static void delay_responses(struct node *leader, uint64_t delay_ms)
 {
-    struct node *leader = begin_patient();
-    uint64_t lasted_ms;
-
     for (unsigned i = 0; i < 3; i++) {
-        simnet_line(w, leader->index, i)->extra_us = MS(delay_ms);
+        simnet_line(w, i, leader->index)->extra_us = MS(delay_ms);
     }
-    lasted_ms = wait_down(5 * TTL_MS);
-    end();
-    return lasted_ms;
 }
 
-static void slow_confirmations_do_not_keep_a_dead_node(void **state)
+/* Returns the leader, whose round trips have taken `delay_ms` for some time. The lease is new. */
+static struct node *begin_slow(uint64_t delay_ms)
+{
+    struct node *leader = begin_patient();
+
+    assert_int_equal(ask(leader, 10 * TTL_MS), ERR_OK);
+    delay_responses(leader, delay_ms);
+    world_pass(w, MS(2 * TTL_MS));
+    assert_int_equal(ask(leader, TTL_MS), ERR_OK);
+    return leader;
+}
+
+static void a_slow_link_does_not_keep_a_dead_node(void **state)
 {
     (void)state;
-    assert_in_range(measure_lease(0), TTL_MS - 10, TTL_MS + SLACK_MS);
-    assert_in_range(measure_lease(200), TTL_MS, TTL_MS + 200 + SLACK_MS);
-    assert_in_range(measure_lease(700), TTL_MS, 3 * TTL_MS);
+    for (unsigned delay_ms = 0; delay_ms <= 1200; delay_ms += 200) {
+        begin_slow(delay_ms);
+        /* The expiry needs one commit. */
+        assert_in_range(wait_down(5 * TTL_MS), TTL_MS - 10, TTL_MS + delay_ms + SLACK_MS);
+        end();
+    }
+}
+
+/* Heartbeats do not succeed, but the majority responds, so the leases advance. */
+static void a_heartbeat_that_times_out_keeps_its_lease(void **state)
+{
+    enum { LONG_TTL_MS = 5 * TTL_MS };
+    struct node *leader = begin_patient();
+
+    (void)state;
+    assert_int_equal(ask(leader, LONG_TTL_MS), ERR_OK);
+    delay_responses(leader, PATIENT_ELECTION_MS / 2);
+    for (unsigned i = 0; i < 8; i++) {
+        assert_int_not_equal(ask(leader, 0), ERR_OK);
+        world_pass(w, MS(LONG_TTL_MS / 3));
+        assert_false(is_down(w, NULL));
+    }
+    assert_ptr_equal(world_leader(w), leader);
+    end();
+}
+
+static void an_outage_behind_a_slow_link_is_added_to_leases(void **state)
+{
+    enum { DELAY_MS = 1200 };
+
+    (void)state;
+    begin_slow(DELAY_MS);
+    pause_followers(OUTAGE_MS);
+    world_pass(w, MS(OUTAGE_MS + SLACK_MS));
+    assert_int_equal(ask(world_leader(w), 0), ERR_OK);
+    end();
 }
 
 /* --- Names and frames ------------------------------------------------------------------- */
@@ -508,7 +546,9 @@ int main(void)
         cmocka_unit_test(a_heartbeat_may_follow_an_outage),
         cmocka_unit_test(a_dead_node_gets_the_rest_of_its_lease_after_an_outage),
         cmocka_unit_test(a_pause_of_all_replicas_is_added_once),
-        cmocka_unit_test(slow_confirmations_do_not_keep_a_dead_node),
+        cmocka_unit_test(a_slow_link_does_not_keep_a_dead_node),
+        cmocka_unit_test(a_heartbeat_that_times_out_keeps_its_lease),
+        cmocka_unit_test(an_outage_behind_a_slow_link_is_added_to_leases),
         cmocka_unit_test(no_name_is_registered_without_a_lease),
         cmocka_unit_test(frames_that_lie_are_refused),
         cmocka_unit_test(a_long_lease_lasts_its_whole_time),
