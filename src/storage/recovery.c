@@ -27,7 +27,6 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "base/thread.h"
 #include "storage/recovery_log.h"
 
 #define ADVICE                                                                                     \
@@ -273,39 +272,6 @@ static enum err load_snapshot(struct recovery *r, const struct listing *l)
     return ERR_OK;
 }
 
-/* --- The log ------------------------------------------------------------------------ */
-
-struct log_reading {
-    struct recovery *recovery;
-    const struct recovery_numbers *files;
-    enum err err;
-};
-
-static void *read_log(void *data)
-{
-    struct log_reading *reading = data;
-
-    reading->err = recovery_log_walk(reading->recovery, reading->files);
-    return NULL;
-}
-
-/* Reading the log waits for the disk, so the caller can use the CPU for the snapshot meanwhile. */
-static enum err load_log(struct recovery *r, const struct listing *l)
-{
-    struct log_reading reading = {.recovery = r, .files = &l->logs};
-    pthread_t thread;
-    int rv;
-
-    if (!r->has_snapshot || r->options.preview == NULL) {
-        return recovery_log_walk(r, &l->logs);
-    }
-    thread_start(&thread, read_log, &reading);
-    r->options.preview(r->options.data, &r->snapshot.bufs[0]);
-    rv = pthread_join(thread, NULL);
-    CHECK(rv == 0);
-    return reading.err;
-}
-
 /* --- Checks across files -------------------------------------------------------------- */
 
 static uint64_t last_index(const struct recovery *r)
@@ -463,7 +429,7 @@ static enum err run(struct recovery *r, const struct listing *l)
         err = load_snapshot(r, l);
     }
     if (err == ERR_OK) {
-        err = load_log(r, l);
+        err = recovery_log_walk(r, &l->logs);
     }
     if (err == ERR_OK) {
         undo_bootstrap(r);

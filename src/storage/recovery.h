@@ -15,7 +15,7 @@
  *      and recovery_settle() does it.
  *   2. Entries have the same content and index as when they were appended.
  *
- * Threads: one, and another reads the log during `preview`; functions block.
+ * Threads: one, and another reads the log into the page cache during `preview`; functions block.
  * Memory: the records that are read, without padding, and the snapshot, once each, from
  * raft_malloc, and the largest segment while reading.
  */

@@ -22,7 +22,10 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "base/thread.h"
 #include "storage/logscan.h"
+
+enum { PREFETCH_BYTES = 1 << 20 }; /* the size of one read */
 
 /* One segment in memory. */
 struct loaded {
@@ -417,6 +420,63 @@ static size_t skip_segments(struct recovery *r, const struct recovery_numbers *f
     return r->n_segments;
 }
 
+/* --- Reading ahead -------------------------------------------------------------- */
+
+struct prefetch {
+    int dir;
+    const struct recovery_numbers *files;
+    size_t first; /* the index in `files` of the first segment to read */
+};
+
+/* Brings a segment into the page cache. Errors are left to the walk, which reports them. */
+static void prefetch_segment(int dir, uint64_t number, uint8_t *scratch)
+{
+    char name[DISK_NAME_MAX];
+    size_t got = PREFETCH_BYTES;
+    int fd;
+
+    recovery_segment_name(number, name);
+    fd = openat(dir, name, O_RDONLY | O_CLOEXEC);
+    if (fd < 0) {
+        return;
+    }
+    for (uint64_t offset = 0; got == PREFETCH_BYTES; offset += got) {
+        if (disk_read(fd, scratch, PREFETCH_BYTES, offset, &got) != 0) {
+            break;
+        }
+    }
+    (void)close(fd);
+}
+
+static void *prefetch_segments(void *data)
+{
+    const struct prefetch *p = data;
+    uint8_t *scratch = disk_alloc(PREFETCH_BYTES);
+
+    for (size_t i = p->first; i < p->files->n; i++) {
+        prefetch_segment(p->dir, p->files->numbers[i], scratch);
+    }
+    free(scratch);
+    return NULL;
+}
+
+/* Lets the caller use the CPU for the snapshot while another thread waits for the segments from
+ * files->numbers[first] on. That thread must not allocate the entries: malloc() has an arena for
+ * each thread, so the caller could not reuse their memory after a snapshot has freed them. */
+static void preview_snapshot(struct recovery *r, const struct recovery_numbers *files, size_t first)
+{
+    struct prefetch prefetch = {.dir = r->dir, .files = files, .first = first};
+    pthread_t thread;
+    int rv;
+
+    thread_start(&thread, prefetch_segments, &prefetch);
+    r->options.preview(r->options.data, &r->snapshot.bufs[0]);
+    rv = pthread_join(thread, NULL);
+    CHECK(rv == 0);
+}
+
+/* --- The whole log -------------------------------------------------------------- */
+
 enum err recovery_log_walk(struct recovery *r, const struct recovery_numbers *files)
 {
     struct loaded seg = {.bytes = NULL};
@@ -440,6 +500,9 @@ enum err recovery_log_walk(struct recovery *r, const struct recovery_numbers *fi
     }
     r->start_index = r->position.next_index;
     first += skip_segments(r, files, first);
+    if (r->has_snapshot && r->options.preview != NULL) {
+        preview_snapshot(r, files, first);
+    }
     for (size_t i = first; i < files->n && err == ERR_OK; i++) {
         err = walk_file(r, &w, &seg, files->numbers[i]);
     }

@@ -15,7 +15,8 @@ struct recovery_numbers {
 
 /*
  * Fills position, entries, segments and the rest from the log files, given in
- * ascending order. The snapshot, if there is one, must already be loaded.
+ * ascending order. The snapshot, if there is one, must already be loaded;
+ * it is passed to `preview`.
  */
 enum err recovery_log_walk(struct recovery *r, const struct recovery_numbers *files);
 

@@ -1,6 +1,7 @@
 """Damage to the files of one replica: docs/operations/recovery.md, "A damaged replica",
 step by step on real daemons."""
 
+import os
 import re
 import shutil
 
@@ -11,6 +12,8 @@ import cluster as clusters
 import faults
 import writers
 from faults import EXIT_BROKEN, refuses
+from test_library import is_sanitized
+from test_list import peak_mib
 from test_recover import JUMP
 
 ADVICE = "docs/operations/recovery.md"
@@ -139,6 +142,34 @@ def test_damage_that_is_repaired(new_cluster, kind):
     replica.start()
     replica.wait_ready()
     load.check(cluster)
+
+
+def test_the_memory_of_a_loaded_log_is_used_again(new_cluster):
+    """A restart shortly before a snapshot loads a long log, which that snapshot frees."""
+    if is_sanitized():
+        pytest.skip("sanitizers have their own allocator")
+    log_mib, value = 128, os.urandom(32 << 10)
+    flags = ["--snapshot-log-mib", str(log_mib)]
+    replica = new_cluster(count=1, flags=flags).start().wait_ready()[1]
+
+    def write_mib(count):
+        with replica.api() as client:
+            for _ in range(count * (1 << 20) // len(value)):
+                assert client.request("PUT", "/api/values/large", value).status in (200, 201)
+
+    def write_until_snapshots(count):
+        while replica.metric("callsign_snapshots_taken_total") < count:
+            write_mib(1)
+
+    write_until_snapshots(2)  # from then on, the peak is steady
+    write_mib(log_mib * 7 // 8)
+    before = peak_mib(replica)
+    assert replica.terminate() == 0
+    replica.start()
+    replica.wait_ready()
+    write_until_snapshots(2)
+    # A start also loads up to half a log from before the snapshot.
+    assert peak_mib(replica) < before + log_mib
 
 
 def test_inspect_of_a_good_directory(new_cluster):
