@@ -51,14 +51,17 @@ void retake_note_unwritten(struct raftio *x, const char *why)
     t->not_before_ms = t->due_ms;
 }
 
+void retake_request(struct raftio *x)
+{
+    if (!x->retake.is_needed) {
+        schedule(&x->retake, read_clock(x));
+    }
+}
+
 void retake_note_unread(struct raftio *x, const char *why)
 {
-    struct retake *t = &x->retake;
-
-    count_fault(&t->unread, why);
-    if (!t->is_needed) {
-        schedule(t, read_clock(x));
-    }
+    count_fault(&x->retake.unread, why);
+    retake_request(x);
 }
 
 bool retake_is_due(const struct raftio *x)

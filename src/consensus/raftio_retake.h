@@ -1,10 +1,10 @@
 /*
- * raftio_retake.h - takes a snapshot again after one could not be written, or could not be read
- * for a follower.
+ * raftio_retake.h - takes a snapshot again after one could not be written, could not be read for a
+ * follower, or was deleted.
  *
- * libraft reports neither fault. It repeats a failed snapshot with each entry that it applies, and
- * takes none while it applies nothing. But without a readable snapshot, a follower cannot return,
- * and the cluster may need that follower to commit the next entry.
+ * libraft reports none of these faults. It repeats a failed snapshot with each entry that it
+ * applies, and takes none while it applies nothing. But without a readable snapshot, a follower
+ * cannot return, and the cluster may need that follower to commit the next entry.
  *
  * Invariants
  *   1. After a fault, a snapshot is due until one is stored.
@@ -45,6 +45,9 @@ struct retake {
 /* These record a fault. `why` is copied. */
 void retake_note_unwritten(struct raftio *x, const char *why);
 void retake_note_unread(struct raftio *x, const char *why);
+
+/* Schedules a snapshot, unless one is scheduled already. The caller logs the reason. */
+void retake_request(struct raftio *x);
 
 /* Whether a snapshot is due, whatever the length of the log. */
 bool retake_is_due(const struct raftio *x);

@@ -200,6 +200,8 @@ struct replica {
         uint64_t began_ms; /* start of the last check */
         enum err err;      /* the result of the last check */
         char why[DATADIR_WHY_MAX];
+        struct log_end snapshot; /* the one that the last check looked for; index 0: none */
+        bool lacks_snapshot;     /* that check did not find it */
     } presence;
     struct notify notify; /* the connection to the service manager */
 };

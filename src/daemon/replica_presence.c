@@ -11,7 +11,11 @@
  * Ending a healthy replica is worse than ending a little late. So only definite answers of the
  * file system count, and only after CONFIRMATIONS in a row. Errors and timeouts of the check are
  * only logged.
+ *
+ * The periodic check also looks for the newest snapshot. Its loss does not end the process, which
+ * may have the only copy of the state in its memory. The replica writes a new snapshot instead.
  */
+#include <inttypes.h>
 #include <stdio.h>
 #include <unistd.h>
 
@@ -60,12 +64,36 @@ static void log_check(struct replica *r, bool unknown, const char *why)
 
 /* --- Periodically ------------------------------------------------------------------ */
 
+/* The snapshot that must be on the disk. There is none while a replacement is scheduled. */
+static struct log_end expected_snapshot(const struct replica *r)
+{
+    if (r->core.consensus.raftio.retake.is_needed) {
+        return (struct log_end){.index = 0};
+    }
+    return storage_newest_snapshot(r->storage);
+}
+
+static void replace_missing_snapshot(struct replica *r)
+{
+    const uint64_t index = r->presence.snapshot.index;
+
+    if (index != expected_snapshot(r).index) {
+        return; /* it was replaced during the check */
+    }
+    log_event(LOG_ERROR, "snapshot_missing", "data_dir=%s index=%" PRIu64 " action=%s",
+              LOG_Q(r->config->data_dir), index,
+              LOG_Q("find what deletes or empties the files snap-*; this replica tries to write a "
+                    "new snapshot, so do not stop it before it has one"));
+    retake_request(&r->core.consensus.raftio);
+}
+
 /* Runs in the thread pool. */
 static int run_check(struct raft_io_async_work *work)
 {
     struct replica *r = work->data;
 
     r->presence.err = check(r, r->presence.datadir, r->presence.why);
+    r->presence.lacks_snapshot = storage_lacks_snapshot(r->storage, r->presence.snapshot);
     return 0;
 }
 
@@ -84,6 +112,9 @@ static void on_checked(struct raft_io_async_work *work, int status)
         return;
     }
     r->presence.lost = 0;
+    if (r->presence.lacks_snapshot) {
+        replace_missing_snapshot(r);
+    }
     if (r->presence.err == ERR_OK) {
         log_check(r, false, "");
     } else {
@@ -109,6 +140,7 @@ void replica_presence_beat(struct replica *r)
         return;
     }
     r->presence.began_ms = now_ms;
+    r->presence.snapshot = expected_snapshot(r);
     r->presence.datadir = datadir_presence_new(r->datadir);
     r->presence.work = (struct raft_io_async_work){.data = r, .work = run_check};
     if (io->async_work(io, &r->presence.work, on_checked) != 0) {

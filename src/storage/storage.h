@@ -144,6 +144,14 @@ void storage_found(const struct storage *s, struct storage_found *ret);
  */
 enum err storage_presence_check(struct storage *s, char *why, size_t why_len);
 
+/* The last entry of the newest snapshot, after load. The index is 0 if there is no snapshot. */
+struct log_end storage_newest_snapshot(const struct storage *s);
+
+/* Whether the file of a snapshot that storage_newest_snapshot() has returned is definitely missing
+ * or empty. That is normal once there are newer ones. Blocks, and may be called in any thread, like
+ * storage_presence_check(). */
+bool storage_lacks_snapshot(const struct storage *s, struct log_end snapshot);
+
 enum storage_space storage_space(struct storage *s);
 
 void storage_stats(struct storage *s, struct storage_stats *ret);

@@ -2,11 +2,13 @@
  * storage_presence.c - whether the files of a storage are still where a restart
  * would look for them; see storage.h.
  *
- * Snapshots are not checked: if one is deleted, the log still reaches back to the previous one.
+ * The newest snapshot has its own check, because the replica can write that file again. The one
+ * before it is only a reserve, and is not checked.
  */
 #include <errno.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <sys/stat.h>
 
 #include "base/file.h"
 #include "storage/storage_state.h"
@@ -74,4 +76,24 @@ enum err storage_presence_check(struct storage *s, char *why, size_t why_len)
         return err;
     }
     return check_files(s, why, why_len);
+}
+
+struct log_end storage_newest_snapshot(const struct storage *s)
+{
+    return (struct log_end){.term = s->snapshot_term, .index = s->snapshot_index};
+}
+
+bool storage_lacks_snapshot(const struct storage *s, struct log_end snapshot)
+{
+    char name[DISK_NAME_MAX];
+    struct stat st;
+
+    if (snapshot.index == 0) {
+        return false;
+    }
+    snapfile_name(snapshot.term, snapshot.index, name);
+    if (fstatat(s->dir, name, &st, 0) != 0) {
+        return errno == ENOENT;
+    }
+    return st.st_size == 0;
 }

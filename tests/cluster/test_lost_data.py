@@ -1,6 +1,8 @@
 """A running replica whose data directory is deleted, moved, unmounted or replaced:
 docs/operations/recovery.md, "A lost data directory"."""
 
+import contextlib
+import functools
 import os
 import re
 import shutil
@@ -257,3 +259,41 @@ def test_a_check_that_fails_is_no_loss(folder):
             clusters.eventually("it asks again", lambda b=before: (
                 replica.log[b:].count("state=unknown") >= 5))
         wait_checks(replica)
+
+
+def empty(path):
+    os.truncate(path, 0)
+
+
+@pytest.mark.parametrize(("count", "lose"), [(1, os.unlink), (1, empty), (3, os.unlink)])
+def test_lost_snapshots_are_written_again(new_cluster, count, lose):
+    """The log no longer reaches back to the first entry, and no client writes afterwards."""
+    cluster = new_cluster(count, FLAGS).start().wait_healthy()
+    for replica in cluster.replicas:
+        faults.outgrow_first_segment(replica)
+    assert cluster.leader().ask("PUT", "/api/values/kept", b"1").status == 201
+    cluster.wait_same()
+    for replica in cluster.replicas:
+        assert not faults.events(replica.log, "snapshot_missing")
+
+    def is_noticed(replica):
+        if faults.events(replica.log, "snapshot_missing"):
+            return True
+        # A snapshot may still be under way, and may delete an older one.
+        for path in faults.snapshots(replica):
+            with contextlib.suppress(FileNotFoundError):
+                lose(path)
+        return False
+
+    def has_snapshot(replica):
+        with contextlib.suppress(FileNotFoundError):
+            return any(path.stat().st_size > 0 for path in faults.snapshots(replica))
+        return False
+
+    for replica in cluster.replicas:
+        clusters.eventually("the replica logs the loss", functools.partial(is_noticed, replica))
+        clusters.eventually("there is a new snapshot", functools.partial(has_snapshot, replica))
+    for replica in cluster.replicas:
+        replica.kill()
+    cluster.start().wait_healthy().wait_same()
+    assert cluster.leader().ask("GET", "/api/values/kept").status == 200

@@ -79,6 +79,25 @@ static void test_ordinary_life(void **state)
     assert_int_equal(check(r), ERR_OK);
 }
 
+static void test_lost_snapshots(void **state)
+{
+    struct rig *r = *state;
+    char path[PATH_MAX_HERE];
+
+    start(r, 30);
+    assert_false(storage_lacks_snapshot(r->s, storage_newest_snapshot(r->s)));
+    assert_int_equal(rig_snapshot(r, 20, 1, 10, 1000), 0);
+    assert_false(storage_lacks_snapshot(r->s, storage_newest_snapshot(r->s)));
+    assert_true(rig_file(r, "snap-", 0, path));
+    assert_int_equal(truncate(path, 0), 0);
+    assert_true(storage_lacks_snapshot(r->s, storage_newest_snapshot(r->s)));
+    assert_int_equal(unlink(path), 0);
+    assert_true(storage_lacks_snapshot(r->s, storage_newest_snapshot(r->s)));
+    assert_int_equal(check(r), ERR_OK); /* the replica continues */
+    assert_int_equal(rig_snapshot(r, 20, 1, 10, 1000), 0);
+    assert_false(storage_lacks_snapshot(r->s, storage_newest_snapshot(r->s)));
+}
+
 static void test_deleted_files(void **state)
 {
     struct rig *r = *state;
@@ -158,6 +177,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_ordinary_life, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_lost_snapshots, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_deleted_files, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_write_by_io_submit, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_write_by_the_thread, set_up, tear_down),
