@@ -480,11 +480,27 @@ enum callsign_result cli_list(struct cli_state *r)
 
 /* --- Watches ---------------------------------------------------------------------------- */
 
+/* No history has this mark, so a watch from here begins with a reset. Revision 0 would not do that,
+ * because it belongs to every history. */
+static const struct print_position BEFORE_LISTING = {.revision = 1, .mark = UINT64_MAX};
+
+struct cli_watcher {
+    struct cli_state *r;
+    struct print_position position; /* the last revision whose events were all printed */
+};
+
 static bool on_event(void *data, const struct callsign_event *event)
 {
-    struct cli_state *r = data;
+    struct cli_watcher *watcher = data;
+    struct cli_state *r = watcher->r;
 
-    print_event(stdout, r->form, &r->rows, event);
+    if (event->kind == CALLSIGN_EVENT_RESET) {
+        watcher->position = BEFORE_LISTING;
+    } else if (event->is_last) {
+        watcher->position.revision = event->revision;
+        watcher->position.mark = event->mark;
+    }
+    print_event(stdout, r->form, &r->rows, event, &watcher->position);
     return fflush(stdout) == 0;
 }
 
@@ -502,8 +518,12 @@ enum callsign_result cli_watch(struct cli_state *r)
                                      .mark = o->mark,
                                      .with_values = o->with_values,
                                      .last_event = CALLSIGN_EVENT_NODE_CHANGED};
+    struct cli_watcher watcher = {.r = r, .position = BEFORE_LISTING};
 
-    (void)callsign_watch(r->c, &w, on_event, r, &r->answer);
+    if (o->has_after) {
+        watcher.position = (struct print_position){.revision = o->after, .mark = o->mark};
+    }
+    (void)callsign_watch(r->c, &w, on_event, &watcher, &r->answer);
     return cli_finish_quietly(r);
 }
 

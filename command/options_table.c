@@ -463,8 +463,9 @@ const struct options_spec options_specs[] = {
      "linearizable (default), or stale: served\nimmediately, even without a quorum"},
     {"at-least", "REVISION", SET(ON_READ), set_at_least, 0, "read at that revision or a later one"},
     {"after", "REVISION[-MARK]", SET(ON(GET), ON_WATCH), set_after, 0,
-     "get: wait for a change after that revision;\nwatch: begin after it. With the history MARK "
-     "that\nwatch --json prints, a rebuilt cluster is detected"},
+     "get: wait for a change after that revision; watch:\nbegin after it. To resume a watch, give "
+     "the position\nthat watch --json prints. With the history MARK, a\nrebuilt cluster is "
+     "detected"},
     {"lock", "NAME", SET(ON(HEALTH)), NULL, TO(lock),
      "judge this lock instead of the cluster: ok,\nno_holder, unstable or no_standby"},
     {"wait", "TIME", SET(ON(GET), ON(CLAIM), ON(RUN_JOB), ON(HEALTH), ON(MOVE), ON(PAUSE)),

@@ -462,7 +462,21 @@ static bool has_key(const struct callsign_event *e)
     return e->kind == CALLSIGN_EVENT_SET || e->kind == CALLSIGN_EVENT_UNSET;
 }
 
-static void print_event_json(FILE *out, const struct callsign_event *e)
+static void put_position(struct text_buf *t, const struct print_position *position)
+{
+    char mark[MARK_MAX];
+
+    call_put_number(t, ",\"position\":\"", position->revision);
+    if (position->mark != 0) {
+        mark_format(position->mark, mark);
+        text_put_string(t, "-");
+        text_put_string(t, mark);
+    }
+    text_put_string(t, "\"");
+}
+
+static void print_event_json(FILE *out, const struct callsign_event *e,
+                             const struct print_position *position)
 {
     char mark[MARK_MAX];
     struct text_buf t;
@@ -510,13 +524,14 @@ static void print_event_json(FILE *out, const struct callsign_event *e)
     if (e->by[0] != '\0') {
         print_put_member(&t, ",\"by\":", e->by);
     }
+    put_position(&t, position);
     text_put_string(&t, "}");
     print_line(out, &t);
 }
 
 /* Missing values are "-". */
 void print_event(FILE *out, enum print_form form, struct print_rows *rows,
-                 const struct callsign_event *e)
+                 const struct callsign_event *e, const struct print_position *position)
 {
     static const char *const headings[CELLS_N] = {"EVENT", "REVISION", "NODE", "PROCESS"};
     bool has_owner = e->kind == CALLSIGN_EVENT_PUT;
@@ -526,7 +541,7 @@ void print_event(FILE *out, enum print_form form, struct print_rows *rows,
                             .name = "-"};
 
     if (form == PRINT_JSON) {
-        print_event_json(out, e);
+        print_event_json(out, e, position);
         return;
     }
     if (has_owner || e->kind == CALLSIGN_EVENT_REMOVE || has_key(e)) {

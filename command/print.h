@@ -101,9 +101,16 @@ void print_members(FILE *out, enum print_form form, const struct callsign_cluste
 /* Prints "ok", or what is wrong. */
 void print_health(FILE *out, const char *health, const char *why);
 
-/* Prints an event in the columns event, revision, node, process and name. */
+/* A value for --after, from which a watch skips no event. */
+struct print_position {
+    uint64_t revision;
+    uint64_t mark; /* 0: none */
+};
+
+/* Prints an event in the columns event, revision, node, process and name. Only JSON has the
+ * position. */
 void print_event(FILE *out, enum print_form form, struct print_rows *rows,
-                 const struct callsign_event *event);
+                 const struct callsign_event *event, const struct print_position *position);
 
 /* Prints {"outcome":...,"code":...,"message":...[,"current":entry]}. */
 void print_failure_json(FILE *out, const struct callsign_answer *answer);
