@@ -5,9 +5,11 @@
 #include <string.h>
 #include <strings.h>
 
+#include "base/address.h"
 #include "base/plaintext.h"
 #include "client/c/call.h"
 #include "client/c/net/channel.h"
+#include "command/options.h"
 
 enum {
     /* As long as the command waits by default. A silent address delays it by this time. */
@@ -19,6 +21,7 @@ enum {
 struct probe_request {
     CURL *curl;
     CURLU *url;
+    struct address address;          /* its host is "" if it cannot be compared */
     char identity[CHANNEL_TYPE_MAX]; /* "" until a response has it */
 };
 
@@ -72,6 +75,21 @@ static CURLU *make_probe_url(const char *address, const char *scheme)
     return url;
 }
 
+static bool parse_url_address(CURLU *url, struct address *ret_address)
+{
+    char text[ADDRESS_TEXT_MAX] = "";
+    char *host = NULL, *port = NULL;
+
+    (void)curl_url_get(url, CURLUPART_HOST, &host, 0);
+    (void)curl_url_get(url, CURLUPART_PORT, &port, CURLU_DEFAULT_PORT);
+    if (host != NULL && port != NULL) {
+        (void)snprintf(text, sizeof(text), "%s:%s", host, port);
+    }
+    curl_free(host);
+    curl_free(port);
+    return address_parse(text, ret_address);
+}
+
 static void add_request(struct cluster_probe *p, const char *address, const char *scheme)
 {
     struct probe_request *request;
@@ -92,6 +110,7 @@ static void add_request(struct cluster_probe *p, const char *address, const char
     }
     request->curl = curl;
     p->count++;
+    (void)parse_url_address(request->url, &request->address);
 
     (void)curl_easy_setopt(curl, CURLOPT_CURLU, request->url);
     (void)curl_easy_setopt(curl, CURLOPT_NOBODY, 1L);
@@ -136,7 +155,7 @@ static void run_requests(struct cluster_probe *p)
     }
 }
 
-/* Leaves only the identities and the count of `p` valid. */
+/* Leaves only the addresses, the identities and the count of `p` valid. */
 static void ask_addresses(struct cluster_probe *p, const char *const *addresses, size_t count)
 {
     if (!channel_start_library()) {
@@ -197,15 +216,64 @@ static enum callsign_result ask_own_cluster(struct callsign *c, struct call_leve
     return call_end(&call);
 }
 
-enum cluster_probe_result cluster_probe_compare(struct callsign *c, const char *const *addresses,
-                                                size_t count, struct callsign_answer *ret_answer)
+static bool has_asked(const struct cluster_probe *p, const char *endpoint)
+{
+    CURLU *url = make_probe_url(endpoint, NULL);
+    struct address address;
+    bool is_valid;
+
+    if (url == NULL) {
+        return false;
+    }
+    is_valid = parse_url_address(url, &address);
+    curl_url_cleanup(url);
+    if (!is_valid) {
+        return false;
+    }
+    for (size_t i = 0; i < p->count; i++) {
+        if (address_equal(&p->requests[i].address, &address)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A silent address may be a closed tunnel to another cluster, or a failed replica of this one. */
+static enum cluster_probe_result compare_addresses(const struct cluster_probe *p,
+                                                   struct callsign *c, const struct options *o,
+                                                   struct callsign_answer *ret_answer)
+{
+    struct callsign_cluster cluster;
+
+    for (size_t i = 0; i < o->endpoints_count; i++) {
+        if (has_asked(p, o->endpoints[i])) {
+            return CLUSTER_PROBE_SAME;
+        }
+    }
+    if (callsign_status(c, &cluster, ret_answer) != CALLSIGN_DONE) {
+        return CLUSTER_PROBE_FAILED;
+    }
+    for (unsigned i = 0; i < cluster.members_count; i++) {
+        if (has_asked(p, cluster.members[i].http_address)) {
+            return CLUSTER_PROBE_SAME;
+        }
+    }
+    return CLUSTER_PROBE_SILENT;
+}
+
+enum cluster_probe_result cluster_probe_compare(struct callsign *c, const struct options *o,
+                                                const char *const *addresses, size_t count,
+                                                struct callsign_answer *ret_answer)
 {
     struct cluster_probe p = {.multi = NULL};
     struct call_levels levels;
 
     ask_addresses(&p, addresses, count);
+    if (p.count == 0) {
+        return CLUSTER_PROBE_NO_ADDRESS;
+    }
     if (count_identity(&p, "") == p.count) {
-        return CLUSTER_PROBE_SILENT;
+        return compare_addresses(&p, c, o, ret_answer);
     }
     if (ask_own_cluster(c, &levels, ret_answer) != CALLSIGN_DONE) {
         return CLUSTER_PROBE_FAILED;

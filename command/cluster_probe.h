@@ -15,17 +15,22 @@
 
 #include "client/callsign.h"
 
+struct options;
+
 enum cluster_probe_result {
-    CLUSTER_PROBE_SILENT, /* no address reports an identity */
-    CLUSTER_PROBE_SAME,   /* one of them reports that of the handle's cluster */
-    CLUSTER_PROBE_OTHER,
+    CLUSTER_PROBE_NO_ADDRESS,
+    CLUSTER_PROBE_SAME,   /* an address belongs to the handle's cluster */
+    CLUSTER_PROBE_OTHER,  /* those that report an identity belong to another one */
+    CLUSTER_PROBE_SILENT, /* none reports an identity, and none is an endpoint or a member */
     CLUSTER_PROBE_FAILED, /* the handle's cluster cannot be asked; `ret_answer` says why */
 };
 
-/* Asks the addresses concurrently for the identity of their cluster, for up to 5 s. If any reports
- * one, then asks `c`. A malformed address is ignored, and so is the path of a URL. `count` is at
- * most CALLSIGN_ENDPOINTS_MAX. */
-enum cluster_probe_result cluster_probe_compare(struct callsign *c, const char *const *addresses,
-                                                size_t count, struct callsign_answer *ret_answer);
+/* Asks the addresses concurrently for the identity of their cluster, for up to 5 s, and compares it
+ * with that of `c`. If none reports one, compares their hosts and ports with the members of that
+ * cluster, and with the endpoints in `o`, from which `c` was made. A malformed address is ignored,
+ * and so is the path of a URL. `count` is at most CALLSIGN_ENDPOINTS_MAX. */
+enum cluster_probe_result cluster_probe_compare(struct callsign *c, const struct options *o,
+                                                const char *const *addresses, size_t count,
+                                                struct callsign_answer *ret_answer);
 
 #endif

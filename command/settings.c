@@ -493,8 +493,8 @@ static bool is_cluster_by_default(const struct options *o)
     return !takes_cluster_of_lock() && !job_variables_share_endpoint(o);
 }
 
-static enum cluster_probe_result probe_list(struct callsign *c, const char *list,
-                                            struct callsign_answer *ret_answer)
+static enum cluster_probe_result probe_list(struct callsign *c, const struct options *o,
+                                            const char *list, struct callsign_answer *ret_answer)
 {
     const char *addresses[CALLSIGN_ENDPOINTS_MAX];
     char copy[VARIABLE_BYTES_MAX];
@@ -509,11 +509,12 @@ static enum cluster_probe_result probe_list(struct callsign *c, const char *list
             addresses[count++] = item;
         }
     }
-    return cluster_probe_compare(c, addresses, count, ret_answer);
+    return cluster_probe_compare(c, o, addresses, count, ret_answer);
 }
 
 /* Probes the cluster that an entry of the environment would select if it were spelt correctly. */
-static enum cluster_probe_result probe_variable(struct callsign *c, const char *entry,
+static enum cluster_probe_result probe_variable(struct callsign *c, const struct options *o,
+                                                const char *entry,
                                                 struct callsign_answer *ret_answer)
 {
     const char *meant = find_meant_variable(entry);
@@ -521,27 +522,28 @@ static enum cluster_probe_result probe_variable(struct callsign *c, const char *
     const char *value;
 
     if (meant == NULL) {
-        return CLUSTER_PROBE_SILENT;
+        return CLUSTER_PROBE_NO_ADDRESS;
     }
     value = entry + strcspn(entry, "=") + 1;
     if (strcmp(meant, "CALLSIGN_ENDPOINTS") == 0) {
-        return probe_list(c, value, ret_answer);
+        return probe_list(c, o, value, ret_answer);
     }
     if (strcmp(meant, "CALLSIGN_PROFILE") == 0 && inspect_profile(value, &profile)) {
-        return cluster_probe_compare(c, profile.endpoints, profile.endpoints_count, ret_answer);
+        return cluster_probe_compare(c, o, profile.endpoints, profile.endpoints_count, ret_answer);
     }
-    return CLUSTER_PROBE_SILENT;
+    return CLUSTER_PROBE_NO_ADDRESS;
 }
 
-static void refuse_destruction(const char *entry, struct callsign_answer *ret_answer)
+static void refuse_destruction(const char *entry, const char *leads,
+                               struct callsign_answer *ret_answer)
 {
     char why[OPTIONS_WHY_MAX];
     const int name_len = (int)strcspn(entry, "=");
 
     (void)fail(why,
-               "nothing was changed, because %.*s leads to another cluster than the default one: "
+               "nothing was changed, because %.*s %s to another cluster than the default one: "
                "rename it to %s, unset it, or use --endpoint or --profile",
-               name_len, entry, find_meant_variable(entry));
+               name_len, entry, leads, find_meant_variable(entry));
     *ret_answer = (struct callsign_answer){.has_entry = false};
     (void)call_finish(ret_answer, CALLSIGN_INVALID, "usage", "");
     (void)utf8_copy_printable(why, strlen(why), ret_answer->message,
@@ -555,12 +557,15 @@ bool settings_check_destruction(const struct options *o, struct callsign *c,
         return true;
     }
     for (char **entry = environ; entry != NULL && *entry != NULL; entry++) {
-        switch (probe_variable(c, *entry, ret_answer)) {
-        case CLUSTER_PROBE_SILENT:
+        switch (probe_variable(c, o, *entry, ret_answer)) {
+        case CLUSTER_PROBE_NO_ADDRESS:
         case CLUSTER_PROBE_SAME:
             break;
         case CLUSTER_PROBE_OTHER:
-            refuse_destruction(*entry, ret_answer);
+            refuse_destruction(*entry, "leads", ret_answer);
+            return false;
+        case CLUSTER_PROBE_SILENT:
+            refuse_destruction(*entry, "may lead", ret_answer);
             return false;
         case CLUSTER_PROBE_FAILED:
             return false;

@@ -23,7 +23,7 @@
  *      unless it has another file with the profile that it would use outside of `run`.
  *   6. A single request with --endpoint or CALLSIGN_ENDPOINTS asks only those endpoints.
  *   7. A destructive command is refused if it would go to the default cluster, while a misspelt
- *      variable definitely leads to another one (cluster_probe.h).
+ *      variable may lead to another one (cluster_probe.h).
  *
  * Threads: one. Memory: static, which the options refer to.
  */

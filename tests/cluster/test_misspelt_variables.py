@@ -240,13 +240,36 @@ def test_a_variable_may_lead_to_the_default_cluster(shared, replica, other, prof
         check_accepted(replica, profiles | {"CALLSIGN_PROFIL": name})
 
 
-def test_a_variable_that_leads_to_no_cluster_prevents_no_removal(replica, profiles):
-    down = f"{api.HOST}:{clusters.free_port()}"
+def test_a_variable_without_an_address_prevents_no_removal(replica, profiles):
+    for value in "http://", "file:///", ",":
+        check_accepted(replica, profiles | {"CALLSIGN_ENDPOINT": value})
+    check_accepted(replica, profiles | {"CALLSIGN_PROFIL": "absent"})
+
+
+def test_a_silent_address_protects_the_default_cluster(replica, other, profiles):
+    assert callsign("value", "set", "kept", "v", env=profiles).returncode == DONE
+    other.kill()
     with socket.create_server((api.HOST, 0)) as listener:
         silent = f"{api.HOST}:{listener.getsockname()[1]}"
-        for value in down, silent, "http://", "file:///", ",", ",".join([down] * 40):
-            check_accepted(replica, profiles | {"CALLSIGN_ENDPOINT": value})
-    check_accepted(replica, profiles | {"CALLSIGN_PROFIL": "absent"})
+        for wrong in ({"CALLSIGN_ENDPOINT": url(other)}, {"CALLSIGN_ENDPOINT": silent},
+                      {"CALLSIGN_ENDPOINT": ",".join([url(other)] * 40)},
+                      {"CALLSIGN_PROFIL": "other"}):
+            done = callsign("value", "remove", "--prefix", "kept", env=profiles | wrong)
+            assert done.returncode == USAGE, done
+            assert "may lead to another cluster" in done.stderr
+    assert callsign("value", "get", "kept", endpoints=[replica]).stdout == "v"
+
+
+def test_a_silent_address_may_belong_to_the_default_cluster(new_cluster, tmp_path):
+    own = new_cluster(3, name="own").start().wait_healthy()
+    given, failed = own.followers()
+    failed.kill()
+    balancer = f"{api.HOST}:{clusters.free_port()}"
+    env = write_profiles(tmp_path, f"endpoint = {url(given)},http://{balancer}\n")
+    for value in url(failed) + "/api", url(failed).removeprefix("http://"), balancer:
+        check_accepted(given, env | {"CALLSIGN_ENDPOINT": value})
+    done = callsign("member", "remove", failed.id, env=env | {"CALLSIGN_ENDPOINT": url(failed)})
+    assert done.returncode == DONE, done
 
 
 def test_an_option_of_the_enclosing_run_decides(replica, other, profiles):
