@@ -3,6 +3,11 @@
  * last. See datadir.h. One line for each address that is a name, the newest first:
  *
  *   r2.example:7101 10.0.0.2:7101
+ *
+ * replica_addresses.c keeps the HTTP address of each member in the same way, under a key that is
+ * no address:
+ *
+ *   http/2/ r2.example:8101
  */
 #include <fcntl.h>
 #include <stdio.h>

@@ -1,7 +1,10 @@
 /*
  * The addresses at which clients reach the members. The log lacks those of the initial members, and
  * has an old one of a member that has moved. So each replica also uses what its links have heard.
+ * It saves that in the file `hosts`, because clients take an address that is missing from the list
+ * for that of a removed member.
  */
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -12,6 +15,49 @@
 /* After a start, the links have this long to hear all addresses. Until then an incomplete list is
  * withheld, because it would make clients forget a member that is running. */
 enum { LINKS_WAIT_MS = 3000 };
+
+enum { SAVED_KEY_BYTES_MAX = 32 + SERVICE_ADDRESS_MAX };
+
+static bool has_waited_for_links(const struct replica *r)
+{
+    return uv_now(&r->loop) - r->started_ms >= LINKS_WAIT_MS;
+}
+
+/* The key has the address in the log, so a member that is added again with another one does not
+ * inherit the saved address. */
+static void format_saved_key(const struct replica *r, uint64_t id,
+                             char ret_key[SAVED_KEY_BYTES_MAX])
+{
+    char peer[SERVICE_ADDRESS_MAX], http[SERVICE_ADDRESS_MAX];
+
+    replica_peer_address(r, id, peer, http);
+    snprintf(ret_key, SAVED_KEY_BYTES_MAX, "http/%" PRIu64 "/%s", id, http);
+}
+
+static void save_announced_address(struct replica *r, uint64_t id)
+{
+    const char *announced = peers_http_address(r->peers, id);
+    char key[SAVED_KEY_BYTES_MAX];
+    char saved[SERVICE_ADDRESS_MAX] = "";
+    struct address ignored;
+
+    if (!address_parse(announced, &ignored)) {
+        return;
+    }
+    format_saved_key(r, id, key);
+    (void)datadir_find_host(r->hosts, key, saved, sizeof saved);
+    if (strcmp(saved, announced) != 0) {
+        datadir_note_host(r->datadir, r->hosts, key, announced);
+    }
+}
+
+static void prefer_saved_address(const struct replica *r, struct service_member *m)
+{
+    char key[SAVED_KEY_BYTES_MAX];
+
+    format_saved_key(r, m->id, key);
+    (void)datadir_find_host(r->hosts, key, m->http_address, sizeof m->http_address);
+}
 
 /* A member that listens on all interfaces is reached at the host of its peer address. */
 static void replace_wildcard(struct service_member *m)
@@ -48,6 +94,9 @@ void replica_fill_addresses(const struct replica *r, struct service_member *m)
 {
     replica_peer_address(r, m->id, m->peer_address, m->http_address);
     if (m->id != r->config->id && r->peers != NULL) {
+        if (has_waited_for_links(r)) { /* a member that is running may have another one now */
+            prefer_saved_address(r, m);
+        }
         prefer_link_addresses(r->peers, m);
     }
     replace_wildcard(m);
@@ -89,15 +138,30 @@ static uint64_t compute_version(const struct service_addresses *a)
     return hash[0] | 1;
 }
 
+static void save_announced_addresses(struct replica *r)
+{
+    const struct consensus *c = &r->core.consensus;
+
+    if (r->peers == NULL) {
+        return;
+    }
+    for (unsigned i = 0; i < consensus_members(c); i++) {
+        int role;
+
+        save_announced_address(r, consensus_member(c, i, &role));
+    }
+}
+
 void replica_sync_addresses(struct replica *r)
 {
-    const bool has_waited = uv_now(&r->loop) - r->started_ms >= LINKS_WAIT_MS;
+    const bool has_waited = has_waited_for_links(r);
     struct service_addresses a = {0};
     bool is_complete;
 
     if (r->state == CLOSING) {
         return;
     }
+    save_announced_addresses(r);
     core_format_identity(&r->core, a.identity);
     list_addresses(r, &a);
     is_complete = a.count == consensus_members(&r->core.consensus);

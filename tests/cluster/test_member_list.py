@@ -50,6 +50,29 @@ def test_all_replicas_have_the_same_list(cluster):
             assert list_in(replica.ask("GET", "/api/registry/absent", headers=headers)) is None
 
 
+@pytest.mark.parametrize("has_moved", [False, True], ids=["initial", "moved"])
+def test_a_member_that_is_down_stays_listed_after_restarts(new_cluster, has_moved):
+    """Otherwise a client that has only its address would not follow a rebuilt cluster."""
+    cluster = new_cluster(calm=False).start().wait_healthy()
+    if has_moved:
+        cluster[1].http_port = clusters.free_port()
+        cluster[1].restart()
+        cluster.wait_ready()
+    expected = [address(r) for r in cluster]
+
+    def await_all_listed(replica):
+        eventually("all are listed", lambda: await_list(replica)["addresses"] == expected)
+
+    for replica in cluster:
+        await_all_listed(replica)
+    cluster[1].kill()
+    for replica in cluster[2], cluster[3]:
+        replica.restart()
+        replica.wait_ready()
+        await_all_listed(replica)
+        assert replica.state()["members"][0]["http_address"] == expected[0]
+
+
 def test_an_advertised_address_is_listed(new_cluster):
     replica = new_cluster(1, ["--advertise-http", "one.example:443"]).start().wait_ready()[1]
     listed = await_list(replica)
