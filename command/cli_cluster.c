@@ -46,7 +46,7 @@ enum callsign_result cli_member_list(struct cli_state *r)
     return show_cluster(r, print_members);
 }
 
-/* A "degraded" cluster works; without a quorum only stale reads work. */
+/* A "degraded" cluster works; without a quorum no write does. */
 enum callsign_result cli_health(struct cli_state *r)
 {
     static struct callsign_cluster cluster;
@@ -61,6 +61,9 @@ enum callsign_result cli_health(struct cli_state *r)
         (void)printf("{\"health\":\"%s\"}\n", cluster.health);
     } else {
         print_health(stdout, cluster.health, cluster.why);
+    }
+    if (r->o->has_leader && cluster.leader_id != 0) {
+        return CALLSIGN_DONE;
     }
     if (strcmp(cluster.health, "no_quorum") == 0) {
         return CALLSIGN_UNAVAILABLE;

@@ -29,6 +29,7 @@ enum {
 struct lock_health {
     uint64_t held;
     uint64_t paused;
+    uint64_t frozen;
     bool is_stopping; /* for a pause */
     bool knows_standbys;
     uint64_t standbys;
@@ -68,6 +69,8 @@ static bool take_samples(struct call *call, const void *data)
     if (h->now < 0) {
         h->now = time(NULL);
     }
+    h->frozen = 0;
+    (void)find_sample(page, "\ncallsign_locks_frozen ", &h->frozen);
     h->paused = 0;
     (void)find_sample(page, "\ncallsign_lock_paused{", &h->paused);
     h->knows_standbys = find_sample(page, "\ncallsign_lock_standbys{", &h->standbys);
@@ -257,6 +260,11 @@ static struct lock_verdict judge_lock(struct cli_state *r, struct lock_health *h
 {
     if (!fetch_samples(r, h) || !fetch_changes(r, h) || !fetch_pause(r, h)) {
         return (struct lock_verdict){.result = r->answer.result};
+    }
+    if (h->frozen != 0) {
+        return (struct lock_verdict){
+            "no_quorum", "the cluster cannot commit, so it is unknown whether a holder lives",
+            CALLSIGN_UNAVAILABLE};
     }
     if (h->is_stopping) {
         return (struct lock_verdict){"stopping", "a pause waits for the holder to stop",

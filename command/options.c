@@ -384,6 +384,9 @@ static enum options_action check(struct options *o, char *ret_why)
     if (o->command == OPTIONS_HEALTH && o->lock == NULL && (o->has_env || o->has_wait)) {
         return wrong(ret_why, "health takes --env and --wait only with --lock");
     }
+    if (o->has_leader && o->lock != NULL) {
+        return wrong(ret_why, "--has-leader and --lock exclude each other");
+    }
     if (o->command == OPTIONS_MOVE) {
         return check_move(o, ret_why);
     }

@@ -269,6 +269,7 @@ struct options {
     bool dry_run;
     bool has_node;
     bool unleased;
+    bool has_leader;     /* --has-leader was given */
     const char *address; /* the node's address from --address, or NULL */
                          /* The attributes of a node: pairs of name and value, followed by NULL. */
     const char *attributes[2 * OPTIONS_ATTRIBUTES_MAX + 1];

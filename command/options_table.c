@@ -468,6 +468,9 @@ const struct options_spec options_specs[] = {
      "detected"},
     {"lock", "NAME", SET(ON(HEALTH)), NULL, TO(lock),
      "judge this lock instead of the cluster: ok,\nno_holder, unstable or no_standby"},
+    {"has-leader", NULL, SET(ON(HEALTH)), NULL, TO(has_leader),
+     "succeed while the replica knows a leader, even if\nthe cluster cannot commit; for probes "
+     "that restart"},
     {"wait", "TIME", SET(ON(GET), ON(CLAIM), ON(RUN_JOB), ON(HEALTH), ON(MOVE), ON(PAUSE)),
      set_wait, 0,
      "how long to wait until the names are registered;\nwith --after: for a change (up to 30); "

@@ -54,6 +54,8 @@ static const struct {
     CORE("callsign_is_voter", GAUGE, is_voter, "1 while this replica lists itself as a voter."),
     CORE("callsign_is_stale", GAUGE, is_stale,
          "1 while this replica cannot know whether it is up to date."),
+    CORE("callsign_cannot_commit", GAUGE, cannot_commit,
+         "1 while there is a leader, but writes have been blocked for 10 s or more."),
     CORE("callsign_leader_changes_total", COUNTER, leader_changes,
          "Times this replica learnt of another leader."),
     CORE("callsign_elections_total", COUNTER, elections,

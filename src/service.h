@@ -367,6 +367,7 @@ struct service_lock_count {
 /* Up to SERVICE_LOOKUP_MAX locks to examine together. */
 struct service_lock_metrics {
     bool is_recorded; /* the cluster has FEATURE_SINGLETONS */
+    bool is_frozen;   /* the cluster cannot commit, so a holder may be dead */
     unsigned count;
     struct service_lock_count at[];
 };
@@ -443,6 +444,7 @@ enum service_trouble {
     SERVICE_STALE_STATE,     /* this replica knows a leader, but not whether it is up to date */
     SERVICE_RESTORE_DUE, /* this replica has a lost cluster's credentials, but not yet its names */
     SERVICE_MEMBER_TOO_SLOW, /* a member cannot catch up with this leader */
+    SERVICE_CANNOT_COMMIT,   /* there is a leader, but no write succeeds */
     SERVICE_TROUBLES
 };
 
@@ -526,6 +528,8 @@ struct service_cluster {
     enum service_trouble trouble;
     char why[SERVICE_WHY_MAX]; /* `trouble` in words; "" if there is none */
     struct service_details details;
+    /* SERVICE_CANNOT_COMMIT in words, or "". It hides `trouble`, except in /readyz. */
+    char why_blocked[SERVICE_WHY_MAX];
     unsigned members_count;
     struct service_member members[SERVICE_MEMBERS_MAX];
     struct service_catchups catchups;
@@ -551,7 +555,7 @@ struct service_members {
     struct service_request *request; /* NULL: the request is from another replica */
     struct relay_item item;
     uint64_t until_ms; /* deadline of a request from another replica */
-    /* When the leader began to wait for lagging members, or 0, and its commit index then. */
+    /* When the leader began to wait for lagging members, or 0, and the entry they need. */
     uint64_t awaited_ms;
     uint64_t awaited_index;
 };
@@ -568,7 +572,7 @@ struct service_metrics {
     uint64_t names_bytes, names_bytes_max;
     uint64_t values, values_bytes, values_bytes_max;
     uint64_t keys, claims, claims_expired;
-    uint64_t is_leader, has_leader, is_stale, leader_changes, elections;
+    uint64_t is_leader, has_leader, is_stale, cannot_commit, leader_changes, elections;
     uint64_t voters, is_voter;
     uint64_t commands_applied, entries_proposed, commands_proposed, commands_forwarded;
     uint64_t reads_linearizable, reads_local, read_confirmations;

@@ -255,6 +255,7 @@ struct doctor_view {
     const struct callsign_cluster *cluster;
     unsigned voters, needed, answering;
     bool led;
+    bool cannot_commit; /* although it has a leader */
     bool managed;
     char missing[DOCTOR_LIST_MAX]; /* the ids of voters that do not respond, as in "2, 3" */
     bool many;                     /* `missing` has more than one */
@@ -271,8 +272,8 @@ const char *doctor_place(const struct doctor *d, const struct doctor_view *v,
                          const struct callsign_member *m);
 
 void doctor_judge(struct doctor *d);
-/* Finds out why there is no leader. `links` is true if some members run, but have no connection to
- * the others. */
+/* Finds out why there is no leader, or why it cannot commit. `links` is true if some members run,
+ * but have no connection to the others. */
 void doctor_judge_quorum(struct doctor *d, const struct doctor_view *v, bool links);
 /* Reports a replica that wants to join but is not a member. `led` is true if the cluster works
  * without that replica. */

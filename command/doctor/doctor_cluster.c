@@ -190,6 +190,7 @@ void doctor_fill_view(const struct doctor *d, const struct doctor_look *first,
         }
     }
     ret->cluster = &ret->source->first.cluster;
+    ret->cannot_commit = strcmp(ret->source->first.trouble.code, "cannot_commit") == 0;
     count_voters(d, ret);
 }
 

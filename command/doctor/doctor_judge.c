@@ -213,6 +213,9 @@ static void judge_readiness(struct doctor *d, const struct doctor_view *v,
         judge_restore_due(d, l);
         return;
     }
+    if (v->cannot_commit) {
+        return; /* that finding has the cause, and this replica does not recover before it ends */
+    }
     if (c->ready || !v->led || (l->first.counted && l->first.metrics[DOCTOR_STORAGE_SPACE] > 0)) {
         return;
     }

@@ -1,4 +1,4 @@
-/* Finds out why a cluster has no leader, or may soon have none. */
+/* Finds out why a cluster has no leader, may soon have none, or cannot commit. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -369,6 +369,28 @@ static void judge_no_leader(struct doctor *d, const struct doctor_view *v)
     }
 }
 
+static void judge_cannot_commit(struct doctor *d, const struct doctor_view *v)
+{
+    struct doctor_finding *f = doctor_find(d, DOCTOR_BROKEN, "cannot_commit");
+
+    doctor_say(f->what, "there is a leader, but all writes fail, and no lock changes its holder");
+    doctor_say(f->why, "%s", v->cluster->why);
+    if (v->missing[0] != '\0') {
+        doctor_add(f->why, "; no response from %s %s", missing_noun(v), v->missing);
+    }
+    for (const struct doctor_look *l = d->looks; l < d->looks + d->looks_count; l++) {
+        if (doctor_same_cluster(d, l, v->source) && l->first.metrics[DOCTOR_STORAGE_SPACE] > 0) {
+            doctor_add_job(d, f->command, DOCTOR_SPACE, l->url);
+        }
+    }
+    if (f->command[0] != '\0') {
+        doctor_say(f->advice, "free some space; the replicas then need no restart");
+        return;
+    }
+    doctor_say(f->advice, "look for disks that are full or hang, and for slow links");
+    doctor_add_jobs(d, v, DOCTOR_LOAD, true, f->command);
+}
+
 void doctor_judge_quorum(struct doctor *d, const struct doctor_view *v, bool links)
 {
     const struct doctor_look *loss = find_loss(d, v);
@@ -386,6 +408,8 @@ void doctor_judge_quorum(struct doctor *d, const struct doctor_view *v, bool lin
     }
     if (!v->led && !links) {
         judge_no_leader(d, v);
+    } else if (v->cannot_commit) {
+        judge_cannot_commit(d, v);
     } else if (v->led && v->voters > 2 && v->answering <= v->needed && v->answering < v->voters) {
         judge_few_left(d, v);
     }

@@ -419,7 +419,8 @@ static void judge_disk(struct doctor *d, const struct doctor_look *l)
         if (full) {
             f = doctor_find(d, DOCTOR_WARNING, "disk_full");
             doctor_say(f->what, "the disk of %s is full", doctor_name(l));
-            doctor_say(f->why, "it cannot write its log; the other replicas continue without it");
+            doctor_say(f->why, "its log stops when the reserved space is used up; writes then need "
+                               "a majority without this replica");
         } else {
             f = doctor_find(d, DOCTOR_WARNING, "disk_low");
             doctor_say(f->what, "the disk of %s has little space left", doctor_name(l));

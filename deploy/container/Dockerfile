@@ -34,5 +34,6 @@ ENV CALLSIGN_DATA_DIR=/var/lib/callsignd
 VOLUME /var/lib/callsignd
 EXPOSE 7101 8101
 STOPSIGNAL SIGTERM
-HEALTHCHECK --interval=5s --timeout=3s --start-period=60s CMD ["callsign", "health", "--timeout", "2"]
+# A restart does not help a cluster that cannot commit, and would cost its locks.
+HEALTHCHECK --interval=5s --timeout=3s --start-period=60s CMD ["callsign", "health", "--has-leader", "--timeout", "2"]
 ENTRYPOINT ["callsignd"]

@@ -36,6 +36,7 @@ x-replica: &replica
       - CMD
       - callsign
       - health
+      - --has-leader
       - --timeout=2
       - --endpoint=https://localhost:8101
       - --ca=/etc/callsignd/ca.crt

@@ -21,6 +21,24 @@ tests:
                 See docs/operations/alerts.md#callsignnoleader
       - {eval_time: 3m, alertname: CallsignReplicaWithoutLeader, exp_alerts: []}
 
+  - name: a leader that cannot commit pages once
+    interval: 10s
+    input_series:
+      - {series: 'callsign_cannot_commit{job="callsign", instance="a"}', values: '0x5 1x10 0x10'}
+      - {series: 'callsign_cannot_commit{job="callsign", instance="b"}', values: '0x5 1x10 0x10'}
+    alert_rule_test:
+      - {eval_time: 50s, alertname: CallsignCannotCommit, exp_alerts: []}
+      - eval_time: 2m
+        alertname: CallsignCannotCommit
+        exp_alerts:
+          - exp_labels: {severity: page, job: callsign}
+            exp_annotations:
+              summary: The leader of callsign cannot commit writes, usually because disks are full or hang.
+              action: >-
+                Run "callsign doctor", which names the replicas without space. Restart no replica.
+                See docs/operations/alerts.md#callsigncannotcommit
+      - {eval_time: 4m, alertname: CallsignCannotCommit, exp_alerts: []}
+
   - name: one replica is stale, and has missed a reload
     interval: 10s
     input_series:

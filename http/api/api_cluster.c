@@ -26,6 +26,7 @@ static const char *const troubles[SERVICE_TROUBLES] = {
     [SERVICE_STALE_STATE] = "stale",
     [SERVICE_RESTORE_DUE] = "restore_due",
     [SERVICE_MEMBER_TOO_SLOW] = "member_too_slow",
+    [SERVICE_CANNOT_COMMIT] = "cannot_commit",
 };
 
 static const char *const roles[] = {[SERVICE_ROLE_VOTER] = "voter",
@@ -182,8 +183,12 @@ void api_cluster_get_answer(struct exchange *x)
     buf_printf(out, "\"%016llx\"", (unsigned long long)c->digest);
     put_bool(out, "ready", c->ready);
     put_string(out, "health", healths[c->health]);
-    api_cluster_put_trouble(out, c->trouble, c->why);
-    api_cluster_put_details(out, c);
+    if (c->why_blocked[0] != '\0') {
+        api_cluster_put_trouble(out, SERVICE_CANNOT_COMMIT, c->why_blocked);
+    } else {
+        api_cluster_put_trouble(out, c->trouble, c->why);
+        api_cluster_put_details(out, c);
+    }
     put_catchups(out, &c->catchups);
     put_key(out, "members");
     buf_put_char(out, '[');

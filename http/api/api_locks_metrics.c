@@ -163,5 +163,10 @@ void api_locks_metrics_answer(struct exchange *x)
         put_lock_gauge(x, "callsign_lock_paused",
                        "1 if the name is paused, and its holder has stopped.", sample_paused);
     }
+    if (x->request.lock_metrics->is_frozen) {
+        metrics_put_head(&x->out, "callsign_locks_frozen", "gauge",
+                         "1 while the cluster cannot commit, so that a holder may be dead.");
+        buf_put_string(&x->out, "callsign_locks_frozen 1\n");
+    }
     exchange_reply(x, MHD_HTTP_OK, METRICS_CONTENT_TYPE);
 }

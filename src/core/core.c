@@ -597,6 +597,9 @@ void core_turn(struct core *c)
     /* Offer the leadership to another replica if this one is leaving or its disk is unfit. */
     core_space_turn(c);
 
+    /* Measure for how long this leader and those before it have been unable to commit writes. */
+    core_condition_turn(c);
+
     /* Serve the clients, now that the leader is known. Their writes are only queued here. */
     turn_requests(c);
 

@@ -34,6 +34,7 @@
 #include "base/list.h"
 #include "consensus/consensus.h"
 #include "core/core_claims.h"
+#include "core/core_condition.h"
 #include "core/core_lanes.h"
 #include "core/core_locks.h"
 #include "core/core_runtimes.h"
@@ -178,6 +179,7 @@ struct core {
     uint64_t stall_stored; /* the last index on the disk */
     uint64_t stall_ms;     /* when stall_stored last changed, or the disk was last idle */
     struct disklag disklag;
+    struct core_condition condition;
     struct core_stats stats;
 };
 

@@ -152,6 +152,7 @@ static void read_nothing(struct core *c, struct service_request *r)
 static void read_lock_metrics(struct core *c, struct service_request *r)
 {
     core_lock_metrics(registry(c), r->lock_metrics);
+    r->lock_metrics->is_frozen = core_condition_cannot_commit(c);
     answer_read(c, r, ERR_OK);
 }
 

@@ -176,6 +176,7 @@ static void fill_metrics(const struct core *c, struct service_metrics *ret_metri
     m->has_leader = c->seen_leader != 0;
     m->members_count = consensus_members(k);
     m->is_stale = core_confirm_expired(c);
+    m->cannot_commit = core_condition_cannot_commit(c);
     m->leader_changes = k->stats.leader_changes;
     m->elections = k->stats.elections;
     m->commands_applied = k->fsm.commands_applied;

@@ -306,6 +306,7 @@ static void watch_space(struct replica *r)
     }
     r->space = space;
     core_space_set(&r->core, space != STORAGE_SPACE_ENOUGH);
+    r->core.condition.is_disk_full = space == STORAGE_SPACE_FULL;
     if (space == STORAGE_SPACE_ENOUGH) {
         log_event(LOG_INFO, "disk_space", "state=%s data_dir=%s action=%s", names[space],
                   LOG_Q(r->config->data_dir), LOG_Q("none: this replica works normally again"));

@@ -164,6 +164,7 @@ struct replica {
     struct replica_catchup catchups[SERVICE_MEMBERS_MAX];
     uint64_t logged_unread, logged_unwritten; /* the counts of struct retake */
     uint64_t usage_sent_ms;
+    uint8_t sent_condition;
     struct replica_duties duties;
     struct core core;
     uint64_t seen_leader;
@@ -382,7 +383,7 @@ void replica_list_catchups(const struct replica *r, struct service_catchups *ret
 /* Logs the beginning, the progress and the end of long transfers. */
 void replica_catchup_beat(struct replica *r);
 
-/* replica_usage.c: sends and receives what the clients use. */
+/* replica_usage.c: sends and receives what the clients use, and the replicas' conditions. */
 void replica_usage_beat(struct replica *r);
 enum err replica_on_usage(struct replica *r, uint64_t from, const struct frame *f);
 

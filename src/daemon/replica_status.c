@@ -4,6 +4,7 @@
 #include <sys/param.h>
 #include <time.h>
 
+#include "base/buf.h"
 #include "base/hex.h"
 #include "base/log.h"
 #include "daemon/replica_internal.h"
@@ -95,6 +96,36 @@ static void judge_health(const struct replica *r, struct service_cluster *k)
     }
 }
 
+static void judge_commits(const struct replica *r, struct service_cluster *k)
+{
+    const char *separator = "; short of disk space: ";
+    bool has_cause = false;
+    struct buf why;
+
+    if (k->leader_id == 0 || !core_condition_cannot_commit(&r->core)) {
+        return;
+    }
+    buf_init(&why, sizeof k->why_blocked);
+    buf_printf(&why, "the cluster has been unable to commit writes for at least %d s",
+               CORE_BLOCKED_MS / 1000);
+    for (unsigned i = 0; i < k->members_count; i++) {
+        const struct service_member *m = &k->members[i];
+        const bool is_short = (core_condition_of(&r->core, m->id) & CORE_SHORT_OF_SPACE) != 0;
+
+        if (m->role == SERVICE_ROLE_VOTER && is_short) {
+            buf_printf(&why, "%sreplica %" PRIu64, separator, m->id);
+            separator = ", ";
+            has_cause = true;
+        }
+    }
+    if (!has_cause) {
+        buf_put_string(&why, "; the leader or too many other voters do not store the log");
+    }
+    k->health = SERVICE_NO_QUORUM;
+    snprintf(k->why_blocked, sizeof k->why_blocked, "%.*s", (int)why.len, (const char *)why.data);
+    buf_fini(&why);
+}
+
 static void fill_cluster(struct replica *r, struct service_cluster *k)
 {
     hex_format(r->cluster_id, sizeof r->cluster_id, k->cluster_id);
@@ -105,6 +136,7 @@ static void fill_cluster(struct replica *r, struct service_cluster *k)
     replica_list_catchups(r, &k->catchups);
     judge_health(r, k);
     replica_explain_held(r, k);
+    judge_commits(r, k);
 }
 
 static void fill_clocks(const struct replica *r, struct service_metrics *m)
@@ -137,7 +169,7 @@ static void fill_metrics(const struct replica *r, struct service_metrics *m)
     m->modules_damaged = modules.damaged;
     storage_stats(r->storage, &storage);
     if (r->held_by != 0) {
-        m->is_leader = m->has_leader = 0;
+        m->is_leader = m->has_leader = m->cannot_commit = 0;
     }
     m->voters = consensus_voters(&r->core.consensus);
     m->is_voter = consensus_is_voter(&r->core.consensus, r->config->id);

@@ -1,8 +1,10 @@
 /*
- * Exchanges with the other members what the clients use (usage.h).
+ * Exchanges with the other members what the clients use (usage.h), and the condition of this
+ * replica (core_condition.h).
  *
  *   USAGE   u8 is_truncated, u8 count, and for each client: u8 name_len, name, u64 requests,
- *           u64 refusals, u64 streams, u64 connections
+ *           u64 refusals, u64 streams, u64 connections; then u8 condition, which releases up to
+ *           0.10.0 neither send nor read
  */
 #include "daemon/replica_internal.h"
 #include "peer/frame.h"
@@ -12,6 +14,7 @@
 enum err replica_on_usage(struct replica *r, uint64_t from, const struct frame *f)
 {
     struct usage usage = {.count = 0};
+    uint8_t condition = 0;
     struct cursor in;
 
     cursor_init(&in, f->payload, f->payload_len);
@@ -19,6 +22,10 @@ enum err replica_on_usage(struct replica *r, uint64_t from, const struct frame *
     if (in.bad) {
         return ERR_MALFORMED;
     }
+    if (cursor_left(&in) > 0) {
+        condition = cursor_u8(&in);
+    }
+    core_condition_note(&r->core, from, condition);
     if (r->state == RUNNING) {
         usage_post(service_usage(r->service), USAGE_PEER, from, &usage);
     }
@@ -47,8 +54,9 @@ static void send_usage(struct replica *r)
     struct buf payload;
 
     (void)usage_collect(service_usage(r->service), USAGE_THREAD, &usage);
-    buf_init(&payload, sizeof usage);
+    buf_init(&payload, sizeof usage + sizeof r->sent_condition);
     usage_code(codec_writer(&payload), &usage);
+    buf_put_u8(&payload, r->sent_condition);
     tell_members(r, &payload);
     buf_fini(&payload);
 }
@@ -56,9 +64,12 @@ static void send_usage(struct replica *r)
 void replica_usage_beat(struct replica *r)
 {
     const uint64_t now_ms = clock_now_ms();
+    const uint8_t condition = core_condition_of(&r->core, r->config->id);
+    const bool is_due = now_ms - r->usage_sent_ms >= USAGE_PERIOD_MS;
 
-    if (r->state == RUNNING && now_ms - r->usage_sent_ms >= USAGE_PERIOD_MS) {
+    if (r->state == RUNNING && (is_due || condition != r->sent_condition)) {
         r->usage_sent_ms = now_ms;
+        r->sent_condition = condition;
         send_usage(r);
     }
 }

@@ -12,6 +12,7 @@ Target = dict[str, int]
 MISSING = "CallsignReplicasMissing"
 REPLICA_DOWN = "CallsignReplicaDown"
 NO_LEADER = "CallsignNoLeader"
+CANNOT_COMMIT = "CallsignCannotCommit"
 WITHOUT_LEADER = "CallsignReplicaWithoutLeader"
 
 DOWN = {"up": 0}
@@ -44,6 +45,9 @@ CHANGES = {
     "all are down": (THREE, [DOWN] * 3, [REPLICA_DOWN] * 3),
     "one is down, and another vanishes": (
         FIVE, [leader(2, voters=5), *[follower(2, voters=5)] * 2, DOWN], [MISSING, REPLICA_DOWN]),
+    "the leader cannot commit": (
+        [leader(2, cannot_commit=0), old(2), old(2)],
+        [leader(2, cannot_commit=1), old(2), old(2)], [CANNOT_COMMIT]),
     "0.8.0 works": ([old(2)] * 3, [old(2)] * 3, []),
     "two of 0.8.0 vanish": ([old(2)] * 3, [old(0, has_leader=0)], [NO_LEADER]),
     "all of 0.8.0 vanish": ([old(2)] * 3, [], [MISSING]),

@@ -1,6 +1,6 @@
 /*
  * A leader whose disk is slow or does not answer. libraft commits only what the leader has stored,
- * and the other replicas hear its heartbeats.
+ * and the other replicas hear its heartbeats. Also whether a cluster with such disks can commit.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -114,6 +114,84 @@ static void a_leader_stays_if_no_other_one_would_be_faster(void **state)
     world_fini(w);
 }
 
+static struct node *get_other(const struct node *n, unsigned distance)
+{
+    return &w->nodes[(n->index + distance) % 3];
+}
+
+static bool any_cannot_commit(struct world *unused, void *data)
+{
+    (void)unused;
+    (void)data;
+    for (unsigned i = 0; i < 3; i++) {
+        if (core_condition_cannot_commit(w->nodes[i].core)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void a_majority_without_disks_is_reported_once_an_entry_waits(void **state)
+{
+    struct node *leader;
+
+    (void)state;
+    directed_begin_real(w, 3);
+    world_pass(w, MS(SOON_MS));
+    leader = world_leader(w);
+    get_other(leader, 1)->disk.hold = true;
+    get_other(leader, 2)->disk.hold = true;
+    assert_false(world_run(w, SECONDS(60), any_cannot_commit, NULL));
+    clients_put(leader, "name", SOON_MS, NULL, NULL);
+    assert_false(world_run(w, MS(CORE_BLOCKED_MS - 500), any_cannot_commit, NULL));
+    assert_true(world_run(w, SECONDS(1), any_cannot_commit, NULL));
+    simdisk_release(&get_other(leader, 1)->disk);
+    world_pass(w, SECONDS(1));
+    assert_false(any_cannot_commit(w, NULL));
+    directed_end_checked(w);
+}
+
+/* The follower has entries that it cannot commit, first without a disk and then with a slow one. */
+static void a_follower_that_is_behind_is_no_reason_for_a_report(void **state)
+{
+    struct node *leader, *follower;
+
+    (void)state;
+    directed_begin_real(w, 3);
+    world_pass(w, MS(SOON_MS));
+    leader = world_leader(w);
+    follower = get_other(leader, 1);
+    follower->disk.hold = true;
+    for (unsigned i = 0; i < 30; i++) {
+        assert_int_equal(directed_write(leader, "name"), ERR_OK);
+        assert_false(world_run(w, SECONDS(1), any_cannot_commit, NULL));
+    }
+    slow_down(follower, 2000, 60000);
+    simdisk_release(&follower->disk);
+    assert_false(world_run(w, SECONDS(60), any_cannot_commit, NULL));
+    directed_end_checked(w);
+}
+
+static void a_pause_with_a_waiting_entry_is_no_reason_for_a_report(void **state)
+{
+    struct node *leader;
+
+    (void)state;
+    directed_begin_real(w, 3);
+    world_pass(w, MS(SOON_MS));
+    leader = world_leader(w);
+    for (unsigned i = 0; i < 3; i++) {
+        w->nodes[i].disk.hold = true;
+    }
+    clients_put(leader, "name", 60000, NULL, NULL);
+    world_pass(w, MS(100));
+    for (unsigned i = 0; i < 3; i++) {
+        node_pause(&w->nodes[i], SECONDS(30));
+    }
+    assert_false(world_run(w, SECONDS(33), any_cannot_commit, NULL));
+    directed_end_checked(w);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -121,6 +199,9 @@ int main(void)
         cmocka_unit_test(a_leader_without_writes_stays),
         cmocka_unit_test(a_leader_with_a_slow_disk_hands_over_once),
         cmocka_unit_test(a_leader_stays_if_no_other_one_would_be_faster),
+        cmocka_unit_test(a_majority_without_disks_is_reported_once_an_entry_waits),
+        cmocka_unit_test(a_follower_that_is_behind_is_no_reason_for_a_report),
+        cmocka_unit_test(a_pause_with_a_waiting_entry_is_no_reason_for_a_report),
     };
 
     return cmocka_run_group_tests_name("disks, directed", tests, NULL, NULL);

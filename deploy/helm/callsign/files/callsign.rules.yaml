@@ -24,6 +24,15 @@ groups:
           action: >-
             Run "callsign doctor". Start or reconnect replicas until a majority is connected.
             See docs/operations/alerts.md#callsignnoleader
+      - alert: CallsignCannotCommit
+        expr: max by (job) (callsign_cannot_commit) == 1
+        for: 10s
+        labels: {severity: page}
+        annotations:
+          summary: The leader of {{ $labels.job }} cannot commit writes, usually because disks are full or hang.
+          action: >-
+            Run "callsign doctor", which names the replicas without space. Restart no replica.
+            See docs/operations/alerts.md#callsigncannotcommit
       - alert: CallsignReplicaDown
         expr: up{job="callsign"} == 0
         for: 1m

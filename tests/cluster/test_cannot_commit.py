@@ -1,0 +1,141 @@
+"""Replicas whose disks are full or hang still respond. The cluster says when that stops its writes,
+and no removal makes it depend on such a replica."""
+
+import contextlib
+import json
+import pathlib
+from collections.abc import Iterator
+from typing import Any
+
+import pytest
+
+import api
+import cluster as clusters
+from cluster import LONG_WAIT_S, Cluster, Replica, eventually
+from command import DONE, UNAVAILABLE, USAGE, callsign
+from test_locks import Node
+
+FLAGS = ["--disk-low-mib", "1"]
+BLOCK = "x" * 30000
+
+
+@contextlib.contextmanager
+def on_small_disks(cluster: Cluster) -> Iterator[Cluster]:
+    """Starts the cluster, with replica 1 as its leader."""
+    with contextlib.ExitStack() as stack:
+        for replica in cluster:
+            replica.data_dir.mkdir()
+            disk = clusters.mounted(replica.data_dir, "-t", "tmpfs", "-o", "size=64m", "none")
+            if stack.enter_context(disk) is None:
+                pytest.skip("tmpfs cannot be mounted here: needs root")
+        stack.callback(cluster.stop)
+        cluster.start().wait_ready().lead(cluster[1])
+        yield cluster.wait_healthy()
+
+
+@pytest.fixture
+def small(new_cluster: Any) -> Iterator[Cluster]:
+    with on_small_disks(new_cluster(flags=FLAGS)) as cluster:
+        yield cluster
+
+
+def ballast(replica: Replica) -> pathlib.Path:
+    return replica.data_dir / "ballast"
+
+
+def fill(*replicas: Replica) -> None:
+    for replica in replicas:
+        clusters.fill_up(ballast(replica))
+    eventually("the full disks are noticed",
+               lambda: all(r.metric("callsign_storage_space") == 2 for r in replicas))
+
+
+def write(replica: Replica) -> bool:
+    try:
+        return replica.ask("PUT", "/api/values/block", json.dumps(BLOCK)).status in (200, 201)
+    except api.Lost:
+        return False
+
+
+def wait_for_report(*replicas: Replica) -> None:
+    eventually("it is reported",
+               lambda: all(r.state()["code"] == "cannot_commit" for r in replicas), LONG_WAIT_S)
+
+
+def findings(cluster: Cluster) -> dict[str, dict[str, str]]:
+    report = json.loads(callsign("doctor", "--json", endpoints=cluster.running()).stdout)
+    return {finding["code"]: finding for finding in report["findings"]}
+
+
+def test_two_full_followers_are_reported_until_one_has_space(small: Cluster) -> None:
+    leader, second, third = small
+    Node(leader, ttl_ms=600000).acquire("job")
+    fill(second, third)
+    eventually("a write fails", lambda: not write(leader), 3 * LONG_WAIT_S)
+    wait_for_report(*small)
+
+    for replica in small:
+        health = callsign("health", endpoints=[replica])
+        assert health.returncode == UNAVAILABLE
+        assert health.stdout.startswith("no_quorum")
+        assert "short of disk space: replica 2, replica 3" in health.stdout
+        assert callsign("health", "--has-leader", endpoints=[replica]).returncode == DONE
+        assert replica.metric("callsign_cannot_commit") == 1
+        assert replica.metric("callsign_has_leader") == 1
+        assert replica.ask("GET", "/livez").status == 200
+    ready = leader.ask("GET", "/readyz")
+    assert (ready.status, ready.json()["code"]) == (200, "")
+    lock = callsign("health", "--lock", "job", endpoints=[leader])
+    assert (lock.returncode, lock.stdout.partition(":")[0]) == (UNAVAILABLE, "no_quorum")
+    found = findings(small)
+    assert set(found) == {"cannot_commit", "disk_full"}
+    assert found["cannot_commit"]["severity"] == "broken"
+    assert "df -h" in found["cannot_commit"]["command"]
+
+    ballast(second).unlink()
+    eventually("all report the recovery",
+               lambda: all(r.state()["health"] != "no_quorum" for r in small), LONG_WAIT_S)
+    assert write(leader)
+    assert callsign("health", "--lock", "job", endpoints=[leader]).stdout.startswith("no_standby")
+    assert "cannot_commit" not in findings(small)
+
+
+def test_a_full_leader_and_a_full_follower_are_reported(small: Cluster) -> None:
+    """Writes fail sooner or later, depending on which replica gets the leadership."""
+    fill(small[1], small[2])
+
+    def is_reported() -> bool:
+        return not write(small[3]) and all(r.state()["code"] == "cannot_commit" for r in small)
+    eventually("it is reported", is_reported, 3 * LONG_WAIT_S)
+    assert "replica 1, replica 2" in findings(small)["cannot_commit"]["why"]
+
+    ballast(small[1]).unlink()
+    eventually("a write succeeds", lambda: write(small[3]), 3 * LONG_WAIT_S)
+    eventually("all report the recovery",
+               lambda: all(r.state()["health"] != "no_quorum" for r in small))
+
+
+def test_a_dead_holder_is_not_trusted_if_all_leaders_are_full(small: Cluster) -> None:
+    """No entry waits, because each leader refuses all writes, even the end of a lease."""
+    Node(small[1], ttl_ms=5000).acquire("job")
+    fill(*small)
+    wait_for_report(*small)
+    eventually("the lock is not judged", lambda: callsign(
+        "health", "--lock", "job", endpoints=small.running()).stdout.startswith("no_quorum"))
+    assert small[1].ask("GET", "/readyz").json()["code"] in ("short_of_space", "no_leader")
+
+    for replica in small:
+        ballast(replica).unlink()
+    small.wait_healthy()
+    eventually("the lease has expired", lambda: callsign(
+        "health", "--lock", "job", endpoints=small.running()).stdout.startswith("no_holder"))
+
+
+def test_has_leader_fails_without_a_leader(cluster: Cluster) -> None:
+    survivor = cluster[1]
+    assert callsign("health", "--has-leader", "--lock", "a").returncode == USAGE
+    cluster[2].kill()
+    cluster[3].kill()
+    eventually("the leader is gone", lambda: survivor.state()["leader"] is None)
+    assert callsign("health", "--has-leader", endpoints=[survivor]).returncode == UNAVAILABLE
+    assert survivor.state()["code"] == "no_leader"
