@@ -12,8 +12,8 @@
  *      bytes were given to raft_apply. After that its outcome is a command result or
  *      ERR_OUTCOME_UNKNOWN.
  *   3. Functions of libraft that add to the log, or transfer leadership, are called
- *      only from consensus_flush, consensus_transfer, the changes of the
- *      configuration and the guard's barrier, never from a callback of libraft.
+ *      only from consensus_flush, consensus_transfer, consensus_probe, the changes of
+ *      the configuration and the guard's barrier, never from a callback of libraft.
  *   4. The process ends (`fatal`) when libraft cannot continue.
  *   5. The configuration changes by one server at a time, and only after the
  *      barrier of this leader's term is applied (GUARD_BARRIER_BEFORE_CHANGE).
@@ -122,6 +122,8 @@ struct consensus {
     struct buf encoded;
     struct raft_transfer transfer;
     bool transferring;
+    struct raft_barrier probe; /* see consensus_probe() */
+    bool probing;
     struct raft_change change;
     bool changing;       /* a change of the configuration is under way */
     enum err change_end; /* result of the last change: ERR_OK, ERR_AGAIN (nothing changed),
@@ -218,6 +220,10 @@ bool consensus_may_change(const struct consensus *c);
 enum err consensus_add(struct consensus *c, uint64_t id, const char *address);
 enum err consensus_promote(struct consensus *c, uint64_t id);
 enum err consensus_remove(struct consensus *c, uint64_t id);
+
+/* As leader: returns the index of an entry that shows which members can store the log now. Appends
+ * one without an effect, unless an entry waits for its commit anyway. */
+uint64_t consensus_probe(struct consensus *c);
 
 bool consensus_leads(const struct consensus *c);
 /* Whether this replica leads and has applied the barrier of its term, so it knows everything that

@@ -215,6 +215,31 @@ enum err consensus_remove(struct consensus *c, uint64_t id)
     return note_change_result(c, rv);
 }
 
+static void on_probed(struct raft_barrier *req, int status)
+{
+    struct consensus *c = req->data;
+
+    (void)status;
+    c->probing = false;
+}
+
+uint64_t consensus_probe(struct consensus *c)
+{
+    const bool entries_wait = c->probing || consensus_last_index(c) > consensus_commit_index(c);
+    int rv;
+
+    if (entries_wait || c->closing || !consensus_leads(c)) {
+        return consensus_last_index(c);
+    }
+    c->probe.data = c;
+    c->probing = true;
+    rv = raft_barrier(&c->raft, &c->probe, on_probed);
+    if (rv != 0) {
+        c->fatal(c->data, ERR_STORAGE, raft_strerror(rv));
+    }
+    return consensus_last_index(c);
+}
+
 /* --- Bootstrap and recovery ------------------------------------------------------------- */
 
 typedef int (*write_configuration_fn)(struct raft *r, const struct raft_configuration *conf);

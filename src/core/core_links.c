@@ -145,6 +145,11 @@ static uint64_t heard_ms(void *data, uint64_t id)
     return contact->ms;
 }
 
+static bool has_full_disk(void *data, uint64_t id)
+{
+    return (core_condition_of(data, id) & CORE_DISK_FULL) != 0;
+}
+
 void core_links_init(struct core *c, const struct core_config *config,
                      void (*answer)(void *data, struct service_request *r))
 {
@@ -156,6 +161,7 @@ void core_links_init(struct core *c, const struct core_config *config,
         .now_ms = c->env.now_ms,
         .clock = c->env.data,
         .heard = heard_ms,
+        .has_full_disk = has_full_disk,
         .places = c->env.places,
         .places_data = c->env.data,
         .answer = answer,

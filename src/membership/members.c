@@ -140,8 +140,14 @@ static bool has_waited_enough(const struct members *m, const struct service_memb
 /* Notes which entries the members need in order to keep up, unless this leader has done so. */
 static void begin_awaiting(const struct members *m, struct service_members *ask)
 {
-    if (ask->awaited_ms < m->leads_since_ms) {
-        ask->awaited_ms = now(m);
+    if (ask->awaited_ms >= m->leads_since_ms) {
+        return;
+    }
+    ask->awaited_ms = now(m);
+    if (ask->op == SERVICE_MEMBERS_REMOVE) {
+        /* In an idle cluster, a member whose disk hangs has all committed entries too. */
+        ask->awaited_index = consensus_probe(m->config.consensus);
+    } else {
         ask->awaited_index = consensus_commit_index(m->config.consensus);
     }
 }
@@ -153,7 +159,7 @@ static bool keeps_up(const struct members *m, const struct service_members *ask,
     struct catchup_report report;
 
     if (id == m->config.id) {
-        return true;
+        return consensus_stored_index(c) >= ask->awaited_index;
     }
     consensus_catchup(c, id, &report);
     if (report.phase != CATCHUP_NONE && report.phase != CATCHUP_ENTRIES) {
@@ -230,13 +236,25 @@ static bool may_lose(const struct members *m, struct service_members *ask)
     return false;
 }
 
-/* H1: returns a voter that does not keep up, and that a majority of the voters without ask->id
- * needs, or 0. */
+/* H1: whether voter `id` does not count because of its disk. It still stores entries for a while.
+ * That is enough to remove a member which is of no more use, so that an operator can replace it. */
+static bool is_too_full(const struct members *m, const struct service_members *ask, uint64_t id)
+{
+    const struct members_config *k = &m->config;
+
+    if (!consensus_is_voter(k->consensus, ask->id) || !answers(m, ask->id)) {
+        return false;
+    }
+    return k->has_full_disk(k->data, id) && !k->has_full_disk(k->data, ask->id);
+}
+
+/* H1: returns a voter that a majority of the voters without ask->id needs, and that does not keep
+ * up or else is too full. Returns 0 if there is none. */
 static uint64_t find_needed_laggard(const struct members *m, const struct service_members *ask)
 {
     const struct consensus *c = m->config.consensus;
     unsigned voters = 0, acknowledging = 0;
-    uint64_t laggard = 0;
+    uint64_t laggard = 0, full = 0;
     int role;
 
     for (unsigned i = 0; i < consensus_members(c); i++) {
@@ -249,13 +267,21 @@ static uint64_t find_needed_laggard(const struct members *m, const struct servic
         if (!answers(m, id)) {
             continue;
         }
-        if (keeps_up(m, ask, id)) {
+        if (is_too_full(m, ask, id)) {
+            full = id;
+        } else if (keeps_up(m, ask, id)) {
             acknowledging++;
         } else {
             laggard = id;
         }
     }
-    return acknowledging > voters / 2 ? 0 : laggard;
+    if (acknowledging > voters / 2) {
+        return 0;
+    }
+    if (laggard != 0) {
+        return laggard;
+    }
+    return full;
 }
 
 /* H2: whether `id` may become a voter. */
@@ -351,6 +377,12 @@ static enum err judge_remove(struct members *m, struct service_members *ask)
     }
     begin_awaiting(m, ask);
     laggard = find_needed_laggard(m, ask);
+    if (laggard != 0 && is_too_full(m, ask, laggard)) {
+        snprintf(ask->why, sizeof ask->why,
+                 "the disk of replica %" PRIu64 " is full; free some space, or remove it first",
+                 laggard);
+        return ERR_WOULD_LOSE_QUORUM;
+    }
     if (laggard != 0) {
         return await_member(m, ask, laggard, ERR_WOULD_LOSE_QUORUM);
     }

@@ -7,8 +7,10 @@
  *   R10  Every change: the leader has applied the barrier of its own term, and no other change is
  *        under way (GUARD_BARRIER_BEFORE_CHANGE, consensus.h).
  *   H1   Removal of a voter: a majority of the remaining voters answers and keeps up. A voter
- *        keeps up if it stores, within a few seconds, what was committed when the request arrived.
- *        The target of a transfer of leadership must keep up too.
+ *        keeps up if it stores, within a few seconds, an entry that was not committed when the
+ *        request arrived. One that reports a full disk does not count, unless the voter to remove
+ *        is silent or full too. The target of a transfer of leadership must have what was
+ *        committed.
  *   H2   Promotion to voter: all voters answer, the new one answers too, it has caught up, and its
  *        probation is over. Voters on probation could not help to elect the next leader.
  *   H3   Removal of one of two voters, or promotion of a third one: the voter that does not lead
@@ -74,6 +76,7 @@ struct members_config {
     uint64_t (*now_ms)(void *data);
     void *clock; /* argument for now_ms() */
     members_heard_cb heard;
+    bool (*has_full_disk)(void *data, uint64_t id); /* false if that is unknown */
     struct consent *consent;
     const struct probation *probation;
     members_places_cb places; /* NULL: only the addresses in the configuration are known */
@@ -81,7 +84,7 @@ struct members_config {
     /* Called when a request is answered; r->err is set. The callback may only queue the
      * response. */
     void (*answer)(void *data, struct service_request *r);
-    void *data; /* argument for heard() and answer() */
+    void *data; /* argument for heard(), has_full_disk() and answer() */
 };
 
 struct members {

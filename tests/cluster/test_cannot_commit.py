@@ -12,8 +12,9 @@ import pytest
 import api
 import cluster as clusters
 from cluster import LONG_WAIT_S, Cluster, Replica, eventually
-from command import DONE, UNAVAILABLE, USAGE, callsign
+from command import DONE, REFUSED, UNAVAILABLE, USAGE, callsign
 from test_locks import Node
+from test_stale import hanging_disk
 
 FLAGS = ["--disk-low-mib", "1"]
 BLOCK = "x" * 30000
@@ -65,6 +66,16 @@ def wait_for_report(*replicas: Replica) -> None:
 def findings(cluster: Cluster) -> dict[str, dict[str, str]]:
     report = json.loads(callsign("doctor", "--json", endpoints=cluster.running()).stdout)
     return {finding["code"]: finding for finding in report["findings"]}
+
+
+def remove(leader: Replica, replica: Replica) -> Any:
+    return callsign("member", "remove", replica.id, endpoints=[leader])
+
+
+def wait_until_told(full: Replica) -> None:
+    """A replica sends its report in the iteration in which it notices the disk. The request for a
+    later linearizable read takes the same link to the leader."""
+    assert full.ask("GET", "/api/registry/none").status == 404
 
 
 def test_two_full_followers_are_reported_until_one_has_space(small: Cluster) -> None:
@@ -139,3 +150,60 @@ def test_has_leader_fails_without_a_leader(cluster: Cluster) -> None:
     eventually("the leader is gone", lambda: survivor.state()["leader"] is None)
     assert callsign("health", "--has-leader", endpoints=[survivor]).returncode == UNAVAILABLE
     assert survivor.state()["code"] == "no_leader"
+
+
+def test_a_removal_does_not_count_on_a_full_disk(small: Cluster) -> None:
+    leader, full, healthy = small
+    fill(full)
+    wait_until_told(full)
+    refused = remove(leader, healthy)
+    assert refused.returncode == REFUSED
+    assert "the disk of replica 2 is full" in refused.stderr
+    assert remove(healthy, leader).returncode == REFUSED
+    assert "continue" not in findings(small)["disk_full"]["why"]
+    assert remove(leader, full).returncode == DONE
+    assert write(leader)
+
+
+def test_a_dead_replica_is_removed_beside_a_full_one(small: Cluster) -> None:
+    leader, full, dead = small
+    fill(full)
+    wait_until_told(full)
+    dead.kill()
+    eventually("it is missed", lambda: not leader.state()["members"][2]["connected"])
+    assert remove(leader, dead).returncode == DONE
+
+
+def test_a_full_replica_is_removed_beside_another_one(small: Cluster) -> None:
+    leader, second, third = small
+    fill(second, third)
+    wait_until_told(third)
+    assert remove(leader, third).returncode == DONE
+    assert write(leader)
+
+
+def test_a_removal_does_not_count_on_a_disk_that_hangs(new_cluster: Any) -> None:
+    """The cluster is idle, so the replica has all entries."""
+    cluster = new_cluster()
+    leader, healthy, hanging = cluster
+    with hanging_disk(hanging) as hang:
+        cluster.start().wait_ready().lead(leader)
+        cluster.wait_healthy().wait_same()
+        with hang():
+            refused = remove(leader, healthy)
+            assert refused.returncode == REFUSED
+            assert "replica 3 still lacks entries" in refused.stderr
+            assert remove(leader, hanging).returncode == DONE
+
+
+@pytest.mark.parametrize("released_ids", [(1,), (2, 3)])
+def test_a_full_replica_is_removed_among_released_ones(
+        new_cluster: Any, released: Any, released_ids: tuple[int, ...]) -> None:
+    cluster = new_cluster(flags=FLAGS)
+    for replica_id in released_ids:
+        cluster[replica_id].daemon = released.DAEMON
+    with on_small_disks(cluster):
+        fill(cluster[3])
+        assert remove(cluster[1], cluster[3]).returncode == DONE
+        assert write(cluster[1])
+        assert not any("peer_nonsense" in replica.log for replica in cluster)
