@@ -149,6 +149,8 @@ static void add_own(struct head *h, const char *name, const char *value)
         }
     } else if (strcasecmp(name, "Callsign-Sequence") == 0) {
         add_sequence(h, value);
+    } else if (strcasecmp(name, "Callsign-Checkpoints") == 0) {
+        h->has_checkpoints = true;
     } else if (strcasecmp(name, "Callsign-Members") == 0) {
         h->asks_members = true;
         (void)hex_parse_u64(value, head_value_len(value), &h->members_version);

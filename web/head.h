@@ -38,11 +38,12 @@ struct head {
     bool has_length;
     bool chunked;
     bool expects_continue;
-    bool accepts_events; /* Accept has text/event-stream, as browsers send it for an EventSource */
-    bool wants_pings;    /* the client asked for pings with Callsign-Ping */
-    bool names_only;     /* the request has Callsign-Names-Only */
-    bool keys_only;      /* the request has Callsign-Keys-Only */
-    bool asks_members;   /* the request has Callsign-Members */
+    bool accepts_events;  /* Accept has text/event-stream, as browsers send it for an EventSource */
+    bool wants_pings;     /* the client asked for pings with Callsign-Ping */
+    bool names_only;      /* the request has Callsign-Names-Only */
+    bool keys_only;       /* the request has Callsign-Keys-Only */
+    bool has_checkpoints; /* the request has Callsign-Checkpoints */
+    bool asks_members;    /* the request has Callsign-Members */
     /* Accept has HEAD_RAW_PAGE. */
     bool accepts_raw_page;
     uint64_t content_length;

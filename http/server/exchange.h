@@ -164,6 +164,7 @@ struct exchange {
     struct account *account; /* a reference; NULL until the token was checked */
     struct list queue_link;  /* in a queue of the account */
     size_t write_cost;       /* write_window_cost() */
+    size_t checkpoints_cost; /* replaces write_cost in a batch that has passed the queue */
     uint64_t submitted_ns;   /* with a write_cost: when it went to the core */
     struct write_place write_place;
     enum exchange_state state;

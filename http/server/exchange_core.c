@@ -53,6 +53,10 @@ void exchange_core_leave(struct exchange *x)
         x->write_cost = 0;
         take_next_turn(x->host, &x->account->writes);
     }
+    if (x->checkpoints_cost > 0) {
+        write_window_leave_checkpoints(&x->account->window, x->checkpoints_cost);
+        x->checkpoints_cost = 0;
+    }
 }
 
 /* Submits a request whose response memory is reserved. The core counts the timeout from since_ms,
@@ -100,6 +104,41 @@ static bool may_start(const struct exchange *x)
     }
     return x->answer_budget == 0 || route_get(x->route)->kind == ROUTE_ADMIN ||
            list_empty(&x->account->others.exchanges);
+}
+
+/* Whether c only reads a name. A client sends that to take the idempotency key of a lost batch. */
+static bool is_fence(const struct command *c)
+{
+    struct command op;
+    size_t at = 0;
+
+    if (!command_is_batch(c->op) || c->ops.count != 1) {
+        return false;
+    }
+    command_ops_next(&c->ops, &at, &op);
+    return op.op == COMMAND_GET;
+}
+
+/* Whether x is a batch of checkpoints, or its fence, that may pass the queue and the window. */
+static bool may_pass_as_checkpoints(const struct exchange *x)
+{
+    const struct command *c = &x->request.command;
+
+    if (!x->head.has_checkpoints || !is_data_write(x)) {
+        return false;
+    }
+    if (!command_is_ordered(c) && !is_fence(c)) {
+        return false;
+    }
+    return write_window_takes_checkpoints(&x->account->window, c);
+}
+
+static void submit_checkpoints(struct exchange *x)
+{
+    x->checkpoints_cost = x->write_cost;
+    x->write_cost = 0;
+    write_window_enter_checkpoints(&x->account->window, x->checkpoints_cost);
+    submit_reserved(x);
 }
 
 /* Reserves what x needs to go to the core. Returns false if it has to wait. */
@@ -166,6 +205,10 @@ void exchange_core_submit(struct exchange *x)
     if (x->request.op == SERVICE_WRITE) {
         x->write_cost = write_window_cost(&x->request.command);
         x->write_place.user = x->account->user;
+    }
+    if (may_pass_as_checkpoints(x) && exchange_budget_for_answer(x)) {
+        submit_checkpoints(x);
+        return;
     }
     if (may_start(x) && reserve(x)) {
         submit_reserved(x);

@@ -13,6 +13,8 @@ enum {
     STEP_DIVISOR = 4, /* the window changes by up to a quarter in each round trip */
     SLOWDOWN_MAX = 4, /* it narrows if a write takes longer than this factor and the slack allow */
     SLACK_US = 2000,
+    /* Enough for the 64 writes that a Go client has in flight, with the guards of their batches. */
+    CHECKPOINTS_COST_MAX = 64 * (COST_MIN + OPERATION_COST),
 };
 
 size_t write_window_cost(const struct command *c)
@@ -52,4 +54,27 @@ void write_window_leave(struct write_window *w, size_t cost, uint64_t duration_u
     } else {
         w->widening -= MIN(step, w->widening);
     }
+}
+
+bool write_window_takes_checkpoints(const struct write_window *w, const struct command *c)
+{
+    const size_t cost = write_window_cost(c);
+
+    if (command_has_prefixes(c)) {
+        return false;
+    }
+    if (cost >= (size_t)c->ops.count * COST_MIN) {
+        return false;
+    }
+    return w->checkpoints + cost <= CHECKPOINTS_COST_MAX;
+}
+
+void write_window_enter_checkpoints(struct write_window *w, size_t cost)
+{
+    w->checkpoints += cost;
+}
+
+void write_window_leave_checkpoints(struct write_window *w, size_t cost)
+{
+    w->checkpoints -= cost;
 }

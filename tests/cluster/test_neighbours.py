@@ -332,6 +332,54 @@ def test_writes_keep_their_order_behind_a_backlog(new_cluster, stack, threads):
     assert {shop.ask("GET", f"/api/values/{n}").body for n in range(8)} == {b"new"}
 
 
+def test_marked_checkpoints_pass_a_backlog_within_their_bound(new_cluster, stack):
+    cluster = new_cluster(flags=["--election-timeout-ms", "20000", "--http-threads", "1",
+                                 "--request-timeout-ms", "60000"])
+    _, shop, _ = teams.start(cluster)
+    cluster.lead(cluster[1])
+    assert shop.lease(1).status == 200
+    token = shop.lock(1, "job").json()["acquire"][0]["token"]
+    guard = {"op": "guard", "name": "job", "token": token}
+    mark, number = b"Callsign-Checkpoints: 1\r\n", b"Callsign-Sequence: 1\r\n"
+
+    def send(request):
+        sock = shop.send(stack, request)
+        clusters.eventually("the replica has read it", lambda: is_read(sock))
+        return sock
+
+    def send_batch(headers, ops):
+        request = request_bytes("POST", "/api/batch", {"ops": ops})
+        return send(request.replace(b"Host:", headers + b"Host:"))
+
+    def sets(count, size):
+        value = base64.b64encode(bytes(size)).decode()
+        return [{"op": "set", "key": f"shard/{n}", "value": value} for n in range(count)]
+
+    def revision(sock):
+        return read_answer(sock).json()["revision"]
+
+    for turn in range(2):  # the second round needs the space that the first one has used
+        for replica in cluster.followers():
+            replica.pause()
+        backlog = [send(request_bytes("PUT", "/api/values/bulk", bytes(30_000))) for _ in range(90)]
+        waiting = [
+            send_batch(number, [guard, *sets(4, 1024)]),
+            send_batch(mark, [guard, *sets(4, 1024)]),
+            send_batch(mark, sets(1, 1)),
+            send_batch(mark + number, [guard, *sets(2, 4000)]),
+            send_batch(mark + number, [guard, *sets(20, 1), {"op": "unset_prefix", "prefix": "x"}]),
+        ]
+        # The most that a Go client has in flight.
+        passing = [send_batch(mark + number, [guard, *sets(2, 1780)]) for _ in range(32)]
+        waiting.append(send_batch(mark + number, [guard, *sets(16, 1024)]))
+        fence = [{"op": "get", "name": "job"}]
+        passing.append(send_batch(mark + b"Idempotency-Key: %d\r\n" % turn, fence))
+        for replica in cluster:
+            replica.resume()
+        last = revision(backlog[-1])
+        assert max(map(revision, passing)) < last < min(map(revision, waiting))
+
+
 def test_memory(new_cluster, stack):
     """Each list reserves its memory, and then waits for a revision that does not exist yet."""
     cluster = new_cluster(1, flags=["--http-threads", "1", "--request-timeout-ms", "60000"])
