@@ -2,7 +2,6 @@ package callsign_test
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -400,38 +399,75 @@ func TestSharedWriteThatWasNeverSentIsUnavailable(t *testing.T) {
 	}
 }
 
-func TestSharedCheckpointsStaySmall(t *testing.T) {
+func isMarked(r *http.Request) bool { return r.Header.Get("Callsign-Checkpoints") != "" }
+
+func TestOnlyBatchesOfCheckpointsAreMarked(t *testing.T) {
 	t.Parallel()
 	box, ctx := callsigntest.Start(t, callsigntest.Replicas(1)), testContext(t)
-	var batches atomic.Int32
+	var marked, unmarked atomic.Int32
 	c, _ := gated(t, box, func(r *http.Request) bool {
-		var body struct {
-			Ops []struct {
-				Name, Key string
-				Value     []byte
-			}
-		}
-		if !isBatch(r) || json.Unmarshal([]byte(peekBody(r)), &body) != nil {
-			return false
-		}
-		batches.Add(1)
-		cost := 0 // at least that of write_window_cost()
-		for _, op := range body.Ops {
-			cost += 128 + 48 + len(op.Name) + len(op.Key) + len(op.Value)
-		}
-		if cost > 2048 {
-			t.Error("a batch of checkpoints costs", cost)
+		if isMarked(r) {
+			marked.Add(1)
+		} else if isBatch(r) {
+			unmarked.Add(1)
 		}
 		return false
 	})
 	lock := ok(newSession(t, c, long).Lock(ctx, "job"))(t)
-	eventually(t, "checkpoints have shared a request", func() bool {
-		together(t, 300, func(i int) error {
-			_, err := lock.SetValue(ctx, fmt.Sprint(i), make([]byte, 200+i%3*500))
-			return err
-		})()
-		return batches.Load() > 0
-	})
+	expect := func(wantMarked, wantUnmarked int32) {
+		t.Helper()
+		gotMarked, gotUnmarked := marked.Swap(0), unmarked.Swap(0)
+		if gotMarked != wantMarked || gotUnmarked != wantUnmarked {
+			t.Fatal(gotMarked, "marked and", gotUnmarked, "unmarked batches")
+		}
+	}
+	save := func(sizes ...int) {
+		var calls []writeCall
+		for i, size := range sizes {
+			key, data := fmt.Sprint(i), make([]byte, size)
+			calls = append(calls, func(ctx context.Context) (uint64, error) { return lock.SetValue(ctx, key, data) })
+		}
+		for _, w := range share(t, c, calls...) {
+			w.expect("ok")
+		}
+	}
+
+	save(200, 1024, 1024, 1024, 1700)
+	expect(1, 0)
+	save(2048, 2048)
+	expect(0, 1)
+	save(1024, 3000, 1024, 3000)
+	expect(1, 1)
+	ok(c.Commit(ctx, lock.GuardOp(), callsign.SetValueOp("a", nil), callsign.SetValueOp("b", nil)))(t)
+	expect(0, 1)
+	result(nil, lock.Release(ctx))(t, "ok")
+}
+
+func TestFenceAndReplayOfCheckpointsAreMarked(t *testing.T) {
+	t.Parallel()
+	proxy, ctx := newProxy(t, callsigntest.Start(t, callsigntest.Replicas(1))), testContext(t)
+	var isFenced atomic.Bool
+	c := clientOf(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if isBatch(r) && !isMarked(r) {
+			t.Error("not marked:", peekBody(r))
+		}
+		if isFence(r) {
+			isFenced.Store(true)
+		}
+		if isSharedWrite(r) && !isFenced.Load() {
+			proxy.ServeHTTP(httptest.NewRecorder(), r)
+			problem(504, "outcome_unknown")(w, r)
+			return
+		}
+		proxy.ServeHTTP(w, r)
+	}))
+	lock := ok(newSession(t, c, long).Lock(ctx, "job"))(t)
+	for _, w := range share(t, c, guardedCall(lock.Guard, "a"), guardedCall(lock.Guard, "b")) {
+		w.expect("ok")
+	}
+	if !isFenced.Load() {
+		t.Fatal("no fence was sent")
+	}
 	result(nil, lock.Release(ctx))(t, "ok")
 }
 

@@ -52,7 +52,7 @@ func (g Guard) SetValue(ctx context.Context, key string, data []byte, conds ...C
 	w.kind.lock = g.name
 	w.kind.token = g.token
 	w.kind.guardedIn = g.era
-	w.kind.isCheckpoint = len(key)+len(data) < checkpointBytes
+	w.kind.isCheckpoint = len(g.name)+len(key)+len(data) < checkpointBytes
 
 	// The write also counts as running while it gathers. Otherwise the number would rise between any two
 	// batches, and overtake other processes that write under this lock.

@@ -118,6 +118,7 @@ func (s *sharedWrite) newRequest(response *batchResponse) (*request, error) {
 	}
 	r.accept = into(response, func() bool { return s.matches(response.Results) })
 	r.guardedIn = s.era
+	s.kind.mark(r)
 	return r, nil
 }
 
@@ -258,6 +259,7 @@ func (s *sharedWrite) sendFence(ctx context.Context) error {
 		return err
 	}
 	r.guardedIn = s.era
+	s.kind.mark(r)
 	_, err = s.c.t.do(ctx, r)
 	if err == nil {
 		s.conclude(nil)

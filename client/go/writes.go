@@ -18,11 +18,9 @@ const (
 	sharedBytesMax = 60 << 10
 	// sharedValueMax is the size above which base64 costs more than sharing saves.
 	sharedValueMax = 4 << 10
-	// checkpointBytes is the size from which a guarded change no longer overtakes the large writes of
-	// its client at a replica (http/server/write_window.c).
-	checkpointBytes = 2 << 10
-	// checkpointOpBytes is the most that a replica counts for an operation, without its name and value.
-	checkpointOpBytes = 128 + 48
+	// checkpointBytes is the size of lock, key and value from which a guarded change no longer overtakes the
+	// large writes of its client. A replica adds 128 bytes for each operation (http/server/write_window.c).
+	checkpointBytes = 2<<10 - 2*128
 	// successesBeforeSharing is how many writes must succeed alone after a refusal or a failed shared
 	// request. Each of those costs the other writes of its request a round trip.
 	successesBeforeSharing = 1000
@@ -55,12 +53,11 @@ func (k writeKind) guard() Op {
 	return GuardOp(k.lock, k.token)
 }
 
-// bytesMax limits the sum of the sizes of the writes in one request.
-func (k writeKind) bytesMax() int {
+// mark lets a request about checkpoints overtake large writes, as each checkpoint would alone.
+func (k writeKind) mark(r *request) {
 	if k.isCheckpoint {
-		return checkpointBytes - checkpointOpBytes - len(k.lock)
+		r.header = map[string]string{"Callsign-Checkpoints": "1"}
 	}
-	return sharedBytesMax
 }
 
 // write is a put or a set, which may share a request with others (docs/decisions/0146-shared-writes.md).
@@ -161,7 +158,7 @@ func (w *write) mayShare(ctx context.Context) bool {
 	if w.c.t.writes.isOff || ctx.Err() != nil {
 		return false
 	}
-	if len(w.op.data) > sharedValueMax || 2*w.size() > w.kind.bytesMax() {
+	if len(w.op.data) > sharedValueMax {
 		return false
 	}
 	if len(w.c.abandonedBefore(w.op, w.kind.guard())) > 0 { // its own request finishes them
@@ -177,7 +174,7 @@ func (ws *writes) join(w *write) bool {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	s := ws.gathering[w.kind]
-	if s != nil && s.bytes+w.size() > w.kind.bytesMax() {
+	if s != nil && s.bytes+w.size() > sharedBytesMax {
 		ws.dispatch(s)
 		s = nil
 	}
@@ -196,13 +193,7 @@ func (ws *writes) join(w *write) bool {
 	return true
 }
 
-func (w *write) size() int {
-	size := len(w.op.name) + len(w.op.data)
-	if w.kind.isCheckpoint {
-		size += checkpointOpBytes
-	}
-	return size
-}
+func (w *write) size() int { return len(w.op.name) + len(w.op.data) }
 
 // gather begins a shared request for the writes that are like w. The caller holds the mutex.
 func (ws *writes) gather(w *write) *sharedWrite {
