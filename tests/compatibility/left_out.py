@@ -1,4 +1,4 @@
-"""The tests of release 0.9.0 that depend on internals or expect a corrected bug, with reasons."""
+"""The tests of release 0.10.0 that depend on internals or expect a corrected bug, with reasons."""
 
 # Files of client/go, and tests in the other files.
 GO = {
@@ -8,10 +8,7 @@ GO = {
     "survey_test.go": "is part of the package, and calls private functions",
     "transport_test.go": "is part of the package, and calls private functions",
 }
-GO_TESTS = {
-    "TestSessionChangesNamesTogether": "counts single requests, which concurrent writes now share",
-    "TestWriteToClosedConnectionHasNoEffect": "fails if a parallel test forks at the wrong moment",
-}
+GO_TESTS = {}
 
 # In client/python/tests.
 PYTHON = {}
@@ -33,7 +30,7 @@ C = {
 # In tests/conformance.
 CONFORMANCE = {
     "test_bench_jobs.py": "tests the benchmark",
-    "test_released_clients.py": "tests the clients of 0.8.0",
+    "test_released_clients.py": "tests the clients of 0.9.0",
 }
 CONFORMANCE_TESTS = {}
 
