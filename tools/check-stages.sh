@@ -1,6 +1,5 @@
 # shellcheck shell=bash disable=SC2154 # ./check sets the directories and the numbers of jobs
 # The stages of ./check. Each builds what it needs, so that it also runs alone.
-# tools/check-rules must know which stages run a test.
 
 mapfile -t without_long < <(sed -n 's/^tests/--deselect=&/p' tests/long-tests)
 
@@ -14,7 +13,7 @@ set_up_stage() { # STAGE
         needed=smoke
     elif is_among "$1" "${default[@]}"; then
         needed=fast
-    elif is_among "$1" "${thorough[@]}" compatibility; then
+    elif is_among "$1" "${thorough[@]}" compatibility files; then
         needed="test"
     fi
     once install_deps "$needed" || return
@@ -150,6 +149,26 @@ stage_cluster() {
         step_pytest cluster "running the tests on real daemons" "$plain" \
         -n "$waiting" --dist loadgroup -m "not (alone or smoke) and (released or not essential)" \
         "${without_long[@]}" --deselect "$rehearsal" tests/cluster
+}
+
+# The files of tests/cluster that ./check since has chosen, with their long tests.
+stage_files() {
+    local -x TMPDIR=$memory_tmp CALLSIGN_ASAN_BUILDDIR=$top/build/check-asan
+    local lone
+    once build_plain || return
+    if is_among tests/cluster/test_hostile.py "${test_files[@]}"; then
+        once build_asan || return
+    fi
+    build_releases
+    once get_tool prometheus && once get_tool servers || return
+    # Status 5 means that no test has the marks.
+    local wrapper=(sh -c '"$@" || [ $? -eq 5 ]' sh)
+    step_pytest files "running ${#test_files[@]} files of tests/cluster" "$plain" \
+        -n "$waiting" --dist loadgroup -m "not alone" --deselect "$rehearsal" "${test_files[@]}"
+    mapfile -t lone < <(grep -lF mark.alone "${test_files[@]}")
+    [ "${#lone[@]}" -ne 0 ] || return 0
+    step_pytest files-alone "running those that need the whole machine" "$plain" \
+        -m alone "${lone[@]}"
 }
 
 # The two suites of a release mostly wait, so they can share the machine with each other.

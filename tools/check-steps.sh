@@ -11,8 +11,8 @@ find_python=${BASH_SOURCE[0]%/*}/find-python
 low_priority=(nice -n 19 sh -c 'echo 15 2>/dev/null >/proc/self/autogroup; exec "$@"' sh)
 
 wrapper=()
-postponed=() # the stages that the caller has left for a later run
-times=()     # "NAME SECONDS CPU-SECONDS" for each call of timed
+incomplete_stages=() # those that have left out steps without a failure of their own
+times=()             # "NAME SECONDS CPU-SECONDS" for each call of timed
 declare -A once_status=() background_pids=()
 
 reset_totals() {
@@ -267,10 +267,7 @@ step_pytest() { # NAME WHAT BUILD-DIRECTORY ARGUMENT...
 
 # Prints the totals, and exits with 1 if a step has failed, or with 3 if only downloads have.
 end_steps() {
-    local name ending=
-    if [ "${#postponed[@]}" -ne 0 ]; then
-        ending="; POSTPONED and still due: ${postponed[*]}"
-    fi
+    local name
     for name in "${!background_pids[@]}"; do
         once "$name"
     done
@@ -278,7 +275,7 @@ end_steps() {
     echo "== $passed passed, $failed failed, $skipped skipped in $SECONDS s"
     if [ "${#failed_steps[@]}" -ne 0 ]; then
         if are_downloads "${failed_steps[@]}"; then
-            echo "== no test has failed, but DOWNLOADS have: ${failed_steps[*]}; logs: $logs$ending"
+            echo "== no test has failed, but DOWNLOADS have: ${failed_steps[*]}; logs: $logs"
             exit 3
         fi
         # Again, because CI and an outer ./check show only the end of the output.
@@ -286,13 +283,13 @@ end_steps() {
             grep -E '^ *((FAIL|ERROR|XPASS): |(FAILED|ERROR) tests/|E  )' "$logs/$name.log" |
                 sed 's/^ *//' | awk '!seen[$0]++' | tail -n $((log_tail_lines / 2)) | indent
         done
-        echo "== check FAILED in: ${failed_steps[*]}; logs: $logs$ending"
+        echo "== check FAILED in: ${failed_steps[*]}; logs: $logs"
+        exit 1
+    elif [ "${#incomplete_stages[@]}" -ne 0 ]; then
+        echo "== check FAILED: these stages have not run completely: ${incomplete_stages[*]}"
         exit 1
     elif [ "$unexpected_skips" -ne 0 ]; then
-        echo "== check passed, but is incomplete:" \
-            "CI does not accept $unexpected_skips of the skips$ending"
-    elif [ -n "$ending" ]; then
-        echo "== check passed, but is incomplete$ending"
+        echo "== check passed, but is incomplete: CI does not accept $unexpected_skips of the skips"
     else
         echo "== check passed"
     fi

@@ -1,4 +1,4 @@
-# Runs ./check full, whatever .ci/passed says: weekly, and before release.yml packages a tag.
+# Runs ./check full: weekly, and before release.yml packages a tag.
 # Each stage has its own job, because together they take hours on a new machine.
 name: all-stages
 

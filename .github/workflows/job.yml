@@ -5,7 +5,7 @@ on:
   workflow_call:
     inputs:
       stage:
-        description: A stage of ./check, or "soak MINUTES". Without one, .ci/run chooses the stages.
+        description: A stage of ./check, or "soak MINUTES". Without one, the job runs .ci/run.
         type: string
       minutes:
         description: The time limit.
@@ -36,8 +36,6 @@ jobs:
           init-shell: none
       - if: ${{ !inputs.stage }}
         run: .ci/run
-        env:
-          CALLSIGN_CI_BASE: ${{ github.event.before }}  # a pull request uses GITHUB_BASE_REF
       - if: inputs.stage
         name: Build the releases that earlier stages would have built
         run: |

@@ -1,7 +1,7 @@
 """Finds the tests of the release that this version does not have in the same form.
 
-The stages go, python, clients and erlang run all others against the same clients. tools/check-rules
-selects these stages for each change of a client or the daemon, and CI never postpones them.
+The stages go, python, clients and erlang run all others against the same clients. For a change
+of a client, ./check since selects its stage and clients together with this one.
 """
 
 import re
@@ -63,6 +63,6 @@ class Differences:
             affected |= users
         if affected & shared:
             return tests
-        # Only the stage long runs these today, and CI seldom selects it.
+        # Only the stage long runs these today, and a change of a client does not select it.
         long_tests = (self.new / "tests/long-tests").read_text()
         return {name for name in tests if name in affected or name in long_tests}

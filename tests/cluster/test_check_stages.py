@@ -1,0 +1,105 @@
+"""The stages of ./check, and the table of ./check since, agree with the files of this tree."""
+
+import fnmatch
+import os
+import re
+import shlex
+import sys
+
+import cluster as clusters
+import release
+from cluster import TOP
+
+# Several stages share the tests of these directories.
+SHARED = ("tests/cluster", "tests/conformance")
+# Runs a stage without its builds, and prints the release and the arguments of each call of pytest.
+DRY_RUN = """
+once() { [[ $1 = @(build|get)_* ]] || "$@"; }
+for name in step step_test step_make concurrently start_background_work rm mkdir; do
+    eval "$name() { true; }"
+done
+step_pytest() { shift 3; echo "${CALLSIGN_RELEASE:-${releases[-1]}} ${*@Q}"; }
+logs=/none memory_tmp=/none disk_tmp=/none stages=()
+"stage_$1"
+"""
+
+
+def output(*command, **options):
+    env = {name: text for name, text in os.environ.items()
+           if not name.startswith(("PYTEST_", "CALLSIGN_RELEASE"))}
+    done = clusters.run(*command, cwd=TOP, env=env, timeout=5 * clusters.LONG_WAIT_S, **options)
+    assert (done.returncode, done.stderr) == (0, ""), done.stdout
+    return done.stdout
+
+
+def with_table(script, *arguments):
+    return output("bash", "-c", f". tools/check-since.sh; {script}", "bash", *arguments)
+
+
+def needs_of(path):
+    return set(with_table('needs_of "$1"', path).split())
+
+
+def pytest_calls(stage):
+    definitions = (TOP / "check").read_text().split("\nlevel=\n")[0]
+    printed = output("bash", "-c", definitions + DRY_RUN, "./check", stage)
+    return [shlex.split(line) for line in printed.splitlines()]
+
+
+def collected_files(stage):
+    files = set()
+    for version, *arguments in pytest_calls(stage):
+        if arguments[-1].startswith(SHARED):
+            listed = output("env", f"CALLSIGN_RELEASE={version}", sys.executable, "-m", "pytest",
+                            "-p", "no:cacheprovider", "--collect-only", "-qq", *arguments)
+            files.update(re.findall(r"^(tests/\S+\.py): \d+$", listed, re.M))
+    return files
+
+
+def test_the_stage_seeded_collects_each_file_that_uses_the_seed():
+    using = re.compile(r"def test_\w+\([^)]*\brng\b|fixtures\.(seeds|SEED)\b")
+    expected = {str(path.relative_to(TOP)) for directory in SHARED
+                for path in (TOP / directory).glob("test_*.py") if using.search(path.read_text())}
+    expected.remove("tests/conformance/test_layouts.py")  # layouts-more runs it
+    expected.remove("tests/cluster/test_run.py")  # its seeded test needs the whole machine
+    expected.remove("tests/cluster/test_upgrade_locks.py")  # its seeded test is only for 0.3.0
+    collected = collected_files("seeded")
+    assert collected >= expected
+    assert "tests/cluster/test_api.py" not in collected
+
+
+def test_a_stage_is_selected_by_its_own_directory():
+    for stage in output("./check", "--list", "full").split():
+        for *_, target in pytest_calls(stage):
+            directory = "/".join(target.split("/")[:2])
+            if directory not in SHARED:
+                assert stage in needs_of(f"{directory}/test_new.py")
+
+
+def test_upgrades_has_each_earlier_release():
+    versions = [version for version, *_, target in pytest_calls("upgrades") if target == SHARED[0]]
+    assert [*versions, release.LAST] == list(release.COMMITS)
+
+
+def test_a_page_selects_the_tests_that_read_pages():
+    reading = re.compile(r'(TOP / |read_page\()f?"[^"]*\.md"|^(import|from) operations ?', re.M)
+    readers = {path.name for path in (TOP / SHARED[0]).glob("test_*.py")
+               if reading.search(path.read_text())}
+    assert "test_tutorial.py" in readers
+    readers.remove("test_release_names.py")  # it belongs to the default level
+    for pattern in needs_of("docs/new.md"):
+        readers -= set(fnmatch.filter(readers, pattern))
+    assert readers == set()
+
+
+def test_the_table_names_only_what_exists():
+    table = with_table("declare -f needs_of")
+    stages = {"all", *output("./check", "--list", "full").split()}
+    needs = " ".join(re.findall(r"^ +echo ([^$\n]*)$", table, re.M))
+    assert "test_drill.py" in needs
+    for need in re.findall(r"[\w*.-]+", needs):
+        assert need in stages or any((TOP / SHARED[0]).glob(need)), need
+    patterns = " | ".join(re.findall(r"^ +(\S+(?: \| \S+)*)\)$", table, re.M)).split(" | ")
+    assert "command/drill/*" in patterns
+    for pattern in set(patterns) - {".github/*", ".ci/*"}:  # the release archive lacks these
+        assert any(TOP.glob(pattern)), pattern
