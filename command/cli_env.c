@@ -112,7 +112,7 @@ static void mention_pauses(struct cli_state *r, const struct cli_body *page, boo
 
         (void)json_doc_string(doc, i, "name", name, sizeof(name));
         (void)cli_describe_pause(doc, i, pause);
-        if (handover_flag(doc, 0, "reports")) {
+        if (json_doc_flag(doc, 0, "reports")) {
             handover_say(stderr, "callsign: until 'callsign resume', %s stays %s", name, pause);
         } else {
             handover_say(stderr,

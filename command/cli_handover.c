@@ -42,39 +42,9 @@ void handover_refuse(struct cli_state *r, const char *code, const char *format, 
     (void)call_finish(&r->answer, CALLSIGN_REFUSED, code, why);
 }
 
-bool handover_has(const struct json_doc *doc, unsigned object, const char *member)
-{
-    return json_doc_member(doc, object, member) != JSON_DOC_NONE;
-}
-
-bool handover_flag(const struct json_doc *doc, unsigned object, const char *member)
-{
-    bool is_set = false;
-
-    (void)json_doc_bool(doc, object, member, &is_set);
-    return is_set;
-}
-
-bool handover_equals(const struct json_doc *doc, unsigned object, const char *member,
-                     const char *wanted)
-{
-    char word[CALLSIGN_CODE_MAX] = "";
-
-    (void)json_doc_string(doc, object, member, word, sizeof(word));
-    return strcmp(word, wanted) == 0;
-}
-
 bool handover_in_state(const struct json_doc *doc, unsigned item, const char *wanted)
 {
-    return handover_equals(doc, item, "state", wanted);
-}
-
-uint64_t handover_number(const struct json_doc *doc, unsigned object, const char *member)
-{
-    uint64_t number = 0;
-
-    (void)json_doc_u64(doc, object, member, &number);
-    return number;
+    return json_doc_equals(doc, item, "state", wanted);
 }
 
 void handover_put_given(struct text_buf *json, const char *key, const char *value)
@@ -152,7 +122,7 @@ static void describe_delay(const struct cli_state *r, const struct handover *h,
                        r->answer.message);
     } else if (h->is_granted) {
         (void)snprintf(ret_why, CALLSIGN_MESSAGE_MAX, "%s has the lock, but has %s yet", h->to,
-                       handover_flag(doc, holder, "checked") ? "passed no health check"
+                       json_doc_flag(doc, holder, "checked") ? "passed no health check"
                                                              : "shown no sign of life");
     } else if (holder != JSON_DOC_NONE) {
         cli_read_host(doc, holder, host);
@@ -160,7 +130,7 @@ static void describe_delay(const struct cli_state *r, const struct handover *h,
                        "the holder on %s was asked to stop, but has not released the lock. If it "
                        "hangs, end its process. Only if all its work has stopped: callsign node "
                        "down %" PRIu64,
-                       host, handover_number(doc, holder, "node_id"));
+                       host, json_doc_number(doc, holder, "node_id"));
     } else {
         (void)snprintf(ret_why, CALLSIGN_MESSAGE_MAX,
                        "the request was accepted; 'callsign get' shows what the lock waits for");
@@ -176,7 +146,7 @@ static void warn_of_bad_stop(const struct handover *h, const struct json_doc *do
 
     (void)json_doc_bool(doc, former, "bad", &is_bad);
     (void)json_doc_string(doc, former, "summary", summary, sizeof(summary));
-    if (is_bad && (h->token == 0 || h->token == handover_number(doc, former, "token"))) {
+    if (is_bad && (h->token == 0 || h->token == json_doc_number(doc, former, "token"))) {
         handover_say(stderr, "callsign: warning: the last holder of %s ended badly: %s", h->name,
                      summary);
     }

@@ -75,15 +75,7 @@ uint64_t handover_deadline(const struct options *o);
 void handover_await(struct cli_state *r, struct handover *h, uint64_t until_ms,
                     handover_judge_cb has_ended);
 
-bool handover_has(const struct json_doc *doc, unsigned object, const char *member);
-/* Whether the member is `true`. */
-bool handover_flag(const struct json_doc *doc, unsigned object, const char *member);
-/* Whether the member is this word. */
-bool handover_equals(const struct json_doc *doc, unsigned object, const char *member,
-                     const char *wanted);
 bool handover_in_state(const struct json_doc *doc, unsigned item, const char *wanted);
-/* Returns 0 if the object or its member is missing. */
-uint64_t handover_number(const struct json_doc *doc, unsigned object, const char *member);
 
 /* Prints a line that may contain names and hosts. */
 void handover_say(FILE *out, const char *format, ...) __attribute__((format(printf, 2, 3)));

@@ -243,7 +243,7 @@ static bool fetch_pause(struct cli_state *r, struct lock_health *h)
     if (handover_in_state(&body.doc, item, "paused")) {
         h->paused = 1;
     } else {
-        h->is_stopping = handover_has(&body.doc, item, "pause");
+        h->is_stopping = json_doc_has(&body.doc, item, "pause");
     }
     cli_free_body(&body);
     /* Replicas before 0.9.0 have neither the route nor pauses. */

@@ -11,8 +11,8 @@ void move_take_former(struct handover *h, const struct json_doc *doc, unsigned i
 {
     const unsigned holder = json_doc_member(doc, item, "holder");
 
-    h->token = handover_number(doc, holder, "token");
-    h->node_id = handover_number(doc, holder, "node_id");
+    h->token = json_doc_number(doc, holder, "token");
+    h->node_id = json_doc_number(doc, holder, "node_id");
     cli_read_host(doc, holder, h->from);
 }
 
@@ -28,7 +28,7 @@ void move_request(struct cli_state *r, struct handover *h, const char *to)
 
         h->has_choice = json_doc_u64(&body.doc, chosen, "node_id", &h->chosen_node_id);
         if (h->token == 0) {
-            h->token = handover_number(&body.doc, 0, "token");
+            h->token = json_doc_number(&body.doc, 0, "token");
         }
     }
     cli_free_body(&body);
@@ -53,7 +53,7 @@ static void list_hosts(struct cli_state *r, const struct handover *h)
         text_put_string(&text, "; holder: ");
         text_put_string(&text, h->from);
     }
-    if (handover_number(doc, item, "standby_count") > 0) {
+    if (json_doc_number(doc, item, "standby_count") > 0) {
         text_put_string(&text, "; standbys: ");
         cli_put_standbys(&text, doc, item, MOVE_STANDBYS_LISTED, NULL);
     }

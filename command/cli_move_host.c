@@ -60,7 +60,7 @@ static bool may_move_away(const struct json_doc *doc, unsigned item, const char 
 {
     const unsigned list = json_doc_member(doc, item, "standbys");
 
-    if (handover_has(doc, item, "pause") || handover_equals(doc, item, "phase", "holding")) {
+    if (json_doc_has(doc, item, "pause") || json_doc_equals(doc, item, "phase", "holding")) {
         return false;
     }
     for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE;
@@ -74,14 +74,14 @@ static bool may_move_away(const struct json_doc *doc, unsigned item, const char 
             return true;
         }
     }
-    return handover_number(doc, item, "standby_count") > MOVE_STANDBYS_LISTED;
+    return json_doc_number(doc, item, "standby_count") > MOVE_STANDBYS_LISTED;
 }
 
 /* Returns whether the holder is on the host of --from. */
 static bool read_resident(const struct cli_state *r, const struct json_doc *doc, unsigned item,
                           struct handover *ret_handover)
 {
-    *ret_handover = (struct handover){.env_id = handover_number(doc, item, "env_id")};
+    *ret_handover = (struct handover){.env_id = json_doc_number(doc, item, "env_id")};
     (void)json_doc_string(doc, item, "name", ret_handover->name, sizeof(ret_handover->name));
     move_take_former(ret_handover, doc, item);
     return strcmp(ret_handover->from, r->o->host) == 0;
@@ -102,7 +102,7 @@ static bool are_hosts_similar(const char *a, const char *b)
 static void note_host(const struct cli_state *r, const struct json_doc *doc, unsigned process)
 {
     struct drain *d = r->page_data;
-    const bool is_holder = handover_has(doc, process, "token");
+    const bool is_holder = json_doc_has(doc, process, "token");
     char host[CLI_HOST_BYTES];
 
     cli_read_host(doc, process, host);
@@ -131,11 +131,11 @@ static bool read_unfinished(const struct cli_state *r, const struct json_doc *do
 {
     const unsigned former = json_doc_member(doc, item, "last_end");
 
-    if (!handover_equals(doc, item, "phase", "starting") ||
-        !handover_equals(doc, former, "cause", "moved")) {
+    if (!json_doc_equals(doc, item, "phase", "starting") ||
+        !json_doc_equals(doc, former, "cause", "moved")) {
         return false;
     }
-    h->token = handover_number(doc, former, "token");
+    h->token = json_doc_number(doc, former, "token");
     h->is_granted = true;
     cli_read_host(doc, former, h->from);
     return strcmp(h->from, r->o->host) == 0;
@@ -198,7 +198,7 @@ static void take_remaining(struct cli_state *r, const struct cli_body *page, boo
         }
         if (handover_in_state(doc, i, "stopping")) {
             why = "remains until its holder has stopped";
-        } else if (handover_equals(doc, i, "phase", "holding")) {
+        } else if (json_doc_equals(doc, i, "phase", "holding")) {
             why = "remains until its hold ends, because a standby would run the job again";
         } else if (!may_move) {
             why = "remains, because no other host has a connected standby";
@@ -365,7 +365,7 @@ static void survey_singleton(const struct cli_state *r, const struct json_doc *d
     const struct handover *moved = find_move(d, &listed);
 
     note_hosts(r, doc, item);
-    if (holder != JSON_DOC_NONE && !handover_has(doc, holder, "host")) {
+    if (holder != JSON_DOC_NONE && !json_doc_has(doc, holder, "host")) {
         note_doubt(r, &listed, "names no host");
     } else if (d->is_host_known && !is_resident && are_hosts_similar(listed.from, r->o->host)) {
         note_doubt(r, &listed, "has a similar name");
@@ -382,13 +382,13 @@ static void take_scope(struct drain *d, const struct json_doc *doc)
 {
     const unsigned list = json_doc_member(doc, 0, "only_envs");
 
-    d->has_reports = handover_flag(doc, 0, "reports");
+    d->has_reports = json_doc_flag(doc, 0, "reports");
     for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE;
          i = json_doc_after(doc, list, i)) {
         const size_t len = strlen(d->scope);
 
         (void)snprintf(d->scope + len, sizeof(d->scope) - len, "%s%" PRIu64, len > 0 ? ", " : "",
-                       handover_number(doc, i, "env_id"));
+                       json_doc_number(doc, i, "env_id"));
     }
 }
 

@@ -42,11 +42,11 @@ static struct move_node *find_known_node(struct move_heartbeats *known, uint64_t
 
 static void take_heartbeat(struct move_node *node, const struct json_doc *doc)
 {
-    const uint64_t ttl_ms = handover_number(doc, 0, "ttl_ms");
+    const uint64_t ttl_ms = json_doc_number(doc, 0, "ttl_ms");
     uint64_t left_ms;
 
     node->read_ms = clock_now_ms();
-    node->is_up = handover_equals(doc, 0, "state", "up");
+    node->is_up = json_doc_equals(doc, 0, "state", "up");
     if (!json_doc_u64(doc, 0, "lease_left_ms", &left_ms)) {
         return;
     }
@@ -111,8 +111,8 @@ static void add_candidates(struct move_candidates *c, const struct json_doc *doc
         char own[CLI_HOST_BYTES] = "";
 
         (void)json_doc_string(doc, i, "host", own, sizeof(own));
-        if (handover_flag(doc, i, "connected") && (strcmp(own, host) == 0) == is_on_it) {
-            add_candidate(c, handover_number(doc, i, "node_id"), own);
+        if (json_doc_flag(doc, i, "connected") && (strcmp(own, host) == 0) == is_on_it) {
+            add_candidate(c, json_doc_number(doc, i, "node_id"), own);
         }
     }
 }
@@ -123,7 +123,7 @@ static void take_candidates(struct cli_state *r, const struct cli_body *page, bo
     struct move_candidates *c = r->page_data;
     const struct json_doc *doc = &page->doc;
     const unsigned item = json_doc_first(doc, json_doc_member(doc, 0, "singletons"));
-    const bool are_all_listed = handover_number(doc, item, "standby_count") <= MOVE_STANDBYS_LISTED;
+    const bool are_all_listed = json_doc_number(doc, item, "standby_count") <= MOVE_STANDBYS_LISTED;
     char from[CLI_HOST_BYTES] = "";
 
     (void)first;
@@ -137,7 +137,7 @@ static void take_candidates(struct cli_state *r, const struct cli_body *page, bo
     if (r->o->host != NULL && strcmp(r->o->host, from) != 0) {
         return;
     }
-    if (handover_equals(doc, item, "phase", "holding")) {
+    if (json_doc_equals(doc, item, "phase", "holding")) {
         handover_refuse(
             r, "job_finished",
             "the job has ended, and a standby would run it again, so nothing was changed");

@@ -15,13 +15,13 @@ enum successor_state { SUCCESSOR_STARTS, SUCCESSOR_HAS_WORKED, SUCCESSOR_HAS_FAI
 
 static unsigned find_newest_holder(const struct json_doc *doc, unsigned item)
 {
-    return json_doc_member(doc, item, handover_has(doc, item, "holder") ? "holder" : "last_end");
+    return json_doc_member(doc, item, json_doc_has(doc, item, "holder") ? "holder" : "last_end");
 }
 
 static void take_new_holder(struct handover *h, const struct json_doc *doc, unsigned holder)
 {
-    h->new_token = handover_number(doc, holder, "token");
-    h->new_node_id = handover_number(doc, holder, "node_id");
+    h->new_token = json_doc_number(doc, holder, "token");
+    h->new_node_id = json_doc_number(doc, holder, "node_id");
     cli_read_host(doc, holder, h->to);
 }
 
@@ -37,7 +37,7 @@ static bool has_missed_holder(const struct cli_state *r, const struct handover *
     if (r->o->host != NULL) {
         return strcmp(h->to, h->from) == 0;
     }
-    return h->new_node_id == h->node_id && handover_has(doc, newer, "passes");
+    return h->new_node_id == h->node_id && json_doc_has(doc, newer, "passes");
 }
 
 static bool has_lock_passed(struct cli_state *r, struct handover *h, const struct json_doc *doc,
@@ -47,7 +47,7 @@ static bool has_lock_passed(struct cli_state *r, struct handover *h, const struc
     const unsigned newest = find_newest_holder(doc, item);
     char pause[CLI_PAUSE_BYTES];
 
-    if (handover_number(doc, newest, "token") > h->token) {
+    if (json_doc_number(doc, newest, "token") > h->token) {
         take_new_holder(h, doc, newest);
         h->is_missed = has_missed_holder(r, h, doc, newest);
         h->is_granted = !h->is_missed;
@@ -66,7 +66,7 @@ static bool has_lock_passed(struct cli_state *r, struct handover *h, const struc
         (void)call_finish(&r->answer, CALLSIGN_REFUSED, "name_paused", pause);
         return true;
     }
-    if (holder == JSON_DOC_NONE && handover_number(doc, item, "standby_count") == 0) {
+    if (holder == JSON_DOC_NONE && json_doc_number(doc, item, "standby_count") == 0) {
         (void)call_finish(&r->answer, CALLSIGN_REFUSED, "no_holder",
                           "the holder has stopped, but all standbys have left meanwhile, so the "
                           "singleton runs nowhere");
@@ -112,7 +112,7 @@ static unsigned find_successor(const struct handover *h, const struct json_doc *
     const unsigned list = json_doc_member(history, 0, "holders");
     unsigned row = json_doc_first(history, list);
 
-    while (row != JSON_DOC_NONE && handover_number(history, row, "token") < token_min) {
+    while (row != JSON_DOC_NONE && json_doc_number(history, row, "token") < token_min) {
         row = json_doc_after(history, list, row);
     }
     return row;
@@ -121,22 +121,22 @@ static unsigned find_successor(const struct handover *h, const struct json_doc *
 /* A short job can end before its first check or poll. */
 static bool has_job_run(const struct json_doc *doc, unsigned row)
 {
-    if (handover_equals(doc, row, "outcome", "succeeded")) {
+    if (json_doc_equals(doc, row, "outcome", "succeeded")) {
         return true;
     }
-    if (handover_flag(doc, row, "checked")) {
+    if (json_doc_flag(doc, row, "checked")) {
         return false;
     }
-    if (handover_has(doc, row, "outcome")) {
-        return handover_number(doc, row, "duration_ms") > 0;
+    if (json_doc_has(doc, row, "outcome")) {
+        return json_doc_number(doc, row, "duration_ms") > 0;
     }
-    return handover_equals(doc, row, "cause", "released");
+    return json_doc_equals(doc, row, "cause", "released");
 }
 
 static bool has_ended_unasked(const struct json_doc *doc, unsigned row)
 {
-    return handover_has(doc, row, "cause") && !handover_equals(doc, row, "cause", "moved") &&
-           !handover_equals(doc, row, "cause", "paused");
+    return json_doc_has(doc, row, "cause") && !json_doc_equals(doc, row, "cause", "moved") &&
+           !json_doc_equals(doc, row, "cause", "paused");
 }
 
 /* Whether a holder that works according to its row must still be watched. */
@@ -148,10 +148,10 @@ static bool is_in_doubt(const struct cli_state *r, struct handover *h, const str
     struct move_heartbeats known = {.count = 0};
     const struct move_node *node;
 
-    if (handover_has(doc, row, "end") || handover_has(doc, row, "finished")) {
+    if (json_doc_has(doc, row, "end") || json_doc_has(doc, row, "finished")) {
         return false;
     }
-    if (handover_flag(doc, row, "awaited") && llabs(now_ms - working_ms) < SETTLE_MS) {
+    if (json_doc_flag(doc, row, "awaited") && llabs(now_ms - working_ms) < SETTLE_MS) {
         return true;
     }
     if (working_ms != 0 && !h->is_unchanged) {
@@ -187,18 +187,18 @@ static enum successor_state judge_successor(const struct json_doc *doc, unsigned
                                             bool is_service)
 {
     const bool needs_proof =
-        handover_flag(doc, row, "checked") || handover_flag(doc, row, "awaited");
+        json_doc_flag(doc, row, "checked") || json_doc_flag(doc, row, "awaited");
 
-    if (row == JSON_DOC_NONE || handover_flag(doc, row, "bad")) {
+    if (row == JSON_DOC_NONE || json_doc_flag(doc, row, "bad")) {
         return SUCCESSOR_HAS_FAILED;
     }
     if (is_service && has_ended_unasked(doc, row)) {
         return SUCCESSOR_HAS_FAILED;
     }
-    if (!needs_proof || handover_has(doc, row, "working_since")) {
+    if (!needs_proof || json_doc_has(doc, row, "working_since")) {
         return SUCCESSOR_HAS_WORKED;
     }
-    if (!handover_has(doc, row, "cause") && !handover_has(doc, row, "finished")) {
+    if (!json_doc_has(doc, row, "cause") && !json_doc_has(doc, row, "finished")) {
         return SUCCESSOR_STARTS;
     }
     if (!is_service && has_job_run(doc, row)) {
@@ -216,12 +216,12 @@ static void refuse_successor(struct cli_state *r, const char *summary, const str
 
     cli_read_host(doc, json_doc_member(doc, item, "holder"), host);
     if (host[0] == '\0') {
-        state = handover_has(doc, item, "pause") ? "is paused" : "runs nowhere";
+        state = json_doc_has(doc, item, "pause") ? "is paused" : "runs nowhere";
     } else if (handover_in_state(doc, item, "stopping")) {
         state = "is stopping on ";
-    } else if (handover_equals(doc, item, "phase", "starting")) {
+    } else if (json_doc_equals(doc, item, "phase", "starting")) {
         state = "is starting on ";
-    } else if (handover_equals(doc, item, "phase", "holding")) {
+    } else if (json_doc_equals(doc, item, "phase", "holding")) {
         state = "has ended, and holds its lock on ";
     }
     handover_refuse(r, "successor_failed",
@@ -263,14 +263,14 @@ static bool has_start_ended(struct cli_state *r, struct handover *h, const struc
     take_new_holder(h, rows, row);
     take_gap(h, rows, row);
     (void)json_doc_string(rows, row, "summary", summary, sizeof(summary));
-    state = judge_successor(rows, row, handover_equals(doc, item, "kind", "service"));
-    if (state == SUCCESSOR_HAS_WORKED && handover_flag(doc, 0, "reports") &&
+    state = judge_successor(rows, row, json_doc_equals(doc, item, "kind", "service"));
+    if (state == SUCCESSOR_HAS_WORKED && json_doc_flag(doc, 0, "reports") &&
         is_in_doubt(r, h, rows, row, cli_read_time_ms(doc, 0, "now"))) {
         state = SUCCESSOR_STARTS;
     }
     cli_free_body(&history);
 
-    h->is_unproven = !handover_flag(doc, 0, "reports") || handover_flag(doc, item, "unrecorded");
+    h->is_unproven = !json_doc_flag(doc, 0, "reports") || json_doc_flag(doc, item, "unrecorded");
     h->has_worked = state == SUCCESSOR_HAS_WORKED;
     if (state == SUCCESSOR_HAS_FAILED) {
         /* The item is older than the history, and may not show that end yet. */
@@ -298,18 +298,18 @@ void move_check_again(struct cli_state *r, const struct handover *h, const struc
 {
     const unsigned holder = json_doc_member(doc, item, "holder");
     const bool should_run =
-        handover_equals(doc, item, "kind", "service") && !handover_has(doc, item, "pause");
-    const bool is_idle = holder == JSON_DOC_NONE || handover_equals(doc, item, "phase", "starting");
+        json_doc_equals(doc, item, "kind", "service") && !json_doc_has(doc, item, "pause");
+    const bool is_idle = holder == JSON_DOC_NONE || json_doc_equals(doc, item, "phase", "starting");
     unsigned ended = json_doc_member(doc, item, "last_end");
     char summary[CALLSIGN_MESSAGE_MAX] = "";
 
-    if (handover_flag(doc, holder, "bad")) {
+    if (json_doc_flag(doc, holder, "bad")) {
         ended = holder;
     }
-    if (handover_number(doc, ended, "token") < h->new_token) {
+    if (json_doc_number(doc, ended, "token") < h->new_token) {
         return;
     }
-    if (handover_flag(doc, ended, "bad") || (should_run && is_idle)) {
+    if (json_doc_flag(doc, ended, "bad") || (should_run && is_idle)) {
         (void)json_doc_string(doc, ended, "summary", summary, sizeof(summary));
         refuse_successor(r, summary, doc, item);
     }

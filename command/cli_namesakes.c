@@ -45,9 +45,9 @@ static void take_namesakes(struct cli_state *r, const struct cli_body *page, boo
     for (unsigned i = json_doc_first(doc, list);
          i != JSON_DOC_NONE && r->answer.result == CALLSIGN_DONE;
          i = json_doc_after(doc, list, i)) {
-        const uint64_t env_id = handover_number(doc, i, "env_id");
-        const bool is_used = handover_has(doc, i, "holder") || handover_has(doc, i, "last_end") ||
-                             handover_number(doc, i, "standby_count") > 0;
+        const uint64_t env_id = json_doc_number(doc, i, "env_id");
+        const bool is_used = json_doc_has(doc, i, "holder") || json_doc_has(doc, i, "last_end") ||
+                             json_doc_number(doc, i, "standby_count") > 0;
 
         if (is_used && env_id != r->o->env_id && !n->is_forgotten) {
             n->is_elsewhere = true;
@@ -63,10 +63,10 @@ static bool read_default_environment(struct cli_state *r, struct namesakes *n)
     const unsigned item = cli_fetch_singleton(r, r->o->env_id, n->name, &body);
     const struct json_doc *doc = &body.doc;
 
-    n->is_active = handover_has(doc, item, "holder") ||
+    n->is_active = json_doc_has(doc, item, "holder") ||
                    handover_in_state(doc, item, "registered") ||
-                   handover_number(doc, item, "standby_count") > 0;
-    n->is_paused = handover_has(doc, item, "pause");
+                   json_doc_number(doc, item, "standby_count") > 0;
+    n->is_paused = json_doc_has(doc, item, "pause");
     n->last_end_ms = cli_read_time_ms(doc, json_doc_member(doc, item, "last_end"), "end");
     cli_free_body(&body);
     /* A token that is bound to other environments can still list those. */

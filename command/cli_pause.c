@@ -58,7 +58,7 @@ static bool request_pause(struct cli_state *r, const struct handover *h)
     struct cli_body body;
     const unsigned item = cli_fetch_singleton(r, h->env_id, h->name, &body);
     const bool was_paused = cli_describe_pause(&body.doc, item, earlier);
-    const bool is_old = !handover_flag(&body.doc, 0, "reports");
+    const bool is_old = !json_doc_flag(&body.doc, 0, "reports");
     struct handover_terms terms = {.reason = r->o->reason,
                                    .is_exclusive = r->o->exclusive && !is_old};
     bool is_changed = false;

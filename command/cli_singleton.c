@@ -37,11 +37,6 @@ static void add_age(struct print_sheet *s, int64_t age_s)
     print_sheet_add(s, text);
 }
 
-static bool has_member(const struct json_doc *doc, unsigned object, const char *member)
-{
-    return json_doc_member(doc, object, member) != JSON_DOC_NONE;
-}
-
 /* Adds a string or a number. `object` may be JSON_DOC_NONE. */
 static void add_member(struct print_sheet *s, const struct json_doc *doc, unsigned object,
                        const char *member)
@@ -231,7 +226,7 @@ static void add_last_end(struct print_sheet *s, const struct json_doc *doc, unsi
     } else if (host[0] != '\0') {
         (void)snprintf(text, sizeof(text), "moving to %s", host);
         print_sheet_add(s, text);
-    } else if (has_member(doc, holder, "finished")) {
+    } else if (json_doc_has(doc, holder, "finished")) {
         add_member(s, doc, holder, "summary");
     } else {
         add_member(s, doc, json_doc_member(doc, item, "last_end"), "summary");
@@ -254,7 +249,7 @@ static void add_singleton(const struct cli_state *r, const struct json_doc *doc,
     add_member(s, doc, item, "name");
     add_member(s, doc, item, "env_id");
     /* Scripts rely on the five states. */
-    if (r->form == PRINT_TABLE && has_member(doc, item, "phase")) {
+    if (r->form == PRINT_TABLE && json_doc_has(doc, item, "phase")) {
         add_member(s, doc, item, "phase");
     } else {
         add_member(s, doc, item, "state");
@@ -400,13 +395,13 @@ void cli_format_gap(uint64_t gap_ms, char ret_text[CLI_GAP_BYTES])
 
 bool cli_lacks_work(const struct json_doc *doc, unsigned holder)
 {
-    if (has_member(doc, holder, "count")) {
+    if (json_doc_has(doc, holder, "count")) {
         return true;
     }
-    if (has_member(doc, holder, "working_since")) {
+    if (json_doc_has(doc, holder, "working_since")) {
         return false;
     }
-    return has_member(doc, holder, "checked") || has_member(doc, holder, "awaited");
+    return json_doc_has(doc, holder, "checked") || json_doc_has(doc, holder, "awaited");
 }
 
 static void add_gap(struct print_sheet *s, const struct json_doc *doc, unsigned holder)
@@ -427,7 +422,7 @@ static void add_gap(struct print_sheet *s, const struct json_doc *doc, unsigned 
 
 static void add_holder(struct print_sheet *s, const struct json_doc *doc, unsigned holder)
 {
-    const char *start = has_member(doc, holder, "first_start") ? "first_start" : "start";
+    const char *start = json_doc_has(doc, holder, "first_start") ? "first_start" : "start";
     char text[CELL_BYTES];
 
     add_gap(s, doc, holder);
@@ -437,13 +432,13 @@ static void add_holder(struct print_sheet *s, const struct json_doc *doc, unsign
     }
     print_sheet_add(s, text);
     format_utc(cli_read_time(doc, holder, "end"), "", text);
-    if (text[0] == '\0' && has_member(doc, holder, "finished")) {
+    if (text[0] == '\0' && json_doc_has(doc, holder, "finished")) {
         print_sheet_add(s, "(holding)");
     } else {
         print_sheet_add(s, text);
     }
     cli_read_host(doc, holder, text);
-    print_sheet_add(s, has_member(doc, holder, "several_hosts") ? "(several)" : text);
+    print_sheet_add(s, json_doc_has(doc, holder, "several_hosts") ? "(several)" : text);
     add_member(s, doc, holder, "pid");
     add_member(s, doc, holder, "token");
     add_member(s, doc, holder, "summary");

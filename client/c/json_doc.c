@@ -164,3 +164,33 @@ bool json_doc_string(const struct json_doc *doc, unsigned object, const char *na
     ret_string[n] = '\0';
     return true;
 }
+
+bool json_doc_has(const struct json_doc *doc, unsigned object, const char *name)
+{
+    return json_doc_member(doc, object, name) != JSON_DOC_NONE;
+}
+
+bool json_doc_flag(const struct json_doc *doc, unsigned object, const char *name)
+{
+    bool is_set = false;
+
+    (void)json_doc_bool(doc, object, name, &is_set);
+    return is_set;
+}
+
+bool json_doc_equals(const struct json_doc *doc, unsigned object, const char *name,
+                     const char *wanted)
+{
+    char word[JSON_DOC_WORD_MAX] = "";
+
+    (void)json_doc_string(doc, object, name, word, sizeof(word));
+    return strcmp(word, wanted) == 0;
+}
+
+uint64_t json_doc_number(const struct json_doc *doc, unsigned object, const char *name)
+{
+    uint64_t number = 0;
+
+    (void)json_doc_u64(doc, object, name, &number);
+    return number;
+}

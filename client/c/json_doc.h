@@ -23,6 +23,7 @@
 enum {
     JSON_DOC_NODES_MAX = 16384, /* 1000 entries of a list take about 11,000 */
     JSON_DOC_NONE = 0,          /* no node: the outermost value is not a member */
+    JSON_DOC_WORD_MAX = 64,     /* bytes with NUL */
 };
 
 struct json_doc_node {
@@ -61,5 +62,14 @@ bool json_doc_u64(const struct json_doc *doc, unsigned object, const char *name,
 bool json_doc_bool(const struct json_doc *doc, unsigned object, const char *name, bool *ret_value);
 bool json_doc_string(const struct json_doc *doc, unsigned object, const char *name,
                      char *ret_string, size_t size);
+
+bool json_doc_has(const struct json_doc *doc, unsigned object, const char *name);
+/* Whether the member is `true`. */
+bool json_doc_flag(const struct json_doc *doc, unsigned object, const char *name);
+/* Whether the member is this string, which must be shorter than JSON_DOC_WORD_MAX. */
+bool json_doc_equals(const struct json_doc *doc, unsigned object, const char *name,
+                     const char *wanted);
+/* Returns 0 if json_doc_u64() fails. */
+uint64_t json_doc_number(const struct json_doc *doc, unsigned object, const char *name);
 
 #endif
