@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "client/c/call.h"
-#include "command/cli_handover.h"
+#include "command/cli_state.h"
 #include "command/print_table.h"
 
 enum { PATH_BYTES_MAX = 8192 };
@@ -98,55 +98,14 @@ static bool remove_some(struct cli_state *r, uint64_t *removed)
     return more;
 }
 
-static void mention_pauses(struct cli_state *r, const struct cli_body *page, bool first)
-{
-    const struct json_doc *doc = &page->doc;
-    const unsigned list = json_doc_member(doc, 0, "singletons");
-
-    (void)r;
-    (void)first;
-    for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE;
-         i = json_doc_after(doc, list, i)) {
-        char name[CALLSIGN_NAME_MAX + 1] = "";
-        char pause[CLI_PAUSE_BYTES] = "";
-
-        (void)json_doc_string(doc, i, "name", name, sizeof(name));
-        (void)cli_describe_pause(doc, i, pause);
-        if (json_doc_flag(doc, 0, "reports")) {
-            handover_say(stderr, "callsign: until 'callsign resume', %s stays %s", name, pause);
-        } else {
-            handover_say(stderr,
-                         "callsign: warning: with replicas before 0.10.0, the removal resumes %s, "
-                         "which was %s",
-                         name, pause);
-        }
-    }
-}
-
-/* This precedes the removal, because older replicas end the pauses. Returns false if the cluster is
- * unavailable, so that the command does not wait for it twice. */
-static bool list_pauses(struct cli_state *r)
-{
-    struct text_buf path;
-
-    text_init(&path, PATH_BYTES_MAX);
-    call_put_number(&path, "/api/singletons?paused=true&limit=", HANDOVER_PAGE_ITEMS);
-    call_put_number(&path, "&env_id=", r->o->env_id);
-    r->needs_upgrade = handover_needs_upgrade;
-    (void)cli_fetch_list(r, text_string(&path), "singletons", mention_pauses);
-    r->needs_upgrade = NULL;
-    text_fini(&path);
-    return r->answer.result != CALLSIGN_UNAVAILABLE ||
-           strcmp(r->answer.code, "upgrade_in_progress") == 0;
-}
-
 /* A failure after some names were removed must not look as if nothing had been changed. */
 enum callsign_result cli_env_remove(struct cli_state *r)
 {
     uint64_t removed = 0;
     bool has_begun = false;
 
-    if (!list_pauses(r)) {
+    /* This precedes the removal, because older replicas end the pauses. */
+    if (!cli_mention_pauses(r)) {
         return cli_fail(r);
     }
     while (remove_some(r, &removed)) {

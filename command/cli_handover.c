@@ -18,19 +18,6 @@ enum {
 const char handover_needs_upgrade[] =
     "move, pause and resume work only when all replicas run release 0.9.0 or later";
 
-void handover_say(FILE *out, const char *format, ...)
-{
-    char line[4 * CALLSIGN_MESSAGE_MAX];
-    va_list args;
-
-    va_start(args, format);
-    (void)vsnprintf(line, sizeof(line), format, args);
-    va_end(args);
-    print_visible(out, line);
-    (void)fputc('\n', out);
-    (void)fflush(out);
-}
-
 void handover_refuse(struct cli_state *r, const char *code, const char *format, ...)
 {
     char why[CALLSIGN_MESSAGE_MAX];
@@ -147,8 +134,8 @@ static void warn_of_bad_stop(const struct handover *h, const struct json_doc *do
     (void)json_doc_bool(doc, former, "bad", &is_bad);
     (void)json_doc_string(doc, former, "summary", summary, sizeof(summary));
     if (is_bad && (h->token == 0 || h->token == json_doc_number(doc, former, "token"))) {
-        handover_say(stderr, "callsign: warning: the last holder of %s ended badly: %s", h->name,
-                     summary);
+        print_say(stderr, "callsign: warning: the last holder of %s ended badly: %s", h->name,
+                  summary);
     }
 }
 
@@ -187,7 +174,7 @@ void handover_await(struct cli_state *r, struct handover *h, uint64_t until_ms,
             return;
         }
         if (clock_now_ms() >= notice_ms) {
-            handover_say(stderr, "callsign: waiting for %s: %s", h->name, why);
+            print_say(stderr, "callsign: waiting for %s: %s", h->name, why);
             notice_ms = clock_now_ms() + NOTICE_NEXT_MS;
         }
         (void)cancel_sleep(NULL, delay_ms);

@@ -77,8 +77,6 @@ void handover_await(struct cli_state *r, struct handover *h, uint64_t until_ms,
 
 bool handover_in_state(const struct json_doc *doc, unsigned item, const char *wanted);
 
-/* Prints a line that may contain names and hosts. */
-void handover_say(FILE *out, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* Returns the name, and any other environment than the command's. Valid until the next call. */
 const char *handover_label(const struct cli_state *r, const struct handover *h);
 /* Begins an object with the name and the environment. */

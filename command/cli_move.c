@@ -100,11 +100,11 @@ enum callsign_result move_report(const struct cli_state *r, const struct handove
     if (r->form == PRINT_JSON) {
         print_move_json(h, outcome);
     } else if (has_moved) {
-        handover_say(stdout, "%s moved from %s to %s; token %" PRIu64 ", gap %s%s",
-                     handover_label(r, h), h->from[0] != '\0' ? h->from : "its holder", h->to,
-                     h->new_token, gap, h->is_gap_since_request ? " since the request" : "");
+        print_say(stdout, "%s moved from %s to %s; token %" PRIu64 ", gap %s%s",
+                  handover_label(r, h), h->from[0] != '\0' ? h->from : "its holder", h->to,
+                  h->new_token, gap, h->is_gap_since_request ? " since the request" : "");
     } else {
-        handover_say(stdout, "%s already runs on %s", handover_label(r, h), h->to);
+        print_say(stdout, "%s already runs on %s", handover_label(r, h), h->to);
     }
     return is_other_host ? CALLSIGN_REFUSED : CALLSIGN_DONE;
 }

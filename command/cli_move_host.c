@@ -46,7 +46,7 @@ static void report_other(const struct cli_state *r, const struct handover *h, co
     struct text_buf json;
 
     if (r->form != PRINT_JSON) {
-        handover_say(stdout, "%s: %s", handover_label(r, h), message);
+        print_say(stdout, "%s: %s", handover_label(r, h), message);
         return;
     }
     handover_begin_json(&json, h);
@@ -280,8 +280,7 @@ static void move_each(struct cli_state *r, struct drain *d)
             continue;
         }
         number++;
-        handover_say(stderr, "callsign: moving %u of %u: %s", number, d->count,
-                     handover_label(r, h));
+        print_say(stderr, "callsign: moving %u of %u: %s", number, d->count, handover_label(r, h));
         d->has_begun = true;
         move_resident(r, d, h);
         if (!h->is_pending) {
@@ -351,8 +350,8 @@ static void note_doubt(const struct cli_state *r, const struct handover *h, cons
 
     d->doubts++;
     if (d->doubts <= DOUBTS_SHOWN) {
-        handover_say(stderr, "callsign: warning: %s may run on %s: it is held by %s, which %s",
-                     handover_label(r, h), r->o->host, h->from, why);
+        print_say(stderr, "callsign: warning: %s may run on %s: it is held by %s, which %s",
+                  handover_label(r, h), r->o->host, h->from, why);
     }
 }
 
@@ -434,16 +433,16 @@ static void survey_hosts(struct cli_state *r, struct drain *d)
 static void warn_of_limits(const struct drain *d)
 {
     if (d->doubts > DOUBTS_SHOWN) {
-        handover_say(stderr, "callsign: warning: %u more may run there; 'callsign ps' shows them",
-                     d->doubts - DOUBTS_SHOWN);
+        print_say(stderr, "callsign: warning: %u more may run there; 'callsign ps' shows them",
+                  d->doubts - DOUBTS_SHOWN);
     }
     if (d->scope[0] != '\0') {
-        handover_say(stderr, "callsign: warning: the token sees only these environments: %s",
-                     d->scope);
+        print_say(stderr, "callsign: warning: the token sees only these environments: %s",
+                  d->scope);
     }
     if (!d->has_reports) {
-        handover_say(stderr, "callsign: warning: replicas before release 0.10.0 do not say whether "
-                             "the token or a full budget of records hides singletons");
+        print_say(stderr, "callsign: warning: replicas before release 0.10.0 do not say whether "
+                          "the token or a full budget of records hides singletons");
     }
 }
 
@@ -456,11 +455,11 @@ static void report_empty_host(const struct options *o, const struct drain *d)
         verb = "is known to remain";
     }
     if (o->has_env) {
-        handover_say(stdout, "no singleton %s on %s in environment %" PRIu64, verb, o->host,
-                     o->env_id);
+        print_say(stdout, "no singleton %s on %s in environment %" PRIu64, verb, o->host,
+                  o->env_id);
     } else {
-        handover_say(stdout, "no singleton %s on %s in the environments that you may read", verb,
-                     o->host);
+        print_say(stdout, "no singleton %s on %s in the environments that you may read", verb,
+                  o->host);
     }
 }
 

@@ -192,8 +192,8 @@ bool move_choose_standby(struct cli_state *r, const struct handover *h,
 
             if (node->overdue_since_ms == 0) {
                 if (i > 0) {
-                    handover_say(stderr, "callsign: warning: %s, so %s goes to %s", why, h->name,
-                                 c.hosts[i]);
+                    print_say(stderr, "callsign: warning: %s, so %s goes to %s", why, h->name,
+                              c.hosts[i]);
                     (void)snprintf(ret_to, CLI_HOST_BYTES, "%s", c.hosts[i]);
                 }
                 return true;
@@ -208,7 +208,7 @@ bool move_choose_standby(struct cli_state *r, const struct handover *h,
             return false;
         }
         if (!has_waited) {
-            handover_say(stderr, "callsign: waiting before the move of %s: %s", h->name, why);
+            print_say(stderr, "callsign: waiting before the move of %s: %s", h->name, why);
         }
         (void)cancel_sleep(NULL, HANDOVER_POLL_MS);
     }

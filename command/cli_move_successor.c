@@ -317,6 +317,6 @@ void move_check_again(struct cli_state *r, const struct handover *h, const struc
 
 void move_warn_unproven(void)
 {
-    handover_say(stderr, "callsign: warning: it is not known whether a successor works: that needs "
-                         "release 0.10.0 on all replicas, and a record of the singleton");
+    print_say(stderr, "callsign: warning: it is not known whether a successor works: that needs "
+                      "release 0.10.0 on all replicas, and a record of the singleton");
 }

@@ -96,10 +96,10 @@ static bool find_namesakes(struct cli_state *r, struct namesakes *n)
 
 static void warn_of_namesake(const struct cli_state *r, const struct namesakes *n)
 {
-    handover_say(stderr,
-                 "callsign: warning: %s is %s in environment %" PRIu64
-                 "; without --env, this command covers only %" PRIu64,
-                 n->name, n->is_forgotten ? "in use" : "also known", n->other_env_id, r->o->env_id);
+    print_say(stderr,
+              "callsign: warning: %s is %s in environment %" PRIu64
+              "; without --env, this command covers only %" PRIu64,
+              n->name, n->is_forgotten ? "in use" : "also known", n->other_env_id, r->o->env_id);
 }
 
 bool namesakes_check(struct cli_state *r)

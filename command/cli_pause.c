@@ -1,5 +1,6 @@
 /* callsign pause and resume. */
 #include <inttypes.h>
+#include <string.h>
 
 #include "client/c/call.h"
 #include "command/cli_handover.h"
@@ -18,8 +19,8 @@ static bool has_holder_stopped(struct cli_state *r, struct handover *h, const st
     }
     /* After a typing error, the real service still runs. */
     if (json_doc_member(doc, item, "last_end") == JSON_DOC_NONE) {
-        handover_say(stderr, "callsign: warning: %s has no recorded holder in environment %" PRIu64,
-                     h->name, h->env_id);
+        print_say(stderr, "callsign: warning: %s has no recorded holder in environment %" PRIu64,
+                  h->name, h->env_id);
     }
     return true;
 }
@@ -80,8 +81,8 @@ static bool request_pause(struct cli_state *r, const struct handover *h)
     if (r->o->exclusive && !is_changed) {
         handover_refuse(r, "name_paused", "it is already %s", earlier);
     } else if (was_paused || !is_changed) {
-        handover_say(stderr, "callsign: warning: %s was already %s; one resume ends both pauses",
-                     h->name, earlier);
+        print_say(stderr, "callsign: warning: %s was already %s; one resume ends both pauses",
+                  h->name, earlier);
     } else if (r->o->exclusive && is_old) {
         cli_warn("--exclusive may miss a simultaneous pause", "a replica is older than 0.10.0");
     }
@@ -118,8 +119,48 @@ enum callsign_result cli_resume(struct cli_state *r)
     is_changed =
         switch_pause(r, &h, "/api/singletons/resume", &(struct handover_terms){.reason = NULL});
     if (r->answer.result == CALLSIGN_DONE && !is_changed) {
-        handover_say(stderr, "callsign: warning: %s was not paused in environment %" PRIu64, h.name,
-                     h.env_id);
+        print_say(stderr, "callsign: warning: %s was not paused in environment %" PRIu64, h.name,
+                  h.env_id);
     }
     return finish_switch(r, is_changed, is_changed ? "resumed" : "nothing was changed");
+}
+
+static void mention_pauses(struct cli_state *r, const struct cli_body *page, bool first)
+{
+    const struct json_doc *doc = &page->doc;
+    const unsigned list = json_doc_member(doc, 0, "singletons");
+
+    (void)r;
+    (void)first;
+    for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE;
+         i = json_doc_after(doc, list, i)) {
+        char name[CALLSIGN_NAME_MAX + 1] = "";
+        char pause[CLI_PAUSE_BYTES] = "";
+
+        (void)json_doc_string(doc, i, "name", name, sizeof(name));
+        (void)cli_describe_pause(doc, i, pause);
+        if (json_doc_flag(doc, 0, "reports")) {
+            print_say(stderr, "callsign: until 'callsign resume', %s stays %s", name, pause);
+        } else {
+            print_say(stderr,
+                      "callsign: warning: with replicas before 0.10.0, the removal resumes %s, "
+                      "which was %s",
+                      name, pause);
+        }
+    }
+}
+
+bool cli_mention_pauses(struct cli_state *r)
+{
+    struct text_buf path;
+
+    text_init(&path, HANDOVER_TEXT_MAX);
+    call_put_number(&path, "/api/singletons?paused=true&limit=", HANDOVER_PAGE_ITEMS);
+    call_put_number(&path, "&env_id=", r->o->env_id);
+    r->needs_upgrade = handover_needs_upgrade;
+    (void)cli_fetch_list(r, text_string(&path), "singletons", mention_pauses);
+    r->needs_upgrade = NULL;
+    text_fini(&path);
+    return r->answer.result != CALLSIGN_UNAVAILABLE ||
+           strcmp(r->answer.code, "upgrade_in_progress") == 0;
 }

@@ -14,9 +14,6 @@ enum {
     CLI_PAUSE_BYTES = 512,
 };
 
-/* Stands for the author of a pause that was requested without a token. */
-#define CLI_UNNAMED_AUTHOR "an operator"
-
 /* Reads one singleton, and returns its item. Returns JSON_DOC_NONE if the name is none, or if
  * r->answer is a failure. Always call cli_free_body() afterwards. */
 unsigned cli_fetch_singleton(struct cli_state *r, uint64_t env_id, const char *name,

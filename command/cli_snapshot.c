@@ -16,11 +16,12 @@
 #include "base/file.h"
 #include "client/c/call.h"
 #include "command/backup_file.h"
-#include "command/cli_handover.h"
+#include "command/cli_state.h"
 
 enum {
     PATH_BYTES_MAX = 64 << 10,
     COPY_BYTES = 16 << 10,
+    PAUSE_JSON_MAX = 32 << 10,
     WHY_MAX = 256,
     WHEN_MAX = 32,
     US_PER_S = 1000000,
@@ -410,8 +411,7 @@ static void print_pauses(FILE *out, const char *before, const struct backup_file
         const char *reason = p->reason[0] != '\0' ? p->reason : "no reason was given";
 
         (void)fputs(before, out);
-        handover_say(out, "%s in environment %" PRIu64 ", by %s: %s", p->name, p->env_id, by,
-                     reason);
+        print_say(out, "%s in environment %" PRIu64 ", by %s: %s", p->name, p->env_id, by, reason);
     }
 }
 
@@ -421,10 +421,11 @@ static void print_pauses_json(const struct backup_file *file)
     for (const struct backup_pause *p = file->pauses; p != NULL; p = p->next) {
         struct text_buf json;
 
-        text_init(&json, HANDOVER_TEXT_MAX);
+        text_init(&json, PAUSE_JSON_MAX);
         text_put_string(&json, p == file->pauses ? ",\"pauses\":[" : ",");
         call_put_number(&json, "{\"env_id\":", p->env_id);
-        handover_put_given(&json, ",\"name\":", p->name);
+        text_put_string(&json, ",\"name\":");
+        text_put_json(&json, p->name);
         print_put_member(&json, ",\"by\":", p->by);
         print_put_member(&json, ",\"reason\":", p->reason);
         text_put_string(&json, p->next == NULL ? "}]" : "}");

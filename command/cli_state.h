@@ -16,6 +16,9 @@
 #include "command/print.h"
 #include "command/progress.h"
 
+/* Stands for the author of a pause that was requested without a token. */
+#define CLI_UNNAMED_AUTHOR "an operator"
+
 struct whole;
 
 struct cli_state {
@@ -110,6 +113,9 @@ enum callsign_result cli_ps(struct cli_state *r);
 enum callsign_result cli_move(struct cli_state *r);
 enum callsign_result cli_pause(struct cli_state *r);
 enum callsign_result cli_resume(struct cli_state *r);
+/* Names the pauses of an environment that is about to be removed. Returns false if the cluster is
+ * unavailable, so that the command does not wait for it twice. */
+bool cli_mention_pauses(struct cli_state *r);
 enum callsign_result cli_forget(struct cli_state *r);
 /* Prints the holders in a response of /api/history, and how far back they reach. */
 void cli_print_holders(FILE *out, const struct json_doc *doc);

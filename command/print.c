@@ -2,6 +2,7 @@
 #include "base/utf8.h"
 
 #include <inttypes.h>
+#include <stdarg.h>
 #include <stdbool.h>
 #include <string.h>
 #include <sys/param.h>
@@ -760,4 +761,17 @@ void print_end_with_count(FILE *out, const char *name, uint64_t count)
         (void)fprintf(out, ",\"%s\":%" PRIu64, name, count);
     }
     (void)fputs("}\n", out);
+}
+
+void print_say(FILE *out, const char *format, ...)
+{
+    char line[4 * CALLSIGN_MESSAGE_MAX];
+    va_list args;
+
+    va_start(args, format);
+    (void)vsnprintf(line, sizeof(line), format, args);
+    va_end(args);
+    print_visible(out, line);
+    (void)fputc('\n', out);
+    (void)fflush(out);
 }

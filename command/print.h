@@ -124,6 +124,8 @@ void print_foreign_json(FILE *out, const char *json);
 
 /* Prints an untrusted string, with control characters as \xNN. */
 void print_visible(FILE *out, const char *message);
+/* Prints a line that may contain names and hosts. */
+void print_say(FILE *out, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* Prints untrusted bytes like print_visible(), but keeps line feeds, and ends with one. */
 void print_visible_lines(FILE *out, const char *bytes, size_t n);
 
