@@ -3,8 +3,8 @@
 
 #include "base/clock.h"
 #include "client/c/call.h"
-#include "command/cli_singleton.h"
 #include "command/doctor/doctor.h"
+#include "command/singletons/cli_singleton.h"
 
 enum {
     OLD_HOURS = 24,

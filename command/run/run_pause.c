@@ -3,7 +3,7 @@
 #include <stdio.h>
 
 #include "client/c/call.h"
-#include "command/cli_singleton.h"
+#include "command/singletons/cli_singleton.h"
 
 enum { LOOKUP_MS = 3000 }; /* the result only improves a message */
 

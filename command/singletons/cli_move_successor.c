@@ -4,7 +4,7 @@
 #include <sys/param.h>
 
 #include "client/c/call.h"
-#include "command/cli_move.h"
+#include "command/singletons/cli_move.h"
 
 enum {
     SETTLE_MS = 1000,           /* a program that cannot start usually exits within this time */

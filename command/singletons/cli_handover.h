@@ -6,10 +6,10 @@
  *
  * Threads: one. Memory: that of a response.
  */
-#ifndef CALLSIGN_COMMAND_CLI_HANDOVER_H
-#define CALLSIGN_COMMAND_CLI_HANDOVER_H
+#ifndef CALLSIGN_COMMAND_SINGLETONS_CLI_HANDOVER_H
+#define CALLSIGN_COMMAND_SINGLETONS_CLI_HANDOVER_H
 
-#include "command/cli_singleton.h"
+#include "command/singletons/cli_singleton.h"
 
 enum {
     HANDOVER_TEXT_MAX = 32 << 10,

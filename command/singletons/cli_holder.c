@@ -5,8 +5,8 @@
 #include "base/clock.h"
 #include "client/c/call.h"
 #include "command/cli_lease.h"
-#include "command/cli_singleton.h"
 #include "command/print_table.h"
+#include "command/singletons/cli_singleton.h"
 
 enum {
     PATH_BYTES_MAX = 8192,

@@ -1,4 +1,4 @@
-#include "command/cli_handover.h"
+#include "command/singletons/cli_handover.h"
 
 #include <inttypes.h>
 #include <stdarg.h>

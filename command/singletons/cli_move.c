@@ -1,11 +1,11 @@
 /* callsign move: the move of one singleton. */
-#include "command/cli_move.h"
+#include "command/singletons/cli_move.h"
 
 #include <inttypes.h>
 #include <string.h>
 
 #include "client/c/call.h"
-#include "command/cli_namesakes.h"
+#include "command/singletons/cli_namesakes.h"
 
 void move_take_former(struct handover *h, const struct json_doc *doc, unsigned item)
 {

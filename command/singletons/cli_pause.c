@@ -3,8 +3,8 @@
 #include <string.h>
 
 #include "client/c/call.h"
-#include "command/cli_handover.h"
-#include "command/cli_namesakes.h"
+#include "command/singletons/cli_handover.h"
+#include "command/singletons/cli_namesakes.h"
 
 static bool has_holder_stopped(struct cli_state *r, struct handover *h, const struct json_doc *doc,
                                unsigned item)

@@ -1,5 +1,5 @@
 /* The records of singletons: callsign ps, callsign forget, and the holders in callsign history. */
-#include "command/cli_singleton.h"
+#include "command/singletons/cli_singleton.h"
 
 #include <inttypes.h>
 #include <string.h>

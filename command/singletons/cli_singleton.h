@@ -3,8 +3,8 @@
  *
  * Threads: one. Memory: that of a response.
  */
-#ifndef CALLSIGN_COMMAND_CLI_SINGLETON_H
-#define CALLSIGN_COMMAND_CLI_SINGLETON_H
+#ifndef CALLSIGN_COMMAND_SINGLETONS_CLI_SINGLETON_H
+#define CALLSIGN_COMMAND_SINGLETONS_CLI_SINGLETON_H
 
 #include "command/cli_state.h"
 

@@ -8,7 +8,7 @@
 #include "base/clock.h"
 #include "client/c/call.h"
 #include "client/c/cancel.h"
-#include "command/cli_move.h"
+#include "command/singletons/cli_move.h"
 
 enum {
     TURN_MS = 5000, /* the next move then starts, so that a hung holder blocks none */

@@ -15,8 +15,8 @@
 #include "base/decimal.h"
 #include "client/c/call.h"
 #include "client/c/cancel.h"
-#include "command/cli_handover.h"
-#include "command/cli_namesakes.h"
+#include "command/singletons/cli_handover.h"
+#include "command/singletons/cli_namesakes.h"
 
 enum {
     /* As in the alert CallsignLockUnstable. */

@@ -1,9 +1,9 @@
-#include "command/cli_namesakes.h"
+#include "command/singletons/cli_namesakes.h"
 
 #include <inttypes.h>
 
 #include "client/c/call.h"
-#include "command/cli_handover.h"
+#include "command/singletons/cli_handover.h"
 
 struct namesakes {
     const char *name;

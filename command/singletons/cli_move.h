@@ -7,10 +7,10 @@
  *
  * Threads: one. Memory: that of a few responses.
  */
-#ifndef CALLSIGN_COMMAND_CLI_MOVE_H
-#define CALLSIGN_COMMAND_CLI_MOVE_H
+#ifndef CALLSIGN_COMMAND_SINGLETONS_CLI_MOVE_H
+#define CALLSIGN_COMMAND_SINGLETONS_CLI_MOVE_H
 
-#include "command/cli_handover.h"
+#include "command/singletons/cli_handover.h"
 
 enum {
     MOVE_STANDBYS_LISTED = 8, /* by /api/singletons */

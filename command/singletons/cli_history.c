@@ -4,9 +4,9 @@
 
 #include "client/c/call.h"
 #include "command/cli_lease.h"
-#include "command/cli_namesakes.h"
-#include "command/cli_singleton.h"
 #include "command/print_sheet.h"
+#include "command/singletons/cli_namesakes.h"
+#include "command/singletons/cli_singleton.h"
 #include "consul/keys/whole.h"
 
 enum { PATH_BYTES_MAX = 8192 };

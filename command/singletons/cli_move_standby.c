@@ -10,7 +10,7 @@
 #include "base/clock.h"
 #include "client/c/call.h"
 #include "client/c/cancel.h"
-#include "command/cli_move.h"
+#include "command/singletons/cli_move.h"
 
 enum {
     HEARTBEATS_PER_TTL = 3, /* the fewest that docs/api/nodes.md allows */
