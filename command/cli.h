@@ -7,7 +7,7 @@
 #define CALLSIGN_COMMAND_CLI_H
 
 #include "client/callsign.h"
-#include "command/options.h"
+#include "command/options/options.h"
 #include "command/print.h"
 
 /* For `callsign run`, before cli_run(): completes the environment of the job, and forks its

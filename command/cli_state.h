@@ -12,7 +12,7 @@
 #include "client/c/json_doc.h"
 #include "client/c/text.h"
 #include "client/callsign.h"
-#include "command/options.h"
+#include "command/options/options.h"
 #include "command/print.h"
 #include "command/progress.h"
 

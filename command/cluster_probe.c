@@ -9,7 +9,7 @@
 #include "base/plaintext.h"
 #include "client/c/call.h"
 #include "client/c/net/channel.h"
-#include "command/options.h"
+#include "command/options/options.h"
 
 enum {
     /* As long as the command waits by default. A silent address delays it by this time. */

@@ -27,7 +27,7 @@
 #include "command/cli.h"
 #include "command/drill/drill.h"
 #include "command/member_sharing.h"
-#include "command/options.h"
+#include "command/options/options.h"
 #include "command/print.h"
 #include "command/run/job_variables.h"
 #include "command/run/run_signals.h"

@@ -6,7 +6,7 @@
 #include "client/c/net/members/endpoints.h"
 #include "client/c/net/transport.h"
 #include "command/cli_state.h"
-#include "command/options.h"
+#include "command/options/options.h"
 #include "command/run/job_members.h"
 #include "command/run/job_variables.h"
 

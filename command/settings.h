@@ -32,7 +32,7 @@
 
 #include <stdbool.h>
 
-#include "command/options.h"
+#include "command/options/options.h"
 
 /* Completes the options of a command, and checks its CA file. On failure, returns false, and
  * `ret_why` (OPTIONS_WHY_MAX bytes) has the reason. */

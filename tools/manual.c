@@ -3,7 +3,7 @@
 #include <stdbool.h>
 #include <string.h>
 
-#include "command/options.h"
+#include "command/options/options.h"
 
 /* --- The page -------------------------------------------------------------------- */
 

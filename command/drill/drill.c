@@ -13,7 +13,7 @@
 #include "base/decimal.h"
 #include "base/timespan.h"
 #include "command/drill/drill_internal.h"
-#include "command/options.h"
+#include "command/options/options.h"
 
 const struct option drill_flags[] = {
     {"daemon", required_argument, NULL, 'b'},

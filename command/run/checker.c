@@ -15,7 +15,7 @@
 
 #include "base/clock.h"
 #include "command/descendants.h"
-#include "command/options.h"
+#include "command/options/options.h"
 #include "command/run/health_url.h"
 #include "command/run/helper.h"
 #include "command/shell.h"

@@ -2,7 +2,7 @@
 
 #include <sys/param.h>
 
-#include "command/options.h"
+#include "command/options/options.h"
 #include "command/run/job_watchdog.h"
 
 enum {

@@ -11,7 +11,7 @@
 
 #include "base/file.h"
 #include "client/c/text.h"
-#include "command/options.h"
+#include "command/options/options.h"
 
 #define OWN   "CALLSIGN_"
 #define LOCK  "CALLSIGN_LOCK_"

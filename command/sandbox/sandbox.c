@@ -14,7 +14,7 @@
 #include "base/decimal.h"
 #include "base/timespan.h"
 #include "client/c/text.h"
-#include "command/options.h"
+#include "command/options/options.h"
 #include "command/sandbox/sandbox_state.h"
 
 enum { REPLICAS_DEFAULT = 3, TIMEOUT_MAX_MS = 99999000, SEEDS = 1000000 };

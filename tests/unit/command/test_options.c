@@ -1,4 +1,4 @@
-#include "command/options.h"
+#include "command/options/options.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

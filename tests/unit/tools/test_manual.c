@@ -14,7 +14,7 @@
 
 #include <cmocka.h>
 
-#include "command/options.h"
+#include "command/options/options.h"
 
 enum { PATH_BYTES = 512 };
 

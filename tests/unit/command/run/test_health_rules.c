@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "command/options.h"
+#include "command/options/options.h"
 #include "command/run/job_watchdog.h"
 
 static const struct job_watchdog_news silence = {.period_ms = 10000};

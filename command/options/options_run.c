@@ -1,4 +1,4 @@
-#include "command/options_run.h"
+#include "command/options/options_run.h"
 
 #include <limits.h>
 #include <stdio.h>

@@ -6,7 +6,7 @@
 #include "base/timespan.h"
 #include "client/c/mark.h"
 #include "client/c/net/attempt.h"
-#include "command/options.h"
+#include "command/options/options.h"
 #include "command/run/health_url.h"
 #include "command/run/run_signals.h"
 #include "command/run/signal_name.h"

@@ -1,6 +1,6 @@
 /* The examples of `callsign help COMMAND`. tests/cluster/test_command_help.py runs them in this
  * order, in one shell. */
-#include "command/options.h"
+#include "command/options/options.h"
 
 const char *const options_examples[OPTIONS_COMMANDS_N] = {
     [OPTIONS_PUT] = "  callsign put worker/1 3 42 --if-absent\n",

@@ -1,4 +1,4 @@
-#include "command/options.h"
+#include "command/options/options.h"
 
 #define ON(command) OPTIONS_ON(command)
 #define SET(...)    OPTIONS_SET(__VA_ARGS__)

@@ -1,7 +1,7 @@
 #include <stdbool.h>
 #include <string.h>
 
-#include "command/options.h"
+#include "command/options/options.h"
 
 enum { HELP_COLUMN = 32 };
 

@@ -1,4 +1,4 @@
-#include "command/options.h"
+#include "command/options/options.h"
 
 bool options_set_has(const struct options_set *set, enum options_command command)
 {

@@ -1,4 +1,4 @@
-#include "command/options.h"
+#include "command/options/options.h"
 
 #include <getopt.h>
 #include <stdarg.h>
@@ -10,8 +10,8 @@
 #include "base/plaintext.h"
 #include "base/redact.h"
 #include "client/c/text.h"
-#include "command/options_run.h"
-#include "command/options_suggest.h"
+#include "command/options/options_run.h"
+#include "command/options/options_suggest.h"
 
 enum {
     TIMEOUT_DEFAULT_MS = 5000,

@@ -1,4 +1,4 @@
-#include "command/options_suggest.h"
+#include "command/options/options_suggest.h"
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -7,7 +7,7 @@
 #include <strings.h>
 
 #include "base/spelling.h"
-#include "command/options.h"
+#include "command/options/options.h"
 
 struct other_word {
     const char *word;
