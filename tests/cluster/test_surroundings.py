@@ -50,7 +50,7 @@ NAMES = RESOLVER + """
 cluster="--initial-cluster 1=r1.example:7101,2=r2.example:7102,3=r3.example:7103"
 for i in 1 2 3; do start $i $cluster; done
 until_done ask 2 put one 3 42
-until_done eval '[ $(cat ?/hosts | wc -l) = 6 ]'
+until_done eval '[ $(cat ?/hosts | grep -c ^r) = 6 ]'
 touch away
 kill -9 $daemon1 $daemon2 $daemon3; wait $daemon1 $daemon2 $daemon3
 for i in 1 2 3; do start $i $cluster; done
@@ -100,7 +100,7 @@ start_all() {
 kill_all() { kill -9 $daemon1 $daemon2 $daemon3; wait; rm ?.log; }
 start_all
 for i in 1 2 3; do until_done ask $i put one 3 42; done
-until_done eval '[ $(cat ?/hosts | wc -l) = 6 ]'
+until_done eval '[ $(cat ?/hosts | grep -c ^r) = 6 ]'
 kill_all
 echo "127.0.0.9 r1.example r2.example r3.example" > hosts
 start_all
