@@ -12,10 +12,12 @@ needs_of() { # PATH
         echo 'test_gateway_manual.py test_gateway_monitoring.py test_last_writes.py'
         echo 'test_library*.py test_metrics.py test_openapi.py test_operations.py'
         echo 'test_run_cron.py test_run_signals.py test_run_watchdog.py test_sandbox.py'
-        echo 'test_teams.py test_total_loss.py test_tutorial.py'
+        echo 'test_teams.py test_texts.py test_total_loss.py test_tutorial.py test_command_usage.py'
         ;;
 
     # The files of one stage
+    tests/cluster/test_operations.py) echo clients "${1##*/}" ;;
+    tests/cluster/test_upgrade*.py) echo upgrades "${1##*/}" ;;
     tests/cluster/test_*.py) echo "${1##*/}" ;;
     check | .ci/* | tools/check-*.sh) echo all ;;
     tests/unit/* | tests/sim/* | tests/fuzz/*) echo asan tsan ;;
@@ -25,35 +27,43 @@ needs_of() { # PATH
     tests/compatibility/*) echo compatibility 'test_check_compatibility.py' ;;
     tests/conformance/* | tests/services/*) echo clients compatibility long ;;
     tests/consul/* | consul/examples/* | tools/get-consul) echo consul ;;
-    tests/drill/*) echo drill ;;
+    tests/drill/* | tools/get-typescript | tools/typescript/*) echo drill ;;
     tests/erlang/*) echo erlang ;;
     tests/generators/*) echo generators ;;
     tests/kubernetes/* | tools/get-kubernetes) echo kubernetes ;;
-    tests/lunatic/* | lunatic/* | tools/get-lunatic) echo lunatic ;;
+    tests/lunatic/* | tools/get-lunatic) echo lunatic ;;
     tests/packages/*) echo packages ;;
     tests/systemd/*) echo systemd ;;
     tests/systems/* | quickstart | tools/conda-forge.yml) echo conda-forge debian13 ;;
     tests/long-tests) echo all long ;;
+    tests/lib/packages.py | tests/lib/roots.py) echo packages systemd debian13 ;;
     tests/lib/release.py) echo all compatibility upgrades ;;
     tools/check-dist | tools/check-musl) echo dist ;;
     tools/dependencies | tools/install-deps | tools/get-libraft) echo all conda-forge debian13 ;;
-    Makefile.am | configure.ac | m4/*) echo all dist ;;
+    Makefile.am | */local.am | configure.ac | m4/*) echo all dist ;;
     deploy/container/* | .dockerignore) echo packages 'test_deploy*.py' ;;
-    deploy/debian/* | deploy/systemd/* | deploy/build-deb) echo packages systemd ;;
+    deploy/debian/* | deploy/systemd/* | deploy/build-deb) echo packages systemd 'test_deploy.py' ;;
     deploy/helm/* | deploy/kubernetes/*) echo kubernetes 'test_chart.py' ;;
 
     # The product
     command/drill/*) echo drill 'test_drill.py' ;;
     command/run/*) echo chaos drill 'test_run*.py' ;;
+    command/sandbox/* | client/examples/*) echo all drill ;;
     command/kubernetes/* | src/setup/pod*) echo all kubernetes ;;
     http/console/*) echo 'test_console*.py test_gateway_views.py' ;;
     http/openapi.json) echo generators 'test_openapi.py' ;;
     consul/*) echo all consul ;;
+    client/go/example/* | client/go/internal/ledger/*) echo go clients drill ;;
+    client/python/example.py) echo python clients drill ;;
     client/go/*) echo go clients compatibility ;;
     client/python/*) echo python clients compatibility ;;
     client/erlang/*) echo erlang clients compatibility ;;
     client/*) echo all compatibility ;;
-    raft_fsm/* | src/storage/* | src/peer/* | src/daemon/datadir*) echo all upgrades ;;
+    lunatic/registry-api/*) echo lunatic clients compatibility ;;
+    lunatic/*) echo lunatic ;;
+    base/codec.h | http/backup.* | http/token* | src/consensus/raftio_wire.* | src/trust/* | \
+        src/daemon/keystore.* | src/membership/members* | src/modules/modfile.* | \
+        raft_fsm/* | src/storage/* | src/peer/* | src/daemon/datadir*) echo all upgrades ;;
     *) echo all ;;
     esac
 }
