@@ -228,6 +228,8 @@ struct options {
     uint64_t mark; /* the history mark given with --after, or 0 */
     uint32_t wait_ms;
     bool has_wait;
+    uint32_t start_wait_ms;
+    bool has_start_wait;
     uint32_t ttl_ms;
     uint64_t hold_ms;
     bool restart;
@@ -266,6 +268,7 @@ struct options {
     const char *to;        /* NULL: the next standby */
     const char *reason;    /* of a pause, or NULL */
     bool exclusive;
+    bool existing;
     bool dry_run;
     bool has_node;
     bool unleased;

@@ -44,8 +44,8 @@ const char options_run_statuses[] =
     "unhealthy";
 
 const char options_lock_statuses[] =
-    "0 ok or paused; 1 no holder; 3 no standby, or\nthe holder keeps changing, or a pause waits "
-    "for it to stop;\n4 the state is not known, or the cluster cannot commit";
+    "0 ok or paused; 1 no holder; 3 no standby, or\nthe holder is starting or stopping, or keeps "
+    "changing;\n4 the state is not known, or the cluster cannot commit";
 
 bool options_writes(enum options_command command)
 {

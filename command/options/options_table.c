@@ -273,6 +273,12 @@ static bool set_wait(struct options *o, char *value)
     return timespan_parse_wait(value, &o->wait_ms);
 }
 
+static bool set_start_wait(struct options *o, char *value)
+{
+    o->has_start_wait = true;
+    return timespan_parse_wait(value, &o->start_wait_ms);
+}
+
 static bool set_ttl(struct options *o, char *value)
 {
     return timespan_parse_wait(value, &o->ttl_ms) && o->ttl_ms >= CALLSIGN_TTL_MIN_MS &&
@@ -457,8 +463,14 @@ const struct options_spec options_specs[] = {
     {"from", "HOST", SET(ON(MOVE)), set_host, 0,
      "move each singleton of that host that has a\nstandby elsewhere, and list those that remain"},
     {"dry-run", NULL, SET(ON(MOVE)), NULL, TO(dry_run), "with --from: only show what would move"},
+    {"start-wait", "TIME", SET(ON(MOVE)), set_start_wait, 0,
+     "how long to wait for the successor to start (default:\nwithout a limit); then the exit "
+     "status "
+     "is 5. With 0,\nsucceed as soon as it has the lock"},
     {"reason", "TEXT", SET(ON(PAUSE)), set_reason, 0, "why it is paused, in up to 120 bytes"},
     {"exclusive", NULL, SET(ON(PAUSE)), NULL, TO(exclusive), "exit with 3 if it is already paused"},
+    {"existing", NULL, SET(ON(PAUSE)), NULL, TO(existing),
+     "exit with 3 unless the name has a present or former\nholder, or a waiter"},
     {"consistency", "LEVEL", SET(ON_READ), set_consistency, 0,
      "linearizable (default), or stale: served\nimmediately, even without a quorum"},
     {"at-least", "REVISION", SET(ON_READ), set_at_least, 0, "read at that revision or a later one"},
@@ -467,7 +479,8 @@ const struct options_spec options_specs[] = {
      "the position\nthat watch --json prints. With the history MARK, a\nrebuilt cluster is "
      "detected"},
     {"lock", "NAME", SET(ON(HEALTH)), NULL, TO(lock),
-     "judge this lock instead of the cluster: ok,\nno_holder, unstable or no_standby"},
+     "judge this lock instead of the cluster: ok,\nno_holder, starting, stopping, unstable or "
+     "no_standby"},
     {"has-leader", NULL, SET(ON(HEALTH)), NULL, TO(has_leader),
      "succeed while the replica knows a leader, even if\nthe cluster cannot commit; for probes "
      "that restart"},
