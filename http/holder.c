@@ -9,7 +9,6 @@
 #include "base/utf8.h"
 #include "http/json.h"
 #include "raft_fsm/shares.h"
-#include "service.h"
 #include "web/head.h"
 #include "web/uri.h"
 
@@ -19,6 +18,20 @@ static const char *const outcomes[SINGLETON_OUTCOMES] = {
     [SINGLETON_SUCCEEDED] = "succeeded",
     [SINGLETON_FAILED] = "failed",
     [SINGLETON_STOPPED] = "stopped",
+};
+
+static const char *const works[] = {
+    [SERVICE_WORK_UNKNOWN] = "unknown",
+    [SERVICE_WORK_PENDING] = "pending",
+    [SERVICE_WORK_WORKED] = "worked",
+    [SERVICE_WORK_NONE] = "none",
+};
+
+static const char *const conditions[] = {
+    [SERVICE_CONDITION_FREE] = "free",         [SERVICE_CONDITION_DOWN] = "down",
+    [SERVICE_CONDITION_STARTING] = "starting", [SERVICE_CONDITION_RUNNING] = "running",
+    [SERVICE_CONDITION_HOLDING] = "holding",   [SERVICE_CONDITION_STOPPING] = "stopping",
+    [SERVICE_CONDITION_PAUSED] = "paused",     [SERVICE_CONDITION_REGISTERED] = "registered",
 };
 
 static const struct {
@@ -239,7 +252,7 @@ static void put_summary(struct buf *out, const struct service_singleton *s, unsi
     }
     if (h->loss.cause == SINGLETON_RELEASED || h->work.finished_ms != 0) {
         say_result(&words, h);
-    } else if (h->loss.cause == SINGLETON_NO_CAUSE && singleton_is_starting(&h->work)) {
+    } else if (h->loss.cause == SINGLETON_NO_CAUSE && s->works[index] == SERVICE_WORK_PENDING) {
         buf_put_string(&words, "starting on ");
         say_host(&words, h);
     } else if (h->loss.cause == SINGLETON_REPLACED && h->report.outcome == SINGLETON_FAILED) {
@@ -262,6 +275,16 @@ static void put_summary(struct buf *out, const struct service_singleton *s, unsi
 }
 
 /* --- JSON ---------------------------------------------------------------------------- */
+
+const char *holder_work_name(enum service_work work)
+{
+    return works[work];
+}
+
+const char *holder_condition_name(enum service_condition condition)
+{
+    return conditions[condition];
+}
 
 static void put_known_text(struct buf *out, const char *before, struct singleton_text text)
 {
@@ -338,6 +361,8 @@ void holder_put(struct buf *out, const struct service_singleton *s, unsigned ind
     }
     put_known_text(out, ",\"by\":", h->by);
     holder_put_report(out, &h->report);
+    buf_put_string(out, ",\"work\":");
+    json_put_string(out, holder_work_name(s->works[index]));
     put_work(out, h);
     json_put_known_time(out, ",\"last_alive\":", h->loss.last_alive_ms);
     if (singleton_ended_badly(h)) {

@@ -8,10 +8,10 @@
 #define CALLSIGN_HTTP_HOLDER_H
 
 #include "raft_fsm/commands/command.h"
+#include "service.h"
 
 struct buf;
 struct head;
-struct service_singleton;
 
 enum { HOLDER_JSON_BYTES_MAX = 4096 };
 
@@ -27,6 +27,10 @@ void holder_put_place(struct buf *out, struct singleton_text host, struct single
 void holder_put_report(struct buf *out, const struct singleton_report *report);
 void holder_put_action_text(struct buf *out, enum singleton_action action,
                             struct singleton_text text);
+
+/* Return the values of the members `work` and `condition`. */
+const char *holder_work_name(enum service_work work);
+const char *holder_condition_name(enum service_condition condition);
 
 /* Returns "move", "pause" or "resume". */
 const char *holder_action_name(enum singleton_action action);

@@ -353,6 +353,25 @@ struct service_locks {
     struct lock_info at[];
 };
 
+/* The results of core/judge.h. docs/api/singletons.md explains them. */
+enum service_work {
+    SERVICE_WORK_UNKNOWN,
+    SERVICE_WORK_PENDING,
+    SERVICE_WORK_WORKED,
+    SERVICE_WORK_NONE,
+};
+
+enum service_condition {
+    SERVICE_CONDITION_FREE,
+    SERVICE_CONDITION_DOWN,
+    SERVICE_CONDITION_STARTING,
+    SERVICE_CONDITION_RUNNING,
+    SERVICE_CONDITION_HOLDING,
+    SERVICE_CONDITION_STOPPING,
+    SERVICE_CONDITION_PAUSED,
+    SERVICE_CONDITION_REGISTERED,
+};
+
 /* The caller sets the name and clears the rest, which the core fills in. */
 struct service_lock_count {
     struct entry name;
@@ -395,16 +414,16 @@ struct service_singleton {
     struct singleton_head head;
     const struct singleton_holder *holders;        /* the last holders_count, the oldest first */
     const struct service_gap *gaps;                /* one for each of them */
+    const enum service_work *works;                /* likewise */
     const struct service_standby *standbys;        /* only the first SERVICE_STANDBYS_MAX */
     const struct service_standby *chosen;          /* the waiter that a move has chosen, or NULL */
     const struct singleton_operation *pause;       /* NULL if the name is not paused */
     const struct singleton_operations *operations; /* only for SERVICE_HISTORY */
     unsigned holders_count;
     unsigned standbys_count;
-    uint32_t ttl_ms; /* in a list: that of the present holder, or 0 */
-    bool has_entry;
+    uint32_t ttl_ms;                  /* in a list: that of the present holder, or 0 */
+    enum service_condition condition; /* only in a list */
     bool is_unrecorded; /* its one holder has only what the ticket and the lease show */
-    bool is_blocked;    /* a former holder may still work, even if it is not in the record */
 };
 
 /* A page of singletons, in one allocation. Even an empty one may not be the last: see `more`. */

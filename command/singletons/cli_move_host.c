@@ -2,13 +2,13 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
-#include <strings.h>
 #include <sys/param.h>
 
 #include "base/clock.h"
 #include "client/c/call.h"
 #include "client/c/cancel.h"
 #include "command/singletons/cli_move.h"
+#include "command/singletons/cli_spelling.h"
 
 enum {
     TURN_MS = 5000, /* the next move then starts, so that a hung holder blocks none */
@@ -87,17 +87,6 @@ static bool read_resident(const struct cli_state *r, const struct json_doc *doc,
     return strcmp(ret_handover->from, r->o->host) == 0;
 }
 
-/* Whether two names differ at most in their case, or by a domain that only one of them has. */
-static bool are_hosts_similar(const char *a, const char *b)
-{
-    const size_t len = MIN(strlen(a), strlen(b));
-
-    if (len == 0 || strncasecmp(a, b, len) != 0) {
-        return false;
-    }
-    return a[len] == b[len] || a[len] == '.' || b[len] == '.';
-}
-
 /* A similar host with only standbys is empty either way, so a script may try both of its names. */
 static void note_host(const struct cli_state *r, const struct json_doc *doc, unsigned process)
 {
@@ -108,7 +97,7 @@ static void note_host(const struct cli_state *r, const struct json_doc *doc, uns
     cli_read_host(doc, process, host);
     if (strcmp(host, r->o->host) == 0) {
         d->is_host_known = true;
-    } else if (is_holder && are_hosts_similar(host, r->o->host)) {
+    } else if (is_holder && cli_spelling_is_similar(host, r->o->host)) {
         (void)snprintf(d->similar_host, sizeof(d->similar_host), "%s", host);
     }
 }
@@ -366,7 +355,8 @@ static void survey_singleton(const struct cli_state *r, const struct json_doc *d
     note_hosts(r, doc, item);
     if (holder != JSON_DOC_NONE && !json_doc_has(doc, holder, "host")) {
         note_doubt(r, &listed, "names no host");
-    } else if (d->is_host_known && !is_resident && are_hosts_similar(listed.from, r->o->host)) {
+    } else if (d->is_host_known && !is_resident &&
+               cli_spelling_is_similar(listed.from, r->o->host)) {
         note_doubt(r, &listed, "has a similar name");
     }
     if (moved != NULL && moved->has_worked) {

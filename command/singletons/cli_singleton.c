@@ -12,11 +12,106 @@ enum {
     PATH_BYTES_MAX = 8192,
     CELL_BYTES = CALLSIGN_NAME_MAX + 1,
     SHORT_BYTES = 64, /* a number, a time or a duration, with a few words */
-    PAGE_ITEMS = 64,  /* each takes up to 240 of the JSON_DOC_NODES_MAX nodes of a response */
+    PAGE_ITEMS = 64,  /* each takes up to 246 of the JSON_DOC_NODES_MAX nodes of a response */
     STANDBYS_SHOWN = 3,
     ENV_COLUMN = 1,
     STALE_MS = 3000, /* a connected replica is up to date more often; as in the console */
 };
+
+static const char *const work_names[] = {
+    [CLI_WORK_UNKNOWN] = "unknown",
+    [CLI_WORK_PENDING] = "pending",
+    [CLI_WORK_WORKED] = "worked",
+    [CLI_WORK_NONE] = "none",
+};
+
+static const char *const condition_names[] = {
+    [CLI_CONDITION_UNKNOWN] = "unknown",
+    [CLI_CONDITION_FREE] = "free",
+    [CLI_CONDITION_DOWN] = "down",
+    [CLI_CONDITION_STARTING] = "starting",
+    [CLI_CONDITION_RUNNING] = "running",
+    [CLI_CONDITION_HOLDING] = "holding",
+    [CLI_CONDITION_STOPPING] = "stopping",
+    [CLI_CONDITION_PAUSED] = "paused",
+    [CLI_CONDITION_REGISTERED] = "registered",
+};
+
+/* --- Work and condition ----------------------------------------------------------------------- */
+
+/* The rules of the manual, except the one that needs the previous holder. */
+static enum cli_work derive_work(const struct json_doc *doc, unsigned holder)
+{
+    const bool is_awaited = json_doc_flag(doc, holder, "awaited");
+    const bool is_over = json_doc_has(doc, holder, "end") || json_doc_has(doc, holder, "finished");
+    const bool is_stopped = json_doc_equals(doc, holder, "outcome", "stopped");
+    const bool is_released =
+        !json_doc_has(doc, holder, "outcome") && json_doc_equals(doc, holder, "cause", "released");
+    const bool took_no_time = json_doc_has(doc, holder, "duration_ms") &&
+                              json_doc_number(doc, holder, "duration_ms") == 0;
+
+    if (json_doc_has(doc, holder, "count")) {
+        return CLI_WORK_NONE;
+    }
+    if (json_doc_has(doc, holder, "worked_ms") ||
+        json_doc_equals(doc, holder, "outcome", "succeeded")) {
+        return CLI_WORK_WORKED;
+    }
+    if (json_doc_has(doc, holder, "working_since")) {
+        return is_awaited ? CLI_WORK_UNKNOWN : CLI_WORK_WORKED;
+    }
+    if (is_stopped && took_no_time) {
+        return CLI_WORK_NONE;
+    }
+    if (is_awaited && (is_stopped || is_released)) {
+        return CLI_WORK_UNKNOWN;
+    }
+    if (is_awaited || json_doc_flag(doc, holder, "checked")) {
+        return is_over ? CLI_WORK_NONE : CLI_WORK_PENDING;
+    }
+    return CLI_WORK_UNKNOWN;
+}
+
+enum cli_work cli_read_work(const struct json_doc *doc, unsigned holder)
+{
+    if (!json_doc_has(doc, holder, "work")) {
+        return derive_work(doc, holder);
+    }
+    for (unsigned i = 0; i < sizeof(work_names) / sizeof(work_names[0]); i++) {
+        if (json_doc_equals(doc, holder, "work", work_names[i])) {
+            return (enum cli_work)i;
+        }
+    }
+    return CLI_WORK_UNKNOWN;
+}
+
+static enum cli_condition parse_condition(const struct json_doc *doc, unsigned item,
+                                          const char *member)
+{
+    for (unsigned i = 0; i < sizeof(condition_names) / sizeof(condition_names[0]); i++) {
+        if (json_doc_equals(doc, item, member, condition_names[i])) {
+            return (enum cli_condition)i;
+        }
+    }
+    return CLI_CONDITION_UNKNOWN;
+}
+
+enum cli_condition cli_read_condition(const struct json_doc *doc, unsigned item)
+{
+    enum cli_condition state;
+
+    if (json_doc_has(doc, item, "condition")) {
+        return parse_condition(doc, item, "condition");
+    }
+    if (json_doc_has(doc, item, "phase")) {
+        return parse_condition(doc, item, "phase");
+    }
+    state = parse_condition(doc, item, "state");
+    if (state == CLI_CONDITION_FREE && json_doc_equals(doc, item, "kind", "service")) {
+        return CLI_CONDITION_DOWN;
+    }
+    return state;
+}
 
 /* --- Cells ------------------------------------------------------------------------------------ */
 
@@ -395,13 +490,9 @@ void cli_format_gap(uint64_t gap_ms, char ret_text[CLI_GAP_BYTES])
 
 bool cli_lacks_work(const struct json_doc *doc, unsigned holder)
 {
-    if (json_doc_has(doc, holder, "count")) {
-        return true;
-    }
-    if (json_doc_has(doc, holder, "working_since")) {
-        return false;
-    }
-    return json_doc_has(doc, holder, "checked") || json_doc_has(doc, holder, "awaited");
+    const enum cli_work work = cli_read_work(doc, holder);
+
+    return work == CLI_WORK_PENDING || work == CLI_WORK_NONE;
 }
 
 static void add_gap(struct print_sheet *s, const struct json_doc *doc, unsigned holder)

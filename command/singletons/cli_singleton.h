@@ -14,6 +14,31 @@ enum {
     CLI_PAUSE_BYTES = 512,
 };
 
+/* The members `work` and `condition`. docs/api/singletons.md explains their values. */
+enum cli_work {
+    CLI_WORK_UNKNOWN,
+    CLI_WORK_PENDING,
+    CLI_WORK_WORKED,
+    CLI_WORK_NONE,
+};
+
+enum cli_condition {
+    CLI_CONDITION_UNKNOWN,
+    CLI_CONDITION_FREE,
+    CLI_CONDITION_DOWN,
+    CLI_CONDITION_STARTING,
+    CLI_CONDITION_RUNNING,
+    CLI_CONDITION_HOLDING,
+    CLI_CONDITION_STOPPING,
+    CLI_CONDITION_PAUSED,
+    CLI_CONDITION_REGISTERED,
+};
+
+/* Return what the replica has judged, or derive it for a replica of release 0.10.0 or earlier.
+ * JSON_DOC_NONE, and a value of a later release, give "unknown". */
+enum cli_work cli_read_work(const struct json_doc *doc, unsigned holder);
+enum cli_condition cli_read_condition(const struct json_doc *doc, unsigned item);
+
 /* Reads one singleton, and returns its item. Returns JSON_DOC_NONE if the name is none, or if
  * r->answer is a failure. Always call cli_free_body() afterwards. */
 unsigned cli_fetch_singleton(struct cli_state *r, uint64_t env_id, const char *name,

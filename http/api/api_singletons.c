@@ -70,51 +70,53 @@ static void put_standbys(struct buf *out, const struct service_singleton *s)
     json_put_number(out, "],\"standby_count\":", s->standbys_count);
 }
 
-static void put_singleton_state(struct buf *out, const struct service_singleton *s)
+/* Released programs compare the state, so it has only five values, and the phase refines it. */
+static void put_condition(struct buf *out, enum service_condition condition)
 {
-    const struct singleton_holder *last = NULL;
-    const char *state = "free";
-    uint64_t since_ms = 0;
+    const bool is_phase =
+        condition == SERVICE_CONDITION_STARTING || condition == SERVICE_CONDITION_HOLDING;
+    enum service_condition state = condition;
 
-    if (s->holders_count > 0) {
-        last = &s->holders[s->holders_count - 1];
+    if (is_phase) {
+        state = SERVICE_CONDITION_RUNNING;
+    } else if (condition == SERVICE_CONDITION_DOWN) {
+        state = SERVICE_CONDITION_FREE;
     }
-    if (s->is_unrecorded) {
-        state = s->is_blocked ? "stopping" : "running";
-    } else if (last != NULL && last->end_ms == 0) {
-        state = last->loss.cause == SINGLETON_NO_CAUSE ? "running" : "stopping";
-        since_ms = last->start_ms;
-    } else if (s->is_blocked) {
-        state = "stopping";
-    } else if (s->pause != NULL) {
-        state = "paused";
-        since_ms = s->pause->time_ms;
-    } else if (s->has_entry) {
-        state = "registered";
-    } else if (last != NULL) {
-        since_ms = last->end_ms;
-    }
+    buf_put_string(out, ",\"condition\":");
+    json_put_string(out, holder_condition_name(condition));
     buf_put_string(out, ",\"state\":");
-    json_put_string(out, state);
-    json_put_known_time(out, ",\"since\":", since_ms);
+    json_put_string(out, holder_condition_name(state));
+    if (is_phase) {
+        buf_put_string(out, ",\"phase\":");
+        json_put_string(out, holder_condition_name(condition));
+    }
 }
 
-/* Released programs compare the state, so what the last holder has said gets members of its own. */
-static void put_kind_and_phase(struct buf *out, const struct singleton_holder *last)
+/* Returns 0 if the time is unknown. */
+static uint64_t find_since(const struct service_singleton *s)
 {
-    const struct singleton_work *work = &last->work;
+    const bool is_free =
+        s->condition == SERVICE_CONDITION_FREE || s->condition == SERVICE_CONDITION_DOWN;
+    const struct singleton_holder *last;
 
-    if (work->kind != SINGLETON_NO_KIND) {
+    if (s->condition == SERVICE_CONDITION_PAUSED) {
+        return s->pause->time_ms;
+    }
+    if (s->holders_count == 0) {
+        return 0;
+    }
+    last = &s->holders[s->holders_count - 1];
+    if (last->end_ms == 0) {
+        return last->start_ms;
+    }
+    return is_free ? last->end_ms : 0;
+}
+
+static void put_kind(struct buf *out, enum singleton_kind kind)
+{
+    if (kind != SINGLETON_NO_KIND) {
         buf_put_string(out, ",\"kind\":");
-        json_put_string(out, work->kind == SINGLETON_SERVICE ? "service" : "job");
-    }
-    if (last->loss.cause != SINGLETON_NO_CAUSE) {
-        return;
-    }
-    if (work->finished_ms != 0) {
-        buf_put_string(out, ",\"phase\":\"holding\"");
-    } else if (singleton_is_starting(work)) {
-        buf_put_string(out, ",\"phase\":\"starting\"");
+        json_put_string(out, kind == SINGLETON_SERVICE ? "service" : "job");
     }
 }
 
@@ -125,9 +127,10 @@ static void put_singleton(struct buf *out, const struct service_singleton *s)
     json_put_number(out, "{\"env_id\":", s->head.env_id);
     buf_put_string(out, ",\"name\":");
     json_put_text(out, s->head.name, s->head.name_len);
-    put_singleton_state(out, s);
+    put_condition(out, s->condition);
+    json_put_known_time(out, ",\"since\":", find_since(s));
     if (s->holders_count > 0) {
-        put_kind_and_phase(out, &s->holders[s->holders_count - 1]);
+        put_kind(out, s->holders[s->holders_count - 1].work.kind);
     }
     if (s->is_unrecorded) {
         buf_put_string(out, ",\"unrecorded\":true");

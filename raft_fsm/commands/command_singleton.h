@@ -195,7 +195,7 @@ static inline bool singleton_report_any(const struct singleton_report *r)
 }
 
 /* Whether the beginning of its work is expected, and has not been recorded. */
-static inline bool singleton_is_starting(const struct singleton_work *w)
+static inline bool singleton_lacks_start(const struct singleton_work *w)
 {
     return (w->is_checked || w->is_awaited) && w->begun_ms == 0;
 }

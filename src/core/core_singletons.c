@@ -6,6 +6,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "core/gap.h"
+#include "core/judge.h"
 #include "raft_fsm/registry/registry_singletons.h"
 #include "raft_fsm/registry/registry_steering.h"
 #include "service.h"
@@ -50,7 +51,7 @@ struct standby_search {
     unsigned count;
     bool has_host; /* one of them is on the host that the list selects */
     struct service_standby first[SERVICE_STANDBYS_MAX];
-    bool is_blocked;
+    struct judge_facts facts;
     struct singleton_holder holder; /* as far as its ticket shows; the token is 0 without one */
     bool has_chosen;
     struct service_standby chosen;
@@ -94,10 +95,12 @@ static struct service_singleton *copy_record(struct singleton_copy *c,
     struct service_singleton *to = &c->page->at[c->page->count++];
     struct singleton_holder holders[SINGLETON_HOLDERS_MAX];
     struct service_gap gaps[SINGLETON_HOLDERS_MAX];
+    enum service_work works[SINGLETON_HOLDERS_MAX];
 
     for (unsigned i = 0; i < count; i++) {
         holders[i] = registry_singletons_holder(s, head->count - count + i);
         gaps[i] = gap_before(s, head->count - count + i);
+        works[i] = judge_work(s, head->count - count + i);
         move_text(c, &holders[i].host);
         move_text(c, &holders[i].pid);
         move_text(c, &holders[i].by);
@@ -108,6 +111,7 @@ static struct service_singleton *copy_record(struct singleton_copy *c,
     to->head.name = copy_bytes(c, head->name, head->name_len);
     to->holders = copy_bytes(c, holders, count * sizeof holders[0]);
     to->gaps = copy_bytes(c, gaps, count * sizeof gaps[0]);
+    to->works = copy_bytes(c, works, count * sizeof works[0]);
     return to;
 }
 
@@ -115,11 +119,13 @@ static void copy_unrecorded(struct singleton_copy *c, struct singleton_holder ho
                             struct service_singleton *to)
 {
     const struct service_gap gap = {.is_known = false};
+    const enum service_work work = SERVICE_WORK_UNKNOWN;
 
     move_text(c, &holder.host);
     move_text(c, &holder.pid);
     to->holders = copy_bytes(c, &holder, sizeof holder);
     to->gaps = copy_bytes(c, &gap, sizeof gap);
+    to->works = copy_bytes(c, &work, sizeof work);
     to->holders_count = 1;
     to->is_unrecorded = true;
 }
@@ -203,7 +209,7 @@ static struct singleton_place find_place(const struct registry *registry, uint64
 
 static void note_blocker(struct standby_search *found, const struct lock_info *i)
 {
-    found->is_blocked |= i->state == LOCK_STATE_LOST || i->state == LOCK_STATE_EXPIRING;
+    judge_note_ticket(&found->facts, i);
     if (i->state != LOCK_STATE_REGISTERED) {
         found->holder = (struct singleton_holder){.node_id = i->entry.owner.node_id,
                                                   .process_id = i->entry.owner.process_id,
@@ -282,7 +288,8 @@ static bool offer_record(struct singleton_paging *g, const struct singleton_sour
     const struct singleton_head *head = &s->head;
     const struct entry name = {
         .env_id = head->env_id, .name = head->name, .name_len = head->name_len};
-    struct standby_search found = {.paging = g};
+    struct standby_search found = {.paging = g,
+                                   .facts = {.record = s->record, .is_paused = s->pause != NULL}};
     struct singleton_text host = {.len = 0};
     struct singleton_copy *c = &g->copy;
     struct service_singleton *to;
@@ -315,8 +322,9 @@ static bool offer_record(struct singleton_paging *g, const struct singleton_sour
         copy_unrecorded(c, found.holder, to);
     }
     to->ttl_ms = find_holder_ttl(g->registry, to);
-    to->is_blocked = found.is_blocked;
-    to->has_entry = registry_find(g->registry, name.env_id, name.name, name.name_len, &owner);
+    found.facts.has_entry =
+        registry_find(g->registry, name.env_id, name.name, name.name_len, &owner);
+    to->condition = judge_condition(&found.facts);
     if (s->pause != NULL) {
         copy_pause(c, s->pause, to);
     }

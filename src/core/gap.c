@@ -2,6 +2,7 @@
 
 #include <sys/param.h>
 
+#include "core/judge.h"
 #include "raft_fsm/registry/registry_singletons.h"
 
 /* The clocks of a holder and the leader may differ by this much, plus this part of the time. */
@@ -29,30 +30,12 @@ static bool has_untimed_hang(const struct singleton_report *report)
            singleton_text_begins_with(report->reason, "the watchdog got no ping");
 }
 
-/* Whether `h`, the holder at `index`, may have done no work at all. */
-static bool may_be_idle(const struct singleton *s, unsigned index, const struct singleton_holder *h)
+/* Whether the time of the holder at `index` is a part of the next gap. */
+static bool may_be_idle(const struct singleton *s, unsigned index)
 {
-    if (h->work.folded > 0) {
-        return true; /* the gaps within its row are lost, so all its time counts */
-    }
-    if (h->work.begun_ms != 0 || h->report.has_worked || h->report.outcome == SINGLETON_SUCCEEDED) {
-        return false;
-    }
-    if (h->work.is_checked) {
-        return true;
-    }
-    if (h->report.has_duration) {
-        /* A library releases a grant in this way if its work never began. */
-        return h->report.outcome == SINGLETON_STOPPED && h->report.duration_ms == 0;
-    }
-    if (h->work.is_awaited) {
-        return h->loss.cause != SINGLETON_RELEASED;
-    }
-    if (index == 0 || h->loss.last_alive_ms == 0 || h->work.passes > 0) {
-        return false;
-    }
-    /* A standby that has been silent since before its turn may never have got the grant. */
-    return h->loss.last_alive_ms < registry_singletons_holder(s, index - 1).end_ms;
+    const enum service_work work = judge_work(s, index);
+
+    return work == SERVICE_WORK_PENDING || work == SERVICE_WORK_NONE;
 }
 
 /* Finds until when a former holder is known to have worked. False if that is unknown. */
@@ -113,7 +96,7 @@ static bool find_last_work(const struct singleton *s, unsigned index, uint64_t *
         if (h.loss.cause == SINGLETON_RESTORE || has_clock_stepped(&h)) {
             return false;
         }
-        if (!may_be_idle(s, i - 1, &h)) {
+        if (!may_be_idle(s, i - 1)) {
             return find_end_of_work(&h, ret_ms);
         }
     }
@@ -130,7 +113,7 @@ struct service_gap gap_before(const struct singleton *s, unsigned index)
     if (h.work.is_checked || h.work.begun_ms != 0) {
         until_ms = h.work.begun_ms;
     }
-    if (until_ms == 0 || h.held_before || may_be_idle(s, index, &h)) {
+    if (until_ms == 0 || h.held_before || may_be_idle(s, index)) {
         return unknown;
     }
     if (!find_last_work(s, index, &from_ms)) {
