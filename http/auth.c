@@ -15,6 +15,7 @@
 #include "raft_fsm/shares.h"
 
 enum { BODY_LOGGED_MAX = 256 }; /* longer bodies are not logged */
+enum { ENVS_TEXT_MAX = TOKEN_ENVS_MAX * sizeof(", 18446744073709551615") };
 
 /* --- Admitting -------------------------------------------------------------- */
 
@@ -362,6 +363,39 @@ static bool uses_values(const struct exchange *x)
            (x->route == ROUTE_BATCH && x->request.command.op == COMMAND_VALUES);
 }
 
+/* Whether the token would permit the request if it were bound to no environment. A lease is in no
+ * environment, so choosing another one would not help there. */
+static bool has_wrong_environment(const struct exchange *x)
+{
+    const struct route *route = route_get(x->route);
+    struct token everywhere = *x->token;
+
+    if (route->permits == auth_permits_node) {
+        return false;
+    }
+    everywhere.envs_count = 0;
+    return route->permits(x, &everywhere);
+}
+
+static bool forbid_environment(struct exchange *x)
+{
+    const struct token *t = x->token;
+    char envs[ENVS_TEXT_MAX] = "", detail[ENVS_TEXT_MAX + AUTH_DETAIL_MAX];
+    const char *separator = "";
+
+    for (unsigned i = 0; i < t->envs_count; i++) {
+        const size_t len = strlen(envs);
+
+        (void)snprintf(envs + len, sizeof(envs) - len, "%s%" PRIu64, separator, t->envs[i]);
+        separator = ", ";
+    }
+    (void)snprintf(detail, sizeof(detail),
+                   "this is outside of the environments that the token is bound to (%s): choose "
+                   "one with --env, or with env_id in a request",
+                   envs);
+    return forbid(x, detail);
+}
+
 /* Changes nothing in x->request, which may belong to the core. */
 static bool check_bindings(struct exchange *x)
 {
@@ -374,6 +408,9 @@ static bool check_bindings(struct exchange *x)
     }
     if (x->token == NULL || !token_bound(x->token) || route_get(x->route)->permits(x, x->token)) {
         return true;
+    }
+    if (has_wrong_environment(x)) {
+        return forbid_environment(x);
     }
     return forbid(x, "this is outside of the environments or the node that the token is bound to; "
                      "one that is bound to a node removes with node_id and process_id as a guard, "
