@@ -185,6 +185,40 @@ void settings_warn_of_misspellings(char *const *arguments)
     }
 }
 
+/* Whether the command works in one environment, or changes several, unless it has --env. */
+static bool depends_on_env_option(const struct options *o)
+{
+    if (o->command == OPTIONS_PS || (o->command == OPTIONS_HEALTH && o->lock == NULL)) {
+        return false;
+    }
+    for (unsigned i = 0; i < options_specs_count; i++) {
+        if (strcmp(options_specs[i].name, "env") == 0) {
+            return options_set_has(&options_specs[i].commands, o->command);
+        }
+    }
+    return false;
+}
+
+/* No variable stands for --env. A value that is no number belongs to a script, and one that names
+ * the environment in use does no harm. */
+static void warn_of_env_variable(const struct options *o)
+{
+    const char *value = get_variable("CALLSIGN_ENV");
+    const bool covers_all = o->command == OPTIONS_MOVE && o->host != NULL;
+    uint64_t env_id;
+
+    if (value == NULL || o->has_env || !depends_on_env_option(o)) {
+        return;
+    }
+    if (!decimal_parse(value, strlen(value), &env_id)) {
+        return;
+    }
+    if (env_id != o->env_id || covers_all) {
+        (void)fprintf(
+            stderr, "callsign: warning: CALLSIGN_ENV is ignored: did you mean --env %s?\n", value);
+    }
+}
+
 /* --- The lock of callsign run ---------------------------------------------------------------- */
 
 /* Applies a setting, unless it is empty. `copy` must live as long as the options. */
@@ -692,6 +726,7 @@ bool settings_complete(struct options *o, char *ret_why)
         o->endpoints[o->endpoints_count++] = OPTIONS_ENDPOINT_DEFAULT;
     }
     choose_environment(o);
+    warn_of_env_variable(o);
     o->is_cluster_by_default = done && !has_cluster_option && is_cluster_by_default(o);
     if (done && o->ca_file != NULL && uses_tls(o)) {
         return check_ca(o->ca_file, ret_why);
