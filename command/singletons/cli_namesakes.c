@@ -1,6 +1,7 @@
 #include "command/singletons/cli_namesakes.h"
 
 #include <inttypes.h>
+#include <string.h>
 
 #include "client/c/call.h"
 #include "command/singletons/cli_handover.h"
@@ -16,6 +17,14 @@ struct namesakes {
     bool is_forgotten;
     uint64_t other_env_id;
 };
+
+static bool is_in_use(const struct json_doc *doc, unsigned item)
+{
+    return json_doc_has(doc, item, "holder") || json_doc_has(doc, item, "last_end") ||
+           json_doc_number(doc, item, "standby_count") > 0;
+}
+
+/* --- Other environments ---------------------------------------------------------------------- */
 
 static bool is_only_used_in(struct cli_state *r, const struct namesakes *n, uint64_t env_id)
 {
@@ -46,10 +55,8 @@ static void take_namesakes(struct cli_state *r, const struct cli_body *page, boo
          i != JSON_DOC_NONE && r->answer.result == CALLSIGN_DONE;
          i = json_doc_after(doc, list, i)) {
         const uint64_t env_id = json_doc_number(doc, i, "env_id");
-        const bool is_used = json_doc_has(doc, i, "holder") || json_doc_has(doc, i, "last_end") ||
-                             json_doc_number(doc, i, "standby_count") > 0;
 
-        if (is_used && env_id != r->o->env_id && !n->is_forgotten) {
+        if (is_in_use(doc, i) && env_id != r->o->env_id && !n->is_forgotten) {
             n->is_elsewhere = true;
             n->other_env_id = env_id;
             n->is_forgotten = is_only_used_in(r, n, env_id);
@@ -134,4 +141,133 @@ void namesakes_mention(const struct cli_state *r, const char *name)
         (void)fflush(stdout);
         warn_of_namesake(r, &n);
     }
+}
+
+/* --- Names of Erlang and lunatic ------------------------------------------------------------- */
+
+/* The forms of a term, an atom that needs quotes, and a module of Elixir. */
+static bool is_erlang_name_of(const char *name, const char *written)
+{
+    static const struct {
+        const char *before;
+        const char *after;
+    } forms[] = {{":", ""}, {":'", "'"}, {":'Elixir.", "'"}};
+
+    for (size_t i = 0; i < sizeof(forms) / sizeof(forms[0]); i++) {
+        char form[NAMESAKES_HINT_BYTES];
+
+        (void)snprintf(form, sizeof(form), "%s%s%s", forms[i].before, written, forms[i].after);
+        if (strcmp(name, form) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The form is [@APP/][MESSAGE/SERIALIZER/KIND/]NAME, as in lunatic/registry-api/src/scope.rs. */
+static bool is_lunatic_name_of(const char *name, const char *written)
+{
+    static const char *const kinds[] = {"/ProcessRef/", "/Process/"};
+    const char *app_end = strchr(name, '/');
+
+    for (size_t i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++) {
+        const char *kind = strstr(name, kinds[i]);
+
+        if (kind != NULL && strcmp(kind + strlen(kinds[i]), written) == 0) {
+            return true;
+        }
+    }
+    return name[0] == '@' && app_end != NULL && strcmp(app_end + 1, written) == 0;
+}
+
+/* #[derive(ProcessName)] makes PACKAGE@VERSION::MODULE::TYPE of a type. */
+static bool is_derived_name_of(const char *name, const char *written)
+{
+    const char *version = strchr(name, '@');
+    const char *colon = strrchr(name, ':');
+
+    if (version == NULL || colon == NULL || colon < version) {
+        return false;
+    }
+    return colon[-1] == ':' && strcmp(colon + 1, written) == 0;
+}
+
+static void take_prefixed(struct cli_state *r, const struct cli_body *page, bool first)
+{
+    char *hint = r->page_data;
+    const struct json_doc *doc = &page->doc;
+    const unsigned list = json_doc_member(doc, 0, "singletons");
+
+    (void)first;
+    for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE && hint[0] == '\0';
+         i = json_doc_after(doc, list, i)) {
+        char name[CALLSIGN_NAME_MAX + 1] = "";
+        bool is_meant;
+
+        (void)json_doc_string(doc, i, "name", name, sizeof(name));
+        is_meant = is_erlang_name_of(name, r->o->name) || is_lunatic_name_of(name, r->o->name) ||
+                   is_derived_name_of(name, r->o->name);
+        if (is_meant && is_in_use(doc, i)) {
+            (void)snprintf(hint, NAMESAKES_HINT_BYTES, "; did you mean %s?", name);
+        }
+    }
+}
+
+void namesakes_suggest(const struct cli_state *r, char ret_hint[NAMESAKES_HINT_BYTES])
+{
+    struct cli_state aside = {.c = r->c, .o = r->o, .page_data = ret_hint};
+    struct text_buf path;
+
+    ret_hint[0] = '\0';
+    text_init(&path, HANDOVER_TEXT_MAX);
+    call_put_number(&path, "/api/singletons?env_id=", r->o->env_id);
+    call_put_number(&path, "&limit=", HANDOVER_PAGE_ITEMS);
+    (void)cli_fetch_list(&aside, text_string(&path), "singletons", take_prefixed);
+    text_fini(&path);
+}
+
+/* --- Names that are not in use --------------------------------------------------------------- */
+
+/* The lock of a session is no singleton until it has had a waiter, but it can be paused. */
+static bool has_ticket(struct cli_state *r)
+{
+    struct cli_body body;
+    struct text_buf path;
+    bool is_found = false;
+
+    text_init(&path, HANDOVER_TEXT_MAX);
+    call_put_text(&path, "/api/locks?name=", r->o->name);
+    call_put_number(&path, "&env_id=", r->o->env_id);
+    if (cli_fetch(r, text_string(&path), &body)) {
+        const unsigned list = json_doc_member(&body.doc, 0, "locks");
+
+        is_found = json_doc_first(&body.doc, list) != JSON_DOC_NONE;
+    }
+    cli_free_body(&body);
+    text_fini(&path);
+    return is_found;
+}
+
+bool namesakes_require_use(struct cli_state *r)
+{
+    char hint[NAMESAKES_HINT_BYTES];
+    struct cli_body body;
+    const unsigned item = cli_fetch_singleton(r, r->o->env_id, r->o->name, &body);
+    bool is_used = is_in_use(&body.doc, item);
+
+    cli_free_body(&body);
+    if (r->answer.result == CALLSIGN_DONE && !is_used) {
+        is_used = has_ticket(r);
+    }
+    if (r->answer.result != CALLSIGN_DONE) {
+        return false;
+    }
+    if (!is_used) {
+        namesakes_suggest(r, hint);
+        handover_refuse(r, "unknown_singleton",
+                        "this lock has no present or former holder and no waiter in environment "
+                        "%" PRIu64 ", so nothing was paused%s",
+                        r->o->env_id, hint);
+    }
+    return is_used;
 }

@@ -19,8 +19,12 @@ static bool has_holder_stopped(struct cli_state *r, struct handover *h, const st
     }
     /* After a typing error, the real service still runs. */
     if (json_doc_member(doc, item, "last_end") == JSON_DOC_NONE) {
-        print_say(stderr, "callsign: warning: %s has no recorded holder in environment %" PRIu64,
-                  h->name, h->env_id);
+        char hint[NAMESAKES_HINT_BYTES];
+
+        namesakes_suggest(r, hint);
+        print_say(stderr,
+                  "callsign: warning: %s has no recorded holder in environment %" PRIu64 "%s",
+                  h->name, h->env_id, hint);
     }
     return true;
 }
@@ -81,7 +85,9 @@ static bool request_pause(struct cli_state *r, const struct handover *h)
     if (r->o->exclusive && !is_changed) {
         handover_refuse(r, "name_paused", "it is already %s", earlier);
     } else if (was_paused || !is_changed) {
-        print_say(stderr, "callsign: warning: %s was already %s; one resume ends both pauses",
+        print_say(stderr,
+                  "callsign: warning: %s was already %s; one resume ends both pauses, even if the "
+                  "first one used --exclusive",
                   h->name, earlier);
     } else if (r->o->exclusive && is_old) {
         cli_warn("--exclusive may miss a simultaneous pause", "a replica is older than 0.10.0");
@@ -98,6 +104,9 @@ enum callsign_result cli_pause(struct cli_state *r)
         return cli_fail(r);
     }
     if (!namesakes_check(r)) {
+        return cli_fail(r);
+    }
+    if (r->o->existing && !namesakes_require_use(r)) {
         return cli_fail(r);
     }
     is_changed = request_pause(r, &h);

@@ -1,0 +1,103 @@
+"""A wrong name or environment does not look safe."""
+
+import json
+
+import pytest
+
+from cluster import eventually
+from command import DONE, REFUSED, callsign, url
+from test_command_holders import SUCCEEDED, Runner
+from test_tokens import bearer, new_token
+from test_upgrade import wait_switched
+
+TYPES = "app::Counter/lunatic::serializer::Bincode"
+
+
+@pytest.fixture
+def cluster(new_cluster):
+    cluster = new_cluster(1).start().wait_ready()
+    wait_switched(cluster)
+    return cluster
+
+
+def is_paused(replica, name):
+    listed = replica.ask("GET", "/api/singletons?paused=true").json()["singletons"]
+    return name in [item["name"] for item in listed]
+
+
+def test_existing_refuses_a_name_that_was_never_used(cluster):
+    Runner(cluster[1], 1, "host-a").run("mailer", SUCCEEDED)
+    done = callsign("pause", "mailr", "--existing", "--json", endpoints=cluster)
+    assert done.returncode == REFUSED
+    assert json.loads(done.stdout)["code"] == "unknown_singleton"
+    assert not is_paused(cluster[1], "mailr")
+
+    # An earlier pause with the same typing error proves nothing.
+    assert callsign("pause", "mailr", endpoints=cluster).returncode == DONE
+    assert callsign("pause", "mailr", "--existing", endpoints=cluster).returncode == REFUSED
+    assert callsign("pause", "mailer", "--existing", endpoints=cluster).returncode == DONE
+
+
+def test_existing_accepts_a_holder_or_a_waiter(cluster):
+    replica = cluster[1]
+    Runner(replica, 1, "host-a").send("acquire", "held")
+    assert replica.ask("PUT", "/api/nodes/2", {"ttl_ms": 600000}).status == 200
+    tickets = [{"name": name, "process_id": 1} for name in ("of-session", "awaited")]
+    assert callsign("pause", "awaited", endpoints=cluster).returncode == DONE
+    assert replica.ask("POST", "/api/locks", {"node_id": 2, "acquire": tickets}).status == 200
+    for name in "held", "of-session", "awaited":
+        done = callsign("pause", name, "--existing", "--wait", 0, endpoints=cluster)
+        assert done.returncode != REFUSED and is_paused(replica, name), done.stderr
+
+
+def test_a_pause_names_the_singleton_of_erlang_or_lunatic(cluster):
+    meant = {"counter": ":counter", "Big": ":'Big'", "App.Cache": ":'Elixir.App.Cache'",
+             "hello": f"{TYPES}/ProcessRef/hello", "a/b": f"@shop/{TYPES}/Process/a/b",
+             "raw": "@shop/raw", "Queue": f"{TYPES}/ProcessRef/app@0.1.0::jobs::Queue"}
+    runner = Runner(cluster[1], 1, "host-a")
+    runner.send("acquire", *meant.values(), "billing/other", *(f"!{i}" for i in range(100)))
+    for written, name in meant.items():
+        for options, status in (["--existing"], REFUSED), ([], DONE):
+            done = callsign("pause", written, *options, endpoints=cluster)
+            assert done.returncode == status and f"did you mean {name}?" in done.stderr
+    assert "did you mean" not in callsign("pause", "other", endpoints=cluster).stderr
+
+
+def test_a_later_pause_is_told_that_exclusive_does_not_protect_it(cluster):
+    assert callsign("pause", "job", "--exclusive", endpoints=cluster).returncode == DONE
+    done = callsign("pause", "job", endpoints=cluster)
+    assert done.returncode == DONE and "even if the first one used --exclusive" in done.stderr
+
+
+def test_a_variable_for_the_environment_warns_only_if_it_misleads(cluster):
+    for value, words, warns in [
+            ("2", "run job -- true", True), ("2", "list", True), ("2", "health --lock job", True),
+            ("1", "move --from a", True), ("2", "list --env 2", False),
+            ("2", "list --env 3", False),
+            ("1", "list", False), ("production", "list", False), ("", "list", False),
+            ("2", "ps", False), ("2", "health", False), ("2", "node list", False)]:
+        endpoints = {"CALLSIGN_ENDPOINTS": url(cluster[1])}
+        done = callsign(*words.split(), env={"CALLSIGN_ENV": value, **endpoints})
+        assert (f"did you mean --env {value}?" in done.stderr) == warns, (value, words)
+
+
+def test_the_refusal_of_a_bound_token_names_its_environments(new_cluster, folder):
+    many = [str(2**64 - 1 - i) for i in range(16)]
+    team = new_token(folder / "tokens", "team", "write", "env=" + ",".join(many))
+    node = new_token(folder / "tokens", "node", "write", "env=7", "node=3")
+    replica = new_cluster(1, ["--tokens", str(folder / "tokens")]).start()[1]
+    replica.wait_ready()
+
+    def refusal(token, method, path, body=None):
+        request = method, path, body, bearer(token)
+        eventually("it is refused", lambda: replica.ask(*request).status == 403)
+        return replica.ask(*request).json()["detail"]
+
+    detail = refusal(team, "GET", "/api/registry/a")
+    assert "--env" in detail and all(env in detail for env in many)
+    assert "(7)" in refusal(node, "PUT", "/api/registry/a", {"node_id": 3, "process_id": 1})
+
+    # Another environment would not help here.
+    foreign = {"node_id": 4, "process_id": 1}
+    assert "--env" not in refusal(node, "PUT", "/api/registry/a?env_id=7", foreign)
+    assert "--env" not in refusal(node, "PUT", "/api/nodes/3", {"ttl_ms": 60000})
