@@ -4,7 +4,7 @@ import {getStale} from "./api.js";
 import {byId, duration, fill, say} from "./dom.js";
 import {isOfGateway} from "./gateway.js";
 import {liveNode, origin, ownerCells} from "./nodes.js";
-import {describeOperation} from "./timeline.js";
+import {colourOfCondition, describeOperation} from "./timeline.js";
 
 const WAITERS_MAX = 20; // rows
 
@@ -31,7 +31,7 @@ async function getList(kind, {env, name}, signal) {
   }
 }
 
-// Returns what was asked for, its pause, the tickets to show with their nodes, how many wait in all, and
+// Returns what was asked for, its pause and condition, the tickets to show with their nodes, how many wait in all, and
 // whether all of them are disconnected waiters.
 export async function getLock(signal) {
   const of = wanted;
@@ -42,7 +42,8 @@ export async function getLock(signal) {
   const waiting = locks.filter(isWaiting);
   const shown = [...locks.filter((t) => !isWaiting(t)), ...waiting.slice(0, WAITERS_MAX)];
   const tickets = await Promise.all(shown.map(async (t) => ({...t, node: await getNode(t.node_id, signal)})));
-  return {of, pause: singleton?.pause, tickets, waiters: waiting.length, isDeserted: locks.every((t) => t.connected === false)};
+  const {pause, condition} = singleton ?? {};
+  return {of, pause, condition, tickets, waiters: waiting.length, isDeserted: locks.every((t) => t.connected === false)};
 }
 
 // undefined: it cannot be read. The ticket is shown without its host then.
@@ -70,9 +71,13 @@ function explain({state, node_id, node, ttl_ms}) {
   }
 }
 
-function describe(ticket, place) {
+// A lock that is no singleton has no condition.
+function describe(ticket, place, condition = "running") {
+  if (ticket.state === "held") {
+    return [condition === "running" ? "held" : `held, ${condition}`, colourOfCondition(condition)];
+  }
   if (!isWaiting(ticket)) {
-    return [ticket.state, ticket.state === "held" ? "good" : "warn"];
+    return [ticket.state, "warn"];
   }
   return ticket.connected === false ? [`waiter ${place}, not connected`, "quiet"] : [`waiter ${place}`];
 }
@@ -81,7 +86,7 @@ function describe(ticket, place) {
 const originOf = ({state, node}) => state === "expiring" && node?.state === "up" ? "" : origin(node);
 
 // Returns what to say about the table.
-export function showLock({of, pause, tickets, waiters, isDeserted}) {
+export function showLock({of, pause, condition, tickets, waiters, isDeserted}) {
   if (of !== wanted) {
     return ""; // the page shows another name by now
   }
@@ -95,6 +100,6 @@ export function showLock({of, pause, tickets, waiters, isDeserted}) {
   byId("lock").hidden = tickets.length === 0 && pause === undefined;
   say("lock-why", reasons.length === 0 ? "" : `The lock is not granted yet. ${reasons.join(" ")}`);
   fill("tickets", tickets.map((t, i) => [
-    describe(t, i - first + 1), [originOf(t), "pairs"], ...ownerCells(t, t.node)]));
+    describe(t, i - first + 1, condition), [originOf(t), "pairs"], ...ownerCells(t, t.node)]));
   return waiters > WAITERS_MAX ? `${waiters - WAITERS_MAX} more wait.` : "";
 }

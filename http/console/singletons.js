@@ -4,7 +4,7 @@
 import {getStale} from "./api.js";
 import {cluster, showAttention} from "./cluster.js";
 import {byId, fill, say, span} from "./dom.js";
-import {describeOperation, hostOf, showTimeline} from "./timeline.js";
+import {colourOfCondition, describeOperation, hostOf, showTimeline} from "./timeline.js";
 import {address, chooseStartPage, currentView} from "./views.js";
 
 const LEVEL = 16; // the feature level with records of singletons
@@ -50,23 +50,23 @@ function isOutdated({holder, heard, ttl_ms = UNKNOWN_TTL_MS}) {
 }
 
 // In a crash loop, the lock may have a holder nearly all the time.
-function isUnstable({kind, phase, last_end, now}) {
+function isUnstable({kind, condition, last_end, now}) {
   if (kind === "job" || (last_end?.count ?? 1) < FOLDED_MIN) {
     return false;
   }
-  return phase === "starting" || now - Date.parse(last_end.end) < SHORT_MS;
+  return condition === "starting" || now - Date.parse(last_end.end) < SHORT_MS;
 }
 
 // Returns a key of ALARMS, or undefined. Only a service is known to need a holder.
 function alarmOf(singleton) {
-  const {kind, state, phase, holder, pause} = singleton;
+  const {kind, condition, pause} = singleton;
   if (pause !== undefined) {
     return undefined;
   }
-  if (kind === "service" && holder === undefined) {
+  if (condition === "down" || (condition === "registered" && kind === "service")) {
     return "runs nowhere";
   }
-  if (state === "free" || phase === "holding") {
+  if (condition === "free" || condition === "holding") {
     return resultOf(singleton)?.bad ? "failed" : undefined;
   }
   return isUnstable(singleton) ? "unstable" : undefined;
@@ -164,15 +164,14 @@ function matches({env_id, name, holder, last_end, standbys = []}) {
 
 function stateCell(singleton) {
   const alarm = alarmOf(singleton);
-  const state = singleton.phase ?? singleton.state;
+  const {condition} = singleton;
   if (alarm !== undefined) {
-    return [state === "registered" ? state : alarm, "bad state"];
+    return [condition === "registered" ? condition : alarm, "bad state"];
   }
   if (isOutdated(singleton)) {
-    return [`was ${state}`, "warn state"];
+    return [`was ${condition}`, "warn state"];
   }
-  const colour = {running: "good", free: "quiet", holding: "quiet"}[state] ?? "warn";
-  return [state, `${colour} state`];
+  return [condition, `${colourOfCondition(condition)} state`];
 }
 
 function describeStandbys({standbys = [], standby_count}) {

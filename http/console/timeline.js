@@ -13,18 +13,20 @@ export function describeOperation({operation = "pause", time, to, by, reason}) {
 }
 
 // Such a row ends no gap: its time is a part of the next one.
-function lacksWork({count, checked, awaited, working_since}) {
-  return count !== undefined || ((checked || awaited) && working_since === undefined);
-}
+const lacksWork = ({work}) => work === "pending" || work === "none";
 
-function colourOf(holder) {
+// For the `condition` of a singleton.
+export const colourOfCondition = (condition) => ({running: "good", free: "quiet", holding: "quiet"})[condition] ?? "warn";
+
+function colourOf(holder, singleton) {
   if (holder.bad) {
     return "bad";
   }
-  if (holder.end !== undefined || holder.finished !== undefined) {
+  if (holder.end !== undefined) {
     return "quiet";
   }
-  return holder.cause !== undefined || lacksWork(holder) ? "warn" : "good";
+  // The list is read first, so its verdict may be on another holder.
+  return singleton.holder?.token === holder.token ? colourOfCondition(singleton.condition) : "warn";
 }
 
 function describeHolder({summary, start, end, finished, checked, working_since, last_alive, bad}) {
@@ -42,7 +44,7 @@ function describeHolder({summary, start, end, finished, checked, working_since, 
 }
 
 // A folded row lasts from the start of its first holder to the end of its last one.
-function holderPeriod(holder, number, now) {
+function holderPeriod(holder, number, now, singleton) {
   const {held_before, end, count, pid, token} = holder;
   const start = holder.first_start ?? holder.start;
   const duration_ms = count === undefined ? holder.duration_ms : undefined;
@@ -52,7 +54,7 @@ function holderPeriod(holder, number, now) {
     ms, pid, token,
     host: holder.several_hosts ? "several hosts" : hostOf(holder),
     number: count === undefined ? number : `${number}–${number + count - 1}`,
-    colour: colourOf(holder),
+    colour: colourOf(holder, singleton),
     from: start === undefined ? `before ${clock(held_before)}` : clock(start),
     to: end && clock(end),
     length: isExact ? span(ms) : `over ${span(ms)}`,
@@ -91,15 +93,14 @@ function periodsOf({holders, holders_omitted = 0, now}, singleton) {
     if (i > 0 && holder.gap_ms !== 0 && !lacksWork(holder)) {
       periods.push(gapPeriod(holders[i - 1], holder));
     }
-    periods.push(holderPeriod(holder, number, now));
+    periods.push(holderPeriod(holder, number, now, singleton));
     number += holder.count ?? 1;
   });
   const last = holders.at(-1);
   const newest = periods.at(-1);
-  if (last.end !== undefined && singleton.state !== "registered") {
+  if (last.end !== undefined && singleton.condition !== "registered") {
     periods.push(freePeriod(last, now, singleton));
-  } else if (newest.colour === "good" && (singleton.isOutdated || singleton.holder === undefined)) {
-    // The list is read first, so it may lack this holder and its ttl.
+  } else if (newest.colour === "good" && singleton.isOutdated) {
     newest.colour = "warn";
     newest.reason += "; it may have stopped since";
   }

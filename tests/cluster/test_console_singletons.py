@@ -136,6 +136,40 @@ def test_a_service_needs_a_holder(page, replica):
     eventually("the header is green", lambda: is_green(page))
 
 
+def test_a_holder_that_starts_or_stops_is_green_nowhere(page, replica):
+    def check_views(condition, ticket, colour):
+        look_at(page, replica, "#view=singletons&name=mailer")
+        await_state(page, condition, colour)
+        eventually("the bar has that colour",
+                   lambda: page.find_elements("css selector", f"#lanes .{colour}"))
+        assert bool(page.find_elements("css selector", "#timeline .good")) == (colour == "good")
+        screenshot(page, f"{condition}-timeline.png")
+        page.find_element("id", "to-lock").click()
+        eventually(f"the ticket is {ticket}", lambda: page.execute_script("""
+            const cell = document.querySelector("#tickets td");
+            return [cell?.textContent, cell?.className]""") == [ticket, colour])
+        screenshot(page, f"{condition}-lock.png")
+
+    a, b = (Runner(replica, i, f"host-{i}", role="service", start="checked") for i in (1, 2))
+    for runner in a, b:
+        runner.send("acquire", "mailer")
+    check_views("starting", "held, starting", "warn")
+    a.report("mailer")
+    check_views("running", "held", "good")
+    assert replica.ask("POST", "/api/singletons/pause", {"name": "mailer"}).status == 200
+    check_views("stopping", "lost", "warn")
+
+
+def test_a_holder_that_never_began_ends_no_gap(page, replica):
+    a, b, c = (Runner(replica, i, f"host-{i}") for i in (1, 2, 3))
+    a.run("mailer", FAILED)
+    b.run("mailer", {"Callsign-Outcome": "stopped", "Callsign-Duration-Ms": "0"})
+    c.send("acquire", "mailer")
+    look_at(page, replica, "#view=singletons&name=mailer")
+    await_text(page, "holders", "with the failed starts")
+    assert [row[1] for row in rows(page, "holders")] == ["host-3", "no work", "host-2", "host-1"]
+
+
 def test_a_hold_has_the_result_of_its_job(page, replica):
     runner = Runner(replica, 1, "host-a", role="job")
     runner.send("acquire", "report")
