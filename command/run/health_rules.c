@@ -7,6 +7,8 @@
 
 enum {
     PAUSE_MIN_MS = 5 * HEALTH_RULES_STEP_MS,
+    /* A command that fails in its first second must not pass by a check that is always true. */
+    EARLY_PAUSE_MIN_MS = 1000,
     STABLE_MS = 60000,
     REST_MIN_MS = 1000,
     REST_MAX_MS = 30000, /* the service may be down for this long after its database has returned */
@@ -24,9 +26,14 @@ void health_rules_advance(struct health_rules *r, uint64_t now_ms, bool was_paus
     }
 }
 
+bool health_rules_is_check_due(const struct health_rules *r)
+{
+    return r->age_ms >= r->checked_ms + r->o->interval_ms;
+}
+
 bool health_rules_begin_check(struct health_rules *r)
 {
-    if (r->age_ms < r->checked_ms + r->o->interval_ms) {
+    if (!health_rules_is_check_due(r)) {
         return false;
     }
     r->is_excused = !r->has_passed && r->age_ms < r->o->start_period_ms;
@@ -40,6 +47,7 @@ enum health_rules_verdict health_rules_end_check(struct health_rules *r, bool ha
     r->checked_ms = r->age_ms;
     if (has_passed) {
         r->has_passed = true;
+        r->has_started = true;
         r->passed_ms = r->age_ms;
         r->failures = 0;
         return was_failing ? HEALTH_RULES_RECOVERED : HEALTH_RULES_UNCHANGED;
@@ -49,6 +57,29 @@ enum health_rules_verdict health_rules_end_check(struct health_rules *r, bool ha
     }
     r->failures++;
     return r->failures < r->o->retries ? HEALTH_RULES_FAILING : HEALTH_RULES_UNHEALTHY;
+}
+
+bool health_rules_is_early_check_due(const struct health_rules *r)
+{
+    /* The pauses grow with the age, so even a very slow start gets few additional checks. */
+    const uint64_t last_ms = MAX(r->checked_ms, r->early_ms);
+    const uint64_t pause_ms = MAX(last_ms / 2, (uint64_t)EARLY_PAUSE_MIN_MS);
+    /* A check may have side effects, so it begins only if it is unlikely to be cancelled. */
+    const uint64_t needed_ms = MIN(r->o->timeout_ms, r->o->interval_ms / 2);
+    const uint64_t regular_ms = r->checked_ms + r->o->interval_ms;
+
+    if (r->has_started || r->age_ms < last_ms + pause_ms) {
+        return false;
+    }
+    return r->age_ms + needed_ms <= regular_ms;
+}
+
+void health_rules_end_early_check(struct health_rules *r, bool has_passed)
+{
+    r->early_ms = r->age_ms;
+    if (has_passed) {
+        r->has_started = true;
+    }
 }
 
 bool health_rules_take_pings(struct health_rules *r, const struct job_watchdog_news *news)

@@ -6,6 +6,8 @@
  *   1. All times are ages of the job. The age stands still while `callsign run` is paused.
  *   2. A check that overlaps a pause cannot fail, because the command may have been paused too.
  *   3. The check and the watchdog each have a start period, which ends with their first success.
+ *   4. Early checks only find the start of the work. They affect no verdict, no start period, and
+ *      not the times of the regular checks.
  *
  * Threads: one. Memory: that of the caller.
  */
@@ -32,6 +34,9 @@ struct health_rules {
     uint64_t checked_ms; /* when the last check ended */
     uint64_t passed_ms;
 
+    bool has_started;  /* an early or a regular check has passed */
+    uint64_t early_ms; /* when the last early check ended */
+
     bool is_watched;
     bool has_pinged;
     uint64_t pinged_ms;
@@ -48,9 +53,15 @@ enum health_rules_verdict {
 /* Updates the age. A long gap since the last call is a pause, even without `was_paused`. */
 void health_rules_advance(struct health_rules *r, uint64_t now_ms, bool was_paused);
 
-/* Returns whether a check is due. If so, the caller runs it, and reports its end. */
+/* Whether a regular check is due. The caller then cancels an early one that still runs. */
+bool health_rules_is_check_due(const struct health_rules *r);
+/* Returns whether a regular check is due. If so, the caller runs it, and reports its end. */
 bool health_rules_begin_check(struct health_rules *r);
 enum health_rules_verdict health_rules_end_check(struct health_rules *r, bool has_passed);
+
+/* The same for an early check. */
+bool health_rules_is_early_check_due(const struct health_rules *r);
+void health_rules_end_early_check(struct health_rules *r, bool has_passed);
 
 /* Takes the news of the watchdog. Returns false if a ping is overdue. */
 bool health_rules_take_pings(struct health_rules *r, const struct job_watchdog_news *news);

@@ -39,11 +39,26 @@ static const char *advise_on_check(enum health_outcome outcome)
     return SLOW_START_HINT;
 }
 
+static bool is_pass(enum health_outcome outcome)
+{
+    return outcome == HEALTH_PASSED || outcome == HEALTH_REDIRECTED;
+}
+
+static void note_early_check(struct job_health *h, const struct checker_result *result)
+{
+    const bool has_passed = is_pass(result->outcome);
+
+    health_rules_end_early_check(&h->rules, has_passed);
+    if (has_passed) {
+        h->passed_start_ms = h->check_start_ms;
+    }
+}
+
 /* Returns false if the job is unhealthy. */
 static bool judge_check(struct job_health *h, const struct checker_result *result)
 {
     const bool is_redirect = result->outcome == HEALTH_REDIRECTED;
-    const bool has_passed = result->outcome == HEALTH_PASSED || is_redirect;
+    const bool has_passed = is_pass(result->outcome);
     const enum health_rules_verdict verdict = health_rules_end_check(&h->rules, has_passed);
     char why[CLI_NOTIFY_DETAIL_BYTES];
 
@@ -70,7 +85,7 @@ static bool judge_check(struct job_health *h, const struct checker_result *resul
         break;
     case HEALTH_RULES_UNHEALTHY:
         report_unhealthy(h, why);
-        if (!h->rules.has_passed) {
+        if (!h->rules.has_started) {
             cli_warn("no check has passed", advise_on_check(result->outcome));
         }
         return false;
@@ -108,22 +123,22 @@ static bool judge_pings(struct job_health *h)
     return false;
 }
 
-/* Returns false if there is no result, or only that of an earlier job. */
-static bool take_result(struct job_health *h, struct checker_result *ret_result)
+/* Returns the kind of check that has ended, or JOB_HEALTH_IDLE if there is no result. */
+static enum job_health_check take_result(struct job_health *h, struct checker_result *ret_result)
 {
-    const bool is_wanted = h->check == JOB_HEALTH_CHECKING;
+    const enum job_health_check check = h->check;
 
     if (!options_has_check(h->o) || !checker_receive(&h->checker, ret_result)) {
-        return false;
+        return JOB_HEALTH_IDLE;
     }
     h->check = JOB_HEALTH_IDLE;
-    return is_wanted;
+    return check;
 }
 
 static bool judge_job(struct job_health *h, bool was_paused)
 {
     struct checker_result result;
-    const bool has_result = take_result(h, &result);
+    const enum job_health_check ended = take_result(h, &result);
 
     /* Read the clock after the result, so that any pause during that check is noticed. */
     health_rules_advance(&h->rules, clock_now_ms(), was_paused);
@@ -131,10 +146,41 @@ static bool judge_job(struct job_health *h, bool was_paused)
         report_unhealthy(h, "the process " CHECKER_NAME " has exited");
         return false;
     }
-    if (has_result && !judge_check(h, &result)) {
+    if (ended == JOB_HEALTH_CHECKING_EARLY) {
+        note_early_check(h, &result);
+    }
+    if (ended == JOB_HEALTH_CHECKING && !judge_check(h, &result)) {
         return false;
     }
     return judge_pings(h);
+}
+
+static void begin_check(struct job_health *h, enum job_health_check check)
+{
+    h->check = check;
+    h->check_start_ms = h->rules.seen_ms;
+    checker_begin(&h->checker, h->token);
+}
+
+static void schedule_checks(struct job_health *h)
+{
+    switch (h->check) {
+    case JOB_HEALTH_IDLE:
+        if (health_rules_begin_check(&h->rules)) {
+            begin_check(h, JOB_HEALTH_CHECKING);
+        } else if (health_rules_is_early_check_due(&h->rules)) {
+            begin_check(h, JOB_HEALTH_CHECKING_EARLY);
+        }
+        break;
+    case JOB_HEALTH_CHECKING_EARLY:
+        if (health_rules_is_check_due(&h->rules)) {
+            job_health_end(h);
+        }
+        break;
+    case JOB_HEALTH_CHECKING:
+    case JOB_HEALTH_CANCELLED:
+        break;
+    }
 }
 
 void job_health_begin(struct job_health *h, uint64_t token)
@@ -148,8 +194,6 @@ void job_health_begin(struct job_health *h, uint64_t token)
 
 bool job_health_step(struct job_health *h, bool was_paused)
 {
-    bool can_check;
-
     if (!judge_job(h, was_paused)) {
         h->unhealthy_jobs++;
         return false;
@@ -157,11 +201,8 @@ bool job_health_step(struct job_health *h, bool was_paused)
     if (health_rules_was_stable(&h->rules)) {
         h->unhealthy_jobs = 0;
     }
-    can_check = options_has_check(h->o) && h->check == JOB_HEALTH_IDLE;
-    if (can_check && health_rules_begin_check(&h->rules)) {
-        h->check = JOB_HEALTH_CHECKING;
-        h->check_start_ms = h->rules.seen_ms;
-        checker_begin(&h->checker, h->token);
+    if (options_has_check(h->o)) {
+        schedule_checks(h);
     }
     return true;
 }
@@ -171,7 +212,7 @@ bool job_health_find_proof(const struct job_health *h, uint64_t *ret_ms)
     uint64_t proof_ms = h->rules.seen_ms;
 
     if (options_has_check(h->o)) {
-        if (!h->rules.has_passed) {
+        if (!h->rules.has_started) {
             return false;
         }
         proof_ms = h->passed_start_ms;
@@ -188,7 +229,7 @@ bool job_health_find_proof(const struct job_health *h, uint64_t *ret_ms)
 
 void job_health_end(struct job_health *h)
 {
-    if (h->check == JOB_HEALTH_CHECKING) {
+    if (h->check == JOB_HEALTH_CHECKING || h->check == JOB_HEALTH_CHECKING_EARLY) {
         h->check = JOB_HEALTH_CANCELLED;
         checker_cancel(&h->checker);
     }

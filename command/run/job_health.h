@@ -16,7 +16,12 @@
 #include "command/run/cli_notify.h"
 #include "command/run/health_rules.h"
 
-enum job_health_check { JOB_HEALTH_IDLE, JOB_HEALTH_CHECKING, JOB_HEALTH_CANCELLED };
+enum job_health_check {
+    JOB_HEALTH_IDLE,
+    JOB_HEALTH_CHECKING,
+    JOB_HEALTH_CHECKING_EARLY,
+    JOB_HEALTH_CANCELLED,
+};
 
 /* It outlasts the jobs. The caller sets the first three members, and clears the others. */
 struct job_health {

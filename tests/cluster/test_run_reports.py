@@ -2,12 +2,13 @@
 
 import signal
 import time
+from pathlib import Path
 
 import pytest
 
 import cluster as clusters
 from cluster import eventually
-from command import DONE, url
+from command import DONE, UNHEALTHY, url
 from test_run import run, start
 from test_run_endings import holders
 from test_run_leadership import WORK, await_waiters, candidate, proxy
@@ -71,6 +72,32 @@ def test_the_result_shows_during_a_hold_and_outlasts_a_crash(replica, name, stat
         assert item.keys() & {"last_success", "last_failure"} == {result}
         assert holder["summary"].endswith(f": exit status {status}")
         assert holder.get("bad", False) == (status != 0)
+
+
+def test_an_early_check_reports_the_start(replica: clusters.Replica, name: str,
+                                          folder: Path) -> None:
+    """Two early checks fail. No regular one is ever due, and one failure of it would be fatal."""
+    check = f"echo >>'{folder}/n'; [ $(wc -l <'{folder}/n') = 3 ]"
+    options = ("--health-cmd", check, "--health-interval", "1h", "--health-timeout", "1h",
+               "--health-retries", "1")
+    with start(replica, name, "echo; read line; true", *options) as job:
+        job.stdout.readline()
+        await_work(replica, name)
+        assert job.communicate(timeout=clusters.WAIT_S)[1] == ""
+        assert job.returncode == DONE
+    assert (folder / "n").read_text() == "\n" * 3
+
+
+def test_an_early_check_does_not_delay_a_regular_one(replica: clusters.Replica, name: str,
+                                                     folder: Path) -> None:
+    """The first check never ends. The second one finds out whether it still runs."""
+    pid = folder / "pid"
+    check = f"""if [ ! -e '{pid}' ]; then echo $$ >'{pid}'; exec sleep 3600; fi
+                [ -e /proc/$(cat '{pid}') ] || echo alone; false"""
+    done = run(replica, name, "--health-cmd", check, "--health-interval", 6, "--health-timeout",
+               "1h", "--health-retries", 1, "--", "sleep", 3600)
+    assert done.returncode == UNHEALTHY
+    assert "(1 of 1): exit status 1: alone" in done.stderr
 
 
 def test_a_crash_loop_keeps_its_cause(replica, name):
