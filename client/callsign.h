@@ -928,7 +928,10 @@ struct callsign_lead {
     /* Called once, by another thread, if the leadership is lost while `work` runs; NULL: no
      * callback. Gets the `data` of `work`. */
     void (*on_lost)(void *data);
-    uint64_t reserved[4];
+    /* 1: the leader counts as starting until callsign_lead_report_start(), and a move waits for
+     * that. Otherwise 0. */
+    uint64_t reports_start;
+    uint64_t reserved[3];
 };
 
 /* The leader's work. Must return within a tenth of the lease after the leadership is lost. */
@@ -961,6 +964,11 @@ enum callsign_loss callsign_lead_loss(const struct callsign_leadership *l);
 
 /* The fencing token: the revision of the registration. Later leaders have higher ones. */
 uint64_t callsign_lead_token(const struct callsign_leadership *l);
+
+/* Tells the cluster that the work has started. It never waits: a thread sends the report, and
+ * retries it until `work` returns. Any thread may call it until then, also repeatedly. It has no
+ * effect without `reports_start`, in local mode, and with replicas before release 0.10.0. */
+void callsign_lead_report_start(const struct callsign_leadership *l);
 
 /* Makes the history of the name show this work as failed; otherwise it is stopped, unless its lease
  * was not renewed. Call it in `work`, one thread at a time. It sends nothing and does not end the

@@ -25,6 +25,9 @@ type LeadOptions struct {
 	// because no endpoint responds. It is called whenever [Config].Logger gets a warning, on another
 	// goroutine, one call at a time.
 	OnError func(error)
+	// ReportsStart makes the leader count as starting until its work calls [ReportStart]. "callsign
+	// move" waits for that.
+	ReportsStart bool
 }
 
 // Lead waits until this program is the leader for a name, calls work once, and then releases the
@@ -55,10 +58,13 @@ func (c *Client) Lead(ctx context.Context, name string, opts LeadOptions, work f
 		return err
 	}
 	k := &candidate{c: c, name: name, ttl: ttlOrDefault(opts.TTL), address: opts.Address}
+	if opts.ReportsStart {
+		k.started = make(chan struct{}, 1)
+	}
 	k.history = c.t.newHistoryTracker(k.ttl)
 	k.health = c.t.newHealth(fmt.Sprintf("the candidate for %q", name), opts.OnError)
 	defer k.health.close()
-	lead := c.withLeadership(name, work)
+	lead := c.withLeadership(name, k.withStart(work))
 	tryNode := k.tryNode
 	for failures := 0; ; failures++ {
 		worked, err := tryNode(ctx, lead)
@@ -82,12 +88,17 @@ type candidate struct {
 	ttl           time.Duration
 	health        *health
 	history       *historyTracker
+	started       chan struct{} // gets a value from ReportStart; nil without ReportsStart
 }
 
 func (k *candidate) takeLease(ctx context.Context, id uint64) (renewal, error) {
 	var node nodeInfo
 	sent := leaseClock()
-	attributes := withIdentity(map[string]string{leadAttribute: "1"})
+	marks := map[string]string{leadAttribute: "1"}
+	if k.started != nil {
+		marks[startAttribute] = "checked"
+	}
+	attributes := withIdentity(marks)
 	a, err := k.c.t.do(hiddenDeadline{ctx}, newLease(id, k.ttl, k.address, attributes, &node))
 	k.health.note(ctx, dutyLease, err)
 	return newRenewal(sent, k.ttl, node.TTLMillis, a), err
@@ -128,6 +139,10 @@ func (k *candidate) tryNode(ctx context.Context, work leaderWork) (worked bool, 
 		return false, err
 	}
 	limit = k.c.t.timeout
+	if k.started != nil {
+		report := spawn(context.Background(), func(ctx context.Context) { k.reportStart(ctx, id, lock.Token()) })
+		defer report.stop()
+	}
 	began, result := leaseClock(), errPanicked
 	defer func() { locker.setEnding(endingOf(lock.ticket.work, result, began, k.ttl)) }()
 	result = work(lock.ticket.work)

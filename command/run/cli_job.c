@@ -15,6 +15,7 @@
 #include "command/descendants.h"
 #include "command/run/cli_notify.h"
 #include "command/run/helper.h"
+#include "command/run/job_errand.h"
 #include "command/run/job_health.h"
 #include "command/run/remote_work.h"
 #include "command/run/run_signals.h"
@@ -392,7 +393,7 @@ static uint64_t watch_health(struct cli_job *j, const struct callsign_leadership
         begin_stop(j);
     } else if (job_health_find_proof(j->health, &proof_ms)) {
         job_ending_note_work(&j->ending, proof_ms);
-        job_errand_report(&j->report, l, NULL);
+        callsign_lead_report_start(l);
     }
     return HEALTH_RULES_STEP_MS;
 }
@@ -530,7 +531,7 @@ static void hold_name(struct cli_job *j, const struct callsign_leadership *l, ui
             cli_warn("the name was lost before the end of --hold", "");
             return;
         }
-        job_errand_report(&j->report, l, &j->ending.report);
+        errand_report(&j->report, l, &j->ending.report);
         await_events(j, until_ms - now_ms);
     }
 }
@@ -589,8 +590,7 @@ void cli_job_work(void *data, const struct callsign_leadership *l)
         tend_children(j);
         await_events(j, MIN(rest_ms, step_ms));
     }
-    job_errand_fini(&j->removal);
-    job_errand_fini(&j->report);
+    errand_fini(&j->removal);
     if (!wants_restart(j)) {
         finish_reaper(j);
     }
@@ -603,7 +603,7 @@ void cli_job_work(void *data, const struct callsign_leadership *l)
     }
     take_terminal(j);
     hold_name(j, l, hold_end_ms);
-    job_errand_fini(&j->report);
+    errand_fini(&j->report);
 }
 
 bool cli_job_prepare_restart(struct cli_job *j)

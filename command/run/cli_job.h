@@ -31,8 +31,8 @@
 #include <stdint.h>
 #include <sys/types.h>
 
+#include "client/c/lock/errand.h"
 #include "command/run/job_ending.h"
-#include "command/run/job_errand.h"
 #include "command/run/reaper.h"
 
 struct callsign_leadership;
@@ -61,8 +61,8 @@ struct cli_job {
     bool has_terminal;
     bool continues; /* this program was resumed, and has to resume the command */
     struct job_ending ending;
-    struct job_errand removal;
-    struct job_errand report;
+    struct errand removal;
+    struct errand report; /* of the outcome, before the release */
 };
 
 /* The callsign_work_cb for the job in `data`. Returns when no descendant is left and --hold is

@@ -170,7 +170,7 @@ static void describe_job(const struct options *o, const char *ret_marks[MARKS_MA
         ret_marks[count++] = o->restart ? "service" : "job";
     }
     if (health.is_used) {
-        ret_marks[count++] = "callsign.start";
+        ret_marks[count++] = CANDIDATE_START_ATTRIBUTE;
         ret_marks[count++] = "checked";
     }
     ret_marks[count] = NULL;
@@ -185,7 +185,8 @@ enum callsign_result cli_lead(struct cli_state *r)
                                  .ttl_ms = o->ttl_ms,
                                  .wait_ms = o->has_wait && o->wait_ms == 0 ? 1 : o->wait_ms,
                                  .address = o->address,
-                                 .on_lost = on_lost};
+                                 .on_lost = on_lost,
+                                 .reports_start = health.is_used};
     const char *marks[MARKS_MAX];
     struct lead_task task = {
         .work = work_in_cluster, .data = &j, .ending = &j.ending.report, .marks = marks};

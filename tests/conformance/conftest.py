@@ -36,7 +36,9 @@ driver for each, which reads the usual variables and DRIVER_TIMEOUT_MS:
         running until the line release; only Erlang's is killed. NS is CLOCK_MONOTONIC
     lead TTL_MS
         prints ready. For each line lock NAME, it calls lead, and prints held, lost and failed as
-        above. The work ends with the loss, and only then is the next line read
+        above. The work ends with the loss, and only then is the next line read. The line
+        prepare NAME does the same with the option to report the start, and its work starts with
+        the next line. All work says twice that it has started, also without the option
     fail NAME [REASON]
         (only C) leads once, with work that reports a failure
     lookups

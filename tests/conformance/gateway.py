@@ -20,6 +20,7 @@ LOSE_REQUEST = "lose request"  # and close the connection
 LOSE_RESPONSE = "lose response"
 IGNORE = "ignore"  # lose the request, and leave the connection open
 NO_LEADER = "no leader"  # respond with 503, and leave the connection open
+NO_ROUTE = "no route"  # the replica responds as one that is too old for the route
 # These last until Gateway.release():
 DELAY = "delay"  # the first request; its response and the other requests are lost
 DELAY_RESPONSE = "delay response"
@@ -168,6 +169,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if exchange.fault == NO_LEADER:
             self.respond_no_leader(exchange)
             return
+        if exchange.fault == NO_ROUTE:
+            request = (self.command, "/api/no-such-route", body, dict(self.headers))
         if exchange.fault == DELAY:
             gateway.send_late(request)
             return

@@ -10,10 +10,17 @@
 
 #include "base/clock.h"
 #include "client/c/lock/candidate.h"
+#include "client/c/lock/errand.h"
 #include "client/c/lock/locker.h"
 #include "client/c/lock/lockless.h"
 
-enum { RESERVED_N = 4 };
+enum { RESERVED_N = 3 };
+
+/* The report that the work has started. */
+struct lead_start {
+    struct errand errand;
+    atomic_bool is_busy; /* a thread of the work is using `errand` */
+};
 
 uint64_t callsign_lead_left_ms(const struct callsign_leadership *l)
 {
@@ -62,6 +69,20 @@ enum callsign_loss callsign_lead_loss(const struct callsign_leadership *l)
 uint64_t callsign_lead_token(const struct callsign_leadership *l)
 {
     return atomic_load(&l->token);
+}
+
+void callsign_lead_report_start(const struct callsign_leadership *l)
+{
+    struct lead_start *start = l->start;
+
+    if (start == NULL || call_is_inherited(&l->candidate->c)) {
+        return;
+    }
+    if (atomic_exchange(&start->is_busy, true)) {
+        return;
+    }
+    errand_report(&start->errand, l, NULL);
+    atomic_store(&start->is_busy, false);
 }
 
 void callsign_lead_fail(const struct callsign_leadership *l, const char *reason)
@@ -166,11 +187,15 @@ static void find_holder(struct candidate *k, struct callsign_answer *a)
 static bool try_with_lock(struct candidate *k, void *data, struct callsign_answer *a)
 {
     const struct keeper_owner owner = {.on_lock_answer = on_lock_answer};
+    struct lead_start start = {.is_busy = false};
     struct callsign_leadership l;
 
     (void)data;
     if (!candidate_take_node(k, &owner, &l, a)) {
         return false;
+    }
+    if (k->lead.reports_start) {
+        l.start = &start;
     }
     if (take_lock(&l, a)) {
         const uint64_t began_ms = clock_now_ms();
@@ -181,6 +206,7 @@ static bool try_with_lock(struct candidate *k, void *data, struct callsign_answe
         }
     }
     if (!call_is_inherited(&k->c)) { /* `work` may have returned in a child */
+        errand_fini(&start.errand);
         k->past = locker_past(l.keeper->locker);
     }
     candidate_release(&l, a);
@@ -212,6 +238,10 @@ enum callsign_result lead_run(struct callsign *c, const struct callsign_lead *le
         !call_check_name(ret_answer, lead->name) ||
         !call_check_timeout(ret_answer, lead->timeout_ms)) {
         return ret_answer->result;
+    }
+    if (lead->reports_start > 1) {
+        return call_finish(ret_answer, CALLSIGN_INVALID, "bad_request",
+                           "reports_start must be 0 or 1");
     }
     if (lead->timeout_ms != 0) {
         k.c.timeout_ms = lead->timeout_ms;

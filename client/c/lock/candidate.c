@@ -126,10 +126,24 @@ static void on_health(void *data, const struct callsign_answer *failure)
     }
 }
 
+static const char *const *choose_marks(const struct candidate *k)
+{
+    static const char *const plain[] = {CANDIDATE_ATTRIBUTE, "1", NULL};
+    static const char *const checked[] = {CANDIDATE_ATTRIBUTE, "1", CANDIDATE_START_ATTRIBUTE,
+                                          "checked", NULL};
+
+    if (k->marks != NULL) {
+        return k->marks;
+    }
+    if (k->lead.reports_start) {
+        return checked;
+    }
+    return plain;
+}
+
 bool candidate_take_node(struct candidate *k, const struct keeper_owner *owner,
                          struct callsign_leadership *l, struct callsign_answer *a)
 {
-    static const char *const marks[] = {CANDIDATE_ATTRIBUTE, "1", NULL};
     struct callsign_node node = {.node_id = lease_random_id(),
                                  .ttl_ms = k->lead.ttl_ms,
                                  .address = k->lead.address,
@@ -141,7 +155,7 @@ bool candidate_take_node(struct candidate *k, const struct keeper_owner *owner,
     trouble_init(&l->trouble, k->c.troubles, CALLSIGN_TROUBLE_LEAD, "the leader of '%.80s'",
                  k->lead.name);
     cancel_init(&l->ending, NULL);
-    node.attributes = lease_add_origin(&origin, k->marks != NULL ? k->marks : marks);
+    node.attributes = lease_add_origin(&origin, choose_marks(k));
     own.on_health = on_health;
     own.data = l;
     own.heartbeats = LOCKER_HEARTBEATS_N;

@@ -26,6 +26,8 @@
 
 /* The attribute of a node whose lease ends with its leadership. */
 #define CANDIDATE_ATTRIBUTE "callsign.lead"
+/* With the value "checked", it announces a report of the start. */
+#define CANDIDATE_START_ATTRIBUTE "callsign.start"
 
 enum { CANDIDATE_WITHDRAW_MS = 1000 }; /* timeout of requests after the wait has ended */
 
@@ -34,6 +36,8 @@ enum candidate_stage {
     CANDIDATE_WORKS,
     CANDIDATE_LOST, /* final, also if the keeper takes the lease again */
 };
+
+struct lead_start;
 
 struct candidate {
     struct callsign c; /* after the first attempt, its requests end at until_ms */
@@ -59,6 +63,7 @@ struct callsign_leadership {
     uint64_t process_id;
     struct callsign_keeper *keeper;
     struct callsign_lock *lock; /* NULL without a lock; the keeper then has the deadline */
+    struct lead_start *start;   /* borrowed; NULL unless the start is to be reported */
     struct cancel ending;       /* cancels the keeper's requests */
     _Atomic(uint64_t) token;    /* the fencing token, or 0 until the name is won */
     _Atomic(enum candidate_stage) stage;

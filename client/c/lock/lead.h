@@ -17,7 +17,8 @@ struct lead_task {
     /* Sent with the release. It is zero before each call, and `work` fills it in. NULL: the ending
      * is that of callsign_lead(). */
     const struct channel_ending *ending;
-    /* The attributes of its nodes, with CANDIDATE_ATTRIBUTE among them; NULL: only that one. */
+    /* The attributes of its nodes. They include CANDIDATE_ATTRIBUTE and, with `reports_start`,
+     * CANDIDATE_START_ATTRIBUTE. NULL: only those. */
     const char *const *marks;
     struct tickets_past past; /* zero before the first call */
     /* After a call: the last node whose creation got no response, or 0. It has no ticket. */

@@ -126,10 +126,15 @@ def run_session(client: callsign.Client, ttl: float, address: str, zone: str) ->
 def run_lead(client: callsign.Client, ttl: float) -> None:
     say("ready")
     for line in sys.stdin:
-        _, name = line.split()
+        verb, name = line.split()
+        reports_start = verb == "prepare"
         try:
-            with client.lead(name, ttl=ttl) as leader:
+            with client.lead(name, ttl=ttl, reports_start=reports_start) as leader:
                 say(f"held {name} {leader.token} {time.monotonic_ns()}")
+                if reports_start:
+                    sys.stdin.readline()
+                leader.report_start()
+                leader.report_start()
                 leader.wait_lost()
                 say(f"lost {name} {time.monotonic_ns()} {leader.cause}")
         except callsign.Error as error:

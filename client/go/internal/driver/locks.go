@@ -56,9 +56,15 @@ func runLead(ctx context.Context, c *callsign.Client, ttlMS string) error {
 	fmt.Println("ready")
 	lines := bufio.NewScanner(os.Stdin)
 	for lines.Scan() {
-		name := strings.TrimPrefix(lines.Text(), "lock ")
+		verb, name, _ := strings.Cut(lines.Text(), " ")
+		opts.ReportsStart = verb == "prepare"
 		err := c.Lead(ctx, name, opts, func(ctx context.Context, token uint64) error {
 			fmt.Println("held", name, token, monotonicNanoseconds())
+			if opts.ReportsStart {
+				lines.Scan()
+			}
+			callsign.ReportStart(ctx)
+			callsign.ReportStart(ctx)
 			<-ctx.Done()
 			printLoss(name, callsign.Cause(ctx))
 			return nil

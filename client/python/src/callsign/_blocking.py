@@ -282,6 +282,13 @@ class Leadership(_Handle[AsyncLeadership]):
         """Why the leadership cannot be renewed at the moment, or None."""
         return self._core.error
 
+    def report_start(self) -> None:
+        """Tells the cluster that the work has started, if `reports_start` was given.
+
+        It never waits. Any thread may call this, also repeatedly.
+        """
+        self._core.report_start()
+
     def wait_lost(self, timeout: float | None = None) -> bool:
         """Waits for the end of the leadership. Returns False if it lasts beyond `timeout`."""
         try:
@@ -420,6 +427,7 @@ class Client(_Facade[AsyncClient]):
     def lead(
         self, name: str, *, ttl: float = 10.0, address: str | None = None,
         wait: float | None = None, margin: float | None = None, on_error: OnError | None = None,
+        reports_start: bool = False,
     ) -> Iterator[Leadership]:
         """Waits until this candidate is elected, and resigns at the end.
 
@@ -427,17 +435,21 @@ class Client(_Facade[AsyncClient]):
         the lease can expire, which is the time that one step of the work may take. After a crash,
         the name has no leader for `ttl`. An outage prolongs the campaign; TimeoutError is raised
         after `wait`, and 0 tries once. `on_error` is as for a session.
+
+        With `reports_start`, the leader counts as starting until it calls `report_start()`, and
+        `callsign move` waits for that.
         """
         [on_error] = _in_background(on_error)
-        with self._leading(
-            lambda scope: AsyncLeadership(scope, name, ttl, address, wait, margin, on_error)
-        ) as leadership:
+        with self._leading(lambda scope: AsyncLeadership(
+            scope, name, ttl, address, wait, margin, on_error, reports_start
+        )) as leadership:
             yield leadership
 
     def elect(
         self, name: str, *, on_elected: Callable[[Leadership], object] | None = None,
         on_ended: Callable[[Leadership], object] | None = None, ttl: float = 10.0,
         address: str | None = None, margin: float | None = None, on_error: OnError | None = None,
+        reports_start: bool = False,
     ) -> Election:
         """Campaigns in the background, also after each loss, until it resigns or the client closes.
 
@@ -453,7 +465,7 @@ class Client(_Facade[AsyncClient]):
 
         def lead(on_candidate: OnCandidate) -> contextlib.AbstractContextManager[Leadership]:
             return self._leading(lambda scope: on_candidate(
-                AsyncLeadership(scope, name, ttl, address, None, margin, on_error)
+                AsyncLeadership(scope, name, ttl, address, None, margin, on_error, reports_start)
             ))
 
         return Election(name, lead, on_elected, on_ended)

@@ -1,6 +1,7 @@
 """A candidate: the state of one call of `lead`, which outlasts the nodes that it tries."""
 
 import asyncio
+import itertools
 from dataclasses import dataclass, field
 from typing import TypeVar
 
@@ -8,14 +9,15 @@ from . import _requests
 from ._activity import Scope
 from ._errors import Error
 from ._health import Health
-from ._lock_requests import Summary
-from ._system import now, random_id
+from ._lock_requests import NO_LOCKS, Summary, report_start
+from ._system import backoff, now, random_id
 from ._tenure import HEARTBEATS, History, Tenure, with_identity
 from ._transport import Request, Urgency
 
 T = TypeVar("T")
 
 ATTRIBUTE = "callsign.lead"  # of a node whose lease ends with its leadership
+_START_ATTRIBUTE = "callsign.start"
 _RETRY = 0.5
 
 
@@ -29,6 +31,7 @@ class Candidate:
     margin: float
     address: str | None
     once: bool  # it does not wait for the name
+    reports_start: bool
     persistent: bool = False  # it keeps trying after a refusal
     node_id: int = 0
     leased: bool = False  # the node has to be removed
@@ -57,8 +60,11 @@ class Candidate:
     async def take_lease(self) -> tuple[float, Request[int]]:
         """Begins a new node. Returns when its request was sent, and that request."""
         self.node_id, sent = random_id(), now()
+        marks = {ATTRIBUTE: "1"}
+        if self.reports_start:
+            marks[_START_ATTRIBUTE] = "checked"
         request = _requests.take_lease(
-            self.node_id, self.ttl, self.address, with_identity({ATTRIBUTE: "1"}), incarnate=False
+            self.node_id, self.ttl, self.address, with_identity(marks), incarnate=False
         )
         await self.send("lease", request)
         self.leased, self.lease_ttl = True, self.ttl
@@ -77,6 +83,18 @@ class Candidate:
     def begin(self) -> None:
         self.health.recover("refusal")
         self.elected.set_result(None)
+
+    async def send_start_report(self) -> None:
+        """Retries until the cluster has the report, or turns out to take none."""
+        for failures in itertools.count(1):
+            request = report_start(self.scope.env_id, self.name, self.node_id, self.term.token)
+            try:
+                await self.scope.send(request)
+                return
+            except Error as error:
+                if error.code in NO_LOCKS:
+                    return
+            await asyncio.sleep(backoff(failures))
 
     async def send(self, part: str, request: Request[T], timeout: float | None = None) -> T:
         """Sends a request, and notes whether a replica has decided it."""

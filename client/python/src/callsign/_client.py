@@ -293,6 +293,7 @@ class AsyncClient:
     async def lead(
         self, name: str, *, ttl: float = 10.0, address: str | None = None,
         wait: float | None = None, margin: float | None = None, on_error: OnError | None = None,
+        reports_start: bool = False,
     ) -> AsyncIterator[AsyncLeadership]:
         """Waits until this candidate is elected, and resigns at the end.
 
@@ -301,8 +302,13 @@ class AsyncClient:
         the body has to stop. After a crash, the name has no leader for `ttl`. An outage prolongs
         the campaign; TimeoutError is raised after `wait`, and 0 tries once. `on_error` is as for a
         session.
+
+        With `reports_start`, the leader counts as starting until it calls `report_start()`, and
+        `callsign move` waits for that.
         """
-        leadership = AsyncLeadership(self._open(), name, ttl, address, wait, margin, on_error)
+        leadership = AsyncLeadership(
+            self._open(), name, ttl, address, wait, margin, on_error, reports_start
+        )
         async with _leading(leadership), leadership._limit():
             yield leadership
 
@@ -310,6 +316,7 @@ class AsyncClient:
         self, name: str, *, on_elected: Callable[[AsyncLeadership], object] | None = None,
         on_ended: Callable[[AsyncLeadership], object] | None = None, ttl: float = 10.0,
         address: str | None = None, margin: float | None = None, on_error: OnError | None = None,
+        reports_start: bool = False,
     ) -> AsyncElection:
         """Campaigns in the background, also after each loss, until it resigns or the client closes.
 
@@ -325,7 +332,9 @@ class AsyncClient:
         def lead(
             on_candidate: OnCandidate,
         ) -> contextlib.AbstractAsyncContextManager[AsyncLeadership]:
-            leadership = AsyncLeadership(self._open(), name, ttl, address, None, margin, on_error)
+            leadership = AsyncLeadership(
+                self._open(), name, ttl, address, None, margin, on_error, reports_start
+            )
             return _leading(on_candidate(leadership))
 
         return AsyncElection(name, lead, on_elected, on_ended)

@@ -8,7 +8,7 @@ ends during the campaign, the candidate begins again with another one.
 import asyncio
 import contextlib
 import itertools
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Any
 
 from . import _requests
@@ -51,16 +51,17 @@ class AsyncLeadership(Activity, GuardedWrites):
 
     def __init__(
         self, scope: Scope, name: str, ttl: float, address: str | None, wait: float | None,
-        margin: float | None, on_error: OnError | None,
+        margin: float | None, on_error: OnError | None, reports_start: bool,
     ) -> None:
         super().__init__(scope)
         margin = check_options(name, ttl, margin)
         self.name, self._wait = name, wait
         self._candidate = Candidate(
             scope, Health(scope, str(self), on_error), self._started, name, ttl, margin, address,
-            once=wait == 0,
+            once=wait == 0, reports_start=reports_start,
         )
         self._heartbeat_due = asyncio.Event()
+        self._work_started = asyncio.Event()
         self._tickets: Tickets | None = None  # of the present node
         self._ending = Ending()
         self._abandoned = False
@@ -116,6 +117,20 @@ class AsyncLeadership(Activity, GuardedWrites):
             await asyncio.wait([self._candidate.term.ended], timeout=timeout)
         return not self.leading
 
+    def report_start(self) -> None:
+        """Tells the cluster that the work has started, if `reports_start` was given.
+
+        It never waits: the report is sent in the background, and retried until the work ends. Any
+        thread may call this, also repeatedly.
+        """
+        if self._candidate.reports_start:
+            self._call_in_loop(self._work_started.set)
+
+    def _call_in_loop(self, function: Callable[[], None]) -> None:
+        if not self._scope.transport.inherited:
+            with contextlib.suppress(RuntimeError):  # the loop has ended
+                self._scope.transport.loop.call_soon_threadsafe(function)
+
     def _limit(self) -> contextlib.AbstractAsyncContextManager[None]:
         """Cancels its body when the leadership ends."""
         return during([self._candidate.term], self._loss)
@@ -156,9 +171,7 @@ class AsyncLeadership(Activity, GuardedWrites):
                 self._request_stop()
 
         self._interrupted = True
-        if not self._scope.transport.inherited:
-            with contextlib.suppress(RuntimeError):  # the loop has ended
-                self._scope.transport.loop.call_soon_threadsafe(end)
+        self._call_in_loop(end)
 
     def _abandon(self) -> None:
         self._abandoned = self._started.done()
@@ -233,6 +246,8 @@ class AsyncLeadership(Activity, GuardedWrites):
                 return
             await asyncio.sleep(backoff(failures))
         candidate.begin()
+        await self._work_started.wait()
+        await candidate.send_start_report()
         await asyncio.Event().wait()
 
     async def _keep_lease(self, tickets: Tickets) -> None:

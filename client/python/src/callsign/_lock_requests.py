@@ -121,3 +121,10 @@ def _parse_outcome(name: str, result: Any) -> State | Error:
     with contextlib.suppress(ValueError):
         error.current = parse_entry(result.get("current"))
     return error
+
+
+def report_start(env_id: int, name: str, node_id: int, token: int) -> Request[bool]:
+    """The result is whether the report was new."""
+    body = {"env_id": env_id, "name": name, "node_id": node_id, "token": token}
+    return Request("POST", "/api/singletons/report", lambda r: member(r.body, "changed", bool),
+                   body=body, refusals=NO_LOCKS)
