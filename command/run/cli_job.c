@@ -32,6 +32,8 @@ enum {
     /* With --kill-mode mixed, the time for processes that exit because the command has, such as the
      * log collector of PostgreSQL. */
     MIXED_REST_MS = 1000,
+    /* After a cleanup that is shorter than this, the release reports a failure soon enough. */
+    QUICK_CLEANUP_MS = 100,
 };
 
 /* --- Signals --------------------------------------------------------------------------------- */
@@ -398,6 +400,20 @@ static uint64_t watch_health(struct cli_job *j, const struct callsign_leadership
     return HEALTH_RULES_STEP_MS;
 }
 
+/* Descendants may delay the release of a failed command for the whole grace period, and a move must
+ * not take that time for work. Other outcomes can still change, and a loss is known already. */
+static void report_failure(struct cli_job *j, const struct callsign_leadership *l)
+{
+    uint64_t exit_ms;
+
+    if (j->is_lost || !job_ending_find_failed_exit(&j->ending, &exit_ms)) {
+        return;
+    }
+    if (clock_now_ms() >= exit_ms + QUICK_CLEANUP_MS) {
+        errand_report(&j->report, l, &j->ending.report);
+    }
+}
+
 /* Two requests to stop show only in the status: Ctrl-C goes directly to a command that has the
  * terminal, and SIGHUP may also mean a reload. */
 static void record_exit(struct cli_job *j)
@@ -584,6 +600,7 @@ void cli_job_work(void *data, const struct callsign_leadership *l)
         const uint64_t step_ms = watch_health(j, l);
 
         presume_work(j);
+        report_failure(j, l);
         if (j->continues) {
             resume(j);
         }
@@ -597,6 +614,7 @@ void cli_job_work(void *data, const struct callsign_leadership *l)
     log_kill(j);
     job_ending_finish(&j->ending);
     if (wants_restart(j)) {
+        errand_fini(&j->report);
         /* Show the next phase now, because the release is slow during an outage. */
         cli_notify_set(j->is_unhealthy ? CLI_NOTIFY_RESTS : CLI_NOTIFY_WAITS);
         return;

@@ -146,6 +146,15 @@ void job_ending_note_crash(struct job_ending *e, int number)
     }
 }
 
+bool job_ending_find_failed_exit(const struct job_ending *e, uint64_t *ret_ms)
+{
+    if (!e->report.has_duration || e->report.outcome != FAILED) {
+        return false;
+    }
+    *ret_ms = e->start_ms + e->report.duration_ms;
+    return true;
+}
+
 static void judge_kill(struct job_ending *e)
 {
     switch (e->kill) {

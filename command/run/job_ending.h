@@ -7,6 +7,7 @@
  *   3. A stop or a success becomes a failure if a process has to be killed or crashes afterwards.
  *      So the outcome is known only when the last descendant has gone.
  *   4. The duration ends with the command, because what it leaves behind may do no work.
+ *   5. Once the command has exited and the outcome is a failure, `report` no longer changes.
  *
  * Threads: the main thread. Memory: that of the caller.
  */
@@ -51,6 +52,8 @@ void job_ending_note_work(struct job_ending *e, uint64_t when_ms);
 void job_ending_note_exit(struct job_ending *e, int status, int stop_signal);
 /* Records that another process of the job has crashed with this signal. */
 void job_ending_note_crash(struct job_ending *e, int number);
+/* Finds when the command has exited. Returns false if it runs, or the job has not failed yet. */
+bool job_ending_find_failed_exit(const struct job_ending *e, uint64_t *ret_ms);
 /* Decides and logs the outcome. Call it after job_ending_note_exit(), when no process is left. */
 void job_ending_finish(struct job_ending *e);
 

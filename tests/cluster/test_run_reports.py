@@ -8,10 +8,10 @@ import pytest
 
 import cluster as clusters
 from cluster import eventually
-from command import DONE, UNHEALTHY, url
+from command import DONE, UNHEALTHY, url, wait_renewed
 from test_run import run, start
 from test_run_endings import holders
-from test_run_leadership import WORK, await_waiters, candidate, proxy
+from test_run_leadership import WORK, await_waiters, candidate, proxy, tickets
 from test_singletons import keys, singleton
 from test_upgrade import wait_switched
 
@@ -98,6 +98,24 @@ def test_an_early_check_does_not_delay_a_regular_one(replica: clusters.Replica, 
                "1h", "--health-retries", 1, "--", "sleep", 3600)
     assert done.returncode == UNHEALTHY
     assert "(1 of 1): exit status 1: alone" in done.stderr
+
+
+@pytest.mark.parametrize("status", [0, 9])
+def test_only_a_failure_is_reported_during_the_cleanup(replica: clusters.Replica, name: str,
+                                                       status: int) -> None:
+    """A descendant ignores SIGTERM, and exits at the end of the input."""
+    script = f"trap '' TERM; exec 3<&0; cat <&3 & exit {status}"
+    with start(replica, name, script, "--stop-timeout", "10m", "--ttl", "6") as job:
+        eventually("the grant", lambda: tickets(replica, name))
+        if status == 0:
+            wait_renewed(replica, tickets(replica, name)[0]["node_id"], times=2)
+            assert "outcome" not in singleton(replica, name)["holder"]
+        else:
+            eventually("the failure", lambda: singleton(replica, name)["holder"].get("bad"))
+        assert [ticket["state"] for ticket in tickets(replica, name)] == ["held"]
+        job.stdin.close()
+        assert job.wait(clusters.WAIT_S) == status
+    assert [row["reason"] for row in holders(replica, name)] == [f"exit status {status}"]
 
 
 def test_a_crash_loop_keeps_its_cause(replica, name):
