@@ -439,6 +439,7 @@ static void run_locks(struct callsign *c, char **words)
 
 struct lead_job {
     const char *name;
+    bool reports_start;
     sem_t lost;
 };
 
@@ -452,9 +453,15 @@ static void on_leadership_lost(void *data)
 static void hold_leadership(void *data, const struct callsign_leadership *l)
 {
     struct lead_job *job = data;
+    char line[LINE_BYTES_MAX];
 
     (void)printf("held %s %" PRIu64 " %" PRIu64 "\n", job->name, callsign_lead_token(l),
                  monotonic_ns());
+    if (job->reports_start && fgets(line, sizeof(line), stdin) == NULL) {
+        return;
+    }
+    callsign_lead_report_start(l);
+    callsign_lead_report_start(l);
     (void)sem_wait(&job->lost);
     print_loss(job->name, callsign_lead_loss(l));
 }
@@ -465,12 +472,14 @@ static void run_lead(struct callsign *c, const char *ttl_ms)
 
     (void)puts("ready");
     while (fgets(line, sizeof(line), stdin) != NULL) {
-        char *rest = line + strlen("lock ");
-        struct lead_job job = {.name = strsep(&rest, "\n")};
+        char *rest = line;
+        const bool reports_start = strcmp(strsep(&rest, " "), "prepare") == 0;
+        struct lead_job job = {.name = strsep(&rest, "\n"), .reports_start = reports_start};
         const struct callsign_lead lead = {.env_id = CALLSIGN_ENV_DEFAULT,
                                            .name = job.name,
                                            .ttl_ms = (uint32_t)strtoul(ttl_ms, NULL, 10),
-                                           .on_lost = on_leadership_lost};
+                                           .on_lost = on_leadership_lost,
+                                           .reports_start = reports_start};
         struct callsign_answer a;
 
         (void)sem_init(&job.lost, 0, 0);

@@ -15,7 +15,7 @@ import cluster as clusters
 REPORT = "^POST /api/singletons/report"
 SHORT_TTL_S = 8  # for tests that count heartbeats
 
-pytestmark = pytest.mark.parametrize("client", ["go-lead", "python-lead"])
+pytestmark = pytest.mark.parametrize("client", drivers.LEADERS)
 
 
 @pytest.fixture

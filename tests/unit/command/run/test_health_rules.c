@@ -97,6 +97,41 @@ static void a_pause_excuses_only_its_own_check(void **state)
     assert_int_equal(next_check(false), HEALTH_RULES_UNHEALTHY);
 }
 
+static void early_checks_become_rare_and_end(void **state)
+{
+    static const uint64_t ages_ms[] = {1000, 2000, 3000, 4500, 6800, 10200, 15300, 23000, 45000};
+    size_t count = 0;
+
+    (void)state;
+    o.interval_ms = 30000;
+    o.timeout_ms = 3000;
+    o.start_period_ms = 3600000;
+    while (r.age_ms < o.start_period_ms / 2) {
+        run_for(HEALTH_RULES_STEP_MS);
+        if (health_rules_begin_check(&r)) {
+            assert_int_equal(r.age_ms % o.interval_ms, 0);
+            assert_int_equal(health_rules_end_check(&r, false), HEALTH_RULES_UNCHANGED);
+        } else if (health_rules_is_early_check_due(&r)) {
+            assert_in_range(count, 0, sizeof(ages_ms) / sizeof(ages_ms[0]) - 1);
+            assert_int_equal(r.age_ms, ages_ms[count++]);
+            health_rules_end_early_check(&r, false);
+        }
+    }
+    assert_int_equal(count, sizeof(ages_ms) / sizeof(ages_ms[0]));
+}
+
+static void an_early_pass_does_not_end_the_start_period(void **state)
+{
+    (void)state;
+    o.start_period_ms = 600000;
+    health_rules_end_early_check(&r, true);
+    run_for(1000);
+    assert_false(health_rules_is_early_check_due(&r));
+    run_for(o.interval_ms - 1000);
+    assert_true(health_rules_begin_check(&r));
+    assert_int_equal(health_rules_end_check(&r, false), HEALTH_RULES_UNCHANGED);
+}
+
 static void the_first_ping_may_come_after_the_start_period(void **state)
 {
     (void)state;
@@ -159,6 +194,8 @@ int main(void)
         cmocka_unit_test_setup(failures_count_in_a_row, set_up),
         cmocka_unit_test_setup(a_check_that_begins_in_the_start_period_cannot_fail, set_up),
         cmocka_unit_test_setup(a_success_ends_the_start_period, set_up),
+        cmocka_unit_test_setup(early_checks_become_rare_and_end, set_up),
+        cmocka_unit_test_setup(an_early_pass_does_not_end_the_start_period, set_up),
         cmocka_unit_test_setup(a_pause_excuses_only_its_own_check, set_up),
         cmocka_unit_test_setup(the_first_ping_may_come_after_the_start_period, set_up),
         cmocka_unit_test_setup(a_ping_lasts_for_one_period_without_pauses, set_up),
