@@ -91,8 +91,8 @@ struct singleton_loss {
 struct singleton_work {
     enum singleton_kind kind; /* that of its lease, or else of its predecessor */
     bool is_checked;          /* it does not count as working before it reports that */
-    bool is_awaited; /* it follows a move without checks, so a sign of life stands for its report */
-    bool has_several_hosts; /* among the folded holders */
+    bool is_awaited;          /* a sign of life stands for its report: see await_successor() */
+    bool has_several_hosts;   /* among the folded holders */
     bool has_several_reasons;
     uint32_t passes;         /* how often its node has passed the lock to another process */
     uint32_t folded;         /* the earlier holders that this one also stands for */

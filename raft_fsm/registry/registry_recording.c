@@ -17,6 +17,7 @@
 #include "raft_fsm/commands/command.h"
 #include "raft_fsm/locks/folding.h"
 #include "raft_fsm/locks/ticket_key.h"
+#include "raft_fsm/locks/turns.h"
 #include "raft_fsm/registry/registry_internal.h"
 #include "raft_fsm/registry/registry_singletons.h"
 
@@ -165,6 +166,12 @@ static void count_result(struct singleton_head *head, const struct singleton_hol
     }
 }
 
+static bool has_missed_turn(const struct registry *r, const struct singleton *s, unsigned index,
+                            const struct singleton_holder *h)
+{
+    return registry_has(r, FEATURE_MISSED_TURNS) && turns_is_missed(s, index, h);
+}
+
 static struct singleton *store_holder(struct registry *r, struct singleton *s, unsigned index,
                                       const struct singleton_holder *h)
 {
@@ -173,7 +180,9 @@ static struct singleton *store_holder(struct registry *r, struct singleton *s, u
         s->head.is_declared = true;
     }
     if (registry_has(r, FEATURE_REPORTS)) {
-        count_result(&s->head, h, !has_result_after(s, index));
+        if (!has_missed_turn(r, s, index, h)) {
+            count_result(&s->head, h, !has_result_after(s, index));
+        }
     } else if (h->end_ms != 0) {
         count_unordered_result(&s->head, h, index + 1 == s->head.count);
     }
@@ -184,10 +193,13 @@ static struct singleton *store_holder(struct registry *r, struct singleton *s, u
 
 static void end_holder(struct registry *r, struct singleton *s, struct singleton_holder *h)
 {
+    const bool is_failure =
+        singleton_ended_badly(h) && !has_missed_turn(r, s, s->head.count - 1, h);
+
     h->end_ms = r->recording.time_ms;
     s = store_holder(r, s, s->head.count - 1, h);
     s->head.used_ms = r->log_time_ms;
-    if (registry_has(r, FEATURE_REPORTS) && singleton_ended_badly(h)) {
+    if (is_failure && registry_has(r, FEATURE_REPORTS)) {
         folding_apply(&r->singletons, s);
     }
 }
@@ -374,17 +386,20 @@ static void end_unswept(struct registry *r, struct singleton *s, const struct lo
 }
 
 /* The last holder of `s` has waited for its grant, and may be dead or frozen. If it follows a move,
- * the operator needs to know that. Other grants are too frequent for a further command. */
+ * the operator needs to know that. If it follows the success of a job, that decides whether its
+ * expiry is a failure. Other grants are too frequent for a further command. */
 static void await_successor(struct registry *r, struct singleton *s, bool was_chosen)
 {
     const unsigned last = s->head.count - 1;
-    struct singleton_holder h;
+    struct singleton_holder h = last_holder(s);
+    const bool follows_move = last > 0 && singletons_cause(s, last - 1) == SINGLETON_MOVED;
+    const bool follows_success =
+        registry_has(r, FEATURE_MISSED_TURNS) && turns_follows_success(s, last, &h);
 
-    if (!was_chosen && (last == 0 || singletons_cause(s, last - 1) != SINGLETON_MOVED)) {
+    if (h.work.is_checked) {
         return;
     }
-    h = last_holder(s);
-    if (!h.work.is_checked) {
+    if (was_chosen || follows_move || follows_success) {
         h.work.is_awaited = true;
         singletons_set(&r->singletons, s, last, &h);
     }

@@ -636,6 +636,8 @@ void model_originate(struct history *h, const struct command *c)
     h->vault.enabled |= c->op == COMMAND_LEVEL && c->origin.level >= feature_level(FEATURE_VAULT);
     h->singletons.has_reports |=
         c->op == COMMAND_LEVEL && c->origin.level >= feature_level(FEATURE_REPORTS);
+    h->singletons.has_missed_turns |=
+        c->op == COMMAND_LEVEL && c->origin.level >= feature_level(FEATURE_MISSED_TURNS);
     h->claims.offers |=
         c->op == COMMAND_LEVEL && c->origin.level >= feature_level(FEATURE_CLAIM_OFFERS);
     if (c->op == COMMAND_LEVEL && c->origin.level >= feature_level(FEATURE_LOCKS) &&

@@ -30,6 +30,36 @@ static uint64_t time_of_result(const struct model_holder *m)
     return m->finished_ms != 0 ? m->finished_ms : m->end_ms;
 }
 
+/* `m` must not be the first holder of its record. */
+static bool is_unheard(const struct model_holder *m)
+{
+    const bool has_waited = m->is_awaited || (m->is_checked && m->start_ms == m[-1].end_ms);
+    const bool has_acted =
+        m->begun_ms != 0 || m->passes > 0 || model_singletons_is_given(&m->report);
+    const bool was_silent =
+        m->loss.cause == SINGLETON_LEASE_EXPIRED && m->loss.last_alive_ms < m->start_ms;
+
+    return has_waited && was_silent && !has_acted;
+}
+
+bool model_reports_follows_success(const struct history *h, const struct model_singleton *s,
+                                   const struct model_holder *m)
+{
+    bool follows = false;
+
+    for (const struct model_holder *earlier = s->holders; earlier < m; earlier++) {
+        follows =
+            earlier->report.outcome == SINGLETON_SUCCEEDED || (follows && is_unheard(earlier));
+    }
+    return follows && m->kind == SINGLETON_JOB && h->singletons.has_missed_turns;
+}
+
+static bool has_missed_turn(const struct history *h, const struct model_singleton *s,
+                            const struct model_holder *m)
+{
+    return model_reports_follows_success(h, s, m) && is_unheard(m);
+}
+
 void model_reports_note_result(struct history *h, struct model_singleton *s,
                                const struct model_holder *m)
 {
@@ -39,7 +69,7 @@ void model_reports_note_result(struct history *h, struct model_singleton *s,
     uint64_t *same_ms = is_success ? &s->last_success_ms : &s->last_failure_ms;
     uint64_t *opposite_ms = is_success ? &s->last_failure_ms : &s->last_success_ms;
 
-    if (time_ms == 0) {
+    if (time_ms == 0 || has_missed_turn(h, s, m)) {
         return;
     }
     while (time_of_result(newest) == 0) {
@@ -124,6 +154,9 @@ void model_reports_fold(struct history *h, struct model_singleton *s)
     unsigned series = 0, equal = 0;
     struct model_holder *row;
 
+    if (has_missed_turn(h, s, &s->holders[s->count - 1])) {
+        return;
+    }
     for (unsigned i = 0; i < s->count; i++) {
         const struct model_holder *m = &s->holders[i];
 

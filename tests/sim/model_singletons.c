@@ -179,7 +179,7 @@ static void await_after_move(struct history *h, const struct model_lock *t, bool
         s->count > 1 && s->holders[s->count - 2].loss.cause == SINGLETON_MOVED;
 
     if (h->singletons.has_reports && t->has_waited && !m->is_checked) {
-        m->is_awaited = was_chosen || follows_move;
+        m->is_awaited = was_chosen || follows_move || model_reports_follows_success(h, s, m);
         h->world->seen[SEEN_SUCCESSOR_AWAITED] += m->is_awaited;
     }
 }

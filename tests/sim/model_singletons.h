@@ -73,6 +73,7 @@ struct model_singleton {
 struct model_singletons {
     bool enabled;                  /* the cluster has FEATURE_SINGLETONS */
     bool has_reports;              /* and FEATURE_REPORTS, with FEATURE_HANDOVERS */
+    bool has_missed_turns;         /* and FEATURE_MISSED_TURNS */
     uint64_t time_ms;              /* the leader's wall clock */
     const struct command *command; /* borrowed while it is applied */
     uint64_t revision;             /* before that command */

@@ -97,6 +97,12 @@ static int before_reports(void **state)
     return 0;
 }
 
+static int before_missed_turns(void **state)
+{
+    *state = begin_scene(feature_level(FEATURE_MISSED_TURNS) - 1);
+    return 0;
+}
+
 static int end_scene(void **state)
 {
     struct scene *s = *state;
@@ -475,6 +481,64 @@ static void a_checked_or_removed_successor_is_not_awaited(void **state)
     assert_false(registry_singletons_await(s->registry, PLAIN));
 }
 
+/* The job ends with this report, and PLAIN has waited for it. */
+static void hand_job_over(struct scene *s, struct singleton_report report)
+{
+    acquire(s, JOB);
+    acquire(s, PLAIN);
+    release(s, JOB, report);
+    s->context.time_ms++;
+}
+
+static void missed_turns_leave_a_success(void **state)
+{
+    struct scene *s = *state;
+
+    hand_job_over(s, success);
+    for (unsigned turn = 0; turn < 2; turn++) {
+        take_lease(s, JOB);
+        acquire(s, JOB);
+        expire(s, PLAIN);
+        take_lease(s, PLAIN);
+        acquire(s, PLAIN);
+        expire(s, JOB);
+    }
+    assert_int_equal(head(s)->count, 6);
+    assert_int_equal(head(s)->last_success_ms, START_MS);
+    assert_int_equal(head(s)->last_failure_ms, 0);
+}
+
+static void a_waiter_that_was_heard_fails_by_its_expiry(void **state)
+{
+    struct scene *s = *state;
+
+    hand_job_over(s, success);
+    hear(s, PLAIN, newest(s).token);
+    expire(s, PLAIN);
+    assert_true(head(s)->last_failure_ms > head(s)->last_success_ms);
+}
+
+static void a_job_that_was_moved_to_a_dead_waiter_fails(void **state)
+{
+    struct scene *s = *state;
+
+    run_for(s, JOB, 1, success);
+    acquire(s, JOB);
+    move_to(s, PLAIN);
+    expire(s, PLAIN);
+    assert_true(head(s)->last_failure_ms > head(s)->last_success_ms);
+}
+
+static void the_lower_level_takes_a_missed_turn_for_a_failure(void **state)
+{
+    struct scene *s = *state;
+
+    hand_job_over(s, success);
+    assert_false(newest(s).work.is_awaited);
+    expire(s, PLAIN);
+    assert_true(head(s)->last_failure_ms > head(s)->last_success_ms);
+}
+
 static const struct singleton_pause *pause_of(const struct scene *s)
 {
     return registry_steering_find_pause(s->registry, &(struct entry){1, "a", 1, {0}});
@@ -670,6 +734,10 @@ int main(void)
         TEST(restarts_by_a_supervisor_fold, with_reports),
         TEST(a_successor_works_from_a_sign_of_life_after_its_grant, with_reports),
         TEST(a_checked_or_removed_successor_is_not_awaited, with_reports),
+        TEST(missed_turns_leave_a_success, with_reports),
+        TEST(a_waiter_that_was_heard_fails_by_its_expiry, with_reports),
+        TEST(a_job_that_was_moved_to_a_dead_waiter_fails, with_reports),
+        TEST(the_lower_level_takes_a_missed_turn_for_a_failure, before_missed_turns),
         TEST(a_pause_lasts_and_names_the_author_of_its_reason, with_reports),
         TEST(the_lower_level_moves_and_pauses_as_before, before_reports),
         TEST(a_flood_of_held_locks_is_listed_and_spares_a_service, with_reports),
