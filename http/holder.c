@@ -252,7 +252,8 @@ static void put_summary(struct buf *out, const struct service_singleton *s, unsi
     }
     if (h->loss.cause == SINGLETON_RELEASED || h->work.finished_ms != 0) {
         say_result(&words, h);
-    } else if (h->loss.cause == SINGLETON_NO_CAUSE && s->works[index] == SERVICE_WORK_PENDING) {
+    } else if (h->loss.cause == SINGLETON_NO_CAUSE &&
+               s->appraisals[index].work == SERVICE_WORK_PENDING) {
         buf_put_string(&words, "starting on ");
         say_host(&words, h);
     } else if (h->loss.cause == SINGLETON_REPLACED && h->report.outcome == SINGLETON_FAILED) {
@@ -362,10 +363,10 @@ void holder_put(struct buf *out, const struct service_singleton *s, unsigned ind
     put_known_text(out, ",\"by\":", h->by);
     holder_put_report(out, &h->report);
     buf_put_string(out, ",\"work\":");
-    json_put_string(out, holder_work_name(s->works[index]));
+    json_put_string(out, holder_work_name(s->appraisals[index].work));
     put_work(out, h);
     json_put_known_time(out, ",\"last_alive\":", h->loss.last_alive_ms);
-    if (singleton_ended_badly(h)) {
+    if (s->appraisals[index].is_bad) {
         buf_put_string(out, ",\"bad\":true");
     }
     put_summary(out, s, index);

@@ -353,7 +353,7 @@ struct service_locks {
     struct lock_info at[];
 };
 
-/* The results of core/judge.h. docs/api/singletons.md explains them. */
+/* The results of core/appraisal.h. docs/api/singletons.md explains them. */
 enum service_work {
     SERVICE_WORK_UNKNOWN,
     SERVICE_WORK_PENDING,
@@ -376,7 +376,8 @@ enum service_condition {
 struct service_lock_count {
     struct entry name;
     bool is_held;
-    bool is_paused;
+    bool has_record;
+    enum service_condition condition;
     bool is_plain;     /* the holder has registered the name without a lock */
     uint64_t holder;   /* changes with the holder; below 2^53 */
     unsigned standbys; /* waiters that are connected */
@@ -410,11 +411,16 @@ struct service_gap {
     uint64_t ms;
 };
 
+struct service_appraisal {
+    enum service_work work;
+    bool is_bad;
+};
+
 struct service_singleton {
     struct singleton_head head;
     const struct singleton_holder *holders;        /* the last holders_count, the oldest first */
     const struct service_gap *gaps;                /* one for each of them */
-    const enum service_work *works;                /* likewise */
+    const struct service_appraisal *appraisals;    /* likewise */
     const struct service_standby *standbys;        /* only the first SERVICE_STANDBYS_MAX */
     const struct service_standby *chosen;          /* the waiter that a move has chosen, or NULL */
     const struct singleton_operation *pause;       /* NULL if the name is not paused */

@@ -16,6 +16,30 @@ tests:
     promql_expr_test:
       - {eval_time: 12m, expr: 'count_over_time(ALERTS{alertstate="firing"}[12m])', exp_samples: []}
 
+  # A move hangs in the stop, and then in the start. Another service starts within 14 minutes.
+  - interval: 1m
+    input_series:
+      - series: 'callsign_lock_condition{job="callsign-locks", env_id="1", lock="mailer", condition="stopping"}'
+        values: '1+0x9 stale'
+      - series: 'callsign_lock_condition{job="callsign-locks", env_id="1", lock="mailer", condition="starting"}'
+        values: '_x10 1+0x9 stale'
+      - series: 'callsign_lock_condition{job="callsign-locks", env_id="1", lock="search", condition="starting"}'
+        values: '1+0x13 stale'
+      - series: 'callsign_lock_condition{job="callsign-locks", env_id="1", lock="search", condition="running"}'
+        values: '_x14 1+0x9'
+    alert_rule_test:
+      - {eval_time: 14m, alertname: CallsignLockStuck, exp_alerts: []}
+      - eval_time: 15m
+        alertname: CallsignLockStuck
+        exp_alerts:
+          - exp_labels: {severity: ticket, job: callsign-locks, env_id: '1', lock: mailer}
+            exp_annotations:
+              summary: The holder of the lock mailer has been starting or stopping for 15 minutes.
+              action: >-
+                Run "callsign ps" with its name, and read the log of the host that it shows.
+                See docs/operations/alerts.md#callsignlockstuck
+      - {eval_time: 20m, alertname: CallsignLockStuck, exp_alerts: []}
+
   # All candidates are gone, and return after ten minutes.
   - interval: 1m
     input_series:

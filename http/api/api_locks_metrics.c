@@ -9,6 +9,7 @@
 #include "base/buf.h"
 #include "base/mem.h"
 #include "http/api/api.h"
+#include "http/holder.h"
 #include "http/server/exchange.h"
 
 /* Prometheus refuses a series that appears twice. */
@@ -66,6 +67,17 @@ static void put_label_value(struct buf *out, const char *text, size_t len)
     }
 }
 
+/* Leaves the list of labels open. */
+static void begin_lock_sample(struct buf *out, const char *gauge, const struct entry *name)
+{
+    buf_put_string(out, gauge);
+    buf_put_string(out, "{env_id=\"");
+    buf_put_decimal(out, name->env_id);
+    buf_put_string(out, "\",lock=\"");
+    put_label_value(out, name->name, name->name_len);
+    buf_put_char(out, '"');
+}
+
 /* Returns false if the lock has no sample. */
 typedef bool (*lock_sample_cb)(const struct service_lock_count *count, uint64_t *ret_value);
 
@@ -114,7 +126,7 @@ static bool sample_failure(const struct service_lock_count *count, uint64_t *ret
 
 static bool sample_paused(const struct service_lock_count *count, uint64_t *ret_value)
 {
-    *ret_value = count->is_paused;
+    *ret_value = count->condition == SERVICE_CONDITION_PAUSED;
     return true;
 }
 
@@ -126,20 +138,30 @@ static void put_lock_gauge(struct exchange *x, const char *gauge, const char *he
 
     metrics_put_head(out, gauge, "gauge", help);
     for (unsigned i = 0; i < lock_metrics->count; i++) {
-        const struct entry *name = &lock_metrics->at[i].name;
         uint64_t value;
 
         if (!sample(&lock_metrics->at[i], &value)) {
             continue;
         }
-        buf_put_string(out, gauge);
-        buf_put_string(out, "{env_id=\"");
-        buf_put_decimal(out, name->env_id);
-        buf_put_string(out, "\",lock=\"");
-        put_label_value(out, name->name, name->name_len);
-        buf_put_string(out, "\"} ");
+        begin_lock_sample(out, gauge, &lock_metrics->at[i].name);
+        buf_put_string(out, "} ");
         buf_put_decimal(out, value);
         buf_put_char(out, '\n');
+    }
+}
+
+static void put_conditions(struct buf *out, const struct service_lock_metrics *lock_metrics)
+{
+    static const char gauge[] = "callsign_lock_condition";
+
+    metrics_put_head(out, gauge, "gauge", "1 for the present condition of a singleton.");
+    for (unsigned i = 0; i < lock_metrics->count; i++) {
+        const struct service_lock_count *count = &lock_metrics->at[i];
+
+        if (count->has_record) {
+            begin_lock_sample(out, gauge, &count->name);
+            buf_printf(out, ",condition=\"%s\"} 1\n", holder_condition_name(count->condition));
+        }
     }
 }
 
@@ -162,6 +184,7 @@ void api_locks_metrics_answer(struct exchange *x)
                        "When a holder last failed or went silent, or 0.", sample_failure);
         put_lock_gauge(x, "callsign_lock_paused",
                        "1 if the name is paused, and its holder has stopped.", sample_paused);
+        put_conditions(&x->out, x->request.lock_metrics);
     }
     if (x->request.lock_metrics->is_frozen) {
         metrics_put_head(&x->out, "callsign_locks_frozen", "gauge",

@@ -4,6 +4,7 @@
  * Sessions of gateways, and clients before release 0.4.0, hold a name as a plain entry. Such an
  * entry counts only under a lease, because nothing else shows that its process still lives.
  */
+#include "core/appraisal.h"
 #include "core/core_locks.h"
 #include "raft_fsm/registry/registry_locks.h"
 #include "raft_fsm/registry/registry_singletons.h"
@@ -13,18 +14,21 @@
 #define EXACT_IN_DOUBLE ((UINT64_C(1) << 53) - 1) /* Prometheus has no integers */
 #define ODD_MULTIPLIER  UINT64_C(0x9e3779b97f4a7c15)
 
+struct ticket_tally {
+    struct appraisal_facts facts;
+    uint64_t token; /* of the ticket that holds the lock or must stop, or 0 */
+    unsigned standbys;
+};
+
 static bool count_ticket(void *data, const struct lock_info *i)
 {
-    struct service_lock_count *count = data;
+    struct ticket_tally *tally = data;
 
-    if (i->state != LOCK_STATE_WAITING) {
-        count->is_paused = false; /* not before the holder has stopped */
-    }
-    if (i->state == LOCK_STATE_HELD) {
-        count->is_held = true;
-        count->holder = i->entry.owner.revision;
+    appraisal_note_ticket(&tally->facts, i);
+    if (i->state == LOCK_STATE_HELD || i->state == LOCK_STATE_LOST) {
+        tally->token = i->entry.owner.revision;
     } else if (i->state == LOCK_STATE_WAITING && !i->is_away) {
-        count->standbys++;
+        tally->standbys++;
     }
     return true;
 }
@@ -39,33 +43,49 @@ static uint64_t identify_owner(const struct owner *owner, const struct node_info
     return hash & EXACT_IN_DOUBLE;
 }
 
-static void count_lock(const struct registry *registry, struct service_lock_count *count)
+static void find_holder(const struct registry *registry, const struct ticket_tally *tally,
+                        const struct owner *owner, struct service_lock_count *count)
 {
-    const struct entry *name = &count->name;
     struct node_info node;
-    struct owner owner;
 
-    count->is_paused = registry_steering_find_pause(registry, name) != NULL;
-    registry_locks_walk_name(registry, name, count_ticket, count);
-    if (count->is_held) {
+    if (tally->facts.is_held) {
+        count->is_held = true;
+        count->holder = tally->token;
         return;
     }
-    if (!registry_find(registry, name->env_id, name->name, name->name_len, &owner)) {
+    if (!tally->facts.has_entry || !registry_nodes_find(registry, owner->node_id, &node)) {
         return;
     }
-    if (!registry_nodes_find(registry, owner.node_id, &node) || node.state != REGISTRY_NODE_UP) {
+    if (node.state != REGISTRY_NODE_UP) {
         return;
     }
     count->is_held = true;
+    /* A holder that stops for a move or a pause still has the entry of its grant. */
+    if (owner->revision == tally->token) {
+        count->holder = tally->token;
+        return;
+    }
     count->is_plain = true;
-    count->holder = identify_owner(&owner, &node);
+    count->holder = identify_owner(owner, &node);
 }
 
-static void find_last_ends(const struct registry *registry, struct service_lock_count *count)
+static void count_lock(const struct registry *registry, struct service_lock_count *count)
 {
-    const struct singleton *s = registry_singletons_find(registry, &count->name);
+    const struct entry *name = &count->name;
+    const struct singleton *s = registry_singletons_find(registry, name);
+    struct ticket_tally tally = {.facts.record = s};
+    struct owner owner = {.node_id = 0};
 
+    tally.facts.is_paused = registry_steering_find_pause(registry, name) != NULL;
+    tally.facts.has_entry =
+        registry_find(registry, name->env_id, name->name, name->name_len, &owner);
+    registry_locks_walk_name(registry, name, count_ticket, &tally);
+
+    count->condition = appraisal_condition(&tally.facts);
+    count->standbys = tally.standbys;
+    find_holder(registry, &tally, &owner, count);
     if (s != NULL) {
+        count->has_record = true;
         count->last_success_ms = registry_singletons_head(s)->last_success_ms;
         count->last_failure_ms = registry_singletons_head(s)->last_failure_ms;
     }
@@ -76,6 +96,5 @@ void core_lock_metrics(const struct registry *registry, struct service_lock_metr
     lock_metrics->is_recorded = registry_has(registry, FEATURE_SINGLETONS);
     for (unsigned i = 0; i < lock_metrics->count; i++) {
         count_lock(registry, &lock_metrics->at[i]);
-        find_last_ends(registry, &lock_metrics->at[i]);
     }
 }

@@ -5,8 +5,8 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "core/appraisal.h"
 #include "core/gap.h"
-#include "core/judge.h"
 #include "raft_fsm/registry/registry_singletons.h"
 #include "raft_fsm/registry/registry_steering.h"
 #include "service.h"
@@ -51,7 +51,7 @@ struct standby_search {
     unsigned count;
     bool has_host; /* one of them is on the host that the list selects */
     struct service_standby first[SERVICE_STANDBYS_MAX];
-    struct judge_facts facts;
+    struct appraisal_facts facts;
     struct singleton_holder holder; /* as far as its ticket shows; the token is 0 without one */
     bool has_chosen;
     struct service_standby chosen;
@@ -95,12 +95,15 @@ static struct service_singleton *copy_record(struct singleton_copy *c,
     struct service_singleton *to = &c->page->at[c->page->count++];
     struct singleton_holder holders[SINGLETON_HOLDERS_MAX];
     struct service_gap gaps[SINGLETON_HOLDERS_MAX];
-    enum service_work works[SINGLETON_HOLDERS_MAX];
+    struct service_appraisal appraisals[SINGLETON_HOLDERS_MAX];
 
     for (unsigned i = 0; i < count; i++) {
-        holders[i] = registry_singletons_holder(s, head->count - count + i);
-        gaps[i] = gap_before(s, head->count - count + i);
-        works[i] = judge_work(s, head->count - count + i);
+        const unsigned index = head->count - count + i;
+
+        holders[i] = registry_singletons_holder(s, index);
+        gaps[i] = gap_before(s, index);
+        appraisals[i].work = appraisal_work(s, index);
+        appraisals[i].is_bad = appraisal_is_bad(s, index);
         move_text(c, &holders[i].host);
         move_text(c, &holders[i].pid);
         move_text(c, &holders[i].by);
@@ -111,7 +114,7 @@ static struct service_singleton *copy_record(struct singleton_copy *c,
     to->head.name = copy_bytes(c, head->name, head->name_len);
     to->holders = copy_bytes(c, holders, count * sizeof holders[0]);
     to->gaps = copy_bytes(c, gaps, count * sizeof gaps[0]);
-    to->works = copy_bytes(c, works, count * sizeof works[0]);
+    to->appraisals = copy_bytes(c, appraisals, count * sizeof appraisals[0]);
     return to;
 }
 
@@ -119,13 +122,13 @@ static void copy_unrecorded(struct singleton_copy *c, struct singleton_holder ho
                             struct service_singleton *to)
 {
     const struct service_gap gap = {.is_known = false};
-    const enum service_work work = SERVICE_WORK_UNKNOWN;
+    const struct service_appraisal appraisal = {.work = SERVICE_WORK_UNKNOWN};
 
     move_text(c, &holder.host);
     move_text(c, &holder.pid);
     to->holders = copy_bytes(c, &holder, sizeof holder);
     to->gaps = copy_bytes(c, &gap, sizeof gap);
-    to->works = copy_bytes(c, &work, sizeof work);
+    to->appraisals = copy_bytes(c, &appraisal, sizeof appraisal);
     to->holders_count = 1;
     to->is_unrecorded = true;
 }
@@ -209,7 +212,7 @@ static struct singleton_place find_place(const struct registry *registry, uint64
 
 static void note_blocker(struct standby_search *found, const struct lock_info *i)
 {
-    judge_note_ticket(&found->facts, i);
+    appraisal_note_ticket(&found->facts, i);
     if (i->state != LOCK_STATE_REGISTERED) {
         found->holder = (struct singleton_holder){.node_id = i->entry.owner.node_id,
                                                   .process_id = i->entry.owner.process_id,
@@ -260,7 +263,7 @@ static bool needs_attention(const struct singleton_source *s)
             return true;
         }
         if (holder.end_ms != 0 || holder.work.finished_ms != 0) {
-            return singleton_ended_badly(&holder);
+            return appraisal_is_bad(s->record, i - 1);
         }
     }
     return false;
@@ -324,7 +327,7 @@ static bool offer_record(struct singleton_paging *g, const struct singleton_sour
     to->ttl_ms = find_holder_ttl(g->registry, to);
     found.facts.has_entry =
         registry_find(g->registry, name.env_id, name.name, name.name_len, &owner);
-    to->condition = judge_condition(&found.facts);
+    to->condition = appraisal_condition(&found.facts);
     if (s->pause != NULL) {
         copy_pause(c, s->pause, to);
     }

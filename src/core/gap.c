@@ -2,7 +2,8 @@
 
 #include <sys/param.h>
 
-#include "core/judge.h"
+#include "core/appraisal.h"
+#include "raft_fsm/commands/command_restore.h"
 #include "raft_fsm/registry/registry_singletons.h"
 
 /* The clocks of a holder and the leader may differ by this much, plus this part of the time. */
@@ -33,7 +34,7 @@ static bool has_untimed_hang(const struct singleton_report *report)
 /* Whether the time of the holder at `index` is a part of the next gap. */
 static bool may_be_idle(const struct singleton *s, unsigned index)
 {
-    const enum service_work work = judge_work(s, index);
+    const enum service_work work = appraisal_work(s, index);
 
     return work == SERVICE_WORK_PENDING || work == SERVICE_WORK_NONE;
 }
@@ -86,14 +87,27 @@ static bool has_clock_stepped(const struct singleton_holder *h)
     return h->report.has_worked && h->report.duration_ms > held_ms + drift_ms;
 }
 
+/* Whether a restore has ended `h`, or has come before the next grant, which has `next_token`. Only
+ * the jump of the revision shows the second case. */
+static bool precedes_restore(const struct singleton_holder *h, uint64_t next_token)
+{
+    const uint64_t last_revision = MAX(h->token, h->loss.revision);
+
+    if (h->loss.cause == SINGLETON_RESTORE) {
+        return true;
+    }
+    return next_token > last_revision + RESTORE_REVISIONS / 2;
+}
+
 /* Finds the last known work before the holder at `index`. False if there is none. */
 static bool find_last_work(const struct singleton *s, unsigned index, uint64_t *ret_ms)
 {
     for (unsigned i = index; i > 0; i--) {
         const struct singleton_holder h = registry_singletons_holder(s, i - 1);
+        const uint64_t next_token = registry_singletons_holder(s, i).token;
 
         /* After a restore, the successor waits for its ttl before it works. */
-        if (h.loss.cause == SINGLETON_RESTORE || has_clock_stepped(&h)) {
+        if (precedes_restore(&h, next_token) || has_clock_stepped(&h)) {
             return false;
         }
         if (!may_be_idle(s, i - 1)) {

@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include "core/gap.h"
+#include "raft_fsm/commands/command_restore.h"
 #include "raft_fsm/registry/registry_internal.h"
 
 /* Each test begins with three holders in a row. These are the times of their grants. */
@@ -38,7 +39,7 @@ static int64_t gap_of(const struct singleton_holder *holders, unsigned index)
     struct service_gap gap;
 
     memcpy(item.holders, holders, HOLDERS * sizeof *holders);
-    assert_int_equal(singletons_load(&r->singletons, &item, HOLDERS), ERR_OK);
+    assert_int_equal(singletons_load(&r->singletons, &item, holders[HOLDERS - 1].token), ERR_OK);
     gap = gap_before(singletons_find(&r->singletons, &(struct record_key){0, "a", 1}), index);
     registry_free(r);
     return gap.is_known ? (int64_t)gap.ms : UNKNOWN;
@@ -134,6 +135,31 @@ static void a_gap_without_evidence_is_unknown(void **state)
     assert_int_equal(gap_of(h, 2), UNKNOWN);
 }
 
+static void the_first_gap_after_a_restore_is_unknown(void **state)
+{
+    struct singleton_holder *h = *state;
+
+    h[0].loss.cause = SINGLETON_PAUSED;
+    h[1].token += RESTORE_REVISIONS;
+    h[2].token += RESTORE_REVISIONS;
+    assert_int_equal(gap_of(h, 1), UNKNOWN);
+    assert_int_equal(gap_of(h, 2), HANDOVER_MS);
+    h[1].work.is_checked = true;
+    assert_int_equal(gap_of(h, 2), UNKNOWN);
+    h[0].loss.revision = h[1].token - 1; /* the cluster was merely busy */
+    assert_int_equal(gap_of(h, 2), THIRD_MS - h[0].end_ms);
+}
+
+static void a_failure_without_a_sign_of_life_counts_into_the_next_gap(void **state)
+{
+    struct singleton_holder *h = *state;
+
+    h[1].work.is_awaited = true;
+    h[1].report = (struct singleton_report){
+        .outcome = SINGLETON_FAILED, .has_duration = true, .duration_ms = HELD_MS};
+    assert_int_equal(gap_of(h, 2), THIRD_MS - h[0].end_ms);
+}
+
 static void a_release_without_a_report_is_no_evidence(void **state)
 {
     struct singleton_holder *h = *state;
@@ -178,6 +204,8 @@ int main(void)
         cmocka_unit_test_setup(a_dead_standby_counts_into_the_next_gap, set_up),
         cmocka_unit_test_setup(a_grant_whose_work_never_began_ends_no_gap, set_up),
         cmocka_unit_test_setup(a_gap_without_evidence_is_unknown, set_up),
+        cmocka_unit_test_setup(the_first_gap_after_a_restore_is_unknown, set_up),
+        cmocka_unit_test_setup(a_failure_without_a_sign_of_life_counts_into_the_next_gap, set_up),
         cmocka_unit_test_setup(a_release_without_a_report_is_no_evidence, set_up),
         cmocka_unit_test_setup(a_duration_beyond_the_expiry_is_no_evidence, set_up),
         cmocka_unit_test_setup(a_gap_across_a_step_back_of_the_clock_is_unknown, set_up),

@@ -364,6 +364,17 @@ groups:
           action: >-
             Start the service on another host, or repair that host's connection to the cluster.
             See docs/operations/alerts.md#callsignlocknostandby
+      - alert: CallsignLockStuck
+        # The time adds up over holders, as long as none of them works.
+        expr: >-
+          max by (job, env_id, lock) (callsign_lock_condition{condition=~"starting|stopping"}) == 1
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: The holder of the lock {{ $labels.lock }} has been starting or stopping for 15 minutes.
+          action: >-
+            Run "callsign ps" with its name, and read the log of the host that it shows.
+            See docs/operations/alerts.md#callsignlockstuck
       - alert: CallsignJobFailed
         # The replicas keep the two times in the order of the results, whatever their clocks did.
         expr: >-

@@ -1,5 +1,6 @@
-#include "core/judge.h"
+#include "core/appraisal.h"
 
+#include "raft_fsm/locks/turns.h"
 #include "raft_fsm/registry/registry_locks.h"
 #include "raft_fsm/registry/registry_singletons.h"
 
@@ -14,10 +15,7 @@ static bool has_declined(const struct singleton_report *report)
 /* A short job can end in this way before its first poll. */
 static bool has_ended_orderly(const struct singleton_holder *h)
 {
-    if (h->report.outcome == SINGLETON_NO_OUTCOME) {
-        return h->loss.cause == SINGLETON_RELEASED;
-    }
-    return h->report.outcome == SINGLETON_STOPPED;
+    return h->loss.cause == SINGLETON_RELEASED && h->report.outcome != SINGLETON_FAILED;
 }
 
 /* Such a standby may never have got the grant. */
@@ -32,7 +30,7 @@ static bool was_silent_before_turn(const struct singleton *s, unsigned index,
     return h->loss.last_alive_ms < registry_singletons_holder(s, index - 1).end_ms;
 }
 
-enum service_work judge_work(const struct singleton *s, unsigned index)
+enum service_work appraisal_work(const struct singleton *s, unsigned index)
 {
     const struct singleton_holder h = registry_singletons_holder(s, index);
     const bool is_over = h.end_ms != 0 || h.work.finished_ms != 0;
@@ -64,9 +62,16 @@ enum service_work judge_work(const struct singleton *s, unsigned index)
     return SERVICE_WORK_UNKNOWN;
 }
 
+bool appraisal_is_bad(const struct singleton *s, unsigned index)
+{
+    const struct singleton_holder h = registry_singletons_holder(s, index);
+
+    return singleton_ended_badly(&h) && !turns_is_missed(s, index, &h);
+}
+
 /* --- The condition of a singleton ---------------------------------------------------- */
 
-void judge_note_ticket(struct judge_facts *facts, const struct lock_info *ticket)
+void appraisal_note_ticket(struct appraisal_facts *facts, const struct lock_info *ticket)
 {
     if (ticket->state == LOCK_STATE_HELD) {
         facts->is_held = true;
@@ -85,13 +90,13 @@ static enum service_condition judge_present_holder(const struct singleton *s, un
     if (h.work.finished_ms != 0) {
         return SERVICE_CONDITION_HOLDING;
     }
-    if (judge_work(s, index) == SERVICE_WORK_PENDING) {
+    if (appraisal_work(s, index) == SERVICE_WORK_PENDING) {
         return SERVICE_CONDITION_STARTING;
     }
     return SERVICE_CONDITION_RUNNING;
 }
 
-enum service_condition judge_condition(const struct judge_facts *facts)
+enum service_condition appraisal_condition(const struct appraisal_facts *facts)
 {
     const struct singleton *s = facts->record;
     bool is_service = false;
