@@ -28,9 +28,9 @@ enum {
 
 struct lock_health {
     uint64_t held;
-    uint64_t paused;
     uint64_t frozen;
-    bool is_stopping; /* for a pause */
+    enum cli_condition condition; /* unknown if the name is no singleton */
+    bool has_pause;
     bool knows_standbys;
     uint64_t standbys;
     unsigned changes;
@@ -71,8 +71,6 @@ static bool take_samples(struct call *call, const void *data)
     }
     h->frozen = 0;
     (void)find_sample(page, "\ncallsign_locks_frozen ", &h->frozen);
-    h->paused = 0;
-    (void)find_sample(page, "\ncallsign_lock_paused{", &h->paused);
     h->knows_standbys = find_sample(page, "\ncallsign_lock_standbys{", &h->standbys);
     return find_sample(page, "\ncallsign_lock_held{", &h->held);
 }
@@ -232,19 +230,15 @@ static bool fetch_changes(struct cli_state *r, struct lock_health *h)
     return is_done;
 }
 
-/* The metrics do not show a pause whose holder still works; those of 0.9.0 call it paused. */
-static bool fetch_pause(struct cli_state *r, struct lock_health *h)
+/* The metrics of replicas up to release 0.10.0 lack the condition. */
+static bool fetch_condition(struct cli_state *r, struct lock_health *h)
 {
     struct cli_state aside = {.c = r->c, .o = r->o, .needs_upgrade = handover_needs_upgrade};
     struct cli_body body;
     const unsigned item = cli_fetch_singleton(&aside, r->o->env_id, r->o->lock, &body);
 
-    h->is_stopping = false;
-    if (handover_in_state(&body.doc, item, "paused")) {
-        h->paused = 1;
-    } else {
-        h->is_stopping = json_doc_has(&body.doc, item, "pause");
-    }
+    h->condition = cli_read_condition(&body.doc, item);
+    h->has_pause = json_doc_has(&body.doc, item, "pause");
     cli_free_body(&body);
     /* Replicas before 0.9.0 have neither the route nor pauses. */
     if (aside.answer.result != CALLSIGN_DONE &&
@@ -258,7 +252,7 @@ static bool fetch_pause(struct cli_state *r, struct lock_health *h)
 /* The most urgent problem comes first. If the state is not known, the verdict has no word. */
 static struct lock_verdict judge_lock(struct cli_state *r, struct lock_health *h)
 {
-    if (!fetch_samples(r, h) || !fetch_changes(r, h) || !fetch_pause(r, h)) {
+    if (!fetch_samples(r, h) || !fetch_changes(r, h) || !fetch_condition(r, h)) {
         return (struct lock_verdict){.result = r->answer.result};
     }
     if (h->frozen != 0) {
@@ -266,19 +260,28 @@ static struct lock_verdict judge_lock(struct cli_state *r, struct lock_health *h
             "no_quorum", "the cluster cannot commit, so it is unknown whether a holder lives",
             CALLSIGN_UNAVAILABLE};
     }
-    if (h->is_stopping) {
+    if (h->condition == CLI_CONDITION_STOPPING && h->has_pause) {
         return (struct lock_verdict){"stopping", "a pause waits for the holder to stop",
                                      CALLSIGN_REFUSED};
     }
-    if (h->paused != 0) {
+    if (h->condition == CLI_CONDITION_PAUSED) {
         return (struct lock_verdict){"paused", "'callsign ps' shows by whom, and why",
                                      CALLSIGN_DONE};
     }
-    if (h->held == 0) {
+    /* The condition is newer than the samples. */
+    if (h->held == 0 || h->condition == CLI_CONDITION_DOWN || h->condition == CLI_CONDITION_FREE) {
         return (struct lock_verdict){"no_holder", "no process holds the lock", CALLSIGN_NOT_FOUND};
     }
     if (h->changes > CHANGES_MAX) {
         return (struct lock_verdict){"unstable", "the holder keeps changing", CALLSIGN_REFUSED};
+    }
+    if (h->condition == CLI_CONDITION_STOPPING) {
+        return (struct lock_verdict){"stopping", "the holder must stop, and has not done so yet",
+                                     CALLSIGN_REFUSED};
+    }
+    if (h->condition == CLI_CONDITION_STARTING) {
+        return (struct lock_verdict){"starting", "the holder has not begun its work yet",
+                                     CALLSIGN_REFUSED};
     }
     if (h->knows_standbys && h->standbys == 0) {
         return (struct lock_verdict){"no_standby", "no connected process waits for the lock",

@@ -7,6 +7,7 @@
 
 #include "client/c/call.h"
 #include "command/print_sheet.h"
+#include "command/singletons/cli_spelling.h"
 
 enum {
     PATH_BYTES_MAX = 8192,
@@ -45,8 +46,8 @@ static enum cli_work derive_work(const struct json_doc *doc, unsigned holder)
     const bool is_awaited = json_doc_flag(doc, holder, "awaited");
     const bool is_over = json_doc_has(doc, holder, "end") || json_doc_has(doc, holder, "finished");
     const bool is_stopped = json_doc_equals(doc, holder, "outcome", "stopped");
-    const bool is_released =
-        !json_doc_has(doc, holder, "outcome") && json_doc_equals(doc, holder, "cause", "released");
+    const bool has_failed = json_doc_equals(doc, holder, "outcome", "failed");
+    const bool is_released = json_doc_equals(doc, holder, "cause", "released");
     const bool took_no_time = json_doc_has(doc, holder, "duration_ms") &&
                               json_doc_number(doc, holder, "duration_ms") == 0;
 
@@ -63,7 +64,7 @@ static enum cli_work derive_work(const struct json_doc *doc, unsigned holder)
     if (is_stopped && took_no_time) {
         return CLI_WORK_NONE;
     }
-    if (is_awaited && (is_stopped || is_released)) {
+    if (is_awaited && is_released && !has_failed) {
         return CLI_WORK_UNKNOWN;
     }
     if (is_awaited || json_doc_flag(doc, holder, "checked")) {
@@ -293,7 +294,8 @@ enum callsign_result cli_fetch_singletons(struct cli_state *r, cli_page_cb take)
 struct singleton_list {
     struct print_sheet sheet;
     bool has_other_env; /* some singleton is outside of the environment that other commands use */
-    uint64_t staleness_ms; /* of the oldest page */
+    uint64_t staleness_ms;   /* of the oldest page */
+    bool has_holder_on_host; /* with --host */
 };
 
 static void add_standbys(struct print_sheet *s, const struct json_doc *doc, unsigned item,
@@ -344,8 +346,8 @@ static void add_singleton(const struct cli_state *r, const struct json_doc *doc,
     add_member(s, doc, item, "name");
     add_member(s, doc, item, "env_id");
     /* Scripts rely on the five states. */
-    if (r->form == PRINT_TABLE && json_doc_has(doc, item, "phase")) {
-        add_member(s, doc, item, "phase");
+    if (r->form == PRINT_TABLE) {
+        print_sheet_add(s, condition_names[cli_read_condition(doc, item)]);
     } else {
         add_member(s, doc, item, "state");
     }
@@ -386,6 +388,12 @@ static void take_singletons(struct cli_state *r, const struct cli_body *page, bo
     list->staleness_ms = MAX(list->staleness_ms, r->answer.staleness_ms);
     for (unsigned i = json_doc_first(doc, items); i != JSON_DOC_NONE;
          i = json_doc_after(doc, items, i)) {
+        char host[CLI_HOST_BYTES];
+
+        cli_read_host(doc, json_doc_member(doc, i, "holder"), host);
+        if (r->o->host != NULL && strcmp(host, r->o->host) == 0) {
+            list->has_holder_on_host = true;
+        }
         if (r->form == PRINT_JSON) {
             print_singleton_json(r, &doc->nodes[i].text);
         } else {
@@ -416,6 +424,48 @@ static const char needs_upgrade[] =
     "singletons are recorded only when all replicas run release 0.9.0 or later; until then, "
     "'callsign list' shows the holders";
 
+struct spelling_search {
+    const char *wanted;
+    char found[CLI_HOST_BYTES];
+};
+
+static void take_spellings(struct cli_state *r, const struct cli_body *page, bool first)
+{
+    struct spelling_search *search = r->page_data;
+    const struct json_doc *doc = &page->doc;
+    const unsigned items = json_doc_member(doc, 0, "singletons");
+
+    (void)first;
+    for (unsigned i = json_doc_first(doc, items); i != JSON_DOC_NONE;
+         i = json_doc_after(doc, items, i)) {
+        char host[CLI_HOST_BYTES];
+
+        cli_read_host(doc, json_doc_member(doc, i, "holder"), host);
+        if (strcmp(host, search->wanted) != 0 && cli_spelling_is_similar(host, search->wanted)) {
+            (void)snprintf(search->found, sizeof(search->found), "%s", host);
+        }
+    }
+}
+
+/* The replica compares bytes, so a host looks empty under another spelling of its name. */
+static void warn_of_spelling(const struct cli_state *r)
+{
+    struct options all_hosts = *r->o;
+    struct spelling_search search = {.wanted = r->o->host};
+    struct cli_state aside = {
+        .c = r->c, .o = &all_hosts, .needs_upgrade = needs_upgrade, .page_data = &search};
+
+    all_hosts.host = NULL;
+    (void)fflush(stdout);
+    if (cli_fetch_singletons(&aside, take_spellings) != CALLSIGN_DONE) {
+        cli_warn("cannot look for other spellings of the host", aside.answer.message);
+    }
+    if (search.found[0] != '\0') {
+        print_say(stderr, "callsign: warning: no singleton runs on %s, but one runs on %s",
+                  search.wanted, search.found);
+    }
+}
+
 enum callsign_result cli_ps(struct cli_state *r)
 {
     static const char *const headings[] = {"NAME",  "ENV",      "STATE",    "HOST",
@@ -434,6 +484,9 @@ enum callsign_result cli_ps(struct cli_state *r)
     r->page_data = NULL;
     if (r->answer.result == CALLSIGN_DONE && r->form != PRINT_JSON) {
         print_singletons(r, &list);
+    }
+    if (r->answer.result == CALLSIGN_DONE && o->host != NULL && !list.has_holder_on_host) {
+        warn_of_spelling(r);
     }
     cli_warn_if_stale(list.staleness_ms);
     print_sheet_fini(&list.sheet);

@@ -15,7 +15,8 @@ from test_locks import Node, entry
 from test_run_leadership import WORK, candidate
 from test_tokens import bearer, new_token
 
-STATUSES = {"ok": DONE, "no_holder": NOT_FOUND, "no_standby": REFUSED, "unstable": REFUSED}
+STATUSES = {"ok": DONE, "no_holder": NOT_FOUND, "no_standby": REFUSED, "unstable": REFUSED,
+            "starting": REFUSED, "stopping": REFUSED}
 
 
 def scrape(replica, *names, headers=None, **more):
@@ -40,7 +41,7 @@ def verdict(replica, name, *options):
 def test_the_life_of_a_lock(shared, name):
     def state():
         present = {gauge: value for gauge, value in gauges(shared[3], name).items()
-                   if not gauge.startswith(("last_", "paused"))}
+                   if not gauge.startswith(("last_", "paused", "condition"))}
         return verdict(shared[2], name), present
 
     holder, standby = Node(shared[1]), Node(shared[1])

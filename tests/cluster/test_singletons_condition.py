@@ -1,0 +1,111 @@
+"""The list, ps, history, health --lock and the metrics show the same condition of a singleton."""
+
+import re
+from datetime import datetime, timedelta
+
+import pytest
+
+import release
+from cluster import eventually
+from command import DONE, callsign
+from test_command_holders import shown
+from test_history import history
+from test_lock_metrics import gauges, scrape, verdict
+from test_locks import TTL_MS, Node
+from test_singletons import SUCCESS, Job, ask, keys, singleton, start
+from test_singletons_steering import steer
+from test_upgrade import wait_switched
+
+SERVICE = {"callsign.role": "service", "callsign.start": "checked"}
+JOB = {"callsign.role": "job"}
+
+
+class Candidate(Job):
+    def __init__(self, replica, host, attributes, ttl_ms=TTL_MS):
+        self.attributes = {"callsign.lead": "1", "callsign.host": host, **attributes}
+        Node.__init__(self, replica, ttl_ms, attributes=self.attributes)
+
+    def report_start(self, name):
+        body = {"name": name, "node_id": self.id, "token": self.acquire(name)["token"]}
+        assert self.ask("POST", "/api/singletons/report", body).json()["changed"]
+
+
+def follow_a_move(replica):
+    """Yields at each step, with its condition."""
+    a, b = (Candidate(replica, host, SERVICE) for host in "ab")
+    a.acquire("mailer")
+    b.acquire("mailer")
+    yield "starting"
+    a.report_start("mailer")
+    yield "running"
+    steer(replica, "move", "mailer")
+    yield "stopping"
+    a.finish("mailer", {"Callsign-Outcome": "stopped"})
+    yield "starting"
+    b.finish("mailer", {"Callsign-Outcome": "failed"})
+    yield "down"
+
+
+def check_commands(replica, condition):
+    word = {"running": "ok", "down": "no_holder"}.get(condition, condition)
+    assert verdict(replica, "mailer") == word
+    assert shown(replica, "ps")[1].split()[1] == condition
+    state = {"starting": "running", "down": "free"}.get(condition, condition)
+    assert callsign("ps", endpoints=[replica]).stdout.split("\t")[2] == state
+
+
+def test_all_show_the_same_condition(new_cluster):
+    replica = start(new_cluster)[1]
+    for condition in follow_a_move(replica):
+        item = singleton(replica, "mailer")
+        assert item["condition"] == condition
+        check_commands(replica, condition)
+        page = scrape(replica, "mailer", "no singleton").body.decode()
+        assert re.findall(r'condition="(\w+)"} 1', page) == [condition]
+        assert gauges(replica, "mailer").get("holder") == item.get("holder", {}).get("token")
+    assert [row["work"] for row in history(replica, "mailer")["holders"]] == ["worked", "none"]
+
+
+@pytest.mark.only_release("0.10.0")
+def test_the_command_derives_it_for_an_older_replica(released_cluster):
+    cluster = released_cluster(1).start().wait_ready()
+    eventually("the level is raised",
+               lambda: cluster[1].ask("GET", "/api/cluster").json()["level"] == release.LEVEL)
+    for condition in follow_a_move(cluster[1]):
+        check_commands(cluster[1], condition)
+    assert not any(line.startswith("unknown") for line in shown(cluster[1], "history", "mailer"))
+
+
+def read_clock(replica):
+    return datetime.fromisoformat(ask(replica).json()["now"].rstrip("Z"))
+
+
+def test_a_missed_turn_leaves_the_success(new_cluster):
+    replica = start(new_cluster)[1]
+    first = Candidate(replica, "a", JOB)
+    first.acquire("report")
+    Candidate(replica, "b", JOB, ttl_ms=6000).acquire("report")
+    later = read_clock(replica) + timedelta(milliseconds=10)
+    eventually("its last request is clearly before its grant", lambda: read_clock(replica) > later)
+    first.finish("report", SUCCESS)
+    eventually("its lease expires", lambda: singleton(replica, "report")["condition"] == "free")
+    item = singleton(replica, "report")
+    assert "last_success" in item and "last_failure" not in item
+    assert "bad" not in item["last_end"]
+    assert keys(replica, attention="true") == []
+
+
+@pytest.mark.parametrize("form", [(), ("--json",)])
+def test_ps_warns_of_another_spelling_of_the_host(shared, name, form):
+    def ps(host):
+        done = callsign("ps", name, "--host", host, *form, endpoints=[shared[1]])
+        assert done.returncode == DONE
+        return bool(done.stdout), done.stderr
+
+    wait_switched(shared)
+    Job(shared[1], "host-a").acquire(name)
+    assert ps("host-a") == (True, "")
+    assert ps("host-ab") == (False, "")
+    for host in "host-a.example.com", "HOST-A":
+        warning = f"callsign: warning: no singleton runs on {host}, but one runs on host-a\n"
+        assert ps(host) == (False, warning)
