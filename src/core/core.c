@@ -683,7 +683,7 @@ enum err core_init(struct core *c, const struct core_config *config, const struc
     leases_init(&c->leases, &c->consensus, &c->readgate, env->net);
     c->leases.now_ms = env->now_ms;
     c->leases.clock = env->data;
-    c->leases.on_renewed = core_locks_note_heartbeat;
+    c->leases.on_renewed = core_locks_note_renewal;
     c->leases.relay.retry_ms = heartbeat_ms;
     c->leases.pause_ms = heartbeat_ms * PAUSE_HEARTBEATS;
     probation_init(&c->probation, &c->consensus, &c->consent, env->net, heartbeat_ms * 4);

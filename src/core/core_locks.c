@@ -14,8 +14,8 @@
  *
  * A grant completes all polls that do not know of it. So a poll that waits shows that its client
  * has received its grants, and it proposes a HEARD if one of them ends a move. All released clients
- * poll again immediately, however long their lease is. For other programs, the next heartbeat
- * counts.
+ * poll again immediately, however long their lease is. For other programs, the next heartbeat or
+ * PUT of the lease counts.
  */
 #include "core/core_locks.h"
 
@@ -167,16 +167,16 @@ static void check_waiter(struct core *c, struct service_request *r)
     }
 }
 
-void core_locks_note_heartbeat(struct leases *l, uint64_t node_id)
+void core_locks_note_renewal(struct leases *l, uint64_t node_id, uint64_t revision)
 {
     struct core *c = LIST_ENTRY(l, struct core, leases);
 
     if (registry_singletons_await(registry(c), node_id)) {
         const struct command heard = {.op = COMMAND_LOCKS_HEARD,
                                       .node_id = node_id,
-                                      .heard_revision = registry_revision(registry(c))};
+                                      .heard_revision = revision};
 
-        (void)core_decree(c, &heard); /* the next heartbeat tries again */
+        (void)core_decree(c, &heard); /* the next renewal tries again */
     }
 }
 

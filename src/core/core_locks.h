@@ -50,8 +50,8 @@ void core_locks_check_wait(struct core *c, struct service_request *r);
 /* Continues a request in state CORE_LOCK_TELLING after its proposal has finished. */
 void core_locks_told(struct core *c, struct service_request *r, enum err err);
 
-/* For `on_renewed` of the core's leases: a heartbeat is a sign of life of a move's successor. */
-void core_locks_note_heartbeat(struct leases *l, uint64_t node_id);
+/* For `on_renewed` of the core's leases: a renewal is a sign of life of a move's successor. */
+void core_locks_note_renewal(struct leases *l, uint64_t node_id, uint64_t revision);
 
 /* Completes the requests whose tickets have changed. On the leader, also ends the lock sessions
  * and roll calls that are due. */

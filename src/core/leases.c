@@ -212,7 +212,7 @@ static void settle(struct leases *l, struct lease_ask *a)
         a->locks = registry_locks_proof(registry(l), a->node_id);
         l->stats.renewed++;
         if (l->on_renewed != NULL) {
-            l->on_renewed(l, a->node_id);
+            l->on_renewed(l, a->node_id, a->revision);
         }
     }
     a->ttl_ms = lease.ttl_ms;
@@ -345,6 +345,9 @@ static void on_lease(void *data, const struct node_info *lease, struct node_cloc
     uint64_t end_ms;
 
     begin_clock(s->leases, lease, clock);
+    if (s->leases->on_renewed != NULL && is_newly_registered(s->leases, lease)) {
+        s->leases->on_renewed(s->leases, lease->node_id, lease->revision);
+    }
     end_ms = end_of(clock, lease);
     if (!clock->ending && s->horizon_ms >= end_ms && s->ends < ENDS_MAX) {
         propose_end(s->leases, lease, clock);

@@ -59,7 +59,9 @@ struct leases {
     struct relay relay; /* requests on their way to the leader */
     uint64_t (*now_ms)(void *data);
     void *clock;                                            /* argument for now_ms() */
-    void (*on_renewed)(struct leases *l, uint64_t node_id); /* as leader; may be NULL */
+    /* Called on the leader, unless it is NULL: a heartbeat or a PUT has shown that the node was
+     * alive at `revision`. */
+    void (*on_renewed)(struct leases *l, uint64_t node_id, uint64_t revision);
     unsigned pause_ms; /* a gap this long between two iterations is a pause */
     struct clock_pause pause;
 
