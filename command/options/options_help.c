@@ -233,8 +233,11 @@ static void print_notes(FILE *out, const struct options_set *commands)
     }
     if (options_set_has(commands, OPTIONS_MOVE)) {
         (void)fputs(
-            "\nThe exit status is 3 if no such standby is connected, if the lock does not reach\n"
-            "the host of --to, or if a singleton remains on the host of --from.\n",
+            "\nIt waits until the successor reports that its work has started, as with a health\n"
+            "check. For any other successor, it waits 1 s and then for a heartbeat.\n"
+            "\nThe exit status is 3 if no such standby is connected, if the successor fails, if\n"
+            "the lock does not reach the host of --to, or if a singleton remains on the host\n"
+            "of --from.\n",
             out);
     }
     if (options_set_has(commands, OPTIONS_TOKEN_CREATE)) {

@@ -96,21 +96,37 @@ bool handover_fetch_history(struct cli_state *r, uint64_t env_id, const char *na
     return is_done;
 }
 
-static void describe_delay(const struct cli_state *r, const struct handover *h,
-                           const struct json_doc *doc, unsigned item,
+void handover_pace_init(struct handover_pace *pace)
+{
+    pace->notice_ms = clock_now_ms() + NOTICE_FIRST_MS;
+    pace->delay_ms = POLL_MIN_MS;
+}
+
+void handover_pace_sleep(struct handover_pace *pace, const struct handover *h, const char *why)
+{
+    if (clock_now_ms() >= pace->notice_ms) {
+        print_say(stderr, "callsign: waiting for %s: %s", h->name, why);
+        pace->notice_ms = clock_now_ms() + NOTICE_NEXT_MS;
+    }
+    (void)cancel_sleep(NULL, pace->delay_ms);
+    pace->delay_ms = MIN(2 * pace->delay_ms, (uint32_t)HANDOVER_POLL_MS);
+}
+
+void handover_describe_outage(const struct cli_state *r, char ret_why[CALLSIGN_MESSAGE_MAX])
+{
+    (void)snprintf(ret_why, CALLSIGN_MESSAGE_MAX,
+                   "the request was accepted, but its result cannot be read: %.1000s",
+                   r->answer.message);
+}
+
+static void describe_delay(const struct cli_state *r, const struct json_doc *doc, unsigned item,
                            char ret_why[CALLSIGN_MESSAGE_MAX])
 {
     const unsigned holder = json_doc_member(doc, item, "holder");
     char host[CLI_HOST_BYTES];
 
     if (r->answer.result != CALLSIGN_DONE) {
-        (void)snprintf(ret_why, CALLSIGN_MESSAGE_MAX,
-                       "the request was accepted, but its result cannot be read: %.1000s",
-                       r->answer.message);
-    } else if (h->is_granted) {
-        (void)snprintf(ret_why, CALLSIGN_MESSAGE_MAX, "%s has the lock, but has %s yet", h->to,
-                       json_doc_flag(doc, holder, "checked") ? "passed no health check"
-                                                             : "shown no sign of life");
+        handover_describe_outage(r, ret_why);
     } else if (holder != JSON_DOC_NONE) {
         cli_read_host(doc, holder, host);
         (void)snprintf(ret_why, CALLSIGN_MESSAGE_MAX,
@@ -147,38 +163,30 @@ uint64_t handover_deadline(const struct options *o)
 void handover_await(struct cli_state *r, struct handover *h, uint64_t until_ms,
                     handover_judge_cb has_ended)
 {
-    const bool was_granted = h->is_granted;
-    uint64_t notice_ms = clock_now_ms() + NOTICE_FIRST_MS;
-    uint32_t delay_ms = POLL_MIN_MS;
+    struct handover_pace pace;
     char why[CALLSIGN_MESSAGE_MAX];
 
+    handover_pace_init(&pace);
+    h->is_pending = true;
     for (;;) {
         struct cli_body body;
         const unsigned item = cli_fetch_singleton(r, h->env_id, h->name, &body);
-        bool is_limited;
 
         if (r->answer.result == CALLSIGN_DONE) {
             h->is_pending = !has_ended(r, h, &body.doc, item);
         }
-        if (!h->is_pending && !was_granted) {
-            warn_of_bad_stop(h, &body.doc, item);
-        }
-        describe_delay(r, h, &body.doc, item, why);
-        cli_free_body(&body);
         if (!h->is_pending) {
+            warn_of_bad_stop(h, &body.doc, item);
+            cli_free_body(&body);
             return;
         }
-        is_limited = !was_granted || r->answer.result != CALLSIGN_DONE;
-        if (r->answer.result == CALLSIGN_INVALID || (is_limited && clock_now_ms() >= until_ms)) {
+        describe_delay(r, &body.doc, item, why);
+        cli_free_body(&body);
+        if (r->answer.result == CALLSIGN_INVALID || clock_now_ms() >= until_ms) {
             (void)call_finish(&r->answer, CALLSIGN_UNKNOWN, "not_finished", why);
             return;
         }
-        if (clock_now_ms() >= notice_ms) {
-            print_say(stderr, "callsign: waiting for %s: %s", h->name, why);
-            notice_ms = clock_now_ms() + NOTICE_NEXT_MS;
-        }
-        (void)cancel_sleep(NULL, delay_ms);
-        delay_ms = MIN(2 * delay_ms, (uint32_t)HANDOVER_POLL_MS);
+        handover_pace_sleep(&pace, h, why);
     }
 }
 

@@ -17,30 +17,18 @@ enum {
     HANDOVER_POLL_MS = 250, /* the longest time between two polls */
 };
 
-/* A move or a pause. A number that is not known is 0. */
+/* A move or a pause. */
 struct handover {
-    struct handover *next;
     uint64_t env_id;
     char name[CALLSIGN_NAME_MAX + 1];
-    uint64_t token; /* of the holder that has to stop */
-    char from[CLI_HOST_BYTES];
-    uint64_t node_id;
-    bool has_choice;
-    uint64_t chosen_node_id;
-    bool is_pending; /* the cluster has accepted it, and its end was not seen yet */
-    /* The holder afterwards. */
-    bool is_granted;   /* it has got the lock, so --wait no longer applies */
-    bool is_unchanged; /* it is the former one, which was on the wanted host */
-    bool is_missed;    /* the request had no effect, because the former one had restarted */
-    bool is_unproven;  /* the cluster does not record whether it works */
-    bool has_worked;
-    uint64_t silent_ms; /* at the last poll, if its lease was renewed since the grant */
-    uint64_t new_token;
-    uint64_t new_node_id;
-    char to[CLI_HOST_BYTES];
-    bool has_gap;
-    bool is_gap_since_request;
-    uint64_t gap_ms;
+    uint64_t token;  /* of the holder that has to stop, or 0 */
+    bool is_pending; /* handover_await() has not seen the end */
+};
+
+/* The pauses between the polls of one wait. */
+struct handover_pace {
+    uint64_t notice_ms; /* when the wait is next explained */
+    uint32_t delay_ms;
 };
 
 /* The optional members of a request. */
@@ -70,10 +58,16 @@ void handover_refuse(struct cli_state *r, const char *code, const char *format, 
     __attribute__((format(printf, 3, 4)));
 /* Returns the end of a --wait that begins now, or UINT64_MAX. */
 uint64_t handover_deadline(const struct options *o);
-/* Polls at least once, and through outages. If `h` stays pending, the result is unknown.
- * After the grant, `until_ms` only ends the wait for a cluster that cannot be read. */
+/* Waits for the holder to stop. Polls at least once, and through outages. If `has_ended` never
+ * says so, the result is unknown. */
 void handover_await(struct cli_state *r, struct handover *h, uint64_t until_ms,
                     handover_judge_cb has_ended);
+
+void handover_pace_init(struct handover_pace *pace);
+/* Sleeps until the next poll. From time to time, it says why the command waits. */
+void handover_pace_sleep(struct handover_pace *pace, const struct handover *h, const char *why);
+/* Says that the poll has failed with r->answer. */
+void handover_describe_outage(const struct cli_state *r, char ret_why[CALLSIGN_MESSAGE_MAX]);
 
 bool handover_in_state(const struct json_doc *doc, unsigned item, const char *wanted);
 

@@ -17,13 +17,13 @@ enum {
 };
 
 struct drain {
-    struct handover *first, **tail; /* owned: the moves to try or to await */
-    unsigned count;                 /* of those to try */
-    uint64_t until_ms;              /* the end of --wait */
-    struct move_heartbeats heartbeats;
-    const struct handover *unseen; /* the first move that the survey has not passed */
-    bool is_host_known;            /* a holder or standby is there */
-    bool is_host_listed;           /* or at least a former holder */
+    struct move *first, **tail; /* owned: the moves to try or to await */
+    unsigned count;             /* of those to try */
+    uint64_t until_ms;          /* the end of --wait */
+    struct move_nodes nodes;
+    struct move *unseen; /* the first move that the survey has not passed */
+    bool is_host_known;  /* a holder or standby is there */
+    bool is_host_listed; /* or at least a former holder */
     char similar_host[CLI_HOST_BYTES];
     unsigned doubts;         /* holders that may be on the host */
     char scope[SCOPE_BYTES]; /* the environments of a bound token, or "" */
@@ -56,78 +56,78 @@ static void report_other(const struct cli_state *r, const struct handover *h, co
 }
 
 /* A standby that the response does not list may be on another host. */
-static bool may_move_away(const struct json_doc *doc, unsigned item, const char *from)
+static bool may_move_away(const struct move_item *item, const char *from)
 {
-    const unsigned list = json_doc_member(doc, item, "standbys");
-
-    if (json_doc_has(doc, item, "pause") || json_doc_equals(doc, item, "phase", "holding")) {
+    if (item->is_paused || item->condition == CLI_CONDITION_HOLDING) {
         return false;
     }
-    for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE;
-         i = json_doc_after(doc, list, i)) {
-        char host[CLI_HOST_BYTES];
-        bool is_connected = true;
+    for (unsigned i = 0; i < item->standbys_listed; i++) {
+        const struct move_standby *standby = &item->standbys[i];
 
-        cli_read_host(doc, i, host);
-        (void)json_doc_bool(doc, i, "connected", &is_connected);
-        if (is_connected && strcmp(host, from) != 0) {
+        if (standby->is_connected && strcmp(standby->host, from) != 0) {
             return true;
         }
     }
-    return json_doc_number(doc, item, "standby_count") > MOVE_STANDBYS_LISTED;
+    return item->standby_count > MOVE_STANDBYS_LISTED;
 }
 
-/* Returns whether the holder is on the host of --from. */
-static bool read_resident(const struct cli_state *r, const struct json_doc *doc, unsigned item,
-                          struct handover *ret_handover)
+static struct handover name_item(const struct move_item *item)
 {
-    *ret_handover = (struct handover){.env_id = json_doc_number(doc, item, "env_id")};
-    (void)json_doc_string(doc, item, "name", ret_handover->name, sizeof(ret_handover->name));
-    move_take_former(ret_handover, doc, item);
-    return strcmp(ret_handover->from, r->o->host) == 0;
+    struct handover h = {.env_id = item->env_id};
+
+    (void)snprintf(h.name, sizeof(h.name), "%s", item->name);
+    return h;
+}
+
+static bool is_resident(const struct cli_state *r, const struct move_holder *holder)
+{
+    return strcmp(holder->host, r->o->host) == 0;
 }
 
 /* A similar host with only standbys is empty either way, so a script may try both of its names. */
-static void note_host(const struct cli_state *r, const struct json_doc *doc, unsigned process)
+static void note_hosts(const struct cli_state *r, const struct move_item *item)
 {
     struct drain *d = r->page_data;
-    const bool is_holder = json_doc_has(doc, process, "token");
-    char host[CLI_HOST_BYTES];
 
-    cli_read_host(doc, process, host);
-    if (strcmp(host, r->o->host) == 0) {
+    if (is_resident(r, &item->holder)) {
         d->is_host_known = true;
-    } else if (is_holder && cli_spelling_is_similar(host, r->o->host)) {
-        (void)snprintf(d->similar_host, sizeof(d->similar_host), "%s", host);
+    } else if (cli_spelling_is_similar(item->holder.host, r->o->host)) {
+        (void)snprintf(d->similar_host, sizeof(d->similar_host), "%s", item->holder.host);
+    }
+    for (unsigned i = 0; i < item->standbys_listed; i++) {
+        if (strcmp(item->standbys[i].host, r->o->host) == 0) {
+            d->is_host_known = true;
+        }
     }
 }
 
-static void note_hosts(const struct cli_state *r, const struct json_doc *doc, unsigned item)
+/* Whether an earlier move has left the host, and its successor does not work yet. A retry must wait
+ * for it too, because the standby on the host is its fallback. */
+static bool is_unfinished(const struct cli_state *r, const struct move_item *item)
 {
-    const unsigned list = json_doc_member(doc, item, "standbys");
-
-    note_host(r, doc, json_doc_member(doc, item, "holder"));
-    for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE;
-         i = json_doc_after(doc, list, i)) {
-        note_host(r, doc, i);
-    }
-}
-
-/* Returns whether an earlier move has left the host, and its successor does not work yet. A retry
- * must wait for it too, because the standby on the host is its fallback. */
-static bool read_unfinished(const struct cli_state *r, const struct json_doc *doc, unsigned item,
-                            struct handover *h)
-{
-    const unsigned former = json_doc_member(doc, item, "last_end");
-
-    if (!json_doc_equals(doc, item, "phase", "starting") ||
-        !json_doc_equals(doc, former, "cause", "moved")) {
+    if (item->condition != CLI_CONDITION_STARTING) {
         return false;
     }
-    h->token = json_doc_number(doc, former, "token");
-    h->is_granted = true;
-    cli_read_host(doc, former, h->from);
-    return strcmp(h->from, r->o->host) == 0;
+    return item->last_end.end == MOVE_END_MOVED && is_resident(r, &item->last_end);
+}
+
+static void add_move(struct cli_state *r, const struct move_item *item,
+                     const struct move_holder *former, enum move_state state)
+{
+    struct drain *d = r->page_data;
+    struct move *m = malloc(sizeof(*m));
+
+    if (m == NULL) {
+        (void)call_finish(&r->answer, CALLSIGN_FAILED, "no_memory", "out of memory");
+        return;
+    }
+    *m = (struct move){.handover = name_item(item), .state = state};
+    move_take_former(m, former);
+    *d->tail = m;
+    d->tail = &m->next;
+    if (state == MOVE_PLANNED) {
+        d->count++;
+    }
 }
 
 static void take_movable(struct cli_state *r, const struct cli_body *page, bool first)
@@ -139,31 +139,40 @@ static void take_movable(struct cli_state *r, const struct cli_body *page, bool 
     (void)first;
     for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE;
          i = json_doc_after(doc, list, i)) {
-        struct handover h, *copy;
-        bool is_wanted;
+        struct move_item item;
 
+        move_facts_read_item(doc, i, &item);
         d->is_host_listed = true;
-        note_hosts(r, doc, i);
-        if (read_resident(r, doc, i, &h)) {
-            is_wanted = may_move_away(doc, i, h.from);
-        } else {
-            is_wanted = read_unfinished(r, doc, i, &h);
-        }
-        if (!is_wanted) {
-            continue;
-        }
-        copy = malloc(sizeof(*copy));
-        if (copy == NULL) {
-            (void)call_finish(&r->answer, CALLSIGN_FAILED, "no_memory", "out of memory");
-            return;
-        }
-        *copy = h;
-        *d->tail = copy;
-        d->tail = &copy->next;
-        if (!h.is_granted) {
-            d->count++;
+        note_hosts(r, &item);
+        if (is_resident(r, &item.holder)) {
+            if (may_move_away(&item, r->o->host)) {
+                add_move(r, &item, &item.holder, MOVE_PLANNED);
+            }
+        } else if (is_unfinished(r, &item)) {
+            add_move(r, &item, &item.last_end, MOVE_GRANTED);
         }
     }
+}
+
+static void report_resident(const struct cli_state *r, const struct move_item *item)
+{
+    const struct handover h = name_item(item);
+    const bool may_move = may_move_away(item, r->o->host);
+    const char *why = "remains on the host";
+
+    if (r->o->dry_run && may_move) {
+        report_other(r, &h, "would_move", "would move");
+        return;
+    }
+    if (item->condition == CLI_CONDITION_STOPPING) {
+        why = "remains until its holder has stopped";
+    } else if (item->condition == CLI_CONDITION_HOLDING) {
+        why = "remains until its hold ends, because a standby would run the job again";
+    } else if (!may_move) {
+        why = "remains, because no other host has a connected standby";
+    }
+    report_other(r, &h, "remains", why);
+    note_result(r->page_data, CALLSIGN_REFUSED);
 }
 
 static void take_remaining(struct cli_state *r, const struct cli_body *page, bool first)
@@ -174,87 +183,73 @@ static void take_remaining(struct cli_state *r, const struct cli_body *page, boo
     (void)first;
     for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE;
          i = json_doc_after(doc, list, i)) {
-        const bool may_move = may_move_away(doc, i, r->o->host);
-        const char *why = "remains on the host";
-        struct handover h;
+        struct move_item item;
 
-        if (!read_resident(r, doc, i, &h)) {
-            continue;
+        move_facts_read_item(doc, i, &item);
+        if (is_resident(r, &item.holder)) {
+            report_resident(r, &item);
         }
-        if (r->o->dry_run && may_move) {
-            report_other(r, &h, "would_move", "would move");
-            continue;
-        }
-        if (handover_in_state(doc, i, "stopping")) {
-            why = "remains until its holder has stopped";
-        } else if (json_doc_equals(doc, i, "phase", "holding")) {
-            why = "remains until its hold ends, because a standby would run the job again";
-        } else if (!may_move) {
-            why = "remains, because no other host has a connected standby";
-        }
-        report_other(r, &h, "remains", why);
-        note_result(r->page_data, CALLSIGN_REFUSED);
     }
 }
 
 /* --- The moves -------------------------------------------------------------------------------- */
 
-static void report_failure(const struct cli_state *r, struct drain *d, const struct handover *h)
+static void report_failure(const struct cli_state *r, struct drain *d, const struct move *m)
 {
     const enum callsign_result result = r->answer.result;
 
     /* Without a holder, it has ended by itself. */
     if (result != CALLSIGN_DONE && result != CALLSIGN_NOT_FOUND) {
-        report_other(r, h, callsign_result_name(result), r->answer.message);
+        report_other(r, &m->handover, callsign_result_name(result), r->answer.message);
         note_result(d, result == CALLSIGN_UNKNOWN ? CALLSIGN_UNKNOWN : CALLSIGN_REFUSED);
     }
 }
 
-static void request_resident(struct cli_state *r, struct drain *d, struct handover *h)
+static void request_resident(struct cli_state *r, struct drain *d, struct move *m)
 {
     const uint64_t began_ms = clock_now_ms();
     char to[CLI_HOST_BYTES];
-    const bool may_begin = move_choose_standby(r, h, &d->heartbeats, to);
+    const bool may_begin = move_choose_standby(r, &m->handover, &d->nodes, to);
 
     /* The wait for a heartbeat is not a part of the hand-over. */
     if (r->o->has_wait && r->answer.result != CALLSIGN_UNAVAILABLE) {
         d->until_ms += clock_now_ms() - began_ms;
     }
     if (may_begin) {
-        move_request(r, h, to);
+        move_request(r, m, to);
     }
 }
 
-static void attempt_move(struct cli_state *r, struct drain *d, struct handover *h)
+static void attempt_move(struct cli_state *r, struct drain *d, struct move *m)
 {
-    request_resident(r, d, h);
+    request_resident(r, d, m);
     while (r->answer.result == CALLSIGN_UNAVAILABLE && clock_now_ms() < d->until_ms) {
         cli_warn("waiting for the cluster", r->answer.message);
         (void)cancel_sleep(NULL, HANDOVER_POLL_MS);
-        request_resident(r, d, h);
+        request_resident(r, d, m);
     }
-    if (h->is_pending) {
+    if (m->state == MOVE_STOPPING) {
         const uint64_t turn_end_ms = clock_now_ms() + TURN_MS;
 
-        move_await_grant(r, h, MIN(d->until_ms, turn_end_ms));
+        move_await_grant(r, m, MIN(d->until_ms, turn_end_ms));
     }
 }
 
 /* The holder may have restarted since the listing: a one-for-all supervisor restarts the siblings
  * of a moved child. During such a restart, the name is briefly a plain entry. */
-static void move_resident(struct cli_state *r, struct drain *d, struct handover *h)
+static void move_resident(struct cli_state *r, struct drain *d, struct move *m)
 {
-    attempt_move(r, d, h);
+    attempt_move(r, d, m);
     for (unsigned retries = 0; retries < MOVE_RETRIES_MAX; retries++) {
-        if (h->is_missed) {
-            h->token = h->new_token;
-            h->is_missed = false;
+        if (m->state == MOVE_MISSED) {
+            m->handover.token = m->new_token;
+            m->state = MOVE_PLANNED;
         } else if (strcmp(r->answer.code, "not_a_lock") == 0 && clock_now_ms() < d->until_ms) {
             (void)cancel_sleep(NULL, HANDOVER_POLL_MS);
         } else {
             return;
         }
-        attempt_move(r, d, h);
+        attempt_move(r, d, m);
     }
 }
 
@@ -264,25 +259,26 @@ static void move_each(struct cli_state *r, struct drain *d)
     unsigned number = 0;
 
     d->until_ms = handover_deadline(r->o);
-    for (struct handover *h = d->first; h != NULL; h = h->next) {
-        if (h->is_granted) {
+    for (struct move *m = d->first; m != NULL; m = m->next) {
+        if (m->state != MOVE_PLANNED) {
             continue;
         }
         number++;
-        print_say(stderr, "callsign: moving %u of %u: %s", number, d->count, handover_label(r, h));
+        print_say(stderr, "callsign: moving %u of %u: %s", number, d->count,
+                  handover_label(r, &m->handover));
         d->has_begun = true;
-        move_resident(r, d, h);
-        if (!h->is_pending) {
-            report_failure(r, d, h);
+        move_resident(r, d, m);
+        if (m->state != MOVE_STOPPING) {
+            report_failure(r, d, m);
         }
         if (r->answer.result == CALLSIGN_UNAVAILABLE) {
             break;
         }
     }
-    for (struct handover *h = d->first; h != NULL; h = h->next) {
-        if (h->is_pending) {
-            move_await_grant(r, h, d->until_ms);
-            report_failure(r, d, h);
+    for (struct move *m = d->first; m != NULL; m = m->next) {
+        if (m->state == MOVE_STOPPING) {
+            move_await_grant(r, m, d->until_ms);
+            report_failure(r, d, m);
         }
     }
 }
@@ -290,24 +286,29 @@ static void move_each(struct cli_state *r, struct drain *d)
 /* This follows all hand-overs, so that slow starts neither add up nor count against --wait. */
 static void await_successors(struct cli_state *r, struct drain *d)
 {
-    bool is_unproven = false;
+    const struct move_limits limits = move_begin_limits(r->o, d->until_ms);
+    bool has_unrecorded = false;
 
-    for (struct handover *h = d->first; h != NULL; h = h->next) {
-        if (!h->is_granted) {
+    for (struct move *m = d->first; m != NULL; m = m->next) {
+        bool is_read;
+
+        if (m->state != MOVE_GRANTED) {
             continue;
         }
-        move_await_work(r, h, d->until_ms);
-        if (h->has_worked) {
-            is_unproven |= h->is_unproven;
-            (void)move_report(r, h);
+        is_read = move_await_start(r, m, &d->nodes, &limits);
+        if (m->state == MOVE_UNRECORDED) {
+            has_unrecorded = true;
         }
-        report_failure(r, d, h);
-        if (h->is_pending) {
-            break; /* the cluster cannot be read, and each further one would wait for a timeout */
+        if (move_judge_is_success(m->state)) {
+            (void)move_report(r, m);
+        }
+        report_failure(r, d, m);
+        if (!is_read) {
+            break; /* each further one would wait for a timeout */
         }
     }
-    if (is_unproven) {
-        move_warn_unproven();
+    if (has_unrecorded) {
+        move_warn_unrecorded();
     }
 }
 
@@ -322,47 +323,48 @@ static int compare_handovers(const struct handover *a, const struct handover *b)
 }
 
 /* The moves are in the order of the list. */
-static const struct handover *find_move(struct drain *d, const struct handover *listed)
+static struct move *find_move(struct drain *d, const struct handover *listed)
 {
-    while (d->unseen != NULL && compare_handovers(d->unseen, listed) < 0) {
+    while (d->unseen != NULL && compare_handovers(&d->unseen->handover, listed) < 0) {
         d->unseen = d->unseen->next;
     }
-    if (d->unseen == NULL || compare_handovers(d->unseen, listed) != 0) {
+    if (d->unseen == NULL || compare_handovers(&d->unseen->handover, listed) != 0) {
         return NULL;
     }
     return d->unseen;
 }
 
-static void note_doubt(const struct cli_state *r, const struct handover *h, const char *why)
+static void note_doubt(const struct cli_state *r, const struct move_item *item, const char *why)
 {
     struct drain *d = r->page_data;
+    const struct handover h = name_item(item);
 
     d->doubts++;
     if (d->doubts <= DOUBTS_SHOWN) {
         print_say(stderr, "callsign: warning: %s may run on %s: it is held by %s, which %s",
-                  handover_label(r, h), r->o->host, h->from, why);
+                  handover_label(r, &h), r->o->host, item->holder.host, why);
     }
 }
 
-static void survey_singleton(const struct cli_state *r, const struct json_doc *doc, unsigned item)
+static void survey_singleton(const struct cli_state *r, const struct move_item *item)
 {
     struct drain *d = r->page_data;
-    const unsigned holder = json_doc_member(doc, item, "holder");
-    struct handover listed;
-    const bool is_resident = read_resident(r, doc, item, &listed);
-    const struct handover *moved = find_move(d, &listed);
+    const struct move_holder *holder = &item->holder;
+    const struct handover listed = name_item(item);
+    const bool is_similar =
+        !is_resident(r, holder) && cli_spelling_is_similar(holder->host, r->o->host);
+    struct move *moved = find_move(d, &listed);
 
-    note_hosts(r, doc, item);
-    if (holder != JSON_DOC_NONE && !json_doc_has(doc, holder, "host")) {
-        note_doubt(r, &listed, "names no host");
-    } else if (d->is_host_known && !is_resident &&
-               cli_spelling_is_similar(listed.from, r->o->host)) {
-        note_doubt(r, &listed, "has a similar name");
+    note_hosts(r, item);
+    if (holder->token != 0 && !holder->has_host) {
+        note_doubt(r, item, "names no host");
+    } else if (d->is_host_known && is_similar) {
+        note_doubt(r, item, "has a similar name");
     }
-    if (moved != NULL && moved->has_worked) {
+    if (moved != NULL && move_judge_is_success(moved->state)) {
         struct cli_state aside = *r;
 
-        move_check_again(&aside, moved, doc, item);
+        move_check_again(&aside, moved, item);
         report_failure(&aside, d, moved);
     }
 }
@@ -391,7 +393,10 @@ static void take_survey(struct cli_state *r, const struct cli_body *page, bool f
     }
     for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE;
          i = json_doc_after(doc, list, i)) {
-        survey_singleton(r, doc, i);
+        struct move_item item;
+
+        move_facts_read_item(doc, i, &item);
+        survey_singleton(r, &item);
     }
 }
 
@@ -479,10 +484,10 @@ enum callsign_result move_from_host(struct cli_state *r)
     drain_host(r, &d);
     r->page_data = NULL;
     while (d.first != NULL) {
-        struct handover *h = d.first;
+        struct move *m = d.first;
 
-        d.first = h->next;
-        free(h);
+        d.first = m->next;
+        free(m);
     }
 
     if (r->answer.result != CALLSIGN_DONE) {

@@ -12,10 +12,7 @@
 #include "client/c/cancel.h"
 #include "command/singletons/cli_move.h"
 
-enum {
-    HEARTBEATS_PER_TTL = 3, /* the fewest that docs/api/nodes.md allows */
-    PATIENCE_MS = 15000,    /* for the next heartbeat of a program that sends fewer */
-};
+enum { PATIENCE_MS = 15000 }; /* for the next heartbeat of a program that sends too few */
 
 /* The standbys that a request can select. The first is the cluster's own choice. */
 struct move_candidates {
@@ -26,7 +23,7 @@ struct move_candidates {
 
 /* --- Heartbeats ------------------------------------------------------------------------------- */
 
-static struct move_node *find_known_node(struct move_heartbeats *known, uint64_t node_id)
+static struct move_node *find_known_node(struct move_nodes *known, uint64_t node_id)
 {
     struct move_node *node = &known->nodes[known->count % MOVE_NODES_KEPT];
 
@@ -40,44 +37,48 @@ static struct move_node *find_known_node(struct move_heartbeats *known, uint64_t
     return node;
 }
 
-static void take_heartbeat(struct move_node *node, const struct json_doc *doc)
+static void take_lease(struct move_node *node, const struct json_doc *doc)
 {
-    const uint64_t ttl_ms = json_doc_number(doc, 0, "ttl_ms");
-    uint64_t left_ms;
-
+    move_facts_update_lease(&node->lease, doc);
     node->read_ms = clock_now_ms();
-    node->is_up = json_doc_equals(doc, 0, "state", "up");
-    if (!json_doc_u64(doc, 0, "lease_left_ms", &left_ms)) {
+    if (node->lease.state != MOVE_LEASE_UP) {
         return;
     }
-    node->silent_ms = ttl_ms - MIN(left_ms, ttl_ms);
-    if (node->silent_ms <= ttl_ms / HEARTBEATS_PER_TTL) {
+    if (!move_facts_is_overdue(&node->lease)) {
         node->overdue_since_ms = 0;
     } else if (node->overdue_since_ms == 0 ||
-               node->silent_ms < node->read_ms - node->overdue_since_ms) {
+               node->lease.silent_ms < node->read_ms - node->overdue_since_ms) {
         node->overdue_since_ms = node->read_ms;
     }
 }
 
 /* A node that cannot be read is not held against a move, which still awaits its sign of life. */
-const struct move_node *move_read_heartbeat(const struct cli_state *r,
-                                            struct move_heartbeats *known, uint64_t node_id)
+const struct move_node *move_read_node(const struct cli_state *r, struct move_nodes *known,
+                                       uint64_t node_id)
 {
     struct move_node *node = find_known_node(known, node_id);
     struct cli_state aside = {.c = r->c, .o = r->o};
     struct cli_body body;
     struct text_buf path;
 
-    if (known->is_forbidden || clock_now_ms() < node->read_ms + HANDOVER_POLL_MS) {
+    if (known->is_forbidden) {
+        node->lease.state = MOVE_LEASE_FORBIDDEN;
         return node;
     }
+    if (clock_now_ms() < node->read_ms + HANDOVER_POLL_MS) {
+        return node;
+    }
+    node->lease.state = MOVE_LEASE_UNKNOWN;
     text_init(&path, HANDOVER_TEXT_MAX);
     call_put_number(&path, "/api/nodes/", node_id);
     if (cli_fetch(&aside, text_string(&path), &body)) {
-        take_heartbeat(node, &body.doc);
+        take_lease(node, &body.doc);
     } else if (aside.answer.result != CALLSIGN_NOT_FOUND) {
         known->is_forbidden = aside.answer.result == CALLSIGN_INVALID;
         cli_warn("cannot check the heartbeat of a standby", aside.answer.message);
+    }
+    if (known->is_forbidden) {
+        node->lease.state = MOVE_LEASE_FORBIDDEN;
     }
     cli_free_body(&body);
     text_fini(&path);
@@ -101,18 +102,16 @@ static void add_candidate(struct move_candidates *c, uint64_t node_id, const cha
 }
 
 /* Adds the connected standbys that are on `host` or, without `is_on_it`, the others. */
-static void add_candidates(struct move_candidates *c, const struct json_doc *doc, unsigned item,
+static void add_candidates(struct move_candidates *c, const struct move_item *item,
                            const char *host, bool is_on_it)
 {
-    const unsigned list = json_doc_member(doc, item, "standbys");
+    for (unsigned i = 0; i < item->standbys_listed; i++) {
+        const struct move_standby *standby = &item->standbys[i];
+        const char *own = standby->has_host ? standby->host : "";
+        const bool is_there = strcmp(own, host) == 0;
 
-    for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE;
-         i = json_doc_after(doc, list, i)) {
-        char own[CLI_HOST_BYTES] = "";
-
-        (void)json_doc_string(doc, i, "host", own, sizeof(own));
-        if (json_doc_flag(doc, i, "connected") && (strcmp(own, host) == 0) == is_on_it) {
-            add_candidate(c, json_doc_number(doc, i, "node_id"), own);
+        if (standby->is_connected && is_there == is_on_it) {
+            add_candidate(c, standby->node_id, own);
         }
     }
 }
@@ -122,34 +121,35 @@ static void take_candidates(struct cli_state *r, const struct cli_body *page, bo
 {
     struct move_candidates *c = r->page_data;
     const struct json_doc *doc = &page->doc;
-    const unsigned item = json_doc_first(doc, json_doc_member(doc, 0, "singletons"));
-    const bool are_all_listed = json_doc_number(doc, item, "standby_count") <= MOVE_STANDBYS_LISTED;
-    char from[CLI_HOST_BYTES] = "";
+    const unsigned list = json_doc_member(doc, 0, "singletons");
+    struct move_item item;
+    const char *from;
 
     (void)first;
-    if (!handover_in_state(doc, item, "running")) {
+    move_facts_read_item(doc, json_doc_first(doc, list), &item);
+    if (!move_facts_is_running(&item)) {
         return;
     }
-    (void)json_doc_string(doc, json_doc_member(doc, item, "holder"), "host", from, sizeof(from));
+    from = item.holder.has_host ? item.holder.host : "";
     if (r->o->to != NULL && strcmp(r->o->to, from) == 0) {
         return;
     }
     if (r->o->host != NULL && strcmp(r->o->host, from) != 0) {
         return;
     }
-    if (json_doc_equals(doc, item, "phase", "holding")) {
+    if (item.condition == CLI_CONDITION_HOLDING) {
         handover_refuse(
             r, "job_finished",
             "the job has ended, and a standby would run it again, so nothing was changed");
         return;
     }
     if (r->o->to != NULL) {
-        add_candidates(c, doc, item, r->o->to, true);
+        add_candidates(c, &item, r->o->to, true);
         return;
     }
-    add_candidates(c, doc, item, from, false);
-    if (c->count == 0 && r->o->host == NULL && are_all_listed) {
-        add_candidates(c, doc, item, from, true);
+    add_candidates(c, &item, from, false);
+    if (c->count == 0 && r->o->host == NULL && item.standby_count <= MOVE_STANDBYS_LISTED) {
+        add_candidates(c, &item, from, true);
     }
 }
 
@@ -172,8 +172,8 @@ static bool fetch_candidates(struct cli_state *r, const struct handover *h,
     return r->answer.result == CALLSIGN_DONE;
 }
 
-bool move_choose_standby(struct cli_state *r, const struct handover *h,
-                         struct move_heartbeats *known, char ret_to[CLI_HOST_BYTES])
+bool move_choose_standby(struct cli_state *r, const struct handover *h, struct move_nodes *known,
+                         char ret_to[CLI_HOST_BYTES])
 {
     char why[CALLSIGN_MESSAGE_MAX] = "";
     struct move_candidates c;
@@ -187,7 +187,7 @@ bool move_choose_standby(struct cli_state *r, const struct handover *h,
             return true; /* the cluster gives the reason */
         }
         for (unsigned i = 0; i < c.count; i++) {
-            const struct move_node *node = move_read_heartbeat(r, known, c.node_ids[i]);
+            const struct move_node *node = move_read_node(r, known, c.node_ids[i]);
             char silence[CLI_GAP_BYTES];
 
             if (node->overdue_since_ms == 0) {
@@ -199,7 +199,7 @@ bool move_choose_standby(struct cli_state *r, const struct handover *h,
                 return true;
             }
             until_ms = MAX(until_ms, node->overdue_since_ms + PATIENCE_MS);
-            cli_format_gap(node->silent_ms, silence);
+            cli_format_gap(node->lease.silent_ms, silence);
             (void)snprintf(why, sizeof(why), "the standby on %.256s has sent no heartbeat for %s",
                            c.hosts[i][0] != '\0' ? c.hosts[i] : "an unknown host", silence);
         }

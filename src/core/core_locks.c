@@ -172,9 +172,8 @@ void core_locks_note_renewal(struct leases *l, uint64_t node_id, uint64_t revisi
     struct core *c = LIST_ENTRY(l, struct core, leases);
 
     if (registry_singletons_await(registry(c), node_id)) {
-        const struct command heard = {.op = COMMAND_LOCKS_HEARD,
-                                      .node_id = node_id,
-                                      .heard_revision = revision};
+        const struct command heard = {
+            .op = COMMAND_LOCKS_HEARD, .node_id = node_id, .heard_revision = revision};
 
         (void)core_decree(c, &heard); /* the next renewal tries again */
     }

@@ -58,7 +58,7 @@ struct leases {
     struct readgate *readgate;
     struct relay relay; /* requests on their way to the leader */
     uint64_t (*now_ms)(void *data);
-    void *clock;                                            /* argument for now_ms() */
+    void *clock; /* argument for now_ms() */
     /* Called on the leader, unless it is NULL: a heartbeat or a PUT has shown that the node was
      * alive at `revision`. */
     void (*on_renewed)(struct leases *l, uint64_t node_id, uint64_t revision);

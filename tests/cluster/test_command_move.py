@@ -6,6 +6,7 @@ import re
 import signal
 import subprocess
 import time
+from datetime import datetime
 
 import pytest
 
@@ -105,10 +106,10 @@ def test_a_move_ends_at_the_first_passed_check(replica, words):
     successor.send("acquire", "job")
     with stopping(replica, "move", *words) as move:
         end(replica, 1)
-        await_notice(move, "d has the lock, but has passed no health check yet")
+        await_notice(move, "d has the lock, but has not reported the start of its work yet")
         # A retry waits too, and --wait does not limit the start.
         with started(replica, "move", "job", "--to", "d", "--wait", "0") as retry:
-            await_notice(retry, "passed no health check")
+            await_notice(retry, "not reported the start of its work")
             successor.report("job")
             assert finish(retry, DONE)[0] == "job already runs on d\n"
         assert re.match(r"job moved from a to d; token \d+, gap \d", finish(move, DONE)[0])
@@ -171,6 +172,98 @@ def test_a_service_that_has_exited_is_no_success(replica):
         successor.send("release", "job", outcome={"Callsign-Outcome": "succeeded"})
         move.send_signal(signal.SIGCONT)
         assert "now runs on b" in finish(move, REFUSED)[1]
+
+
+@pytest.mark.parametrize("words", [("job",), ("--from", "a")])
+def test_a_job_takes_a_turn_at_the_lock_of_a_service(replica, words):
+    end(replica, 1, 2, 3)
+    Runner(replica, 5, "a", role="service").send("acquire", "job")
+    migration = Runner(replica, 4, "d")
+    migration.send("acquire", "job")
+    with stopping(replica, "move", *words, "--json") as move:
+        end(replica, 5)
+        migration.send("release", "job", outcome={"Callsign-Outcome": "succeeded"})
+        assert json.loads(finish(move, DONE)[0])["successor"] == "worked"
+
+
+def test_a_service_that_has_exited_with_its_lease_is_no_success(replica):
+    successor = Runner(replica, 4, "d", role="service")
+    successor.send("acquire", "job")
+    with stopping(replica, "move", "job", "--to", "d") as move:
+        end(replica, 1)
+        answer = replica.ask("DELETE", "/api/nodes/4", None, {"Callsign-Outcome": "succeeded"})
+        assert answer.status == 200
+        assert "successor_failed" in finish(move, REFUSED)[1]
+
+
+def test_a_renewal_by_put_is_a_sign_of_life(new_cluster):
+    cluster = new_cluster(3).start().wait_ready()
+    wait_switched(cluster)
+    replica = cluster.followers()[0]
+    for node, host in enumerate("ab", 1):
+        lease(replica, node, host)
+        acquire(replica, "job", node)
+    with stopping(replica, "move", "job") as move:
+        lease(replica, 2, "b")  # precedes the grant
+        end(replica, 1)
+        await_notice(move, "b has the lock, but has shown no sign of life yet")
+        lease(replica, 2, "b")
+        finish(move, DONE)
+
+
+def test_a_heartbeat_shows_only_that_the_successor_has_the_lock(replica):
+    with stopping(replica, "move", "job", "--json") as move:
+        end(replica, 1)
+        move.send_signal(signal.SIGSTOP)
+        replica.ask("POST", "/api/nodes/2/heartbeat")
+
+        def has_late_heartbeat():
+            listed = replica.ask("GET", "/api/singletons").json()
+            heard = listed["singletons"][0]["holder"].get("working_since", listed["now"])
+            replica.ask("POST", "/api/nodes/2/heartbeat")
+            age = datetime.fromisoformat(listed["now"][:-1]) - datetime.fromisoformat(heard[:-1])
+            return age.total_seconds() > 2
+
+        eventually("a late heartbeat", has_late_heartbeat)
+        move.send_signal(signal.SIGCONT)
+        out, err = finish(move, DONE, replica)
+    assert json.loads(out)["successor"] == "alive"
+    assert "b has the lock of job, but does not report whether it works" in err
+
+
+def test_a_distant_heartbeat_is_not_awaited(replica):
+    with stopping(replica, "move", "job", "--json") as move:
+        end(replica, 1)
+        replica.ask("POST", "/api/nodes/2/heartbeat")
+        out, err = finish(move, DONE)
+    assert json.loads(out)["successor"] == "unknown"
+    assert "warning: b has the lock of job, but its next heartbeat is not due soon" in err
+
+
+def test_a_successor_that_dies_after_its_first_sign_of_life_is_no_success(replica):
+    with stopping(replica, "move", "job") as move:
+        end(replica, 1)
+        lease(replica, 2, "b", 6000)
+        assert "successor_failed" in finish(move, REFUSED)[1]
+
+
+@pytest.mark.parametrize("wait, status", [("0", DONE), ("0.2", UNKNOWN)])
+def test_the_wait_for_the_start_is_limited(replica, wait, status):
+    with stopping(replica, "move", "job", "--start-wait", wait) as move:
+        end(replica, 1)
+        out, err = finish(move, status)
+    assert out.startswith("job moved from a to b") == (status == DONE)
+    assert ("b has the lock, but" in err) == (status == UNKNOWN)
+
+
+def test_each_successor_is_reported_when_the_wait_for_the_start_ends(replica):
+    successor = Runner(replica, 4, "d", start="checked")
+    acquire(replica, "later", 1)
+    successor.send("acquire", "later")
+    with stopping(replica, "move", "--from", "a", "--start-wait", "0.2", "--json") as move:
+        end(replica, 1)
+        out, _ = finish(move, UNKNOWN)
+    assert [json.loads(line)["name"] for line in out.splitlines()] == ["job", "later"]
 
 
 def test_a_holder_on_the_wanted_host_needs_a_heartbeat(replica):
@@ -239,7 +332,7 @@ def test_a_retry_awaits_the_successor_of_an_emptied_host(replica, status):
     assert callsign("move", "--from", "a", "--wait", 0, endpoints=[replica]).returncode == UNKNOWN
     end(replica, 1)
     with started(replica, "move", "--from", "a") as retry:
-        await_notice(retry, "d has the lock, but has passed no health check yet")
+        await_notice(retry, "d has the lock, but has not reported the start of its work yet")
         if status == DONE:
             successor.report("job")
         else:
