@@ -541,7 +541,8 @@ void cli_format_gap(uint64_t gap_ms, char ret_text[CLI_GAP_BYTES])
     }
 }
 
-bool cli_lacks_work(const struct json_doc *doc, unsigned holder)
+/* Whether the time of this row is a part of the next gap. */
+static bool lacks_work(const struct json_doc *doc, unsigned holder)
 {
     const enum cli_work work = cli_read_work(doc, holder);
 
@@ -557,7 +558,7 @@ static void add_gap(struct print_sheet *s, const struct json_doc *doc, unsigned 
     if (json_doc_u64(doc, holder, "gap_ms", &gap_ms)) {
         cli_format_gap(gap_ms, text);
         print_sheet_add(s, text);
-    } else if (is_first || cli_lacks_work(doc, holder)) {
+    } else if (is_first || lacks_work(doc, holder)) {
         print_sheet_add(s, "");
     } else {
         print_sheet_add(s, "unknown");

@@ -48,8 +48,6 @@ enum callsign_result cli_fetch_singletons(struct cli_state *r, cli_page_cb take)
 /* Warns if a response of this age comes from a replica that has lost contact with its leader. */
 void cli_warn_if_stale(uint64_t staleness_ms);
 
-/* Whether a row ends no gap: it is folded, or its holder is not known to have worked. */
-bool cli_lacks_work(const struct json_doc *doc, unsigned holder);
 /* Names the host of a holder or standby, or else its node. Gives "" for JSON_DOC_NONE. */
 void cli_read_host(const struct json_doc *doc, unsigned process, char ret_host[CLI_HOST_BYTES]);
 /* Appends the hosts of up to `count_max` standbys, and the number of the others. The first one on
