@@ -26,6 +26,7 @@ func judgeApplications(v *verdict, ops []*op, a *applications) {
 	a.judgeTurns(v)
 	a.judgeRecords(v)
 	a.judgeScripts(v)
+	a.judgeConditions(v)
 	if a.MayBeLate {
 		return
 	}

@@ -134,14 +134,17 @@ func (c *statuses) missing() []string {
 	return missing
 }
 
-func (c *statuses) summary() string {
-	total := func(counts map[string]int) string {
-		sum := 0
-		for _, n := range counts {
-			sum += n
-		}
-		return fmt.Sprint(sum, listCounts(counts))
+// sumCounts returns "3 (a 1, b 2)".
+func sumCounts(counts map[string]int) string {
+	sum := 0
+	for _, n := range counts {
+		sum += n
 	}
+	return fmt.Sprint(sum, listCounts(counts))
+}
+
+func (c *statuses) summary() string {
 	return fmt.Sprintf(" moves_judged=%s%s moves_unproven=%s moves_refused=%s pauses_judged=%s",
-		total(c.moved), listCounts(c.forms), total(c.unproven), total(c.refused), total(c.paused))
+		sumCounts(c.moved), listCounts(c.forms), sumCounts(c.unproven), sumCounts(c.refused),
+		sumCounts(c.paused))
 }

@@ -108,7 +108,11 @@ func (a *applications) missingStatuses() []string {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.judgeScripts(&verdict{}).missing()
+	missing := a.judgeScripts(&verdict{}).missing()
+	if a.hasConditions() {
+		missing = append(missing, a.judgeConditions(&verdict{}).missing()...)
+	}
+	return missing
 }
 
 func isLockName(name string) bool { return name != steeredName && name != reportedName }
@@ -140,5 +144,6 @@ func (a *applications) summary() string {
 		deeds[string(d.Action)]++
 	}
 	return fmt.Sprintf(" turns=%d%s deeds=%d%s", len(a.Turns), listCounts(turns), len(a.Deeds),
-		listCounts(deeds)) + a.judgeRecords(&verdict{}).summary() + a.judgeScripts(&verdict{}).summary()
+		listCounts(deeds)) + a.judgeRecords(&verdict{}).summary() + a.judgeScripts(&verdict{}).summary() +
+		a.judgeConditions(&verdict{}).summary()
 }

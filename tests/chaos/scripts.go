@@ -79,6 +79,9 @@ type script struct {
 	Pause   invocation `json:"pause"`
 	Resume  invocation `json:"resume"`
 	Steps   []workStep `json:"steps"`
+	Tenures []*tenure  `json:"tenures"`
+	Probes  []probe    `json:"probes"`
+	Scrapes []scrape   `json:"scrapes"`
 	// The successor lost the name, or the run ended, while the script waited for its first step.
 	Interrupted bool `json:"interrupted"`
 }
@@ -100,7 +103,7 @@ func (s *script) successor() (host string, token uint64) {
 	return moved.To, moved.Token
 }
 
-// performance is a script in progress. The operator's mu protects its Steps.
+// performance is a script in progress. The operator's mu protects its logs and samples.
 type performance struct {
 	*script
 	o        *operator
@@ -121,10 +124,7 @@ func (a *applications) runScripts(ctx context.Context, index int) {
 			rest = a.run.length + healMax
 		}
 		awaitTrue(ctx, rest, a.isHealed)
-		a.mu.Lock()
-		isDone := a.healed != forever && len(a.judgeScripts(&verdict{}).missingWith(kind)) == 0
-		a.mu.Unlock()
-		if isDone || ctx.Err() != nil {
+		if a.hasEnoughScripts(kind) || ctx.Err() != nil {
 			return
 		}
 		none := invocation{Status: noStatus, span: span{forever, forever}}
@@ -138,6 +138,17 @@ func (a *applications) runScripts(ctx context.Context, index int) {
 		a.Scripts = append(a.Scripts, s)
 		a.mu.Unlock()
 	}
+}
+
+// hasEnoughScripts uses that a checked standby which works goes through all stages.
+func (a *applications) hasEnoughScripts(kind standby) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	missing := a.judgeScripts(&verdict{}).missingWith(kind)
+	if a.hasConditions() && kind.Checked && kind.canWork() {
+		missing = append(missing, a.judgeConditions(&verdict{}).missing()...)
+	}
+	return a.healed != forever && len(missing) == 0
 }
 
 func awaitTrue(ctx context.Context, limit time.Duration, isTrue func() bool) bool {
@@ -159,6 +170,7 @@ func (p *performance) perform(ctx context.Context) (err error) {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 
+	p.inBackground(func() { p.keepScraping(ctx) })
 	_, err = p.start(ctx, p.holderHost(), standby{}, p.endpoints())
 	if err != nil || !p.awaitWork(ctx, setUpMax) {
 		return err
@@ -178,6 +190,7 @@ func (p *performance) perform(ctx context.Context) (err error) {
 }
 
 func (p *performance) runCommands(ctx context.Context, waiting *os.Process) {
+	p.probeHealth(ctx, p.endpoints())
 	p.network.isCut.Store(p.Standby.CutOff)
 	if p.Standby.Frozen {
 		waiting.Signal(syscall.SIGSTOP)
@@ -192,6 +205,8 @@ func (p *performance) runCommands(ctx context.Context, waiting *os.Process) {
 	}
 	if p.Move.Status == 0 {
 		p.awaitSuccessor(ctx)
+		p.probeHealth(ctx, p.endpoints())
+		p.scrapeMetrics(1 + p.o.rng.Intn(p.o.Replicas))
 	}
 	p.Pause = p.invoke(ctx, "pause", p.Name)
 
@@ -203,6 +218,14 @@ func (p *performance) runCommands(ctx context.Context, waiting *os.Process) {
 	if p.Standby.canWork() {
 		p.awaitWork(ctx, leadTTL)
 	}
+}
+
+func (p *performance) inBackground(job func()) {
+	p.programs.Add(1)
+	go func() {
+		defer p.programs.Done()
+		job()
+	}()
 }
 
 func (p *performance) file(suffix string) string { return filepath.Join(p.o.run.o.dir, p.Name+suffix) }
@@ -218,18 +241,22 @@ func (p *performance) command(ctx context.Context, endpoints, words []string) *e
 }
 
 func (p *performance) invoke(ctx context.Context, args ...string) invocation {
+	done := p.execute(ctx, p.endpoints(), args...)
+	p.o.run.note("callsign %s: status %d: %s", strings.Join(args, " "), done.Status, done.Output)
+	return done
+}
+
+func (p *performance) execute(ctx context.Context, endpoints []string, args ...string) invocation {
 	words := append([]string{p.o.built("callsign")}, args...)
-	cmd := p.command(ctx, p.endpoints(), append(words, "--env", p.o.env(), "--json"))
+	cmd := p.command(ctx, endpoints, append(words, "--env", p.o.env(), "--json"))
 	var output bytes.Buffer
 	cmd.Stdout = &output
-	from := monotonic() - p.o.origin
+	from := p.now()
 	if startOnOwnThread(cmd) == nil {
 		cmd.Wait()
 	}
-	done := invocation{cmd.ProcessState.ExitCode(), strings.TrimSpace(output.String()),
-		span{from, monotonic() - p.o.origin}}
-	p.o.run.note("callsign %s: status %d: %s", strings.Join(args, " "), done.Status, done.Output)
-	return done
+	return invocation{cmd.ProcessState.ExitCode(), strings.TrimSpace(output.String()),
+		span{from, p.now()}}
 }
 
 func (p *performance) serviceWords(kind standby) []string {
@@ -241,7 +268,7 @@ func (p *performance) serviceWords(kind standby) []string {
 		"--restart"}
 	startPeriod := firstStepMax.String()
 	if kind.Broken {
-		mode, startPeriod = "idle", "0.6"
+		mode, startPeriod = "stall", "0.6"
 	}
 	if kind.Checked {
 		words = append(words, "--health-cmd", fmt.Sprintf("test -e %q$CALLSIGN_REVISION", healthy),
@@ -257,34 +284,50 @@ func (p *performance) start(ctx context.Context, host string, kind standby,
 	cmd.Env = append(cmd.Env, "CALLSIGN_HOLDER_HOST="+host)
 	out, err := cmd.StdoutPipe()
 	if err == nil {
+		cmd.Stderr = cmd.Stdout // keeps the order of both
 		err = startOnOwnThread(cmd)
 	}
 	if err != nil {
 		return nil, err
 	}
-	p.programs.Add(1)
-	go func() {
-		defer p.programs.Done()
+	probed := p.endpoints()
+	p.inBackground(func() {
 		for lines := bufio.NewScanner(out); lines.Scan(); {
-			p.takeStep(host, lines.Text())
+			if p.takeLine(host, lines.Text()) {
+				p.inBackground(func() { p.probeHealth(ctx, probed) })
+			}
 		}
 		cmd.Wait()
-	}()
+	})
 	return cmd.Process, nil
 }
 
-func (p *performance) takeStep(host, line string) {
+// takeLine reads a line of `callsign run` or its command. It returns whether a start or a stop has
+// begun.
+func (p *performance) takeLine(host, line string) bool {
+	var event string
 	step := workStep{Host: host}
-	if _, err := fmt.Sscanf(line, "works %d %d", &step.Token, &step.At); err == nil {
-		step.At -= p.o.origin
-		p.o.mu.Lock()
-		defer p.o.mu.Unlock()
+	_, err := fmt.Sscanf(line, "%s %d %d", &event, &step.Token, &step.At)
+	step.At -= p.o.origin
+	if err != nil {
+		fmt.Fprintln(p.log, line)
+	}
+	p.o.mu.Lock()
+	defer p.o.mu.Unlock()
+	switch {
+	case strings.Contains(line, stopNotice):
+		p.noteStopNotice(host, p.now())
+		return true
+	case err != nil:
+		return false
+	case event == "works":
 		p.Steps = append(p.Steps, step)
 	}
+	return p.noteLife(step)
 }
 
 func (p *performance) awaitWork(ctx context.Context, limit time.Duration) bool {
-	since := monotonic() - p.o.origin
+	since := p.now()
 	return awaitTrue(ctx, limit, func() bool {
 		p.o.mu.Lock()
 		defer p.o.mu.Unlock()

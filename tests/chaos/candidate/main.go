@@ -6,10 +6,12 @@
 //	candidate work NAME      one turn, as the command of `callsign run`
 //	candidate serve|hang|idle NAME FILE   the same with a health check; see checked.go
 //	candidate service NAME FILE           works until SIGTERM; see service.go
+//	candidate stall NAME FILE             a service that never finishes its start
 //
 // Each line is "EVENT TOKEN TIME NAME NODE", with the time in nanoseconds of CLOCK_MONOTONIC. NODE
 // is 0 if the node has no other lock. CALLSIGN_ENDPOINTS has the replicas. EVENT is "works" for each
-// step, then a conduct of ../records.go, and "left" when Lead has returned.
+// step, then a conduct of ../records.go, and "left" when Lead has returned. A service prints
+// "starts" until its first step.
 package main
 
 import (
@@ -58,13 +60,13 @@ func (plannedError) Error() string { return "secret" }
 
 var modes = map[string]func(names []string) error{
 	"lead": leadForever, "http": competeOverHTTP, "work": workAsCommand,
-	"serve": serve, "hang": hang, "idle": idle, "service": serveUntilStopped,
+	"serve": serve, "hang": hang, "idle": idle, "service": serveUntilStopped, "stall": stall,
 }
 
 func main() {
 	log.SetFlags(log.Lmicroseconds)
 	if len(os.Args) < 3 || modes[os.Args[1]] == nil {
-		log.Fatal("usage: candidate lead|lock|http|work NAME... | serve|hang|idle|service NAME FILE")
+		log.Fatal("usage: candidate lead|lock|http|work NAME... | serve|hang|idle|service|stall NAME FILE")
 	}
 	rand.Seed(time.Now().UnixNano())
 	err := modes[os.Args[1]](os.Args[2:])

@@ -14,8 +14,8 @@ import (
 func serveUntilStopped(args []string) error {
 	stop := make(chan os.Signal, 1)
 	signal.Notify(stop, syscall.SIGTERM)
-	time.Sleep(startDelay)
 	token := commandToken()
+	start(args[0], startDelay)
 	announce("works", args[0], token)
 	if err := os.WriteFile(fmt.Sprint(args[1], token), nil, 0o644); err != nil {
 		return err
@@ -26,5 +26,17 @@ func serveUntilStopped(args []string) error {
 		}
 		announce("works", args[0], token)
 	}
+	return nil
+}
+
+// start takes no step of work, but shows that the command runs.
+func start(name string, length time.Duration) {
+	for end := monotonic() + length; monotonic() < end; time.Sleep(step) {
+		announce("starts", name, commandToken())
+	}
+}
+
+func stall(args []string) error {
+	start(args[0], untilEnded)
 	return nil
 }
