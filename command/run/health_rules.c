@@ -26,14 +26,9 @@ void health_rules_advance(struct health_rules *r, uint64_t now_ms, bool was_paus
     }
 }
 
-bool health_rules_is_check_due(const struct health_rules *r)
-{
-    return r->age_ms >= r->checked_ms + r->o->interval_ms;
-}
-
 bool health_rules_begin_check(struct health_rules *r)
 {
-    if (!health_rules_is_check_due(r)) {
+    if (r->age_ms < r->checked_ms + r->o->interval_ms) {
         return false;
     }
     r->is_excused = !r->has_passed && r->age_ms < r->o->start_period_ms;
@@ -64,14 +59,13 @@ bool health_rules_is_early_check_due(const struct health_rules *r)
     /* The pauses grow with the age, so even a very slow start gets few additional checks. */
     const uint64_t last_ms = MAX(r->checked_ms, r->early_ms);
     const uint64_t pause_ms = MAX(last_ms / 2, (uint64_t)EARLY_PAUSE_MIN_MS);
-    /* A check may have side effects, so it begins only if it is unlikely to be cancelled. */
-    const uint64_t needed_ms = MIN(r->o->timeout_ms, r->o->interval_ms / 2);
     const uint64_t regular_ms = r->checked_ms + r->o->interval_ms;
 
     if (r->has_started || r->age_ms < last_ms + pause_ms) {
         return false;
     }
-    return r->age_ms + needed_ms <= regular_ms;
+    /* It gets its whole timeout: a killed check may leave a lock that fails all later ones. */
+    return r->age_ms + r->o->timeout_ms <= regular_ms;
 }
 
 void health_rules_end_early_check(struct health_rules *r, bool has_passed)

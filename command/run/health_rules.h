@@ -53,8 +53,6 @@ enum health_rules_verdict {
 /* Updates the age. A long gap since the last call is a pause, even without `was_paused`. */
 void health_rules_advance(struct health_rules *r, uint64_t now_ms, bool was_paused);
 
-/* Whether a regular check is due. The caller then cancels an early one that still runs. */
-bool health_rules_is_check_due(const struct health_rules *r);
 /* Returns whether a regular check is due. If so, the caller runs it, and reports its end. */
 bool health_rules_begin_check(struct health_rules *r);
 enum health_rules_verdict health_rules_end_check(struct health_rules *r, bool has_passed);

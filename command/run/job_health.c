@@ -164,22 +164,13 @@ static void begin_check(struct job_health *h, enum job_health_check check)
 
 static void schedule_checks(struct job_health *h)
 {
-    switch (h->check) {
-    case JOB_HEALTH_IDLE:
-        if (health_rules_begin_check(&h->rules)) {
-            begin_check(h, JOB_HEALTH_CHECKING);
-        } else if (health_rules_is_early_check_due(&h->rules)) {
-            begin_check(h, JOB_HEALTH_CHECKING_EARLY);
-        }
-        break;
-    case JOB_HEALTH_CHECKING_EARLY:
-        if (health_rules_is_check_due(&h->rules)) {
-            job_health_end(h);
-        }
-        break;
-    case JOB_HEALTH_CHECKING:
-    case JOB_HEALTH_CANCELLED:
-        break;
+    if (h->check != JOB_HEALTH_IDLE) {
+        return;
+    }
+    if (health_rules_begin_check(&h->rules)) {
+        begin_check(h, JOB_HEALTH_CHECKING);
+    } else if (health_rules_is_early_check_due(&h->rules)) {
+        begin_check(h, JOB_HEALTH_CHECKING_EARLY);
     }
 }
 

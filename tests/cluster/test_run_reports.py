@@ -78,7 +78,7 @@ def test_an_early_check_reports_the_start(replica: clusters.Replica, name: str,
                                           folder: Path) -> None:
     """Two early checks fail. No regular one is ever due, and one failure of it would be fatal."""
     check = f"echo >>'{folder}/n'; [ $(wc -l <'{folder}/n') = 3 ]"
-    options = ("--health-cmd", check, "--health-interval", "1h", "--health-timeout", "1h",
+    options = ("--health-cmd", check, "--health-interval", "1h", "--health-timeout", "1m",
                "--health-retries", "1")
     with start(replica, name, "echo; read line; true", *options) as job:
         job.stdout.readline()
@@ -88,13 +88,11 @@ def test_an_early_check_reports_the_start(replica: clusters.Replica, name: str,
     assert (folder / "n").read_text() == "\n" * 3
 
 
-def test_an_early_check_does_not_delay_a_regular_one(replica: clusters.Replica, name: str,
-                                                     folder: Path) -> None:
-    """The first check never ends. The second one finds out whether it still runs."""
-    pid = folder / "pid"
-    check = f"""if [ ! -e '{pid}' ]; then echo $$ >'{pid}'; exec sleep 3600; fi
-                [ -e /proc/$(cat '{pid}') ] || echo alone; false"""
-    done = run(replica, name, "--health-cmd", check, "--health-interval", 6, "--health-timeout",
+def test_a_slow_check_is_not_killed_before_its_timeout(replica: clusters.Replica, name: str,
+                                                       folder: Path) -> None:
+    """The check takes longer than the interval. If it is killed, its lock fails the next one."""
+    check = f"mkdir '{folder}/busy' && sleep 3 && rmdir '{folder}/busy' && echo alone; false"
+    done = run(replica, name, "--health-cmd", check, "--health-interval", 3, "--health-timeout",
                "1h", "--health-retries", 1, "--", "sleep", 3600)
     assert done.returncode == UNHEALTHY
     assert "(1 of 1): exit status 1: alone" in done.stderr
