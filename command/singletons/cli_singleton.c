@@ -99,10 +99,15 @@ static enum cli_condition parse_condition(const struct json_doc *doc, unsigned i
 
 enum cli_condition cli_read_condition(const struct json_doc *doc, unsigned item)
 {
+    const unsigned holder = json_doc_member(doc, item, "holder");
+    const bool has_failed = json_doc_equals(doc, holder, "outcome", "failed");
     enum cli_condition state;
 
     if (json_doc_has(doc, item, "condition")) {
         return parse_condition(doc, item, "condition");
+    }
+    if (has_failed && !json_doc_equals(doc, item, "kind", "job")) {
+        return CLI_CONDITION_STOPPING;
     }
     if (json_doc_has(doc, item, "phase")) {
         return parse_condition(doc, item, "phase");

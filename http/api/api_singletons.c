@@ -70,14 +70,27 @@ static void put_standbys(struct buf *out, const struct service_singleton *s)
     json_put_number(out, "],\"standby_count\":", s->standbys_count);
 }
 
-/* Released programs compare the state, so it has only five values, and the phase refines it. */
-static void put_condition(struct buf *out, enum service_condition condition)
+static bool may_keep_lock(const struct service_singleton *s)
 {
+    const struct singleton_holder *last;
+
+    if (s->is_unrecorded || s->holders_count == 0) {
+        return false;
+    }
+    last = &s->holders[s->holders_count - 1];
+    return last->end_ms == 0 && last->loss.cause == SINGLETON_NO_CAUSE;
+}
+
+/* Released programs compare the state, so it has only five values, and the phase refines it. For
+ * them, `stopping` means that the holder was asked to stop or has lost the name. */
+static void put_condition(struct buf *out, const struct service_singleton *s)
+{
+    const enum service_condition condition = s->condition;
     const bool is_phase =
         condition == SERVICE_CONDITION_STARTING || condition == SERVICE_CONDITION_HOLDING;
     enum service_condition state = condition;
 
-    if (is_phase) {
+    if (may_keep_lock(s)) {
         state = SERVICE_CONDITION_RUNNING;
     } else if (condition == SERVICE_CONDITION_DOWN) {
         state = SERVICE_CONDITION_FREE;
@@ -127,7 +140,7 @@ static void put_singleton(struct buf *out, const struct service_singleton *s)
     json_put_number(out, "{\"env_id\":", s->head.env_id);
     buf_put_string(out, ",\"name\":");
     json_put_text(out, s->head.name, s->head.name_len);
-    put_condition(out, s->condition);
+    put_condition(out, s);
     json_put_known_time(out, ",\"since\":", find_since(s));
     if (s->holders_count > 0) {
         put_kind(out, s->holders[s->holders_count - 1].work.kind);

@@ -80,11 +80,19 @@ void appraisal_note_ticket(struct appraisal_facts *facts, const struct lock_info
     }
 }
 
+/* Only a job keeps its lock after a failure on purpose. Others still end their descendants. */
+static bool is_cleaning_up(const struct singleton_holder *h)
+{
+    const bool has_failed = h->work.finished_ms != 0 && h->report.outcome == SINGLETON_FAILED;
+
+    return has_failed && h->work.kind != SINGLETON_JOB;
+}
+
 static enum service_condition judge_present_holder(const struct singleton *s, unsigned index)
 {
     const struct singleton_holder h = registry_singletons_holder(s, index);
 
-    if (h.loss.cause != SINGLETON_NO_CAUSE) {
+    if (h.loss.cause != SINGLETON_NO_CAUSE || is_cleaning_up(&h)) {
         return SERVICE_CONDITION_STOPPING;
     }
     if (h.work.finished_ms != 0) {

@@ -54,6 +54,21 @@ def check_commands(replica, condition):
     assert callsign("ps", endpoints=[replica]).stdout.split("\t")[2] == state
 
 
+def check_cleanup(replica):
+    """The command of a service has failed, and its descendants still stop."""
+    a, b = (Candidate(replica, host, SERVICE) for host in "ab")
+    body = {"name": "search", "node_id": a.id, "token": a.acquire("search")["token"]}
+    b.acquire("search")
+    failure = {"Callsign-Outcome": "failed"}
+    assert a.ask("POST", "/api/singletons/report", body, headers=failure).json()["changed"]
+    assert verdict(replica, "search") == "stopping"
+    assert singleton(replica, "search")["state"] == "running"
+    done = callsign("move", "--from", "a", "--dry-run", endpoints=[replica])
+    assert done.returncode == DONE and "search: would move" in done.stdout
+    done = callsign("move", "search", "--wait", 1, endpoints=[replica])
+    assert "asked to stop" in done.stderr
+
+
 def test_all_show_the_same_condition(new_cluster):
     replica = start(new_cluster)[1]
     for condition in follow_a_move(replica):
@@ -74,6 +89,11 @@ def test_the_command_derives_it_for_an_older_replica(released_cluster):
     for condition in follow_a_move(cluster[1]):
         check_commands(cluster[1], condition)
     assert not any(line.startswith("unknown") for line in shown(cluster[1], "history", "mailer"))
+    check_cleanup(cluster[1])
+
+
+def test_a_failed_service_is_stopping_until_its_release(new_cluster):
+    check_cleanup(start(new_cluster)[1])
 
 
 def read_clock(replica):
