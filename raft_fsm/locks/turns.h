@@ -20,8 +20,8 @@ struct singleton_holder;
 bool turns_follows_success(const struct singleton *s, unsigned index,
                            const struct singleton_holder *h);
 
-/* Whether `h` follows a success, and its lease has expired without a sign of life since its
- * grant. */
+/* Whether `h` is awaited and follows a success, and its lease has expired without a sign of life
+ * since its grant. */
 bool turns_is_missed(const struct singleton *s, unsigned index, const struct singleton_holder *h);
 
 #endif

@@ -100,16 +100,26 @@ def read_clock(replica):
     return datetime.fromisoformat(ask(replica).json()["now"].rstrip("Z"))
 
 
-def test_a_missed_turn_leaves_the_success(new_cluster):
-    replica = start(new_cluster)[1]
+def let_waiter_expire(replica, attributes):
+    """It follows a success. Returns the singleton."""
     first = Candidate(replica, "a", JOB)
     first.acquire("report")
-    Candidate(replica, "b", JOB, ttl_ms=6000).acquire("report")
+    Candidate(replica, "b", attributes, ttl_ms=6000).acquire("report")
     later = read_clock(replica) + timedelta(milliseconds=10)
     eventually("its last request is clearly before its grant", lambda: read_clock(replica) > later)
     first.finish("report", SUCCESS)
     eventually("its lease expires", lambda: singleton(replica, "report")["condition"] == "free")
-    item = singleton(replica, "report")
+    return singleton(replica, "report")
+
+
+def test_a_checked_waiter_may_have_run_so_its_expiry_is_a_failure(new_cluster):
+    item = let_waiter_expire(start(new_cluster)[1], {**JOB, "callsign.start": "checked"})
+    assert item["last_end"]["bad"] and item["last_failure"] > item["last_success"]
+
+
+def test_a_missed_turn_leaves_the_success(new_cluster):
+    replica = start(new_cluster)[1]
+    item = let_waiter_expire(replica, JOB)
     assert "last_success" in item and "last_failure" not in item
     assert "bad" not in item["last_end"]
     assert keys(replica, attention="true") == []

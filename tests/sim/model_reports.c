@@ -30,16 +30,14 @@ static uint64_t time_of_result(const struct model_holder *m)
     return m->finished_ms != 0 ? m->finished_ms : m->end_ms;
 }
 
-/* `m` must not be the first holder of its record. */
 static bool is_unheard(const struct model_holder *m)
 {
-    const bool has_waited = m->is_awaited || (m->is_checked && m->start_ms == m[-1].end_ms);
     const bool has_acted =
         m->begun_ms != 0 || m->passes > 0 || model_singletons_is_given(&m->report);
     const bool was_silent =
         m->loss.cause == SINGLETON_LEASE_EXPIRED && m->loss.last_alive_ms < m->start_ms;
 
-    return has_waited && was_silent && !has_acted;
+    return m->is_awaited && was_silent && !has_acted;
 }
 
 bool model_reports_follows_success(const struct history *h, const struct model_singleton *s,
