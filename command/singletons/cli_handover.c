@@ -167,15 +167,11 @@ void handover_await(struct cli_state *r, struct handover *h, uint64_t until_ms,
     char why[CALLSIGN_MESSAGE_MAX];
 
     handover_pace_init(&pace);
-    h->is_pending = true;
     for (;;) {
         struct cli_body body;
         const unsigned item = cli_fetch_singleton(r, h->env_id, h->name, &body);
 
-        if (r->answer.result == CALLSIGN_DONE) {
-            h->is_pending = !has_ended(r, h, &body.doc, item);
-        }
-        if (!h->is_pending) {
+        if (r->answer.result == CALLSIGN_DONE && has_ended(r, h, &body.doc, item)) {
             warn_of_bad_stop(h, &body.doc, item);
             cli_free_body(&body);
             return;

@@ -21,8 +21,7 @@ enum {
 struct handover {
     uint64_t env_id;
     char name[CALLSIGN_NAME_MAX + 1];
-    uint64_t token;  /* of the holder that has to stop, or 0 */
-    bool is_pending; /* handover_await() has not seen the end */
+    uint64_t token; /* of the holder that has to stop, or 0 */
 };
 
 /* The pauses between the polls of one wait. */

@@ -111,7 +111,6 @@ enum callsign_result cli_pause(struct cli_state *r)
     }
     is_changed = request_pause(r, &h);
     if (r->answer.result == CALLSIGN_DONE) {
-        h.is_pending = true;
         handover_await(r, &h, handover_deadline(r->o), has_holder_stopped);
     }
     return finish_switch(r, is_changed, "paused: it has no holder until 'callsign resume'");
