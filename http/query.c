@@ -81,6 +81,8 @@ static const struct param params[] = {
      "all_envs= is neither true nor false"},
     {"attention", QUERY_ATTENTION, ERR_BAD_QUERY, FIELD(attention),
      "attention= is neither true nor false"},
+    {"changing", QUERY_CHANGING, ERR_BAD_QUERY, FIELD(changing),
+     "changing= is neither true nor false"},
     {"paused", QUERY_PAUSED, ERR_BAD_QUERY, FIELD(paused), "paused= is neither true nor false"},
     {"host", QUERY_HOST, ERR_BAD_QUERY, 0,
      "host= is not 1 to 1024 bytes of percent-encoded UTF-8 without NUL"},

@@ -67,6 +67,7 @@ enum {
 #define QUERY_HOST      (UINT64_C(1) << 38)
 #define QUERY_ATTENTION (UINT64_C(1) << 39)
 #define QUERY_PAUSED    (UINT64_C(1) << 40)
+#define QUERY_CHANGING  (UINT64_C(1) << 41)
 
 enum { QUERY_WAIT_MAX = 30 };
 
@@ -111,6 +112,7 @@ struct query {
     bool if_unused;
     bool all_envs;
     bool attention;
+    bool changing;
     bool paused;
     bool with_node; /* node=true: each entry of the response has its node */
     bool with_attributes;

@@ -261,6 +261,7 @@ struct service_list {
     size_t host_len;
     bool all_envs;  /* those of the request's tenant, instead of command.env_id */
     bool attention; /* only those whose last end was bad */
+    bool changing;  /* only those whose holder starts or stops; with `attention`, both kinds */
     bool paused;    /* only those that have a pause */
 };
 

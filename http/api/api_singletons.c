@@ -38,6 +38,7 @@ void api_singletons_list(struct exchange *x)
         .host_len = q->host_len,
         .all_envs = q->all_envs,
         .attention = q->attention,
+        .changing = q->changing,
         .paused = q->paused,
         .limit = query_limit(q),
     };

@@ -60,9 +60,10 @@ function showHealth(text, className, why) {
   document.title = [alarm, "callsign", cluster && `replica ${cluster.id}`, text].filter(Boolean).join(" · ");
 }
 
-// The header is green only if it is known that there is no alarm.
-export function showAttention(text) {
+// The header is green only if it is known that there is no alarm, start or stop.
+export function showAttention(text, isAlarm = false) {
   alarms = text;
+  byId("attention").classList.toggle("mild", !isAlarm);
   showHealth(...health);
 }
 

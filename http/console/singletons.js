@@ -1,5 +1,5 @@
 // What runs where. The table has the singletons that need attention, and then the first of the others.
-// The header counts the alarms, in every view and whatever the filter is.
+// The header counts the alarms, starts and stops, in every view and whatever the filter is.
 
 import {getStale} from "./api.js";
 import {cluster, showAttention} from "./cluster.js";
@@ -23,13 +23,18 @@ const ALARMS = new Map([
   ["unstable", ["singleton is unstable", "singletons are unstable"]],
   ["failed", ["singleton has failed", "singletons have failed"]],
 ]);
+// The header also counts these conditions. They are no alarms, but the singleton does not work.
+const CHANGES = new Map([
+  ["starting", ["singleton is starting", "singletons are starting"]],
+  ["stopping", ["singleton is stopping", "singletons are stopping"]],
+]);
 const RANKS = [...ALARMS.keys(), undefined];
 
 let wanted; // {env, prefix, host, name}; "": any
 let rowsMax = ROWS;
 let listed; // {items, isCut}: the first ones that match; undefined: the request was refused
 let overview = {items: []}; // the last such list without a filter
-let surveyed = {items: []}; // the last unfiltered list of all that need attention
+let surveyed = {items: []}; // the last unfiltered list of all that need attention, start or stop
 let nextSurvey = 0; // time
 let shown = []; // the items in the table
 let record; // the history of the wanted name
@@ -79,14 +84,16 @@ function worstFirst(a, b) {
   return rank(a) - rank(b) || badEnd(resultOf(b)) - badEnd(resultOf(a));
 }
 
-// Returns "" if there is no alarm.
-function describeAlarms(singletons) {
-  const alarms = singletons.map(alarmOf);
-  return [...ALARMS].flatMap(([alarm, [one, several]]) => {
-    const count = alarms.filter((other) => other === alarm).length;
+// Returns "" if there is neither an alarm nor a change.
+function describeSurvey() {
+  const verdicts = surveyed.items.map((singleton) => alarmOf(singleton) ?? singleton.condition);
+  return [...ALARMS, ...CHANGES].flatMap(([verdict, [one, several]]) => {
+    const count = verdicts.filter((other) => other === verdict).length;
     return count === 0 ? [] : [`${count} ${count === 1 ? one : several}`];
   }).join(", ");
 }
+
+const hasAlarm = () => surveyed.items.some((singleton) => alarmOf(singleton) !== undefined);
 
 // --- Reading ------------------------------------------------------------------
 
@@ -117,16 +124,16 @@ export async function surveySingletons() {
   }
   nextSurvey = Infinity;
   try {
-    surveyed = await getFirst({all_envs: true, attention: true}, Infinity);
+    surveyed = await getFirst({all_envs: true, attention: true, changing: true}, Infinity);
   } catch (error) {
     nextSurvey = 0;
     say("survey-note", `Cannot tell which singletons need attention: ${error.message}`);
-    showAttention(describeAlarms(surveyed.items) || undefined);
+    showAttention(describeSurvey() || undefined, hasAlarm());
     return;
   }
   nextSurvey = performance.now() + REST_FACTOR * (performance.now() - began);
   say("survey-note", "");
-  showAttention(describeAlarms(surveyed.items));
+  showAttention(describeSurvey(), hasAlarm());
   draw();
 }
 

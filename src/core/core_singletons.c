@@ -269,6 +269,25 @@ static bool needs_attention(const struct singleton_source *s)
     return false;
 }
 
+static bool is_changing(const struct singleton_source *s)
+{
+    const struct appraisal_facts facts = {.record = s->record};
+    const enum service_condition condition = appraisal_condition(&facts);
+
+    return condition == SERVICE_CONDITION_STARTING || condition == SERVICE_CONDITION_STOPPING;
+}
+
+static bool selects_condition(const struct singleton_paging *g, const struct singleton_source *s)
+{
+    if (g->list->attention && needs_attention(s)) {
+        return true;
+    }
+    if (g->list->changing) {
+        return is_changing(s);
+    }
+    return !g->list->attention;
+}
+
 /* Returns 0 if there is no present holder, or its lease is gone. */
 static uint32_t find_holder_ttl(const struct registry *registry, const struct service_singleton *s)
 {
@@ -299,7 +318,7 @@ static bool offer_record(struct singleton_paging *g, const struct singleton_sour
     struct owner owner;
     bool is_unrecorded;
 
-    if (g->list->attention && !needs_attention(s)) {
+    if (!selects_condition(g, s)) {
         return true;
     }
     if (head->count > 0) {

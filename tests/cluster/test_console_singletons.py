@@ -140,6 +140,13 @@ def test_a_holder_that_starts_or_stops_is_green_nowhere(page, replica):
     def check_views(condition, ticket, colour):
         look_at(page, replica, "#view=singletons&name=mailer")
         await_state(page, condition, colour)
+        if colour == "good":
+            eventually("the header is green",
+                       lambda: page.find_elements("css selector", "#health.good"))
+        else:
+            await_text(page, "attention", f"1 singleton is {condition}")
+            assert page.find_elements("css selector", "#attention.mild")
+            assert not page.find_elements("css selector", "#health.good")
         eventually("the bar has that colour",
                    lambda: page.find_elements("css selector", f"#lanes .{colour}"))
         assert bool(page.find_elements("css selector", "#timeline .good")) == (colour == "good")
