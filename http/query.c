@@ -259,6 +259,7 @@ static bool read_value(const struct param *p, char *value, size_t len, uint64_t 
     case QUERY_KEYS_ONLY:
     case QUERY_ALL_ENVS:
     case QUERY_ATTENTION:
+    case QUERY_CHANGING:
     case QUERY_PAUSED:
         return read_boolean(value, len, (bool *)((char *)q + p->offset));
     case QUERY_STATE:
