@@ -269,11 +269,24 @@ static bool needs_attention(const struct singleton_source *s)
     return false;
 }
 
-static bool is_changing(const struct singleton_source *s)
+static bool note_ticket_state(void *data, const struct lock_info *i)
 {
-    const struct appraisal_facts facts = {.record = s->record};
-    const enum service_condition condition = appraisal_condition(&facts);
+    appraisal_note_ticket(data, i);
+    return true;
+}
 
+static bool is_changing(const struct registry *registry, const struct singleton_source *s)
+{
+    const struct entry name = {
+        .env_id = s->head.env_id, .name = s->head.name, .name_len = s->head.name_len};
+    struct appraisal_facts facts = {.record = s->record};
+    enum service_condition condition = appraisal_condition(&facts);
+
+    /* A holder that is not in the record shows only in its ticket. */
+    if (condition == SERVICE_CONDITION_FREE || condition == SERVICE_CONDITION_DOWN) {
+        registry_locks_walk_name(registry, &name, note_ticket_state, &facts);
+        condition = appraisal_condition(&facts);
+    }
     return condition == SERVICE_CONDITION_STARTING || condition == SERVICE_CONDITION_STOPPING;
 }
 
@@ -283,7 +296,7 @@ static bool selects_condition(const struct singleton_paging *g, const struct sin
         return true;
     }
     if (g->list->changing) {
-        return is_changing(s);
+        return is_changing(g->registry, s);
     }
     return !g->list->attention;
 }

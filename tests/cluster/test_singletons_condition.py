@@ -96,6 +96,18 @@ def test_a_failed_service_is_stopping_until_its_release(new_cluster):
     check_cleanup(start(new_cluster)[1])
 
 
+def test_changing_lists_a_paused_holder_until_it_stops(new_cluster):
+    replica = start(new_cluster)[1]
+    plain = Node(replica, TTL_MS)
+    plain.acquire("plain")
+    for name in "recorded", "running":
+        Job(replica).acquire(name)
+    for name in "plain", "recorded", "unused":
+        steer(replica, "pause", name)
+    assert singleton(replica, "plain")["condition"] == "stopping"
+    assert keys(replica, changing="true", limit=1) == [(1, "plain"), (1, "recorded")]
+
+
 def read_clock(replica):
     return datetime.fromisoformat(ask(replica).json()["now"].rstrip("Z"))
 

@@ -253,6 +253,7 @@ def test_a_full_budget_hides_no_singleton(new_cluster):
     assert len(listed(replica, host="shards", limit=1000)) == 10000
     assert steer(replica, "move", name, token=item["holder"]["token"]).json()["moved"]
     assert singleton(replica, name)["state"] == "stopping"
+    assert keys(replica, changing="true") == [(1, name)]
     a.release(name)
     b.proof()
     eventually("it works", lambda: "working_since" in singleton(replica, name)["holder"])
