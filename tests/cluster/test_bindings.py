@@ -33,7 +33,7 @@ NEUTRAL = {"prefix", "limit", "cursor", "consistency", "at_least", "after", "wai
            "replace", "authority", "credentials", "above", "unleased", "node", "incarnation",
            "if_unlocked", "attributes", "values", "keys_only", "lock", "separator", "linked",
            "if_unused", "client",
-           "attention", "host", "paused",
+           "attention", "changing", "host", "paused",
            "all_envs"}  # test_singletons.py shows that it lists only permitted environments
 
 
