@@ -25,14 +25,22 @@ enum {
     /* Fields of /proc/PID/stat, numbered as in proc(5). */
     FIELD_NAME = 2,
     FIELD_PARENT = 4,
+    FIELD_FLAGS = 9,
+    FIELD_BLOCKED = 32,
+    FIELD_IGNORED = 33,
     FIELD_CAUGHT = 34,
+    FLAG_FORKED_ONLY = 0x40, /* PF_FORKNOEXEC */
 };
 
 /* The ids are those in /proc, which may belong to an outer PID namespace. */
 struct process {
     pid_t pid;
     pid_t parent;
-    uint32_t caught; /* a bit for each signal with a handler, except for the real-time ones */
+    uint32_t caught;  /* a bit for each signal with a handler, except for the real-time ones */
+    uint32_t ignored; /* the same for those without an effect */
+    char name[DESCENDANTS_NAME_BYTES];
+    bool is_zombie;
+    bool is_starting;
     bool is_reaper;
     bool descends;
     bool is_hidden;    /* only its parent's list of children shows it */
@@ -43,7 +51,7 @@ struct process {
 struct process_table {
     DIR *proc;
     pid_t self;
-    pid_t spared;       /* a descendant that is not to be signalled, or 0 */
+    struct descendants_order order;
     struct process *at; /* sorted by ascending process id */
     size_t count, capacity;
 };
@@ -62,6 +70,33 @@ static unsigned long parse_field(const char *name_end, int field)
     return strtoul(at, NULL, 10);
 }
 
+static uint32_t signal_bit(int number)
+{
+    if (number >= SIGRTMIN) {
+        return 0;
+    }
+    return UINT32_C(1) << (number - 1);
+}
+
+static void parse_signals(struct process *p, const char *name_end)
+{
+    const uint32_t blocked = (uint32_t)parse_field(name_end, FIELD_BLOCKED);
+
+    p->caught = (uint32_t)parse_field(name_end, FIELD_CAUGHT);
+    p->ignored = (uint32_t)parse_field(name_end, FIELD_IGNORED);
+    p->ignored |= signal_bit(SIGWINCH) & ~p->caught; /* by default */
+    p->ignored &= ~blocked;                          /* those may be read from a signalfd */
+}
+
+static void parse_state(struct process *p, const char *name_end)
+{
+    const bool is_running = strncmp(name_end, ") R", 3) == 0 || strncmp(name_end, ") D", 3) == 0;
+    const unsigned long flags = parse_field(name_end, FIELD_FLAGS);
+
+    p->is_zombie = strncmp(name_end, ") Z", 3) == 0;
+    p->is_starting = is_running && (flags & FLAG_FORKED_ONLY) != 0;
+}
+
 /* Reads a file /proc/PID/stat, in which the program name may contain any character. The parent is 0
  * if the process has exited. */
 static struct process read_process(int dir_fd, const char *path, pid_t pid)
@@ -69,7 +104,7 @@ static struct process read_process(int dir_fd, const char *path, pid_t pid)
     const int fd = openat(dir_fd, path, O_RDONLY | O_CLOEXEC);
     struct process p = {.pid = pid};
     char text[STAT_BYTES];
-    const char *name_end;
+    const char *name, *name_end;
     ssize_t n;
 
     if (fd < 0) {
@@ -78,13 +113,16 @@ static struct process read_process(int dir_fd, const char *path, pid_t pid)
     n = read(fd, text, sizeof(text) - 1);
     (void)close(fd);
     text[MAX(n, 0)] = '\0';
+    name = strchr(text, '(');
     name_end = strrchr(text, ')');
-    if (name_end == NULL) {
+    if (name == NULL || name_end == NULL) {
         return p;
     }
     p.parent = (pid_t)parse_field(name_end, FIELD_PARENT);
-    p.is_reaper = strstr(text, " (" DESCENDANTS_REAPER_NAME ") ") != NULL;
-    p.caught = (uint32_t)parse_field(name_end, FIELD_CAUGHT);
+    (void)snprintf(p.name, sizeof(p.name), "%.*s", (int)(name_end - name - 1), name + 1);
+    p.is_reaper = strcmp(p.name, DESCENDANTS_REAPER_NAME) == 0;
+    parse_signals(&p, name_end);
+    parse_state(&p, name_end);
     return p;
 }
 
@@ -121,6 +159,13 @@ static int compare_ids(const void *a, const void *b)
     return ((const struct process *)a)->pid - ((const struct process *)b)->pid;
 }
 
+static bool may_scan(const struct process_table *t)
+{
+    const struct descendants_guard *guard = t->order.guard;
+
+    return guard == NULL || guard->may_continue(guard->data);
+}
+
 static bool read_table(struct process_table *t)
 {
     char self[16] = "";
@@ -133,6 +178,9 @@ static bool read_table(struct process_table *t)
     while ((entry = readdir(t->proc)) != NULL) {
         const pid_t pid = (pid_t)strtol(entry->d_name, NULL, 10);
 
+        if (!may_scan(t)) {
+            return false;
+        }
         if (pid > 0 && !add_process(t, read_process_of(t, pid))) {
             return false;
         }
@@ -156,7 +204,7 @@ static bool forwards_signal(const struct process *p, int number)
     if (number >= SIGRTMIN) {
         return true;
     }
-    return number != SIGCONT && (p->caught & (UINT32_C(1) << (number - 1))) != 0;
+    return number != SIGCONT && (p->caught & signal_bit(number)) != 0;
 }
 
 /* Whether `p` is the reaper of a nested `callsign run` that forwards the signal. A child of this
@@ -214,7 +262,10 @@ static void add_hidden_in(struct process_table *t, const char *path, pid_t paren
         const pid_t pid = (pid_t)strtol(word, NULL, 10);
 
         if (pid > 0 && read_process_of(t, pid).parent == 0) {
-            (void)add_process(t, (struct process){.pid = pid, .parent = parent, .is_hidden = true});
+            const struct process p = {
+                .pid = pid, .parent = parent, .name = "a process", .is_hidden = true};
+
+            (void)add_process(t, p);
         }
     }
     free(word);
@@ -232,7 +283,7 @@ static void add_hidden_children(struct process_table *t, pid_t parent)
     if (threads == NULL) {
         return;
     }
-    while ((entry = readdir(threads)) != NULL) {
+    while (may_scan(t) && (entry = readdir(threads)) != NULL) {
         (void)snprintf(path, sizeof(path), "/proc/%d/task/%s/children", (int)parent, entry->d_name);
         add_hidden_in(t, path, parent);
     }
@@ -250,7 +301,7 @@ static bool find_descendants(struct process_table *t, int number)
     do {
         count = t->count;
         mark_descendants(t, number);
-        for (size_t i = 0; i < count; i++) {
+        for (size_t i = 0; i < count && may_scan(t); i++) {
             if (t->at[i].descends && !t->at[i].is_searched) {
                 has_found = true;
                 t->at[i].is_searched = true;
@@ -322,10 +373,13 @@ static bool signal_descendant(const struct process_table *t, const struct proces
 {
     const struct process *leader = find_group_leader(t, p);
 
+    if (t->order.if_ignored != 0 && (p->ignored & signal_bit(t->order.if_ignored)) == 0) {
+        return true;
+    }
     if (p->leads_hidden) {
         return signal_by_id(t, -p->pid, number);
     }
-    if (p->pid == t->spared && t->self == getpid()) {
+    if (p->pid == t->order.spared && t->self == getpid()) {
         return true;
     }
     if (leader != NULL && leader->leads_hidden) {
@@ -351,11 +405,12 @@ static enum descendants_result signal_table(struct process_table *t, int number)
     if (!find_descendants(t, number) && has_children()) {
         return DESCENDANTS_HIDDEN;
     }
-    /* SIGKILL needs no groups: the orphans become children of this process, for the next call. */
-    if (number != SIGKILL) {
+    /* SIGKILL needs no groups: the orphans become children of this process, for the next call.
+     * A signal for single processes must not use them. */
+    if (number != SIGKILL && t->order.if_ignored == 0) {
         mark_hidden_groups(t);
     }
-    for (size_t i = 0; i < t->count; i++) {
+    for (size_t i = 0; i < t->count && may_scan(t); i++) {
         /* Children continue first, so that no parent finds them stopped. */
         const struct process *p = &t->at[number == SIGCONT ? t->count - 1 - i : i];
 
@@ -366,16 +421,16 @@ static enum descendants_result signal_table(struct process_table *t, int number)
     return result;
 }
 
-enum descendants_result descendants_signal_others(int number, pid_t spared)
+enum descendants_result descendants_signal_some(const struct descendants_order *order)
 {
-    struct process_table t = {.proc = opendir("/proc"), .spared = spared};
+    struct process_table t = {.proc = opendir("/proc"), .order = *order};
     enum descendants_result result = DESCENDANTS_HIDDEN;
 
     if (t.proc == NULL) {
         return result;
     }
     if (read_table(&t)) {
-        result = signal_table(&t, number);
+        result = signal_table(&t, order->number);
     }
     free(t.at);
     (void)closedir(t.proc);
@@ -384,7 +439,62 @@ enum descendants_result descendants_signal_others(int number, pid_t spared)
 
 enum descendants_result descendants_signal(int number)
 {
-    return descendants_signal_others(number, 0);
+    return descendants_signal_some(&(struct descendants_order){.number = number});
+}
+
+/* Makes the reaper the root of the table. Returns false if there is none. */
+static bool descend_to_reaper(struct process_table *t)
+{
+    for (size_t i = 0; i < t->count; i++) {
+        if (t->at[i].is_reaper && t->at[i].parent == t->self) {
+            t->self = t->at[i].pid;
+            return true;
+        }
+    }
+    return false;
+}
+
+static struct descendant *list_table(struct process_table *t, size_t *ret_count)
+{
+    struct descendant *list;
+    size_t count = 0;
+
+    if (!descend_to_reaper(t)) {
+        return NULL;
+    }
+    (void)find_descendants(t, SIGKILL);
+    list = calloc(t->count, sizeof(*list));
+    if (list == NULL) {
+        return NULL;
+    }
+    for (const struct process *p = t->at; p < t->at + t->count; p++) {
+        if (p->descends && !p->is_zombie) {
+            struct descendant *d = &list[count++];
+
+            d->pid = p->pid;
+            d->parent = p->parent;
+            d->is_starting = p->is_starting;
+            memcpy(d->name, p->name, sizeof(d->name));
+        }
+    }
+    *ret_count = count;
+    return list;
+}
+
+struct descendant *descendants_list_job(const struct descendants_guard *guard, size_t *ret_count)
+{
+    struct process_table t = {.proc = opendir("/proc"), .order.guard = guard};
+    struct descendant *list = NULL;
+
+    if (t.proc == NULL) {
+        return NULL;
+    }
+    if (read_table(&t)) {
+        list = list_table(&t, ret_count);
+    }
+    free(t.at);
+    (void)closedir(t.proc);
+    return list;
 }
 
 /* Returns false if no child is left. */

@@ -8,12 +8,13 @@
  * With hidepid, /proc hides even a child of the same user if that has a file capability. Its
  * parent's list of children still has it, unless the parent is hidden too.
  *
- * Threads: one. Memory: 20 bytes for each process of the machine, during the call.
+ * Threads: one. Memory: under 100 bytes for each process of the machine, during the call.
  */
 #ifndef CALLSIGN_COMMAND_DESCENDANTS_H
 #define CALLSIGN_COMMAND_DESCENDANTS_H
 
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 #include <sys/types.h>
 
@@ -26,13 +27,42 @@ enum descendants_result {
     DESCENDANTS_HIDDEN, /* /proc cannot be read, or shows none of them; no signal was sent */
 };
 
+enum { DESCENDANTS_NAME_BYTES = 16 };
+
+/* Ends a scan of /proc, which can take seconds under a CPU limit. It is asked at each process. */
+struct descendants_guard {
+    bool (*may_continue)(void *data);
+    void *data;
+};
+
+struct descendants_order {
+    int number;
+    int if_ignored; /* unless 0, only processes that ignore this signal get `number` */
+    /* Unless 0, a descendant to leave out. It gets the signal too if /proc has other ids than
+     * kill(), or if it shares its group with a hidden process. */
+    pid_t spared;
+    const struct descendants_guard *guard; /* may be NULL */
+};
+
+/* The ids are those in /proc. */
+struct descendant {
+    pid_t pid;
+    pid_t parent;
+    char name[DESCENDANTS_NAME_BYTES]; /* any bytes */
+    bool is_starting;                  /* it was forked, has executed no program, and is running */
+    bool is_marked;                    /* false; for the caller */
+};
+
 /* A process that begins during the call may be missed. Except for SIGKILL, SIGSTOP and SIGCONT, a
  * signal leaves out the job of a nested `callsign run`, which forwards it. */
 enum descendants_result descendants_signal(int number);
 
-/* Signals all descendants but `spared`. That one gets the signal too if /proc has other ids than
- * kill(), or if it shares its group with a hidden process. */
-enum descendants_result descendants_signal_others(int number, pid_t spared);
+/* The same for some of them. If the guard ends the scan, the result means nothing. */
+enum descendants_result descendants_signal_some(const struct descendants_order *order);
+
+/* Lists the living descendants of this process's reaper, by ascending id. The caller frees the
+ * list. Returns NULL if /proc does not show the reaper, or if the guard ends the scan. */
+struct descendant *descendants_list_job(const struct descendants_guard *guard, size_t *ret_count);
 
 /* Kills and reaps until no descendant is left. Returns false if one is left after `most_ms`. */
 bool descendants_kill(uint64_t most_ms);

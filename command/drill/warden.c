@@ -98,11 +98,13 @@ static int signal_first(const struct warden_report *state, int number)
 /* Returns 0 or an errno value. */
 static int signal_all(struct warden_report *state, int number, pid_t spared)
 {
-    if (descendants_signal_others(number, spared) != DESCENDANTS_SIGNALLED) {
+    const struct descendants_order order = {.number = number, .spared = spared};
+
+    if (descendants_signal_some(&order) != DESCENDANTS_SIGNALLED) {
         return EPERM;
     }
     if (number == SIGSTOP) {
-        (void)descendants_signal_others(SIGSTOP, spared); /* for those forked meanwhile */
+        (void)descendants_signal_some(&order); /* for those forked meanwhile */
     }
     if (number == SIGKILL) {
         (void)descendants_kill(KILL_MS);

@@ -310,6 +310,9 @@ static enum options_action check_run(const struct options *o, char *ret_why)
     if (o->restart && (o->has_wait || o->has_skip_status || o->hold_ms != 0)) {
         return wrong(ret_why, "--restart cannot be combined with --wait, --skip-status or --hold");
     }
+    if (o->restart && (o->max_time_ms != 0 || o->lets_finish)) {
+        return wrong(ret_why, "--restart cannot be combined with --max-time or --let-finish");
+    }
     if (o->has_skip_status && !o->has_wait) {
         return wrong(ret_why, "--skip-status needs --wait, such as --wait 0");
     }

@@ -232,6 +232,8 @@ struct options {
     bool has_start_wait;
     uint32_t ttl_ms;
     uint64_t hold_ms;
+    uint64_t max_time_ms; /* 0 without --max-time */
+    bool lets_finish;
     bool restart;
     bool has_stop_timeout;
     uint32_t stop_timeout_ms;

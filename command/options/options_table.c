@@ -301,6 +301,11 @@ static bool set_hold(struct options *o, char *value)
     return timespan_parse_ms(value, TIMESPAN_SECOND, &o->hold_ms);
 }
 
+static bool set_max_time(struct options *o, char *value)
+{
+    return timespan_parse_ms(value, TIMESPAN_SECOND, &o->max_time_ms) && o->max_time_ms > 0;
+}
+
 static bool set_stop_timeout(struct options *o, char *value)
 {
     o->has_stop_timeout = true;
@@ -517,6 +522,11 @@ const struct options_spec options_specs[] = {
     {"health-start-period", "TIME", SET(ON(RUN_JOB)), set_health_start_period, 0,
      "failures do not count for this long, or until the\nfirst success (0); also for systemd's "
      "watchdog"},
+    {"max-time", "TIME", SET(ON(RUN_JOB)), set_max_time, 0,
+     "stop a command that runs for longer, as in 90 or\n2h, and exit with 124"},
+    {"let-finish", NULL, SET(ON(RUN_JOB)), NULL, TO(lets_finish),
+     "after a success, wait for all that the command has\nleft running, for --stop-timeout but at "
+     "most 1m"},
     {"hold", "TIME", SET(ON(RUN_JOB)), set_hold, 0,
      "keep the name for at least this long, as in 90 or\n5m, also if the command exits earlier or "
      "fails"},

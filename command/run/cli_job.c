@@ -34,6 +34,13 @@ enum {
     MIXED_REST_MS = 1000,
     /* After a cleanup that is shorter than this, the release reports a failure soon enough. */
     QUICK_CLEANUP_MS = 100,
+    /* A long grace period is meant for a stop, and must not delay each run by as much. */
+    REST_WAIT_MAX_MS = 60000,
+    REST_INTERVAL_MS = 100,
+    /* A shell can exit before its last child has set up its pipes. A busy daemon looks the same, so
+     * this wait is short. */
+    REST_START_MAX_MS = 250,
+    REST_START_INTERVAL_MS = 2,
 };
 
 /* --- Signals --------------------------------------------------------------------------------- */
@@ -46,11 +53,16 @@ static int stop_signal_of(const struct options *o)
     return SIGTERM;
 }
 
+static bool is_at_work(const struct cli_job *j)
+{
+    return !j->has_ended && !j->has_terminated && j->kill_cause == NULL;
+}
+
 /* Without checks, a command counts as working until its stop begins. After a freeze, the reaper's
  * kill comes first, so the time stays that of the last call before it. */
 static void presume_work(struct cli_job *j)
 {
-    if (!j->health->is_used && !j->has_terminated && j->kill_cause == NULL) {
+    if (!j->health->is_used && is_at_work(j)) {
         job_ending_note_work(&j->ending, clock_now_ms());
     }
 }
@@ -81,6 +93,16 @@ static void terminate_once(struct cli_job *j)
     }
 }
 
+/* Lets the next await_rest() end the wait after a success. Returns false if there is no wait. */
+static bool cut_wait(struct cli_job *j)
+{
+    if (j->wait_end_ms == 0) {
+        return false;
+    }
+    j->wait_end_ms = clock_now_ms();
+    return true;
+}
+
 /* SIGTERM becomes the stop signal, which goes to all descendants, as with systemd. The signals of a
  * terminal go to the process group. Other signals go only to the command, because they would kill
  * its children. With --kill-mode mixed, so do the stop signal and SIGHUP. */
@@ -93,6 +115,7 @@ static void forward_signal(struct cli_job *j, int number)
 
     if (is_stop || (of_terminal && number != SIGTSTP)) {
         j->is_interrupted = true;
+        (void)cut_wait(j);
     }
     if (is_stop || number == SIGINT || number == SIGQUIT) {
         j->is_last = true;
@@ -102,7 +125,9 @@ static void forward_signal(struct cli_job *j, int number)
         terminate_job(j); /* the sender has repeated it */
     } else if (is_stop) {
         j->got_stop = true;
-        terminate_once(j);
+        if (j->wait_end_ms == 0) {
+            terminate_once(j);
+        }
     } else if (!j->has_ended) {
         (void)kill(is_for_group ? -j->pid : j->pid, number);
     }
@@ -240,16 +265,28 @@ static const char *describe_kill(const struct cli_job *j)
     return "the command was killed";
 }
 
+static void record_kill(struct cli_job *j)
+{
+    if (j->ending.kill == JOB_ENDING_NO_KILL) {
+        j->ending.kill = j->has_ended ? JOB_ENDING_KILLED_REST : JOB_ENDING_KILLED_COMMAND;
+    }
+}
+
 static void kill_all(struct cli_job *j, const char *why)
 {
     if (j->kill_cause != NULL) {
         return;
     }
     j->kill_cause = why;
-    if (!j->has_ended && !j->is_unhealthy) {
+    if (!j->has_ended && !j->is_unhealthy && !j->is_overrun) {
         j->is_lost = true;
     }
+    (void)cut_wait(j);
     reaper_send(&j->reaper, REAPER_SIGNAL, SIGKILL);
+    /* Under a CPU limit, the reaper may have to wait for seconds until it runs. */
+    if (j->pid > 0 && kill(-j->pid, SIGKILL) == 0) {
+        record_kill(j);
+    }
 }
 
 static void on_kill_denied(struct cli_job *j)
@@ -274,8 +311,9 @@ static _Noreturn void exit_as_init(void)
 static void end_container(const struct cli_job *j, const struct callsign_leadership *l)
 {
     const bool has_lock = callsign_lead_left_ms(l) > j->ttl_ms / KILL_AT;
+    const bool was_stopped = j->is_lost || j->is_unhealthy || j->is_overrun;
 
-    if (has_lock && !j->is_lost && !j->is_unhealthy) {
+    if (has_lock && !was_stopped) {
         return;
     }
     exit_as_init();
@@ -320,6 +358,9 @@ static void begin_stop(struct cli_job *j)
 
 static void stop_for_loss(struct cli_job *j, const char *why)
 {
+    if (cut_wait(j)) {
+        return;
+    }
     if (j->grace_end_ms == 0) {
         j->is_lost = true;
         begin_stop(j);
@@ -342,7 +383,8 @@ static uint64_t guard_deadline(struct cli_job *j, const struct callsign_leadersh
         record_loss(j, loss);
         kill_all(j, describe_loss(loss));
     } else {
-        reaper_send(&j->reaper, REAPER_DEADLINE, now_ms + left_ms - j->ttl_ms / KILL_AT);
+        j->deadline_ms = now_ms + left_ms - j->ttl_ms / KILL_AT;
+        reaper_send(&j->reaper, REAPER_DEADLINE, j->deadline_ms);
     }
     return left_ms;
 }
@@ -377,7 +419,32 @@ static uint64_t enforce(struct cli_job *j, const struct callsign_leadership *l)
     if (j->grace_end_ms != 0 && clock_now_ms() >= j->grace_end_ms) {
         kill_all(j, "the grace period is over");
     }
-    return j->has_terminated ? STOPPING_INTERVAL_MS : left_ms - ask_ms;
+    if (j->has_terminated || left_ms <= ask_ms) {
+        return STOPPING_INTERVAL_MS;
+    }
+    return left_ms - ask_ms;
+}
+
+/* Stops a command at --max-time. Returns after how many milliseconds to call this again. */
+static uint64_t limit_time(struct cli_job *j)
+{
+    const uint64_t run_ms = clock_now_ms() - j->ending.start_ms;
+    const bool has_other_limit = j->grace_end_ms != 0 || j->kill_cause != NULL;
+    char why[CALLSIGN_MESSAGE_MAX];
+
+    if (j->o->max_time_ms == 0 || j->has_ended || has_other_limit) {
+        return UINT64_MAX;
+    }
+    if (run_ms < j->o->max_time_ms) {
+        return j->o->max_time_ms - run_ms;
+    }
+    (void)snprintf(why, sizeof(why), "the time limit of %.10g s was reached",
+                   (double)j->o->max_time_ms / 1000);
+    j->is_overrun = true;
+    job_ending_note_overrun(&j->ending, why);
+    begin_stop(j);
+    cli_warn(why, "the command must exit");
+    return STOPPING_INTERVAL_MS;
 }
 
 /* Stops an unhealthy command. One that stops already is not checked, because it may have closed its
@@ -386,7 +453,7 @@ static uint64_t watch_health(struct cli_job *j, const struct callsign_leadership
 {
     uint64_t proof_ms;
 
-    if (!j->health->is_used || j->has_terminated || j->kill_cause != NULL) {
+    if (!j->health->is_used || !is_at_work(j)) {
         return UINT64_MAX;
     }
     if (!job_health_step(j->health, j->continues)) {
@@ -426,24 +493,104 @@ static void record_exit(struct cli_job *j)
     job_ending_note_exit(&j->ending, j->status, stop_signal_of(j->o));
 }
 
+/* Stops what the command has left. The stop signal is that of the command, and may mean nothing to
+ * the others. In mixed mode, no process is left that would tell them to exit. */
+static void stop_rest(struct cli_job *j)
+{
+    begin_stop(j);
+    if (j->o->is_kill_mode_mixed) {
+        const uint64_t rest_end_ms = clock_now_ms() + MIXED_REST_MS;
+
+        j->grace_end_ms = MIN(j->grace_end_ms, rest_end_ms);
+        reaper_send(&j->reaper, REAPER_SIGNAL, SIGTERM);
+    } else if (stop_signal_of(j->o) != SIGTERM) {
+        reaper_send(&j->reaper, REAPER_TERMINATE, (uint64_t)stop_signal_of(j->o));
+    }
+}
+
+static void begin_wait(struct cli_job *j)
+{
+    const uint64_t grace_ms = grace_period_ms(j->o);
+
+    j->wait_end_ms = clock_now_ms();
+    if (!j->o->restart) {
+        j->wait_end_ms += MIN(grace_ms, (uint64_t)REST_WAIT_MAX_MS);
+    }
+    job_health_end(j->health);
+    cli_notify_set(CLI_NOTIFY_STOPS);
+}
+
+static bool is_rest_awaited(const struct cli_job *j)
+{
+    return j->rest.has_pipeline || j->o->lets_finish;
+}
+
+/* A job may leave a server on purpose, and cron would mail a message about it after each run. */
+static void record_rest(struct cli_job *j)
+{
+    char what[CALLSIGN_MESSAGE_MAX];
+
+    if (j->rest.name == NULL) {
+        return;
+    }
+    job_ending_note_rest(&j->ending, j->rest.name);
+    (void)snprintf(what, sizeof(what), "the command has exited and left %s running", j->rest.name);
+    if (j->o->restart) {
+        cli_warn(what, "stopping it; a service must stay in the foreground");
+    } else if (is_rest_awaited(j)) {
+        cli_warn(what, "stopping it, so its output may be incomplete");
+    }
+}
+
+static bool is_before_deadline(void *data)
+{
+    const struct cli_job *j = data;
+
+    return clock_now_ms() < j->deadline_ms;
+}
+
+/* Ends the wait after a success when that is due. Returns after how many milliseconds to call this
+ * again. */
+static uint64_t await_rest(struct cli_job *j)
+{
+    const struct descendants_guard guard = {.may_continue = is_before_deadline, .data = j};
+    const uint64_t exit_ms = j->ending.start_ms + j->ending.report.duration_ms;
+    uint64_t now_ms;
+
+    if (j->wait_end_ms == 0) {
+        return UINT64_MAX;
+    }
+    job_rest_survey(&j->rest, &guard);
+    now_ms = clock_now_ms();
+    if (now_ms < j->wait_end_ms) {
+        if (is_rest_awaited(j)) {
+            return MIN(j->wait_end_ms - now_ms, (uint64_t)REST_INTERVAL_MS);
+        }
+        if (j->rest.is_starting && now_ms < exit_ms + REST_START_MAX_MS) {
+            return REST_START_INTERVAL_MS;
+        }
+    }
+    j->wait_end_ms = 0;
+    stop_rest(j);
+    record_rest(j);
+    return 0;
+}
+
 static void on_status(struct cli_job *j, int status)
 {
     if (WIFSTOPPED(status)) {
         on_stop(j, WSTOPSIG(status));
         return;
     }
+    presume_work(j);
     j->status = status;
     j->has_ended = true;
     record_exit(j);
     take_terminal(j);
-    begin_stop(j);
-    /* In mixed mode, no process is left that would tell the rest to exit. They get SIGTERM, because
-     * the stop signal is that of the command. */
-    if (j->o->is_kill_mode_mixed) {
-        const uint64_t rest_end_ms = clock_now_ms() + MIXED_REST_MS;
-
-        j->grace_end_ms = MIN(j->grace_end_ms, rest_end_ms);
-        reaper_send(&j->reaper, REAPER_SIGNAL, SIGTERM);
+    if (job_ending_is_success(&j->ending)) {
+        begin_wait(j);
+    } else {
+        stop_rest(j);
     }
 }
 
@@ -478,7 +625,10 @@ static bool take_reports(struct cli_job *j)
         } else if (m.word == REAPER_CRASHED) {
             job_ending_note_crash(&j->ending, (int)m.value);
         } else if (m.word == REAPER_KILLING) {
-            j->ending.kill = j->has_ended ? JOB_ENDING_KILLED_REST : JOB_ENDING_KILLED_COMMAND;
+            record_kill(j);
+        } else if (m.word == REAPER_KILLED) {
+            j->ending.has_killed_rest = true;
+            record_kill(j);
         } else {
             on_kill_denied(j);
         }
@@ -596,8 +746,12 @@ void cli_job_work(void *data, const struct callsign_leadership *l)
         return;
     }
     while (take_reports(j)) {
-        const uint64_t rest_ms = enforce(j, l);
+        const uint64_t lease_ms = enforce(j, l);
         const uint64_t step_ms = watch_health(j, l);
+        const uint64_t limit_ms = limit_time(j);
+        const uint64_t rest_ms = await_rest(j);
+        const uint64_t job_ms = MIN(limit_ms, rest_ms);
+        const uint64_t guard_ms = MIN(lease_ms, step_ms);
 
         presume_work(j);
         report_failure(j, l);
@@ -605,8 +759,10 @@ void cli_job_work(void *data, const struct callsign_leadership *l)
             resume(j);
         }
         tend_children(j);
-        await_events(j, MIN(rest_ms, step_ms));
+        await_events(j, MIN(guard_ms, job_ms));
     }
+    j->wait_end_ms = 0;
+    job_rest_fini(&j->rest);
     errand_fini(&j->removal);
     if (!wants_restart(j)) {
         finish_reaper(j);

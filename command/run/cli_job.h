@@ -2,8 +2,11 @@
  * cli_job.h - supervises the command of `callsign run` while the lock is held.
  *
  * Each stop that this program begins is the stop signal, the grace period, and SIGKILL. Its causes
- * are a lease of which only a third is left, a lost name, an unhealthy command (job_health.h), and
- * the exit of a command that leaves descendants. A stop is never taken back.
+ * are a lease of which only a third is left, a lost name, an unhealthy command (job_health.h),
+ * --max-time, and the exit of a command that leaves descendants. A stop is never taken back.
+ *
+ * After a success, that stop waits for the rest of the command's pipelines (job_rest.h), or with
+ * --let-finish for all descendants. Any other cause of a stop ends this wait.
  *
  * Independently of that, all get SIGKILL a tenth of the lease before a successor can begin: the
  * rest is for the kernel to end them. The name is released when the last one has ended. They are
@@ -33,6 +36,7 @@
 
 #include "client/c/lock/errand.h"
 #include "command/run/job_ending.h"
+#include "command/run/job_rest.h"
 #include "command/run/reaper.h"
 
 struct callsign_leadership;
@@ -48,6 +52,8 @@ struct cli_job {
     pid_t pid;              /* the command's process id, or 0 if it was not started */
     int status;             /* the command's status from waitpid() */
     bool has_ended;         /* the command has exited; descendants may be left */
+    uint64_t deadline_ms;   /* the last one that the reaper was given */
+    uint64_t wait_end_ms;   /* when the wait after a success ends, or 0 outside of that wait */
     uint64_t grace_end_ms;  /* when the remaining descendants are killed, or 0 */
     bool has_terminated;    /* the stop signal was sent */
     const char *kill_cause; /* why SIGKILL was ordered, or NULL */
@@ -56,11 +62,13 @@ struct cli_job {
     bool is_last;      /* it has got such a signal other than SIGHUP, which often means reload */
     bool is_lost;      /* the command was ended because of the lease or the name */
     bool is_unhealthy; /* or because of its health */
+    bool is_overrun;   /* or because of --max-time */
     int terminal;      /* a descriptor of /dev/tty, or -1 without a terminal */
     bool wants_terminal;
     bool has_terminal;
     bool continues; /* this program was resumed, and has to resume the command */
     struct job_ending ending;
+    struct job_rest rest;
     struct errand removal;
     struct errand report; /* of the outcome, before the release */
 };

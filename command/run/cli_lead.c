@@ -1,5 +1,6 @@
 /* callsign run: waits for a lock, and runs a job (cli_job.h) with each grant. */
 #include <inttypes.h>
+#include <math.h>
 #include <string.h>
 
 #include "client/c/call.h"
@@ -13,6 +14,7 @@
 #include "command/descendants.h"
 #include "command/run/cli_job.h"
 #include "command/run/cli_notify.h"
+#include "command/run/cpu_limit.h"
 #include "command/run/job_health.h"
 #include "command/run/job_members.h"
 #include "command/run/job_watchdog.h"
@@ -21,7 +23,11 @@
 #include "command/shell.h"
 
 enum { STATUS_UNHEALTHY = 8 }; /* follows those of enum callsign_result */
+enum { STATUS_OVERRUN = 124 }; /* as with timeout(1) */
 enum { MARKS_MAX = 7 };        /* three keys with their values, and NULL */
+
+/* Below this CPU limit, the workers of a service can keep this program from running in time. */
+static const double CPUS_MIN = 0.5;
 
 /* Ends the wait. It is static because a signal may arrive until the process exits. */
 static struct cancel withdrawal;
@@ -136,11 +142,16 @@ bool cli_lead_prepare(const struct options *o)
 {
     const uint64_t watchdog_ms = cli_notify_init();
     const bool has_check = options_has_check(&o->health);
+    const double cpus = cpu_limit_find();
 
     health = (struct job_health){.o = &o->health, .is_used = has_check || watchdog_ms > 0};
     if (descendants_can_escape()) {
         cli_warn("warning: without CAP_KILL, a command that changes its user cannot be stopped",
                  "add that capability, or start callsign run as that user (docs/safety.md)");
+    }
+    if (o->restart && cpus < CPUS_MIN) {
+        cli_warn("warning: with less than half a CPU, a busy command may be killed too late",
+                 "raise the CPU limit, or --ttl (docs/safety.md)");
     }
     if (!cli_export_lock(o)) {
         return false;
@@ -154,6 +165,10 @@ bool cli_lead_prepare(const struct options *o)
     /* A copy of the reaper's socket would hide the death of this process from the reaper. */
     if (has_check && !checker_start(&health.checker, &o->health, prepared_reaper.fd)) {
         return false;
+    }
+    /* The helpers have been forked, so neither the command nor a check inherits this. */
+    if (isfinite(cpus)) {
+        cpu_limit_shorten_slice();
     }
     return job_watchdog_start();
 }
@@ -221,6 +236,9 @@ enum callsign_result cli_lead(struct cli_state *r)
     }
     if (j.is_unhealthy) {
         return (enum callsign_result)STATUS_UNHEALTHY;
+    }
+    if (j.is_overrun) {
+        return (enum callsign_result)STATUS_OVERRUN;
     }
     if (j.is_lost) {
         return CALLSIGN_UNAVAILABLE;

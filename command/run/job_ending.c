@@ -17,6 +17,7 @@
 enum { PHRASE_BYTES = 64 };
 
 static const char FAILED[] = "failed";
+static const char SUCCEEDED[] = "succeeded";
 
 static void describe_signal(const char *verb, int number, char ret_phrase[PHRASE_BYTES])
 {
@@ -120,7 +121,7 @@ static void judge_status(struct job_ending *e, int status, int stop_signal)
         (void)snprintf(phrase, sizeof(phrase), "exit status %d", WEXITSTATUS(status));
     }
     if (status == 0) {
-        (void)decide_outcome(e, "succeeded", phrase);
+        (void)decide_outcome(e, SUCCEEDED, phrase);
     } else if (e->report.outcome == NULL) {
         job_ending_note_failure(e, phrase);
     } else if (number == SIGKILL && e->kill == JOB_ENDING_KILLED_COMMAND) {
@@ -137,6 +138,24 @@ void job_ending_note_exit(struct job_ending *e, int status, int stop_signal)
     judge_status(e, status, stop_signal);
     e->report.has_duration = true;
     e->report.duration_ms = clock_now_ms() - e->start_ms;
+}
+
+void job_ending_note_overrun(struct job_ending *e, const char *why)
+{
+    if (!decide_outcome(e, FAILED, why)) {
+        fail_afterwards(e, why);
+    }
+}
+
+bool job_ending_is_success(const struct job_ending *e)
+{
+    return e->report.outcome == SUCCEEDED;
+}
+
+void job_ending_note_rest(struct job_ending *e, const char *name)
+{
+    append_event(e, name);
+    append_reason(&e->report, " was asked to stop");
 }
 
 void job_ending_note_crash(struct job_ending *e, int number)
@@ -167,7 +186,13 @@ static void judge_kill(struct job_ending *e)
         fail_afterwards(e, "a remaining process had to be killed");
         break;
     case JOB_ENDING_KILL_DENIED:
-        fail_afterwards(e, "a process ran too long and could not be killed");
+        if (!job_ending_is_success(e)) {
+            fail_afterwards(e, "a process ran too long and could not be killed");
+        } else if (e->has_killed_rest) {
+            fail_afterwards(e, "a remaining process had to be killed");
+        } else {
+            append_event(e, "a process could not be killed, and ended later");
+        }
         break;
     }
 }

@@ -5,6 +5,7 @@
  *   1. The first cause begins the reason, and the first failure is final.
  *   2. A job has succeeded only if its command exited with status 0 before any stop began.
  *   3. A stop or a success becomes a failure if a process has to be killed or crashes afterwards.
+ *      A success stays one if no process was within reach of that kill.
  *      So the outcome is known only when the last descendant has gone.
  *   4. The duration ends with the command, because what it leaves behind may do no work.
  *   5. Once the command has exited and the outcome is a failure, `report` no longer changes.
@@ -26,13 +27,14 @@ enum job_ending_kill {
     JOB_ENDING_KILL_DENIED,
 };
 
-/* Begins as zero. The caller sets `kill`. */
+/* Begins as zero. The caller sets `kill` and `has_killed_rest`. */
 struct job_ending {
     struct channel_ending report;
     uint64_t start_ms;
     int got_signal;   /* the signal that was the first cause, or 0 */
     int crash_signal; /* that of a descendant that crashed after the first cause, or 0 */
     enum job_ending_kill kill;
+    bool has_killed_rest; /* a process other than the command has ended by that kill */
 };
 
 /* These three record a cause. `why` may be any bytes, and is cut to fit. */
@@ -50,6 +52,12 @@ void job_ending_note_work(struct job_ending *e, uint64_t when_ms);
 /* Records the end of the command. `status` is from waitpid(). An end by `stop_signal` is an orderly
  * response to a stop. */
 void job_ending_note_exit(struct job_ending *e, int status, int stop_signal);
+/* Records that the command has run for too long, which is a failure even during a stop. */
+void job_ending_note_overrun(struct job_ending *e, const char *why);
+/* Whether the job has succeeded so far. */
+bool job_ending_is_success(const struct job_ending *e);
+/* Adds to the reason of a success that the process with this name gets the stop signal. */
+void job_ending_note_rest(struct job_ending *e, const char *name);
 /* Records that another process of the job has crashed with this signal. */
 void job_ending_note_crash(struct job_ending *e, int number);
 /* Finds when the command has exited. Returns false if it runs, or the job has not failed yet. */

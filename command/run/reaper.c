@@ -29,6 +29,8 @@ enum {
     KILL_AGAIN_MAX_MS = 1000,
 };
 
+static const struct descendants_order KILL_ORDER = {.number = SIGKILL};
+
 /* The state of the reaper itself. */
 struct reaping {
     struct reaper owner; /* the process `callsign run`, and the socket to it */
@@ -38,9 +40,14 @@ struct reaping {
     int signals;   /* a signalfd */
     pid_t command; /* 0 until the command is started */
     uint64_t deadline_ms;
-    int kill_again_ms; /* the pause before the next SIGKILL, or 0 until killing begins */
-    bool has_killed;   /* SIGKILL was sent at least once */
+    int kill_again_ms;      /* the pause before the next SIGKILL, or 0 until killing begins */
+    bool is_late;           /* a scan was given up for the kill */
+    bool has_killed;        /* SIGKILL was sent at least once */
+    bool has_reported_kill; /* a report for each process could fill the socket */
     bool denied;
+    /* The orders that need a scan of /proc, and have not been carried out. */
+    sigset_t pending;
+    int ignored_signal; /* that of REAPER_TERMINATE, or 0 */
 };
 
 void reaper_send(const struct reaper *r, enum reaper_word word, uint64_t value)
@@ -112,28 +119,29 @@ static void start_command(struct reaping *r, uint64_t token)
 
 /* Signals all descendants, or else the command's group. Returns false if one is out of reach, and
  * earlier rounds of SIGKILL have not ended it either. */
-static bool reach_descendants(const struct reaping *r, int number)
+static bool reach_descendants(const struct reaping *r, const struct descendants_order *order)
 {
-    switch (descendants_signal(number)) {
+    switch (descendants_signal_some(order)) {
     case DESCENDANTS_SIGNALLED:
         break;
     case DESCENDANTS_DENIED:
         /* The first refusal may be for a zombie, which goes with its parent. */
         return !r->has_killed;
     case DESCENDANTS_HIDDEN:
-        if (r->command > 0) {
-            (void)kill(-r->command, number);
+        /* After a scan that was given up, enforce_deadline() kills the group. */
+        if (r->command > 0 && !r->is_late) {
+            (void)kill(-r->command, order->number);
         }
         return r->kill_again_ms < KILL_AGAIN_MAX_MS;
     }
     return true;
 }
 
-static void signal_all(struct reaping *r, int number)
+static void kill_descendants(struct reaping *r)
 {
-    const bool is_reached = reach_descendants(r, number);
+    const bool is_reached = reach_descendants(r, &KILL_ORDER);
 
-    if (!is_reached && number == SIGKILL && !r->denied) {
+    if (!is_reached && !r->denied) {
         r->denied = true;
         reaper_send(&r->owner, REAPER_DENIED, 0);
     }
@@ -148,12 +156,64 @@ static void take_orders(struct reaping *r)
             r->deadline_ms = m.value;
         } else if (m.word == REAPER_START) {
             start_command(r, m.value);
+        } else if (m.word == REAPER_TERMINATE) {
+            r->ignored_signal = (int)m.value;
         } else if (m.value == SIGKILL) {
             r->kill_again_ms = KILL_AGAIN_MS;
         } else {
-            signal_all(r, (int)m.value);
+            (void)sigaddset(&r->pending, (int)m.value);
         }
     }
+}
+
+static bool must_kill(const struct reaping *r, uint64_t now_ms)
+{
+    return r->is_late || r->kill_again_ms != 0 || r->owner.fd < 0 || now_ms >= r->deadline_ms;
+}
+
+/* The guard of a scan. A kill is final, so the signal of a scan that it ends is not missed. */
+static bool has_time_to_scan(void *data)
+{
+    struct reaping *r = data;
+
+    take_orders(r);
+    if (must_kill(r, clock_now_ms())) {
+        r->is_late = true;
+    }
+    return !r->is_late;
+}
+
+static void send_if_pending(struct reaping *r, int number, const struct descendants_guard *guard)
+{
+    const struct descendants_order order = {.number = number, .guard = guard};
+
+    if (sigismember(&r->pending, number) == 1) {
+        (void)sigdelset(&r->pending, number);
+        (void)reach_descendants(r, &order);
+    }
+}
+
+static bool has_pending(const struct reaping *r)
+{
+    return r->ignored_signal != 0 || !sigisemptyset(&r->pending);
+}
+
+static void send_pending(struct reaping *r)
+{
+    const struct descendants_guard guard = {.may_continue = has_time_to_scan, .data = r};
+    const struct descendants_order terminate = {
+        .number = SIGTERM, .if_ignored = r->ignored_signal, .guard = &guard};
+
+    r->ignored_signal = 0;
+    for (int number = 1; number < NSIG; number++) {
+        if (number != SIGCONT) {
+            send_if_pending(r, number, &guard);
+        }
+    }
+    if (terminate.if_ignored != 0) {
+        (void)descendants_signal_some(&terminate);
+    }
+    send_if_pending(r, SIGCONT, &guard);
 }
 
 /* Forwards signals that the command sends to its parent to `callsign run`. Other senders, such as
@@ -170,8 +230,18 @@ static void take_signals(const struct reaping *r)
     }
 }
 
+static void report_kill(struct reaping *r)
+{
+    /* `callsign run` orders the kill before it kills the group itself. */
+    take_orders(r);
+    if (r->kill_again_ms != 0 && !r->has_reported_kill) {
+        r->has_reported_kill = true;
+        reaper_send(&r->owner, REAPER_KILLED, 0);
+    }
+}
+
 /* Reaps children, and reports the command's status. Returns false if no descendant is left. */
-static bool reap(const struct reaping *r)
+static bool reap(struct reaping *r)
 {
     int status;
     pid_t pid;
@@ -181,6 +251,8 @@ static bool reap(const struct reaping *r)
             reaper_send(&r->owner, REAPER_STATUS, (uint64_t)status);
         } else if (WIFSIGNALED(status) && shell_is_crash(WTERMSIG(status))) {
             reaper_send(&r->owner, REAPER_CRASHED, (uint64_t)WTERMSIG(status));
+        } else if (WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL) {
+            report_kill(r);
         }
     }
     return pid == 0;
@@ -199,7 +271,7 @@ static int enforce_deadline(struct reaping *r)
 {
     const uint64_t now_ms = clock_now_ms();
 
-    if (r->kill_again_ms == 0 && r->owner.fd >= 0 && now_ms < r->deadline_ms) {
+    if (!must_kill(r, now_ms)) {
         return (int)MIN(r->deadline_ms - now_ms, (uint64_t)POLL_INTERVAL_MS);
     }
     if (r->kill_again_ms == 0) {
@@ -210,7 +282,7 @@ static int enforce_deadline(struct reaping *r)
         reaper_send(&r->owner, REAPER_KILLING, 0);
     }
     (void)kill(-r->command, SIGKILL); /* reaches most descendants faster than a scan of /proc */
-    signal_all(r, SIGKILL);
+    kill_descendants(r);
     note_kill(r);
     return r->kill_again_ms;
 }
@@ -232,7 +304,11 @@ static bool await_reset(struct reaping *r)
             r->deadline_ms = 0;
             r->kill_again_ms = 0;
             r->has_killed = false;
+            r->has_reported_kill = false;
+            r->is_late = false;
             r->denied = false;
+            r->ignored_signal = 0;
+            (void)sigemptyset(&r->pending);
             return true;
         }
     }
@@ -259,6 +335,7 @@ static _Noreturn void serve_owner(struct reaping *r)
     (void)setpgid(0, 0);
     (void)prctl(PR_SET_NAME, DESCENDANTS_REAPER_NAME);
     (void)signal(SIGCHLD, SIG_DFL); /* if SIGCHLD is ignored, waitpid() gets no status */
+    (void)sigemptyset(&r->pending);
     (void)sigfillset(&all);
     r->signals = signalfd(-1, &all, SFD_NONBLOCK | SFD_CLOEXEC);
     if (r->signals < 0 || prctl(PR_SET_CHILD_SUBREAPER, 1) != 0) {
@@ -273,8 +350,12 @@ static _Noreturn void serve_owner(struct reaping *r)
         if (r->command != 0) {
             wait_ms = enforce_deadline(r);
         }
+        if (has_pending(r)) { /* it was ordered during a scan */
+            wait_ms = 0;
+        }
         (void)poll(in, 2, wait_ms);
         take_orders(r);
+        send_pending(r);
         take_signals(r);
     }
     _exit(EXIT_SUCCESS);
@@ -303,7 +384,7 @@ enum reaper_end reaper_finish(struct reaper *r, pid_t command)
     }
     while (!descendants_kill((uint64_t)orphans.kill_again_ms)) {
         note_kill(&orphans);
-        if (!reach_descendants(&orphans, SIGKILL)) {
+        if (!reach_descendants(&orphans, &KILL_ORDER)) {
             return REAPER_END_DENIED;
         }
     }

@@ -8,6 +8,8 @@
  * run` ends, or lets their deadline pass because it is stopped, and reports when none is left. It
  * has a process group and a name of its own, so that a SIGKILL for `callsign run` misses it.
  *
+ * It reads its orders and the clock during each scan of /proc, and gives up the scan for a kill.
+ *
  * It is started before the first connection or thread. So the command inherits only the descriptors
  * that `callsign run` itself has inherited. For that reason, it also serves all restarts.
  *
@@ -24,15 +26,17 @@ enum reaper_word {
     /* Orders */
     /* Kill all descendants at this time of clock_now_ms(), unless a new deadline replaces it. */
     REAPER_DEADLINE,
-    REAPER_START,  /* fork the command with this fencing token; it waits for SIGCONT */
-    REAPER_SIGNAL, /* send this signal to all descendants */
-    REAPER_RESET,  /* after REAPER_EMPTY: prepare for another start */
+    REAPER_START,     /* fork the command with this fencing token; it waits for SIGCONT */
+    REAPER_SIGNAL,    /* send this signal to all descendants */
+    REAPER_TERMINATE, /* send SIGTERM to the descendants that ignore this signal */
+    REAPER_RESET,     /* after REAPER_EMPTY: prepare for another start */
     /* Reports */
     REAPER_STARTED, /* the id of the command, which is also that of its process group */
     REAPER_STATUS,  /* the command has stopped or ended: its status from waitpid() */
     REAPER_EXPIRED, /* the deadline has passed */
     REAPER_CRASHED, /* an orphaned descendant has crashed with this signal */
     REAPER_KILLING, /* descendants were left, and get SIGKILL now */
+    REAPER_KILLED,  /* an orphaned descendant has ended by that SIGKILL */
     REAPER_DENIED,  /* a descendant cannot be killed */
     REAPER_EMPTY,   /* no descendant is left; orders are ignored until REAPER_RESET */
 };

@@ -115,3 +115,17 @@ def test_process_1_waits_for_the_rest_of_a_job_while_it_may(shared, name, folder
             container.stdin.close()
         assert run(shared[2], name, "--", "flock", "--nonblock", file, "true").returncode == DONE
         assert container.wait(clusters.WAIT_S) == (UNAVAILABLE if is_cut_off else DONE)
+
+
+@pytest.mark.parametrize(("other", "outcome"), [("", "succeeded"), ("sleep 600 &", "failed")])
+def test_a_success_fails_only_if_a_process_is_killed(shared, name, folder, other, outcome):
+    """The command exits with a line of input, when the service has changed its user."""
+    os.mkfifo(folder / "lock.input")
+    script = f"trap '' TERM; {other} ({SERVICE}) 0<>\"$0.input\" & read -r line"
+    script = script.replace("exec cat", "read -r line")
+    with hardened((), url(shared[1]), name, folder / "lock", script) as holder:
+        print(file=holder.stdin, flush=True)
+        await_message(holder, "cannot be killed")
+        (folder / "lock.input").write_text("\n")
+        assert holder.wait(clusters.WAIT_S) == DONE
+    assert endings(shared[2], name)[0][0] == outcome

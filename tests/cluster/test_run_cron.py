@@ -15,17 +15,19 @@ from test_run import STARTED, run, start
 from test_run_endings import endings
 from test_run_leadership import await_waiters
 
+OVERRUN = 124
+
 
 def manual_line(program):
     """Returns the options and the command of the line in run.md that starts this program."""
     page = (clusters.TOP / "docs/run.md").read_text()
-    line = re.search(rf"callsign run \w+ (.*) -- ({program} .*)", page)
+    line = re.search(rf"callsign run \w+ (.*) -- ({program}.*)", page)
     return shlex.split(line[1]), shlex.split(line[2])
 
 
 def test_the_crontab_line_outlasts_an_outage(new_cluster):
     replica = new_cluster(1).start().wait_ready()[1]
-    options, _ = manual_line("timeout")
+    options, _ = manual_line("/usr/local/bin/report")
     replica.kill()
     with (start(replica, "a", "echo ran", *options) as first,
           start(replica, "a", "echo ran", *options) as second):
@@ -43,11 +45,38 @@ def test_the_crontab_line_outlasts_an_outage(new_cluster):
 
 
 def test_the_crontab_line_ends_a_job_that_hangs(shared, name):
-    _, command = manual_line("timeout")
-    limit = [re.sub(r"^\d+[mh]$", "0.5", word) for word in command[:-1]]
-    done = run(shared[1], name, "--", *limit, "sh", "-c", "trap '' TERM; exec sleep 600")
-    assert done.returncode != DONE
-    assert endings(shared[1], name)[0][0] == "failed"
+    options, _ = manual_line("/usr/local/bin/report")
+    options[options.index("--max-time") + 1] = "0.5"
+    with start(shared[1], name, "exec sleep 600", *options) as process:
+        assert "the time limit of 0.5 s was reached" in process.stderr.readline()
+        process.stdout.read()  # until the hold begins
+        process.terminate()
+        assert process.wait(clusters.WAIT_S) == OVERRUN
+    assert endings(shared[1], name) == [("failed", "the time limit of 0.5 s was reached")]
+
+
+def test_the_time_limit_sends_one_stop_signal_and_gives_the_grace_period(shared, name):
+    script = "trap 'echo asked' USR1; until read -r line; do :; done"
+    with start(shared[1], name, script, "--max-time", "3", "--stop-signal", "USR1",
+               "--stop-timeout", "1h") as process:
+        assert process.stdout.readline() == "asked\n"
+        assert process.communicate("\n", timeout=clusters.WAIT_S)[0] == ""
+        assert process.returncode == OVERRUN
+    assert endings(shared[1], name) == [("failed", "the time limit of 3 s was reached")]
+
+
+def test_a_job_that_is_killed_after_its_time_limit_is_held(shared, name):
+    with start(shared[1], name, "trap '' TERM; exec sleep 600", "--max-time", "1",
+               "--stop-timeout", "0.1", "--hold", "1h") as process:
+        process.stdout.read()  # until the hold begins
+        assert run(shared[2], name, "--wait", 0, "--", "true").returncode == REFUSED
+        process.terminate()
+        assert process.wait(clusters.WAIT_S) == OVERRUN
+
+
+def test_a_job_within_its_time_limit_keeps_its_status(shared, name):
+    done = run(shared[1], name, "--max-time", "2d", "--", "sh", "-c", "exit 7")
+    assert (done.returncode, done.stderr) == (7, "")
 
 
 @pytest.mark.parametrize("wait", [0, 0.1])
@@ -69,7 +98,8 @@ def test_an_outage_is_not_a_skip(name):
 
 
 @pytest.mark.parametrize("options", [("--skip-status", 0), ("--wait", 0, "--skip-status", 256),
-                                     ("--hold", "soon"), ("--hold", "-1")])
+                                     ("--hold", "soon"), ("--hold", "-1"), ("--max-time", 0),
+                                     ("--restart", "--max-time", 1), ("--restart", "--let-finish")])
 def test_wrong_options(shared, name, options):
     assert run(shared[1], name, *options, "--", "true").returncode == USAGE
 

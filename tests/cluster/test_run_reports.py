@@ -113,7 +113,8 @@ def test_only_a_failure_is_reported_during_the_cleanup(replica: clusters.Replica
         assert [ticket["state"] for ticket in tickets(replica, name)] == ["held"]
         job.stdin.close()
         assert job.wait(clusters.WAIT_S) == status
-    assert [row["reason"] for row in holders(replica, name)] == [f"exit status {status}"]
+    [holder] = holders(replica, name)
+    assert holder["reason"].partition(",")[0] == f"exit status {status}"
 
 
 def test_a_crash_loop_keeps_its_cause(replica, name):
