@@ -473,6 +473,7 @@ static struct descendant *list_table(struct process_table *t, size_t *ret_count)
 
             d->pid = p->pid;
             d->parent = p->parent;
+            d->is_hidden = p->is_hidden;
             d->is_starting = p->is_starting;
             memcpy(d->name, p->name, sizeof(d->name));
         }

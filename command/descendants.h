@@ -50,6 +50,7 @@ struct descendant {
     pid_t parent;
     char name[DESCENDANTS_NAME_BYTES]; /* any bytes */
     bool is_starting;                  /* it was forked, has executed no program, and is running */
+    bool is_hidden;                    /* /proc has no directory for it */
     bool is_marked;                    /* false; for the caller */
 };
 

@@ -1,12 +1,14 @@
 #include "command/run/job_rest.h"
 
 #include <dirent.h>
+#include <errno.h>
 #include <fcntl.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <sys/sysmacros.h>
+#include <unistd.h>
 
 enum { PIPE_ENDS_MAX = 1024 }; /* a job that leaves more has left a server */
 
@@ -137,6 +139,18 @@ static void find_pipelines(struct job_rest *r, const struct descendants_guard *g
     }
 }
 
+/* A process that exits during the survey shows no pipes, and would be taken for a server. */
+static bool has_exited(const struct descendant *d)
+{
+    char path[32], target[1];
+
+    if (d->is_hidden) {
+        return false;
+    }
+    (void)snprintf(path, sizeof(path), "/proc/%d/exe", (int)d->pid);
+    return readlink(path, target, sizeof(target)) < 0 && errno == ENOENT;
+}
+
 void job_rest_survey(struct job_rest *r, const struct descendants_guard *guard)
 {
     struct job_rest next = {.count = 0};
@@ -152,6 +166,9 @@ void job_rest_survey(struct job_rest *r, const struct descendants_guard *guard)
     for (size_t i = 0; i < next.count; i++) {
         const struct descendant *d = &next.at[i];
 
+        if (!d->is_marked && has_exited(d)) {
+            continue;
+        }
         next.has_pipeline |= d->is_marked;
         next.is_starting |= d->is_starting;
         if (d->is_marked || !next.has_pipeline) {
