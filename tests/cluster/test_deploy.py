@@ -461,3 +461,20 @@ def test_an_end_in_time_of_every_grace_period():
     waits.append(int(compose["x-replica"]["stop_grace_period"].rstrip("s")))
     assert min(waits) > 35
     assert "STOPSIGNAL SIGTERM" in (DEPLOY / "container/Dockerfile").read_text()
+
+
+@pytest.mark.parametrize("name", ["HUP", "INT", "QUIT", "USR1", "USR2", "ALRM", "TERM", "PWR"])
+def test_the_unit_of_run_accepts_an_end_by_the_stop_signal(folder, name):
+    unit = (DEPLOY / "systemd/callsign-run@.service").read_text()
+    accepted = re.search(r"^SuccessExitStatus=(.*)$", unit, re.M)[1].split()
+    with clusters.Cluster(folder, 1) as cluster:
+        replica = cluster.start().wait_ready()[1]
+        command = ["env", "--default-signal", clusters.COMMAND, "run", "mailer", "--restart",
+                   f"--endpoint={api.HOST}:{replica.http_port}", f"--stop-signal={name}",
+                   "--", "sh", "-c", "ulimit -c 0; echo begun; exec sleep infinity"]
+        with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as run:
+            try:
+                assert run.stdout.readline() == "begun\n"
+            finally:
+                run.terminate()
+            assert str(run.wait(clusters.LONG_WAIT_S)) in accepted
