@@ -170,6 +170,11 @@ build_debs() {
     step debs-build "building the Debian packages" deploy/build-deb build/check-debs
 }
 
+get_engine() {
+    step engine-get "making the systems with Docker and with services, unless they are cached" \
+        "$("$find_python")" tests/lib/engine.py
+}
+
 build_archives() {
     step archives-build "building the archives" deploy/build-archive
 }
@@ -186,6 +191,7 @@ fill_caches() {
     get_system bookworm
     get_system trixie
     get_machine
+    get_engine
     once get_crates
     build_python
     # The rest mostly compiles.

@@ -8,7 +8,7 @@ needs_of() { # PATH
     # Pages
     CHANGELOG.md | .github/* | docs/decisions/* | docs/images/*) ;;
     *.md | docs/*.[1-8])
-        echo 'test_blocks.py test_deploy.py test_deploy_secrets.py test_examples.py'
+        echo 'test_blocks.py test_chart.py test_deploy.py test_deploy_secrets.py test_examples.py'
         echo 'test_gateway_manual.py test_gateway_monitoring.py test_last_writes.py'
         echo 'test_library*.py test_metrics.py test_openapi.py test_operations.py'
         echo 'test_run_cron.py test_run_signals.py test_run_watchdog.py test_sandbox.py'
@@ -21,12 +21,14 @@ needs_of() { # PATH
     tests/cluster/test_*.py) echo "${1##*/}" ;;
     check | .ci/* | tools/check-*.sh) echo all ;;
     tests/unit/* | tests/sim/* | tests/fuzz/*) echo asan tsan ;;
-    tests/archives/* | deploy/archive/* | deploy/build-archive) echo archives ;;
+    tests/archives/*) echo archives ;;
+    deploy/archive/* | deploy/build-archive) echo archives docker ;;
     tests/bench/*) echo long 'test_check_bench.py' ;;
     tests/chaos/*) echo chaos chaos-more lunatic ;;
     tests/compatibility/*) echo compatibility 'test_check_compatibility.py' ;;
     tests/conformance/* | tests/services/*) echo clients compatibility long ;;
     tests/consul/* | consul/examples/* | tools/get-consul) echo consul ;;
+    tests/docker/*) echo docker ;;
     tests/drill/* | tools/get-typescript | tools/typescript/*) echo drill ;;
     tests/erlang/*) echo erlang ;;
     tests/generators/*) echo generators ;;
@@ -36,12 +38,13 @@ needs_of() { # PATH
     tests/systemd/*) echo systemd ;;
     tests/systems/* | quickstart | tools/conda-forge.yml) echo conda-forge debian13 ;;
     tests/long-tests) echo all long ;;
-    tests/lib/packages.py | tests/lib/roots.py) echo packages systemd debian13 ;;
+    tests/lib/packages.py | tests/lib/roots.py) echo packages docker systemd debian13 ;;
+    tests/lib/engine.py) echo packages docker ;;
     tests/lib/release.py) echo all compatibility upgrades ;;
     tools/check-dist | tools/check-musl) echo dist ;;
     tools/dependencies | tools/install-deps | tools/get-libraft) echo all conda-forge debian13 ;;
     Makefile.am | */local.am | configure.ac | m4/*) echo all dist ;;
-    deploy/container/* | .dockerignore) echo packages 'test_deploy*.py' ;;
+    deploy/container/* | .dockerignore) echo packages docker 'test_deploy*.py' ;;
     deploy/debian/* | deploy/systemd/* | deploy/build-deb) echo packages systemd 'test_deploy.py' ;;
     deploy/helm/* | deploy/kubernetes/*) echo kubernetes 'test_chart.py' ;;
 

@@ -24,7 +24,7 @@ set_up_stage() { # STAGE
     fi
     once generate_configure || return
     if [ "$needed" = release ]; then
-        start_background_work packages systemd archives
+        start_background_work packages systemd archives docker
     fi
 }
 
@@ -36,6 +36,7 @@ start_background_work() { # STAGE...
         case $stage in
         go | python) concurrently "build_$stage" ;;
         tsan | archives) in_background "build_$stage" ;;
+        docker) in_background build_archives ;;
         lunatic) once get_crates && in_background build_lunatic ;;
         packages | systemd) in_background build_debs ;;
         lint) in_background lint_sources ;;
@@ -439,10 +440,18 @@ stage_kubernetes() {
 }
 
 stage_packages() {
-    once get_system bookworm && once get_system trixie && once build_debs || return
+    once get_system bookworm && once get_system trixie && once get_engine || return
+    once build_debs || return
     build_all_releases
-    step_pytest packages "installing and purging packages; the image and its containers" "$plain" \
+    step_pytest packages "installing and purging packages; the commands for installing" "$plain" \
         tests/packages
+}
+
+# The first test also builds the image.
+stage_docker() {
+    once get_engine && once build_archives || return
+    step_pytest docker "running the image, Compose and services on a real Docker Engine" "$plain" \
+        --timeout=3600 tests/docker
 }
 
 stage_systemd() {

@@ -107,6 +107,7 @@ def stages_run(done):
     ("src/daemon/keystore.c", ALL | {"upgrades"}),
     ("tests/cluster/test_operations.py", {"clients", "files", "tests/cluster/test_operations.py"}),
     ("consul/examples/café.hcl", {"consul"}),
+    ("tests/docker/test_new.py", {"docker"}),
     ("tests/kubernetes/test_new.py", {"kubernetes"}),
     ("command/drill/judge.c", {"drill", "files", TESTS[2]}),
     ("http/console/dom.js", {"files", *TESTS[:2]}),

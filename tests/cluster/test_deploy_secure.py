@@ -1,11 +1,10 @@
 """The manifest for Kubernetes with TLS and tokens, tested without Kubernetes: runs the commands in
 its file, and starts the daemons with exactly its options, in a folder tree like that of the
-container. Also tests the entry point of Compose, whose services run in tests/packages."""
+container. The services of Compose run in tests/docker."""
 
 import os
 import re
 import shlex
-import signal
 import socket
 
 import pytest
@@ -17,7 +16,6 @@ import cluster as clusters
 
 DEPLOY = clusters.TOP / "deploy"
 COMPOSE = DEPLOY / "container/compose.yaml"
-HOLD = DEPLOY / "container/hold-on-failure"
 KUBERNETES = DEPLOY / "kubernetes/callsign.yaml"
 
 
@@ -115,36 +113,6 @@ def diagnose(replicas, secrets, token):
 def test_no_two_services_build_one_image():
     services = yaml.safe_load(COMPOSE.read_text())["services"].values()
     assert all("build" in service and "image" not in service for service in services)
-
-
-@pytest.fixture
-def held(folder):
-    """A replica that runs as under Compose."""
-    replica = clusters.Replica(folder, 1)
-    replica.wrapper = [HOLD]
-    replica.start()
-    replica.wait_ready()
-    yield replica
-    if replica.running:
-        os.killpg(replica.process.pid, signal.SIGKILL)
-
-
-def test_a_container_gets_signals(held):
-    held.signal(signal.SIGHUP)
-    clusters.eventually("it reloads", lambda: "event=http_reloaded" in held.log)
-    assert held.terminate() == 0
-
-
-def test_a_container_exits_after_a_crash(held):
-    os.kill(int((held.data_dir / "LOCK").read_text()), signal.SIGKILL)
-    assert held.wait_exit() == 128 + signal.SIGKILL
-
-
-def test_a_container_that_lost_its_data_is_not_restarted(held):
-    held.data_dir.rename(held.data_dir.with_name("moved"))
-    clusters.eventually("it says why", lambda: "status 5 and is not restarted" in held.log)
-    assert held.running and not held.is_ready()
-    assert held.terminate() == 5
 
 
 # --- Kubernetes --------------------------------------------------------------------

@@ -14,7 +14,7 @@ PAGES = sorted(set((clusters.TOP / "docs/operations").glob("*.md")) - {KUBERNETE
 LUNATIC_PAGE = clusters.TOP / "docs/operations/lunatic.md"  # run by tests/lunatic
 SERVICES_PAGE = clusters.TOP / "docs/operations/services.md"  # run by tests/systemd
 PRODUCTION_PAGE = clusters.TOP / "docs/operations/production.md"
-DOCKER_RUN = "One replica and a gateway"  # these two sections are run by tests/packages
+DOCKER_RUN = "One replica and a gateway"  # these two sections are run by tests/docker
 DOCKER_COMPOSE = "Three replicas with Compose"
 
 READY = """

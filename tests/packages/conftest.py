@@ -1,4 +1,4 @@
-"""Fixtures for tests of the installed product: Debian packages and the container image. Everything
+"""Fixtures for tests of the installed product: the Debian packages and the sources. Everything
 is installed into root directories under build/packages, which mmdebstrap creates; this needs root.
 Nothing is installed on this machine."""
 
@@ -10,8 +10,7 @@ import pytest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 
-import containers  # noqa: E402
-import image as images  # noqa: E402
+import engine as engines  # noqa: E402
 import packages  # noqa: E402
 import release  # noqa: E402
 import roots  # noqa: E402
@@ -40,22 +39,14 @@ def new_root():
 
 
 @pytest.fixture(scope="session")
-def stages():
-    """The stages of the Dockerfile: one with the sources and what they were compiled to, and the
-    image."""
-    builder = images.Builder(WORK / "image")
-    built = [builder.build("sources", "--target=build"), builder.build("callsign")]
-    yield built
-    for stage in built:
-        stage.root.remove()
-    builder.remove()
-
-
-@pytest.fixture
-def engine(stages, tmp_path):
-    started = containers.Engine(stages[-1], tmp_path)
-    yield started
-    started.end()
+def build_root():
+    """The first stage of the Dockerfile: a root with the sources and what they were compiled to."""
+    with engines.running(WORK / "engine") as engine:
+        engine.build(f"docker build --target build --file {engines.DOCKERFILE} "
+                     "--output type=tar,dest=/tmp/build.tar .")
+        root = roots.Root(WORK / "sources", engine.path("/tmp/build.tar"))
+    yield root
+    root.remove()
 
 
 @pytest.fixture(scope="session")

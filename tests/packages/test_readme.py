@@ -52,8 +52,8 @@ class Newcomer:
 
 
 @pytest.fixture
-def newcomer(stages):
-    return Newcomer(stages[0].root)
+def newcomer(build_root):
+    return Newcomer(build_root)
 
 
 def test_from_packages(newcomer, debs):
