@@ -41,6 +41,12 @@ def test_the_chart_has_the_version_of_the_programs() -> None:
     assert chart["version"] == chart["appVersion"] == callsign("--version").stdout.split()[1]
 
 
+def test_the_manual_installs_the_image_of_the_chart() -> None:
+    chart = yaml.safe_load((CHART / "Chart.yaml").read_text())
+    page = (clusters.TOP / "docs/operations/kubernetes.md").read_text()
+    assert set(re.findall(r"\btag[:=] ?([\d.]+)", page)) == {chart["appVersion"]}
+
+
 def test_the_chart_has_the_current_alerts() -> None:
     """A chart cannot read files outside of its directory, so it has a copy."""
     original = clusters.TOP / "deploy/prometheus/callsign.rules.yaml"
