@@ -15,6 +15,7 @@ import shlex
 import shutil
 import signal
 import subprocess
+import zlib
 from collections.abc import Iterator
 
 import pytest
@@ -84,7 +85,8 @@ class Engine:
 
     def __init__(self, folder: pathlib.Path) -> None:
         self._root = roots.Root(folder, roots.bare(SUITE, ENGINE_PACKAGES))
-        self._cgroup = f"callsign-test-{os.getpid()}"
+        # If a run is killed, the next one in this folder removes its empty cgroups.
+        self._cgroup = f"callsign-test-{zlib.crc32(bytes(folder)):08x}"
         self._log = self.path("/var/log/docker.log")
         self._unshare: subprocess.Popen[bytes] | None = None
         self._dockerd: subprocess.Popen[bytes] | None = None
