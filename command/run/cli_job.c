@@ -283,8 +283,17 @@ static void kill_all(struct cli_job *j, const char *why)
     }
     (void)cut_wait(j);
     reaper_send(&j->reaper, REAPER_SIGNAL, SIGKILL);
-    /* Under a CPU limit, the reaper may have to wait for seconds until it runs. */
-    if (j->pid > 0 && kill(-j->pid, SIGKILL) == 0) {
+}
+
+/* Under a CPU limit, the reaper may have to wait for seconds until it runs. Its reports must have
+ * been read: if the job ended while this program was stopped, the id may belong to others now. */
+static void kill_group(struct cli_job *j)
+{
+    if (j->kill_cause == NULL || j->has_killed_group) {
+        return;
+    }
+    j->has_killed_group = true;
+    if (kill(-j->pid, SIGKILL) == 0) {
         record_kill(j);
     }
 }
@@ -396,6 +405,7 @@ static uint64_t enforce(struct cli_job *j, const struct callsign_leadership *l)
     const uint64_t left_ms = guard_deadline(j, l);
     const uint64_t ask_ms = j->ttl_ms / ASK_AT;
 
+    kill_group(j);
     if (j->ending.kill == JOB_ENDING_KILL_DENIED && getpid() == 1) {
         end_container(j, l);
         return STOPPING_INTERVAL_MS;
@@ -418,6 +428,7 @@ static uint64_t enforce(struct cli_job *j, const struct callsign_leadership *l)
     }
     if (j->grace_end_ms != 0 && clock_now_ms() >= j->grace_end_ms) {
         kill_all(j, "the grace period is over");
+        kill_group(j);
     }
     if (j->has_terminated || left_ms <= ask_ms) {
         return STOPPING_INTERVAL_MS;

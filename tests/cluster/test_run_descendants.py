@@ -103,6 +103,27 @@ def process_1():
     return lambda *command: started(*AS_PROCESS_1, *command)
 
 
+def test_a_resumed_run_spares_a_group_with_the_id_of_its_command(shared, name, folder, process_1):
+    """The reaper kills the command while run is stopped, and another program gets that id."""
+    scene = f"""mkfifo {folder}/id
+        "$@" & run=$!
+        read -r id <{folder}/id
+        kill -STOP $run
+        while [ -e /proc/$id ]; do :; done
+        echo $((id - 1)) >/proc/sys/kernel/ns_last_pid || exit
+        setsid sh -c 'echo $$ >{folder}/id; exec sleep 600' &
+        read -r other <{folder}/id
+        [ $other = $id ] || exit
+        kill -CONT $run; wait $run
+        kill $other; wait $other; echo $?"""
+    command = words(shared[1], name, f"echo $$ >{folder}/id; exec sleep 600", 3)
+    with process_1("sh", "-c", scene, "sh", *command) as container:
+        status = container.stdout.readline()
+    if not status:
+        pytest.skip("the next process id cannot be chosen here")
+    assert int(status) == 128 + signal.SIGTERM
+
+
 def test_run_as_process_1(shared, name, process_1):
     """Orphans do not remain as zombies, and SIGTERM reaches the command."""
     script = ("trap 'exit 9' TERM; p=$(sh -c 'true & echo $!'); "
