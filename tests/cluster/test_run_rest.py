@@ -122,6 +122,14 @@ def test_a_stop_ends_the_wait_and_keeps_the_status(shared, name, stop):
     assert endings(shared[2], name) == [("succeeded", "exit status 0, then bash was asked to stop")]
 
 
+def test_an_outage_ends_the_wait_and_keeps_the_status(new_cluster):
+    replica = new_cluster(1).start().wait_ready()[1]
+    with waiting(replica, "a", "seq 100000 > >(stage)", "--ttl", "6") as process:
+        replica.kill()
+        assert process.wait(clusters.WAIT_S) == DONE
+        assert "left bash running" in process.stderr.read()
+
+
 def test_neither_a_check_nor_the_time_limit_applies_to_the_wait(shared, name):
     """The end of the wait comes after both."""
     done = run(shared[1], name, "--stop-timeout", 6, "--max-time", 5, "--health-cmd", "false",
