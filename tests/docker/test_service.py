@@ -229,3 +229,18 @@ def test_only_a_running_container_returns_after_a_reboot(hosts: Hosts) -> None:
     engine.start_daemon()
     assert engine.inspect("host-a", ".State.Status") == "exited"
     wait_until("the service runs again", lambda: hosts.runs("host-b", "redis-server"))
+
+
+def test_a_container_returns_only_after_the_reload_of_the_checklist(hosts: Hosts) -> None:
+    engine = hosts.engine
+    hosts.follow_recipe("host-a")
+    hosts.wait_for_log("host-a", "Ready to accept connections")
+    hosts.follow_recipe("host-b")
+    hosts.wait_for_standby("host-b")
+    engine.run("docker", "exec", "host-a", "sh", "-c", "kill -HUP 1")
+    engine.run("docker", "kill", "--signal", "HUP", "host-b")
+
+    engine.stop_daemon()
+    engine.start_daemon()
+    wait_until("the service runs again", lambda: hosts.runs("host-a", "redis-server"))
+    assert engine.inspect("host-b", ".State.Status") == "exited"
