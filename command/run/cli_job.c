@@ -67,6 +67,22 @@ static void presume_work(struct cli_job *j)
     }
 }
 
+static bool is_before_deadline(void *data)
+{
+    const struct cli_job *j = data;
+
+    return clock_now_ms() < j->deadline_ms;
+}
+
+/* Signals are handled before reports. If this program was stopped beyond the deadline, the reaper
+ * has killed the command, and its id may belong to others now. */
+static void signal_command(struct cli_job *j, pid_t target, int number)
+{
+    if (!j->has_ended && is_before_deadline(j)) {
+        (void)kill(target, number);
+    }
+}
+
 /* Also sends SIGCONT, because a stopped process would not handle the stop signal. */
 static void terminate_job(struct cli_job *j)
 {
@@ -77,8 +93,8 @@ static void terminate_job(struct cli_job *j)
     job_health_end(j->health);
     if (!j->o->is_kill_mode_mixed) {
         reaper_send(&j->reaper, REAPER_SIGNAL, (uint64_t)number);
-    } else if (!j->has_ended) {
-        (void)kill(j->pid, number);
+    } else {
+        signal_command(j, j->pid, number);
     }
     reaper_send(&j->reaper, REAPER_SIGNAL, SIGCONT);
     cli_notify_set(CLI_NOTIFY_STOPS);
@@ -128,8 +144,8 @@ static void forward_signal(struct cli_job *j, int number)
         if (j->wait_end_ms == 0) {
             terminate_once(j);
         }
-    } else if (!j->has_ended) {
-        (void)kill(is_for_group ? -j->pid : j->pid, number);
+    } else {
+        signal_command(j, is_for_group ? -j->pid : j->pid, number);
     }
 }
 
@@ -551,13 +567,6 @@ static void record_rest(struct cli_job *j)
     } else if (is_rest_awaited(j)) {
         cli_warn(what, "stopping it, so its output may be incomplete");
     }
-}
-
-static bool is_before_deadline(void *data)
-{
-    const struct cli_job *j = data;
-
-    return clock_now_ms() < j->deadline_ms;
 }
 
 /* Ends the wait after a success when that is due. Returns after how many milliseconds to call this

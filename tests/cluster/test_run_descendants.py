@@ -103,7 +103,9 @@ def process_1():
     return lambda *command: started(*AS_PROCESS_1, *command)
 
 
-def test_a_resumed_run_spares_a_group_with_the_id_of_its_command(shared, name, folder, process_1):
+@pytest.mark.parametrize("pending", ["0", "HUP"])
+def test_a_resumed_run_spares_a_group_with_the_id_of_its_command(shared, name, folder, process_1,
+                                                                 pending):
     """The reaper kills the command while run is stopped, and another program gets that id."""
     scene = f"""mkfifo {folder}/id
         "$@" & run=$!
@@ -114,7 +116,7 @@ def test_a_resumed_run_spares_a_group_with_the_id_of_its_command(shared, name, f
         setsid sh -c 'echo $$ >{folder}/id; exec sleep 600' &
         read -r other <{folder}/id
         [ $other = $id ] || exit
-        kill -CONT $run; wait $run
+        kill -{pending} $run; kill -CONT $run; wait $run
         kill $other; wait $other; echo $?"""
     command = words(shared[1], name, f"echo $$ >{folder}/id; exec sleep 600", 3)
     with process_1("sh", "-c", scene, "sh", *command) as container:
