@@ -305,10 +305,10 @@ static void kill_all(struct cli_job *j, const char *why)
  * been read: if the job ended while this program was stopped, the id may belong to others now. */
 static void kill_group(struct cli_job *j)
 {
-    if (j->kill_cause == NULL || j->has_killed_group) {
+    if (j->kill_cause == NULL || j->is_group_over) {
         return;
     }
-    j->has_killed_group = true;
+    j->is_group_over = true;
     if (kill(-j->pid, SIGKILL) == 0) {
         record_kill(j);
     }
@@ -639,6 +639,8 @@ static bool take_reports(struct cli_job *j)
         }
         if (m.word == REAPER_STATUS) {
             on_status(j, (int)m.value);
+        } else if (m.word == REAPER_VACATED) {
+            j->is_group_over = true;
         } else if (m.word == REAPER_EXPIRED) {
             record_loss(j, CALLSIGN_LOSS_NO_PROOF);
             kill_all(j, describe_loss(CALLSIGN_LOSS_NO_PROOF));

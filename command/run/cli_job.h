@@ -57,7 +57,7 @@ struct cli_job {
     uint64_t grace_end_ms;  /* when the remaining descendants are killed, or 0 */
     bool has_terminated;    /* the stop signal was sent */
     const char *kill_cause; /* why SIGKILL was ordered, or NULL */
-    bool has_killed_group;  /* this program has sent that signal to the command's group */
+    bool is_group_over;     /* the command's group is empty, or this program has killed it */
     bool got_stop;          /* this program has got SIGTERM or the stop signal */
     bool is_interrupted;    /* this program has got a signal that asks it to end */
     bool is_last;      /* it has got such a signal other than SIGHUP, which often means reload */

@@ -39,6 +39,8 @@ struct reaping {
     sigset_t mask; /* the signals that the command blocks */
     int signals;   /* a signalfd */
     pid_t command; /* 0 until the command is started */
+    bool has_exited;
+    bool is_vacated; /* see REAPER_VACATED */
     uint64_t deadline_ms;
     int kill_again_ms;      /* the pause before the next SIGKILL, or 0 until killing begins */
     bool is_late;           /* a scan was given up for the kill */
@@ -129,7 +131,7 @@ static bool reach_descendants(const struct reaping *r, const struct descendants_
         return !r->has_killed;
     case DESCENDANTS_HIDDEN:
         /* After a scan that was given up, enforce_deadline() kills the group. */
-        if (r->command > 0 && !r->is_late) {
+        if (r->command > 0 && !r->is_late && !r->is_vacated) {
             (void)kill(-r->command, order->number);
         }
         return r->kill_again_ms < KILL_AGAIN_MAX_MS;
@@ -247,7 +249,8 @@ static bool reap(struct reaping *r)
     pid_t pid;
 
     while ((pid = waitpid(-1, &status, WNOHANG | WUNTRACED)) > 0) {
-        if (pid == r->command) {
+        if (pid == r->command && !r->has_exited) {
+            r->has_exited = !WIFSTOPPED(status);
             reaper_send(&r->owner, REAPER_STATUS, (uint64_t)status);
         } else if (WIFSIGNALED(status) && shell_is_crash(WTERMSIG(status))) {
             reaper_send(&r->owner, REAPER_CRASHED, (uint64_t)WTERMSIG(status));
@@ -256,6 +259,18 @@ static bool reap(struct reaping *r)
         }
     }
     return pid == 0;
+}
+
+/* A daemon that has left the command's group may outlive it for long. */
+static void watch_group(struct reaping *r)
+{
+    if (!r->has_exited || r->is_vacated) {
+        return;
+    }
+    if (kill(-r->command, 0) != 0 && errno == ESRCH) {
+        r->is_vacated = true;
+        reaper_send(&r->owner, REAPER_VACATED, 0);
+    }
 }
 
 static void note_kill(struct reaping *r)
@@ -281,7 +296,9 @@ static int enforce_deadline(struct reaping *r)
     if (!r->has_killed) {
         reaper_send(&r->owner, REAPER_KILLING, 0);
     }
-    (void)kill(-r->command, SIGKILL); /* reaches most descendants faster than a scan of /proc */
+    if (!r->is_vacated) {
+        (void)kill(-r->command, SIGKILL); /* reaches most descendants faster than a scan of /proc */
+    }
     kill_descendants(r);
     note_kill(r);
     return r->kill_again_ms;
@@ -301,6 +318,8 @@ static bool await_reset(struct reaping *r)
     while (reaper_receive(&r->owner, true, &m)) {
         if (m.word == REAPER_RESET) {
             r->command = 0;
+            r->has_exited = false;
+            r->is_vacated = false;
             r->deadline_ms = 0;
             r->kill_again_ms = 0;
             r->has_killed = false;
@@ -322,6 +341,7 @@ static bool keep_serving(struct reaping *r)
         return r->owner.fd >= 0;
     }
     if (reap(r)) {
+        watch_group(r);
         return true;
     }
     return await_reset(r);

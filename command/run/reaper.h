@@ -33,6 +33,7 @@ enum reaper_word {
     /* Reports */
     REAPER_STARTED, /* the id of the command, which is also that of its process group */
     REAPER_STATUS,  /* the command has stopped or ended: its status from waitpid() */
+    REAPER_VACATED, /* the command's group is empty, so others may get its id */
     REAPER_EXPIRED, /* the deadline has passed */
     REAPER_CRASHED, /* an orphaned descendant has crashed with this signal */
     REAPER_KILLING, /* descendants were left, and get SIGKILL now */

@@ -126,6 +126,28 @@ def test_a_resumed_run_spares_a_group_with_the_id_of_its_command(shared, name, f
     assert int(status) == 128 + signal.SIGTERM
 
 
+def test_the_kill_of_a_daemon_spares_a_group_with_the_id_of_the_command(shared, name, folder,
+                                                                        process_1):
+    """The command's group is empty during the grace period, and another program gets that id."""
+    scene = f"""mkfifo {folder}/id {folder}/daemon
+        "$@" & run=$!
+        read -r id <{folder}/id
+        while [ -e /proc/$id ]; do :; done
+        sleep 0.2
+        echo $((id - 1)) >/proc/sys/kernel/ns_last_pid || exit
+        setsid sh -c 'echo $$ >{folder}/daemon; exec sleep 600' &
+        read -r other <{folder}/daemon
+        [ $other = $id ] || exit
+        wait $run
+        kill $other; wait $other; echo $?"""
+    script = f"cd {folder}; setsid {STUBBORN} >daemon & read -r _ <daemon; echo $$ >id"
+    with process_1("sh", "-c", scene, "sh", *words(shared[1], name, script)) as container:
+        status = container.stdout.readline()
+    if not status:
+        pytest.skip("the next process id cannot be chosen here")
+    assert int(status) == 128 + signal.SIGTERM
+
+
 def test_run_as_process_1(shared, name, process_1):
     """Orphans do not remain as zombies, and SIGTERM reaches the command."""
     script = ("trap 'exit 9' TERM; p=$(sh -c 'true & echo $!'); "
