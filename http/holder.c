@@ -87,6 +87,23 @@ struct singleton_report holder_read_report(const struct head *head,
     return report;
 }
 
+static bool has_header_value(const char *value, const char *expected)
+{
+    return value != NULL && uri_equals(value, head_value_len(value), expected);
+}
+
+struct ticket_traits holder_read_traits(const struct head *head)
+{
+    struct ticket_traits traits = {.is_checked = has_header_value(head->start, "checked")};
+
+    if (has_header_value(head->role, "service")) {
+        traits.role = SINGLETON_SERVICE;
+    } else if (has_header_value(head->role, "job")) {
+        traits.role = SINGLETON_JOB;
+    }
+    return traits;
+}
+
 /* --- The summary --------------------------------------------------------------------- */
 
 static void say_duration(struct buf *words, uint64_t ms)

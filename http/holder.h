@@ -19,6 +19,9 @@ enum { HOLDER_JSON_BYTES_MAX = 4096 };
 struct singleton_report holder_read_report(const struct head *head,
                                            char storage[SINGLETON_REASON_MAX]);
 
+/* Reads Callsign-Role and Callsign-Start, and leaves out what is invalid. */
+struct ticket_traits holder_read_traits(const struct head *head);
+
 /* Appends s->holders[index] as a JSON object. */
 void holder_put(struct buf *out, const struct service_singleton *s, unsigned index);
 

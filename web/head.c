@@ -173,6 +173,10 @@ static void add_own(struct head *h, const char *name, const char *value)
         h->duration_ms = value;
     } else if (strcasecmp(name, "Callsign-Worked-Ms") == 0) {
         h->worked_ms = value;
+    } else if (strcasecmp(name, "Callsign-Role") == 0) {
+        h->role = value;
+    } else if (strcasecmp(name, "Callsign-Start") == 0) {
+        h->start = value;
     }
 }
 

@@ -68,6 +68,8 @@ struct head {
     const char *reason;          /* Callsign-Reason, not checked; NULL if absent */
     const char *duration_ms;     /* Callsign-Duration-Ms, not checked; NULL if absent */
     const char *worked_ms;       /* Callsign-Worked-Ms, not checked; NULL if absent */
+    const char *role;            /* Callsign-Role, not checked; NULL if absent */
+    const char *start;           /* Callsign-Start, not checked; NULL if absent */
     uint64_t mark;               /* Callsign-Mark (position.h); 0 if absent */
     uint64_t sequence;           /* Callsign-Sequence; 0 if absent */
     uint64_t members_version;    /* Callsign-Members; 0 if it is no version */

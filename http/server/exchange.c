@@ -170,6 +170,11 @@ static bool has_report(const struct exchange *x)
     return h->outcome != NULL || h->reason != NULL || h->duration_ms != NULL;
 }
 
+static bool has_traits(const struct exchange *x)
+{
+    return x->route == ROUTE_LOCKS && ticket_traits_any(holder_read_traits(&x->head));
+}
+
 /* Copies the name, because the token may be freed before the core is done. */
 struct command_context exchange_context(struct exchange *x)
 {
@@ -190,13 +195,16 @@ struct command_context exchange_context(struct exchange *x)
     if (has_report(x)) {
         context.report = holder_read_report(&x->head, x->reason);
     }
+    if (has_traits(x)) {
+        context.traits = holder_read_traits(&x->head);
+    }
     return context;
 }
 
 static bool has_author(const struct exchange *x)
 {
     return x->token != NULL || x->route == ROUTE_ENVIRONMENT_DELETE ||
-           x->request.command.op == COMMAND_NODE_UP || has_report(x);
+           x->request.command.op == COMMAND_NODE_UP || has_report(x) || has_traits(x);
 }
 
 void exchange_prepare(struct exchange *x, enum service_op op)

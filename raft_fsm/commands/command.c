@@ -5,7 +5,7 @@
  *   u8 key_len, key                only with KEYED
  *   u8 flags (AUTHOR_*), with AUTHOR_BYTES u64 values_bytes_max,
  *   with AUTHOR_REPORT the report (command_singleton.c), with AUTHOR_SILENCE u32 silence_ms,
- *   with AUTHOR_REFUSAL u8 reason and u8 at,
+ *   with AUTHOR_REFUSAL u8 reason and u8 at, with AUTHOR_TRAITS u8 traits,
  *   u8 has_time, with it u64 time_ms, u8 name_len, name
  *                                only with AUTHORED
  *   u64 incarnation                only with INCARNATION
@@ -61,9 +61,10 @@ enum {
     AUTHOR_REPORT = 1 << 4,
     AUTHOR_SILENCE = 1 << 5,
     AUTHOR_REFUSAL = 1 << 6,
+    AUTHOR_TRAITS = 1 << 7,
 };
 
-_Static_assert(3 + 1 + COMMAND_KEY_MAX + 36 + SINGLETON_REASON_MAX + COMMAND_AUTHOR_MAX + 8 + 8 +
+_Static_assert(3 + 1 + COMMAND_KEY_MAX + 37 + SINGLETON_REASON_MAX + COMMAND_AUTHOR_MAX + 8 + 8 +
                        8 + 1 + sizeof(struct command_limits) + COMMAND_OPS_BYTES_MAX <=
                    COMMAND_ENCODED_MAX,
                "the largest batch fits");
@@ -376,12 +377,23 @@ static bool is_refusal_valid(const struct command *c)
     return (c->op == COMMAND_PUT || c->op == COMMAND_CLAIM) && refusal->at == 0;
 }
 
+static bool are_traits_valid(const struct command *c)
+{
+    if (!ticket_traits_any(c->context.traits)) {
+        return true;
+    }
+    return c->op == COMMAND_LOCKS && c->context.traits.role < SINGLETON_KINDS;
+}
+
 static bool is_author_valid(const struct command *c)
 {
     if ((c->flags & COMMAND_AUTHORED) == 0) {
         return true;
     }
     if (command_is_refused(c) && !is_refusal_valid(c)) {
+        return false;
+    }
+    if (!are_traits_valid(c)) {
         return false;
     }
     return command_author_valid(c->context.name, c->context.name_len) &&
@@ -413,6 +425,9 @@ static unsigned flags_of_context(const struct command_context *a)
     if (a->refusal.reason != COMMAND_NOT_REFUSED) {
         flags |= AUTHOR_REFUSAL;
     }
+    if (ticket_traits_any(a->traits)) {
+        flags |= AUTHOR_TRAITS;
+    }
     return flags;
 }
 
@@ -435,6 +450,11 @@ static void code_context_flags(struct codec x, struct command_context *a)
     if ((flags & AUTHOR_REFUSAL) != 0) {
         a->refusal.reason = codec_u8(x, a->refusal.reason);
         a->refusal.at = codec_u8(x, a->refusal.at);
+    }
+    if ((flags & AUTHOR_TRAITS) != 0) {
+        const unsigned bits = codec_u8(x, ticket_traits_pack(a->traits));
+
+        a->traits = ticket_traits_unpack(bits);
     }
     if (x.in != NULL && flags != flags_of_context(a)) {
         x.in->bad = true;

@@ -56,12 +56,19 @@ enum singleton_cause {
     SINGLETON_CAUSES,
 };
 
-/* The attribute callsign.role of a lease. The numbers are part of the format. */
+/* The role of a ticket, or callsign.role of a lease. The numbers are part of the format. */
 enum singleton_kind {
     SINGLETON_NO_KIND = 0,
     SINGLETON_SERVICE = 1, /* it should always have a holder */
     SINGLETON_JOB = 2,
     SINGLETON_KINDS,
+};
+
+/* What a ticket says about its work, with FEATURE_TICKET_TRAITS. At the grant, each member that is
+ * set takes precedence over the attribute of the lease. */
+struct ticket_traits {
+    enum singleton_kind role;
+    bool is_checked;
 };
 
 /* UTF-8 that is borrowed and not NUL-terminated. If it is empty, `at` may be NULL. */
@@ -89,7 +96,7 @@ struct singleton_loss {
 
 /* What FEATURE_REPORTS adds to a holder. All zero without it. */
 struct singleton_work {
-    enum singleton_kind kind; /* that of its lease, or else of its predecessor */
+    enum singleton_kind kind; /* that of its ticket, its lease, or else its predecessor */
     bool is_checked;          /* it does not count as working before it reports that */
     bool is_awaited;          /* a sign of life stands for its report: see await_successor() */
     bool has_several_hosts;   /* among the folded holders */
@@ -169,7 +176,7 @@ struct singleton_head {
     uint64_t used_ms;         /* log time of the last end or operation, or else of since_ms */
     uint64_t omitted;         /* holders that were dropped */
     unsigned count;           /* 0 to SINGLETON_HOLDERS_MAX */
-    bool is_declared;         /* one of its holders was */
+    bool is_declared;         /* one of its holders was, or had a ticket with a role */
 };
 
 /* A whole record. Tokens rise, and only the last holder may lack an end. */
@@ -187,6 +194,23 @@ static inline bool singleton_text_equals(struct singleton_text a, struct singlet
 static inline bool singleton_text_begins_with(struct singleton_text text, const char *prefix)
 {
     return text.len >= strlen(prefix) && memcmp(text.at, prefix, strlen(prefix)) == 0;
+}
+
+static inline bool ticket_traits_any(struct ticket_traits t)
+{
+    return t.role != SINGLETON_NO_KIND || t.is_checked;
+}
+
+/* The three bits that stand for the traits in commands, snapshots and the digest. */
+static inline unsigned ticket_traits_pack(struct ticket_traits t)
+{
+    return (unsigned)t.role << 1 | (unsigned)t.is_checked;
+}
+
+/* The caller has to check that the role is below SINGLETON_KINDS. */
+static inline struct ticket_traits ticket_traits_unpack(unsigned bits)
+{
+    return (struct ticket_traits){(enum singleton_kind)(bits >> 1), (bits & 1) != 0};
 }
 
 static inline bool singleton_report_any(const struct singleton_report *r)

@@ -454,17 +454,19 @@ struct lock_terms locks_terms_of(const struct lock *l)
         .sequence = l->sequence,
         .stage = l->stage,
         .is_chosen = l->is_chosen,
+        .traits = l->traits,
     };
 }
 
 static uint64_t mix_ticket(const struct lock_terms *t)
 {
+    const uint64_t flags = ticket_traits_pack(t->traits) << 1 | (unsigned)t->is_chosen;
     const uint64_t words[] = {t->name.env_id, t->number, t->version, t->session,  t->node_id,
-                              t->process_id,  t->token,  t->stage,   t->sequence, t->is_chosen};
+                              t->process_id,  t->token,  t->stage,   t->sequence, flags};
     size_t count = sizeof words / sizeof words[0];
 
     /* Zeros at the end are left out, so that older releases have the same digest. */
-    if (!t->is_chosen) {
+    if (flags == 0) {
         count--;
         if (t->sequence == 0) {
             count--;
@@ -530,6 +532,7 @@ struct lock *locks_make(struct locks *k, const struct lock_terms *terms, uint64_
     l->token = terms->token;
     l->stage = terms->stage;
     l->is_chosen = terms->is_chosen;
+    l->traits = terms->traits;
     l->record.revision = birth;
     l->record.env_id = key.env_id;
     l->record.node_id = terms->node_id;
@@ -655,6 +658,21 @@ struct lock *locks_change(struct locks *k, struct lock *l, const struct lock_ter
     k->counts[l->stage]++;
     locks_link(l->session, l);
     add_to_row(&l->index->by_stage, l, precedes_by_stage);
+    return l;
+}
+
+struct lock *locks_set_traits(struct locks *k, struct lock *l, struct ticket_traits traits,
+                              uint64_t birth)
+{
+    struct lock_terms terms = locks_terms_of(l);
+
+    CHECK(l->stage < LOCK_HOLDS);
+    l = locks_change(k, l, &terms, birth); /* no view sees the result */
+    terms = locks_terms_of(l);
+    k->digest -= mix_ticket(&terms);
+    l->traits = traits;
+    terms.traits = traits;
+    k->digest += mix_ticket(&terms);
     return l;
 }
 

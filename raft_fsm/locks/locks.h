@@ -91,6 +91,7 @@ struct lock_terms {
     uint64_t sequence; /* the highest number of a change that it has guarded, or 0 */
     enum lock_stage stage;
     bool is_chosen; /* only in LOCK_WAITS: a move has put it before all other waiters */
+    struct ticket_traits traits;
 };
 
 /* The replicated part of a session. */
@@ -148,6 +149,7 @@ struct lock {
     uint64_t sequence;
     enum lock_stage stage;
     bool is_chosen;
+    struct ticket_traits traits;
     struct record record; /* last, because the key follows (ticket_key.h) */
 };
 
@@ -211,12 +213,15 @@ struct lock_terms locks_terms_of(const struct lock *l);
 /* Whether the table and the share of the environment have room for a ticket on that name. */
 bool locks_fit(const struct locks *k, const struct record_key *name);
 
-/* Adds a ticket at the end of the queue. Uses name, process_id, token and stage of the terms. */
+/* Adds a ticket at the end of the queue. Uses name, process_id, token, stage and traits. */
 struct lock *locks_add(struct locks *k, struct lock_session *s, const struct lock_terms *terms,
                        uint64_t birth);
 /* Replaces the ticket by one with the token, stage and choice of the terms, and returns that. */
 struct lock *locks_change(struct locks *k, struct lock *l, const struct lock_terms *terms,
                           uint64_t birth);
+/* Replaces a waiting ticket by one with these traits, and returns that. */
+struct lock *locks_set_traits(struct locks *k, struct lock *l, struct ticket_traits traits,
+                              uint64_t birth);
 /* Replaces a ticket with an entry by one with that sequence number. Clients do not see the number,
  * so the version stays. */
 void locks_set_sequence(struct locks *k, struct lock *l, uint64_t sequence, uint64_t birth);

@@ -125,6 +125,9 @@ enum err locks_load(struct locks *k, const struct lock_terms *terms)
         !command_name_valid(terms->name.name, terms->name.name_len)) {
         return ERR_MALFORMED;
     }
+    if (terms->traits.role >= SINGLETON_KINDS) {
+        return ERR_MALFORMED;
+    }
     if (terms->is_chosen && terms->stage != LOCK_WAITS) {
         return ERR_MALFORMED;
     }

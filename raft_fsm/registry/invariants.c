@@ -223,6 +223,11 @@ static bool on_verify_queue(void *data, const struct record *record)
     const struct lock *l = locks_of_record(record);
     const struct record_key name = ticket_key_name(record);
 
+    if (ticket_traits_any(l->traits)) {
+        findings_expect(w->findings, registry_has(w->registry, FEATURE_TICKET_TRAITS),
+                        "locks: traits need their feature level");
+        findings_expect(w->findings, !lock_is_plain(l), "locks: a plain ticket has no traits");
+    }
     if (l->index != w->verified) {
         verify_queue(w->registry, &name, w->findings);
         w->verified = l->index;

@@ -301,6 +301,8 @@ const struct command *registry_writable(const struct registry *r, const struct c
     const bool has_details = singleton_report_any(&c->context.report) || c->context.silence_ms != 0;
     const bool drops_details = has_details && !registry_has(r, FEATURE_SINGLETONS);
     const bool drops_worked = c->context.report.has_worked && !registry_has(r, FEATURE_REPORTS);
+    const bool drops_traits =
+        ticket_traits_any(c->context.traits) && !registry_has(r, FEATURE_TICKET_TRAITS);
     unsigned unknown = 0;
 
     if (!registry_has(r, FEATURE_BOUND_CLAIMS)) {
@@ -312,11 +314,14 @@ const struct command *registry_writable(const struct registry *r, const struct c
     if (command_is_ordered(c) && !registry_has(r, FEATURE_SEQUENCES)) {
         unknown |= COMMAND_ORDERED;
     }
-    if ((c->flags & unknown) == 0 && !drops_details && !drops_worked) {
+    if ((c->flags & unknown) == 0 && !drops_details && !drops_worked && !drops_traits) {
         return c;
     }
     *copy = *c;
     copy->flags &= ~unknown;
+    if (drops_traits) {
+        copy->context.traits = (struct ticket_traits){.role = SINGLETON_NO_KIND};
+    }
     if (drops_worked) {
         copy->context.report.has_worked = false;
         copy->context.report.worked_ms = 0;

@@ -27,8 +27,9 @@
 struct locking {
     struct registry *registry;
     const struct command *command;
-    uint64_t incarnation; /* required incarnation of the nodes; 0 accepts any */
-    bool changes;         /* an entry was changed in step 1 */
+    uint64_t incarnation;        /* required incarnation of the nodes; 0 accepts any */
+    struct ticket_traits traits; /* of all acquires */
+    bool changes;                /* an entry was changed in step 1 */
     bool releases;
     unsigned index; /* index of the current operation */
 };
@@ -197,12 +198,27 @@ static enum err judge_ticket(const struct locking *k, const struct command *op,
     return judge_free_name(k, &name);
 }
 
-static struct lock *add_ticket(struct registry *r, const struct command *op)
+static struct lock *add_ticket(struct registry *r, const struct command *op,
+                               struct ticket_traits traits)
 {
     const struct lock_terms terms = {
-        .name = name_of(op), .process_id = op->process_id, .stage = LOCK_WAITS};
+        .name = name_of(op), .process_id = op->process_id, .stage = LOCK_WAITS, .traits = traits};
 
     return locks_add(r->locks, registry_locks_open_session(r, op->node_id), &terms, r->revision);
+}
+
+/* A ticket can be older than the feature level. It keeps the traits that it has. */
+static void complete_traits(struct locking *k, struct lock *waiter)
+{
+    struct ticket_traits traits = waiter->traits;
+
+    if (traits.role == SINGLETON_NO_KIND) {
+        traits.role = k->traits.role;
+    }
+    traits.is_checked |= k->traits.is_checked;
+    if (ticket_traits_pack(traits) != ticket_traits_pack(waiter->traits)) {
+        locks_set_traits(k->registry->locks, waiter, traits, k->registry->revision);
+    }
 }
 
 /* Whether `op` replaces `holder`. A token that this command has granted cannot be replaced, because
@@ -217,16 +233,22 @@ static bool replaces(const struct registry *r, const struct command *op, const s
 }
 
 /* Passes the lock from `holder` to the process of `op`. `own` is the waiting ticket of that
- * process, or NULL. */
+ * process, or NULL. The holder keeps its role, and a pass neither begins nor ends its start. */
 static void pass_on(struct locking *k, const struct command *op, struct lock *holder,
                     struct lock *own)
 {
     struct registry *r = k->registry;
+    struct ticket_traits traits = {.role = holder->traits.role};
 
-    if (own == NULL) {
-        own = add_ticket(r, op);
+    if (traits.role == SINGLETON_NO_KIND) {
+        traits.role = k->traits.role;
     }
-    registry_recording_note_pass(r, holder, op->process_id);
+    if (own == NULL) {
+        own = add_ticket(r, op, traits);
+    } else if (ticket_traits_pack(traits) != ticket_traits_pack(own->traits)) {
+        own = locks_set_traits(r->locks, own, traits, r->revision);
+    }
+    registry_recording_note_pass(r, holder, own);
     registry_locks_drop(r, holder);
     registry_locks_grant(r, own);
     k->changes = true;
@@ -254,11 +276,14 @@ static void acquire(struct locking *k, const struct command *op, struct verdict_
         return;
     }
     if (own != NULL) {
+        if (lock_is_waiter(own)) {
+            complete_traits(k, own);
+        }
         return;
     }
     result->err = judge_ticket(k, op, &q);
     if (result->err == ERR_OK) {
-        add_ticket(r, op);
+        add_ticket(r, op, k->traits);
         registry_locks_touch(r, &name);
         result->created = true;
     }
@@ -337,6 +362,9 @@ static void apply_items(struct registry *r, const struct command *c, struct verd
     }
     if ((c->flags & COMMAND_INCARNATION) != 0) {
         k.incarnation = c->incarnation;
+    }
+    if ((c->flags & COMMAND_AUTHORED) != 0 && registry_has(r, FEATURE_TICKET_TRAITS)) {
+        k.traits = c->context.traits;
     }
     v->results = verdict_results_new(c->ops.count);
     r->locking.answered = r->locks->version;

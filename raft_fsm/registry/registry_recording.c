@@ -261,6 +261,17 @@ static bool is_declared(const struct registry *r, uint64_t node_id)
     return place_of(nodes_find_running_lease(&r->nodes, node_id)).is_declared;
 }
 
+static bool has_role(const struct lock *l)
+{
+    return l->traits.role != SINGLETON_NO_KIND;
+}
+
+/* Whether the ticket makes its name a singleton even without a waiter. */
+static bool declares_singleton(const struct registry *r, const struct lock *l)
+{
+    return has_role(l) || is_declared(r, l->record.node_id);
+}
+
 /* Keeps what the holder has and the place lacks. */
 static void add_place(struct singleton_holder *h, const struct singleton_place *place)
 {
@@ -277,12 +288,15 @@ static void add_place(struct singleton_holder *h, const struct singleton_place *
 
 /* Describes the next holder of `s`. A migration that borrows the lock of a service has no kind, and
  * leaves the singleton a service. A holder from before the record has already sent its report. */
-static struct singleton_work begin_work(const struct singleton *s,
+static struct singleton_work begin_work(const struct singleton *s, const struct lock *l,
                                         const struct singleton_place *place, bool held_before)
 {
-    struct singleton_work work = {.kind = place->kind,
-                                  .is_checked = place->is_checked && !held_before};
+    const bool is_checked = l->traits.is_checked || place->is_checked;
+    struct singleton_work work = {.kind = l->traits.role, .is_checked = is_checked && !held_before};
 
+    if (work.kind == SINGLETON_NO_KIND) {
+        work.kind = place->kind;
+    }
     if (work.kind == SINGLETON_NO_KIND) {
         work.kind = singletons_kind(s);
     }
@@ -317,10 +331,10 @@ static void push_holder(struct registry *r, struct singleton *s, const struct lo
         h.client = nodes_client_of(lease);
     }
     if (registry_has(r, FEATURE_REPORTS)) {
-        h.work = begin_work(s, &place, held_before);
+        h.work = begin_work(s, l, &place, held_before);
     }
     s = singletons_edit(&r->singletons, s);
-    if (h.is_declared) {
+    if (h.is_declared || has_role(l)) {
         s->head.is_declared = true;
     }
     singletons_push(&r->singletons, s, &h);
@@ -415,7 +429,7 @@ void registry_recording_note_grant(struct registry *r, const struct lock *l, boo
     }
     s = find_record_of(r, l);
     if (s == NULL) {
-        if (!has_waited && !is_declared(r, l->record.node_id)) {
+        if (!has_waited && !declares_singleton(r, l)) {
             return;
         }
         s = begin_record(r, ticket_key_name(&l->record));
@@ -471,7 +485,7 @@ static bool on_ticket_adopted(void *data, const struct record *record)
     if (!lock_is_live(l) || lock_is_plain(l)) {
         return true;
     }
-    if (lock_is_waiter(l) || is_declared(r, record->node_id)) {
+    if (lock_is_waiter(l) || declares_singleton(r, l)) {
         adopt_holder(r, ticket_key_name(&l->record));
     }
     return true;
@@ -492,7 +506,7 @@ static bool on_ticket_loaded(void *data, const struct record *record)
     if (lock_is_plain(l) || find_record_of(r, l) != NULL) {
         return true;
     }
-    if (!lock_is_waiter(l) && !is_declared(r, record->node_id)) {
+    if (!lock_is_waiter(l) && !declares_singleton(r, l)) {
         return true;
     }
     holders = find_holders(r, &name);
@@ -706,15 +720,18 @@ void registry_recording_note_drop(struct registry *r, const struct lock *l)
     end_holder(r, s, &h);
 }
 
-void registry_recording_note_pass(struct registry *r, const struct lock *l, uint64_t process_id)
+void registry_recording_note_pass(struct registry *r, const struct lock *l, const struct lock *next)
 {
     const struct singleton_loss loss = {.cause = SINGLETON_REPLACED, .revision = r->revision + 1};
+    const struct record_key name = ticket_key_name(&l->record);
     struct singleton_holder h;
-    struct singleton *s = find_held(r, l, &h);
+    struct singleton *s;
 
+    if (has_role(next)) {
+        adopt_holder(r, name);
+    }
+    s = find_held(r, l, &h);
     if (s == NULL) {
-        const struct record_key name = ticket_key_name(&l->record);
-
         if (singletons_remove_unrecorded(&r->singletons, &name, l->token)) {
             singletons_add_unrecorded(&r->singletons, &name, r->revision + 1);
         }
@@ -725,7 +742,12 @@ void registry_recording_note_pass(struct registry *r, const struct lock *l, uint
         end_holder(r, s, &h);
         return;
     }
-    h.process_id = process_id;
+    if (has_role(next)) {
+        h.work.kind = next->traits.role;
+        s = singletons_edit(&r->singletons, s);
+        s->head.is_declared = true;
+    }
+    h.process_id = next->record.process_id;
     h.token = r->revision + 1;
     if (h.work.passes < UINT32_MAX) {
         h.work.passes++;

@@ -61,8 +61,9 @@ void registry_recording_note_stop(struct registry *r, const struct lock *l,
 
 /* The ticket is about to be removed. */
 void registry_recording_note_drop(struct registry *r, const struct lock *l);
-/* The ticket is about to be removed, because its node passes the lock to that process. */
-void registry_recording_note_pass(struct registry *r, const struct lock *l, uint64_t process_id);
+/* The ticket is about to be removed, because its node passes the lock to `next`. */
+void registry_recording_note_pass(struct registry *r, const struct lock *l,
+                                  const struct lock *next);
 
 /* Call these after a release or a COMMAND_NODE_DOWN with any result. They add the report to a
  * holder that had lost its lock before. */

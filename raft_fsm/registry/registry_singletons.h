@@ -1,6 +1,7 @@
 /*
  * registry_singletons.h - reads the records of singletons: the last holders of each lock that was
- * held by a lease with the attribute callsign.lead, that has had a waiter, or that was paused.
+ * held by a lease with the attribute callsign.lead or by a ticket with a role, that has had a
+ * waiter, or that was paused.
  *
  * registry_locks_walk_name() gives the present tickets of a name. A record has no holder while its
  * waiters have only waited for a plain entry.

@@ -18,6 +18,9 @@
 #include "raft_fsm/state/keys.h"
 
 enum { HAS_NUMBER = 0x80, HAS_LOSS = 0x80, IS_CHOSEN = 0x40 };
+enum { STAGE_MASK = 0x07, TRAITS_MASK = 0x38, TRAITS_SHIFT = 3 };
+
+_Static_assert(LOCK_STAGES <= STAGE_MASK + 1, "a stage fits its bits");
 
 void snapshot_code_key(struct codec x, struct keys_entry *e)
 {
@@ -99,16 +102,17 @@ void snapshot_code_lock_session(struct codec x, struct lock_session_terms *t)
     code_presence_and_loss(x, t);
 }
 
-/* The byte of the stage also has IS_CHOSEN (FEATURE_STEERING). */
+/* The byte of the stage also has IS_CHOSEN (FEATURE_STEERING) and the traits (FEATURE_TICKET_TRAITS). */
 static void code_stage(struct codec x, struct lock_terms *t)
 {
-    unsigned byte = t->stage;
+    unsigned byte = t->stage | ticket_traits_pack(t->traits) << TRAITS_SHIFT;
 
     if (t->is_chosen) {
         byte |= IS_CHOSEN;
     }
     byte = code_byte_with_number(x, byte, &t->sequence);
-    t->stage = (enum lock_stage)(byte & ~(unsigned)IS_CHOSEN);
+    t->stage = (enum lock_stage)(byte & STAGE_MASK);
+    t->traits = ticket_traits_unpack((byte & TRAITS_MASK) >> TRAITS_SHIFT);
     t->is_chosen = (byte & IS_CHOSEN) != 0;
 }
 

@@ -209,6 +209,9 @@ static bool must_catch_up(const struct core *c, const struct service_request *r)
     if (r->command.context.report.has_worked && !c->was_caught_up) {
         return true; /* registry_writable() drops that time while the level seems too low */
     }
+    if (ticket_traits_any(r->command.context.traits) && !c->was_caught_up) {
+        return true; /* and also these */
+    }
     if (r->command.op == COMMAND_LOCKS_STEER) {
         return true; /* this replica may not know the last keys of the gateway */
     }
