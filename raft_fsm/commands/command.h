@@ -155,7 +155,7 @@ struct command_context {
     struct singleton_report report; /* for the holders that a LOCKS or NODE_DOWN ends */
     uint32_t silence_ms;            /* an expiry: time since the leader saw a sign of life, or 0 */
     struct command_refusal refusal; /* needs FEATURE_KEPT_REFUSALS */
-    /* For the acquires of a LOCKS. Without FEATURE_TICKET_TRAITS, registry_writable() removes them. */
+    /* For the acquires of a LOCKS. registry_writable() removes them below their level. */
     struct ticket_traits traits;
 };
 

@@ -102,7 +102,8 @@ void snapshot_code_lock_session(struct codec x, struct lock_session_terms *t)
     code_presence_and_loss(x, t);
 }
 
-/* The byte of the stage also has IS_CHOSEN (FEATURE_STEERING) and the traits (FEATURE_TICKET_TRAITS). */
+/* The byte of the stage also has IS_CHOSEN (FEATURE_STEERING), and the traits
+ * (FEATURE_TICKET_TRAITS). */
 static void code_stage(struct codec x, struct lock_terms *t)
 {
     unsigned byte = t->stage | ticket_traits_pack(t->traits) << TRAITS_SHIFT;
