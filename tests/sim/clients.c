@@ -168,6 +168,10 @@ static void fill_author(struct world *w, struct client_call *c)
         if (k->op == COMMAND_LOCKS || k->op == COMMAND_LOCKS_REPORT || k->op == COMMAND_NODE_DOWN) {
             k->context.report = choose_report(w);
         }
+        if (k->op == COMMAND_LOCKS && rng_chance(&w->rng, 300)) {
+            k->context.traits.role = (enum singleton_kind)rng_below(&w->rng, SINGLETON_KINDS);
+            k->context.traits.is_checked = rng_chance(&w->rng, 500);
+        }
     }
 }
 

@@ -638,6 +638,8 @@ void model_originate(struct history *h, const struct command *c)
         c->op == COMMAND_LEVEL && c->origin.level >= feature_level(FEATURE_REPORTS);
     h->singletons.has_missed_turns |=
         c->op == COMMAND_LEVEL && c->origin.level >= feature_level(FEATURE_MISSED_TURNS);
+    h->singletons.has_traits |=
+        c->op == COMMAND_LEVEL && c->origin.level >= feature_level(FEATURE_TICKET_TRAITS);
     h->claims.offers |=
         c->op == COMMAND_LEVEL && c->origin.level >= feature_level(FEATURE_CLAIM_OFFERS);
     if (c->op == COMMAND_LEVEL && c->origin.level >= feature_level(FEATURE_LOCKS) &&

@@ -480,6 +480,20 @@ static enum err judge_lease(const struct request *q, const struct command *op)
     return n->up ? ERR_OK : ERR_NODE_DOWN;
 }
 
+/* Gives a waiter what it lacks of the traits of the present command. */
+static void add_traits(const struct history *h, struct model_lock *t)
+{
+    const struct command *c = h->singletons.command;
+
+    if (!h->singletons.has_traits || (c->flags & COMMAND_AUTHORED) == 0) {
+        return;
+    }
+    if (t->traits.role == SINGLETON_NO_KIND) {
+        t->traits.role = c->context.traits.role;
+    }
+    t->traits.is_checked |= c->context.traits.is_checked;
+}
+
 static struct model_lock *enqueue(struct history *h, size_t name, const struct command *op)
 {
     const struct model_node *n = model_nodes_find(&h->nodes, op->node_id);
@@ -496,6 +510,7 @@ static bool pass_on(struct request *q, size_t name, const struct command *op)
     struct history *h = q->history;
     struct model_lock *holder = model_locks_find_holder(h, name);
     struct model_lock *own = find_own(h, name, op);
+    enum singleton_kind role;
 
     if ((op->flags & COMMAND_IF_REVISION) == 0 || holder == NULL || holder->stops) {
         return false;
@@ -506,10 +521,16 @@ static bool pass_on(struct request *q, size_t name, const struct command *op)
     if (op->if_revision > h->revision || (own != NULL && !waits(own))) {
         return false;
     }
-    model_singletons_passed(h, holder, op->process_id);
+    add_traits(h, holder);
+    role = holder->traits.role;
+    model_singletons_passed(h, holder, op->process_id, role);
     drop(h, holder);
     own = find_own(h, name, op);
-    grant(h, own != NULL ? own : enqueue(h, name, op), h->revision + 1);
+    if (own == NULL) {
+        own = enqueue(h, name, op);
+    }
+    own->traits = (struct ticket_traits){.role = role};
+    grant(h, own, h->revision + 1);
     h->world->seen[SEEN_LOCK_REPLACED]++;
     q->changes = true;
     return true;
@@ -532,6 +553,7 @@ static enum err acquire(struct request *q, const struct command *op, bool *ret_a
     const struct history_change now = model_now(h, name);
     const bool is_own = now.owner.node_id == op->node_id && now.owner.process_id == op->process_id;
     const enum err err = judge_lease(q, op);
+    struct model_lock *own;
 
     if (err != ERR_OK) {
         return err;
@@ -549,6 +571,10 @@ static enum err acquire(struct request *q, const struct command *op, bool *ret_a
         }
         enqueue(h, name, op);
         *ret_added = true;
+    }
+    own = find_own(h, name, op);
+    if (own != NULL && waits(own)) {
+        add_traits(h, own);
     }
     note_presence(h, op->node_id, COMMAND_LOCKS_BACK);
     return ERR_OK;

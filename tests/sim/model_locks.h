@@ -37,8 +37,9 @@ struct model_lock {
     uint64_t timer; /* the number by which the leader ends it; 0: not known yet */
     uint64_t lease; /* shared by the tickets that began to expire with one lease; or 0 */
     uint64_t since_us;
-    uint32_t ttl_ms;              /* of the timer */
-    bool has_waited;              /* beyond the command that made it */
+    uint32_t ttl_ms; /* of the timer */
+    bool has_waited; /* beyond the command that made it */
+    struct ticket_traits traits;
     uint64_t client;              /* of its lease */
     struct model_loss lease_loss; /* why that has ended */
 };

@@ -90,6 +90,11 @@ static void describe_work(struct history *h, const struct model_lock *t, struct 
         m->kind = node_of(h, t)->kind;
         m->is_checked = node_of(h, t)->is_checked && !m->held_before;
     }
+    if (t->traits.role != SINGLETON_NO_KIND) {
+        m->kind = t->traits.role;
+        h->world->seen[SEEN_TICKET_ROLE]++;
+    }
+    m->is_checked |= t->traits.is_checked && !m->held_before;
     if (m->kind == SINGLETON_NO_KIND && s->count > 0) {
         m->kind = s->holders[s->count - 1].kind;
         h->world->seen[SEEN_KIND_INHERITED] += m->kind != SINGLETON_NO_KIND;
@@ -186,7 +191,8 @@ static void await_after_move(struct history *h, const struct model_lock *t, bool
 
 void model_singletons_granted(struct history *h, const struct model_lock *t, bool was_chosen)
 {
-    const bool qualifies = t->has_waited || node_of(h, t)->leads;
+    const bool has_role = t->traits.role != SINGLETON_NO_KIND;
+    const bool qualifies = t->has_waited || has_role || node_of(h, t)->leads;
 
     if (holder_of(h, t) != NULL) {
         return; /* the lock has passed within its node */
@@ -317,15 +323,23 @@ static void close_holder(struct history *h, const struct model_lock *t, enum sin
     }
 }
 
-void model_singletons_passed(struct history *h, const struct model_lock *t, uint64_t process_id)
+void model_singletons_passed(struct history *h, const struct model_lock *t, uint64_t process_id,
+                             enum singleton_kind role)
 {
-    struct model_holder *m = holder_of(h, t);
+    struct model_holder *m;
 
+    if (role != SINGLETON_NO_KIND) {
+        model_singletons_adopt(h, t->name);
+    }
+    m = holder_of(h, t);
     if (!h->singletons.has_reports) {
         close_holder(h, t, SINGLETON_REPLACED);
     } else if (m != NULL) {
         h->world->seen[SEEN_HOLDER_PASSED]++;
         recount_hold(h, t);
+        if (role != SINGLETON_NO_KIND) {
+            m->kind = role;
+        }
         m->passes++;
         m->process_id = process_id;
         m->token = h->revision + 1;

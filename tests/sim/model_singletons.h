@@ -74,6 +74,7 @@ struct model_singletons {
     bool enabled;                  /* the cluster has FEATURE_SINGLETONS */
     bool has_reports;              /* and FEATURE_REPORTS, with FEATURE_HANDOVERS */
     bool has_missed_turns;         /* and FEATURE_MISSED_TURNS */
+    bool has_traits;               /* and FEATURE_TICKET_TRAITS */
     uint64_t time_ms;              /* the leader's wall clock */
     const struct command *command; /* borrowed while it is applied */
     uint64_t revision;             /* before that command */
@@ -102,7 +103,8 @@ void model_singletons_lost(struct history *h, const struct model_lock *t,
 void model_singletons_stopped(struct history *h, const struct model_lock *t,
                               const struct model_operation *op);
 void model_singletons_lease_ended(struct history *h, struct model_lock *t);
-void model_singletons_passed(struct history *h, const struct model_lock *t, uint64_t process_id);
+void model_singletons_passed(struct history *h, const struct model_lock *t, uint64_t process_id,
+                             enum singleton_kind role);
 void model_singletons_ended(struct history *h, const struct model_lock *t);
 
 /* These add the report of a release or a deletion to holders that had lost their locks before. */

@@ -413,6 +413,48 @@ static void nothing_new_is_written_before_the_level(void **state)
     assert_true(report_work(s, nothing));
 }
 
+static void a_role_declares_the_record_but_not_the_holder(void **state)
+{
+    struct scene *s = *state;
+
+    s->context.traits = (struct ticket_traits){SINGLETON_JOB, true};
+    acquire(s, PLAIN);
+    acquire(s, SERVICE);
+    assert_true(head(s)->is_declared);
+    assert_false(newest(s).is_declared);
+    assert_true(newest(s).work.is_checked);
+
+    s->context.traits = (struct ticket_traits){.role = SINGLETON_NO_KIND};
+    release(s, PLAIN, nothing);
+    assert_int_equal(newest(s).node_id, SERVICE);
+    assert_int_equal(newest(s).work.kind, SINGLETON_JOB);
+}
+
+static void the_lower_level_drops_traits_until_a_waiter_repeats_them(void **state)
+{
+    const struct command level = {.op = COMMAND_LEVEL,
+                                  .origin.level = feature_level(FEATURE_TICKET_TRAITS)};
+    const struct ticket_traits traits = {SINGLETON_SERVICE, true};
+    const struct command locks = {
+        .op = COMMAND_LOCKS, .flags = COMMAND_AUTHORED, .context.traits = traits};
+    struct scene *s = *state;
+    struct command copy;
+
+    assert_ptr_equal(registry_writable(s->registry, &locks, &copy), &copy);
+    assert_false(ticket_traits_any(copy.context.traits));
+    s->context.traits = traits;
+    acquire(s, JOB);
+    acquire(s, PLAIN);
+    assert_int_equal(newest(s).work.kind, SINGLETON_JOB);
+
+    testlocks_apply(s->registry, &level);
+    assert_ptr_equal(registry_writable(s->registry, &locks, &copy), &locks);
+    acquire(s, PLAIN);
+    release(s, JOB, nothing);
+    assert_int_equal(newest(s).work.kind, SINGLETON_SERVICE);
+    assert_true(newest(s).work.is_checked);
+}
+
 static void the_lower_level_stores_no_time_of_work(void **state)
 {
     struct scene *s = *state;
@@ -738,6 +780,8 @@ int main(void)
         TEST(a_waiter_that_was_heard_fails_by_its_expiry, with_reports),
         TEST(a_job_that_was_moved_to_a_dead_waiter_fails, with_reports),
         TEST(the_lower_level_takes_a_missed_turn_for_a_failure, before_missed_turns),
+        TEST(a_role_declares_the_record_but_not_the_holder, with_reports),
+        TEST(the_lower_level_drops_traits_until_a_waiter_repeats_them, before_missed_turns),
         TEST(a_pause_lasts_and_names_the_author_of_its_reason, with_reports),
         TEST(the_lower_level_moves_and_pauses_as_before, before_reports),
         TEST(a_flood_of_held_locks_is_listed_and_spares_a_service, with_reports),

@@ -469,6 +469,31 @@ static void settle_reports(const struct command *items)
     registry_free(r);
 }
 
+static void settle_traits(const struct command *items)
+{
+    static const uint8_t key[16] = "test_seeds";
+    struct command all[] = {
+        {.op = COMMAND_LEVEL, .origin.level = 18},
+        {.op = COMMAND_NODE_UP, .node_id = 1, .node.ttl_ms = 10000},
+        {.op = COMMAND_NODE_UP, .node_id = 2, .node.ttl_ms = 10000},
+        *items,
+    };
+    const unsigned count = sizeof all / sizeof all[0];
+    struct registry *r = registry_new(key);
+    struct buf b;
+
+    command_ensure_context(&all[count - 1])->traits =
+        (struct ticket_traits){SINGLETON_SERVICE, true};
+    settle_commands("trait", all, count);
+    for (unsigned i = 0; i < count; i++) {
+        testlocks_apply(r, &all[i]);
+    }
+    testsnapshot_of(r, &b);
+    settle("snapshot", "traits", &b);
+    buf_fini(&b);
+    registry_free(r);
+}
+
 static void settle_steering(void)
 {
     const struct command all[] = {
@@ -505,6 +530,7 @@ static void seeds_of_locks(void **state)
     settle_locks(&items);
     settle_singletons(&items);
     settle_reports(&items);
+    settle_traits(&items);
     settle_steering();
     buf_fini(&ops);
 }
