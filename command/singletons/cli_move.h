@@ -33,7 +33,7 @@ struct move {
     uint64_t chosen_node_id;
     /* The holder afterwards. */
     bool is_unchanged; /* it is the former one, which was on the wanted host */
-    bool is_service;   /* by its own lease */
+    bool is_service;   /* by its own lease or ticket */
     uint64_t new_token;
     uint64_t new_node_id;
     char to[CLI_HOST_BYTES];

@@ -152,7 +152,7 @@ static bool poll_successor(struct cli_state *r, struct move *m, struct move_node
     if (successor.token != 0) {
         lease = fetch_lease(r, known, successor.node_id);
     }
-    m->is_service = lease.is_service;
+    m->is_service = move_judge_is_own_service(&evidence);
     state = move_judge_start(&evidence);
     if (state == MOVE_FAILED) {
         /* The item is older than the history, and may not show that end yet. */

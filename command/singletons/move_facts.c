@@ -113,6 +113,9 @@ void move_facts_update_lease(struct move_lease *lease, const struct json_doc *do
         return;
     }
     lease->is_service = json_doc_equals(doc, attributes, "callsign.role", "service");
+    lease->is_shared = !json_doc_has(doc, attributes, "callsign.role") &&
+                       !json_doc_has(doc, attributes, "callsign.start") &&
+                       !json_doc_has(doc, attributes, "callsign.lead");
     if (json_doc_u64(doc, 0, "lease_left_ms", &left_ms)) {
         lease->state = MOVE_LEASE_UP;
         lease->interval_ms = ttl_ms / MOVE_HEARTBEATS_PER_TTL;

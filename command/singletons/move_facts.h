@@ -80,6 +80,7 @@ enum move_lease_state {
 struct move_lease {
     enum move_lease_state state;
     bool is_service;      /* by its own attribute callsign.role */
+    bool is_shared;       /* it says nothing about its work, so only its tickets can */
     uint64_t interval_ms; /* the longest permitted time between two heartbeats */
     uint64_t silent_ms;   /* since its last renewal */
 };

@@ -44,15 +44,24 @@ enum move_state move_judge_grant(const struct move_former *former, const struct 
 
 /* --- The start -------------------------------------------------------------------------------- */
 
-/* Whether a holder that should have run on has ended by itself. A job can take a turn at the lock
- * of a service, and inherits that kind. So after a success, only the holder's own lease counts. */
+/* A job can take a turn at the lock of a service, and inherits that kind. The record does not say
+ * whether a kind is inherited, but a ticket that announces its start also gives its role. */
+bool move_judge_is_own_service(const struct move_evidence *e)
+{
+    if (e->lease->is_shared && e->successor->is_checked) {
+        return e->item->is_service;
+    }
+    return e->lease->is_service;
+}
+
+/* Whether a holder that should have run on has ended by itself. */
 static bool has_service_quit(const struct move_evidence *e)
 {
     if (e->successor->end != MOVE_END_OTHER) {
         return false;
     }
     if (e->successor->has_succeeded) {
-        return e->lease->is_service;
+        return move_judge_is_own_service(e);
     }
     return e->item->is_service;
 }

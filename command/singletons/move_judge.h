@@ -65,8 +65,10 @@ struct move_evidence {
 enum move_state move_judge_grant(const struct move_former *former, const struct move_item *item);
 /* Returns one of AWAITS_*, a success other than NOT_AWAITED, or FAILED. */
 enum move_state move_judge_start(const struct move_evidence *e);
+/* Whether the successor itself has said that it is a service, by its lease or its ticket. */
+bool move_judge_is_own_service(const struct move_evidence *e);
 /* For a move that has succeeded with `token`: returns the holder in `item` that has failed since,
- * or NULL. `is_service` is the role in the successor's own lease. */
+ * or NULL. `is_service` is the result of move_judge_is_own_service(). */
 const struct move_holder *move_judge_find_late_failure(const struct move_item *item, uint64_t token,
                                                        bool is_service);
 bool move_judge_is_success(enum move_state state);

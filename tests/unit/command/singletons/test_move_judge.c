@@ -22,6 +22,7 @@ enum { TEXT_BYTES = 1024 };
 #define SERVICE                "'kind':'service'"
 #define LEASE(ttl_ms, left_ms) "'state':'up','ttl_ms':" #ttl_ms ",'lease_left_ms':" #left_ms
 #define FRESH                  LEASE(9000, 9000)
+#define OF_LEADER              FRESH ",'attributes':{'callsign.lead':'a'}"
 #define OF_SERVICE             FRESH ",'attributes':{'callsign.role':'service'}"
 
 static void parse(struct json_doc *ret_doc, char text[TEXT_BYTES])
@@ -180,7 +181,7 @@ static void another_successor_needs_a_heartbeat_after_a_second(void **state)
     check_starts(rows, sizeof(rows) / sizeof(rows[0]), false);
 }
 
-static void a_success_is_work_unless_the_own_lease_says_service(void **state)
+static void a_success_is_work_unless_the_holder_says_service(void **state)
 {
     static const struct start_row rows[] = {
         {MOVE_WORKED, "", SUCCEEDED, FRESH},
@@ -188,6 +189,9 @@ static void a_success_is_work_unless_the_own_lease_says_service(void **state)
         {MOVE_WORKED, SERVICE, SUCCEEDED, "'state':'down'"},
         {MOVE_WORKED, SERVICE, SUCCEEDED, NULL},
         {MOVE_FAILED, SERVICE, SUCCEEDED, OF_SERVICE},
+        {MOVE_FAILED, SERVICE, REPORTED RELEASED("succeeded"), FRESH},
+        {MOVE_WORKED, "'kind':'job'", REPORTED RELEASED("succeeded"), FRESH},
+        {MOVE_WORKED, SERVICE, REPORTED RELEASED("succeeded"), OF_LEADER},
         {MOVE_FAILED, SERVICE, HEARD_AT("08.000") RELEASED("stopped"), FRESH},
         {MOVE_ENDED, "", HEARD_AT("08.000") RELEASED("stopped"), FRESH},
         {MOVE_ENDED, SERVICE, HEARD_AT("08.000") ",'cause':'paused'", OF_SERVICE},
@@ -247,7 +251,7 @@ int main(void)
         cmocka_unit_test(the_grant_follows_the_table),
         cmocka_unit_test(a_reporting_successor_has_started_when_it_says_so),
         cmocka_unit_test(another_successor_needs_a_heartbeat_after_a_second),
-        cmocka_unit_test(a_success_is_work_unless_the_own_lease_says_service),
+        cmocka_unit_test(a_success_is_work_unless_the_holder_says_service),
         cmocka_unit_test(a_holder_on_the_wanted_host_must_be_alive),
         cmocka_unit_test(a_late_failure_follows_the_table),
     };
