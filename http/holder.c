@@ -12,7 +12,7 @@
 #include "web/head.h"
 #include "web/uri.h"
 
-enum { SUMMARY_BYTES_MAX = 768 }; /* more than the longest host, token, reasons and durations */
+enum { SUMMARY_BYTES_MAX = 832 }; /* more than the longest host, token, reasons and durations */
 
 static const char *const outcomes[SINGLETON_OUTCOMES] = {
     [SINGLETON_SUCCEEDED] = "succeeded",
@@ -197,6 +197,22 @@ static void say_count(struct buf *words, const struct singleton_work *work)
     buf_put_string(words, "; most recently, ");
 }
 
+/* A supervisor may hold the lock itself until its child takes it. Then a start is one pass, and a
+ * restart is two. Other clients pass once for each restart, so the result is a lower bound. */
+static uint32_t count_restarts(const struct singleton_work *work)
+{
+    return work->passes / 2;
+}
+
+static void say_restarts(struct buf *words, uint32_t restarts)
+{
+    if (restarts == 1) {
+        buf_put_string(words, "restarted at least once; ");
+    } else if (restarts > 1) {
+        buf_printf(words, "restarted at least %" PRIu32 " times; ", restarts);
+    }
+}
+
 static void say_expiry(struct buf *words, const struct service_singleton *s, unsigned index)
 {
     const struct singleton_holder *h = &s->holders[index];
@@ -267,6 +283,7 @@ static void put_summary(struct buf *out, const struct service_singleton *s, unsi
     if (h->work.folded > 0) {
         say_count(&words, &h->work);
     }
+    say_restarts(&words, count_restarts(&h->work));
     if (h->loss.cause == SINGLETON_RELEASED || h->work.finished_ms != 0) {
         say_result(&words, h);
     } else if (h->loss.cause == SINGLETON_NO_CAUSE &&
@@ -347,6 +364,9 @@ static void put_work(struct buf *out, const struct singleton_holder *h)
     json_put_known_time(out, ",\"finished\":", work->finished_ms);
     if (work->passes > 0) {
         json_put_number(out, ",\"passes\":", work->passes);
+    }
+    if (count_restarts(work) > 0) {
+        json_put_number(out, ",\"restarts\":", count_restarts(work));
     }
     if (work->folded > 0) {
         json_put_number(out, ",\"count\":", (uint64_t)work->folded + 1);

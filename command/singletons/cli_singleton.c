@@ -314,8 +314,8 @@ static void add_standbys(struct print_sheet *s, const struct json_doc *doc, unsi
     text_fini(&text);
 }
 
-/* A pause, a move that is under way, or the result of a job in its hold matters more than the end
- * of the former holder. */
+/* A pause, a move that is under way, the result of a job in its hold, or a restart of the holder
+ * matters more than the end of the former holder. */
 static void add_last_end(struct print_sheet *s, const struct json_doc *doc, unsigned item)
 {
     const unsigned holder = json_doc_member(doc, item, "holder");
@@ -328,7 +328,7 @@ static void add_last_end(struct print_sheet *s, const struct json_doc *doc, unsi
     } else if (host[0] != '\0') {
         (void)snprintf(text, sizeof(text), "moving to %s", host);
         print_sheet_add(s, text);
-    } else if (json_doc_has(doc, holder, "finished")) {
+    } else if (json_doc_has(doc, holder, "finished") || json_doc_has(doc, holder, "restarts")) {
         add_member(s, doc, holder, "summary");
     } else {
         add_member(s, doc, json_doc_member(doc, item, "last_end"), "summary");

@@ -200,6 +200,9 @@ function endCell(singleton) {
   if (alarmOf(singleton) !== undefined) {
     return [summary, "text bad"];
   }
+  if (singleton.holder?.restarts !== undefined) {
+    return [singleton.holder.summary, "text warn"];
+  }
   return [summary, bad ? "text warn" : "text quiet"];
 }
 
