@@ -232,6 +232,19 @@ def test_a_pause_shows_its_reason_and_raises_no_alarm(page, replica):
     await_text(page, "lock-why", "<b>migration")
 
 
+def test_a_service_by_its_ticket_shows_its_restarts_and_its_absence(page, replica):
+    replica.ask("PUT", "/api/nodes/1", {"ttl_ms": 600000})
+    item = {"name": "counter"}
+    for process in range(1, 5):
+        body = {"node_id": 1, "acquire": [item | {"process_id": process}]}
+        answer = replica.ask("POST", "/api/locks", body, {"Callsign-Role": "service"})
+        item["replaces"] = answer.json()["acquire"][0]["token"]
+    look_at(page, replica, "")
+    await_text(page, "singletons", "restarted at least once; running on node 1")
+    replica.ask("DELETE", "/api/nodes/1")
+    await_text(page, "attention", "runs nowhere")
+
+
 def test_foreign_text_stays_text(page, replica):
     name = HOSTILE[1] + "&view=usage#" + "x" * 100
     runner = Runner(replica, 1, HOSTILE[0] + "\u202e")
