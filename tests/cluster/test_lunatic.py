@@ -112,6 +112,10 @@ def test_joining_a_secure_cluster_needs_a_token(new_cluster, folder):
     assert node.ask(cluster[2], "POST", f"/api/nodes/{node.id + 1}/heartbeat").status == 403
     assert node.ask(cluster[2], "DELETE", f"/api/nodes/{node.id}").status == 403
     assert node.ask(cluster[2], "GET", "/api/snapshot").status == 403
+    assert node.ask(cluster[2], "GET", "/api/singletons").status == 200
+    for operation in "move", "pause", "resume":
+        assert node.ask(cluster[2], "POST", f"/api/singletons/{operation}").status == 403
+    assert node.ask(cluster[2], "DELETE", "/api/singletons?name=job").status == 403
     forged = {"Authorization": f"Bearer {node.id}.{'0' * 64}"}
     assert ask(anybody, "GET", "/api/snapshot", headers=forged).status == 401
     node.stop(cluster[3])
