@@ -80,10 +80,14 @@ def typed(folder):
 
 
 @pytest.fixture
-def new_puppet(new_node, proxy, folder):
-    """Starts a node with the guest in puppet/, and waits until it takes commands."""
+def puppet(folder):
+    """Makes the guest in puppet/ a role of `new_node`."""
     copy_guests("tests/lunatic/puppet", ["puppet"], folder)
 
+
+@pytest.fixture
+def new_puppet(new_node, proxy, puppet):
+    """Starts a node with the guest in puppet/, and waits until it takes commands."""
     def start(port=None, flags=(), **env):
         node = new_node("puppet", proxy, env, port, flags)
         assert node.id

@@ -44,6 +44,12 @@ def check_groups(one, two):
     assert len(set(ask(one, "members local"))) == 300
 
 
+def check_token_of_singleton(cluster, node):
+    [token] = ask(node, "start-fenced counter")
+    locks = cluster[1].ask("GET", f"/api/nodes/{node.id}/locks").json()["locks"]
+    assert [one["token"] for one in locks] == [token]
+
+
 def check_leaders(one, two):
     token, leader = ask(one, "lead-as chief")
     successor = begin(two, "lead-as chief")
@@ -61,10 +67,13 @@ def check_leaders(one, two):
     assert successor.result()[0] > token
 
 
-def test_all_functions_work_across_nodes(proxy, new_node, typed):
+def test_all_functions_work_across_nodes(cluster, proxy, new_node, typed):
     """One test, because each node compiles the guest."""
-    one, two = (new_node("typed", proxy, {"CALLSIGN_LOCAL": "local"}) for _ in range(2))
+    settings = {"CALLSIGN_LOCAL": "local", "CALLSIGN_STANDBY": "counter",
+                "CALLSIGN_SINGLETONS": "locks"}
+    one, two = (new_node("typed", proxy, settings) for _ in range(2))
     assert one.id != two.id
     check_wait_and_is_alive(one, two)
     check_groups(one, two)
+    check_token_of_singleton(cluster, one)
     check_leaders(one, two)

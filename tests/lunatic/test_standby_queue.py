@@ -45,6 +45,14 @@ def wait_for_holder(cluster, *nodes):
     return clusters.eventually("the lock is granted", find, clusters.LONG_WAIT_S)[0]
 
 
+def wait_for_start(cluster, node):
+    """The report of a start follows `init` in the background."""
+    def has_worked():
+        newest = cluster[1].ask("GET", f"/api/history?{JOB}").json()["holders"][-1]
+        return (newest["node_id"], newest["work"]) == (node.id, "worked")
+    clusters.eventually("the start is reported", has_worked, clusters.LONG_WAIT_S)
+
+
 @pytest.fixture
 def new_hosts(cluster, new_puppet):
     """Starts a supervisor on host-X for each letter. The first one has the lock."""
@@ -88,11 +96,12 @@ def test_the_history_tells_a_crash_from_a_shutdown(cluster, new_hosts):
     a(f"id-kill {process(first)}")
     wait_for_other(a, "job", first)
     assert a("ask job") == "0"
+    wait_for_start(cluster, a)
     a.terminate()
-    wait_for_holder(cluster, b)
+    wait_for_start(cluster, b)
     assert b("ask job") == "0"
     assert b("shutdown-parent -") == "done"
-    wait_for_holder(cluster, c)
+    wait_for_start(cluster, c)
     holders = cluster[1].ask("GET", f"/api/history?{JOB}").json()["holders"]
     assert [(one["host"], one.get("outcome"), one.get("reason")) for one in holders] == [
         ("host-a", "failed", "process died"), ("host-a", "stopped", None),

@@ -15,16 +15,22 @@ use std::{
 use anyhow::{anyhow, bail, Context, Result};
 use reqwest::{header::CONTENT_TYPE, Method, RequestBuilder, Response, StatusCode, Url};
 use serde_json::{json, Value};
-use tokio::{sync::Semaphore, task::JoinSet, time::sleep};
+use tokio::{
+    sync::{Semaphore, SemaphorePermit},
+    task::JoinSet,
+    time::sleep,
+};
 
 use crate::{
     attempts::{detached, Attempts, Outcome},
     ending::Ending,
+    marks::Marks,
     members::Members,
     mirror::{Mirrors, Position},
     moves::{Era, Moves},
     route::Route,
     schedule::connections_max,
+    scope::as_written,
     surveyor::Surveyor,
 };
 
@@ -85,6 +91,13 @@ pub enum Claimed {
     Granted(Claim),
 }
 
+/// What a claim does if an operator has paused the name.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum OnPause {
+    Wait,
+    Return,
+}
+
 pub struct Callsign {
     pub(crate) attempts: Attempts,
     credentials: Credentials,
@@ -121,6 +134,7 @@ pub(crate) struct Request<'a> {
     /// The request begins at the given endpoint if the node has left that for this long.
     pub return_after: Option<Duration>,
     pub ending: Option<Ending>,
+    pub marks: Marks,
 }
 
 impl Callsign {
@@ -336,18 +350,21 @@ impl Callsign {
 
     /// The registered process, or the right to spawn it. Waits while another client has that right.
     pub async fn claim(&self, env: u64, name: &str, node: u64) -> Result<Claimed> {
-        self.claim_within(env, name, node, CLAIM_PATIENCE.max(self.patience)).await
+        self.claim_with(env, name, node, OnPause::Wait).await?.context("the name is paused")
     }
 
-    /// As `claim`, with a limit for the time in which the name is claimed or paused.
-    pub async fn claim_within(
+    /// As `claim`. `None`: the name is paused, and the caller does not wait for that.
+    pub(crate) async fn claim_with(
         &self,
         env: u64,
         name: &str,
         node: u64,
-        limit: Duration,
-    ) -> Result<Claimed> {
+        on_pause: OnPause,
+    ) -> Result<Option<Claimed>> {
         let began = Instant::now();
+        let limit = CLAIM_PATIENCE.max(self.patience);
+        let mut is_paused = Some(false);
+        let mut has_logged = false;
         let wait = CLAIM_WAIT.as_secs().to_string();
         let request = Request {
             body: Some(json!({"name": name, "node_id": node, "ttl_ms": CLAIM.as_millis() as u64})),
@@ -362,17 +379,26 @@ impl Callsign {
             let answer = self.ask_for_guest(&request).await?;
             let may_wait = began.elapsed() < limit;
             if answer.is(StatusCode::CONFLICT, "name_claimed") && may_wait {
+                if is_paused == Some(false) {
+                    is_paused = self.is_paused(env, name).await;
+                }
+                if is_paused == Some(true) && on_pause == OnPause::Return {
+                    return Ok(None);
+                }
+                if !has_logged {
+                    has_logged = log_pause(name, is_paused, began.elapsed());
+                }
                 let is_late = began.elapsed() > CLAIM_PATIENCE;
                 sleep(if is_late { CLAIM_PAUSE_LATE } else { CLAIM_PAUSE }).await;
                 continue;
             }
             let answer = answer.success()?;
             if answer.status != StatusCode::CREATED {
-                return holder(&answer.body).map(Claimed::Registered);
+                return holder(&answer.body).map(Claimed::Registered).map(Some);
             }
             let id = answer.body["claim_id"].as_str().context("the answer has no claim_id")?;
             let claim = Claim { id: id.into(), env, name: name.into(), node, era: self.era() };
-            return Ok(Claimed::Granted(claim));
+            return Ok(Some(Claimed::Granted(claim)));
         }
     }
 
@@ -436,9 +462,14 @@ impl Callsign {
     }
 
     pub(crate) async fn ask_for_guest(&self, request: &Request<'_>) -> Result<Answer> {
-        let needed = connections_max(self.attempts.members.learned_count()).max(CALL_CONNECTIONS);
-        let _permits = self.guest_connections.acquire_many(needed as u32).await?;
+        let _permits = self.guest_permits().await?;
         self.ask(request, request.wait + self.patience).await
+    }
+
+    /// For the connections of one request.
+    pub(crate) async fn guest_permits(&self) -> Result<SemaphorePermit<'_>> {
+        let needed = connections_max(self.attempts.members.learned_count()).max(CALL_CONNECTIONS);
+        Ok(self.guest_connections.acquire_many(needed as u32).await?)
     }
 
     /// The decision of a replica, whatever it is.
@@ -522,6 +553,7 @@ impl Callsign {
         if let Some(ending) = request.ending {
             builder = ending.add_to(builder);
         }
+        builder = request.marks.add_to(builder);
         match &request.body {
             Some(body) => builder.header(CONTENT_TYPE, "application/json").body(body.to_string()),
             None => builder,
@@ -545,6 +577,7 @@ impl<'a> Request<'a> {
             wait: Duration::ZERO,
             return_after: None,
             ending: None,
+            marks: Marks::None,
         }
     }
 
@@ -560,6 +593,19 @@ impl<'a> Request<'a> {
         self.body.get_or_insert_default()[condition] = value;
         self
     }
+}
+
+/// Says why a claim waits. False: there is nothing to say yet.
+fn log_pause(name: &str, is_paused: Option<bool>, waited: Duration) -> bool {
+    let name = as_written(name);
+    match is_paused {
+        Some(true) => log::warn!("'{name}' is paused: its start waits for callsign resume"),
+        None if waited > CLAIM_WAIT => {
+            log::warn!("the start of '{name}' waits for another holder, or the end of a pause");
+        }
+        _ => return false,
+    }
+    true
 }
 
 /// The name is in the query and not in the path, where proxies and URL libraries change `..`, `//`

@@ -10,6 +10,10 @@ pub enum Outcome {
     Stopped,
     /// lunatic does not tell a panic from a trap, a kill or the failure of a linked process.
     ProcessFailed,
+    /// It has panicked, or returned an error.
+    InitFailed,
+    /// It has shut the process down, and has failed instead of starting the next one.
+    SupervisorFailed,
     NodeFailed,
     LeaseNotRenewed,
 }
@@ -27,6 +31,8 @@ impl Ending {
         let reason = match self.outcome {
             Outcome::Stopped => return request.header("Callsign-Outcome", "stopped"),
             Outcome::ProcessFailed => "process died",
+            Outcome::InitFailed => "init failed",
+            Outcome::SupervisorFailed => "supervisor gave up",
             Outcome::NodeFailed => "node failed",
             Outcome::LeaseNotRenewed => "lease not renewed",
         };

@@ -25,6 +25,7 @@ use crate::{
     callsign::{holder, number, Answer, Callsign, Request, PATIENCE},
     ending::Outcome,
     lease::{is_lease_over, is_node_gone, now, Lease, Summary, Tenure},
+    marks::Marks,
     tickets::{Acquired, Item, List, State, Tickets},
 };
 
@@ -103,9 +104,14 @@ impl Locks {
 
     /// Asks for the lock. Call `release` after every turn, or without one.
     pub fn enter(&self, candidate: &Candidate) -> Entrant {
+        self.enter_with(candidate, Marks::None)
+    }
+
+    /// As `enter`. A ticket keeps the marks of its first call.
+    pub fn enter_with(&self, candidate: &Candidate, marks: Marks) -> Entrant {
         let mut tickets = self.tickets();
         let is_repeated = tickets.contains(candidate);
-        let told = tickets.enter(candidate);
+        let told = tickets.enter(candidate, marks);
         self.changed.notify_one();
         Entrant { is_repeated, told }
     }
@@ -120,6 +126,11 @@ impl Locks {
     /// Records for the release how the work of a leader has ended, unless it had lost its lock.
     pub fn note_end(&self, candidate: &Candidate, outcome: Outcome) {
         self.tickets().note_end(candidate, outcome);
+    }
+
+    /// Replaces the outcome `Stopped` before the release, if the stop was a part of a failure.
+    pub fn revise_stop(&self, candidate: &Candidate, outcome: Outcome) {
+        self.tickets().revise_stop(candidate, outcome);
     }
 
     /// As `release`, but waits briefly for the response if the process has led.
@@ -358,6 +369,7 @@ impl Locks {
             let request = Request {
                 body: Some(request_body(self.node, part)),
                 ending: self.tickets().ending_of(part),
+                marks: marks_of(part),
                 ..Request::new(Method::POST, "locks", vec![])
             };
             let answer = match callsign.ask_if_supported(&request, PATIENCE).await {
@@ -381,7 +393,7 @@ impl Locks {
     /// A release that was refused is repeated by the next proof.
     fn on_response(&self, items: &[Item], answer: &Answer) {
         let acquires = items.iter().filter_map(|item| match item {
-            Item::Acquire(candidate) => Some(candidate),
+            Item::Acquire(candidate, _) => Some(candidate),
             Item::Release(..) => None,
         });
         let mut tickets = self.tickets();
@@ -403,12 +415,20 @@ fn list_request(path: &str, after: Option<u64>) -> Request<'_> {
     Request::new(Method::GET, path, query.into_iter().collect())
 }
 
+/// The acquires of a request have the same marks, and follow its releases.
+fn marks_of(items: &[Item]) -> Marks {
+    match items.last() {
+        Some(Item::Acquire(_, marks)) => *marks,
+        _ => Marks::None,
+    }
+}
+
 fn request_body(node: u64, items: &[Item]) -> Value {
     let describe = |Candidate { env, name, process }: &Candidate| json!({"env_id": env, "name": name, "process_id": process.process});
     let (mut releases, mut acquires) = (Vec::new(), Vec::new());
     for item in items {
         match item {
-            Item::Acquire(candidate) => acquires.push(describe(candidate)),
+            Item::Acquire(candidate, _) => acquires.push(describe(candidate)),
             Item::Release(candidate, token) => {
                 let mut release = describe(candidate);
                 if let Some(token) = token {

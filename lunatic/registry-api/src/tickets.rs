@@ -28,6 +28,7 @@ use crate::{
     bid::Candidate,
     ending::{Ending, Outcome},
     lease::{now, Beat, Lease, Summary},
+    marks::Marks,
 };
 
 /// Of one request.
@@ -101,7 +102,7 @@ pub(crate) struct List {
 pub(crate) enum Item {
     /// With a token, it ends only that grant.
     Release(Candidate, Option<u64>),
-    Acquire(Candidate),
+    Acquire(Candidate, Marks),
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -120,6 +121,7 @@ enum Stage {
 
 struct Ticket {
     stage: Stage,
+    marks: Marks,
     entered: Duration,
     changed: Duration,
     proof: Option<Lease>,
@@ -219,7 +221,7 @@ impl Tickets {
     }
 
     /// Queues an acquire, unless the candidate has a ticket.
-    pub fn enter(&mut self, candidate: &Candidate) -> watch::Receiver<Option<Turn>> {
+    pub fn enter(&mut self, candidate: &Candidate, marks: Marks) -> watch::Receiver<Option<Turn>> {
         if let Some(ticket) = self.all.get(candidate) {
             return ticket.turn.subscribe();
         }
@@ -230,6 +232,7 @@ impl Tickets {
         let entered = now();
         let ticket = Ticket {
             stage: Stage::Unsent,
+            marks,
             entered,
             changed: entered,
             proof: None,
@@ -244,6 +247,14 @@ impl Tickets {
     pub fn note_end(&mut self, candidate: &Candidate, outcome: Outcome) {
         if let Some(ticket) = self.all.get_mut(candidate) {
             ticket.note_end(outcome);
+        }
+    }
+
+    /// Changes the outcome of a leader that has stopped, and keeps its duration.
+    pub fn revise_stop(&mut self, candidate: &Candidate, outcome: Outcome) {
+        let ending = self.all.get_mut(candidate).and_then(|ticket| ticket.ending.as_mut());
+        if let Some(ending) = ending.filter(|ending| ending.outcome == Outcome::Stopped) {
+            ending.outcome = outcome;
         }
     }
 
@@ -266,7 +277,7 @@ impl Tickets {
     pub fn ending_of(&self, items: &[Item]) -> Option<Ending> {
         let endings = items.iter().map(|item| match item {
             Item::Release(candidate, _) => self.endings.get(candidate).map(|(_, ending)| *ending),
-            Item::Acquire(_) => None,
+            Item::Acquire(..) => None,
         });
         endings.collect::<Option<Vec<_>>>()?.into_iter().min_by_key(|ending| ending.duration)
     }
@@ -317,13 +328,28 @@ impl Tickets {
         if !self.releases.is_empty() || self.ending_of(&items).is_some() {
             return items;
         }
+        self.add_acquires(&mut items);
+        items
+    }
+
+    /// Adds the first acquire, and others with its marks. The rest keep their order.
+    fn add_acquires(&mut self, items: &mut Vec<Item>) {
+        let mut marks = None;
+        let mut others = Vec::new();
         while items.len() < ITEMS_MAX {
             let Some(candidate) = self.acquires.pop_front() else { break };
             let Some(ticket) = self.all.get_mut(&candidate) else { continue };
+            let wanted = *marks.get_or_insert(ticket.marks);
+            if ticket.marks != wanted {
+                others.push(candidate);
+                continue;
+            }
             ticket.proof = self.beat.map(|beat| beat.lease);
-            items.push(Item::Acquire(candidate));
+            items.push(Item::Acquire(candidate, wanted));
         }
-        items
+        for candidate in others.into_iter().rev() {
+            self.acquires.push_front(candidate);
+        }
     }
 
     /// Releases that can share their headers. Waiters go first, so that none is granted the lock.
@@ -358,7 +384,7 @@ impl Tickets {
                 Item::Release(candidate, token) => {
                     self.releases.entry(candidate).or_insert(token);
                 }
-                Item::Acquire(candidate) => self.acquires.push_front(candidate),
+                Item::Acquire(candidate, _) => self.acquires.push_front(candidate),
             }
         }
     }

@@ -15,6 +15,7 @@ use tokio::{sync::watch, time::sleep};
 
 use super::{
     ends::{observe, runs},
+    inits,
     node::Node,
     singleton,
     supervisors::Supervisors,
@@ -202,7 +203,8 @@ impl Keeper {
         };
         // On the heap, because most of these tasks only wait, and there may be very many.
         if self.get(&key).is_some_and(|current| current.guard == Guard::Locked) {
-            Box::pin(singleton::release(node, &key, &kept, end.outcome())).await;
+            let outcome = inits::outcome(key.0, kept.process, end);
+            Box::pin(singleton::release(node, &key, &kept, outcome)).await;
         }
         Box::pin(self.remove_entry(node, &turn, kept.process)).await;
     }

@@ -7,6 +7,7 @@ mod ends;
 mod families;
 pub mod functions;
 mod handshake;
+mod inits;
 mod keeper;
 mod local;
 mod names;

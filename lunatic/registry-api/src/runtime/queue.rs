@@ -28,22 +28,24 @@ use crate::{
     callsign::Holder,
     lead::{Entrant, Turn},
     lease::now,
+    marks::Marks,
 };
 
 /// Dropping it releases the ticket, unless the child may begin.
 pub(crate) struct Place<'a> {
     names: &'a Shared,
     candidate: Candidate,
+    marks: Marks,
     entrant: Entrant,
     may_begin: bool,
 }
 
 impl<'a> Place<'a> {
     /// The caller of `names` is the parent of the process.
-    pub fn new(names: &'a Shared, key: &Key, process: Holder) -> Self {
+    pub fn new(names: &'a Shared, key: &Key, process: Holder, marks: Marks) -> Self {
         let candidate = Candidate { env: key.0, name: key.1.clone(), process };
-        let entrant = names.node.locks().enter(&candidate);
-        Self { names, candidate, entrant, may_begin: false }
+        let entrant = names.node.locks().enter_with(&candidate, marks);
+        Self { names, candidate, marks, entrant, may_begin: false }
     }
 
     pub async fn turn(&mut self) -> Turn {
@@ -59,7 +61,7 @@ impl<'a> Place<'a> {
         let turn = node.keeper.turns.take(&key).await;
         node.keeper.keep(node, &turn, kept);
         drop(turn);
-        self.may_begin = singleton::protect(self.names, &key, process).await?;
+        self.may_begin = singleton::protect(self.names, &key, process, self.marks).await?;
         Ok(self.may_begin)
     }
 }

@@ -4,8 +4,15 @@
 //! With `CALLSIGN_SINGLETONS=locks`, its entry is a lock before the process begins. A standby gets
 //! that lock from the queue. Any other singleton gets a plain entry first, and so precedes the
 //! queue: that keeps a restarted child on its node.
+//!
+//! The ticket of a supervised singleton says that it is a service. If the node sees its `init`, it
+//! is starting until that has succeeded.
 
-use std::collections::HashSet;
+use std::{
+    collections::HashSet,
+    convert::Infallible,
+    future::{pending, Future},
+};
 
 use anyhow::{anyhow, Result};
 use lunatic_process::Signal;
@@ -16,7 +23,8 @@ use tokio::{
 };
 
 use super::{
-    ends::{ended, observe},
+    ends::{ended, observe, End},
+    inits::{self, Init},
     keeper::{Guard, Kept},
     node::Node,
     restore::restore,
@@ -32,12 +40,13 @@ use crate::{
     events::Bookmark,
     lead::{Loss, Turn},
     lease::{is_same_history, now},
+    marks::Marks,
     scope::as_written,
 };
 
 /// Call it between the registration of a spawned process and its first step. False: it has lost
 /// the name meanwhile, and must never run, because a late release could end its next lock.
-pub(crate) async fn protect(names: &Shared, key: &Key, process: u64) -> Result<bool> {
+pub(crate) async fn protect(names: &Shared, key: &Key, process: u64, marks: Marks) -> Result<bool> {
     let node = names.node;
     if node.guard_for(key) != Guard::Locking {
         return Ok(true);
@@ -45,7 +54,7 @@ pub(crate) async fn protect(names: &Shared, key: &Key, process: u64) -> Result<b
     let Some((kept, record)) = node.keeper.subscribe(key, process) else { return Ok(false) };
     let (begins, begun) = oneshot::channel();
     // A task of its own, because the lock outlasts the caller.
-    tokio::spawn(hold_lock(node, key.clone(), kept, record, begins));
+    tokio::spawn(hold_lock(node, key.clone(), kept, marks, record, begins));
     begun.await?
 }
 
@@ -53,15 +62,20 @@ async fn hold_lock(
     node: &'static Node,
     key: Key,
     kept: Kept,
+    marks: Marks,
     mut record: watch::Receiver<()>,
     begins: oneshot::Sender<Result<bool>>,
 ) {
     let candidate = candidate_of(node, &key, &kept);
     let locks = node.locks();
-    let mut entrant = locks.enter(&candidate);
+    let mut entrant = locks.enter_with(&candidate, marks);
     let turn = tokio::select! {
         turn = entrant.turn() => turn,
         _ = record.changed() => Turn::Lost(Loss::Removed),
+    };
+    let token_to_report = match turn {
+        Turn::Leads(token) if marks == Marks::CheckedService => Some(token),
+        _ => None,
     };
     let may_begin = match turn {
         Turn::Leads(token) => Ok(set_guard(node, &key, &kept, Guard::Locked, token).await),
@@ -80,13 +94,19 @@ async fn hold_lock(
         return;
     }
     let observed = observe(&kept.environment, kept.process);
+    let mut supervisor_end = kept.supervisor().map(|process| observe(&kept.environment, process));
+    let init = Init::follow(key.0, kept.process);
     let _ = begins.send(may_begin);
     let loss = tokio::select! {
         loss = entrant.lost() => Some(loss),
         end = observed => {
-            locks.note_end(&candidate, end.outcome());
+            locks.note_end(&candidate, inits::outcome(key.0, kept.process, end));
+            if end != End::Normal {
+                supervisor_end = None; // the link may pass this failure on
+            }
             None
         }
+        never = report_start(node, &candidate, &init, token_to_report) => match never {},
     };
     if let Some(loss) = loss {
         stop(node, &key, &kept, loss);
@@ -95,9 +115,42 @@ async fn hold_lock(
     // A release would remove the entry, which the supervisor may be about to replace. After a move
     // it cannot, and the release passes the name on without leaving it free.
     if loss != Some(Loss::Removed) {
-        let _ = record.changed().await;
+        tokio::select! {
+            biased;
+            _ = record.changed() => {}
+            never = blame_supervisor(node, &candidate, supervisor_end) => match never {},
+        }
     }
     locks.release(&candidate);
+}
+
+/// Without a token, the cluster expects no report.
+async fn report_start(
+    node: &Node,
+    holder: &Candidate,
+    init: &Init,
+    token: Option<u64>,
+) -> Infallible {
+    if let Some(token) = token {
+        init.succeeded().await;
+        // On the heap, because there may be very many singletons, and each reports only once.
+        Box::pin(node.callsign.report_start(holder, token)).await;
+    }
+    pending().await
+}
+
+/// A supervisor shuts its children down to restart them with a sibling. If that start fails, the
+/// supervisor fails too, and they run nowhere.
+async fn blame_supervisor(
+    node: &'static Node,
+    child: &Candidate,
+    supervisor_end: Option<impl Future<Output = End>>,
+) -> Infallible {
+    let Some(end) = supervisor_end else { return pending().await };
+    if end.await == End::Failure {
+        node.locks().revise_stop(child, Outcome::SupervisorFailed);
+    }
+    pending().await
 }
 
 fn candidate_of(node: &Node, key: &Key, kept: &Kept) -> Candidate {

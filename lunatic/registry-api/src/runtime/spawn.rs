@@ -3,7 +3,7 @@
 //! For a shared name: get the right to spawn, make the child, register it, let it run. If the right
 //! has ended before the registration, the child has done nothing, and all begins again.
 
-use std::time::Duration;
+use std::fmt;
 
 use anyhow::{Error, Result};
 use lunatic_process::env::Environment;
@@ -15,17 +15,20 @@ use super::{
     ends::runs,
     functions::{is_lunatic_rs, read_bytes, read_text, reply, write_u64, Reply, State},
     handshake::Serializer,
-    keeper::{Guard, Kept, Origin},
+    inits,
+    keeper::{Kept, Origin},
     local::Local,
     names::Names,
     node::{node_id, Node},
     shared::{to_the_end, Shared, PAUSE},
-    singleton, standby,
+    singleton,
+    standby::{self, Kind},
     turns::{Key, Turn},
 };
 use crate::{
-    callsign::{Callsign, Claim, Claimed, Holder, NodeDown},
+    callsign::{Callsign, Claim, Claimed, Holder, NodeDown, OnPause},
     lease::now,
+    marks::Marks,
     scope::as_written,
 };
 
@@ -44,6 +47,13 @@ pub(crate) enum Right {
     Claim(Turn, Unused),
     /// To replace the entry with this revision, which is of an ended process of this node.
     Replace(Turn, u64),
+}
+
+/// Why a process cannot have a name now.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Obstacle {
+    Holder(Holder),
+    Pause,
 }
 
 /// A claim that is given back when it is dropped, so that the next client need not wait.
@@ -130,25 +140,31 @@ async fn spawn_shared<T: State<E>, E: Environment>(
     let origin = if wanted.link == 0 { Origin::Spawned } else { Origin::Supervised };
     let is_restart = wanted.link != 0 && keeper.supervisors.take_restart(names.caller, &key);
     let is_standby = wanted.link != 0 && names.node.scope.is_standby(name);
+    let marks = marks_for(origin, has_arguments && inits::is_visible(name));
+    // Without it, the node cannot reply for a child that waits.
+    let serializer = Serializer::of(name).filter(|_| is_standby);
+    let on_pause = if serializer.is_some() { OnPause::Return } else { OnPause::Wait };
+    // The supervisor would take `EXISTS` for a failure, and end.
+    let waits_for = |holder: Holder| is_restart || is_standby && holder.node != names.node.id;
     loop {
-        let right = match acquire(names, &key).await? {
-            // The supervisor would take `EXISTS` for a failure, and end.
-            Err(holder) if is_restart || is_standby && holder.node != names.node.id => {
-                let (written, node) = (as_written(name), holder.node);
-                log::warn!("'{written}' runs on node {node}: its supervisor waits as a standby");
-                let Some(serializer) = Serializer::of(name).filter(|_| is_standby) else {
-                    callsign.wait_for_end(key.0, &key.1, holder).await?;
+        let right = match acquire(names, &key, on_pause).await? {
+            Err(Obstacle::Holder(holder)) if !waits_for(holder) => {
+                names.node.note_collision(name, holder);
+                return Ok(Spawn::Exists(holder));
+            }
+            Err(obstacle) => {
+                log::warn!("'{}' {obstacle}: its supervisor waits as a standby", as_written(name));
+                let Some(serializer) = serializer else {
+                    if let Obstacle::Holder(holder) = obstacle {
+                        callsign.wait_for_end(key.0, &key.1, holder).await?;
+                    }
                     continue;
                 };
                 return Ok(Child::new(parent, wanted).await?.map_or_else(Spawn::Failed, |child| {
                     let process = child.id();
-                    standby::start(names, key, child, serializer, holder);
+                    standby::start(names, key, child, Kind { serializer, marks }, obstacle);
                     Spawn::Done(process)
                 }));
-            }
-            Err(holder) => {
-                names.node.note_collision(name, holder);
-                return Ok(Spawn::Exists(holder));
             }
             Ok(right) => right,
         };
@@ -160,7 +176,7 @@ async fn spawn_shared<T: State<E>, E: Environment>(
             child.expect_arguments();
         }
         let process = child.id();
-        let registration = register_and_protect(names.clone(), key.clone(), right, process, origin);
+        let registration = register_and_protect(names.clone(), right, process, origin, marks);
         if to_the_end(registration).await? {
             if is_restart {
                 keeper.supervisors.note_restart(&names.environment, names.caller, process);
@@ -171,23 +187,38 @@ async fn spawn_shared<T: State<E>, E: Environment>(
     }
 }
 
+/// A process without a link is started on demand, so its name may well be free.
+fn marks_for(origin: Origin, is_init_visible: bool) -> Marks {
+    match origin {
+        Origin::Supervised if is_init_visible => Marks::CheckedService,
+        Origin::Supervised => Marks::Service,
+        Origin::Spawned | Origin::Put => Marks::None,
+    }
+}
+
 /// The entry must become a lock even if the parent is killed meanwhile: after the end of a plain
 /// entry, queued standbys would wait for one lease. False: the process must not run.
 async fn register_and_protect(
     names: Shared,
-    key: Key,
     right: Right,
     process: u64,
     origin: Origin,
+    marks: Marks,
 ) -> Result<bool> {
+    let (Right::Claim(turn, _) | Right::Replace(turn, _)) = &right;
+    let key = turn.key.clone();
     if !register(names.clone(), right, process, origin).await? {
         return Ok(false);
     }
-    singleton::protect(&names, &key, process).await
+    singleton::protect(&names, &key, process, marks).await
 }
 
-/// The inner error is the process that has the name.
-pub(crate) async fn acquire(names: &Shared, key: &Key) -> Result<Result<Right, Holder>> {
+/// The obstacle is a pause only with `OnPause::Return`.
+pub(crate) async fn acquire(
+    names: &Shared,
+    key: &Key,
+    on_pause: OnPause,
+) -> Result<Result<Right, Obstacle>> {
     let Node { id, callsign, keeper, tenure, .. } = names.node;
     let has_ended = |kept: &Kept| !kept.runs();
     loop {
@@ -205,17 +236,12 @@ pub(crate) async fn acquire(names: &Shared, key: &Key) -> Result<Result<Right, H
         }
         names.node.expect_names().await;
         // Not during the turn: it may wait for the claim of another process of this node.
-        let claimed = if names.node.guard_for(key) == Guard::None {
-            callsign.claim(key.0, &key.1, *id).await
-        } else {
-            // The supervisor of a singleton must outlast any pause of the name.
-            callsign.claim_within(key.0, &key.1, *id, Duration::MAX).await
-        };
-        let claim = match claimed {
-            Ok(Claimed::Granted(claim)) => Unused(callsign, Some(claim)),
-            Ok(Claimed::Registered(holder)) if !names.node.is_last_run(holder.node) => {
-                return Ok(Err(holder));
+        let claim = match callsign.claim_with(key.0, &key.1, *id, on_pause).await {
+            Ok(Some(Claimed::Granted(claim))) => Unused(callsign, Some(claim)),
+            Ok(Some(Claimed::Registered(holder))) if !names.node.is_last_run(holder.node) => {
+                return Ok(Err(Obstacle::Holder(holder)));
             }
+            Ok(None) => return Ok(Err(Obstacle::Pause)),
             Err(error) if !error.is::<NodeDown>() => return Err(error),
             _ => {
                 sleep(PAUSE).await;
@@ -281,6 +307,24 @@ async fn remove_ended(names: &Shared, turn: &Turn) -> Result<()> {
         keeper.forget(turn);
     }
     Ok(())
+}
+
+impl Obstacle {
+    pub fn holder(self) -> Option<Holder> {
+        match self {
+            Self::Holder(holder) => Some(holder),
+            Self::Pause => None,
+        }
+    }
+}
+
+impl fmt::Display for Obstacle {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Holder(holder) => write!(f, "runs on node {}", holder.node),
+            Self::Pause => f.write_str("is paused"),
+        }
+    }
 }
 
 impl Unused {

@@ -41,6 +41,8 @@ pub(crate) enum Mode {
     Forwards(Holder),
     /// The child may get the lock of this holder at any time. Messages wait for `forward_kept`.
     Queues(Holder),
+    /// The name is paused. Messages wait for the next holder, except a shutdown by the parent.
+    Paused,
     /// The child has begun, and gets its messages.
     Runs,
     /// The parent has shut the child down. The holder continues.
@@ -155,17 +157,28 @@ impl StandIn {
                 state.kept.push(message);
                 self.arrived.notify_one();
             }
+            Mode::Paused => {
+                if !self.stop_on_shutdown(state, &message) {
+                    state.kept.push(message);
+                }
+            }
             Mode::Runs => self.child.send(Signal::Message(message)),
             Mode::Stopped | Mode::Killed => {}
         }
     }
 
+    /// False: the message is not a shutdown by the parent.
+    fn stop_on_shutdown(&self, state: &mut State, message: &Message) -> bool {
+        let Message::Data(data) = message else { return false };
+        let Some(reply) = self.serializer.stopped(data, self.parent) else { return false };
+        state.mode = Mode::Stopped;
+        self.changed.notify_one();
+        self.tell_parent(reply);
+        true
+    }
+
     fn forward(&self, state: &mut State, holder: Holder, message: Message) {
-        let Message::Data(data) = &message else { return };
-        if let Some(reply) = self.serializer.stopped(data, self.parent) {
-            state.mode = Mode::Stopped;
-            self.changed.notify_one();
-            self.tell_parent(reply);
+        if !matches!(message, Message::Data(_)) || self.stop_on_shutdown(state, &message) {
             return;
         }
         match Delivery::new(self.env, holder, message) {

@@ -4,8 +4,9 @@
 //! forwards its messages to the holder of the name. When the child gets the name, it begins with the
 //! arguments of that start. It keeps its id, so the supervisor sees no restart.
 //!
-//! With `CALLSIGN_SINGLETONS=locks`, the child queues if the holder has a lock. Otherwise it claims
-//! the name when that is free, because a grant after a plain entry would wait for one lease.
+//! With `CALLSIGN_SINGLETONS=locks`, the child queues if the holder has a lock, or the name is
+//! paused. Otherwise it claims the name when that is free, because a grant after a plain entry
+//! would wait for one lease.
 
 use std::{
     collections::HashMap,
@@ -36,13 +37,15 @@ use super::{
     queue::Place,
     shared::{probe, to_the_end, Shared, PAUSE, SILENCE},
     singleton,
-    spawn::{acquire, register},
+    spawn::{acquire, register, Obstacle},
     stand_in::{Mode, StandIn},
     turns::Key,
 };
 use crate::{
-    callsign::{Holder, NAME_WAIT},
+    attempts::PAUSE_MAX,
+    callsign::{Holder, OnPause, NAME_WAIT},
     lead::Turn,
+    marks::Marks,
     scope::as_written,
 };
 
@@ -55,11 +58,18 @@ pub(crate) struct Standbys {
     counts: Mutex<HashMap<Key, usize>>,
 }
 
+/// What the node knows about the code of a child.
+pub(crate) struct Kind {
+    pub serializer: Serializer,
+    pub marks: Marks,
+}
+
 struct Standby {
     /// Their caller is the parent.
     names: Shared,
     key: Key,
     serializer: Serializer,
+    marks: Marks,
     stand_in: Arc<StandIn>,
 }
 
@@ -102,14 +112,9 @@ pub(crate) fn expect_restart(node: &'static Node, key: Key) {
     });
 }
 
-/// Makes a new child of the caller wait until `holder` has lost the name.
-pub(crate) fn start(
-    names: &Shared,
-    key: Key,
-    child: Child,
-    serializer: Serializer,
-    holder: Holder,
-) {
+/// Makes a new child of the caller wait until the obstacle is gone.
+pub(crate) fn start(names: &Shared, key: Key, child: Child, kind: Kind, obstacle: Obstacle) {
+    let Kind { serializer, marks } = kind;
     let Shared { node, environment, caller } = names;
     // A supervisor removes the name of an ended child, which must not affect the holder.
     node.keeper.supervisors.note_loss(environment, *caller, &key);
@@ -117,8 +122,8 @@ pub(crate) fn start(
     let parent = Holder { node: node.id, process: *caller };
     let stand_in = StandIn::install(&child, environment, parent, serializer);
     let parent_failed = failure(environment, *caller);
-    let standby = Standby { names: names.clone(), key, serializer, stand_in };
-    tokio::spawn(standby.run(child, holder, parent_failed));
+    let standby = Standby { names: names.clone(), key, serializer, marks, stand_in };
+    tokio::spawn(standby.run(child, obstacle, parent_failed));
 }
 
 /// Never returns if the process ends normally, because its linked children continue then.
@@ -132,9 +137,9 @@ fn failure(environment: &Arc<dyn Environment>, process: u64) -> impl Future<Outp
 }
 
 impl Standby {
-    async fn run(self, child: Child, holder: Holder, parent_failed: impl Future<Output = ()>) {
+    async fn run(self, child: Child, obstacle: Obstacle, parent_failed: impl Future<Output = ()>) {
         let outcome = tokio::select! {
-            outcome = self.wait_for_name(holder) => outcome,
+            outcome = self.wait_for_name(obstacle) => outcome,
             () = parent_failed => Ok(None),
         };
         self.names.node.standbys.remove(&self.key, child.id());
@@ -157,19 +162,19 @@ impl Standby {
 
     /// Returns the first message of the child once it has the name. `None`: it was dismissed, or
     /// has lost the name before it could begin.
-    async fn wait_for_name(&self, mut holder: Holder) -> Result<Option<DataMessage>> {
+    async fn wait_for_name(&self, mut obstacle: Obstacle) -> Result<Option<DataMessage>> {
         let Self { names, key, stand_in, .. } = self;
         let arguments = stand_in.arguments().await?;
-        self.forward_to(holder);
+        self.stand_in_for(obstacle);
         stand_in.tell_parent(self.serializer.started(&arguments.buffer)?);
         let mut may_queue = names.node.guard_for(key) == Guard::Locking;
         loop {
             let queues = tokio::select! {
-                result = self.wait_behind(holder, may_queue) => result?,
+                result = self.wait_behind(obstacle, may_queue) => result?,
                 () = stand_in.dismissed() => return Ok(None),
             };
             if queues {
-                if let Some(may_begin) = self.queue(holder).await? {
+                if let Some(may_begin) = self.queue(obstacle).await? {
                     return Ok(may_begin.then_some(arguments));
                 }
                 may_queue = false;
@@ -178,23 +183,31 @@ impl Standby {
             if stand_in.mode() != Mode::Keeps {
                 return Ok(None);
             }
-            let _ = timeout(GRACE_MAX, self.yield_to(holder)).await;
-            let Some(winner) = self.compete().await? else {
-                let may_begin = singleton::protect(names, key, stand_in.id()).await?;
+            if let Obstacle::Holder(holder) = obstacle {
+                let _ = timeout(GRACE_MAX, self.yield_to(holder)).await;
+            }
+            let Some(next) = self.compete().await? else {
+                let may_begin = singleton::protect(names, key, stand_in.id(), self.marks).await?;
                 return Ok(may_begin.then_some(arguments));
             };
             // A ticket that seemed refused was granted, and is about to be released.
-            if winner == self.child() {
+            if next == Obstacle::Holder(self.child()) {
                 return Ok(None);
             }
-            holder = winner;
-            self.forward_to(holder);
+            obstacle = next;
+            self.stand_in_for(obstacle);
         }
     }
 
-    /// True: the child has to queue. False: the holder has lost the name.
-    async fn wait_behind(&self, holder: Holder, may_queue: bool) -> Result<bool> {
+    /// True: the child has to queue. False: the obstacle may be gone.
+    async fn wait_behind(&self, obstacle: Obstacle, may_queue: bool) -> Result<bool> {
         let (callsign, (env, name)) = (&self.names.node.callsign, &self.key);
+        let Obstacle::Holder(holder) = obstacle else {
+            while !may_queue && callsign.is_paused(*env, name).await == Some(true) {
+                sleep(PAUSE_MAX).await;
+            }
+            return Ok(may_queue);
+        };
         if may_queue {
             return callsign.wait_for_lock(*env, name, holder).await;
         }
@@ -203,9 +216,10 @@ impl Standby {
     }
 
     /// Waits for the lock, and returns whether the child may begin. `None`: it gets no ticket.
-    async fn queue(&self, holder: Holder) -> Result<Option<bool>> {
-        self.stand_in.set_mode(Mode::Queues(holder));
-        let mut place = Place::new(&self.names, &self.key, self.child());
+    async fn queue(&self, obstacle: Obstacle) -> Result<Option<bool>> {
+        let holder = obstacle.holder();
+        self.stand_in.set_mode(holder.map_or(Mode::Paused, Mode::Queues));
+        let mut place = Place::new(&self.names, &self.key, self.child(), self.marks);
         let turn = tokio::select! {
             biased;
             () = self.stand_in.dismissed() => return Ok(Some(false)),
@@ -228,9 +242,9 @@ impl Standby {
     }
 
     /// Stands in for one holder after the other, while the child is in the queue.
-    async fn follow_holders(&self, first: Holder) -> Result<Infallible> {
+    async fn follow_holders(&self, first: Option<Holder>) -> Result<Infallible> {
         let (callsign, (env, name)) = (&self.names.node.callsign, &self.key);
-        let mut found = Some(first);
+        let mut found = first;
         loop {
             if let Some(holder) = found {
                 tokio::select! {
@@ -293,21 +307,24 @@ impl Standby {
         holders.lock().unwrap().insert((self.key.0, self.stand_in.id()), holder);
     }
 
-    fn forward_to(&self, holder: Holder) {
+    fn stand_in_for(&self, obstacle: Obstacle) {
+        let Obstacle::Holder(holder) = obstacle else {
+            return self.stand_in.set_mode(Mode::Paused);
+        };
         self.note_holder(holder);
         self.stand_in.set_mode(Mode::Forwards(holder));
     }
 
-    /// Returns the other process that has the name, or `None` if the child has got it.
-    async fn compete(&self) -> Result<Option<Holder>> {
+    /// `None`: the child has got the name.
+    async fn compete(&self) -> Result<Option<Obstacle>> {
         let (names, process) = (&self.names, self.stand_in.id());
         // Lookups find the child before its registration returns. Links must then reach it, and
         // not the former holder.
         self.forget_holder();
         loop {
-            let right = match acquire(names, &self.key).await? {
+            let right = match acquire(names, &self.key, OnPause::Return).await? {
                 Ok(right) => right,
-                Err(winner) => return Ok(Some(winner)),
+                Err(obstacle) => return Ok(Some(obstacle)),
             };
             if to_the_end(register(names.clone(), right, process, Origin::Supervised)).await? {
                 return Ok(None);

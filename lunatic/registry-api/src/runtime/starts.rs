@@ -31,6 +31,7 @@ use super::{
     families::{Birth, Family},
     functions::{is_lunatic_rs, read_bytes, read_text, reply, write_u64, Reply, State},
     handshake::Serializer,
+    inits,
     node::node_id,
     remote::{observe_callee, LAST_REPLY, NO_TIMEOUT, TIMED_OUT},
 };
@@ -52,6 +53,7 @@ pub(crate) fn register<T: State<E>, E: Environment + 'static>(
     linker.func_wrap("lunatic::message", "send", send::<T, E>)?;
     linker.func_wrap2_async("lunatic::trap", "catch", catch::<T, E>)?;
     linker.func_wrap3_async("lunatic::message", "receive", receive::<T, E>)?;
+    inits::note_hooks();
     Ok(())
 }
 
@@ -119,7 +121,13 @@ fn catch<T: State<E>, E: Environment>(
         let entry = caller.get_export("_lunatic_catch_trap").and_then(Extern::into_func);
         let entry = entry.context("the module must export the function _lunatic_catch_trap")?;
         let entry = entry.typed::<(i32, i32), i32>(&caller)?;
-        Ok(entry.call_async(&mut caller, (function, argument)).await.unwrap_or(0))
+        let (env, this) = (caller.data().environment().id(), caller.data().id());
+        let is_init = inits::on_catch(env, this);
+        let result = entry.call_async(&mut caller, (function, argument)).await;
+        if is_init {
+            inits::on_return(env, this);
+        }
+        Ok(result.unwrap_or(0))
     })
 }
 
@@ -135,6 +143,7 @@ fn receive<T: State<E>, E: Environment>(
         let state = caller.data_mut();
         let start = Start::take(state).filter(|start| tags == [start.tag]);
         let (env, this) = (state.environment().id(), state.id());
+        inits::on_receive(env, this);
         let next = next_message(state.mailbox(), &tags, env, this);
         let message = match (timeout_ms, start) {
             (NO_TIMEOUT, None) => next.await,

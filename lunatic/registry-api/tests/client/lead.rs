@@ -12,6 +12,7 @@ use lunatic_registry_api::{
     ending::Outcome,
     lead::{Entrant, Locks, Loss, Turn},
     lease::Tenure,
+    marks::Marks,
 };
 use reqwest::Method;
 use serde_json::{json, Value};
@@ -155,6 +156,12 @@ async fn tickets(replica: &Replica) -> Vec<Value> {
     serde_json::from_slice::<Value>(&body).unwrap()["locks"].as_array().unwrap().clone()
 }
 
+async fn singleton(replica: &Replica, name: &str) -> Value {
+    let url = format!("http://127.0.0.1:{}/api/singletons?name={name}", replica.port);
+    let body = reqwest::get(url).await.unwrap().bytes().await.unwrap();
+    serde_json::from_slice::<Value>(&body).unwrap()["singletons"][0].clone()
+}
+
 async fn count_waiting(replica: &Replica, node: u64) -> u64 {
     let route = format!("http://127.0.0.1:{}/api/nodes/{node}/locks", replica.port);
     let mut url = route.clone();
@@ -173,6 +180,31 @@ async fn wait_for_ticket(replica: &Replica, node: u64, process: u64, state: &str
         ticket["node_id"] == node && ticket["process_id"] == process && ticket["state"] == state
     };
     eventually(async || tickets(replica).await.iter().any(fits)).await;
+}
+
+#[tokio::test]
+async fn acquires_share_a_request_only_if_their_marks_are_equal() {
+    let replica = Replica::start("marks");
+    let node = Node::start(&replica, 3).await;
+    let kinds = [Marks::None, Marks::Service, Marks::CheckedService];
+    let all: Vec<_> = (0..30).map(|n| (node.candidate(&format!("{n}"), 1), kinds[n % 3])).collect();
+    let mut entrants: Vec<_> =
+        all.iter().map(|(candidate, marks)| node.locks.enter_with(candidate, *marks)).collect();
+    for entrant in &mut entrants {
+        leads(entrant).await;
+    }
+    assert!(node.count("POST /api/locks") < all.len() / 2);
+    for (candidate, _) in &all {
+        node.locks.enter(&node.candidate(&candidate.name, 2)); // a waiter begins the record
+    }
+    eventually(async || count_waiting(&replica, 3).await == 30).await;
+    for ((candidate, marks), entrant) in all.iter().zip(&mut entrants) {
+        let found = singleton(&replica, &candidate.name).await;
+        assert_eq!(found["kind"] == "service", *marks != Marks::None);
+        assert_eq!(found["condition"] == "starting", *marks == Marks::CheckedService);
+        soon(node.callsign.report_start(candidate, leads(entrant).await)).await;
+        assert_eq!(singleton(&replica, &candidate.name).await["condition"], "running");
+    }
 }
 
 #[tokio::test]

@@ -43,8 +43,25 @@ impl AbstractProcess for Sum {
 
     fn init(_: Config<Self>, succeeds: bool) -> Result<u64, ()> {
         assert!(std::env::var("FAIL_INIT").is_err(), "asked to fail");
+        if std::env::var("STEER_INIT").is_ok() {
+            obey_names()?;
+        }
         succeeds.then_some(0).ok_or(())
     }
+}
+
+/// A test steers an `init` by registering the names `hold`, `panic` and `error`.
+fn obey_names() -> Result<(), ()> {
+    let is_registered = |name: &str| ProcessRef::<Sum>::lookup(name).is_some();
+    println!("init begins");
+    while is_registered("hold") {
+        sleep(BRIEFLY / 20);
+    }
+    assert!(!is_registered("panic"), "asked to fail");
+    if is_registered("error") {
+        return Err(());
+    }
+    Ok(())
 }
 
 impl RequestHandler<()> for Sum {

@@ -43,6 +43,33 @@ impl RequestHandler<()> for Server {
     }
 }
 
+/// Asks for its fencing token in `init`, and responds with it.
+struct Fenced;
+
+impl AbstractProcess for Fenced {
+    type Arg = String;
+    type Handlers = (Request<()>,);
+    type Serializer = Bincode;
+    type StartupError = ();
+    type State = u64;
+
+    fn init(config: Config<Self>, name: String) -> Result<u64, ()> {
+        Ok(lead_as(config.self_ref(), name.as_str()))
+    }
+}
+
+impl RequestHandler<()> for Fenced {
+    type Response = u64;
+
+    fn handle(token: State<Self>, _: ()) -> u64 {
+        *token
+    }
+}
+
+fn fenced_token(name: &str) -> u64 {
+    Fenced::link().start_as(&name, name.into()).unwrap().request(())
+}
+
 fn find(name: &str) -> Process<()> {
     wait(name, Duration::MAX).unwrap()
 }
@@ -72,6 +99,7 @@ fn run(command: &str, name: &str, this: Process<()>) -> Vec<u64> {
         "is-alive" => return vec![is_alive(find(name)).into()],
         "members" => return group.members().iter().map(Process::id).collect(),
         "start-server" => return vec![Server::start_as(&name, ()).unwrap().id()],
+        "start-fenced" => return vec![fenced_token(name)],
         "ask-servers" => return servers.members().iter().map(|s| s.request(())).collect(),
         "join-server" => servers.join(wait(name, Duration::MAX).unwrap()),
         "register" => this.register(&name),
