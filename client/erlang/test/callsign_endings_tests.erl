@@ -3,6 +3,8 @@
 
 -include_lib("eunit/include/eunit.hrl").
 
+-export([begin_record/1, last_end/1]).
+
 -import(callsign_fixture, [ask/1, command/1, eventually/1, on/2]).
 
 -define(STOPPED, {<<"released">>, <<"stopped">>, none}).

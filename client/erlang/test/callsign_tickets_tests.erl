@@ -22,6 +22,25 @@ a_granted_or_lost_ticket_is_no_waiter_test() ->
     ?assertNot(has_waiters(audit([?HELD], Waiting))),
     ?assertNot(has_waiters(audit([], Waiting))).
 
+a_dismissed_grant_is_proven_and_kept_until_its_release_test() ->
+    Holding = acquire(1, ?HELD, callsign_tickets:new(1)),
+    Dismissed = audit([#{<<"state">> => <<"lost">>, <<"token">> => 7}], Holding),
+    ?assert(callsign_tickets:is_proven(#{<<"lost">> => 1}, Dismissed)),
+    ?assertNot(callsign_tickets:has_releases(Dismissed)),
+    ?assertMatch(#{release := [#{token := 7}]}, callsign_tickets:batch(release(1, Dismissed))).
+
+singletons_share_requests_only_with_each_other_test() ->
+    [First, Third] = [callsign_codec:reservation_id() || _ <- [1, 3]],
+    Queue = fun({Ref, Id}, T) -> callsign_tickets:acquire(Ref, {<<Ref>>, Id}, queue, T) end,
+    Mixed = lists:foldl(Queue, callsign_tickets:new(1), lists:enumerate([First, 2, Third])),
+    ?assert(callsign_tickets:is_for_singletons(Mixed)),
+    ?assertMatch(#{acquire := [#{name := <<1>>}, #{name := <<3>>}]}, callsign_tickets:batch(Mixed)),
+    Response = #{<<"release">> => [], <<"acquire">> => [?WAITING, ?HELD]},
+    {Events, Rest} = callsign_tickets:settle(Response, Mixed),
+    ?assertEqual([{3, {granted, 7}}], Events),
+    ?assertNot(callsign_tickets:is_for_singletons(Rest)),
+    ?assertMatch(#{acquire := [#{name := <<2>>}]}, callsign_tickets:batch(Rest)).
+
 acquire(Id, Result, Tickets) ->
     Queued = callsign_tickets:acquire(Id, {<<"a">>, Id}, queue, Tickets),
     Response = #{<<"release">> => [], <<"acquire">> => [Result]},

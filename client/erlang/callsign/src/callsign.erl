@@ -108,8 +108,8 @@ remove_value(Key) ->
 remove_value(Key, Conditions) ->
     value(callsign_values:change(Key, remove, Conditions)).
 
-%% @doc Why a process of this node has lost its name and was killed. The result is `undefined' for
-%% any other process. The node remembers the last 65,536 kills.
+%% @doc Why a process of this node has lost its name and was killed, or stopped for a move or
+%% pause. The result is `undefined' for any other process. The node remembers the last 65,536.
 -spec why_killed(pid()) -> loss() | undefined.
 why_killed(Pid) when node(Pid) =:= node() ->
     value(callsign_holders:why_killed(Pid));
@@ -117,7 +117,8 @@ why_killed(Pid) ->
     error(badarg, [Pid]).
 
 %% @doc A child specification that runs `Child' on one node at a time. Its process gets the
-%% name, unless it registers itself under it. If the name is lost, the whole tree is killed.
+%% name, unless it registers itself under it. A move or pause stops the child as its supervisor
+%% would. If the name is lost otherwise, the whole tree is killed.
 -spec singleton(name(), supervisor:child_spec()) -> supervisor:child_spec().
 singleton(Name, #{id := Id, start := {_, _, _}} = Child) ->
     Inherited = maps:with([restart, significant], Child),

@@ -55,7 +55,8 @@ registry(cluster) ->
     callsign_home:init(),
     Session = group(session, [callsign_holders, callsign_lease]),
     Mirror = group(mirror, [callsign_liveness, callsign_mirror, callsign_stream]),
-    callsign_lookup:child_specs() ++ [Session, Mirror, worker(callsign_survey)];
+    Workers = callsign_lookup:child_specs() ++ callsign_starts:child_specs(),
+    Workers ++ [Session, Mirror, worker(callsign_survey)];
 registry(local) ->
     [group(session, [callsign_holders, callsign_local])].
 

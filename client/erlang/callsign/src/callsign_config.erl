@@ -20,6 +20,7 @@
     {timeout_ms, 5000, 1, 3600000},
     {max_age_ms, 1000, 100, 600000},
     {restart_ms, 200, 0, 600000},
+    {stop_timeout_ms, 30000, 0, 3600000},
     {env_id, 1, 0, 1 bsl 64 - 1}
 ]).
 -define(FILES, [token_file, ca, cert, key]).

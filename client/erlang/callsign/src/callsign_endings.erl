@@ -6,14 +6,15 @@
 %% processes of the application, because the last releases are sent after these have stopped.
 -module(callsign_endings).
 
--export([init/0, clear/0, note_grant/3, note_exit/2, note_stop/1, note_lapse/2, stop_all/0]).
--export([releases/0, next/1, forget/1]).
+-export([init/0, clear/0, note_grant/3, note_request/1, note_exit/2, note_stop/1, note_overdue/1]).
+-export([note_lapse/2, stop_all/0, is_working/2, releases/0, next/1, forget/1]).
 
 %% If more singletons wait for their release, those that ended alike share a request.
 -define(SINGLES_MAX, 32).
 -define(REASON_MAX, 120).
 
 -type key() :: callsign_codec:key().
+-type token() :: callsign:token().
 -type result() :: stopped | {failed, Reason :: string()}.
 %% An item of callsign_tickets:batch/1.
 -type release() :: map().
@@ -23,6 +24,9 @@
     %% Of the newest grant.
     release :: release(),
     began :: callsign_clock:time(),
+    type :: worker | supervisor,
+    %% When the child was asked to stop. Its work counts only until then.
+    asked_at = never :: callsign_clock:time() | never,
     ending = none :: {result(), callsign_clock:time()} | none
 }).
 
@@ -35,26 +39,51 @@ init() ->
 clear() ->
     ets:delete_all_objects(?MODULE).
 
-%% Work begins, or continues in another process. A plain registration begins no row.
--spec note_grant(held | reserved, callsign_tickets:ticket(), callsign:token()) -> boolean().
+%% Work begins, or continues in another process. Only a reservation, which has the type of its
+%% child, begins a row.
+-spec note_grant(held | {reserved, worker | supervisor}, callsign_tickets:ticket(), token()) ->
+    boolean().
 note_grant(Goal, {Key, Id}, Token) ->
     Release = #{name => Key, process_id => Id, token => Token},
-    case ets:update_element(?MODULE, Key, [{#row.release, Release}, {#row.ending, none}]) of
-        false when Goal =:= reserved ->
-            Row = #row{key = Key, release = Release, began = callsign_clock:now()},
-            callsign_config:get(mode) =:= cluster andalso ets:insert(?MODULE, Row);
-        IsPass ->
-            IsPass
+    case {Goal, rows(Key)} of
+        {held, _} ->
+            update(Key, [{#row.release, Release}, {#row.ending, none}]);
+        {{reserved, Type}, [#row{began = Began}]} ->
+            ets:insert(?MODULE, #row{key = Key, release = Release, began = Began, type = Type});
+        {{reserved, Type}, []} ->
+            Row = #row{key = Key, release = Release, began = callsign_clock:now(), type = Type},
+            callsign_config:get(mode) =:= cluster andalso ets:insert(?MODULE, Row)
+    end.
+
+%% The child is asked to stop. Its exit decides the result.
+-spec note_request(key()) -> boolean().
+note_request(Key) ->
+    case rows(Key) of
+        [#row{asked_at = never}] -> update(Key, [{#row.asked_at, callsign_clock:now()}]);
+        _ -> false
     end.
 
 %% Takes the exit reason of the child, or of its callsign_starter.
 -spec note_exit(key(), term()) -> boolean().
+note_exit(Key, {shutdown, {exited, Reason}}) ->
+    note_exit(Key, Reason);
 note_exit(Key, Reason) ->
-    ets:member(?MODULE, Key) andalso note(Key, result_of(Reason), callsign_clock:now()).
+    case rows(Key) of
+        [#row{type = supervisor, asked_at = never}] when Reason =:= shutdown ->
+            note(Key, {failed, "supervisor gave up"}, callsign_clock:now());
+        [_] ->
+            note(Key, result_of(Reason), callsign_clock:now());
+        [] ->
+            false
+    end.
 
 -spec note_stop(key()) -> boolean().
 note_stop(Key) ->
     note(Key, stopped, callsign_clock:now()).
+
+-spec note_overdue(key()) -> boolean().
+note_overdue(Key) ->
+    note(Key, {failed, "stop timed out"}, callsign_clock:now()).
 
 %% The node may have been suspended since its last proof, so the work counts only until then.
 -spec note_lapse(key(), callsign_clock:time()) -> boolean().
@@ -65,17 +94,40 @@ note_lapse(Key, ProvenAt) ->
 stop_all() ->
     lists:foreach(fun(#{name := Key}) -> note_stop(Key) end, releases()).
 
-%% The first ending stays. A singleton may stop after the application, and then finds no table.
+%% Whether this is the newest grant of a singleton, and its work has not ended.
+-spec is_working(key(), token()) -> boolean().
+is_working(Key, Token) ->
+    case rows(Key) of
+        [#row{release = #{token := Token}, ending = none}] -> true;
+        _ -> false
+    end.
+
+%% The first ending stays.
 note(Key, Result, Time) ->
+    case rows(Key) of
+        [#row{ending = none, asked_at = never}] ->
+            update(Key, [{#row.ending, {Result, Time}}]);
+        [#row{ending = none, asked_at = AskedAt}] ->
+            update(Key, [{#row.ending, {Result, min(Time, AskedAt)}}]);
+        _ ->
+            false
+    end.
+
+%% A singleton may stop after the application, and then finds no table.
+rows(Key) ->
     try
-        ets:member(?MODULE, Key) andalso
-            ets:lookup_element(?MODULE, Key, #row.ending) =:= none andalso
-            ets:update_element(?MODULE, Key, {#row.ending, {Result, Time}})
+        ets:lookup(?MODULE, Key)
+    catch
+        error:badarg -> []
+    end.
+
+update(Key, Fields) ->
+    try
+        ets:update_element(?MODULE, Key, Fields)
     catch
         error:badarg -> false
     end.
 
-result_of({shutdown, {exited, Reason}}) -> result_of(Reason);
 result_of({shutdown, {failed_to_start_child, _Id, Reason}}) -> {failed, type_of(Reason)};
 result_of({shutdown, _}) -> stopped;
 result_of(Reason) when Reason =:= shutdown; Reason =:= normal -> stopped;

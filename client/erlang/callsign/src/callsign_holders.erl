@@ -10,10 +10,14 @@
 %%   vacant    its process has exited, and a supervisor may restart it
 %% A registration takes a reserved or vacant name over, ahead of the waiters on other nodes.
 %% From `reserved' on, the callsign_tree of a singleton runs, also while that registration is asked.
+%%
+%% After a move or pause, the child of a singleton stops in order. Its name stays `held' until it
+%% exits, so its guarded writes work, and each loss still kills the tree.
 -module(callsign_holders).
 -behaviour(gen_server).
 
--export([start_link/0, register/3, unregister/1, token/1, reserve/1, cancel/1, holder/1]).
+-export([start_link/0, register/3, unregister/1, token/1, holder/1]).
+-export([reserve/3, started/1, cancel/1]).
 -export([adopt/3, guard/1, why_killed/1, update/1, proven/2, failing/1, hold_off/0, stop_for/1]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
@@ -25,9 +29,12 @@
 -define(JUMP_MS_MIN, 1000).
 %% What a jump leaves for a proof. It may be a correction of the clock during an election.
 -define(JUMP_GRACE_MS, 3000).
+%% How long a dismissed singleton runs without the proof that it was only moved or paused.
+-define(INQUIRY_MS, 1000).
 
 -type time() :: callsign_clock:time().
 -type ref() :: callsign_tickets:ref().
+-type shutdown() :: timeout() | brutal_kill.
 -type result(Value) :: {ok, Value} | {error, callsign:reason()}.
 
 -record(name, {
@@ -43,7 +50,13 @@
     awaits_restart = true :: boolean(),
     %% The results of token/1 and guard/1. They differ after adopt/3.
     token :: callsign:token() | undefined,
-    guard = passing :: callsign:token() | passing
+    guard = passing :: callsign:token() | passing,
+    %% From the child specification of a singleton.
+    type = worker :: worker | supervisor,
+    shutdown = brutal_kill :: shutdown(),
+    has_started = false :: boolean(),
+    %% The pid is that of a callsign_inquiry.
+    handover = none :: none | {inquiring | stopping, pid()}
 }).
 
 -record(state, {
@@ -74,10 +87,15 @@ register(Term, Pid, Deadline) ->
     call({ask, Name, Deadline}).
 
 %% Queues the caller for the name. The response is like the result of register/3.
--spec reserve(callsign:name()) -> gen_server:request_id().
-reserve(Term) ->
+-spec reserve(callsign:name(), worker | supervisor, shutdown()) -> gen_server:request_id().
+reserve(Term, Type, Shutdown) ->
     Name = #name{term = Term, key = callsign_codec:key(Term), goal = reserved, pid = self()},
-    gen_server:send_request(?MODULE, {ask, Name, infinity}).
+    gen_server:send_request(?MODULE, {ask, Name#name{type = Type, shutdown = Shutdown}, infinity}).
+
+%% The start for which the caller has reserved the name is over.
+-spec started(callsign:name()) -> ok.
+started(Term) ->
+    gen_server:cast(?MODULE, {started, callsign_codec:key(Term), self()}).
 
 %% Passes the caller's reservation to a process that runs already. token/1 continues to return the
 %% token of the reservation, which the process may have used.
@@ -190,8 +208,11 @@ handle_call({ask, #name{key = Key, pid = Pid} = Asked, Deadline}, From, State) -
         none -> {noreply, ask(Name, once, Deadline, State)};
         {Ref, Old} ->
             case is_free_for(Name#name.goal, Pid, Old) of
-                true -> {noreply, ask(Name, {replace, Ref}, Deadline, forget(Ref, State))};
-                false -> {reply, {ok, taken}, State}
+                true ->
+                    Heir = inherit(Name, Old),
+                    {noreply, ask(Heir, {replace, Ref}, Deadline, forget(Ref, State))};
+                false ->
+                    {reply, {ok, taken}, State}
             end
     end;
 handle_call({cancel, Key}, _From, State) ->
@@ -226,7 +247,7 @@ handle_call({stop_for, Move}, _From, State0) ->
     callsign_lease:hurry(),
     {reply, ok, hold_off(<<"the node has moved to another cluster less than one ttl ago">>, State)};
 handle_call({update, Events}, _From, State0) ->
-    Lost = [{Ref, Why} || {Ref, {lost, Why}} <- Events, is_map_key(Ref, State0#state.names)],
+    Lost = lists:flatmap(fun(Event) -> losses(Event, State0#state.names) end, Events),
     State = lose(Lost, notice_jump(State0)),
     Current = [Event || {Ref, _} = Event <- Events, is_map_key(Ref, State#state.names)],
     {reply, ok, lists:foldl(fun on_event/2, note_progress(Current, State), Current)}.
@@ -239,6 +260,11 @@ handle_cast({proven, Deadline, Ttl}, State0) ->
     send_at(StopAt, expire),
     State = (expire(State0))#state{stop_at = StopAt, begin_until = Deadline - Ttl div 2},
     {noreply, hand_out_granted(State)};
+handle_cast({started, Key, Starter}, State) ->
+    case find(Key, State) of
+        {Ref, #name{stage = held} = Name} -> {noreply, on_started(Ref, Name, Starter, State)};
+        _ -> {noreply, State}
+    end;
 handle_cast({failing, Reason}, State) ->
     {noreply, State#state{cause = Reason}};
 handle_cast(hold_off, State) ->
@@ -260,6 +286,10 @@ handle_info(hand_out, State) ->
 handle_info({{down, Ref}, _, process, _, Reason}, #state{names = Names} = State) ->
     note_exit(maps:find(Ref, Names), Reason),
     case Names of
+        #{Ref := #name{handover = {_, _}, term = Term, pid = Pid}} ->
+            %% No process of the tree may outlive the release.
+            callsign_table:kill_holders([{Term, Pid}], [Term]),
+            {noreply, release(Ref, State)};
         #{Ref := #name{awaits_restart = false}} ->
             {noreply, release(Ref, State)};
         #{Ref := #name{from = undefined} = Name} ->
@@ -278,8 +308,65 @@ handle_info({late, Ref}, #state{names = Names} = State) ->
         #{Ref := #name{from = {_, _}, stage = Stage}} -> {noreply, on_late(Ref, Stage, State)};
         #{} -> {noreply, State}
     end;
+handle_info({handover, Ref, News}, #state{names = Names} = State) when is_map_key(Ref, Names) ->
+    {noreply, on_handover(News, Ref, map_get(Ref, Names), State)};
 handle_info(_Other, State) ->
     {noreply, State}.
+
+losses({Ref, {lost, Why}}, Names) when is_map_key(Ref, Names) ->
+    [{Ref, Why}];
+losses({Ref, dismissed}, Names) when is_map_key(Ref, Names) ->
+    [{Ref, removed} || not may_stop_in_order(map_get(Ref, Names))];
+losses(_Event, _Names) ->
+    [].
+
+%% A child that does not have the name yet cannot have been called by it.
+may_stop_in_order(#name{handover = {_, _}}) -> true;
+may_stop_in_order(#name{stage = held} = Name) -> stop_limit_ms(Name) > 0 andalso has_starter(Name);
+may_stop_in_order(#name{}) -> false.
+
+stop_limit_ms(#name{shutdown = brutal_kill}) -> 0;
+stop_limit_ms(#name{shutdown = infinity}) -> callsign_config:get(stop_timeout_ms);
+stop_limit_ms(#name{shutdown = Ms}) -> min(Ms, callsign_config:get(stop_timeout_ms)).
+
+has_starter(#name{term = Term}) ->
+    Starter = callsign_tree:starter(Term),
+    is_pid(Starter) andalso is_process_alive(Starter).
+
+inquire(Ref, #name{term = Term, key = Key, pid = Pid, guard = Token} = Name, State) ->
+    Holders = self(),
+    Tell = fun(News) -> Holders ! {handover, Ref, News} end,
+    Inquiry = callsign_inquiry:start(Key, Token, {callsign_tree:starter(Term), Pid}, Tell),
+    send_at(callsign_clock:now() + ?INQUIRY_MS, {handover, Ref, unanswered}),
+    store(Ref, Name#name{handover = {inquiring, Inquiry}}, State).
+
+%% Such a child has no terminate callback that could run, so its init is not worth waiting for.
+on_handover({kept, #{traps_exits := false}}, Ref, #name{has_started = false}, State) ->
+    lose([{Ref, removed}], State);
+on_handover({kept, #{members := Members}}, Ref, #name{handover = {_, Inquiry}} = Name, State) ->
+    #name{term = Term, key = Key, pid = Pid} = Name,
+    callsign_tree:pin(Term, Members),
+    callsign_endings:note_request(Key),
+    callsign_starter:hand_over(callsign_tree:starter(Term)),
+    send_at(callsign_clock:now() + stop_limit_ms(Name), {handover, Ref, overdue}),
+    %% The starter asks for this cause, so that the exit counts for no supervisor.
+    Kills = callsign_recent:put(Pid, removed, State#state.kills),
+    store(Ref, Name#name{handover = {stopping, Inquiry}}, State#state{kills = Kills});
+on_handover(unanswered, _Ref, #name{handover = {stopping, _}}, State) ->
+    State;
+on_handover(overdue, Ref, _Name, State) ->
+    lose([{Ref, overdue}], State);
+on_handover(News, Ref, _Name, State) when News =:= unanswered; News =:= removed ->
+    lose([{Ref, removed}], State).
+
+on_started(Ref, #name{term = Term, key = Key, pid = Pid, guard = Token} = Name, Starter, State) ->
+    case callsign_tree:starter(Term) =:= Starter andalso is_process_alive(Pid) of
+        true ->
+            callsign_starts:report(Key, Token),
+            store(Ref, Name#name{has_started = true}, State);
+        false ->
+            State
+    end.
 
 note_exit({ok, #name{key = Key}}, Reason) -> callsign_endings:note_exit(Key, Reason);
 note_exit(error, _Reason) -> false.
@@ -289,6 +376,7 @@ note_loss(Ref, Why, #state{names = Names, stop_at = StopAt}) ->
     Ttl = callsign_config:get(ttl_ms),
     case Why of
         removed -> callsign_endings:note_stop(Key);
+        overdue -> callsign_endings:note_overdue(Key);
         _ -> callsign_endings:note_lapse(Key, StopAt + Ttl div 10 - Ttl)
     end.
 
@@ -296,7 +384,7 @@ note_loss(Ref, Why, #state{names = Names, stop_at = StopAt}) ->
 %% after a failed init, whose result must reach the supervisor.
 on_unregister(Ref, #name{term = Term} = Name, StarterOfCaller, State) ->
     Starter = callsign_tree:starter(Term),
-    IsSingleton = is_pid(Starter) andalso is_process_alive(Starter),
+    IsSingleton = Name#name.handover =/= none orelse has_starter(Name),
     if
         not IsSingleton -> release(Ref, State);
         Starter =:= StarterOfCaller -> store(Ref, Name#name{awaits_restart = false}, State);
@@ -338,9 +426,13 @@ name_of_tree(Starter, #name{term = Term} = Name) ->
     end.
 
 is_free_for(_Goal, _Pid, #name{from = {_, _}}) -> false;
+is_free_for(_Goal, _Pid, #name{handover = {_, _}}) -> false;
 is_free_for(held, _Pid, #name{stage = reserved}) -> true;
 is_free_for(reserved, Pid, #name{stage = reserved, pid = Pid}) -> true;
 is_free_for(_Goal, _Pid, #name{pid = Holder}) -> not is_process_alive(Holder).
+
+inherit(#name{goal = held} = Name, #name{shutdown = Shutdown}) -> Name#name{shutdown = Shutdown};
+inherit(#name{goal = reserved} = Name, _Old) -> Name.
 
 ask(#name{key = Key, pid = Pid} = Name, Mode, Deadline, #state{refs = Refs} = State) ->
     Ref = erlang:unique_integer([monotonic]),
@@ -357,6 +449,11 @@ process_id(#name{goal = reserved}) -> callsign_codec:reservation_id().
 on_event({Ref, {granted, Token}}, #state{names = Names} = State) ->
     #{Ref := Name} = Names,
     hand_out(Ref, store(Ref, grant(Token, Name), State));
+on_event({Ref, dismissed}, #state{names = Names} = State) ->
+    case map_get(Ref, Names) of
+        #name{handover = none} = Name -> inquire(Ref, Name, State);
+        #name{} -> State
+    end;
 on_event({Ref, taken}, State) ->
     drop(Ref, {ok, taken}, State);
 on_event({Ref, {error, Reason}}, State) ->
@@ -366,20 +463,28 @@ grant(Token, #name{token = undefined} = Name) -> grant(Token, Name#name{token = 
 grant(Token, Name) -> Name#name{stage = granted, guard = Token}.
 
 hand_out(Ref, #state{names = Names, begin_from = From, begin_until = Until} = State) ->
-    #{Ref := #name{goal = Goal, key = Key, process_id = Id} = Name} = Names,
+    #{Ref := #name{goal = Goal} = Name} = Names,
     case callsign_clock:now() of
         Now when Now >= From, Now < Until ->
             callsign_table:put_local(Name#name.term, found_as(Name)),
-            note_tree(Name),
-            callsign_endings:note_grant(Goal, {Key, Id}, Name#name.guard),
+            note_grant(Name),
             gen_server:reply(Name#name.from, {ok, granted}),
             store(Ref, Name#name{stage = Goal, from = undefined}, State#state{cause = ?NO_CAUSE});
         _ ->
             State
     end.
 
-note_tree(#name{goal = reserved, term = Term, pid = Starter}) -> callsign_tree:put(Term, Starter);
-note_tree(#name{goal = held}) -> true.
+note_grant(#name{goal = reserved, key = Key, process_id = Id, guard = Token} = Name) ->
+    callsign_tree:put(Name#name.term, Name#name.pid),
+    callsign_endings:note_grant({reserved, Name#name.type}, {Key, Id}, Token),
+    ok;
+note_grant(#name{goal = held, key = Key, process_id = Id, guard = Token} = Name) ->
+    IsOfSingleton = callsign_endings:note_grant(held, {Key, Id}, Token),
+    %% A plain registration may follow a failed start, which must not remain in progress.
+    case IsOfSingleton andalso not has_starter(Name) of
+        true -> callsign_starts:report(Key, Token);
+        false -> ok
+    end.
 
 has_tree(Ref, #state{names = Names}) ->
     #{Ref := #name{term = Term}} = Names,
@@ -427,12 +532,15 @@ end_lost({Ref, Why}, #state{names = Names, kills = Kills} = State) ->
     case map_get(Ref, Names) of
         #name{stage = held, pid = Pid, key = Key} ->
             callsign_log:killed(Pid, Key, Why),
-            release(Ref, State#state{kills = callsign_recent:put(Pid, Why, Kills)});
+            release(Ref, State#state{kills = callsign_recent:put(Pid, to_loss(Why), Kills)});
         #name{from = undefined} ->
             release(Ref, State);
         #name{} ->
             drop(Ref, {ok, taken}, State)
     end.
+
+to_loss(overdue) -> removed;
+to_loss(Why) -> Why.
 
 %% Ends an attempt whose caller still waits.
 drop(Ref, Reply, #state{names = Names} = State) ->
@@ -455,8 +563,12 @@ release(Ref, #state{names = Names} = State0) ->
 forget(Ref, #state{names = Names0, refs = Refs} = State) ->
     {#name{term = Term, key = Key} = Name, Names} = maps:take(Ref, Names0),
     demonitor(Name#name.monitor),
+    end_inquiry(Name),
     callsign_table:delete(Term, found_as(Name)),
     State#state{names = Names, refs = maps:remove(Key, Refs)}.
+
+end_inquiry(#name{handover = {_, Inquiry}}) -> exit(Inquiry, kill);
+end_inquiry(#name{handover = none}) -> true.
 
 store(Ref, Name, #state{names = Names} = State) ->
     State#state{names = Names#{Ref => Name}}.

@@ -13,7 +13,7 @@
 -module(callsign_lease).
 -behaviour(gen_server).
 
--export([start_link/0, acquire/3, release/1, hurry/0, await_releases/0, revoke/0]).
+-export([start_link/0, acquire/3, release/1, hurry/0, await_releases/0, node_id/0, revoke/0]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
 -define(HEARTBEATS_PER_TTL, 6).
@@ -84,6 +84,11 @@ hurry() ->
 -spec await_releases() -> ok.
 await_releases() ->
     gen_server:call(?MODULE, await_releases, infinity).
+
+%% That of the newest lease. It may be called after the first grant, and never blocks.
+-spec node_id() -> pos_integer().
+node_id() ->
+    persistent_term:get({?MODULE, node_id}).
 
 %% Frees all names, after this process and all holders have stopped.
 -spec revoke() -> ok.
@@ -239,6 +244,7 @@ renew(#state{lease = ended, tickets = Tickets} = State) ->
     end;
 renew(#state{lease = new, node_id = NodeId} = State) ->
     persistent_term:put(?MODULE, NodeId),
+    persistent_term:put({?MODULE, node_id}, NodeId),
     heartbeat(publish(State));
 renew(#state{lease = #{address := Address}, heartbeat_at = Time} = State) ->
     %% Distribution may be started after this application.
@@ -336,7 +342,7 @@ flush(#state{tickets = Tickets} = State) ->
 send_batch(#{release := Releases} = Batch, #state{tickets = Tickets} = State) ->
     case callsign_endings:next(Releases) of
         {Releases, []} ->
-            send_batch(Batch, [], State);
+            send_batch(Batch, marks(Batch, Tickets), State);
         {Chosen, Headers} ->
             Ordered = callsign_tickets:prefer(Chosen, Tickets),
             send_batch(#{release => Chosen, acquire => []}, Headers, State#state{tickets = Ordered})
@@ -352,6 +358,13 @@ send_batch(#{release := Releases} = Batch, Headers, #state{node_id = NodeId} = S
         [Error | _] -> callsign_log:report(locks, Error)
     end,
     wake(announce(Settled, State)).
+
+%% The lease also covers other names, so its attributes cannot say this.
+marks(#{acquire := Acquires}, Tickets) ->
+    case Acquires =/= [] andalso callsign_tickets:is_for_singletons(Tickets) of
+        true -> "Callsign-Role: service\r\nCallsign-Start: checked\r\n";
+        false -> []
+    end.
 
 confirm_releases(#state{awaiting_releases = Callers, tickets = Tickets} = State) ->
     case callsign_tickets:has_releases(Tickets) of

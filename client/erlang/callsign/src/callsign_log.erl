@@ -24,7 +24,7 @@ start_link() ->
 report(Duty, Result) ->
     gen_server:cast(?MODULE, {Duty, Result}).
 
--spec killed(pid(), callsign_codec:key(), callsign:loss()) -> ok.
+-spec killed(pid(), callsign_codec:key(), callsign:loss() | overdue) -> ok.
 killed(Pid, Key, Why) ->
     gen_server:cast(?MODULE, {killed, Pid, Key, Why}).
 
@@ -91,6 +91,7 @@ describe_ground(replaced) -> "that one has all addresses of the former cluster";
 describe_ground(gone) -> "its endpoints lead there, and the former cluster does not respond".
 
 describe_loss(removed) -> "the name was removed or replaced";
+describe_loss(overdue) -> "it has not stopped in time after a move or pause";
 describe_loss(lease_ended) -> "the lease has ended";
 describe_loss(no_proof) -> "the lease could not be renewed".
 

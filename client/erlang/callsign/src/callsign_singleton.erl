@@ -112,18 +112,12 @@ handle_info(_Other, State) ->
     {noreply, State}.
 
 -spec terminate(term(), #state{}) -> ok.
-terminate(_Reason, #state{starter = Starter, spec = Spec} = State) ->
+terminate(_Reason, #state{name = Name, starter = Starter, spec = Spec} = State) ->
     end_start(State),
-    note_stop(State),
     case is_pid(Starter) of
-        true -> callsign_starter:stop(Starter, Spec);
+        true -> callsign_starter:stop(Starter, Name, Spec);
         false -> ok
     end.
-
-%% The shutdown may kill the child, which is no crash.
-note_stop(#state{name = Name, starter = Starter}) ->
-    IsHolder = is_pid(Starter) andalso callsign_tree:starter(Name) =:= Starter,
-    IsHolder andalso callsign_endings:note_stop(callsign_codec:key(Name)).
 
 queue(#state{name = Name, spec = Spec} = State) ->
     State#state{starter = callsign_starter:start_link(Name, Spec)}.

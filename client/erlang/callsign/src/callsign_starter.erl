@@ -2,11 +2,11 @@
 %% One turn of a singleton: waits in the queue of the name, starts the child, and is its parent.
 %% The start may block, so callsign_singleton, which must respond to its supervisor, cannot do this.
 %%
-%% This process is killed with the child's tree when the name is lost. Otherwise it exits with
-%% {shutdown, outcome()}, and never before the child.
+%% This process is killed with the child's tree when the name is lost, and may be after hand_over/1.
+%% Otherwise it exits with {shutdown, outcome()}, and never before the child.
 -module(callsign_starter).
 
--export([start_link/2, stop/2]).
+-export([start_link/2, stop/3, hand_over/1]).
 -export([init/3]).
 
 %% `unavailable' means that the node could not queue for the name, or has lost its place.
@@ -18,9 +18,16 @@ start_link(Name, Spec) ->
     proc_lib:spawn_link(?MODULE, init, [self(), Name, Spec]).
 
 %% Returns when the child has stopped, even if it was still starting.
--spec stop(pid(), map()) -> ok.
-stop(Starter, Spec) ->
-    shut_down(Starter, shutdown_of(Spec), fun interrupt/1).
+-spec stop(pid(), callsign:name(), map()) -> ok.
+stop(Starter, Name, Spec) ->
+    _ = shut_down(Starter, shutdown_of(Spec), fun interrupt/1, {Name, Starter}),
+    ok.
+
+%% Asks the child to stop, as soon as it has started. The caller limits the time.
+-spec hand_over(pid()) -> ok.
+hand_over(Starter) ->
+    Starter ! {?MODULE, hand_over},
+    ok.
 
 %% A child that traps exits obeys only its parent, and only after its init.
 interrupt(Starter) ->
@@ -35,7 +42,8 @@ init(Owner, Name, Spec) ->
 
 -spec run(pid(), callsign:name(), map()) -> outcome().
 run(Owner, Name, Spec) ->
-    case gen_server:receive_response(callsign_holders:reserve(Name), infinity) of
+    Request = callsign_holders:reserve(Name, maps:get(type, Spec, worker), shutdown_of(Spec)),
+    case gen_server:receive_response(Request, infinity) of
         {reply, {ok, granted}} ->
             process_flag(trap_exit, true),
             on_start(start_child(Spec), Owner, Name, Spec);
@@ -59,10 +67,13 @@ on_start({ok, Child}, Owner, Name, Spec) when node(Child) =:= node() ->
     link(Child),
     case give_name(Name, Child) of
         ok ->
+            callsign_holders:started(Name),
             Owner ! {started, self(), Child},
-            supervise(Owner, Child, Spec);
+            supervise(Owner, Child, Name, Spec);
         Outcome ->
-            stop_child(Child, Spec),
+            stop_child(Child, Name, Spec),
+            %% A process outside of the tree may have taken the name.
+            callsign_holders:started(Name),
             Outcome
     end;
 %% The start function has linked to a copy on another node, which is about to stop.
@@ -107,29 +118,38 @@ adopt(Name, Child) ->
         {error, _} -> retry
     end.
 
-supervise(Owner, Child, Spec) ->
+supervise(Owner, Child, Name, Spec) ->
     receive
         {'EXIT', Child, Reason} ->
             on_exit(Child, Reason);
         {'EXIT', Owner, Reason} ->
-            stop_child(Child, Spec),
+            stop_child(Child, Name, Spec),
             {exited, Reason};
+        {?MODULE, hand_over} ->
+            ask_to_stop(Child),
+            supervise(Owner, Child, Name, Spec);
         _Other ->
-            supervise(Owner, Child, Spec)
+            supervise(Owner, Child, Name, Spec)
     end.
 
 %% An outage is no crash, as during the start.
 on_exit(_Child, {callsign, {Kind, _Cause}}) when Kind =:= unavailable; Kind =:= unknown ->
     retry;
-%% The child may have lost another name than that of the singleton.
+%% The child may have been handed over, or have lost another name than that of the singleton.
 on_exit(Child, Reason) ->
     case callsign_holders:why_killed(Child) of
         {ok, undefined} -> {exited, Reason};
         _Lost -> retry
     end.
 
-stop_child(Child, Spec) ->
-    shut_down(Child, shutdown_of(Spec), fun ask_to_stop/1).
+%% callsign_holders sees the exit too, but the application may stop before it gets to that.
+stop_child(Child, Name, Spec) ->
+    Turn = {Name, self()},
+    case shut_down(Child, shutdown_of(Spec), fun ask_to_stop/1, Turn) of
+        {exited, noproc} -> ok;
+        {exited, Reason} -> note(fun(Key) -> callsign_endings:note_exit(Key, Reason) end, Turn);
+        killed -> ok
+    end.
 
 ask_to_stop(Pid) ->
     exit(Pid, shutdown).
@@ -138,12 +158,28 @@ shutdown_of(#{shutdown := Shutdown}) -> Shutdown;
 shutdown_of(#{type := supervisor}) -> infinity;
 shutdown_of(#{}) -> 5000.
 
-shut_down(Pid, brutal_kill, _Ask) ->
-    callsign_tree:kill(Pid);
-shut_down(Pid, Timeout, Ask) ->
+shut_down(Pid, brutal_kill, _Ask, Turn) ->
+    note(fun callsign_endings:note_stop/1, Turn),
+    callsign_tree:kill(Pid),
+    killed;
+shut_down(Pid, Timeout, Ask, Turn) ->
+    note(fun callsign_endings:note_request/1, Turn),
     Monitor = monitor(process, Pid),
     Ask(Pid),
     receive
-        {'DOWN', Monitor, process, Pid, _} -> ok
-    after Timeout -> callsign_tree:kill(Pid)
+        {'DOWN', Monitor, process, Pid, Reason} -> {exited, Reason}
+    after Timeout ->
+        note(fun callsign_endings:note_overdue/1, Turn),
+        callsign_tree:kill(Pid),
+        killed
+    end.
+
+%% A starter that only waits has no ending.
+note(Note, {Name, Starter}) ->
+    case callsign_tree:starter(Name) of
+        Starter ->
+            _ = Note(callsign_codec:key(Name)),
+            ok;
+        _ ->
+            ok
     end.

@@ -7,7 +7,7 @@
 -module(callsign_tickets).
 
 -export([new/1, acquire/4, release/2, batch/1, doubt/2, settle/2, is_proven/2]).
--export([prefer/2, audit/2, audit_changes/3]).
+-export([is_for_singletons/1, prefer/2, audit/2, audit_changes/3]).
 -export([known/1, queued/1, has_releases/1, has_waiters/1, is_shared/1]).
 -export_type([tickets/0, ref/0, ticket/0, mode/0, event/0]).
 
@@ -21,14 +21,22 @@
 -type standing() :: {ticket(), callsign:token() | waiting}.
 -type listed() :: {State :: binary(), callsign:token() | waiting}.
 -type event() :: {ref(), outcome()}.
+%% A grant is `dismissed' by a move, a pause or a removal, which the list does not tell apart. It
+%% stays in the record until release/2, and each audit reports it again.
 -type outcome() ::
-    {granted, callsign:token()} | {lost, callsign:loss()} | taken | {error, callsign:reason()}.
+    {granted, callsign:token()}
+    | dismissed
+    | {lost, callsign:loss()}
+    | taken
+    | {error, callsign:reason()}.
 
 -record(tickets, {
     env_id :: non_neg_integer(),
     known = #{} :: #{ref() => standing()},
     %% How many of these wait.
     waiters = 0 :: non_neg_integer(),
+    %% The grants that the cluster lists as lost.
+    dismissed = #{} :: #{standing() => ref()},
     %% With the grant that the acquire replaces, if any.
     acquires = gb_trees:empty() :: gb_trees:tree(ref(), {ticket(), Try :: boolean(), [standing()]}),
     releases = [] :: [standing()],
@@ -97,10 +105,33 @@ count_waiters(Standings) ->
 
 %% The items of the next request. They stay queued until settle/2.
 -spec batch(tickets()) -> #{release := [map()], acquire := [map()]}.
-batch(#tickets{acquires = Acquires, releases = Releases}) ->
+batch(#tickets{releases = Releases} = T) ->
     Released = [release_item(Standing) || Standing <- lists:sublist(Releases, ?BATCH_MAX)],
-    First = gb_trees:next(gb_trees:iterator(Acquires)),
-    #{release => Released, acquire => acquire_items(First, ?BATCH_MAX - length(Released))}.
+    Acquires = next_acquires(?BATCH_MAX - length(Released), T),
+    #{release => Released, acquire => [acquire_item(Acquire) || {_Ref, Acquire} <- Acquires]}.
+
+%% Whether the acquires of batch/1 are those of singletons.
+-spec is_for_singletons(tickets()) -> boolean().
+is_for_singletons(T) ->
+    lists:any(fun is_of_singleton/1, next_acquires(1, T)).
+
+%% Headers apply to a whole request, so it has only acquires of the same kind as the oldest one.
+%% Those that it overtakes are for other names.
+next_acquires(Room, #tickets{acquires = Acquires}) ->
+    case oldest(gb_trees:next(gb_trees:iterator(Acquires)), Room) of
+        [] -> [];
+        [First | _] = All -> [One || One <- All, is_of_singleton(One) =:= is_of_singleton(First)]
+    end.
+
+oldest({Ref, Acquire, Iterator}, Room) when Room > 0 ->
+    [{Ref, Acquire} | oldest(gb_trees:next(Iterator), Room - 1)];
+oldest(_Next, _Room) ->
+    [].
+
+%% A reservation, or the pass of one to the child.
+is_of_singleton({_Ref, {{_Key, Id}, _Try, Old}}) ->
+    Replaced = [OldId || {{_, OldId}, _Token} <- Old],
+    lists:any(fun callsign_codec:is_reservation/1, [Id | Replaced]).
 
 %% Puts these releases of batch/1 first, for a request that has only them.
 -spec prefer([map()], tickets()) -> tickets().
@@ -120,11 +151,6 @@ release_item({{Key, Id} = Ticket, waiting}) ->
 release_item({{Key, Id}, Token}) ->
     #{name => Key, process_id => Id, token => Token}.
 
-acquire_items({_Ref, Acquire, Iterator}, Room) when Room > 0 ->
-    [acquire_item(Acquire) | acquire_items(gb_trees:next(Iterator), Room - 1)];
-acquire_items(_Next, _Room) ->
-    [].
-
 acquire_item({{Key, Id}, _, [{_, Token}]}) -> #{name => Key, process_id => Id, replaces => Token};
 acquire_item({{Key, Id}, Try, []}) -> #{name => Key, process_id => Id, 'try' => Try}.
 
@@ -140,11 +166,12 @@ doubt(Acquires, #tickets{unanswered = Unanswered} = T) ->
 -spec settle(map(), tickets()) -> {[event()], tickets()}.
 settle(#{<<"release">> := Released, <<"acquire">> := Results}, T0) ->
     T1 = T0#tickets{releases = lists:nthtail(length(Released), T0#tickets.releases)},
-    {Events, T2} = lists:mapfoldl(fun settle_first/2, T1, Results),
+    Sent = lists:sublist(next_acquires(?BATCH_MAX - length(Released), T0), length(Results)),
+    {Events, T2} = lists:mapfoldl(fun settle_acquire/2, T1, lists:zip(Sent, Results)),
     {lists:append(Events), T2}.
 
-settle_first(Result, #tickets{releases = Releases} = T0) ->
-    {Ref, {Ticket, Try, Old}, Acquires} = gb_trees:take_smallest(T0#tickets.acquires),
+settle_acquire({{Ref, {Ticket, Try, Old}}, Result}, #tickets{releases = Releases} = T0) ->
+    Acquires = gb_trees:delete(Ref, T0#tickets.acquires),
     T = T0#tickets{acquires = Acquires, made = callsign_recent:put(Ticket, true, T0#tickets.made)},
     case Result of
         #{<<"state">> := <<"held">>, <<"token">> := Token} ->
@@ -170,10 +197,11 @@ is_proven(Summary, T) ->
 %% What the cluster would list, according to the record.
 expected(#tickets{known = Known, releases = Releases, foreign = Foreign} = T) ->
     Own = Releases ++ replaced(T) ++ maps:values(Known),
-    Foreign ++ [{Ticket, as_listed(Token)} || {Ticket, Token} <- Own].
+    Foreign ++ [{Ticket, as_listed(Standing, T#tickets.dismissed)} || {Ticket, _} = Standing <- Own].
 
-as_listed(waiting) -> {<<"waiting">>, waiting};
-as_listed(Token) -> {<<"held">>, Token}.
+as_listed({_, waiting}, _Dismissed) -> {<<"waiting">>, waiting};
+as_listed({_, Token} = Grant, Dismissed) when is_map_key(Grant, Dismissed) -> {<<"lost">>, Token};
+as_listed({_, Token}, _Dismissed) -> {<<"held">>, Token}.
 
 is_summary(Summary, Listed) ->
     All = lists:map(fun counted_as/1, Listed),
@@ -189,6 +217,7 @@ replaced(#tickets{acquires = Acquires}) ->
 
 %% Corrects the record by the cluster's complete list, and queues the release of own tickets that
 %% are lost or unwanted. The caller must stop the lost holders before it sends the next batch.
+%% Those that are only dismissed may continue, because the next grant waits for their release.
 -spec audit([map()], tickets()) -> {[event()], tickets()}.
 audit(Items, T) ->
     correct(maps:from_list([listed(Item, T) || Item <- Items]), T).
@@ -209,7 +238,9 @@ audit_changes(Items, Summary, #tickets{releases = Releases} = T) ->
 correct(Listed, #tickets{known = Known0, acquires = Acquires} = T) ->
     Judged = [{Ref, Was, judge(Was, Listed)} || {Ref, Was} <- maps:to_list(Known0)],
     Known = maps:from_list([{Ref, Is} || {Ref, {Ticket, _}, {Ticket, _} = Is} <- Judged]),
-    Events = [{Ref, event(Is)} || {Ref, Was, Is} <- Judged, Is =/= Was],
+    Changes = [{Ref, event(Is)} || {Ref, Was, Is} <- Judged, Is =/= Was],
+    Dismissed = maps:from_list([{Is, Ref} || {Ref, Is} <- maps:to_list(Known), is_lost(Is, Listed)]),
+    Events = Changes ++ [{Ref, dismissed} || Ref <- maps:values(Dismissed)],
     %% A ticket that is not listed any more may still delay the next grant.
     Ended = [Was || {_, Was, {lost, _}} <- Judged] ++ T#tickets.releases,
     Wanted = maps:values(Known) ++ replaced(T) ++ gb_trees:values(Acquires),
@@ -217,7 +248,12 @@ correct(Listed, #tickets{known = Known0, acquires = Acquires} = T) ->
     {Own, Foreign} = partition_own(Unwanted, maps:from_list(Ended), T),
     Releases = lists:usort([{Ticket, Token} || {Ticket, {_State, Token}} <- Own] ++ Ended),
     Waiters = count_waiters(maps:values(Known)),
-    {Events, T#tickets{known = Known, waiters = Waiters, releases = Releases, foreign = Foreign}}.
+    Corrected = T#tickets{known = Known, waiters = Waiters, dismissed = Dismissed},
+    {Events, Corrected#tickets{releases = Releases, foreign = Foreign}}.
+
+is_lost({Ticket, _Token}, Listed) ->
+    {State, _} = map_get(Ticket, Listed),
+    State =:= <<"lost">>.
 
 partition_own(Listed, Ended, #tickets{made = Made, unanswered = Unanswered}) ->
     IsOwn = fun({Ticket, _}) ->
@@ -241,6 +277,7 @@ judge({Ticket, Was}, Listed) ->
     case maps:get(Ticket, Listed, missing) of
         {<<"held">>, Token} when Was =:= Token; Was =:= waiting -> {Ticket, Token};
         {<<"waiting">>, _} when Was =:= waiting -> {Ticket, waiting};
+        {<<"lost">>, Token} when Was =:= Token, Was =/= waiting -> {Ticket, Token};
         {<<"lost">>, _} -> {lost, removed};
         %% Only a release or the end of its lease deletes a ticket.
         _ -> {lost, lease_ended}

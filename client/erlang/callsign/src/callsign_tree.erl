@@ -3,11 +3,11 @@
 %%
 %% A tree begins with the callsign_starter of the singleton. A process belongs to it if a member has
 %% spawned it and is linked to it. callsign_holders writes the table, whose rows are
-%% {Name, Starter}, from the grant of a reservation until the release of the name.
+%% {Name, Starter, Pinned}, from the grant of a reservation until the release of the name.
 -module(callsign_tree).
 
--export([init/0, put/2, delete/1, starter/1, names/0]).
--export([children/1, starter_above/1, kill/1, kill/2]).
+-export([init/0, put/2, pin/2, delete/1, starter/1, names/0]).
+-export([children/1, members/1, starter_above/1, kill/1, kill/2]).
 
 %% A process in a long native call reports its links late, and delays other kills by this at most.
 -define(SEARCH_MS, 50).
@@ -19,7 +19,12 @@ init() ->
 
 -spec put(callsign:name(), pid()) -> true.
 put(Name, Starter) ->
-    ets:insert(?MODULE, {Name, Starter}).
+    ets:insert(?MODULE, {Name, Starter, []}).
+
+%% These processes remain members when their parents exit, as they do during an orderly stop.
+-spec pin(callsign:name(), [pid()]) -> boolean().
+pin(Name, Members) ->
+    ets:update_element(?MODULE, Name, {3, Members}).
 
 -spec delete(callsign:name()) -> true.
 delete(Name) ->
@@ -28,7 +33,7 @@ delete(Name) ->
 -spec starter(callsign:name()) -> pid() | none.
 starter(Name) ->
     try ets:lookup(?MODULE, Name) of
-        [{_, Starter}] -> Starter;
+        [{_, Starter, _}] -> Starter;
         [] -> none
     catch
         error:badarg -> none
@@ -36,7 +41,7 @@ starter(Name) ->
 
 -spec names() -> [callsign:name()].
 names() ->
-    [Name || {Name, _} <- ets:tab2list(?MODULE)].
+    [Name || {Name, _, _} <- ets:tab2list(?MODULE)].
 
 -spec children(pid()) -> [pid()].
 children(Pid) ->
@@ -72,15 +77,15 @@ kill(Top) ->
 %% dead process has no links.
 -spec kill([callsign:name()], [pid()]) -> ok.
 kill(Names, Pids) ->
-    Starters = [Starter || Name <- Names, {_, Starter} <- ets:take(?MODULE, Name)],
-    Searches = lists:map(fun begin_kill/1, Starters),
+    Trees = [[Starter | Pinned] || Name <- Names, {_, Starter, Pinned} <- ets:take(?MODULE, Name)],
+    Searches = lists:map(fun begin_kill/1, Trees),
     Deadline = callsign_clock:now() + ?SEARCH_MS,
     Late = [Search || Search <- Searches, not await(Search, callsign_clock:left(Deadline))],
-    kill_each(Starters ++ Pids),
+    kill_each(lists:append(Trees) ++ Pids),
     lists:foreach(fun(Search) -> await(Search, infinity) end, Late).
 
-begin_kill(Top) ->
-    {_, Monitor} = spawn_opt(fun() -> kill(Top) end, [monitor, {priority, high}]),
+begin_kill(Known) ->
+    {_, Monitor} = spawn_opt(fun() -> kill_each(members(Known)) end, [monitor, {priority, high}]),
     Monitor.
 
 await(Monitor, Timeout) ->
@@ -89,6 +94,8 @@ await(Monitor, Timeout) ->
     after Timeout -> false
     end.
 
+%% These processes and the members below them, level by level.
+-spec members([pid()]) -> [pid()].
 members([]) -> [];
 members(Level) -> Level ++ members(lists:flatmap(fun children/1, Level)).
 
