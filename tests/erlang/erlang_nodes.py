@@ -24,6 +24,13 @@ def environment(folder):
             "ERL_CRASH_DUMP_SECONDS": "0"}
 
 
+def readme_block(language, containing):
+    readme = (clusters.TOP / "client/erlang/README.md").read_text()
+    blocks = re.findall(rf"```{language}\n(.*?)```", readme, re.S)
+    [block] = [block for block in blocks if containing in block]
+    return block
+
+
 class Node:
     """A context manager. The command must print "response: WORD..." for each line of its input,
     and exit at the end of its input."""

@@ -15,16 +15,11 @@ import pytest
 
 import erlang_nodes
 from cluster import LONG_WAIT_S, TOP, eventually
+from erlang_nodes import readme_block
 from sandboxes import Sandbox
 
 CLIENT = TOP / "client/erlang"
 PROJECTS = pathlib.Path(__file__).parent / "projects"
-
-
-def readme_block(language, containing):
-    blocks = re.findall(rf"```{language}\n(.*?)```", (CLIENT / "README.md").read_text(), re.S)
-    [block] = [block for block in blocks if containing in block]
-    return block
 
 
 def dependency(language, url):

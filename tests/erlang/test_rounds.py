@@ -75,25 +75,49 @@ class Round:
         for node in self.nodes:
             assert node.ask("crashes") == [], node.name
 
-    def move_and_pause(self, name: str) -> None:
-        def steer(verb):
-            request = ("POST", f"/api/singletons/{verb}", {"name": f":{name}"})
-            self.wait(f"{verb} {name}", lambda: self.sandbox.ask(1, *request).status == 200)
+    def steer(self, verb: str) -> None:
+        request = ("POST", f"/api/singletons/{verb}", {"name": f":{self.name}"})
+        self.wait(f"{verb} {self.name}", lambda: self.sandbox.ask(1, *request).status == 200)
 
+    def move_and_pause(self, name: str) -> None:
         def states():
             response = self.sandbox.ask(1, "GET", f"/api/locks?name=:{name}")
             return [ticket["state"] for ticket in response.json().get("locks", [])]
 
         self.name = name
         self.holder, self.token = self.await_holder(name)
-        steer("move")
+        self.steer("move")
         self.wait("a successor works", self.has_successor)
-        steer("pause")
+        self.steer("pause")
         self.wait("all nodes queue again", lambda: states() == ["waiting"] * len(self.nodes))
         assert self.workers(name) == []
-        steer("resume")
+        self.steer("resume")
         self.await_holder(name)
         self.judge_checkpoints(name)
+
+    def disturb_stop(self, name: str, fault: str) -> None:
+        """The holder is moved, and continues its work in terminate/2 when the fault begins."""
+        self.name = name
+        self.holder, self.token = self.await_holder(name)
+        with self.repairs:
+            self.holder.ask("lingering true")
+            self.steer("move")
+            self.wait("the holder stops", lambda: name in self.holder.ask("stopping"))
+            getattr(self, fault)()
+            self.wait("a successor works during the fault", self.has_successor)
+        self.await_holder(name)
+        for node in self.nodes:
+            node.ask("lingering false")
+        self.judge_checkpoints(name)
+
+    def cut_off_holder(self):
+        """Needs a scene in which each node has only its own replica."""
+        self.sandbox("isolate", self.nodes.index(self.holder) + 1)
+        self.repairs.callback(self.sandbox, "heal")
+
+    def freeze_holder(self):
+        self.holder.process.send_signal(signal.SIGSTOP)
+        self.repairs.callback(self.holder.process.send_signal, signal.SIGCONT)
 
     def choose_faults(self):
         cycle, index = divmod(self.number, len(KINDS))
@@ -243,14 +267,23 @@ class Round:
 
 
 @pytest.fixture
-def scene(folder):
+def has_own_replicas():
+    return False
+
+
+@pytest.fixture
+def scene(folder, has_own_replicas):
     """The folder, the sandbox and the nodes of a round."""
     command = ["erl", "-noshell", "-pa", erlang_nodes.BUILD / "ebin",
                "-callsign", "ttl_ms", str(1000 * TTL_S), "-s", "callsign_round_node", "main"]
     with Sandbox(folder) as sandbox, contextlib.ExitStack() as stack:
         env = erlang_nodes.environment(folder)
         env["CALLSIGN_ENDPOINTS"] = ",".join(sandbox.endpoints)
-        nodes = [stack.enter_context(erlang_nodes.Node(folder, command, env)) for _ in range(3)]
+        nodes = []
+        for endpoint in sandbox.endpoints:
+            if has_own_replicas:
+                env.update(CALLSIGN_ENDPOINTS=endpoint, CALLSIGN_FIXED_ENDPOINTS="1")
+            nodes.append(stack.enter_context(erlang_nodes.Node(folder, command, env)))
         yield folder, sandbox, nodes
 
 
@@ -264,6 +297,18 @@ def test_singletons_are_moved_paused_and_resumed(scene):
     one = Round(0, *scene)
     for name in SINGLETONS:
         one.move_and_pause(name)
+    for node in one.nodes:
+        assert node.ask("crashes") == [], node.name
+
+
+@pytest.mark.parametrize(("fault", "has_own_replicas"),
+                         [("cut_off_holder", True), ("freeze_holder", False)])
+def test_a_fault_during_an_orderly_stop_leaves_one_worker(scene, fault):
+    one = Round(0, *scene)
+    for node in one.nodes:
+        node.ask("checking false")
+    for name in SINGLETONS:
+        one.disturb_stop(name, fault)
     for node in one.nodes:
         assert node.ask("crashes") == [], node.name
 

@@ -84,10 +84,11 @@ run([call, Name]) ->
         exit:_ -> []
     end;
 run([workers]) ->
-    Start = {callsign_round_worker, init, 1},
-    Workers = [Pid || Pid <- processes(), proc_lib:translate_initial_call(Pid) =:= Start],
-    Dictionaries = [process_info(Pid, dictionary) || Pid <- Workers],
-    [Name || {dictionary, Dictionary} <- Dictionaries, {name, Name} <- Dictionary];
+    of_workers(name);
+run([stopping]) ->
+    of_workers(stopping);
+run([lingering, IsLingering]) ->
+    [callsign_round_worker:set_lingering(IsLingering)];
 run([crashes]) ->
     {messages, Messages} = process_info(self(), messages),
     [Id || {{down, Id}, _, process, _, Reason} <- Messages, Reason =/= shutdown];
@@ -103,6 +104,12 @@ run([split, Node]) ->
     [net_adm:ping(Node)];
 run([join, Node]) ->
     [erlang:set_cookie(Node, erlang:get_cookie())].
+
+of_workers(Key) ->
+    Start = {callsign_round_worker, init, 1},
+    Workers = [Pid || Pid <- processes(), proc_lib:translate_initial_call(Pid) =:= Start],
+    Dictionaries = [process_info(Pid, dictionary) || Pid <- Workers],
+    [Value || {dictionary, Pairs} <- Dictionaries, Value <- proplists:get_all_values(Key, Pairs)].
 
 address(tree) ->
     case callsign:whereis_name(tree) of

@@ -6,7 +6,7 @@
 -module(callsign_round_worker).
 -behaviour(gen_server).
 
--export([start_link/1, set_checking/1]).
+-export([start_link/1, set_checking/1, set_lingering/1]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 
 -define(STEP_MS, 20).
@@ -21,6 +21,10 @@ start_link(Name) -> gen_server:start_link({via, callsign, Name}, ?MODULE, Name, 
 %% shows that the kill comes without its help.
 set_checking(IsChecking) ->
     persistent_term:put(?MODULE, IsChecking).
+
+%% A lingering worker continues in terminate/2 until it is killed.
+set_lingering(IsLingering) ->
+    persistent_term:put({?MODULE, lingering}, IsLingering).
 
 init(Name) ->
     put(name, Name),
@@ -59,12 +63,17 @@ handle_info({'EXIT', Pid, Reason}, State) ->
     end.
 
 %% These steps overlap with the successor's if only the supervisor of the tree is killed.
-terminate(_Reason, {File, Token}) ->
+terminate(Reason, {File, Token} = State) ->
+    put(stopping, get(name)),
     Step = fun(_) ->
         timer:sleep(?STEP_MS),
         log(File, unchecked, Token, os_time())
     end,
-    lists:foreach(Step, lists:seq(1, ?LAST_STEPS)).
+    lists:foreach(Step, lists:seq(1, ?LAST_STEPS)),
+    case persistent_term:get({?MODULE, lingering}, false) of
+        true -> terminate(Reason, State);
+        false -> ok
+    end.
 
 checked_step(File) ->
     Time = os_time(),
