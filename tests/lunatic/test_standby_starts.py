@@ -13,7 +13,9 @@ from test_standby import BOTH_WAYS, JOB, LOCKS, registered, runs
 from test_standby_queue import ENDLESS_LEASE, NAME, operate, wait_for_holder, wait_for_queue
 
 # The `init` of these nodes obeys the local names `hold`, `panic` and `error`.
-STEERED = {**LOCKS, **ENDLESS_LEASE, "STEER_INIT": "1", "CALLSIGN_LOCAL": "parent,hold,panic,error"}
+STEERED = {**LOCKS, **ENDLESS_LEASE, "STEER_INIT": "1", "CALLSIGN_STANDBY": "job",
+           "CALLSIGN_LOCAL": "parent,hold,panic,error"}
+WILDCARD = {**STEERED, "CALLSIGN_STANDBY": "jo*"}
 
 
 def singleton(cluster, name=NAME):
@@ -127,8 +129,36 @@ def test_only_a_linked_singleton_is_a_service(cluster, new_puppet):
     assert wait_for_condition(cluster, "down")["last_end"]["outcome"] == "stopped"
 
 
+def test_a_name_that_matches_a_wildcard_may_end(cluster, new_puppet):
+    """As a room of a chat, whose supervisor is shut down when the last user has left."""
+    node = new_puppet(**WILDCARD)
+    place(node("supervise-as-parent job"))
+    assert node("ask job") == "0"
+    node("shutdown-parent -")
+    clusters.eventually("the name is free", lambda: registered(cluster, "job") is None)
+    assert singleton(cluster) == {}
+
+
+def test_a_name_that_matches_a_wildcard_reports_its_start(cluster, new_puppet):
+    owner, standby = new_puppet(**WILDCARD), new_puppet(**WILDCARD)
+    for node in owner, standby:
+        place(node("supervise-as-parent job"))
+    wait_for_queue(cluster, standby)
+    wait_for_condition(cluster, "running")
+    operate(cluster, "move", NAME)
+    assert singleton(cluster)["holder"]["work"] == "worked"
+    wait_for_queue(cluster, owner)
+    owner("register-nobody panic")
+    done = callsign("move", NAME, endpoints=[cluster[1]])
+    assert done.returncode == REFUSED, (done.stdout, done.stderr)
+    wait_for_holder(cluster, standby)
+    assert standby("ask job") == "0"
+    standby("shutdown-parent -")
+    assert not wait_for_condition(cluster, "free")["last_end"].get("bad")
+
+
 def test_the_starts_of_all_serializers_are_reported(cluster, new_puppet):
-    owner, standby = new_puppet(**LOCKS), new_puppet(**LOCKS)
+    owner, standby = new_puppet(**STEERED), new_puppet(**STEERED)
     for node in owner, standby:
         place(node("supervise-mixed job"))
     locks = cluster[1].ask("GET", f"/api/nodes/{owner.id}/locks").json()["locks"]

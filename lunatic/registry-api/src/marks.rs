@@ -8,19 +8,23 @@ pub enum Marks {
     None,
     /// The lock should always have a holder.
     Service,
-    /// A service that is starting until `Callsign::report_start`.
+    /// The holder is starting until `Callsign::report_start`.
+    Checked,
     CheckedService,
 }
 
 impl Marks {
-    pub(crate) fn add_to(self, request: RequestBuilder) -> RequestBuilder {
-        if self == Self::None {
-            return request;
+    pub(crate) fn is_checked(self) -> bool {
+        matches!(self, Self::Checked | Self::CheckedService)
+    }
+
+    pub(crate) fn add_to(self, mut request: RequestBuilder) -> RequestBuilder {
+        if matches!(self, Self::Service | Self::CheckedService) {
+            request = request.header("Callsign-Role", "service");
         }
-        let request = request.header("Callsign-Role", "service");
-        if self == Self::Service {
-            return request;
+        if self.is_checked() {
+            request = request.header("Callsign-Start", "checked");
         }
-        request.header("Callsign-Start", "checked")
+        request
     }
 }

@@ -50,6 +50,12 @@ impl Scope {
         best_match(&self.standby, name).is_some()
     }
 
+    /// Whether `CALLSIGN_STANDBY` has this name without a `*`. Other names may come and go.
+    pub fn is_service(&self, name: &str) -> bool {
+        let literals = self.standby.iter().filter(|pattern| !pattern.0.contains('*'));
+        best_match(literals, name).is_some()
+    }
+
     /// Of the patterns that match, the one with the most characters besides `*` decides. If two
     /// have as many, `CALLSIGN_LOCAL` wins over `CALLSIGN_SHARE`, and that over the libraries.
     pub fn is_shared(&self, name: &str) -> bool {
@@ -99,11 +105,11 @@ impl Pattern {
 }
 
 /// The highest weight of the patterns that match.
-fn best_match(patterns: &[Pattern], name: &str) -> Option<usize> {
+fn best_match<'a>(patterns: impl IntoIterator<Item = &'a Pattern>, name: &str) -> Option<usize> {
     let name = as_written(name);
     let type_name = derived_from(name);
     let matches = |p: &&Pattern| p.matches(name) || type_name.is_some_and(|t| p.matches(t));
-    patterns.iter().filter(matches).map(Pattern::weight).max()
+    patterns.into_iter().filter(matches).map(Pattern::weight).max()
 }
 
 fn patterns(text: &str) -> Vec<Pattern> {

@@ -5,8 +5,8 @@
 //! that lock from the queue. Any other singleton gets a plain entry first, and so precedes the
 //! queue: that keeps a restarted child on its node.
 //!
-//! The ticket of a supervised singleton says that it is a service. If the node sees its `init`, it
-//! is starting until that has succeeded.
+//! The ticket of a supervised singleton says that it is a service, unless only a wildcard matches
+//! its name. If the node sees its `init`, it is starting until that has succeeded.
 
 use std::{
     collections::HashSet,
@@ -74,7 +74,7 @@ async fn hold_lock(
         _ = record.changed() => Turn::Lost(Loss::Removed),
     };
     let token_to_report = match turn {
-        Turn::Leads(token) if marks == Marks::CheckedService => Some(token),
+        Turn::Leads(token) if marks.is_checked() => Some(token),
         _ => None,
     };
     let may_begin = match turn {

@@ -140,7 +140,8 @@ async fn spawn_shared<T: State<E>, E: Environment>(
     let origin = if wanted.link == 0 { Origin::Spawned } else { Origin::Supervised };
     let is_restart = wanted.link != 0 && keeper.supervisors.take_restart(names.caller, &key);
     let is_standby = wanted.link != 0 && names.node.scope.is_standby(name);
-    let marks = marks_for(origin, has_arguments && inits::is_visible(name));
+    let is_service = names.node.scope.is_service(name);
+    let marks = marks_for(origin, is_service, has_arguments && inits::is_visible(name));
     // Without it, the node cannot reply for a child that waits.
     let serializer = Serializer::of(name).filter(|_| is_standby);
     let on_pause = if serializer.is_some() { OnPause::Return } else { OnPause::Wait };
@@ -188,11 +189,12 @@ async fn spawn_shared<T: State<E>, E: Environment>(
 }
 
 /// A process without a link is started on demand, so its name may well be free.
-fn marks_for(origin: Origin, is_init_visible: bool) -> Marks {
-    match origin {
-        Origin::Supervised if is_init_visible => Marks::CheckedService,
-        Origin::Supervised => Marks::Service,
-        Origin::Spawned | Origin::Put => Marks::None,
+fn marks_for(origin: Origin, is_service: bool, is_init_visible: bool) -> Marks {
+    match (origin, is_service, is_init_visible) {
+        (Origin::Supervised, true, true) => Marks::CheckedService,
+        (Origin::Supervised, true, false) => Marks::Service,
+        (Origin::Supervised, false, true) => Marks::Checked,
+        _ => Marks::None,
     }
 }
 
