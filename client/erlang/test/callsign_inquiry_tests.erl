@@ -15,6 +15,7 @@ stop_test_() ->
         fun a_stop_outlasts_the_ttl_and_saves_the_state/0,
         fun each_process_of_a_tree_may_save/0,
         fun no_process_outlives_the_stop/0,
+        fun no_process_of_a_late_init_outlives_the_stop/0,
         fun a_removal_kills_without_a_stop/0,
         fun a_removal_ends_the_stop/0,
         fun a_replacement_ends_the_stop/0,
@@ -57,15 +58,33 @@ each_process_of_a_tree_may_save() ->
 no_process_outlives_the_stop() ->
     top(worker(registered)),
     Child = next(began),
-    Linger = fun() ->
-        process_flag(trap_exit, true),
-        timer:sleep(infinity)
-    end,
-    Helper = gen_server:call(Child, fun() -> spawn_link(Linger) end),
+    Helper = gen_server:call(Child, fun start_helper/0),
     pause(),
     finish(next(stopping), fun() -> ok end),
     last_end(?NAME),
     ?assertNot(is_process_alive(Helper)).
+
+no_process_of_a_late_init_outlives_the_stop() ->
+    top(worker({slow, registered})),
+    Child = next(began),
+    pause(),
+    eventually(fun() -> callsign:why_killed(Child) =:= removed end),
+    Test = self(),
+    finish(Child, fun() -> Test ! {helper, start_helper()} end),
+    Helper = next(helper),
+    finish(next(stopping), fun() -> ok end),
+    last_end(?NAME),
+    ?assertNot(is_process_alive(Helper)).
+
+%% It survives the exit of its parent.
+start_helper() ->
+    {ok, Helper} = proc_lib:start_link(erlang, apply, [fun linger/0, []]),
+    Helper.
+
+linger() ->
+    process_flag(trap_exit, true),
+    proc_lib:init_ack({ok, self()}),
+    timer:sleep(infinity).
 
 a_removal_kills_without_a_stop() ->
     top(worker(registered)),
@@ -146,7 +165,7 @@ the_stop_follows_the_init() ->
     Child = next(began),
     pause(),
     eventually(fun() -> callsign:why_killed(Child) =:= removed end),
-    Child ! continue,
+    finish(Child, fun() -> ok end),
     finish(next(stopping), fun() -> callsign:checkpoint(?NAME, "last") end),
     ?assertEqual(shutdown, exit_reason(Child)),
     assert_end(<<"stopped">>, none, Top).
@@ -219,7 +238,7 @@ tree(Child) ->
     Start = {supervisor, start_link, [callsign_fixture, {supervisor, 0, [Child]}]},
     #{id => tree, start => Start, type => supervisor}.
 
-%% It is linked to the test, and terminate/2 waits for finish/2.
+%% It is linked to the test, and terminate/2 and a slow init wait for finish/2.
 worker(Mode) ->
     Via = [{via, callsign, ?NAME} || Mode =:= registered orelse Mode =:= {slow, registered}],
     Start = {gen_server, start_link, Via ++ [?MODULE, {self(), Mode}, []]},
@@ -230,19 +249,19 @@ init({Test, Mode}) ->
     link(Test),
     Test ! {began, self()},
     case Mode of
-        {slow, _} ->
-            receive
-                continue -> {ok, Test}
-            end;
-        _ ->
-            {ok, Test}
-    end.
+        {slow, _} -> await_finish();
+        _ -> ok
+    end,
+    {ok, Test}.
 
 handle_call(Fun, _From, Test) ->
     {reply, Fun(), Test}.
 
 terminate(_Reason, Test) ->
     Test ! {stopping, self()},
+    await_finish().
+
+await_finish() ->
     receive
         {finish, Fun} -> Fun()
     end.

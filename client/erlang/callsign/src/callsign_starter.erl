@@ -126,6 +126,8 @@ supervise(Owner, Child, Name, Spec) ->
             stop_child(Child, Name, Spec),
             {exited, Reason};
         {?MODULE, hand_over} ->
+            %% The tree may have grown during the rest of the start.
+            callsign_tree:pin(Name, callsign_tree:members([self()])),
             ask_to_stop(Child),
             supervise(Owner, Child, Name, Spec);
         _Other ->

@@ -4,6 +4,7 @@
 %% A tree begins with the callsign_starter of the singleton. A process belongs to it if a member has
 %% spawned it and is linked to it. callsign_holders writes the table, whose rows are
 %% {Name, Starter, Pinned}, from the grant of a reservation until the release of the name.
+%% The starter may also pin.
 -module(callsign_tree).
 
 -export([init/0, put/2, pin/2, delete/1, starter/1, names/0]).
