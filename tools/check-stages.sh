@@ -320,6 +320,7 @@ check_erlang() {
 stage_erlang() {
     local -x TMPDIR=$memory_tmp
     once build_plain && once build_erlang || return
+    once build_release
     concurrently check_erlang
     step_pytest erlang-nodes "running singletons on three Erlang nodes" "$plain" -n 3 tests/erlang
     once check_erlang
@@ -409,6 +410,10 @@ upgrade_from() { # VERSION
         return
     fi
     once build_drivers || return
+    if [ "$1" != 0.3.0 ]; then # the client for Erlang needs 0.4.0
+        step_pytest "erlang-$1" "running Erlang nodes with release $1" "$plain" \
+            -m released tests/erlang
+    fi
     step "drivers-$1" "building the drivers of $1" tests/conformance/build-released "$plain" &&
         step_pytest "clients-$1" "running the clients of $1" "$plain" \
             -n "$waiting" tests/conformance/test_released_clients.py

@@ -1,10 +1,12 @@
 """The README's counter that saves its state is moved between two nodes, which both call it."""
 
 import contextlib
+import functools
 import subprocess
 
 import pytest
 
+import api
 import erlang_nodes
 from cluster import LONG_WAIT_S, eventually
 from sandboxes import Sandbox
@@ -41,32 +43,71 @@ def await_progress(nodes):
     eventually("all nodes get numbers", lambda: min(highest()) > before, LONG_WAIT_S)
 
 
-def move(sandbox):
+@contextlib.contextmanager
+def two_nodes(folder, language, endpoints):
+    command = prepare(language, folder)
+    env = erlang_nodes.environment(folder)
+    env["CALLSIGN_ENDPOINTS"] = ",".join(endpoints)
+    with (erlang_nodes.Node(folder, command, env) as first,
+          erlang_nodes.Node(folder, command, env) as second):
+        await_progress([first, second])
+        yield [first, second]
+
+
+def move(ask):
     def is_moved():
-        response = sandbox.ask(1, "POST", "/api/singletons/move", {"name": ":tally"})
+        response = ask("POST", "/api/singletons/move", {"name": ":tally"})
         return response.json().get("moved") and response.json()
 
-    def holder():
-        [singleton] = sandbox.ask(1, "GET", "/api/singletons?name=:tally").json()["singletons"]
-        return singleton.get("holder", {}).get("node_id")
+    def has_started():
+        [singleton] = ask("GET", "/api/singletons?name=:tally").json()["singletons"]
+        holder = singleton.get("holder", {}).get("node_id")
+        return holder == successor and singleton.get("condition") != "starting"
 
     successor = eventually("a standby is chosen", is_moved, LONG_WAIT_S)["to"]["node_id"]
-    eventually("the standby has the name", lambda: holder() == successor, LONG_WAIT_S)
+    eventually("the standby has started", has_started, LONG_WAIT_S)
+
+
+def assert_moves_keep_the_count(nodes, ask):
+    for _ in range(MOVES):
+        move(ask)
+        await_progress(nodes)
+    numbers = [int(word) for node in nodes for word in node.ask("finish")]
+    print(f"{len(numbers)} increments")
+    repeats = len(numbers) - len(set(numbers))
+    assert repeats == 0
+
+
+@pytest.fixture
+def released_replica(released_cluster):
+    return released_cluster(1).start().wait_ready()[1]
 
 
 @pytest.mark.parametrize("language", ["erlang", "elixir"])
 def test_a_counter_keeps_each_acknowledged_increment(folder, language):
-    command = prepare(language, folder)
-    with Sandbox(folder, "--replicas", "1") as sandbox, contextlib.ExitStack() as stack:
-        env = erlang_nodes.environment(folder)
-        env["CALLSIGN_ENDPOINTS"] = ",".join(sandbox.endpoints)
-        nodes = [stack.enter_context(erlang_nodes.Node(folder, command, env)) for _ in range(2)]
-        await_progress(nodes)
-        for _ in range(MOVES):
-            move(sandbox)
-            await_progress(nodes)
-        numbers = [int(word) for node in nodes for word in node.ask("finish")]
+    with (Sandbox(folder, "--replicas", "1") as sandbox,
+          two_nodes(folder, language, sandbox.endpoints) as nodes):
+        assert_moves_keep_the_count(nodes, functools.partial(sandbox.ask, 1))
 
-    print(f"{len(numbers)} increments")
-    repeats = len(numbers) - len(set(numbers))
-    assert repeats == 0
+
+@pytest.mark.since_release("0.9.0")
+def test_a_released_replica_moves_the_counter_with_its_state(folder, released_replica):
+    with two_nodes(folder, "erlang", [f"{api.HOST}:{released_replica.http_port}"]) as nodes:
+        assert_moves_keep_the_count(nodes, released_replica.ask)
+
+
+@pytest.mark.since_release("0.4.0")
+def test_a_removal_in_a_released_replica_ends_the_turn(folder, released, released_replica):
+    endpoint = f"{api.HOST}:{released_replica.http_port}"
+    env = {**erlang_nodes.environment(folder), "CALLSIGN_ENDPOINTS": endpoint}
+
+    def states():
+        locks = released_replica.ask("GET", "/api/locks?name=:tally").json()["locks"]
+        return {ticket["state"]: ticket["node_id"] for ticket in locks}
+
+    with two_nodes(folder, "erlang", [endpoint]) as nodes:
+        standby = eventually("one node waits", lambda: states().get("waiting"), LONG_WAIT_S)
+        swapped = {"held": standby, "waiting": states()["held"]}
+        subprocess.run([released.COMMAND, "remove", ":tally"], env=env, check=True)
+        eventually("the nodes have swapped", lambda: states() == swapped, LONG_WAIT_S)
+        await_progress(nodes)
