@@ -623,7 +623,8 @@ static bool is_administrative(const struct exchange *x)
     return role == ROLE_ADMIN || role == ROLE_BACKUP || x->route == ROUTE_JOIN ||
            x->route == ROUTE_ENVIRONMENT_DELETE || x->route == ROUTE_SINGLETON_FORGET ||
            x->route == ROUTE_SINGLETON_MOVE || x->route == ROUTE_SINGLETON_PAUSE ||
-           x->route == ROUTE_SINGLETON_RESUME;
+           x->route == ROUTE_SINGLETON_RESUME || x->route == ROUTE_DRAIN_POST ||
+           x->route == ROUTE_DRAIN_DELETE;
 }
 
 void auth_audit(struct exchange *x)

@@ -48,7 +48,9 @@ const char *change_type(const struct history_change *c)
                                         [HISTORY_NODE_UP] = "node_up",
                                         [HISTORY_NODE_CHANGED] = "node_changed",
                                         [HISTORY_SET] = "set",
-                                        [HISTORY_UNSET] = "unset"};
+                                        [HISTORY_UNSET] = "unset",
+                                        [HISTORY_DRAIN] = "drain",
+                                        [HISTORY_UNDRAIN] = "undrain"};
 
     if (c->kind == HISTORY_STEER) {
         return holder_action_name(c->action);
@@ -88,8 +90,26 @@ static void put_value_change(struct buf *out, const struct history_change *c)
     }
 }
 
+static void put_drain_change(struct buf *out, const struct history_change *c)
+{
+    buf_put_string(out, "{\"host\":");
+    json_put_text(out, c->entry.name, c->entry.name_len);
+    json_put_known_time(out, ",\"until\":", c->until_ms);
+    json_put_number(out, ",\"revision\":", c->revision);
+    if (c->stamp.cause != HISTORY_BY_EXPIRY) {
+        change_put_stamp(out, &c->stamp);
+        return;
+    }
+    json_put_known_time(out, ",\"time\":", c->stamp.time_ms);
+    buf_put_string(out, ",\"cause\":\"drain_expired\"");
+}
+
 void change_put(struct buf *out, const struct history_change *c)
 {
+    if (history_kind_drains(c->kind)) {
+        put_drain_change(out, c);
+        return;
+    }
     if (c->kind == HISTORY_PUT) {
         entry_put_fields(out, &c->entry);
     } else if (history_is_of_value(c)) {

@@ -186,6 +186,21 @@ void metrics_count_backup(struct metrics_http *m, uint64_t bytes, uint64_t durat
     metrics_set(&m->backup_at, (uint64_t)time(NULL));
 }
 
+/* The text format has only these three escapes. */
+void metrics_put_label_value(struct buf *out, const char *text, size_t len)
+{
+    for (size_t i = 0; i < len; i++) {
+        if (text[i] == '\n') {
+            buf_put_string(out, "\\n");
+            continue;
+        }
+        if (text[i] == '"' || text[i] == '\\') {
+            buf_put_char(out, '\\');
+        }
+        buf_put_char(out, text[i]);
+    }
+}
+
 void metrics_put_head(struct buf *out, const char *name, const char *type, const char *help)
 {
     buf_printf(out, "# HELP %s %s\n# TYPE %s %s\n", name, help, name, type);

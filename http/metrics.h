@@ -67,6 +67,9 @@ void metrics_set(atomic_uint_fast64_t *gauge, uint64_t value);
 /* Appends the HELP and TYPE lines of a metric. */
 void metrics_put_head(struct buf *out, const char *name, const char *type, const char *help);
 
+/* Appends the value of a label, escaped and without quotes. */
+void metrics_put_label_value(struct buf *out, const char *text, size_t len);
+
 /* Appends the page with the counters of the core and of `count` HTTP threads. */
 void metrics_put(struct buf *out, const struct service_metrics *core,
                  const struct metrics_http *const *threads, unsigned count);

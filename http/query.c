@@ -86,6 +86,8 @@ static const struct param params[] = {
     {"paused", QUERY_PAUSED, ERR_BAD_QUERY, FIELD(paused), "paused= is neither true nor false"},
     {"host", QUERY_HOST, ERR_BAD_QUERY, 0,
      "host= is not 1 to 1024 bytes of percent-encoded UTF-8 without NUL"},
+    {"reason", QUERY_REASON, ERR_BAD_QUERY, 0,
+     "reason= is not up to 120 bytes of percent-encoded UTF-8 without NUL"},
     {"cursor", QUERY_CURSOR, ERR_BAD_QUERY, 0,
      "cursor= is not the `next` of a response of this version"},
 };
@@ -174,6 +176,10 @@ static bool read_string(const struct param *p, const char *value, size_t len, st
         q->host = value;
         q->host_len = len;
         return is_name;
+    case QUERY_REASON:
+        q->reason = value;
+        q->reason_len = len;
+        return is_name || len == 0;
     case QUERY_PREFIX:
         q->prefix = value;
         q->prefix_len = len;
@@ -206,6 +212,14 @@ static bool read_cursor(char *value, size_t len, uint64_t taken, struct query *q
     return cursor_text_read(value, len, &q->after_len);
 }
 
+static bool read_consistency(const char *value, size_t len, struct query *q)
+{
+    if (uri_equals(value, len, "stale")) {
+        q->consistency = SERVICE_STALE;
+    }
+    return uri_equals(value, len, "stale") || uri_equals(value, len, "linearizable");
+}
+
 static bool read_value(const struct param *p, char *value, size_t len, uint64_t taken,
                        struct query *q)
 {
@@ -223,6 +237,7 @@ static bool read_value(const struct param *p, char *value, size_t len, uint64_t 
     case QUERY_LINKED:
     case QUERY_CLIENT:
     case QUERY_HOST:
+    case QUERY_REASON:
         return read_string(p, value, len, q);
     case QUERY_CURSOR:
         return read_cursor(value, len, taken, q);
@@ -237,10 +252,7 @@ static bool read_value(const struct param *p, char *value, size_t len, uint64_t 
     case QUERY_ABOVE:
         return decimal_parse(value, len, &q->above) && q->above <= RESTORE_FLOOR_ABOVE_MAX;
     case QUERY_CONSISTENCY:
-        if (uri_equals(value, len, "stale")) {
-            q->consistency = SERVICE_STALE;
-        }
-        return uri_equals(value, len, "stale") || uri_equals(value, len, "linearizable");
+        return read_consistency(value, len, q);
     case QUERY_AFTER:
     case QUERY_AT_LEAST:
         return read_position(p, value, len, q);

@@ -68,6 +68,7 @@ enum {
 #define QUERY_ATTENTION (UINT64_C(1) << 39)
 #define QUERY_PAUSED    (UINT64_C(1) << 40)
 #define QUERY_CHANGING  (UINT64_C(1) << 41)
+#define QUERY_REASON    (UINT64_C(1) << 42)
 
 enum { QUERY_WAIT_MAX = 30 };
 
@@ -96,6 +97,8 @@ struct query {
     size_t client_len;
     const char *host;
     size_t host_len;
+    const char *reason; /* may be empty */
+    size_t reason_len;
     const char *lock; /* the name of the lock that guards a write */
     size_t lock_len;
     uint64_t token;          /* its fencing token */

@@ -75,6 +75,9 @@ static enum history_cause cause_of(const struct command *c)
     if (c->op == COMMAND_NODE_DOWN && (c->flags & COMMAND_IF_REVISION) != 0) {
         return HISTORY_BY_EXPIRY; /* only the leader names the revision of a lease */
     }
+    if (c->op == COMMAND_DRAIN_EXPIRE) {
+        return HISTORY_BY_EXPIRY;
+    }
     if (c->op == COMMAND_NODE_UP) {
         return HISTORY_BY_INCARNATION;
     }

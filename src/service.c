@@ -473,6 +473,8 @@ void service_request_drop_results(struct service_request *r)
     r->locks = NULL;
     free(r->singletons);
     r->singletons = NULL;
+    free(r->drains);
+    r->drains = NULL;
     free(r->environments);
     r->environments = NULL;
     free(r->cluster);

@@ -39,6 +39,7 @@
 #include "consensus/catchup_report.h"
 #include "consensus/proposal.h"
 #include "raft_fsm/commands/command.h"
+#include "raft_fsm/locks/drains.h"
 #include "raft_fsm/registry/registry.h"
 #include "raft_fsm/registry/registry_environments.h"
 #include "raft_fsm/registry/registry_locks.h"
@@ -101,6 +102,8 @@ enum service_class {
          lock_metrics_bytes)                                                                       \
     /* Returns a page of singletons, as command.env_id and `list` say. */                          \
     KIND(SERVICE_SINGLETONS, READ, scan_lane, read_singletons, expire_read, singletons_bytes)      \
+    /* Returns the drains of list.host, or all. */                                                 \
+    KIND(SERVICE_DRAINS, READ, page_lane, read_drains, expire_read, drains_bytes)                  \
     /* Returns a page of the tickets on command.name, or of command.node_id after locks_after. */  \
     KIND(SERVICE_LOCKS, READ, page_lane, core_locks_read, expire_read, locks_bytes)                \
     /* Waits up to wait_ms until the ticket of that name, node and process stops waiting. */       \
@@ -257,7 +260,7 @@ struct service_list {
 
     /* Only for SINGLETONS. */
     uint64_t after_env_id; /* the environment of `after` */
-    const char *host;      /* of the last holder or of a waiter */
+    const char *host;      /* of the last holder or of a waiter; also for DRAINS */
     size_t host_len;
     bool all_envs;  /* those of the request's tenant, instead of command.env_id */
     bool attention; /* only those whose last end was bad */
@@ -381,7 +384,7 @@ struct service_lock_count {
     enum service_condition condition;
     bool is_plain;     /* the holder has registered the name without a lock */
     uint64_t holder;   /* changes with the holder; below 2^53 */
-    unsigned standbys; /* waiters that are connected */
+    unsigned standbys; /* waiters that are connected, and not drained */
     uint64_t last_success_ms, last_failure_ms; /* as in struct singleton_head */
 };
 
@@ -404,6 +407,7 @@ struct service_standby {
     uint64_t node_id;
     struct singleton_text host, pid;
     bool is_away;
+    bool is_drained;
 };
 
 /* The time without work before a holder. */
@@ -428,6 +432,7 @@ struct service_singleton {
     const struct singleton_operations *operations; /* only for SERVICE_HISTORY */
     unsigned holders_count;
     unsigned standbys_count;
+    unsigned drained_count;           /* of these */
     uint32_t ttl_ms;                  /* in a list: that of the present holder, or 0 */
     enum service_condition condition; /* only in a list */
     bool is_unrecorded; /* its one holder has only what the ticket and the lease show */
@@ -449,6 +454,24 @@ static inline size_t service_singletons_bytes(unsigned limit)
 {
     return sizeof(struct service_singletons) + limit * (size_t)SERVICE_SINGLETON_BYTES_USUAL +
            SERVICE_SINGLETON_BYTES_MAX;
+}
+
+enum {
+    SERVICE_PAGE_DRAINS_MAX = 32,    /* drains on a page of singletons */
+    SERVICE_METRICS_HOSTS_MAX = 128, /* drained hosts in the metrics */
+};
+
+/* Copies of some drains, in one allocation. */
+struct service_drains {
+    bool is_supported; /* the cluster has FEATURE_DRAINS */
+    unsigned total;    /* also those that were left out */
+    unsigned count;
+    struct host_drain at[];
+};
+
+static inline size_t service_drains_bytes(unsigned count)
+{
+    return sizeof(struct service_drains) + count * sizeof(struct host_drain);
 }
 
 enum service_health { SERVICE_OK, SERVICE_DEGRADED, SERVICE_NO_QUORUM };
@@ -698,6 +721,7 @@ struct service_request {
     struct service_nodes *nodes;                /* a successful NODES, or READ with by_node */
     struct registry_environments *environments; /* a successful ENVS */
     struct service_singletons *singletons; /* a successful SINGLETONS, or HISTORY for a singleton */
+    struct service_drains *drains;         /* a successful DRAINS, SINGLETONS or METRICS */
     struct service_cluster *cluster;       /* CLUSTER */
     struct service_metrics *metrics;       /* METRICS */
     struct registry_view *view; /* a successful WATCH; NULL if it can continue from the history */

@@ -6,6 +6,7 @@
 
 #include "base/clock.h"
 #include "http/api/api.h"
+#include "http/drain.h"
 #include "http/json.h"
 #include "http/server/exchange.h"
 #include "http/server/server.h"
@@ -116,5 +117,8 @@ void api_health_metrics_answer(struct exchange *x)
     }
     metrics_put(&x->out, x->request.metrics, x->host->all_metrics, x->host->threads);
     api_usage_put_metrics(x);
+    if (x->request.drains != NULL) {
+        drain_put_metrics(&x->out, x->request.drains);
+    }
     exchange_reply(x, MHD_HTTP_OK, METRICS_CONTENT_TYPE);
 }

@@ -249,6 +249,9 @@ static void put_acquire(struct buf *out, const struct command *op, const struct 
     } else {
         api_locks_put_state(out, LOCK_STATE_WAITING, 0);
     }
+    if (r->is_drained) {
+        buf_put_string(out, ",\"drained\":true");
+    }
 }
 
 /* Appends the results of the operations of that kind. */
@@ -322,6 +325,9 @@ static void end_wait(struct exchange *x)
         put_refusal(&x->out, ERR_NAME_CLAIMED, NULL); /* another request released the ticket */
     } else {
         api_locks_put_state(&x->out, r->locks->at[0].state, r->locks->at[0].entry.owner.revision);
+        if (r->locks->at[0].is_denied) {
+            buf_put_string(&x->out, ",\"drained\":true");
+        }
     }
     buf_put_char(&x->out, '}');
     end_reply(x);

@@ -74,6 +74,9 @@ static void put_ticket(struct buf *out, const struct lock_info *i)
     if (i->is_away) {
         buf_put_string(out, ",\"connected\":false");
     }
+    if (i->is_drained) {
+        buf_put_string(out, ",\"drained\":true");
+    }
     if (i->state == LOCK_STATE_EXPIRING) {
         buf_put_string(out, ",\"ttl_ms\":");
         buf_put_decimal(out, i->ttl_ms);

@@ -52,21 +52,6 @@ void api_locks_metrics(struct exchange *x)
 
 /* --- The response ---------------------------------------------------------------------------- */
 
-/* The text format has only these three escapes. */
-static void put_label_value(struct buf *out, const char *text, size_t len)
-{
-    for (size_t i = 0; i < len; i++) {
-        if (text[i] == '\n') {
-            buf_put_string(out, "\\n");
-            continue;
-        }
-        if (text[i] == '"' || text[i] == '\\') {
-            buf_put_char(out, '\\');
-        }
-        buf_put_char(out, text[i]);
-    }
-}
-
 /* Leaves the list of labels open. */
 static void begin_lock_sample(struct buf *out, const char *gauge, const struct entry *name)
 {
@@ -74,7 +59,7 @@ static void begin_lock_sample(struct buf *out, const char *gauge, const struct e
     buf_put_string(out, "{env_id=\"");
     buf_put_decimal(out, name->env_id);
     buf_put_string(out, "\",lock=\"");
-    put_label_value(out, name->name, name->name_len);
+    metrics_put_label_value(out, name->name, name->name_len);
     buf_put_char(out, '"');
 }
 

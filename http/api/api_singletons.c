@@ -7,6 +7,7 @@
 #include "base/buf.h"
 #include "http/api/api.h"
 #include "http/cursor.h"
+#include "http/drain.h"
 #include "http/holder.h"
 #include "http/json.h"
 #include "http/server/exchange.h"
@@ -66,9 +67,15 @@ static void put_standbys(struct buf *out, const struct service_singleton *s)
         holder_put_place(out, standby->host, standby->pid);
         buf_put_string(out, ",\"connected\":");
         json_put_bool(out, !standby->is_away);
+        if (standby->is_drained) {
+            buf_put_string(out, ",\"drained\":true");
+        }
         buf_put_char(out, '}');
     }
     json_put_number(out, "],\"standby_count\":", s->standbys_count);
+    if (s->drained_count > 0) {
+        json_put_number(out, ",\"drained_count\":", s->drained_count);
+    }
 }
 
 static bool may_keep_lock(const struct service_singleton *s)
@@ -193,6 +200,18 @@ static void put_bindings(struct buf *out, const struct service_request *r)
     buf_put_char(out, ']');
 }
 
+static void put_page_drains(struct buf *out, const struct service_drains *drains)
+{
+    if (drains == NULL || drains->count == 0) {
+        return;
+    }
+    buf_put_string(out, ",\"drains\":");
+    drain_put_all(out, drains);
+    if (drains->count < drains->total) {
+        buf_put_string(out, ",\"more_drains\":true");
+    }
+}
+
 static void put_singletons(struct exchange *x)
 {
     const struct service_singletons *page = x->request.singletons;
@@ -216,6 +235,7 @@ static void put_singletons(struct exchange *x)
         cursor_put_next_in_env(out, page->last, page->last_len, page->last_env_id);
     }
     put_bindings(out, &x->request);
+    put_page_drains(out, x->request.drains);
     if (page->has_handovers) {
         buf_put_string(out, ",\"reports\":true");
     }

@@ -3,6 +3,7 @@
 #include <sys/param.h>
 
 #include "base/check.h"
+#include "http/drain.h"
 #include "http/entry.h"
 #include "http/holder.h"
 #include "http/json.h"
@@ -194,13 +195,24 @@ bool exchange_budget_for_singleton(const struct exchange *x)
     return x->out.len <= x->request.list.limit * (size_t)SINGLETON_JSON_USUAL;
 }
 
+static size_t some_drains_bytes(unsigned count)
+{
+    return service_drains_bytes(count) + count * (size_t)DRAIN_JSON_BYTES_MAX;
+}
+
+static size_t drains_bytes(const struct exchange *x)
+{
+    (void)x;
+    return some_drains_bytes(DRAINS_MAX) + FRAME_BYTES;
+}
+
 static size_t singletons_bytes(const struct exchange *x)
 {
     const unsigned limit = x->request.list.limit;
 
     return service_singletons_bytes(limit) +
            limit * (size_t)(SINGLETON_JSON_USUAL + SINGLETON_QUOTES) + SINGLETON_JSON_MAX +
-           2 * COMMAND_NAME_MAX + FRAME_BYTES;
+           2 * COMMAND_NAME_MAX + some_drains_bytes(SERVICE_PAGE_DRAINS_MAX) + FRAME_BYTES;
 }
 
 static size_t cluster_bytes(const struct exchange *x)
@@ -231,7 +243,8 @@ static size_t write_bytes(const struct exchange *x)
 static size_t metrics_bytes(const struct exchange *x)
 {
     (void)x;
-    return sizeof(struct service_metrics) + METRICS_BYTES;
+    return sizeof(struct service_metrics) + METRICS_BYTES +
+           some_drains_bytes(SERVICE_METRICS_HOSTS_MAX);
 }
 
 static size_t read_bytes(const struct exchange *x)

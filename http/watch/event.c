@@ -70,6 +70,8 @@ static void put_node_of_change(struct buf *out, const struct history_change *c)
     case HISTORY_SET:
     case HISTORY_UNSET:
     case HISTORY_STEER:
+    case HISTORY_DRAIN:
+    case HISTORY_UNDRAIN:
         break;
     }
 }

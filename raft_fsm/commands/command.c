@@ -31,6 +31,7 @@
  *   of a restore: command_restore.c
  *   about the cluster: command_origin.c
  *   about lunatic nodes: command_control.c
+ *   about drains: command_drain.c
  *   of a vault set: a record (vault.c)
  *
  * Only the operation and the flags decide which fields are present, so each command has one
@@ -543,6 +544,9 @@ static enum err check_members(const struct command *c)
     case COMMAND_FAMILY_CONTROL:
         valid = command_control_valid(c);
         break;
+    case COMMAND_FAMILY_DRAIN:
+        valid = command_drain_valid(c);
+        break;
     case COMMAND_FAMILY_VAULT:
         valid = c->env_id == 0 && vault_record_valid(&c->record);
         break;
@@ -637,6 +641,9 @@ static void code_members(struct codec x, struct command *c)
     case COMMAND_FAMILY_CONTROL:
         command_control_code(x, c);
         break;
+    case COMMAND_FAMILY_DRAIN:
+        command_drain_code(x, c);
+        break;
     case COMMAND_FAMILY_VAULT:
         vault_code_record(x, &c->record);
         break;
@@ -708,6 +715,8 @@ struct command_fingerprint command_fingerprint(const struct command *c)
         asked.claim.nonce = 0;
     } else if (c->op == COMMAND_RESTORE_COMMIT) {
         asked.restore.id = 0;
+    } else if (c->op == COMMAND_DRAIN_SET) {
+        asked.drain.time_ms = 0;
     } else if (c->op == COMMAND_VALUES) {
         asked.limits.bytes_max = 0;
         asked.flags &= ~(unsigned)COMMAND_ORDERED; /* a client may raise the number for a retry */

@@ -26,6 +26,7 @@
 #include "base/err.h"
 #include "raft_fsm/commands/command_claim.h"
 #include "raft_fsm/commands/command_control.h"
+#include "raft_fsm/commands/command_drain.h"
 #include "raft_fsm/commands/command_name.h"
 #include "raft_fsm/commands/command_node.h"
 #include "raft_fsm/commands/command_origin.h"
@@ -69,6 +70,7 @@ enum command_family {
     COMMAND_FAMILY_LOCK_BATCH, /* has operations that acquire and release locks */
     COMMAND_FAMILY_LOCK_NODE,  /* is about the tickets of one node */
     COMMAND_FAMILY_LOCK_NAME,  /* is about the lock of one name */
+    COMMAND_FAMILY_DRAIN,      /* is about drained hosts */
     /* The remaining families occur only within a batch. */
     COMMAND_FAMILY_LOOKUP, /* looks up one name */
     COMMAND_FAMILY_GUARD,  /* requires that a lock is held */
@@ -202,6 +204,8 @@ struct command {
         struct command_control control;   /* commands about lunatic nodes */
         struct vault_record record;       /* VAULT_SET */
         struct command_steering steering; /* LOCKS_STEER */
+        struct command_drain drain;       /* DRAIN_SET, DRAIN_END */
+        uint64_t drain_revision;          /* DRAIN_EXPIRE */
     };
 };
 

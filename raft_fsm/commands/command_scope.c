@@ -39,7 +39,7 @@ uint64_t command_scope(const struct command *c)
     if (c->op == COMMAND_NODE_UP || c->op == COMMAND_NODE_DOWN || c->op == COMMAND_RUNTIME_REMOVE) {
         return hash(SCOPE_NODE, c->node_id, "", 0);
     }
-    if (command_restores(c->op)) {
+    if (command_restores(c->op) || command_family_of(c->op) == COMMAND_FAMILY_DRAIN) {
         return hash(SCOPE_CLUSTER, 0, "", 0);
     }
     return c->env_id;

@@ -49,7 +49,7 @@ static bool is_text_valid(struct singleton_text text, size_t len_max)
     return text.len <= len_max && utf8_valid(text.at, text.len);
 }
 
-static bool is_displayable(struct singleton_text text, size_t len_max)
+bool command_text_displayable(struct singleton_text text, size_t len_max)
 {
     size_t n;
 
@@ -70,7 +70,8 @@ bool command_report_valid(const struct singleton_report *r)
     if (r->has_worked && (!r->has_duration || r->worked_ms > r->duration_ms)) {
         return false;
     }
-    return r->outcome < SINGLETON_OUTCOMES && is_displayable(r->reason, SINGLETON_REASON_MAX);
+    return r->outcome < SINGLETON_OUTCOMES &&
+           command_text_displayable(r->reason, SINGLETON_REASON_MAX);
 }
 
 static bool is_action_valid(enum singleton_action action, struct singleton_text text)
@@ -79,7 +80,7 @@ static bool is_action_valid(enum singleton_action action, struct singleton_text 
     case SINGLETON_MOVE:
         return is_text_valid(text, SINGLETON_HOST_MAX);
     case SINGLETON_PAUSE:
-        return is_displayable(text, SINGLETON_REASON_MAX);
+        return command_text_displayable(text, SINGLETON_REASON_MAX);
     case SINGLETON_RESUME:
         return text.len == 0;
     }
@@ -96,8 +97,9 @@ bool command_steering_valid(const struct command_steering *s)
 
 bool command_pause_valid(const struct singleton_pause *p)
 {
-    return command_name_valid(p->name, p->name_len) && is_displayable(p->by, SINGLETON_BY_MAX) &&
-           is_displayable(p->reason, SINGLETON_REASON_MAX);
+    return command_name_valid(p->name, p->name_len) &&
+           command_text_displayable(p->by, SINGLETON_BY_MAX) &&
+           command_text_displayable(p->reason, SINGLETON_REASON_MAX);
 }
 
 static bool is_holder_valid(const struct singleton_holder *h, bool is_last)
@@ -107,8 +109,8 @@ static bool is_holder_valid(const struct singleton_holder *h, bool is_last)
         return false;
     }
     if (!is_text_valid(h->host, SINGLETON_HOST_MAX) || !is_text_valid(h->pid, SINGLETON_PID_MAX) ||
-        !is_displayable(h->by, SINGLETON_BY_MAX) ||
-        !is_displayable(h->pause_reason, SINGLETON_REASON_MAX)) {
+        !command_text_displayable(h->by, SINGLETON_BY_MAX) ||
+        !command_text_displayable(h->pause_reason, SINGLETON_REASON_MAX)) {
         return false;
     }
     if (h->end_ms == 0) {
@@ -132,7 +134,8 @@ bool command_singleton_valid(const struct singleton_item *item)
     for (unsigned i = 0; i < item->operations.count; i++) {
         const struct singleton_operation *op = &item->operations.at[i];
 
-        if (!is_action_valid(op->action, op->text) || !is_displayable(op->by, SINGLETON_BY_MAX)) {
+        if (!is_action_valid(op->action, op->text) ||
+            !command_text_displayable(op->by, SINGLETON_BY_MAX)) {
             return false;
         }
     }
@@ -145,6 +148,11 @@ static inline void code_text(struct codec x, struct singleton_text *text)
     if (text->len > 0 || x.in != NULL) {
         text->at = codec_bytes(x, text->at, text->len);
     }
+}
+
+void command_code_text(struct codec x, struct singleton_text *text)
+{
+    code_text(x, text);
 }
 
 static unsigned code_count(struct codec x, unsigned count, unsigned count_max)

@@ -239,12 +239,16 @@ static inline bool singleton_ended_badly(const struct singleton_holder *h)
 /* Whether the holder has anything that needs FEATURE_REPORTS. */
 bool command_holder_needs_reports(const struct singleton_holder *h);
 
+/* Whether the text is UTF-8 of at most that length, without control characters. */
+bool command_text_displayable(struct singleton_text text, size_t len_max);
+
 bool command_report_valid(const struct singleton_report *r);
 bool command_steering_valid(const struct command_steering *s);
 bool command_pause_valid(const struct singleton_pause *p);
 bool command_singleton_valid(const struct singleton_item *item);
 
 /* Write or read, without validating the input. To read, pass an object that is all zero. */
+void command_code_text(struct codec x, struct singleton_text *text);
 void command_code_report(struct codec x, struct singleton_report *r);
 void command_code_loss(struct codec x, struct singleton_loss *loss);
 void command_code_holder(struct codec x, struct singleton_holder *h);

@@ -40,7 +40,12 @@ enum {
     FLAG_SEQUENCE = 1 << 9,
 };
 
-enum { RESULT_CREATED = 1 << 0, RESULT_OWNER = 1 << 1, RESULT_REMOVED = 1 << 2 };
+enum {
+    RESULT_CREATED = 1 << 0,
+    RESULT_OWNER = 1 << 1,
+    RESULT_REMOVED = 1 << 2,
+    RESULT_DRAINED = 1 << 3,
+};
 
 static const struct {
     uint8_t wire;
@@ -84,6 +89,8 @@ static const struct {
     {81, ERR_NAME_PAUSED},
     {82, ERR_NO_STANDBY},
     {83, ERR_NOT_A_LOCK},
+    {84, ERR_DRAIN_NOT_FOUND},
+    {85, ERR_TOO_MANY_DRAINS},
 };
 
 enum { OUTCOMES = sizeof outcomes / sizeof outcomes[0] };
@@ -180,6 +187,9 @@ static uint8_t flags_of_result(const struct verdict_result *r)
 
     if (r->created) {
         flags |= RESULT_CREATED;
+    }
+    if (r->is_drained) {
+        flags |= RESULT_DRAINED;
     }
     if (r->has_owner) {
         flags |= RESULT_OWNER;
@@ -307,6 +317,7 @@ static struct verdict_results *take_results(struct cursor *in)
         r->err = take_outcome(in);
         flags = cursor_u8(in);
         r->created = (flags & RESULT_CREATED) != 0;
+        r->is_drained = (flags & RESULT_DRAINED) != 0;
         r->has_owner = (flags & RESULT_OWNER) != 0;
         if (r->has_owner) {
             code_owner(codec_reader(in), &r->owner);

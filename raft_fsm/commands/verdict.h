@@ -32,6 +32,7 @@ struct verdict_result {
     enum err err;       /* ERR_OK, PROCESS_NOT_FOUND or VALUE_NOT_FOUND */
     bool created;       /* put: the name was free before */
     bool has_owner;     /* `owner` is set */
+    bool is_drained;    /* an acquire: a drain keeps it from a free lock */
     struct owner owner; /* the entry registered, removed or found; of a value only the revision */
     uint32_t removed;   /* UNSET_PREFIX: the number of values; never with an owner */
 };

@@ -29,7 +29,8 @@ struct lock_row {
 
 struct lock_index {
     struct lock_row by_owner; /* all tickets, sorted by (node, process, number) */
-    /* Sorted by (stage, not chosen, number). Waiters whose session is not live may be missing. */
+    /* Sorted by (stage, not chosen, number). It lacks withheld tickets, and may lack the waiters of
+     * a session that is not live. */
     struct lock_row by_stage;
     struct record record; /* last, because the name follows; linked in locks.indexes */
 };
@@ -207,6 +208,7 @@ struct lock_session *locks_make_session(struct locks *k, const struct lock_sessi
 
     list_init(&s->tickets);
     list_init(&s->passed);
+    list_init(&s->withheld);
     list_init(&s->link);
     s->terms = *terms;
     k->digest += mix_session(terms);
@@ -316,6 +318,13 @@ static void add_to_row(struct lock_row *row, struct lock *l, lock_precedes_cb pr
     row->count++;
 }
 
+static void add_by_stage(struct lock *l)
+{
+    if (l->stage != LOCK_WITHHELD) {
+        add_to_row(&l->index->by_stage, l, precedes_by_stage);
+    }
+}
+
 /* Does nothing if the ticket is not in the row. */
 static void remove_from_row(struct lock_row *row, const struct lock *l, lock_precedes_cb precedes)
 {
@@ -380,7 +389,7 @@ void locks_index_ticket(struct locks *k, struct lock *l)
         l->index = add_index(k, &name);
     }
     add_to_row(&l->index->by_owner, l, precedes_by_owner);
-    add_to_row(&l->index->by_stage, l, precedes_by_stage);
+    add_by_stage(l);
 }
 
 static void unindex_ticket(struct locks *k, const struct lock *l)
@@ -571,6 +580,8 @@ void locks_link(struct lock_session *s, struct lock *l)
     list_push_back(&s->tickets, &l->record.link);
     if (l->stage == LOCK_PASSED) {
         list_push_back(&s->passed, &l->passed_link);
+    } else if (l->stage == LOCK_WITHHELD) {
+        list_push_back(&s->withheld, &l->passed_link);
     }
     if (l->stage == LOCK_HOLDS) {
         s->tokens += l->token;
@@ -657,7 +668,7 @@ struct lock *locks_change(struct locks *k, struct lock *l, const struct lock_ter
     k->digest += mix_ticket(&after);
     k->counts[l->stage]++;
     locks_link(l->session, l);
-    add_to_row(&l->index->by_stage, l, precedes_by_stage);
+    add_by_stage(l);
     return l;
 }
 
@@ -666,7 +677,7 @@ struct lock *locks_set_traits(struct locks *k, struct lock *l, struct ticket_tra
 {
     struct lock_terms terms = locks_terms_of(l);
 
-    CHECK(l->stage < LOCK_HOLDS);
+    CHECK(lock_stage_waits(l->stage));
     l = locks_change(k, l, &terms, birth); /* no view sees the result */
     terms = locks_terms_of(l);
     k->digest -= mix_ticket(&terms);
@@ -770,7 +781,7 @@ static bool on_verify_ticket(void *data, const struct record *r)
                     "locks: each ticket is found by its owner");
     if (is_in_row(&x->by_stage, l, precedes_by_stage)) {
         t->staged++;
-    } else {
+    } else if (l->stage != LOCK_WITHHELD) {
         findings_expect(f, l->stage < LOCK_HOLDS && s->terms.state != LOCK_SESSION_LIVE,
                         "locks: each ticket that counts is found by its stage");
     }
@@ -808,11 +819,12 @@ static void verify_session(const struct locks *k, const struct lock_session *s, 
 
     for (const struct list *at = s->tickets.next; at != &s->tickets; at = at->next) {
         const struct lock *l = LIST_ENTRY(at, struct lock, record.link);
+        const bool is_listed = l->stage == LOCK_PASSED || l->stage == LOCK_WITHHELD;
 
         findings_expect(f, l->session == s, "locks: a session lists only its own tickets");
         findings_expect(f, version < l->version && l->version <= k->version,
                         "locks: the versions in a session rise");
-        findings_expect(f, list_linked(&l->passed_link) == (l->stage == LOCK_PASSED),
+        findings_expect(f, list_linked(&l->passed_link) == is_listed,
                         "locks: exactly the passed tickets are listed as passed");
         if (l->stage == LOCK_HOLDS) {
             tokens += l->token;

@@ -60,6 +60,7 @@ enum lock_stage {
     LOCK_PLAIN = 4,      /* the ticket stands for an entry that is not a lock; no client knows it */
     LOCK_PLAIN_LOST = 5, /* the entry of a LOCK_PLAIN ticket was taken away */
     LOCK_STOPS = 6,      /* its client is told that it is lost, but its entry stays */
+    LOCK_WITHHELD = 7,   /* it waits outside of the queue, for a drain (registry_drains.h) */
     LOCK_STAGES,
 };
 
@@ -116,9 +117,10 @@ struct lock_clock {
 
 struct lock_session {
     struct lock_session_terms terms;
-    struct list tickets; /* all its tickets, linked by record.link */
-    struct list passed;  /* its tickets in LOCK_PASSED, linked by passed_link */
-    struct list link;    /* link in locks.closing, in locks.missed, or in neither */
+    struct list tickets;  /* all its tickets, linked by record.link */
+    struct list passed;   /* its tickets in LOCK_PASSED, linked by passed_link */
+    struct list withheld; /* its tickets in LOCK_WITHHELD, linked likewise */
+    struct list link;     /* link in locks.closing, in locks.missed, or in neither */
     uint32_t count;
     uint32_t counts[LOCK_STAGES];
     uint64_t tokens;   /* the sum of the tokens of the tickets in LOCK_HOLDS */
@@ -130,10 +132,11 @@ struct lock_session {
     unsigned envs_count;
 };
 
-/* The number of waiting tickets of the session, including those that are passed over. */
+/* The number of waiting tickets of the session, including those that are passed over or
+ * withheld. */
 static inline uint32_t locks_count_waiters(const struct lock_session *s)
 {
-    return s->counts[LOCK_WAITS] + s->counts[LOCK_PASSED];
+    return s->counts[LOCK_WAITS] + s->counts[LOCK_PASSED] + s->counts[LOCK_WITHHELD];
 }
 
 struct lock {
@@ -152,6 +155,11 @@ struct lock {
     struct ticket_traits traits;
     struct record record; /* last, because the key follows (ticket_key.h) */
 };
+
+static inline bool lock_stage_waits(enum lock_stage stage)
+{
+    return stage == LOCK_WAITS || stage == LOCK_PASSED || stage == LOCK_WITHHELD;
+}
 
 /* Whether the ticket is a lock that has the entry of its name as long as its session is live. */
 static inline bool lock_has_entry(const struct lock *l)

@@ -292,6 +292,9 @@ static void verify_rules(const struct registry *r, struct findings *f)
     claims_walk(&claims, on_verify_unregistered, &w);
     registry_tree_walk(r->locks->tree.root, NULL, on_verify_queue, &w);
     registry_tree_walk(r->pauses.tree.root, NULL, on_verify_pause, &w);
+    if (r->drains.count > 0 || r->locks->counts[LOCK_WITHHELD] > 0) {
+        findings_expect(f, registry_has(r, FEATURE_DRAINS), "drains: they need their level");
+    }
     findings_expect(f, registry_recording_matches_locks(r),
                     "singletons: the holder without an end is the ticket that blocks");
 }
@@ -308,6 +311,7 @@ const char *invariants_find_broken(const struct registry *r)
     locks_verify(r->locks, &f);
     singletons_verify(&r->singletons, &f);
     pauses_verify(&r->pauses, &f);
+    drains_verify(&r->drains, &f);
     runtimes_verify(&r->control.runtimes, &f);
     modules_verify(&r->control.modules, &f);
     vault_verify(&r->vault, &f);

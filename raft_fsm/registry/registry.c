@@ -81,6 +81,7 @@ void registry_free(struct registry *r)
     locks_free(r->locks);
     buf_fini(&r->locking.due);
     singletons_fini(&r->singletons);
+    drains_fini(&r->drains);
     nodes_fini(&r->nodes);
     control_fini(&r->control);
     vault_fini(&r->vault);
@@ -243,7 +244,8 @@ uint64_t registry_digest(const struct registry *r)
     return r->entries_digest + r->keys.digest + r->claims.digest + r->nodes.digest +
            origin_digest(&r->origin) + marks_digest(&r->marks, r->revision) +
            control_digest(&r->control) + r->vault.digest + locks_digest(r->locks) +
-           r->values.digest + r->singletons.digest + r->pauses.digest + mix_revision(r->revision);
+           r->values.digest + r->singletons.digest + r->pauses.digest + r->drains.digest +
+           mix_revision(r->revision);
 }
 
 bool registry_has(const struct registry *r, enum feature f)
@@ -438,7 +440,9 @@ struct registry_view *registry_view_new(struct registry *r)
     const size_t keys_bytes = keys_view_bytes(&r->keys);
     const size_t nodes_bytes = nodes_view_bytes(&r->nodes);
     const size_t locks_bytes = locks_view_bytes(r->locks);
-    const size_t control_at = keys_bytes + nodes_bytes + locks_bytes;
+    const size_t drains_at = keys_bytes + nodes_bytes + locks_bytes;
+    const size_t drains_bytes = r->drains.count * sizeof r->drains.at[0];
+    const size_t control_at = drains_at + drains_bytes;
     const size_t bytes = control_at + control_view_bytes(&r->control);
     struct registry_view *v = mem_zalloc(1, sizeof *v + bytes + r->vault.len);
     char *memory = (char *)(v + 1);
@@ -456,6 +460,10 @@ struct registry_view *registry_view_new(struct registry *r)
     v->claims = claims_view(&r->claims);
     nodes_view_init(&r->nodes, &v->nodes, memory + keys_bytes);
     locks_view_init(r->locks, &v->locks, memory + keys_bytes + nodes_bytes);
+    if (drains_bytes > 0) {
+        v->drains = r->drains;
+        v->drains.at = memcpy(memory + drains_at, r->drains.at, drains_bytes);
+    }
     v->origin = r->origin;
     marks_keep(&r->marks, r->revision, &v->marks);
     control_view_init(&r->control, &v->control, memory + control_at);
@@ -669,6 +677,8 @@ void registry_keep(struct registry *r, struct registry *old)
     r->recording = old->recording;
     singletons_merge(&r->singletons, &old->singletons);
     pauses_merge(&r->pauses, &old->pauses);
+    r->drains = old->drains; /* a backup has none */
+    old->drains = (struct drains){.count = 0};
     claims_swap(&r->claims, &old->claims);
     r->claims.changes++;
     end_claims_on_names(r, old->revision);

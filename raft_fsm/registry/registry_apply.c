@@ -6,6 +6,7 @@
  *   claims                                       registry_claims.c
  *   locks                                        registry_locks*.c
  *   move, pause                                  registry_steering.c
+ *   drains                                       registry_drains.c
  *   node up, down a lease and the node's names   registry_nodes.c
  *   level, found  the cluster itself             origin.c
  *   mark          revisions of a new leader      marks.c
@@ -17,6 +18,7 @@
 #include "raft_fsm/feature.h"
 #include "raft_fsm/registry/registry_claims.h"
 #include "raft_fsm/registry/registry_control.h"
+#include "raft_fsm/registry/registry_drains.h"
 #include "raft_fsm/registry/registry_environments.h"
 #include "raft_fsm/registry/registry_internal.h"
 #include "raft_fsm/registry/registry_nodes.h"
@@ -195,6 +197,7 @@ enum err registry_judge_with_limit(const struct registry *r, const struct comman
     case COMMAND_FAMILY_LOCK_BATCH:
     case COMMAND_FAMILY_LOCK_NODE:
     case COMMAND_FAMILY_LOCK_NAME:
+    case COMMAND_FAMILY_DRAIN:
     case COMMAND_FAMILY_UNKNOWN:
         break;
     }
@@ -448,6 +451,9 @@ static void apply_op(struct registry *r, const struct command *c, struct verdict
     case COMMAND_FAMILY_LOCK_NODE:
     case COMMAND_FAMILY_LOCK_NAME:
         registry_locks_apply(r, c, v);
+        break;
+    case COMMAND_FAMILY_DRAIN:
+        registry_drains_apply(r, c, v);
         break;
     case COMMAND_FAMILY_ORIGIN:
         apply_origin(r, c);

@@ -9,6 +9,7 @@
 #include "base/check.h"
 #include "raft_fsm/commands/command.h"
 #include "raft_fsm/locks/ticket_key.h"
+#include "raft_fsm/registry/registry_drains.h"
 #include "raft_fsm/registry/registry_internal.h"
 #include "raft_fsm/state/history.h"
 
@@ -299,19 +300,21 @@ static struct lock *choose_owner(struct registry *r, const struct entry *e,
     return own;
 }
 
-/* Passes over the waiters that have disconnected, beginning with the first waiter `l`. */
+/* Passes over the waiters that are drained or have disconnected, beginning with the first one. */
 static struct lock *choose_waiter(struct registry *r, struct lock *l)
 {
     struct lock_index *index = l->index;
 
-    while (l->stage == LOCK_WAITS && l->session->terms.presence == LOCK_CLIENT_AWAY) {
-        registry_locks_set_stage(r, l, LOCK_PASSED);
-        l = locks_first_waiter(index);
+    for (; l != NULL && l->stage == LOCK_WAITS; l = locks_first_waiter(index)) {
+        if (registry_drains_cover(r, l)) {
+            registry_locks_set_stage(r, l, LOCK_WITHHELD);
+        } else if (l->session->terms.presence == LOCK_CLIENT_AWAY) {
+            registry_locks_set_stage(r, l, LOCK_PASSED);
+        } else {
+            return lock_session_reserves(l->session) ? NULL : l;
+        }
     }
-    if (l->stage == LOCK_PASSED || lock_session_reserves(l->session)) {
-        return NULL;
-    }
-    return l;
+    return NULL;
 }
 
 /* Returns the ticket that gets the name now, or NULL. */

@@ -7,12 +7,12 @@
  * Invariants
  *   1. A name is granted only if it has no entry of another process, and no ticket of one that
  *      blocks: one that holds or has held, and whose session has not ended.
- *   2. Between commands, each name with a waiter that is not passed over has a ticket that blocks,
+ *   2. Between commands, each name with a waiter in LOCK_WAITS has a ticket that blocks,
  *      or one of an ended session. Removing that ticket grants the name. Or the name is reserved
  *      for its first waiter, until it is known whether its client is connected. Or it is paused.
  *   3. A ticket of a live session is in LOCK_HOLDS, LOCK_STOPS or LOCK_PLAIN exactly if the entry
  *      of its name has its node, process and token.
- *   4. A name with a waiter has no claim.
+ *   4. A name with a waiter has no claim, unless all its waiters are withheld (registry_drains.h).
  *   5. A session ends immediately only if its node was deleted, or if its lease has expired and was
  *      never longer. In all other cases a holder may have time left, so the session lingers.
  *
@@ -55,7 +55,9 @@ struct lock_info {
     uint32_t ttl_ms;
     enum lock_state state;
     bool is_away;
-    bool is_chosen; /* a move has chosen this waiter for the next grant */
+    bool is_chosen;  /* a move has chosen this waiter for the next grant */
+    bool is_drained; /* this waiter cannot get the lock, because its host is drained */
+    bool is_denied;  /* only from registry_locks_find(): also, the lock is free */
 };
 
 /* The tickets of a node's present lease. */
@@ -74,7 +76,7 @@ struct lock_proof registry_locks_proof(const struct registry *r, uint64_t node_i
 /* The state of a node's tickets that long polls depend on. All zero if the node has no tickets. */
 struct lock_standing {
     uint64_t news;    /* the version of the last grant to a waiter, or of the last loss */
-    bool has_waiters; /* the node has waiting tickets that were not passed over */
+    bool has_waiters; /* the node has waiting tickets that are not in LOCK_PASSED */
     bool is_away;     /* its client is missed or away, or a ticket is still passed over */
 };
 

@@ -17,6 +17,7 @@
 #include "raft_fsm/registry/registry_locks_internal.h"
 
 #include "raft_fsm/commands/command.h"
+#include "raft_fsm/registry/registry_drains.h"
 #include "raft_fsm/registry/registry_internal.h"
 #include "raft_fsm/registry/registry_nodes.h"
 #include "raft_fsm/registry/registry_steering.h"
@@ -317,9 +318,11 @@ static void finish_acquire(struct registry *r, const struct command *op,
         result->has_owner = true;
         result->owner = (struct owner){op->node_id, op->process_id, own->token};
     } else if (is_new_try) {
+        result->is_drained = registry_drains_deny(r, own);
         registry_locks_drop(r, own);
         refuse_try(r, op, result);
     } else {
+        result->is_drained = registry_drains_deny(r, own);
         registry_recording_note_waiter(r, own);
     }
 }

@@ -96,7 +96,7 @@ static inline bool lock_is_live(const struct lock *l)
 
 static inline bool lock_is_waiter(const struct lock *l)
 {
-    return l->stage == LOCK_WAITS || l->stage == LOCK_PASSED;
+    return lock_stage_waits(l->stage);
 }
 
 static inline bool lock_is_plain(const struct lock *l)

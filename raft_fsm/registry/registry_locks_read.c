@@ -7,6 +7,7 @@
 
 #include "base/check.h"
 #include "raft_fsm/commands/command.h"
+#include "raft_fsm/registry/registry_drains.h"
 #include "raft_fsm/registry/registry_internal.h"
 
 struct lock_proof registry_locks_proof(const struct registry *r, uint64_t node_id)
@@ -33,7 +34,7 @@ struct lock_standing registry_locks_standing(const struct registry *r, uint64_t 
     }
     return (struct lock_standing){
         .news = s->terms.news,
-        .has_waiters = s->counts[LOCK_WAITS] > 0,
+        .has_waiters = s->counts[LOCK_WAITS] + s->counts[LOCK_WITHHELD] > 0,
         .is_away = s->terms.presence != LOCK_CLIENT_PRESENT || s->counts[LOCK_PASSED] > 0,
     };
 }
@@ -51,7 +52,7 @@ static enum lock_state state_of(const struct lock *l)
         [LOCK_WAITS] = LOCK_STATE_WAITING,    [LOCK_PASSED] = LOCK_STATE_WAITING,
         [LOCK_HOLDS] = LOCK_STATE_HELD,       [LOCK_LOST] = LOCK_STATE_LOST,
         [LOCK_PLAIN] = LOCK_STATE_REGISTERED, [LOCK_PLAIN_LOST] = LOCK_STATE_LOST,
-        [LOCK_STOPS] = LOCK_STATE_LOST,
+        [LOCK_STOPS] = LOCK_STATE_LOST,       [LOCK_WITHHELD] = LOCK_STATE_WAITING,
     };
 
     if (!lock_is_live(l)) {
@@ -60,7 +61,7 @@ static enum lock_state state_of(const struct lock *l)
     return states[l->stage];
 }
 
-static struct lock_info info_of(const struct lock *l)
+static struct lock_info info_of(const struct registry *r, const struct lock *l)
 {
     const struct lock_terms t = locks_terms_of(l);
     const struct owner owner = {t.node_id, t.process_id, t.token};
@@ -71,8 +72,9 @@ static struct lock_info info_of(const struct lock *l)
         .version = t.version,
         .ttl_ms = l->session->terms.ttl_ms,
         .state = state_of(l),
-        .is_away = l->stage == LOCK_PASSED || (l->stage == LOCK_WAITS && is_away),
+        .is_away = l->stage == LOCK_PASSED || (lock_is_waiter(l) && is_away),
         .is_chosen = l->is_chosen,
+        .is_drained = registry_drains_cover(r, l),
     };
 }
 
@@ -82,7 +84,8 @@ bool registry_locks_find(const struct registry *r, const struct entry *ticket,
     const struct lock *l = registry_locks_find_own(r, ticket);
 
     if (l != NULL) {
-        *ret_info = info_of(l);
+        *ret_info = info_of(r, l);
+        ret_info->is_denied = registry_drains_deny(r, l);
     }
     return l != NULL;
 }
@@ -107,7 +110,7 @@ void registry_locks_walk_node(const struct registry *r, uint64_t node_id, uint64
         at = at->prev;
     }
     for (at = at->next; at != &s->tickets; at = at->next) {
-        const struct lock_info info = info_of(lock_at(at));
+        const struct lock_info info = info_of(r, lock_at(at));
 
         if (!lock_is_plain(lock_at(at)) && !visit(data, &info)) {
             return;
@@ -116,6 +119,7 @@ void registry_locks_walk_node(const struct registry *r, uint64_t node_id, uint64
 }
 
 struct queue_walk {
+    const struct registry *registry;
     bool wants_waiters;
     bool continues;
     registry_locks_visit_cb visit;
@@ -133,7 +137,7 @@ static bool on_queued(void *data, struct lock *l)
         is_wanted = lock_blocks(l);
     }
     if (is_wanted) {
-        const struct lock_info info = info_of(l);
+        const struct lock_info info = info_of(w->registry, l);
 
         w->continues = w->visit(w->data, &info);
     }
@@ -144,7 +148,7 @@ void registry_locks_walk_name(const struct registry *r, const struct entry *name
                               registry_locks_visit_cb visit, void *data)
 {
     const struct record_key key = {name->env_id, name->name, name->name_len};
-    struct queue_walk w = {.continues = true, .visit = visit, .data = data};
+    struct queue_walk w = {.registry = r, .continues = true, .visit = visit, .data = data};
 
     locks_walk_name(r->locks->tree.root, &key, on_queued, &w);
     if (w.continues) {
@@ -207,6 +211,9 @@ unsigned registry_locks_estimate(const struct registry *r, const struct command 
     if (c->op == COMMAND_LOCKS) {
         return estimate_items(r, c);
     }
+    if (command_family_of(c->op) == COMMAND_FAMILY_DRAIN && c->op != COMMAND_DRAIN_SET) {
+        return REGISTRY_LOCKS_STEP;
+    }
     /* A move may look at a whole queue. */
     if (c->op == COMMAND_LOCKS_STEER || (c->op == COMMAND_LOCKS_FORGET && c->name_len == 0)) {
         return REGISTRY_LOCKS_STEP;
@@ -233,7 +240,7 @@ void registry_locks_get_stats(const struct registry *r, struct lock_stats *ret_s
     struct lock_stats stats = r->locking.stats;
 
     stats.held = counts[LOCK_HOLDS];
-    stats.waiting = counts[LOCK_WAITS] + counts[LOCK_PASSED];
+    stats.waiting = counts[LOCK_WAITS] + counts[LOCK_PASSED] + counts[LOCK_WITHHELD];
     stats.blocking = counts[LOCK_LOST] + counts[LOCK_PLAIN_LOST] + counts[LOCK_STOPS];
     for (const struct list *at = closing->next; at != closing; at = at->next) {
         const struct lock_session *s = LIST_ENTRY((uintptr_t)at, struct lock_session, link);

@@ -53,8 +53,7 @@ static struct singleton_report present_report(const struct registry *r)
     return report;
 }
 
-/* The name of the command's token, which is empty in a cluster without tokens. */
-static struct singleton_text present_token(const struct registry *r)
+struct singleton_text registry_recording_token(const struct registry *r)
 {
     const struct command_context *context = present_context(r);
 
@@ -563,9 +562,14 @@ void registry_recording_note_restore(struct registry *r, const struct registry *
 
 /* --- Moves and pauses ---------------------------------------------------------------- */
 
+struct singleton_place registry_recording_place(const struct registry *r, uint64_t node_id)
+{
+    return place_of(nodes_find_running_lease(&r->nodes, node_id));
+}
+
 struct singleton_text registry_recording_host(const struct registry *r, const struct lock *l)
 {
-    return place_of(nodes_find_running_lease(&r->nodes, l->record.node_id)).host;
+    return registry_recording_place(r, l->record.node_id).host;
 }
 
 struct singleton_operation registry_recording_operation(const struct registry *r)
@@ -574,7 +578,7 @@ struct singleton_operation registry_recording_operation(const struct registry *r
 
     return (struct singleton_operation){.action = steering->action,
                                         .time_ms = r->recording.time_ms,
-                                        .by = present_token(r),
+                                        .by = registry_recording_token(r),
                                         .text = steering->text};
 }
 
@@ -636,7 +640,7 @@ void registry_recording_note_loss(struct registry *r, const struct lock *l,
     struct singleton *s = find_held(r, l, &h);
 
     if (s != NULL) {
-        add_loss(&h, loss, present_token(r));
+        add_loss(&h, loss, registry_recording_token(r));
         store_holder(r, s, s->head.count - 1, &h);
     }
 }
@@ -708,9 +712,10 @@ void registry_recording_note_drop(struct registry *r, const struct lock *l)
         return;
     }
     if (lock_is_live(l)) {
-        add_loss(&h, &loss, present_token(r));
+        add_loss(&h, &loss, registry_recording_token(r));
     } else if (l->session->terms.loss.revision > r->revision) {
-        add_loss(&h, &l->session->terms.loss, present_token(r)); /* this command has closed it */
+        add_loss(&h, &l->session->terms.loss,
+                 registry_recording_token(r)); /* this command has closed it */
     } else {
         add_session_loss(&h, l->session);
     }
@@ -738,7 +743,7 @@ void registry_recording_note_pass(struct registry *r, const struct lock *l, cons
         return;
     }
     if (!registry_has(r, FEATURE_REPORTS)) {
-        add_loss(&h, &loss, present_token(r));
+        add_loss(&h, &loss, registry_recording_token(r));
         end_holder(r, s, &h);
         return;
     }
@@ -862,7 +867,7 @@ static bool may_report(const struct registry *r, const struct singleton_holder *
         singleton_report_any(&h->report)) {
         return false;
     }
-    if (context->own_leases || (is_deletion && present_token(r).len > 0)) {
+    if (context->own_leases || (is_deletion && registry_recording_token(r).len > 0)) {
         return is_from_client(context, h);
     }
     return true;

@@ -18,6 +18,7 @@ struct lock;
 struct lock_session;
 struct record_key;
 struct registry;
+struct singleton_place;
 struct verdict;
 
 /* The command that is being applied. This is not part of the replicated state. */
@@ -50,6 +51,12 @@ void registry_recording_note_lingering(struct registry *r, const struct lock_ses
 
 /* The host of a ticket in a live session, as a record would have it. */
 struct singleton_text registry_recording_host(const struct registry *r, const struct lock *l);
+/* Where the running lease of the node is. Its strings are empty if there is none. */
+struct singleton_place registry_recording_place(const struct registry *r, uint64_t node_id);
+
+/* The name of the present command's token, which is empty in a cluster without tokens. */
+struct singleton_text registry_recording_token(const struct registry *r);
+
 /* Describes the present command, which must be a COMMAND_LOCKS_STEER. */
 struct singleton_operation registry_recording_operation(const struct registry *r);
 /* Adds the operation to the record of the name, which begins if there is none. */

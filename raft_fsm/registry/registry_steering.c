@@ -1,6 +1,7 @@
 #include "raft_fsm/registry/registry_steering.h"
 
 #include "raft_fsm/commands/command.h"
+#include "raft_fsm/registry/registry_drains.h"
 #include "raft_fsm/registry/registry_internal.h"
 #include "raft_fsm/state/history.h"
 
@@ -66,7 +67,7 @@ static bool on_standby(void *data, struct lock *l)
     const bool names_host = search->wish->text.len > 0;
     struct singleton_text host;
 
-    if (l->stage != LOCK_WAITS || !is_connected) {
+    if (l->stage != LOCK_WAITS || !is_connected || registry_drains_cover(search->registry, l)) {
         return true;
     }
     host = registry_recording_host(search->registry, l);

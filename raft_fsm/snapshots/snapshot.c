@@ -299,6 +299,13 @@ static bool on_pause(void *data, const struct record *r)
     return can_write;
 }
 
+static void write_drains(struct snapshot_writer *w, const struct drains *t)
+{
+    for (unsigned i = 0; i < t->count && begin_item(w, SNAPSHOT_DRAINS, DRAIN_BYTES_MAX); i++) {
+        drains_write(&t->at[i], &w->section);
+    }
+}
+
 static void write_secrets(struct snapshot_writer *w, const struct control_view *k)
 {
     if (k->authority.kind != AUTHORITY_NONE &&
@@ -335,7 +342,7 @@ static void write_vault(struct snapshot_writer *w, const struct vault *vault)
 /* Selects the parts of a view that are written. */
 struct selection {
     bool with_secrets;
-    bool with_locks;
+    bool with_locks;           /* and drains */
     const struct vault *vault; /* written instead of the vault of the view */
 };
 
@@ -369,7 +376,7 @@ static struct snapshot_head make_head(const struct registry_view *v, const struc
         head.digest -= v->control.secret_digest;
     }
     if (!s->with_locks) {
-        head.digest -= v->locks.digest;
+        head.digest -= v->locks.digest + v->drains.digest;
     }
     if (!s->with_locks && v->locks.sessions_count > 0) {
         registry_view_walk(v, on_omitted, &omission);
@@ -417,6 +424,9 @@ static enum err write_view(const struct registry_view *v, const struct selection
     }
     if (w.err == ERR_OK) {
         registry_tree_walk(v->pauses_root, NULL, on_pause, &w);
+    }
+    if (w.err == ERR_OK && s->with_locks) {
+        write_drains(&w, &v->drains);
     }
     if (w.err == ERR_OK && s->with_secrets) {
         write_secrets(&w, &v->control);

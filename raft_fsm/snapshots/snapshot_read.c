@@ -245,6 +245,8 @@ static enum err read_item(struct snapshot_reader *r, struct cursor *in)
         return read_singleton(in, r->registry, r->head.revision);
     case SNAPSHOT_PAUSES:
         return pauses_read(&r->registry->pauses, in);
+    case SNAPSHOT_DRAINS:
+        return drains_read(&r->registry->drains, in, r->head.revision);
     case SNAPSHOT_AUTHORITY:
         return read_authority(in, r->registry);
     case SNAPSHOT_RUNTIMES:

@@ -39,7 +39,7 @@ enum { PLACE_OFFSET_BITS = 24 };
 struct item {
     uint64_t revision;
     uint64_t env_id;
-    uint64_t node_id;      /* PUT: the owner; changes of a node: that node; SET: value_at */
+    uint64_t node_id;      /* PUT: the owner; a node: itself; SET: value_at; a drain: until_ms */
     uint64_t process_id;   /* a departed name: ended_by; NODE_DOWN: absent_bits; SET: the size */
     struct owner previous; /* NODE_DOWN: its process_id is the number of names */
     uint64_t time_ms;
@@ -371,6 +371,19 @@ void history_steer(struct history *h, const struct entry *e, const struct single
     h->stamp.reason.len = 0;
 }
 
+void history_drain(struct history *h, enum history_kind kind, const struct drain_key *key,
+                   uint64_t until_ms, uint64_t revision)
+{
+    const struct entry host = {.name = key->host.at, .name_len = key->host.len};
+    struct item item = make_item(kind, &host, revision);
+
+    item.node_id = until_ms;
+    item.reason_len = (uint8_t)key->reason.len;
+    h->stamp.reason = key->reason;
+    append(h, &item, host.name);
+    h->stamp.reason.len = 0;
+}
+
 static size_t ring_bytes(const struct history *h)
 {
     return h->chunk_bytes * HISTORY_RING_CHUNKS;
@@ -666,6 +679,10 @@ static void read_change(const struct item *i, struct history_change *ret_change)
         ret_change->value_size = i->process_id;
         return;
     }
+    if (history_kind_drains(ret_change->kind)) {
+        ret_change->until_ms = i->node_id;
+        return;
+    }
     ret_change->previous = i->previous;
     if (i->kind == HISTORY_PUT) {
         ret_change->entry.owner = (struct owner){i->node_id, i->process_id, i->revision};
@@ -716,7 +733,7 @@ void history_skip_to(struct history_cursor *c, uint64_t place)
 
 static bool is_visible(const struct history_cursor *c, const struct item *item)
 {
-    if (item->kind == HISTORY_STEER) {
+    if (history_kind_steers(item->kind)) {
         return c->with_steering;
     }
     return c->with_quiet || !item->is_quiet;

@@ -33,6 +33,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "raft_fsm/commands/command_drain.h"
 #include "raft_fsm/commands/command_singleton.h"
 #include "raft_fsm/state_types.h"
 
@@ -64,12 +65,14 @@ enum history_kind {
                              the name of `entry` is the address */
     HISTORY_SET,          /* a value was written; the name of `entry` is its key */
     HISTORY_UNSET,        /* that value was removed */
-    HISTORY_STEER, /* the name of `entry` was moved, paused or resumed; see `with_steering` */
+    HISTORY_STEER,   /* the name of `entry` was moved, paused or resumed; see `with_steering` */
+    HISTORY_DRAIN,   /* the name of `entry` is a host whose drain has begun or was renewed */
+    HISTORY_UNDRAIN, /* that drain has ended */
 };
 
 enum history_cause {
     HISTORY_BY_REQUEST,
-    HISTORY_BY_EXPIRY,      /* the lease expired */
+    HISTORY_BY_EXPIRY,      /* the lease or the drain expired */
     HISTORY_BY_INCARNATION, /* the node began a new incarnation */
     HISTORY_BY_ENVIRONMENT, /* the whole environment was removed */
     HISTORY_BY_RESTORE,
@@ -104,6 +107,7 @@ struct history_change {
     uint64_t ended_by;      /* for a departed name: its node went down at this revision or before */
     uint64_t value_at;      /* SET: for history_copy_value() */
     size_t value_size;
+    uint64_t until_ms;            /* DRAIN, UNDRAIN; stamp.reason has the reason of the drain */
     enum singleton_action action; /* STEER; stamp.reason has the text of the operation */
     /* The lease of the owner (PUT) or of the node (NODE_UP, NODE_CHANGED) after this change,
      * without the number of its names. It is NULL if there is no lease. It lives as long as the
@@ -123,7 +127,18 @@ struct history *history_new(uint64_t changes_min, size_t chunk_bytes);
 /* Frees the history. NULL-safe. Cursors may be closed later. */
 void history_free(struct history *h);
 
-/* Each change except HISTORY_STEER is about an entry, a value or a node. */
+static inline bool history_kind_drains(enum history_kind kind)
+{
+    return kind == HISTORY_DRAIN || kind == HISTORY_UNDRAIN;
+}
+
+/* Whether only the audit log shows such a change. */
+static inline bool history_kind_steers(enum history_kind kind)
+{
+    return kind == HISTORY_STEER || history_kind_drains(kind);
+}
+
+/* Each other change is about an entry, a value or a node. */
 static inline bool history_is_of_name(const struct history_change *c)
 {
     return c->kind == HISTORY_PUT || c->kind == HISTORY_REMOVE;
@@ -136,7 +151,7 @@ static inline bool history_is_of_value(const struct history_change *c)
 
 static inline bool history_is_of_node(const struct history_change *c)
 {
-    return !history_is_of_name(c) && !history_is_of_value(c) && c->kind != HISTORY_STEER;
+    return !history_is_of_name(c) && !history_is_of_value(c) && !history_kind_steers(c->kind);
 }
 
 /* --- The thread that applies ------------------------------------------- */
@@ -159,6 +174,9 @@ void history_change_value(struct history *h, enum history_kind kind, const struc
 /* Records an operation on the name of `e`. Its revision must have no other kind of change. */
 void history_steer(struct history *h, const struct entry *e, const struct singleton_operation *op,
                    uint64_t revision);
+/* `kind` is HISTORY_DRAIN or HISTORY_UNDRAIN. */
+void history_drain(struct history *h, enum history_kind kind, const struct drain_key *key,
+                   uint64_t until_ms, uint64_t revision);
 void history_node_down(struct history *h, uint64_t node_id, uint64_t names_removed,
                        uint64_t revision);
 void history_node_up(struct history *h, uint64_t node_id, uint64_t revision);
@@ -223,7 +241,7 @@ struct history_cursor {
     size_t at;
     uint64_t after;     /* changes up to this revision are skipped */
     bool with_quiet;    /* the reader sets it after history_seek() to get quiet changes too */
-    bool with_steering; /* the reader sets it after history_seek() to get HISTORY_STEER too */
+    bool with_steering; /* the reader sets it after history_seek(): see history_kind_steers() */
 };
 
 /* Opens a cursor before the first change after that revision, which may be in the future. Returns

@@ -191,6 +191,9 @@ static bool has_fallback(const struct command *k)
     if (k->op == COMMAND_NODE_UP && (k->flags & COMMAND_IF_REVISION) != 0) {
         return true;
     }
+    if (command_family_of(k->op) == COMMAND_FAMILY_DRAIN) {
+        return true;
+    }
     return k->op == COMMAND_LOCKS || k->op == COMMAND_VALUES || k->op == COMMAND_LOCKS_FORGET ||
            k->op == COMMAND_LOCKS_STEER || k->op == COMMAND_LOCKS_REPORT ||
            command_spares_locks(k) || command_has_bound_author(k);
@@ -564,10 +567,11 @@ static void turn_requests(struct core *c)
     core_reads_turn(c);
     core_view_turn(&c->view, registry(c), now(c));
 
-    /* Answer the waits whose tickets have changed. A leader also ends expired claims and lock
-     * sessions here, in time for the proposals of this iteration. */
+    /* Answer the waits whose tickets have changed. A leader also ends expired claims, lock
+     * sessions and drains here, in time for the proposals of this iteration. */
     core_claims_turn(c);
     core_locks_turn(c);
+    core_drains_turn(c);
 
     /* Check the deadlines last, so that they do not end a request that was just answerable. */
     scan_deadlines(c, &c->requests, SCAN_MS);

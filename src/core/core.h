@@ -35,6 +35,7 @@
 #include "consensus/consensus.h"
 #include "core/core_claims.h"
 #include "core/core_condition.h"
+#include "core/core_drains.h"
 #include "core/core_lanes.h"
 #include "core/core_locks.h"
 #include "core/core_runtimes.h"
@@ -169,6 +170,7 @@ struct core {
     bool hurried; /* requests are queued: the next iteration should begin immediately */
     struct core_claims claims;
     struct core_locks locks;
+    struct core_drains drains;
     struct core_runtimes runtimes;
     bool is_leaving; /* core_leave() was called */
     bool draining;

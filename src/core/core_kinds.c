@@ -158,7 +158,18 @@ static void read_lock_metrics(struct core *c, struct service_request *r)
 
 static void read_singletons(struct core *c, struct service_request *r)
 {
+    const struct singleton_text host = {r->list.host, r->list.host_len};
+
     r->singletons = core_singletons_page(registry(c), r);
+    r->drains = core_drains_copy(registry(c), host, SERVICE_PAGE_DRAINS_MAX);
+    answer_read(c, r, ERR_OK);
+}
+
+static void read_drains(struct core *c, struct service_request *r)
+{
+    const struct singleton_text host = {r->list.host, r->list.host_len};
+
+    r->drains = core_drains_copy(registry(c), host, DRAINS_MAX);
     answer_read(c, r, ERR_OK);
 }
 

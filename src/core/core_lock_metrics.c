@@ -27,7 +27,7 @@ static bool count_ticket(void *data, const struct lock_info *i)
     appraisal_note_ticket(&tally->facts, i);
     if (i->state == LOCK_STATE_HELD || i->state == LOCK_STATE_LOST) {
         tally->token = i->entry.owner.revision;
-    } else if (i->state == LOCK_STATE_WAITING && !i->is_away) {
+    } else if (i->state == LOCK_STATE_WAITING && !i->is_away && !i->is_drained) {
         tally->standbys++;
     }
     return true;

@@ -49,7 +49,8 @@ struct singleton_paging {
 struct standby_search {
     struct singleton_paging *paging;
     unsigned count;
-    bool has_host; /* one of them is on the host that the list selects */
+    unsigned drained; /* those that the first walk leaves to the second one */
+    bool has_host;    /* one of them is on the host that the list selects */
     struct service_standby first[SERVICE_STANDBYS_MAX];
     struct appraisal_facts facts;
     struct singleton_holder holder; /* as far as its ticket shows; the token is 0 without one */
@@ -144,6 +145,7 @@ static void copy_standbys(struct singleton_copy *c, struct standby_search *found
     }
     to->standbys = copy_bytes(c, found->first, count * sizeof found->first[0]);
     to->standbys_count = found->count;
+    to->drained_count = found->drained;
     if (found->has_chosen) {
         move_text(c, &found->chosen.host);
         to->chosen = copy_bytes(c, &found->chosen, sizeof found->chosen);
@@ -220,35 +222,55 @@ static void note_blocker(struct standby_search *found, const struct lock_info *i
     }
 }
 
-static bool note_standby(void *data, const struct lock_info *i)
+static void add_standby(struct standby_search *found, const struct lock_info *i)
 {
-    struct standby_search *found = data;
+    const bool is_chosen = i->is_chosen && !i->is_drained;
     const uint64_t node_id = i->entry.owner.node_id;
     const unsigned slot = MIN(found->count, SERVICE_STANDBYS_MAX - 1U);
     bool is_listed = found->count < SERVICE_STANDBYS_MAX;
     struct singleton_place place;
 
-    found->paging->examined++;
-    if (i->state != LOCK_STATE_WAITING) {
-        note_blocker(found, i);
-        return true;
-    }
     found->count++;
-    if (!is_listed && !i->is_chosen && found->has_host) {
-        return true;
+    if (!is_listed && !is_chosen && found->has_host) {
+        return;
     }
     place = find_place(found->paging->registry, node_id);
     if (!found->has_host && selects_host(found->paging->list, place.host)) {
         found->has_host = true;
         is_listed = true; /* in a long queue, it takes the last slot */
     }
-    if (i->is_chosen) {
+    if (is_chosen) {
         found->has_chosen = true;
         found->chosen = (struct service_standby){.node_id = node_id, .host = place.host};
     }
     if (is_listed) {
-        found->first[slot] = (struct service_standby){
-            .node_id = node_id, .host = place.host, .pid = place.pid, .is_away = i->is_away};
+        found->first[slot] = (struct service_standby){.node_id = node_id,
+                                                      .host = place.host,
+                                                      .pid = place.pid,
+                                                      .is_away = i->is_away,
+                                                      .is_drained = i->is_drained};
+    }
+}
+
+static bool note_standby(void *data, const struct lock_info *i)
+{
+    struct standby_search *found = data;
+
+    found->paging->examined++;
+    if (i->state != LOCK_STATE_WAITING) {
+        note_blocker(found, i);
+    } else if (i->is_drained) {
+        found->drained++;
+    } else {
+        add_standby(found, i);
+    }
+    return true;
+}
+
+static bool note_drained_standby(void *data, const struct lock_info *i)
+{
+    if (i->is_drained) {
+        add_standby(data, i);
     }
     return true;
 }
@@ -338,6 +360,9 @@ static bool offer_record(struct singleton_paging *g, const struct singleton_sour
         host = registry_singletons_holder(s->record, head->count - 1).host;
     }
     registry_locks_walk_name(g->registry, &name, note_standby, &found);
+    if (found.drained > 0) {
+        registry_locks_walk_name(g->registry, &name, note_drained_standby, &found);
+    }
     is_unrecorded = s->record == NULL && found.holder.token != 0;
     if (is_unrecorded) {
         const struct singleton_place place = find_place(g->registry, found.holder.node_id);

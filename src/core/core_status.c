@@ -230,6 +230,7 @@ void core_status_metrics(struct core *c, struct service_request *r)
     r->metrics = mem_zalloc(1, sizeof *r->metrics);
     fill_metrics(c, r->metrics);
     registry_usage_fill(c->consensus.fsm.registry, &r->metrics->usage);
+    r->drains = core_drains_copy_latest(c->consensus.fsm.registry, SERVICE_METRICS_HOSTS_MAX);
     r->revision = registry_revision(c->consensus.fsm.registry);
     core_answer(c, r, ERR_OK);
 }

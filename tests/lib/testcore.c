@@ -168,6 +168,14 @@ static void apply_write(struct testcore *core, struct service_request *r)
     r->revision = r->verdict.revision;
 }
 
+static void judge_members(struct service_request *r)
+{
+    if (r->members->id > MEMBERS_MAX) {
+        r->err = ERR_WOULD_LOSE_QUORUM;
+        snprintf(r->members->why, sizeof(r->members->why), "bring replica 8 back");
+    }
+}
+
 static void respond(struct testcore *core, struct service_request *r, enum err fail, bool ready)
 {
     const struct command *c = &r->command;
@@ -190,6 +198,7 @@ static void respond(struct testcore *core, struct service_request *r, enum err f
     case SERVICE_SINGLETONS:
         r->singletons = core_singletons_page(core->registry, r);
         break;
+    case SERVICE_DRAINS:
     case SERVICE_HISTORY:
     case SERVICE_LOCK_METRICS:
     case SERVICE_CATCH_UP:
@@ -224,10 +233,7 @@ static void respond(struct testcore *core, struct service_request *r, enum err f
         list_environments(core, r);
         break;
     case SERVICE_MEMBERS:
-        if (r->members->id > MEMBERS_MAX) {
-            r->err = ERR_WOULD_LOSE_QUORUM;
-            snprintf(r->members->why, sizeof(r->members->why), "bring replica 8 back");
-        }
+        judge_members(r);
         break;
     case SERVICE_CLUSTER:
         r->cluster = describe(core, ready);
