@@ -1,6 +1,7 @@
 /* callsign run: waits for a lock, and runs a job (cli_job.h) with each grant. */
 #include <inttypes.h>
 #include <math.h>
+#include <stdatomic.h>
 #include <string.h>
 
 #include "client/c/call.h"
@@ -33,6 +34,7 @@ static const double CPUS_MIN = 0.5;
 static struct cancel withdrawal;
 static struct reaper prepared_reaper; /* until the job takes it */
 static struct job_health health;
+static atomic_bool was_drained; /* a drain has kept an acquire from the free lock */
 
 static void on_withdraw(void)
 {
@@ -52,15 +54,41 @@ static void work_in_cluster(void *data, const struct callsign_leadership *leader
     cli_job_work(data, leadership);
 }
 
-/* The cluster refuses a paused name with the codes for a name that is taken. */
-static void explain_pause(struct cli_state *r)
+static bool is_single_try(const struct options *o)
+{
+    return o->has_wait && o->wait_ms == 0;
+}
+
+/* The refusal of a single try follows immediately, so report_no_run() explains it. */
+static void on_drained(void *data)
+{
+    const struct cli_job *j = data;
+
+    was_drained = true;
+    if (!is_single_try(j->o)) {
+        cli_notify_drain(j->o->name, RUN_PAUSE_DRAINED);
+    }
+}
+
+/* For a pause and a drain, the cluster refuses with the codes for a name that is taken. A job that
+ * is skipped quietly mentions only a drain, which may also have begun to matter during its wait. */
+static void explain_refusal(struct cli_state *r, bool is_quiet)
 {
     struct callsign c = call_detach(r->c, &withdrawal);
-    char pause[RUN_PAUSE_BYTES] = "";
+    struct run_pause pause = {.phrase = ""};
 
-    (void)run_pause_describe(&c, r->o, pause);
-    if (pause[0] != '\0') {
-        (void)snprintf(r->answer.message, sizeof(r->answer.message), "the name is %s", pause);
+    if (is_quiet && is_single_try(r->o) && !was_drained) {
+        return;
+    }
+    (void)run_pause_describe(&c, r->o, &pause);
+    if (pause.phrase[0] != '\0') {
+        (void)snprintf(r->answer.message, sizeof(r->answer.message), "the name is %s",
+                       pause.phrase);
+    }
+    if (is_quiet && pause.is_drain) {
+        cli_notify_drain(r->o->name, pause.phrase);
+    } else if (is_quiet && was_drained) {
+        cli_notify_drain(r->o->name, RUN_PAUSE_DRAINED);
     }
 }
 
@@ -73,8 +101,8 @@ static enum callsign_result report_no_run(struct cli_state *r)
     const bool is_skipped = is_taken && r->o->has_skip_status;
     const bool is_quiet = is_skipped && r->form != PRINT_JSON;
 
-    if (is_taken && !a->has_entry && !is_quiet) {
-        explain_pause(r);
+    if (is_taken && !a->has_entry) {
+        explain_refusal(r, is_quiet);
     }
     if (r->form != PRINT_JSON && a->has_entry) {
         const size_t len = strlen(a->message);
@@ -198,13 +226,16 @@ enum callsign_result cli_lead(struct cli_state *r)
     struct callsign_lead lead = {.env_id = o->env_id,
                                  .name = o->name,
                                  .ttl_ms = o->ttl_ms,
-                                 .wait_ms = o->has_wait && o->wait_ms == 0 ? 1 : o->wait_ms,
+                                 .wait_ms = is_single_try(o) ? 1 : o->wait_ms,
                                  .address = o->address,
                                  .on_lost = on_lost,
                                  .reports_start = health.is_used};
     const char *marks[MARKS_MAX];
-    struct lead_task task = {
-        .work = work_in_cluster, .data = &j, .ending = &j.ending.report, .marks = marks};
+    struct lead_task task = {.work = work_in_cluster,
+                             .data = &j,
+                             .ending = &j.ending.report,
+                             .marks = marks,
+                             .on_drained = on_drained};
     struct callsign candidate = call_detach(r->c, &withdrawal);
     enum callsign_result result;
 

@@ -34,9 +34,10 @@ static struct {
     pthread_mutex_t mutex; /* protects the following members */
     struct notify notify;
     enum cli_notify_phase phase;
-    char holder[HOLDER_BYTES];   /* the end of a waiter's line, or "" */
-    char pause[RUN_PAUSE_BYTES]; /* replaces `holder`, or "" */
-    char cause[CAUSE_BYTES];     /* why the cluster cannot be used, or "" */
+    char holder[HOLDER_BYTES]; /* the end of a waiter's line, or "" */
+    struct run_pause pause;    /* its phrase replaces `holder` */
+    bool has_told_drain;       /* since the last grant */
+    char cause[CAUSE_BYTES];   /* why the cluster cannot be used, or "" */
     char failure[CLI_NOTIFY_DETAIL_BYTES];
     char quote[CLI_NOTIFY_DETAIL_BYTES];
     char sent[LINE_BYTES];
@@ -54,8 +55,9 @@ static void format_phase(char *ret_line)
         (void)snprintf(ret_line, LINE_BYTES, "Holds the lock %.255s", name);
     } else if (shown.phase == CLI_NOTIFY_RESTS) {
         (void)snprintf(ret_line, LINE_BYTES, "Rests before it waits for the lock %.255s", name);
-    } else if (shown.pause[0] != '\0') {
-        (void)snprintf(ret_line, LINE_BYTES, "Waits for the lock %.240s, %s", name, shown.pause);
+    } else if (shown.pause.phrase[0] != '\0') {
+        (void)snprintf(ret_line, LINE_BYTES, "Waits for the lock %.220s, %s", name,
+                       shown.pause.phrase);
     } else {
         (void)snprintf(ret_line, LINE_BYTES, "Waits for the lock %.255s%s", name, shown.holder);
     }
@@ -134,41 +136,63 @@ static void log_pause(const char *pause)
 {
     char what[LINE_BYTES];
 
-    if (pause[0] == '\0') {
-        pause = "no longer paused";
-    }
     (void)snprintf(what, sizeof(what), "waiting for the lock '%.80s', which is %s",
                    shown.command->o->name, pause);
     cli_warn(what, "");
 }
 
-/* A response that arrives after the grant is outdated. */
-static void note_pause(const char *pause)
+void cli_notify_drain(const char *name, const char *phrase)
 {
+    char what[LINE_BYTES];
     bool is_news;
 
     (void)pthread_mutex_lock(&shown.mutex);
-    is_news = shown.phase == CLI_NOTIFY_WAITS && strcmp(pause, shown.pause) != 0;
+    is_news = !shown.has_told_drain;
+    shown.has_told_drain = true;
+    (void)pthread_mutex_unlock(&shown.mutex);
     if (is_news) {
-        (void)snprintf(shown.pause, sizeof(shown.pause), "%s", pause);
+        (void)snprintf(what, sizeof(what), "the lock '%.80s' is %s", name, phrase);
+        cli_warn(what, "");
+    }
+}
+
+/* A response that arrives after the grant is outdated. */
+static void note_pause(const struct run_pause *pause)
+{
+    const bool is_paused = pause->phrase[0] != '\0' && !pause->is_drain;
+    bool is_news, was_paused;
+
+    (void)pthread_mutex_lock(&shown.mutex);
+    is_news = shown.phase == CLI_NOTIFY_WAITS && strcmp(pause->phrase, shown.pause.phrase) != 0;
+    was_paused = shown.pause.phrase[0] != '\0' && !shown.pause.is_drain;
+    if (is_news) {
+        shown.pause = *pause;
         publish_status();
     }
     (void)pthread_mutex_unlock(&shown.mutex);
-    if (is_news && job_ending_wants_log()) {
-        log_pause(pause);
+    if (!is_news || !job_ending_wants_log()) {
+        return;
+    }
+    if (is_paused) {
+        log_pause(pause->phrase);
+    } else if (was_paused) {
+        log_pause("no longer paused");
+    }
+    if (pause->is_drain) {
+        cli_notify_drain(shown.command->o->name, pause->phrase);
     }
 }
 
 static void look_for_pause(struct callsign *c)
 {
-    char pause[RUN_PAUSE_BYTES];
+    struct run_pause pause;
     bool is_waiting;
 
     (void)pthread_mutex_lock(&shown.mutex);
     is_waiting = shown.phase == CLI_NOTIFY_WAITS;
     (void)pthread_mutex_unlock(&shown.mutex);
-    if (is_waiting && run_pause_describe(c, shown.command->o, pause)) {
-        note_pause(pause);
+    if (is_waiting && run_pause_describe(c, shown.command->o, &pause)) {
+        note_pause(&pause);
     }
 }
 
@@ -196,7 +220,7 @@ static bool follow_once(struct callsign *c, struct callsign_answer *a)
 
     if (callsign_locate(c, &get, &node, a) == CALLSIGN_DONE) {
         note_holder(&node);
-        note_pause("");
+        note_pause(&(struct run_pause){.phrase = ""});
         get.has_after = true;
         get.after = a->revision;
     } else if (a->result == CALLSIGN_NOT_FOUND) {
@@ -296,7 +320,8 @@ void cli_notify_set(enum cli_notify_phase phase)
     shown.phase = phase;
     if (phase == CLI_NOTIFY_HOLDS) {
         shown.cause[0] = '\0'; /* the grant has come from the cluster */
-        shown.pause[0] = '\0';
+        shown.pause = (struct run_pause){.phrase = ""};
+        shown.has_told_drain = false;
     }
     publish_status();
     (void)pthread_mutex_unlock(&shown.mutex);

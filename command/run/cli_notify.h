@@ -38,6 +38,9 @@ void cli_notify_stop(void);
 /* Any thread may call the following functions at any time. None waits for the service manager. */
 
 void cli_notify_set(enum cli_notify_phase phase);
+/* Says on standard error that a drain keeps this host from the lock, unless that was said since the
+ * last grant. `phrase` is as in struct run_pause. */
+void cli_notify_drain(const char *name, const char *phrase);
 /* Adds a failure of the command's health to the line, in each phase. "" removes it. */
 void cli_notify_explain(const char *failure);
 /* Adds the command's own status to the line of a healthy holder. "" removes it. */

@@ -1,34 +1,65 @@
 #include "command/run/run_pause.h"
 
 #include <stdio.h>
+#include <string.h>
 
 #include "client/c/call.h"
+#include "client/c/keeper/lease.h"
 #include "command/singletons/cli_singleton.h"
 
 enum { LOOKUP_MS = 3000 }; /* the result only improves a message */
 
-static void format_pause(const struct json_doc *doc, char ret_phrase[RUN_PAUSE_BYTES])
+/* `order` is a pause or a drain. */
+static void format_order(const struct json_doc *doc, unsigned order, const char *state,
+                         char ret_phrase[RUN_PAUSE_BYTES])
 {
-    const unsigned item = json_doc_first(doc, json_doc_member(doc, 0, "singletons"));
-    const unsigned pause = json_doc_member(doc, item, "pause");
     char author[CALLSIGN_MESSAGE_MAX] = CLI_UNNAMED_AUTHOR;
     char reason[CALLSIGN_MESSAGE_MAX] = "";
 
-    if (item == JSON_DOC_NONE || pause == JSON_DOC_NONE) {
-        ret_phrase[0] = '\0';
-        return;
-    }
-    (void)json_doc_string(doc, pause, "by", author, sizeof(author));
-    (void)json_doc_string(doc, pause, "reason", reason, sizeof(reason));
+    (void)json_doc_string(doc, order, "by", author, sizeof(author));
+    (void)json_doc_string(doc, order, "reason", reason, sizeof(reason));
     if (reason[0] == '\0') {
-        (void)snprintf(ret_phrase, RUN_PAUSE_BYTES, "paused by %.96s", author);
+        (void)snprintf(ret_phrase, RUN_PAUSE_BYTES, "%s by %.96s", state, author);
     } else {
-        (void)snprintf(ret_phrase, RUN_PAUSE_BYTES, "paused by %.96s: %.120s", author, reason);
+        (void)snprintf(ret_phrase, RUN_PAUSE_BYTES, "%s by %.96s: %.120s", state, author, reason);
     }
 }
 
-bool run_pause_describe(struct callsign *c, const struct options *o,
-                        char ret_phrase[RUN_PAUSE_BYTES])
+static unsigned find_own_drain(const struct json_doc *doc)
+{
+    const unsigned drains = json_doc_member(doc, 0, "drains");
+    struct lease_origin own = {.host = ""};
+
+    (void)lease_add_origin(&own, NULL);
+    for (unsigned i = json_doc_first(doc, drains); i != JSON_DOC_NONE;
+         i = json_doc_after(doc, drains, i)) {
+        char host[CLI_HOST_BYTES];
+
+        cli_read_host(doc, i, host);
+        if (strcmp(host, own.host) == 0) {
+            return i;
+        }
+    }
+    return JSON_DOC_NONE;
+}
+
+static void read_obstacle(const struct json_doc *doc, struct run_pause *ret_pause)
+{
+    const unsigned item = json_doc_first(doc, json_doc_member(doc, 0, "singletons"));
+    const unsigned pause = json_doc_member(doc, item, "pause");
+    const unsigned drain = find_own_drain(doc);
+    const bool is_free = item == JSON_DOC_NONE || json_doc_equals(doc, item, "state", "free");
+
+    *ret_pause = (struct run_pause){.phrase = ""};
+    if (pause != JSON_DOC_NONE) {
+        format_order(doc, pause, "paused", ret_pause->phrase);
+    } else if (is_free && drain != JSON_DOC_NONE) {
+        format_order(doc, drain, RUN_PAUSE_DRAINED, ret_pause->phrase);
+        ret_pause->is_drain = true;
+    }
+}
+
+bool run_pause_describe(struct callsign *c, const struct options *o, struct run_pause *ret_pause)
 {
     struct callsign_answer answer = {.result = CALLSIGN_DONE};
     struct call call;
@@ -40,7 +71,7 @@ bool run_pause_describe(struct callsign *c, const struct options *o,
     call_put_number(call.target, "/api/singletons?env_id=", o->env_id);
     call_put_text(call.target, "&name=", o->name);
     if (call_send(&call, "GET", TRANSPORT_READ, NULL, NULL) == CALLSIGN_DONE) {
-        format_pause(&call.from->doc, ret_phrase);
+        read_obstacle(&call.from->doc, ret_pause);
     }
     return call_end(&call) == CALLSIGN_DONE;
 }

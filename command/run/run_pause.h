@@ -1,5 +1,5 @@
 /*
- * run_pause.h - finds out whether the name of `callsign run` is paused, which no ticket shows.
+ * run_pause.h - finds out whether a pause or a drain keeps `callsign run` from its lock.
  *
  * Threads: any. Memory: that of the caller.
  */
@@ -11,11 +11,18 @@
 struct callsign;
 struct options;
 
-enum { RUN_PAUSE_BYTES = 232 };
+enum { RUN_PAUSE_BYTES = 256 };
 
-/* Writes "paused by AUTHOR: REASON", or "" if the name is not paused. Returns false, and leaves the
- * phrase unchanged, if the cluster does not respond or is too old. */
-bool run_pause_describe(struct callsign *c, const struct options *o,
-                        char ret_phrase[RUN_PAUSE_BYTES]);
+/* The phrase for a drain of which nothing else is known. */
+#define RUN_PAUSE_DRAINED "free, but this host is drained"
+
+struct run_pause {
+    /* "paused by AUTHOR: REASON", RUN_PAUSE_DRAINED " by AUTHOR: REASON", or "" for neither */
+    char phrase[RUN_PAUSE_BYTES];
+    bool is_drain;
+};
+
+/* Returns false, and leaves *ret_pause unchanged, if the cluster does not respond or is too old. */
+bool run_pause_describe(struct callsign *c, const struct options *o, struct run_pause *ret_pause);
 
 #endif

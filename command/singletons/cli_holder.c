@@ -148,6 +148,8 @@ static bool is_connected(const struct json_doc *doc, unsigned ticket)
 static void add_waiter(struct cli_state *r, struct print_table *t, const struct json_doc *doc,
                        unsigned ticket)
 {
+    const char *mark = json_doc_flag(doc, ticket, "drained") ? " (drained)" : "";
+    char host[VALUE_BYTES + STATE_BYTES];
     struct holder_origin origin;
     uint64_t node_id = 0, process_id = 0;
 
@@ -158,7 +160,8 @@ static void add_waiter(struct cli_state *r, struct print_table *t, const struct 
     print_table_number(t, 1, true, node_id);
     print_table_number(t, 2, true, process_id);
     print_table_text(t, 3, is_connected(doc, ticket) ? "yes" : "no");
-    print_table_text(t, 4, origin.host);
+    (void)snprintf(host, sizeof(host), "%s%s", origin.host, mark);
+    print_table_text(t, 4, host);
     print_table_text(t, 5, origin.pid);
     print_table_row(t);
 }
@@ -168,7 +171,7 @@ static void print_tickets(struct cli_state *r, const struct json_doc *doc, unsig
     static const char *const headings[] = {"WAITER", "NODE", "PROCESS", "CONNECTED",
                                            "HOST",   "PID",  NULL};
     static struct print_table t;
-    unsigned blockers = 0, waiters = 0, connected = 0;
+    unsigned blockers = 0, waiters = 0, eligible = 0, drained = 0;
 
     print_table_begin(&t, headings);
     for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE;
@@ -179,8 +182,10 @@ static void print_tickets(struct cli_state *r, const struct json_doc *doc, unsig
             continue;
         }
         waiters++;
-        if (is_connected(doc, i)) {
-            connected++;
+        if (json_doc_flag(doc, i, "drained")) {
+            drained++;
+        } else if (is_connected(doc, i)) {
+            eligible++;
         }
         if (waiters <= WAITERS_SHOWN) {
             add_waiter(r, &t, doc, i);
@@ -189,7 +194,11 @@ static void print_tickets(struct cli_state *r, const struct json_doc *doc, unsig
     if (waiters == 0) {
         return;
     }
-    if (blockers == 0 && connected == 0) {
+    if (blockers == 0 && eligible == 0 && drained > 0) {
+        (void)printf(
+            "the lock is not granted yet: no waiter outside of drained hosts is connected.\n"
+            "  That ends with the drain, which 'callsign ps' shows.\n");
+    } else if (blockers == 0 && eligible == 0) {
         (void)printf("the lock is not granted yet: no waiter is connected.\n"
                      "  That ends when one of them connects again, or another one asks for it.\n");
     }

@@ -31,6 +31,7 @@ struct lock_health {
     uint64_t frozen;
     enum cli_condition condition; /* unknown if the name is no singleton */
     bool has_pause;
+    bool has_drained_standby;
     bool knows_standbys;
     uint64_t standbys;
     unsigned changes;
@@ -239,6 +240,7 @@ static bool fetch_condition(struct cli_state *r, struct lock_health *h)
 
     h->condition = cli_read_condition(&body.doc, item);
     h->has_pause = json_doc_has(&body.doc, item, "pause");
+    h->has_drained_standby = json_doc_number(&body.doc, item, "drained_count") > 0;
     cli_free_body(&body);
     /* Replicas before 0.9.0 have neither the route nor pauses. */
     if (aside.answer.result != CALLSIGN_DONE &&
@@ -247,6 +249,22 @@ static bool fetch_condition(struct cli_state *r, struct lock_health *h)
         return false;
     }
     return true;
+}
+
+static const char *explain_no_holder(const struct lock_health *h)
+{
+    if (h->has_drained_standby) {
+        return "no process holds the lock, and a standby's host is drained";
+    }
+    return "no process holds the lock";
+}
+
+static const char *explain_no_standby(const struct lock_health *h)
+{
+    if (h->has_drained_standby) {
+        return "no connected process waits for the lock, except on drained hosts";
+    }
+    return "no connected process waits for the lock";
 }
 
 /* The most urgent problem comes first. If the state is not known, the verdict has no word. */
@@ -270,7 +288,7 @@ static struct lock_verdict judge_lock(struct cli_state *r, struct lock_health *h
     }
     /* The condition is newer than the samples. */
     if (h->held == 0 || h->condition == CLI_CONDITION_DOWN || h->condition == CLI_CONDITION_FREE) {
-        return (struct lock_verdict){"no_holder", "no process holds the lock", CALLSIGN_NOT_FOUND};
+        return (struct lock_verdict){"no_holder", explain_no_holder(h), CALLSIGN_NOT_FOUND};
     }
     if (h->changes > CHANGES_MAX) {
         return (struct lock_verdict){"unstable", "the holder keeps changing", CALLSIGN_REFUSED};
@@ -284,8 +302,7 @@ static struct lock_verdict judge_lock(struct cli_state *r, struct lock_health *h
                                      CALLSIGN_REFUSED};
     }
     if (h->knows_standbys && h->standbys == 0) {
-        return (struct lock_verdict){"no_standby", "no connected process waits for the lock",
-                                     CALLSIGN_REFUSED};
+        return (struct lock_verdict){"no_standby", explain_no_standby(h), CALLSIGN_REFUSED};
     }
     return (struct lock_verdict){"ok", "", CALLSIGN_DONE};
 }

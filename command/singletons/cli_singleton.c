@@ -13,7 +13,8 @@ enum {
     PATH_BYTES_MAX = 8192,
     CELL_BYTES = CALLSIGN_NAME_MAX + 1,
     SHORT_BYTES = 64, /* a number, a time or a duration, with a few words */
-    PAGE_ITEMS = 64,  /* each takes up to 246 of the JSON_DOC_NODES_MAX nodes of a response */
+    PAGE_ITEMS = 56,  /* each takes up to 264 of the JSON_DOC_NODES_MAX nodes of a response */
+    DRAINS_BYTES_MAX = 1 << 20,
     STANDBYS_SHOWN = 3,
     ENV_COLUMN = 1,
     STALE_MS = 3000, /* a connected replica is up to date more often; as in the console */
@@ -206,6 +207,9 @@ void cli_put_standbys(struct text_buf *text, const struct json_doc *doc, unsigne
         if (!is_connected) {
             text_put_string(text, " (disconnected)");
         }
+        if (json_doc_flag(doc, i, "drained")) {
+            text_put_string(text, " (drained)");
+        }
         shown++;
     }
     (void)json_doc_u64(doc, item, "standby_count", &count);
@@ -301,6 +305,7 @@ struct singleton_list {
     bool has_other_env; /* some singleton is outside of the environment that other commands use */
     uint64_t staleness_ms;   /* of the oldest page */
     bool has_holder_on_host; /* with --host */
+    struct text_buf drains;  /* a line for each */
 };
 
 static void add_standbys(struct print_sheet *s, const struct json_doc *doc, unsigned item,
@@ -383,13 +388,60 @@ static void print_singleton_json(struct cli_state *r, const struct json_text *me
     text_fini(&line);
 }
 
+static void put_drain(struct text_buf *text, const struct json_doc *doc, unsigned drain)
+{
+    char by[CELL_BYTES] = CLI_UNNAMED_AUTHOR;
+    char reason[CELL_BYTES] = "no reason was given";
+    char host[CLI_HOST_BYTES];
+    char until[SHORT_BYTES];
+    char line[CLI_HOST_BYTES + CLI_PAUSE_BYTES];
+
+    cli_read_host(doc, drain, host);
+    (void)json_doc_string(doc, drain, "by", by, sizeof(by));
+    (void)json_doc_string(doc, drain, "reason", reason, sizeof(reason));
+    format_utc(cli_read_time(doc, drain, "until"), "", until);
+    (void)snprintf(line, sizeof(line), "%s is drained by %.200s until %s UTC: %.200s", host, by,
+                   until, reason);
+    text_put_visible(text, line);
+    text_put_string(text, "\n");
+}
+
+static void put_drains(struct text_buf *text, const struct json_doc *doc)
+{
+    const unsigned drains = json_doc_member(doc, 0, "drains");
+
+    for (unsigned i = json_doc_first(doc, drains); i != JSON_DOC_NONE;
+         i = json_doc_after(doc, drains, i)) {
+        put_drain(text, doc, i);
+    }
+    if (json_doc_flag(doc, 0, "more_drains")) {
+        text_put_string(text, "there are more drains; --host shows those of one host\n");
+    }
+}
+
+/* A script takes each line of standard output for a singleton. */
+static void print_drains(enum print_form form, struct text_buf *drains)
+{
+    if (drains->len == 0) {
+        return;
+    }
+    if (form == PRINT_TABLE) {
+        (void)printf("\n%s", text_string(drains));
+    } else {
+        (void)fflush(stdout);
+        (void)fputs(text_string(drains), stderr);
+    }
+}
+
 static void take_singletons(struct cli_state *r, const struct cli_body *page, bool first)
 {
     struct singleton_list *list = r->page_data;
     const struct json_doc *doc = &page->doc;
     const unsigned items = json_doc_member(doc, 0, "singletons");
 
-    (void)first;
+    if (first) {
+        put_drains(&list->drains, doc);
+    }
     list->staleness_ms = MAX(list->staleness_ms, r->answer.staleness_ms);
     for (unsigned i = json_doc_first(doc, items); i != JSON_DOC_NONE;
          i = json_doc_after(doc, items, i)) {
@@ -405,7 +457,7 @@ static void take_singletons(struct cli_state *r, const struct cli_body *page, bo
             add_singleton(r, doc, i);
         }
     }
-    if (list->sheet.cells.failed) {
+    if (list->sheet.cells.failed || list->drains.failed) {
         (void)call_finish(&r->answer, CALLSIGN_FAILED, "no_memory", "out of memory");
     }
 }
@@ -483,6 +535,7 @@ enum callsign_result cli_ps(struct cli_state *r)
         return cli_fail(r);
     }
     print_sheet_init(&list.sheet, headings);
+    text_init(&list.drains, DRAINS_BYTES_MAX);
     r->needs_upgrade = needs_upgrade;
     r->page_data = &list;
     (void)cli_fetch_singletons(r, take_singletons);
@@ -490,10 +543,14 @@ enum callsign_result cli_ps(struct cli_state *r)
     if (r->answer.result == CALLSIGN_DONE && r->form != PRINT_JSON) {
         print_singletons(r, &list);
     }
+    if (r->answer.result == CALLSIGN_DONE) {
+        print_drains(r->form, &list.drains);
+    }
     if (r->answer.result == CALLSIGN_DONE && o->host != NULL && !list.has_holder_on_host) {
         warn_of_spelling(r);
     }
     cli_warn_if_stale(list.staleness_ms);
+    text_fini(&list.drains);
     print_sheet_fini(&list.sheet);
     return cli_finish_quietly(r);
 }

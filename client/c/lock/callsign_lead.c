@@ -129,9 +129,17 @@ static void on_lock_lost(void *data, struct callsign_lock *lock)
 static void on_lock_answer(void *data, const struct callsign_answer *a)
 {
     struct callsign_leadership *l = data;
+    struct candidate *k = l->candidate;
 
-    if (callsign_lead_token(l) == 0 && !lock_call_is_unsupported(a)) {
-        candidate_note(l->candidate, a);
+    if (callsign_lead_token(l) != 0 || lock_call_is_unsupported(a)) {
+        return;
+    }
+    candidate_note(k, a);
+    if (strcmp(a->code, LOCK_CALL_DRAINED) == 0) {
+        k->was_drained = true;
+        if (k->on_drained != NULL) {
+            k->on_drained(k->data);
+        }
     }
 }
 
@@ -178,6 +186,9 @@ static void find_holder(struct candidate *k, struct callsign_answer *a)
     if (callsign_get(&c, &get, &holder) == CALLSIGN_DONE) {
         a->has_entry = true;
         a->entry = holder.entry;
+    } else if (holder.result == CALLSIGN_NOT_FOUND && k->was_drained) {
+        (void)call_finish(a, CALLSIGN_REFUSED, "name_taken",
+                          "a drain of this host has kept it from the name");
     } else if (holder.result == CALLSIGN_NOT_FOUND) {
         (void)call_finish(a, CALLSIGN_REFUSED, "name_taken",
                           "the last holder may still be working");
@@ -226,6 +237,7 @@ enum callsign_result lead_run(struct callsign *c, const struct callsign_lead *le
         .data = task->data,
         .ending = task->ending,
         .marks = task->marks,
+        .on_drained = task->on_drained,
         .own_ending = {.outcome = "stopped", .has_duration = true},
         .past = task->past,
         .until_ms = UINT64_MAX,

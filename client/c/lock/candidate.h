@@ -46,6 +46,7 @@ struct candidate {
     void *data;
     const struct channel_ending *ending; /* see struct lead_task */
     const char *const *marks;            /* see struct lead_task */
+    void (*on_drained)(void *data);      /* see struct lead_task */
     struct channel_ending own_ending;    /* sent if `ending` is NULL */
     uint64_t until_ms;
     uint64_t unanswered_node_id; /* see struct lead_task */
@@ -53,6 +54,7 @@ struct candidate {
     struct trouble trouble;           /* reports failures while the candidate waits */
     char cause[CALLSIGN_MESSAGE_MAX]; /* the error of the last request, or "" */
     bool is_lockless;                 /* the cluster has no locks */
+    bool was_drained;                 /* a drain has kept it from the free lock */
     bool was_admitted;                /* a replica has accepted a token of this candidate */
 };
 

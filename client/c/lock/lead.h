@@ -20,6 +20,9 @@ struct lead_task {
     /* The attributes of its nodes. They include CANDIDATE_ATTRIBUTE and, with `reports_start`,
      * CANDIDATE_START_ATTRIBUTE. NULL: only those. */
     const char *const *marks;
+    /* Called by another thread if a drain keeps an acquire from the free lock. It must not block.
+     * May be NULL. */
+    void (*on_drained)(void *data);
     struct tickets_past past; /* zero before the first call */
     /* After a call: the last node whose creation got no response, or 0. It has no ticket. */
     uint64_t unanswered_node_id;

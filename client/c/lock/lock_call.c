@@ -143,6 +143,9 @@ static void read_refusal(const struct json_doc *doc, unsigned node, struct calls
             (void)call_finish(a, refusals[i].result, code, refusals[i].message);
         }
     }
+    if (json_doc_flag(doc, node, "drained")) {
+        (void)call_finish(a, a->result, code, "the name is free, but this host is drained");
+    }
     a->has_entry = call_parse_entry(doc, json_doc_member(doc, node, "current"), &a->entry);
 }
 
@@ -159,6 +162,7 @@ static void report_results(const struct call *call, const struct lock_call_batch
 
         (void)read_state(doc, node, &r);
         r.process_id = b->process_ids[i];
+        r.is_drained = json_doc_flag(doc, node, "drained");
         if (r.state == LOCK_CALL_REFUSED) {
             read_refusal(doc, node, &refusal);
             r.refusal = &refusal;

@@ -18,6 +18,9 @@
 
 enum { LOCK_CALL_ITEMS_MAX = 128 };
 
+/* Never reaches the program; see struct locker_owner. */
+#define LOCK_CALL_DRAINED "host_drained"
+
 enum lock_call_state {
     LOCK_CALL_WAITING,
     LOCK_CALL_HELD,
@@ -35,6 +38,7 @@ struct lock_call_report {
     uint64_t env_id;                       /* set only by lock_call_list() */
     const char *name;                      /* set only by lock_call_list(); otherwise NULL */
     const struct callsign_answer *refusal; /* with LOCK_CALL_REFUSED */
+    bool is_drained; /* a drain keeps the acquire from a free lock; only by lock_call_send() */
 };
 
 typedef void (*lock_call_report_cb)(void *data, const struct lock_call_report *report);

@@ -31,7 +31,8 @@ enum { LOCKER_HEARTBEATS_N = 6 };
 struct locker_owner {
     void (*hurry)(void *data);   /* asks for a heartbeat now */
     void (*on_used)(void *data); /* called when the cluster has accepted the first ticket */
-    /* Gets the response to each request of the locker. May be NULL. */
+    /* Gets the response to each request of the locker. If a drain keeps an acquire from a free
+     * lock, it also gets DONE with the code LOCK_CALL_DRAINED. May be NULL. */
     void (*on_answer)(void *data, const struct callsign_answer *a);
     void *data;
 };

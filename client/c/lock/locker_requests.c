@@ -101,6 +101,10 @@ static void on_report(void *data, const struct lock_call_report *report)
     if (r->reports++ == 0) {
         note_lock_answer(r, &(struct callsign_answer){.result = CALLSIGN_DONE});
     }
+    if (report->is_drained) {
+        note_lock_answer(
+            r, &(struct callsign_answer){.result = CALLSIGN_DONE, .code = LOCK_CALL_DRAINED});
+    }
     if (report->refusal == NULL) {
         note_first_ticket(l);
     }
