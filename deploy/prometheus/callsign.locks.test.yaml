@@ -63,6 +63,7 @@ tests:
               summary: No connected process waits for the lock mailer.
               action: >-
                 Start the service on another host, or repair that host's connection to the cluster.
+                A standby on a drained host does not count.
                 See docs/operations/alerts.md#callsignlocknostandby
       - {eval_time: 10m, alertname: CallsignLockNoHolder, exp_alerts: []}
       - {eval_time: 10m, alertname: CallsignLockNoStandby, exp_alerts: []}

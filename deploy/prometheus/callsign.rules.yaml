@@ -363,6 +363,7 @@ groups:
           summary: No connected process waits for the lock {{ $labels.lock }}.
           action: >-
             Start the service on another host, or repair that host's connection to the cluster.
+            A standby on a drained host does not count.
             See docs/operations/alerts.md#callsignlocknostandby
       - alert: CallsignLockStuck
         # The time adds up over holders, as long as none of them works.

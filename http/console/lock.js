@@ -32,7 +32,7 @@ async function getList(kind, {env, name}, signal) {
 }
 
 // Returns what was asked for, its pause and condition, the tickets to show with their nodes, how many wait in all, and
-// whether all of them are disconnected waiters.
+// whether all of them are disconnected or drained waiters.
 export async function getLock(signal) {
   const of = wanted;
   if (of.name === null) {
@@ -43,7 +43,8 @@ export async function getLock(signal) {
   const shown = [...locks.filter((t) => !isWaiting(t)), ...waiting.slice(0, WAITERS_MAX)];
   const tickets = await Promise.all(shown.map(async (t) => ({...t, node: await getNode(t.node_id, signal)})));
   const {pause, condition} = singleton ?? {};
-  return {of, pause, condition, tickets, waiters: waiting.length, isDeserted: locks.every((t) => t.connected === false)};
+  const isDeserted = locks.every((t) => t.connected === false || t.drained);
+  return {of, pause, condition, tickets, waiters: waiting.length, isDeserted};
 }
 
 // undefined: it cannot be read. The ticket is shown without its host then.
@@ -79,7 +80,15 @@ function describe(ticket, place, condition = "running") {
   if (!isWaiting(ticket)) {
     return [ticket.state, "warn"];
   }
-  return ticket.connected === false ? [`waiter ${place}, not connected`, "quiet"] : [`waiter ${place}`];
+  const marks = [ticket.connected === false && "not connected", ticket.drained && "drained"].filter(Boolean);
+  return [[`waiter ${place}`, ...marks].join(", "), marks.length === 0 ? "" : "quiet"];
+}
+
+function explainDeserted(tickets) {
+  if (tickets.some((t) => t.drained)) {
+    return "No waiter outside of drained hosts is connected. That ends with the drain.";
+  }
+  return "No waiter is connected. That ends when one of them connects again, or another one asks for it.";
 }
 
 // The attributes of a live node may be those of a later run than the one that expires.
@@ -92,7 +101,7 @@ export function showLock({of, pause, condition, tickets, waiters, isDeserted}) {
   }
   const first = tickets.findIndex(isWaiting);
   const reasons = isDeserted && pause === undefined
-    ? ["No waiter is connected. That ends when one of them connects again, or another one asks for it."]
+    ? [explainDeserted(tickets)]
     : tickets.map(explain).filter(Boolean);
   if (pause !== undefined) {
     reasons.unshift(`${describeOperation(pause)}. That ends with callsign resume.`);

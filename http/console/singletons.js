@@ -3,7 +3,7 @@
 
 import {getStale} from "./api.js";
 import {cluster, showAttention} from "./cluster.js";
-import {byId, fill, say, span} from "./dom.js";
+import {byId, clock, fill, say, span} from "./dom.js";
 import {colourOfCondition, describeOperation, hostOf, showTimeline} from "./timeline.js";
 import {address, chooseStartPage, currentView} from "./views.js";
 
@@ -32,7 +32,7 @@ const RANKS = [...ALARMS.keys(), undefined];
 
 let wanted; // {env, prefix, host, name}; "": any
 let rowsMax = ROWS;
-let listed; // {items, isCut}: the first ones that match; undefined: the request was refused
+let listed; // {items, isCut, drains, hasMoreDrains}: the first ones that match; undefined: the request was refused
 let overview = {items: []}; // the last such list without a filter
 let surveyed = {items: []}; // the last unfiltered list of all that need attention, start or stop
 let nextSurvey = 0; // time
@@ -109,7 +109,7 @@ async function getFirst(query, count) {
     const times = {now: Date.parse(page.now), received: Date.now(), heard: asked - page.age_ms};
     items.push(...page.singletons.map((item) => ({...item, ...times})));
   } while (page.next !== undefined && items.length < count);
-  return {items, isCut: page.next !== undefined};
+  return {items, isCut: page.next !== undefined, drains: page.drains, hasMoreDrains: page.more_drains};
 }
 
 // Reads all singletons that need attention, if that is due. They may be thousands, so do not wait for it.
@@ -181,8 +181,13 @@ function stateCell(singleton) {
   return [condition, `${colourOfCondition(condition)} state`];
 }
 
+function describeStandby(standby) {
+  const marks = [standby.connected === false && "(not connected)", standby.drained && "(drained)"];
+  return [hostOf(standby), ...marks.filter(Boolean)].join(" ");
+}
+
 function describeStandbys({standbys = [], standby_count}) {
-  const hosts = standbys.map((standby) => hostOf(standby) + (standby.connected === false ? " (not connected)" : ""));
+  const hosts = standbys.map(describeStandby);
   if (standby_count > standbys.length) {
     hosts.push(`${standby_count - standbys.length} more`);
   }
@@ -228,12 +233,27 @@ export function expireSingletons() {
   showTimeline(record, {...one, hasAlarm: alarmOf(one) !== undefined, isOutdated: isOutdated(one)});
 }
 
+function describeDrain({host, by, until, reason}) {
+  const words = [`${host} is drained`, by && `by ${by}`, `until ${clock(until)} UTC`];
+  return words.filter(Boolean).join(" ") + (reason ? `: ${reason}` : "");
+}
+
+function drawDrains({drains = [], hasMoreDrains}) {
+  const rows = drains.map((drain) => [[describeDrain(drain), "text warn", addressOf({host: drain.host})]]);
+  if (hasMoreDrains) {
+    rows.push([["There are more drains. Filter by a host to see its drains.", "text quiet"]]);
+  }
+  fill("drains", rows);
+  byId("drains").parentElement.hidden = rows.length === 0;
+}
+
 function draw() {
   const items = [...surveyed.items.filter(matches), ...listed?.items ?? []];
   const unique = new Map(items.map((item) => [`${item.env_id}/${item.name}`, item]));
   shown = [...unique.values()].sort(worstFirst).slice(0, rowsMax);
   const hasMore = listed?.isCut || unique.size > shown.length;
   expireSingletons();
+  drawDrains(listed ?? {});
   byId("singletons").parentElement.hidden = shown.length === 0;
   say("singletons-more", hasMore && wanted.name === "" ? `These are the first ${shown.length}. Show more` : "");
 }

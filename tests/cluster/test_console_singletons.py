@@ -12,6 +12,7 @@ import test_console
 from cluster import eventually
 from test_command_holders import FAILED, SUCCEEDED, Runner
 from test_console import HOSTILE, look_at, open_view, rows, screenshot, shown_names, text
+from test_drains_shown import drain, serve
 from test_upgrade import wait_switched
 
 browser = test_console.browser
@@ -361,3 +362,25 @@ def test_a_replica_that_catches_up(page, new_scene):
     check_fits(page, "replicas")
     scene.link.rate = None
     eventually("the transfer has ended", lambda: text(page, "catching-up") == "")
+
+
+def test_drained_hosts_and_their_standbys_are_marked(page, replica):
+    holder, _ = serve(replica)
+    drain(replica, "host-b", "<b>kernel</b>")
+    look_at(page, replica, "")
+    await_text(page, "drains", "host-b is drained")
+    assert re.fullmatch(r"host-b is drained until [-\d: ]+ UTC: <b>kernel</b>",
+                        text(page, "drains"))
+    await_text(page, "singletons", "host-b (drained)")
+    check_fits(page, "drains")
+
+    holder.send("release", "mailer")
+    await_text(page, "attention", "1 service runs nowhere")
+    page.find_element("link text", "mailer").click()
+    page.find_element("id", "to-lock").click()
+    await_text(page, "tickets", "waiter 1, drained")
+    await_text(page, "lock-why", "That ends with the drain")
+
+    replica.ask("DELETE", "/api/drains?host=host-b&reason=%3Cb%3Ekernel%3C/b%3E")
+    open_view(page, "singletons")
+    eventually("the drain is gone", lambda: text(page, "drains") == "")
