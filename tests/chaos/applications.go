@@ -48,6 +48,7 @@ type applications struct {
 	Turns     []*turn   `json:"turns"`
 	Deeds     []*deed   `json:"deeds"`    // of the operator
 	Scripts   []*script `json:"scripts"`  // those that have ended
+	Drains    []*drain  `json:"drains"`   // those that have ended
 	Lookups   []lookup  `json:"lookups"`  // of the operator
 	Ticks     []stamp   `json:"ticks"`    // acknowledged changes of a name
 	Seen      [][]stamp `json:"seen"`     // by watcher: what it printed
@@ -107,6 +108,9 @@ func (a *applications) runAll(ctx context.Context) {
 	if a.hasSteeredName() {
 		jobs = append(jobs, func() { a.newSteerer().steer(ctx) })
 	}
+	if a.hasDrains() {
+		jobs = append(jobs, func() { a.drainHosts(ctx) })
+	}
 	if a.hasReportedName() {
 		jobs = append(jobs, func() { a.moveReporters(ctx) })
 		for _, name := range append([]string{reportedName, steeredName}, lockNames...) {
@@ -149,6 +153,7 @@ type service struct {
 	// Its status after an outage, if that is not one of callsign's.
 	outageStatus int
 	usesLocks    bool
+	host         string // the one that it reports, if not that of the machine
 }
 
 // process is one start of a program.
@@ -164,7 +169,7 @@ func (a *applications) services() []service {
 	for _, c := range append(append([]*candidate{}, a.candidates...), a.reporting...) {
 		c := c
 		take := func(from *process, line string) { a.takeWork(c, from, line) }
-		all = append(all, service{c.words, take, c.rest, c.outageStatus, !c.lockless})
+		all = append(all, service{c.words, take, c.rest, c.outageStatus, !c.lockless, c.host})
 	}
 	if a.hasLunatic() {
 		all = append(all, a.lunaticProxy())
@@ -226,6 +231,9 @@ func (a *applications) runProgram(ctx context.Context, log *os.File, p service,
 		return err
 	}
 	cmd.Env = append(os.Environ(), "CACHE_DIRECTORY="+cache)
+	if p.host != "" {
+		cmd.Env = append(cmd.Env, "CALLSIGN_HOLDER_HOST="+p.host)
+	}
 	out, err := cmd.StdoutPipe()
 	if err == nil {
 		err = startOnOwnThread(cmd)

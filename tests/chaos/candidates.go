@@ -22,6 +22,7 @@ var lockNames = []string{appName, "lock/1", "lock/2"}
 // candidate is a program that competes for names, and prints when it works.
 type candidate struct {
 	kind string
+	host string // see service
 	// Its client is of a release without locks, or the replicas begin with such a release.
 	lockless     bool
 	words        func() []string
@@ -35,6 +36,7 @@ type turn struct {
 	Token    uint64 `json:"token"`
 	Node     uint64 `json:"node,omitempty"` // only of a session, which has further turns
 	Kind     string `json:"kind"`
+	Host     string `json:"host,omitempty"` // only for drainedName
 	Lockless bool   `json:"lockless,omitempty"`
 	span
 
@@ -52,6 +54,12 @@ func (a *applications) runWords(callsign, name string, first int, options ...str
 		strings.Join(a.endpoints(first), ",")}
 	words = append(words, options...)
 	return append(words, "--")
+}
+
+// loopWords returns the command line of a candidate in Go or Python.
+func (a *applications) loopWords(program string, first int, mode string, names ...string) func() []string {
+	endpoints := "CALLSIGN_ENDPOINTS=" + strings.Join(a.endpoints(first), ",")
+	return fixed(append([]string{"env", endpoints, program, mode}, names...)...)
 }
 
 // candidatesInC compete for appName, beside the other clients of an ordinary run.
@@ -81,9 +89,7 @@ func (a *applications) allCandidates() []*candidate {
 		all = append(all, &candidate{kind: kind, lockless: lockless, words: words, rest: rest})
 	}
 	addLoopFor := func(program, mode string, names ...string) {
-		endpoints := "CALLSIGN_ENDPOINTS=" + strings.Join(a.endpoints(len(all)), ",")
-		words := append([]string{"env", endpoints, path(program), mode}, names...)
-		add(program+"-"+mode, fixed(words...), 0)
+		add(program+"-"+mode, a.loopWords(path(program), len(all), mode, names...), 0)
 	}
 	addLoop := func(program, mode string) { addLoopFor(program, mode, lockNames...) }
 	addRun := func(kind, callsign string, options ...string) {
@@ -126,6 +132,9 @@ func (a *applications) allCandidates() []*candidate {
 			add("run", fixed(append(words, path("go"), "work", steeredName)...), 0)
 		}
 	}
+	if a.hasDrains() {
+		all = append(all, a.drainedCandidates(path)...)
+	}
 	if a.hasLunatic() {
 		all = append(all, a.lunaticCandidate(lunaticKind, "compete.wasm"))
 	}
@@ -138,7 +147,7 @@ func (a *applications) takeWork(c *candidate, from *process, line string) {
 	if isGuest && strings.HasPrefix(line, "node ") {
 		return
 	}
-	t := &turn{Name: appName, Kind: c.kind, Lockless: c.lockless, process: from}
+	t := &turn{Name: appName, Kind: c.kind, Host: c.host, Lockless: c.lockless, process: from}
 	var event string
 	n, err := fmt.Sscanf(line, "%s %d %d %s %d", &event, &t.Token, &t.To, &t.Name, &t.Node)
 	if n != 3 && err != nil {

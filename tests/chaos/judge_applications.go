@@ -27,6 +27,7 @@ func judgeApplications(v *verdict, ops []*op, a *applications) {
 	a.judgeRecords(v)
 	a.judgeScripts(v)
 	a.judgeConditions(v)
+	a.judgeDrains(v)
 	if a.MayBeLate {
 		return
 	}

@@ -109,13 +109,18 @@ func (a *applications) missingStatuses() []string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	missing := a.judgeScripts(&verdict{}).missing()
+	if a.hasDrains() {
+		missing = append(missing, a.missingOfDrains()...)
+	}
 	if a.hasConditions() {
 		missing = append(missing, a.judgeConditions(&verdict{}).missing()...)
 	}
 	return missing
 }
 
-func isLockName(name string) bool { return name != steeredName && name != reportedName }
+func isLockName(name string) bool {
+	return name != steeredName && name != reportedName && name != drainedName
+}
 
 // missingActions returns those that have not succeeded yet. To be called with mu held.
 func (a *applications) missingActions() []action {
@@ -145,5 +150,5 @@ func (a *applications) summary() string {
 	}
 	return fmt.Sprintf(" turns=%d%s deeds=%d%s", len(a.Turns), listCounts(turns), len(a.Deeds),
 		listCounts(deeds)) + a.judgeRecords(&verdict{}).summary() + a.judgeScripts(&verdict{}).summary() +
-		a.judgeConditions(&verdict{}).summary()
+		a.judgeConditions(&verdict{}).summary() + a.judgeDrains(&verdict{}).summary()
 }

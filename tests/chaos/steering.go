@@ -32,7 +32,7 @@ func (a *applications) newSteerer() *operator {
 }
 
 func (o *operator) isInChargeOf(name string) bool {
-	hasOwnOperator := name == reportedName || strings.HasPrefix(name, scriptPrefix)
+	hasOwnOperator := name == reportedName || name == drainedName || strings.HasPrefix(name, scriptPrefix)
 	return !hasOwnOperator && o.isSteerer == (name == steeredName)
 }
 

@@ -47,6 +47,7 @@ const (
 	restMax      = 1500 * time.Millisecond
 
 	reportedName   = "reported" // has only short turns
+	drainedName    = "drained"  // likewise
 	failurePercent = 40
 	cancelPercent  = 20
 
@@ -113,7 +114,7 @@ func finish(name string, token uint64) error {
 // at which it had no right to work.
 func work(name string, node, token uint64, holds func() bool) {
 	end := monotonic() + step + upTo(shortTurnMax)
-	if name != reportedName && rand.Intn(100) < longPercent {
+	if name != reportedName && name != drainedName && rand.Intn(100) < longPercent {
 		end += longTurn
 	}
 	var allowed time.Duration

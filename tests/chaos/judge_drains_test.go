@@ -1,0 +1,28 @@
+package main
+
+import "testing"
+
+func startedOn(host string, token uint64, from int64) *turn {
+	return &turn{Name: drainedName, Host: host, Token: token, span: span{from * tenth, (from + 1) * tenth}}
+}
+
+func TestDrains(t *testing.T) {
+	for _, c := range []struct {
+		name   string
+		turn   *turn
+		lasted bool
+		found  string
+	}{
+		{"a start on the drained host", startedOn("a", 6, 15), true, "1 drain"},
+		{"a start on another host", startedOn("b", 6, 15), true, "nothing"},
+		{"a grant before the drain", startedOn("a", 5, 15), true, "nothing"},
+		{"a start after the request to end it", startedOn("a", 6, 21), true, "nothing"},
+		{"a drain that may have expired", startedOn("a", 6, 15), false, "nothing"},
+	} {
+		d := &drain{Host: "a", Revision: 5, span: span{10 * tenth, 20 * tenth}, Lasted: c.lasted}
+		a, v := &applications{Turns: []*turn{c.turn}, Drains: []*drain{d}}, &verdict{}
+		if a.judgeDrains(v); v.counted() != c.found {
+			t.Errorf("%s: found %s, want %s", c.name, v.counted(), c.found)
+		}
+	}
+}
