@@ -64,6 +64,8 @@ static const char *where_to_look(enum options_command command)
     case OPTIONS_VALUE_REMOVE:
         return "value list";
     case OPTIONS_MOVE:
+    case OPTIONS_DRAIN:
+    case OPTIONS_UNDRAIN:
     case OPTIONS_PAUSE:
     case OPTIONS_RESUME:
     case OPTIONS_FORGET:
@@ -606,6 +608,8 @@ static enum callsign_result (*const runs[OPTIONS_COMMANDS_N])(struct cli_state *
     [OPTIONS_RUN_JOB] = cli_lead,
     [OPTIONS_PS] = cli_ps,
     [OPTIONS_MOVE] = cli_move,
+    [OPTIONS_DRAIN] = cli_drain,
+    [OPTIONS_UNDRAIN] = cli_undrain,
     [OPTIONS_PAUSE] = cli_pause,
     [OPTIONS_RESUME] = cli_resume,
     [OPTIONS_FORGET] = cli_forget,

@@ -64,6 +64,13 @@ bool cli_post_keyed(struct cli_state *r, const char *path, const char *json,
     return request_body(r, &request, ret_body);
 }
 
+bool cli_delete_keyed(struct cli_state *r, const char *path, struct cli_body *ret_body)
+{
+    const struct body_request request = {"DELETE", path, "", TRANSPORT_KEYED};
+
+    return request_body(r, &request, ret_body);
+}
+
 bool cli_fetch(struct cli_state *r, const char *path, struct cli_body *ret_body)
 {
     return cli_change(r, "GET", path, "", ret_body);

@@ -73,6 +73,7 @@ bool cli_change(struct cli_state *r, const char *method, const char *path, const
 /* Like cli_change(), for a route that takes an idempotency key. The request is retried. */
 bool cli_post_keyed(struct cli_state *r, const char *path, const char *json,
                     struct cli_body *ret_body);
+bool cli_delete_keyed(struct cli_state *r, const char *path, struct cli_body *ret_body);
 void cli_free_body(struct cli_body *body);
 /* Reads a member in RFC 3339, without its fraction. Returns 0 if there is none. */
 time_t cli_read_time(const struct json_doc *doc, unsigned object, const char *member);
@@ -111,6 +112,9 @@ enum callsign_result cli_history(struct cli_state *r);
 
 enum callsign_result cli_ps(struct cli_state *r);
 enum callsign_result cli_move(struct cli_state *r);
+enum callsign_result cli_move_from(struct cli_state *r);
+enum callsign_result cli_drain(struct cli_state *r);
+enum callsign_result cli_undrain(struct cli_state *r);
 enum callsign_result cli_pause(struct cli_state *r);
 enum callsign_result cli_resume(struct cli_state *r);
 /* Names the pauses of an environment that is about to be removed. Returns false if the cluster is

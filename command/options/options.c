@@ -9,6 +9,7 @@
 #include "base/decimal.h"
 #include "base/plaintext.h"
 #include "base/redact.h"
+#include "base/timespan.h"
 #include "client/c/text.h"
 #include "command/options/options_run.h"
 #include "command/options/options_suggest.h"
@@ -331,11 +332,31 @@ static enum options_action check_move(const struct options *o, char *ret_why)
     if ((o->name == NULL) == (o->host == NULL)) {
         return wrong(ret_why, "move takes either NAME or --from HOST");
     }
-    if (o->host != NULL && o->to != NULL) {
-        return wrong(ret_why, "--from and --to exclude each other");
+    if (o->host != NULL && o->to != NULL && strcmp(o->host, o->to) == 0) {
+        return wrong(ret_why, "--from and --to must name different hosts");
     }
     if (o->dry_run && o->host == NULL) {
         return wrong(ret_why, "--dry-run needs --from");
+    }
+    return OPTIONS_RUN;
+}
+
+/* The argument of drain and undrain is a host, and not the name of a singleton. */
+static enum options_action check_drain(struct options *o, char *ret_why)
+{
+    o->host = o->name;
+    o->name = NULL;
+    if (o->host[0] == '\0' || strlen(o->host) > OPTIONS_HOST_BYTES_MAX) {
+        return wrong(ret_why, "the host must be 1 to %d bytes long", OPTIONS_HOST_BYTES_MAX);
+    }
+    if (o->to != NULL && strcmp(o->host, o->to) == 0) {
+        return wrong(ret_why, "--to must name another host than the one to drain");
+    }
+    if (o->reason != NULL && o->reason[0] == '\0') {
+        o->reason = NULL;
+    }
+    if (o->for_ms == 0) {
+        o->for_ms = TIMESPAN_HOUR;
     }
     return OPTIONS_RUN;
 }
@@ -392,6 +413,9 @@ static enum options_action check(struct options *o, char *ret_why)
     }
     if (o->command == OPTIONS_MOVE) {
         return check_move(o, ret_why);
+    }
+    if (o->command == OPTIONS_DRAIN || o->command == OPTIONS_UNDRAIN) {
+        return check_drain(o, ret_why);
     }
     if (o->command == OPTIONS_RUN_JOB) {
         return check_run(o, ret_why);
@@ -546,10 +570,10 @@ static void expand_insecure(struct options *o)
     }
 }
 
-/* Until release 0.8.0, --to was short for --token-file. It still is, except for move. */
+/* Until release 0.8.0, --to was short for --token-file. It still is, except for move and drain. */
 static void expand_to(struct options *o)
 {
-    if (o->to != NULL && o->command != OPTIONS_MOVE) {
+    if (o->to != NULL && o->command != OPTIONS_MOVE && o->command != OPTIONS_DRAIN) {
         o->token_file = o->to;
         o->to = NULL;
         set_given(o, "to", false);

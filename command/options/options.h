@@ -36,6 +36,8 @@ enum options_command {
     OPTIONS_RUN_JOB, /* callsign run */
     OPTIONS_PS,
     OPTIONS_MOVE,
+    OPTIONS_DRAIN,
+    OPTIONS_UNDRAIN,
     OPTIONS_PAUSE,
     OPTIONS_RESUME,
     OPTIONS_FORGET,
@@ -177,7 +179,7 @@ bool options_writes(enum options_command command);
 /* Whether it removes a replica, or data that its arguments do not name one by one. */
 bool options_is_destructive(const struct options *o);
 
-enum { OPTIONS_SPECS_MAX = 96 };
+enum { OPTIONS_SPECS_MAX = 96, OPTIONS_HOST_BYTES_MAX = 256 };
 
 enum options_action {
     OPTIONS_RUN,
@@ -266,9 +268,10 @@ struct options {
     uint64_t if_process_id;
     const char *separator; /* NULL: a list has no folders */
     const char *prefix;    /* NULL selects all names */
-    const char *host;      /* of --host or --from; NULL selects all hosts */
+    const char *host;      /* of --host, --from or a drain; NULL selects all hosts */
     const char *to;        /* NULL: the next standby */
-    const char *reason;    /* of a pause, or NULL */
+    const char *reason;    /* of a pause or drain, or NULL */
+    uint64_t for_ms;       /* how long a drain lasts after the command */
     bool exclusive;
     bool existing;
     bool dry_run;

@@ -23,6 +23,9 @@ const char *const options_examples[OPTIONS_COMMANDS_N] = {
                     "  callsign ps --host host-a --json\n"),
     [OPTIONS_MOVE] = ("  callsign move --from host-a --dry-run\n"
                       "  callsign move --from host-a --wait 10m\n"),
+    [OPTIONS_DRAIN] = ("  callsign drain host-a --dry-run\n"
+                       "  callsign drain host-a --reason kernel --for 30m\n"),
+    [OPTIONS_UNDRAIN] = "  callsign undrain host-a --reason kernel\n",
     [OPTIONS_PAUSE] = "  callsign pause report --reason 'database migration'\n",
     [OPTIONS_RESUME] = "  callsign resume report\n",
     [OPTIONS_FORGET] = "  callsign forget report\n",

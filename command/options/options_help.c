@@ -29,6 +29,21 @@ static const struct own_help {
     {SET(ON(MOVE), ON(PAUSE)), "wait",
      "how long to wait for the holder to stop (default:\nwithout a limit); then the exit status is "
      "5, and\nthe cluster continues"},
+    {SET(ON(MOVE)), "to",
+     "the host that gets the lock (default: that of the\nnext connected standby)"},
+    {SET(ON(MOVE)), "dry-run", "with --from: only show what would move"},
+    {SET(ON(PAUSE)), "reason", "why it is paused, in up to 120 bytes"},
+    {SET(ON(DRAIN)), "to",
+     "the host that gets the services (default: for each\none, the standby's host with the fewest "
+     "services)"},
+    {SET(ON(DRAIN)), "dry-run", "only show what would happen"},
+    {SET(ON(DRAIN)), "reason",
+     "why it is drained, in up to 120 bytes. A host has\none drain for each reason"},
+    {SET(ON(DRAIN)), "wait",
+     "how long to wait for services to stop and jobs to\nend (default: without a limit); then the "
+     "exit\nstatus is 5, and the host stays drained"},
+    {SET(ON(UNDRAIN)), "reason",
+     "the reason of the drain to end (default: the drain\nwithout a reason)"},
     {SET(ON(PS)), "env", "only this environment (default: all that the token\nmay read)"},
     {SET(OPTIONS_ALL_EXCEPT(ON(NODE_UP), ON(NODE_KEEP))), "incarnation",
      "only if this is the node's current incarnation"},
@@ -216,6 +231,29 @@ static void print_examples(FILE *out, const struct options_set *commands)
     }
 }
 
+static void print_drain_notes(FILE *out, const struct options_set *commands)
+{
+    if (options_set_has(commands, OPTIONS_DRAIN)) {
+        (void)fputs(
+            "\nWhile a host is drained, no singleton starts there. drain moves each service to\n"
+            "a standby, and waits for its start. It never stops a job, but waits for it and\n"
+            "for its hold. A holder without a kind counts as a service. Inside 'callsign\n"
+            "run', it ignores that lock. It leaves replicas alone, and covers all\n"
+            "environments. The drain ends by itself; repeat the command to renew it.\n"
+            "\nThe exit status is 0 when no singleton runs on the host, and every successor\n"
+            "has started. It is 3 if a service has no standby elsewhere; nothing is changed\n"
+            "then. It is also 3 if a successor fails: a drain that this call began is then\n"
+            "ended, so that the service can return. After a signal, the host stays drained.\n",
+            out);
+    }
+    if (options_set_has(commands, OPTIONS_UNDRAIN)) {
+        (void)fputs(
+            "\nundrain ends only the drain with that reason, and names those that remain. It\n"
+            "moves nothing back. If there is no such drain, it warns, and exits with 0.\n",
+            out);
+    }
+}
+
 static void print_notes(FILE *out, const struct options_set *commands)
 {
     if (options_set_has(commands, OPTIONS_RUN_JOB)) {
@@ -237,9 +275,10 @@ static void print_notes(FILE *out, const struct options_set *commands)
             "check. For any other successor, it waits 1 s and then for a heartbeat.\n"
             "\nThe exit status is 3 if no such standby is connected, if the successor fails, if\n"
             "the lock does not reach the host of --to, or if a singleton remains on the host\n"
-            "of --from.\n",
+            "of --from. With --from, a running job is not stopped, and remains.\n",
             out);
     }
+    print_drain_notes(out, commands);
     if (options_set_has(commands, OPTIONS_TOKEN_CREATE)) {
         (void)fprintf(out, "\n%s", options_token_rights);
     }

@@ -14,7 +14,7 @@
 enum {
     RETRIES_MAX = 1000,
     CHANGES_MAX = 500, /* more may not fit into JSON_DOC_NODES_MAX */
-    HOST_BYTES_MAX = 256,
+    DRAIN_DAYS_MAX = 30,
 };
 
 /* Lists of the commands that take an option, for a struct options_set. */
@@ -59,6 +59,10 @@ const struct options_command_spec options_commands[OPTIONS_COMMANDS_N] = {
                     "show where singletons run, and how they last ended"},
     [OPTIONS_MOVE] = {"move", NULL, "NAME | --from HOST", 0, 1,
                       "stop a singleton, and give its lock to a standby"},
+    [OPTIONS_DRAIN] = {"drain", NULL, "HOST", 1, 1,
+                       "empty a host, and keep singletons away from it"},
+    [OPTIONS_UNDRAIN] = {"undrain", NULL, "HOST", 1, 1,
+                         "let singletons start on a drained host again"},
     [OPTIONS_PAUSE] = {"pause", NULL, "NAME", 1, 1, "stop a singleton, and keep it from starting"},
     [OPTIONS_RESUME] = {"resume", NULL, "NAME", 1, 1, "let a paused singleton start again"},
     [OPTIONS_FORGET] = {"forget", NULL, "NAME", 1, 1, "forget the former holders of a singleton"},
@@ -177,19 +181,27 @@ static bool set_node(struct options *o, char *value)
 static bool set_host(struct options *o, char *value)
 {
     o->host = value;
-    return value[0] != '\0' && strlen(value) <= HOST_BYTES_MAX;
+    return value[0] != '\0' && strlen(value) <= OPTIONS_HOST_BYTES_MAX;
 }
 
 static bool set_to(struct options *o, char *value)
 {
     o->to = value;
-    return value[0] != '\0' && strlen(value) <= HOST_BYTES_MAX;
+    return value[0] != '\0' && strlen(value) <= OPTIONS_HOST_BYTES_MAX;
 }
 
 static bool set_reason(struct options *o, char *value)
 {
     o->reason = value;
     return strlen(value) <= CHANNEL_REASON_MAX;
+}
+
+static bool set_for(struct options *o, char *value)
+{
+    if (!timespan_parse_ms(value, TIMESPAN_SECOND, &o->for_ms)) {
+        return false;
+    }
+    return o->for_ms >= TIMESPAN_SECOND && o->for_ms <= (uint64_t)DRAIN_DAYS_MAX * TIMESPAN_DAY;
 }
 
 static bool set_incarnation(struct options *o, char *value)
@@ -463,16 +475,21 @@ const struct options_spec options_specs[] = {
      "only names of that node"},
     {"host", "HOST", SET(ON(PS)), set_host, 0,
      "only singletons that run or wait on that host, or\nare free and last ran there"},
-    {"to", "HOST", SET(ON(MOVE)), set_to, 0,
-     "the host that gets the lock (default: that of the\nnext connected standby)"},
+    {"to", "HOST", SET(ON(MOVE), ON(DRAIN)), set_to, 0,
+     "the host that gets the lock (default: that of the\nnext connected standby; for drain, the "
+     "one with\nthe fewest services)"},
     {"from", "HOST", SET(ON(MOVE)), set_host, 0,
-     "move each singleton of that host that has a\nstandby elsewhere, and list those that remain"},
-    {"dry-run", NULL, SET(ON(MOVE)), NULL, TO(dry_run), "with --from: only show what would move"},
-    {"start-wait", "TIME", SET(ON(MOVE)), set_start_wait, 0,
+     "move each service of that host that has a\nstandby elsewhere, and list what remains"},
+    {"dry-run", NULL, SET(ON(MOVE), ON(DRAIN)), NULL, TO(dry_run),
+     "drain, move --from: only show what would happen"},
+    {"start-wait", "TIME", SET(ON(MOVE), ON(DRAIN)), set_start_wait, 0,
      "how long to wait for the successor to start (default:\nwithout a limit); then the exit "
      "status "
      "is 5. With 0,\nsucceed as soon as it has the lock"},
-    {"reason", "TEXT", SET(ON(PAUSE)), set_reason, 0, "why it is paused, in up to 120 bytes"},
+    {"reason", "TEXT", SET(ON(PAUSE), ON(DRAIN), ON(UNDRAIN)), set_reason, 0,
+     "why it is paused or drained, in up to 120 bytes"},
+    {"for", "TIME", SET(ON(DRAIN)), set_for, 0,
+     "how long the drain lasts after the command has\nexited (1h); 1s to 30d"},
     {"exclusive", NULL, SET(ON(PAUSE)), NULL, TO(exclusive), "exit with 3 if it is already paused"},
     {"existing", NULL, SET(ON(PAUSE)), NULL, TO(existing),
      "exit with 3 unless the name has a present or former\nholder, or a waiter"},
@@ -489,11 +506,12 @@ const struct options_spec options_specs[] = {
     {"has-leader", NULL, SET(ON(HEALTH)), NULL, TO(has_leader),
      "succeed while the replica knows a leader, even if\nthe cluster cannot commit; for probes "
      "that restart"},
-    {"wait", "TIME", SET(ON(GET), ON(CLAIM), ON(RUN_JOB), ON(HEALTH), ON(MOVE), ON(PAUSE)),
-     set_wait, 0,
+    {"wait", "TIME",
+     SET(ON(GET), ON(CLAIM), ON(RUN_JOB), ON(HEALTH), ON(MOVE), ON(DRAIN), ON(PAUSE)), set_wait, 0,
      "how long to wait until the names are registered;\nwith --after: for a change (up to 30); "
      "claim: for\nthe claim of another client to end (up to 30);\nrun: for the name (default: "
-     "without a limit);\nmove, pause: for the holder to stop (the same);\nhealth: until the lock "
+     "without a limit);\nmove, pause: for the holder to stop (the same);\ndrain: also for jobs to "
+     "end (the same);\nhealth: until the lock "
      "is ok; 0 tries once"},
     {"ttl", "TIME", SET(ON(CLAIM), ON(RUN_JOB), ON(NODE_UP), ON(NODE_KEEP)), set_ttl, 0,
      "how long a claim or a lease lasts (10); 1s to 10m"},

@@ -185,7 +185,7 @@ static void request_named(struct cli_state *r, struct move *m, struct move_nodes
         return;
     }
     move_take_former(m, &item.holder);
-    if (move_choose_standby(r, &m->handover, known, to)) {
+    if (move_choose_standby(r, &m->handover, known, NULL, to)) {
         move_request(r, m, to);
     }
     if (strcmp(r->answer.code, "no_standby") == 0) {
@@ -229,7 +229,7 @@ static enum callsign_result move_named(struct cli_state *r)
 enum callsign_result cli_move(struct cli_state *r)
 {
     if (r->o->host != NULL) {
-        return move_from_host(r);
+        return cli_move_from(r);
     }
     return move_named(r);
 }

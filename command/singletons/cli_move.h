@@ -1,5 +1,5 @@
 /*
- * cli_move.h - the steps of one move, which `callsign move --from` takes for each singleton.
+ * cli_move.h - the steps of one move, which cli_evacuation.h takes for each singleton of a host.
  *
  *   move_choose_standby -> move_request -> move_await_grant -> move_await_start -> move_report
  *
@@ -12,6 +12,7 @@
 
 #include "command/singletons/cli_handover.h"
 #include "command/singletons/move_judge.h"
+#include "command/singletons/move_plan.h"
 
 enum {
     MOVE_RETRIES_MAX = 20, /* for a holder that restarts */
@@ -39,6 +40,10 @@ struct move {
     char to[CLI_HOST_BYTES];
     enum move_gap gap;
     uint64_t gap_ms;
+    /* Within an evacuation. */
+    unsigned plans;   /* this one, and the earlier ones for the singleton */
+    bool is_over;     /* a drain no longer follows it */
+    bool is_surveyed; /* move_check_again() has seen it */
 };
 
 struct move_node {
@@ -65,10 +70,11 @@ struct move_limits {
 bool move_fetch_item(struct cli_state *r, const struct move *m, struct move_item *ret_item);
 /* Notes the holder that has to stop. */
 void move_take_former(struct move *m, const struct move_holder *holder);
-/* Writes the host that the request must name to avoid an overdue standby, or "". If all are
- * overdue, waits briefly for a heartbeat. Returns false if the move must not begin. */
+/* Writes the host that the request must name to avoid an overdue standby, or "". With `loads`,
+ * that is the host with the fewest services. If all are overdue, waits briefly for a heartbeat.
+ * Returns false if the move must not begin. */
 bool move_choose_standby(struct cli_state *r, const struct handover *h, struct move_nodes *known,
-                         char ret_to[CLI_HOST_BYTES]);
+                         const struct move_loads *loads, char ret_to[CLI_HOST_BYTES]);
 /* Reads the lease of a node, unless that was done a moment ago. If that fails, the node does not
  * become overdue. The result is valid until the next call. */
 const struct move_node *move_read_node(const struct cli_state *r, struct move_nodes *known,
@@ -89,8 +95,5 @@ void move_check_again(struct cli_state *r, struct move *m, const struct move_ite
 void move_warn_unrecorded(void);
 /* Prints a move that has succeeded. Returns the exit status. */
 enum callsign_result move_report(const struct cli_state *r, const struct move *m);
-
-/* Runs `callsign move --from`, and returns its exit status. */
-enum callsign_result move_from_host(struct cli_state *r);
 
 #endif

@@ -14,13 +14,6 @@
 
 enum { PATIENCE_MS = 15000 }; /* for the next heartbeat of a program that sends too few */
 
-/* The standbys that a request can select. The first is the cluster's own choice. */
-struct move_candidates {
-    unsigned count;
-    uint64_t node_ids[MOVE_STANDBYS_LISTED];
-    char hosts[MOVE_STANDBYS_LISTED][CLI_HOST_BYTES]; /* "" if it has none */
-};
-
 /* --- Heartbeats ------------------------------------------------------------------------------- */
 
 static struct move_node *find_known_node(struct move_nodes *known, uint64_t node_id)
@@ -75,7 +68,7 @@ const struct move_node *move_read_node(const struct cli_state *r, struct move_no
         take_lease(node, &body.doc);
     } else if (aside.answer.result != CALLSIGN_NOT_FOUND) {
         known->is_forbidden = aside.answer.result == CALLSIGN_INVALID;
-        cli_warn("cannot check the heartbeat of a standby", aside.answer.message);
+        cli_warn("cannot check the heartbeat of a standby or holder", aside.answer.message);
     }
     if (known->is_forbidden) {
         node->lease.state = MOVE_LEASE_FORBIDDEN;
@@ -90,18 +83,18 @@ const struct move_node *move_read_node(const struct cli_state *r, struct move_no
 static void add_candidate(struct move_candidates *c, uint64_t node_id, const char *host)
 {
     for (unsigned i = 0; i < c->count; i++) {
-        if (host[0] == '\0' || strcmp(c->hosts[i], host) == 0) {
+        if (host[0] == '\0' || strcmp(c->standbys[i].host, host) == 0) {
             return;
         }
     }
     if (c->count < MOVE_STANDBYS_LISTED) {
-        c->node_ids[c->count] = node_id;
-        (void)snprintf(c->hosts[c->count], CLI_HOST_BYTES, "%s", host);
+        c->standbys[c->count].node_id = node_id;
+        (void)snprintf(c->standbys[c->count].host, CLI_HOST_BYTES, "%s", host);
         c->count++;
     }
 }
 
-/* Adds the connected standbys that are on `host` or, without `is_on_it`, the others. */
+/* Adds the usable standbys that are on `host` or, without `is_on_it`, the others. */
 static void add_candidates(struct move_candidates *c, const struct move_item *item,
                            const char *host, bool is_on_it)
 {
@@ -110,7 +103,7 @@ static void add_candidates(struct move_candidates *c, const struct move_item *it
         const char *own = standby->has_host ? standby->host : "";
         const bool is_there = strcmp(own, host) == 0;
 
-        if (standby->is_connected && is_there == is_on_it) {
+        if (standby->is_connected && !standby->is_drained && is_there == is_on_it) {
             add_candidate(c, standby->node_id, own);
         }
     }
@@ -173,7 +166,7 @@ static bool fetch_candidates(struct cli_state *r, const struct handover *h,
 }
 
 bool move_choose_standby(struct cli_state *r, const struct handover *h, struct move_nodes *known,
-                         char ret_to[CLI_HOST_BYTES])
+                         const struct move_loads *loads, char ret_to[CLI_HOST_BYTES])
 {
     char why[CALLSIGN_MESSAGE_MAX] = "";
     struct move_candidates c;
@@ -186,22 +179,28 @@ bool move_choose_standby(struct cli_state *r, const struct handover *h, struct m
         if (c.count == 0) {
             return true; /* the cluster gives the reason */
         }
+        if (loads != NULL) {
+            move_plan_sort(&c, loads);
+        }
         for (unsigned i = 0; i < c.count; i++) {
-            const struct move_node *node = move_read_node(r, known, c.node_ids[i]);
+            const char *host = c.standbys[i].host;
+            const struct move_node *node = move_read_node(r, known, c.standbys[i].node_id);
             char silence[CLI_GAP_BYTES];
 
             if (node->overdue_since_ms == 0) {
                 if (i > 0) {
                     print_say(stderr, "callsign: warning: %s, so %s goes to %s", why, h->name,
-                              c.hosts[i]);
-                    (void)snprintf(ret_to, CLI_HOST_BYTES, "%s", c.hosts[i]);
+                              host);
+                }
+                if (i > 0 || loads != NULL) {
+                    (void)snprintf(ret_to, CLI_HOST_BYTES, "%s", host);
                 }
                 return true;
             }
             until_ms = MAX(until_ms, node->overdue_since_ms + PATIENCE_MS);
             cli_format_gap(node->lease.silent_ms, silence);
             (void)snprintf(why, sizeof(why), "the standby on %.256s has sent no heartbeat for %s",
-                           c.hosts[i][0] != '\0' ? c.hosts[i] : "an unknown host", silence);
+                           host[0] != '\0' ? host : "an unknown host", silence);
         }
         if (clock_now_ms() >= until_ms) {
             handover_refuse(r, "standby_overdue", "%s, so nothing was changed", why);

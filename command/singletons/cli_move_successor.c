@@ -36,8 +36,9 @@ static bool has_lock_passed(struct cli_state *r, struct handover *h, const struc
         handover_refuse(r, "name_paused", "%s", item.pause);
     } else if (m->state == MOVE_VACANT) {
         handover_refuse(r, "no_holder",
-                        "the holder has stopped, but all standbys have left meanwhile, so the "
-                        "singleton runs nowhere");
+                        "the holder has stopped, but all standbys have left meanwhile%s, so the "
+                        "singleton runs nowhere",
+                        item.drained_count > 0 ? " or are drained" : "");
     }
     return m->state != MOVE_STOPPING;
 }

@@ -16,7 +16,7 @@ static enum move_end read_end(const struct json_doc *doc, unsigned row)
     return MOVE_END_NONE;
 }
 
-static void read_row(const struct json_doc *doc, unsigned row, struct move_holder *ret_row)
+void move_facts_read_row(const struct json_doc *doc, unsigned row, struct move_holder *ret_row)
 {
     *ret_row = (struct move_holder){
         .token = json_doc_number(doc, row, "token"),
@@ -47,6 +47,7 @@ static void read_standbys(const struct json_doc *doc, unsigned list, struct move
         cli_read_host(doc, i, standby->host);
         standby->has_host = json_doc_has(doc, i, "host");
         standby->is_connected = json_doc_flag(doc, i, "connected");
+        standby->is_drained = json_doc_flag(doc, i, "drained");
         item->standbys_listed++;
         i = json_doc_after(doc, list, i);
     }
@@ -61,13 +62,16 @@ void move_facts_read_item(const struct json_doc *doc, unsigned item, struct move
         .now_ms = cli_read_time_ms(doc, 0, "now"),
         .condition = cli_read_condition(doc, item),
         .is_service = json_doc_equals(doc, item, "kind", "service"),
+        .is_job = json_doc_equals(doc, item, "kind", "job"),
         .is_recorded = has_reports && !json_doc_flag(doc, item, "unrecorded"),
         .standby_count = json_doc_number(doc, item, "standby_count"),
+        .drained_count = json_doc_number(doc, item, "drained_count"),
     };
     (void)json_doc_string(doc, item, "name", ret_item->name, sizeof(ret_item->name));
     ret_item->is_paused = cli_describe_pause(doc, item, ret_item->pause);
-    read_row(doc, json_doc_member(doc, item, "holder"), &ret_item->holder);
-    read_row(doc, json_doc_member(doc, item, "last_end"), &ret_item->last_end);
+    move_facts_read_row(doc, json_doc_member(doc, item, "holder"), &ret_item->holder);
+    move_facts_read_row(doc, json_doc_member(doc, item, "last_end"), &ret_item->last_end);
+    cli_read_host(doc, json_doc_member(doc, item, "moving_to"), ret_item->moving_to);
     read_standbys(doc, json_doc_member(doc, item, "standbys"), ret_item);
 }
 
@@ -79,7 +83,7 @@ bool move_facts_find_row(const struct json_doc *history, uint64_t token_min,
     for (unsigned i = json_doc_first(history, list); i != JSON_DOC_NONE;
          i = json_doc_after(history, list, i)) {
         if (json_doc_number(history, i, "token") >= token_min) {
-            read_row(history, i, ret_row);
+            move_facts_read_row(history, i, ret_row);
             return true;
         }
     }
@@ -116,6 +120,8 @@ void move_facts_update_lease(struct move_lease *lease, const struct json_doc *do
     lease->is_shared = !json_doc_has(doc, attributes, "callsign.role") &&
                        !json_doc_has(doc, attributes, "callsign.start") &&
                        !json_doc_has(doc, attributes, "callsign.lead");
+    lease->lacks_role = !json_doc_has(doc, attributes, "callsign.role") &&
+                        json_doc_has(doc, attributes, "callsign.lead");
     if (json_doc_u64(doc, 0, "lease_left_ms", &left_ms)) {
         lease->state = MOVE_LEASE_UP;
         lease->interval_ms = ttl_ms / MOVE_HEARTBEATS_PER_TTL;

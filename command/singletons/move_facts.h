@@ -51,6 +51,7 @@ struct move_standby {
     char host[CLI_HOST_BYTES]; /* as cli_read_host() gives it */
     bool has_host;
     bool is_connected;
+    bool is_drained; /* a drain keeps it from the lock */
 };
 
 /* An item of /api/singletons. */
@@ -60,12 +61,15 @@ struct move_item {
     int64_t now_ms;
     enum cli_condition condition;
     bool is_service;  /* a holder has said so, but not necessarily the present one */
+    bool is_job;      /* likewise */
     bool is_recorded; /* the cluster records the work of its holders */
     bool is_paused;
     char pause[CLI_PAUSE_BYTES]; /* as cli_describe_pause() gives it */
     struct move_holder holder;
     struct move_holder last_end;
+    char moving_to[CLI_HOST_BYTES]; /* the host of the standby that a move has chosen, or "" */
     uint64_t standby_count;
+    uint64_t drained_count; /* among them */
     unsigned standbys_listed;
     struct move_standby standbys[MOVE_STANDBYS_LISTED];
 };
@@ -81,11 +85,13 @@ struct move_lease {
     enum move_lease_state state;
     bool is_service;      /* by its own attribute callsign.role */
     bool is_shared;       /* it says nothing about its work, so only its tickets can */
+    bool lacks_role;      /* it is that of an election, but has no callsign.role */
     uint64_t interval_ms; /* the longest permitted time between two heartbeats */
     uint64_t silent_ms;   /* since its last renewal */
 };
 
 void move_facts_read_item(const struct json_doc *doc, unsigned item, struct move_item *ret_item);
+void move_facts_read_row(const struct json_doc *doc, unsigned row, struct move_holder *ret_row);
 /* Finds the first holder with at least this token in a response of /api/history. A row has the
  * newest token of its passes and of its folded holders. Returns false if there is none. */
 bool move_facts_find_row(const struct json_doc *history, uint64_t token_min,

@@ -36,7 +36,7 @@ enum move_state move_judge_grant(const struct move_former *former, const struct 
     if (item->is_paused) {
         return MOVE_PAUSED;
     }
-    if (item->holder.token == 0 && item->standby_count == 0) {
+    if (item->holder.token == 0 && item->standby_count == item->drained_count) {
         return MOVE_VACANT;
     }
     return MOVE_STOPPING;

@@ -25,7 +25,7 @@ enum move_state {
     /* The move has ended without a successor. */
     MOVE_MISSED, /* the request had no effect, because the holder had restarted */
     MOVE_PAUSED,
-    MOVE_VACANT, /* all standbys have left */
+    MOVE_VACANT, /* all standbys have left, or are drained */
 
     /* The successor has the lock, and the command waits for it. */
     MOVE_GRANTED,

@@ -352,6 +352,49 @@ def test_a_finished_job_is_not_given_to_a_standby(replica):
     assert state(replica, "nightly") == "running"
 
 
+def test_a_running_job_remains_on_its_host(replica):
+    Runner(replica, 4, "d", role="job").send("acquire", "nightly")
+    acquire(replica, "nightly", 2)
+    for more in [], ["--dry-run"]:
+        done = callsign("move", "--from", "d", *more, endpoints=[replica])
+        assert done.returncode == REFUSED and "remains until the job ends" in done.stdout
+    assert state(replica, "nightly") == "running"
+
+
+def test_a_holder_that_inherits_the_kind_job_is_moved(replica):
+    Runner(replica, 4, "d", role="job").run("nightly", {"Callsign-Outcome": "succeeded"})
+    Runner(replica, 5, "d").send("acquire", "nightly")
+    acquire(replica, "nightly", 2)
+    assert piped(replica, "move", "--from", "d", "--dry-run")[0] == "nightly: would move"
+
+
+def test_a_host_is_emptied_to_a_named_one(replica):
+    done = callsign("move", "--from", "a", "--to", "d", endpoints=[replica])
+    assert done.returncode == REFUSED and "the host of --to" in done.stdout
+    with stopping(replica, "move", "--from", "a", "--to", "c") as move:
+        end(replica, 1)
+        assert finish(move, DONE, replica)[0].startswith("job moved from a to c")
+
+
+@pytest.mark.parametrize("has_worked", [False, True])
+def test_a_retry_awaits_a_third_host_until_one_has_worked(replica, has_worked):
+    end(replica, 2, 3)
+    second, third = (Runner(replica, node, host, start="checked")
+                     for node, host in [(4, "d"), (5, "e")])
+    for runner in second, third, Runner(replica, 6, "a"):
+        runner.send("acquire", "job")
+    assert callsign("move", "--from", "a", "--wait", 0, endpoints=[replica]).returncode == UNKNOWN
+    end(replica, 1)
+    if has_worked:
+        second.report("job")
+    second.send("release", "job", outcome={"Callsign-Outcome": "failed"})
+    with started(replica, "move", "--from", "a") as retry:
+        if not has_worked:
+            await_notice(retry, "e has the lock, but has not reported the start of its work yet")
+            third.report("job")
+        assert ("job moved from a to e" in finish(retry, DONE)[0]) != has_worked
+
+
 def test_a_host_that_nearly_matches_is_refused(replica):
     Runner(replica, 4, "web.eu").send("acquire", "site")
     for host in "A", "a.example.com", "web", "WEB.eu":
@@ -381,7 +424,7 @@ def test_refusals_change_nothing(replica):
         done = callsign(word, "plain", "--json", endpoints=[replica])
         assert (done.returncode, json.loads(done.stdout)["code"]) == (REFUSED, "not_a_lock")
     for words in ([], ["job", "--dry-run"], ["job", "--to", ""], ["job", "--from", "a"],
-                  ["--from", ""], ["--from", "a", "--to", "b"], ["--from", "b", "--from", "a"]):
+                  ["--from", ""], ["--from", "a", "--to", "a"], ["--from", "b", "--from", "a"]):
         assert callsign("move", *words, endpoints=[replica]).returncode == USAGE
     assert state(replica) == "running"
 
