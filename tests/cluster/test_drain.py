@@ -1,0 +1,343 @@
+"""callsign drain and undrain. Most holders are leases that the test ends when it chooses."""
+
+import itertools
+import json
+import os
+import signal
+import subprocess
+from collections import Counter
+from datetime import datetime
+from typing import Any
+
+import pytest
+
+import cluster as clusters
+from cluster import eventually
+from command import DONE, REFUSED, UNAVAILABLE, UNKNOWN, USAGE, callsign, url
+from test_command_holders import Runner, acquire, lease
+from test_command_move import await_notice, finish, started
+from test_command_singletons import piped
+from test_tokens import new_token
+from test_upgrade import wait_switched
+
+FAILED = {"Callsign-Outcome": "failed"}
+SUCCEEDED = {"Callsign-Outcome": "succeeded"}
+HOUR_S = 3600
+NODES = itertools.count(100)
+
+
+@pytest.fixture
+def cluster(new_cluster: Any) -> Any:
+    cluster = new_cluster(1).start().wait_ready()
+    wait_switched(cluster)
+    return cluster
+
+
+@pytest.fixture
+def replica(cluster: Any) -> Any:
+    return cluster[1]
+
+
+def service(replica: Any, name: str, hosts: Any) -> list[Runner]:
+    """It works on the first host, and has a standby on each other one."""
+    runners = [Runner(replica, next(NODES), host, role="service", start="checked")
+               for host in hosts]
+    for runner in runners:
+        runner.send("acquire", name)
+    runners[0].report(name)
+    return runners
+
+
+def job(replica: Any, name: str, host: str) -> Runner:
+    runner = Runner(replica, next(NODES), host, role="job")
+    runner.send("acquire", name)
+    return runner
+
+
+def item(replica: Any, name: str) -> Any:
+    return replica.ask("GET", f"/api/singletons?name={name}").json()["singletons"][0]
+
+
+def hand_over(replica: Any, name: str, holder: Runner) -> str:
+    """The holder stops when it is asked to, and queues again. Returns the successor's host."""
+    eventually("the request", lambda: item(replica, name)["state"] == "stopping")
+    holder.send("release", name, outcome={"Callsign-Outcome": "stopped"})
+    holder.send("acquire", name)
+    return str(item(replica, name)["holder"]["host"])
+
+
+def drains(replica: Any) -> dict[Any, float]:
+    """The seconds that each drain has left, by its host and reason."""
+    page = replica.ask("GET", "/api/drains").json()
+    now = datetime.fromisoformat(page["now"])
+    return {(one["host"], one.get("reason")):
+            (datetime.fromisoformat(one["until"]) - now).total_seconds() for one in page["drains"]}
+
+
+def make_drain(replica: Any, host: str, ttl_s: int = HOUR_S, **more: str) -> None:
+    body = {"host": host, "ttl_ms": 1000 * ttl_s, **more}
+    assert replica.ask("POST", "/api/drains", body).status == 200
+
+
+def call(replica: Any, status: int, *words: Any) -> Any:
+    done = callsign(*words, endpoints=[replica])
+    assert done.returncode == status, (done.stdout, done.stderr)
+    return done
+
+
+def test_a_drain_begins_before_the_move_and_ends_after_the_exit(replica: Any) -> None:
+    a, b = service(replica, "web", "ab")
+    with started(replica, "drain", "a", "--reason", "kernel", "--json") as drain:
+        assert hand_over(replica, "web", a) == "b"
+        assert list(drains(replica)) == [("a", "kernel")]
+        await_notice(drain, "b has the lock, but has not reported the start of its work yet")
+        before = replica.ask("GET", "/api/drains").json()["drains"][0]["until"]
+        b.report("web")
+        moved, last = map(json.loads, finish(drain, DONE)[0].splitlines())
+    until = replica.ask("GET", "/api/drains").json()["drains"][0]["until"]
+    assert moved.items() >= {"name": "web", "outcome": "moved", "to": "b"}.items()
+    assert last == {"outcome": "drained", "host": "a", "reason": "kernel", "until": until}
+    assert until > before and HOUR_S / 2 < drains(replica)["a", "kernel"] <= HOUR_S
+
+    assert "stays drained until" in piped(replica, "drain", "a", "--reason", "kernel", "--for",
+                                          "2d")[0]
+    assert drains(replica)["a", "kernel"] > 47 * HOUR_S
+
+
+@pytest.mark.parametrize("words, expected", [((), {"b": 1, "c": 3}), (("--to", "b"), {"b": 4})])
+def test_each_service_goes_to_the_host_with_the_fewest(replica: Any, words: Any,
+                                                       expected: Any) -> None:
+    for name in "old1", "old2":
+        service(replica, name, "b")
+    for name in "job1", "job2", "job3":
+        job(replica, name, "c")
+    services = {name: service(replica, name, "abc") for name in ("s1", "s2", "s3", "s4")}
+    with started(replica, "drain", "a", *words) as drain:
+        hosts = {name: hand_over(replica, name, runners[0]) for name, runners in services.items()}
+        for name, host in hosts.items():
+            services[name]["abc".index(host)].report(name)
+        finish(drain, DONE)
+    assert Counter(hosts.values()) == expected
+
+
+@pytest.mark.parametrize("hosts, words", [("a", ()), ("aa", ()), ("ac", ()), ("ab", ("--to", "c"))])
+def test_a_service_without_a_standby_elsewhere_changes_nothing(replica: Any, hosts: str,
+                                                               words: Any) -> None:
+    make_drain(replica, "c")
+    service(replica, "covered", "abc")
+    service(replica, "lonely", hosts)
+    done = call(replica, REFUSED, "drain", "a", *words)
+    assert "lonely: remains" in done.stdout
+    assert "nothing was changed; a is not drained" in done.stderr
+    assert list(drains(replica)) == [("c", None)]
+    assert item(replica, "covered")["state"] == "running"
+
+
+def test_a_holder_without_a_kind_of_its_own_is_a_service(replica: Any) -> None:
+    job(replica, "heir", "b").send("release", "heir", outcome=SUCCEEDED)
+    Runner(replica, 1, "a").send("acquire", "heir", "plain")
+    lines = call(replica, REFUSED, "drain", "a").stdout.splitlines()
+    assert [line.split(":")[0] for line in lines] == ["heir", "plain"]
+
+
+def test_a_job_and_its_hold_are_awaited(replica: Any) -> None:
+    runner = job(replica, "report", "a")
+    job(replica, "shared", "b").send("release", "shared", outcome=SUCCEEDED)
+    job(replica, "shared", "a").send("release", "shared", outcome=SUCCEEDED)
+    done = call(replica, UNKNOWN, "drain", "a", "--wait", 0)
+    assert "the job report is recorded only on a" in done.stderr and "shared" not in done.stderr
+    assert "the job is still running; a stays drained until" in done.stderr
+    assert item(replica, "report")["state"] == "running"
+    runner.report("report", SUCCEEDED)
+    with started(replica, "drain", "a") as drain:
+        await_notice(drain, "waiting for report: the job has ended, but its hold has not")
+        runner.send("release", "report")
+        finish(drain, DONE)
+
+
+def test_a_waiting_drain_is_renewed_but_not_shortened(replica: Any) -> None:
+    runner = job(replica, "report", "a")
+    make_drain(replica, "a", 5 * HOUR_S)
+    with started(replica, "drain", "a", "--for", "2") as drain:
+        await_notice(drain, "waiting for report")
+        assert drains(replica)["a", None] > 4 * HOUR_S
+        make_drain(replica, "a", 50)
+        eventually("the renewal", lambda: drains(replica)["a", None] > 60)
+        runner.send("release", "report", outcome=SUCCEEDED)
+        finish(drain, DONE)
+    eventually("the expiry", lambda: not drains(replica))
+
+
+def test_a_drain_that_is_ended_meanwhile_is_refused(replica: Any) -> None:
+    job(replica, "report", "a")
+    with started(replica, "drain", "a") as drain:
+        await_notice(drain, "waiting for report")
+        piped(replica, "undrain", "a")
+        await_notice(drain, "ended meanwhile, or has expired; a is not drained")
+        finish(drain, REFUSED)
+    assert not drains(replica)
+
+
+@pytest.mark.parametrize("is_own", [True, False])
+def test_a_failed_successor_ends_only_the_drain_of_this_call(replica: Any, is_own: bool) -> None:
+    """Neither a job nor a slow start before it hides the failure."""
+    job(replica, "report", "a")
+    slow, _ = service(replica, "slow", "ab")
+    a, b = service(replica, "web", "ab")
+    if not is_own:
+        make_drain(replica, "a", 60)
+    with started(replica, "drain", "a") as drain:
+        hand_over(replica, "slow", slow)
+        hand_over(replica, "web", a)
+        b.send("release", "web", outcome=FAILED)
+        out, err = finish(drain, REFUSED)
+    assert "web: the successor does not work" in out and "slow: its move continues" in out
+    assert ("a is not drained" if is_own else "a stays drained until") in err
+    assert bool(drains(replica)) != is_own
+    if is_own:
+        eventually("the return", lambda: item(replica, "web").get("holder", {}).get("host") == "a")
+    else:
+        assert "web: runs nowhere" in call(replica, REFUSED, "drain", "a").stdout
+
+
+def test_a_standby_that_leaves_during_the_move_ends_the_drain(replica: Any) -> None:
+    a, b, _ = service(replica, "web", "aba")
+    with started(replica, "drain", "a") as drain:
+        eventually("the request", lambda: item(replica, "web")["state"] == "stopping")
+        b.send("release", "web")
+        a.send("release", "web")
+        assert "runs nowhere" in finish(drain, REFUSED)[0]
+    assert not drains(replica)
+
+
+def test_a_slow_start_leaves_the_host_drained_and_a_retry_awaits_it(replica: Any) -> None:
+    a, b = service(replica, "web", "ab")
+    with started(replica, "drain", "a", "--start-wait", "0.2", "--json") as drain:
+        hand_over(replica, "web", a)
+        one, last = map(json.loads, finish(drain, UNKNOWN)[0].splitlines())
+    assert (one["outcome"], last["code"]) == ("unknown", "not_finished")
+    assert "a stays drained until" in last["message"]
+    with started(replica, "drain", "a") as retry:
+        await_notice(retry, "b has the lock, but has not reported")
+        b.report("web")
+        assert "web moved from a to b" in finish(retry, DONE)[0]
+
+
+def test_starting_and_stopping_holders_are_awaited(replica: Any) -> None:
+    first, a, b = service(replica, "web", "cab")
+    first.send("release", "web")
+    paused, = service(replica, "paused", "a")
+    call(replica, UNKNOWN, "pause", "paused", "--wait", 0)
+    with started(replica, "drain", "a") as drain:
+        await_notice(drain, "waiting for paused: its holder is stopping")
+        await_notice(drain, "waiting for web: its holder is starting")
+        a.report("web")
+        hand_over(replica, "web", a)
+        b.report("web")
+        paused.send("release", "paused")
+        finish(drain, DONE)
+
+
+def test_a_lock_that_arrives_later_is_moved_too(replica: Any) -> None:
+    """No drain withholds a lock without a role, whose lease is not that of an election."""
+    runner = job(replica, "report", "a")
+    lease(replica, 1, "a")
+    lease(replica, 2, "b")
+    with started(replica, "drain", "a", "--start-wait", "0") as drain:
+        await_notice(drain, "waiting for report")
+        for node in 1, 2:
+            acquire(replica, "mutex", node)
+        eventually("the request", lambda: item(replica, "mutex")["state"] == "stopping")
+        piped(replica, "node", "down", 1)
+        runner.send("release", "report", outcome=SUCCEEDED)
+        assert "mutex moved from a to b" in finish(drain, DONE)[0]
+
+
+def test_a_drain_waits_through_an_outage(cluster: Any, replica: Any) -> None:
+    runner = job(replica, "report", "a")
+    with started(replica, "drain", "a") as drain:
+        await_notice(drain, "waiting for report")
+        replica.kill()
+        await_notice(drain, "waiting for the cluster")
+        cluster.start().wait_ready()
+        runner.send("release", "report", outcome=SUCCEEDED)
+        finish(drain, DONE)
+
+
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
+def test_a_signal_leaves_the_host_drained(replica: Any, number: int) -> None:
+    job(replica, "report", "a")
+    words = ["env", "--default-signal=INT", clusters.COMMAND, "drain", "a", "--endpoint",
+             url(replica)]
+    with subprocess.Popen(words, text=True, stderr=subprocess.PIPE) as drain:
+        await_notice(drain, "waiting for report")
+        drain.send_signal(number)
+        await_notice(drain, "interrupted; a stays drained until")
+        finish(drain, -number)
+    assert drains(replica)
+
+
+def test_a_script_under_run_does_not_wait_for_itself(replica: Any) -> None:
+    done = subprocess.run(
+        [clusters.COMMAND, "run", "upkeep", "--endpoint", url(replica), "--", clusters.COMMAND,
+         "drain", "a"], env=os.environ | {"CALLSIGN_HOLDER_HOST": "a"}, capture_output=True,
+        text=True, timeout=clusters.WAIT_S, check=False)
+    assert done.returncode == DONE and "no singleton runs or waits there" not in done.stderr
+    assert drains(replica)
+
+
+def test_a_dry_run_changes_nothing(replica: Any) -> None:
+    job(replica, "report", "a")
+    service(replica, "web", "ab")
+    lines = piped(replica, "drain", "a", "--dry-run", "--json")
+    assert [json.loads(line)["outcome"] for line in lines] == [
+        "would_wait", "would_move", "would_drain"]
+    assert not drains(replica) and item(replica, "web")["state"] == "running"
+
+
+def test_undrain_ends_only_its_own_drain(replica: Any) -> None:
+    make_drain(replica, "a", reason="kernel")
+    make_drain(replica, "a", reason="disk & fan")
+    done = call(replica, DONE, "undrain", "a")
+    assert "had no drain without a reason" in done.stderr and len(drains(replica)) == 2
+    for is_changed in True, False:
+        done = call(replica, DONE, "undrain", "a", "--reason", "disk & fan", "--json")
+        result = json.loads(done.stdout)
+        assert result["changed"] == is_changed == ("had no drain" not in done.stderr)
+        assert [one["reason"] for one in result["remaining"]] == ["kernel"]
+        assert "a is still drained by" in done.stderr and "kernel" in done.stderr
+    assert call(replica, DONE, "undrain", "a", "--reason", "kernel").stderr == ""
+    assert not drains(replica)
+
+
+def test_mistakes_change_nothing(replica: Any) -> None:
+    service(replica, "web", "ab")
+    for host in "A", "a.example.com", "B":
+        assert "similar_host" in call(replica, REFUSED, "drain", host).stderr
+    for words in ([], [""], ["a", "b"], ["a", "--env", 1], ["a", "--to", "a"], ["a", "--for", 0],
+                  ["a", "--for", "31d"], ["a", "--reason", "x" * 121], ["a", "--reason", "\n"]):
+        call(replica, USAGE, "drain", *words)
+    call(replica, USAGE, "undrain", "a", "--for", "1h")
+    assert not drains(replica) and item(replica, "web")["state"] == "running"
+    assert "no singleton runs or waits there" in call(replica, DONE, "drain", "c").stderr
+
+
+def test_a_bound_token_cannot_drain(new_cluster: Any, folder: Any) -> None:
+    secret = folder / "team.token"
+    secret.touch(0o600)
+    secret.write_text(new_token(folder / "tokens", "team", "write", "env=1"))
+    replica = new_cluster(1, ["--tokens", str(folder / "tokens")]).start()[1]
+    replica.wait_ready()
+
+    def status(word: str) -> Any:
+        return callsign(word, "a", "--token-file", secret, endpoints=[replica]).returncode
+
+    eventually("the level", lambda: status("drain") != UNAVAILABLE)
+    assert (status("drain"), status("undrain")) == (USAGE, USAGE)
+
+
+def test_released_replicas_are_refused(released_cluster: Any) -> None:
+    replica = released_cluster(1).start().wait_ready()[1]
+    for word in "drain", "undrain":
+        done = call(replica, UNAVAILABLE, word, "a")
+        assert "nothing was changed" in done.stderr and "release 0.11.0" in done.stderr
