@@ -599,10 +599,8 @@ const struct options_spec options_specs[] = {
     {"profile", "NAME", SET(ON_ALL), NULL, TO(profile),
      "section of ~/.config/callsign/config with these\noptions (CALLSIGN_PROFILE, or [default])"},
     {"timeout", "TIME", SET(ON_ALL), set_timeout, 0,
-     "for the command, over all endpoints (5; to save\nor restore: 600 without progress); doctor: "
-     "for\n"
-     "each request; the gateway ignores it. A request\nfails earlier if no replica accepts a "
-     "connection"},
+     "for the command, over all endpoints (5; to save or\nrestore: 600 without progress); doctor: "
+     "for each\nrequest. Ends early if no replica can be reached"},
     {"token-file", "FILE", SET(ON_ALL), NULL, TO(token_file),
      "file with the bearer token (CALLSIGN_TOKEN_FILE)"},
     {"insecure-token", NULL, SET(ON_ALL), NULL, TO(insecure_token),
@@ -616,7 +614,7 @@ const struct options_spec options_specs[] = {
      "PEM, its key (CALLSIGN_KEY, or in the same file)"},
     {"color", "WHEN", SET(ON_ALL), set_color, 0, "auto (default): on a terminal; always; never"},
     {"headers", NULL, SET(ON_ALL), NULL, TO(headers),
-     "print headings even if output is not a terminal;\nstatus: everything that a terminal shows"},
+     "print headings and details as on a terminal"},
     {"json", NULL, SET(ON_ALL), NULL, TO(json), "print JSON, also on failure"},
     {"help", NULL, SET(ON_ALL), NULL, 0, "print this help and exit; also -h"},
     {"version", NULL, SET(ON_ALL), NULL, 0, "print the version and exit; also -V"},
