@@ -306,12 +306,15 @@ static struct lock *choose_waiter(struct registry *r, struct lock *l)
     struct lock_index *index = l->index;
 
     for (; l != NULL && l->stage == LOCK_WAITS; l = locks_first_waiter(index)) {
+        if (lock_session_reserves(l->session)) {
+            return NULL; /* the end of the roll call touches the name again */
+        }
         if (registry_drains_cover(r, l)) {
             registry_locks_set_stage(r, l, LOCK_WITHHELD);
         } else if (l->session->terms.presence == LOCK_CLIENT_AWAY) {
             registry_locks_set_stage(r, l, LOCK_PASSED);
         } else {
-            return lock_session_reserves(l->session) ? NULL : l;
+            return l;
         }
     }
     return NULL;

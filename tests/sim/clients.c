@@ -369,6 +369,8 @@ static void submit_any(struct world *w)
         clients_values_fill_write(c);
     } else if (chance < 12 && !w->tuning.long_names) {
         clients_locks_fill_some_steering(c);
+    } else if (chance < 14 && !w->tuning.long_names) {
+        clients_locks_fill_drain(c);
     } else if (chance < 40) {
         fill_put(w, c);
     } else if (chance < 52) {

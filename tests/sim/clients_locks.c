@@ -457,6 +457,22 @@ void clients_locks_fill_some_steering(struct client_call *c)
     }
 }
 
+void clients_locks_fill_drain(struct client_call *c)
+{
+    struct world *w = c->node->world;
+    struct command *k = &c->request.command;
+
+    *k = (struct command){.op = COMMAND_DRAIN_END};
+    k->drain.key.host = (struct singleton_text){choose_text(w).at, 1};
+    k->drain.key.reason = (struct singleton_text){"r", rng_chance(&w->rng, 300)};
+    if (rng_chance(&w->rng, 600)) {
+        k->op = COMMAND_DRAIN_SET;
+        k->drain.time_ms = NODE_EPOCH_MS + w->now_us / 1000;
+        k->drain.ttl_ms = rng_between(&w->rng, DRAIN_TTL_MIN_MS, MODEL_DRAINS_TTL_MAX_MS);
+        k->drain.must_exist = rng_chance(&w->rng, 200);
+    }
+}
+
 /* --- Answers ----------------------------------------------------------------------- */
 
 static bool serves(const struct node *n)

@@ -33,6 +33,8 @@ bool clients_locks_fill(struct client_call *c);
 
 /* Fills in a move, pause or resume of an operator. */
 void clients_locks_fill_some_steering(struct client_call *c);
+/* Begins, renews or ends a drain. */
+void clients_locks_fill_drain(struct client_call *c);
 void clients_locks_fill_steering(struct client_call *c, size_t name, enum singleton_action action);
 
 /* Checks the answer to any request, and lets the sessions learn from it. */

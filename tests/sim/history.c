@@ -219,6 +219,7 @@ static void apply_first(struct history *h, const struct command *c, const struct
     row_of->by_replicas |= command_locks(c->op) && c->op != COMMAND_LOCKS &&
                            c->op != COMMAND_LOCKS_FORGET && c->op != COMMAND_LOCKS_STEER &&
                            c->op != COMMAND_LOCKS_REPORT;
+    row_of->by_replicas |= c->op == COMMAND_DRAIN_EXPIRE || c->op == COMMAND_DRAIN_WAKE;
     call->verdict = model_apply(h, c);
     if (h->claims.wrong != NULL) {
         world_fail(h->world, "entry %" PRIu64 ": %s", index, h->claims.wrong);
@@ -315,6 +316,7 @@ void history_applied(struct history *h, struct node *n, uint64_t index, const vo
         world_fail(h->world, "entry %" PRIu64 ": the vault differs from the model", index);
     }
     model_steering_compare(h, f->registry);
+    model_drains_compare(h, f->registry);
     model_locks_compare(h, f->registry);
     model_singletons_compare(h, f->registry);
     *entry_row(h, index) = now;

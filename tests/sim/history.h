@@ -23,6 +23,7 @@
 #include "base/buf.h"
 #include "base/err.h"
 #include "model_claims.h"
+#include "model_drains.h"
 #include "model_keys.h"
 #include "model_locks.h"
 #include "model_nodes.h"
@@ -99,6 +100,7 @@ struct history {
     struct model_keys keys;
     struct model_claims claims;
     struct model_locks locks;
+    struct model_drains drains;
     struct model_singletons singletons;
     struct model_restore restore;
     struct history_command *commands; /* open hash table */

@@ -479,6 +479,9 @@ static struct verdict apply_any(struct history *h, const struct command *c)
     if (command_locks(c->op)) {
         return model_locks_apply(h, c);
     }
+    if (command_family_of(c->op) == COMMAND_FAMILY_DRAIN) {
+        return model_drains_apply(h, c);
+    }
     v.err = !command_is_batch(c->op) ? model_nodes_judge(&h->nodes, c) : ERR_OK;
     if (v.err != ERR_OK) {
         return v;
@@ -590,6 +593,7 @@ static struct verdict apply_restore(struct history *h, const struct command *c)
     v.changed = v.err == ERR_OK && c->op == COMMAND_RESTORE_COMMIT;
     if (v.changed) {
         h->world->seen[SEEN_LOCK_RESTORED] += h->locks.count > 0;
+        h->world->seen[SEEN_DRAIN_KEPT] += h->drains.count > 0;
         replace_all(h);
     }
     v.revision = h->revision;
@@ -640,6 +644,7 @@ void model_originate(struct history *h, const struct command *c)
         c->op == COMMAND_LEVEL && c->origin.level >= feature_level(FEATURE_MISSED_TURNS);
     h->singletons.has_traits |=
         c->op == COMMAND_LEVEL && c->origin.level >= feature_level(FEATURE_TICKET_TRAITS);
+    h->drains.enabled |= c->op == COMMAND_LEVEL && c->origin.level >= feature_level(FEATURE_DRAINS);
     h->claims.offers |=
         c->op == COMMAND_LEVEL && c->origin.level >= feature_level(FEATURE_CLAIM_OFFERS);
     if (c->op == COMMAND_LEVEL && c->origin.level >= feature_level(FEATURE_LOCKS) &&

@@ -44,6 +44,9 @@ static uint64_t request_of(const struct command *c)
     if (c->op == COMMAND_VALUES) {
         plain.flags &= ~(unsigned)COMMAND_ORDERED;
     }
+    if (c->op == COMMAND_DRAIN_SET) {
+        plain.drain.time_ms = 1; /* the replica sets it */
+    }
     buf_init(&bytes, COMMAND_ENCODED_MAX);
     command_encode(&plain, &bytes);
     hash = history_hash(bytes.data, bytes.len);
@@ -55,6 +58,7 @@ static uint64_t request_of(const struct command *c)
 static struct model_owner owner_of(const struct model_keys *k, const struct command *c)
 {
     struct command first = *c;
+    const bool is_drain = command_family_of(c->op) == COMMAND_FAMILY_DRAIN;
     size_t at = 0;
 
     if (k->scoped && command_is_batch(c->op)) {
@@ -64,7 +68,7 @@ static struct model_owner owner_of(const struct model_keys *k, const struct comm
     } else if (k->scoped && (c->op == COMMAND_NODE_UP || c->op == COMMAND_NODE_DOWN ||
                              c->op == COMMAND_RUNTIME_REMOVE)) {
         return (struct model_owner){MODEL_NODE, c->node_id};
-    } else if (k->scoped && command_restores(c->op)) {
+    } else if (k->scoped && (command_restores(c->op) || is_drain)) {
         return (struct model_owner){MODEL_RESTORES, 0};
     }
     return (struct model_owner){MODEL_ENV, first.env_id};

@@ -26,9 +26,19 @@ static bool waits(const struct model_lock *t)
     return t->state == MODEL_LOCK_WAITING && !t->expiring;
 }
 
+static bool is_queued(const struct model_lock *t)
+{
+    return waits(t) && !t->withheld;
+}
+
+static bool is_in_line(const struct model_lock *t)
+{
+    return is_queued(t) && !t->passed;
+}
+
 static bool is_next(const struct model_lock *t)
 {
-    return waits(t) && !t->away;
+    return is_queued(t) && !t->away;
 }
 
 static bool is_chosen(const struct model_lock *t)
@@ -127,7 +137,7 @@ bool model_locks_wanted(struct history *h, const struct command *c)
 {
     const size_t name = model_name(h, c);
 
-    return first(h, name, blocks) != NULL || first(h, name, waits) != NULL;
+    return first(h, name, blocks) != NULL || first(h, name, is_queued) != NULL;
 }
 
 /* --- Timers ----------------------------------------------------------------------- */
@@ -294,7 +304,7 @@ static void follow_entry(struct history *h, size_t name, struct owner owner)
 {
     const struct model_node *n = model_nodes_find(&h->nodes, owner.node_id);
     const bool leads = n != NULL && n->leads;
-    const bool has_waiters = first(h, name, waits) != NULL;
+    const bool has_waiters = first(h, name, is_queued) != NULL;
     struct model_lock *t = first(h, name, holds);
 
     if (t == NULL && has_waiters) {
@@ -322,6 +332,7 @@ static void grant(struct history *h, struct model_lock *t, uint64_t revision)
     h->world->seen[SEEN_RESUMED_GRANTED] += h->singletons.command->op == COMMAND_LOCKS_STEER;
     t->state = MODEL_LOCK_HELD;
     t->away = false;
+    t->withheld = false;
     t->owner.revision = revision;
     model_change(h, t->name, (struct history_change){revision, true, t->owner});
     model_claims_end_all(&h->claims, &name);
@@ -349,18 +360,31 @@ static struct model_lock *take_over(struct history *h, size_t name, struct owner
 /* Returns the waiter whose turn it is, or NULL. A choice ends if its waiter is passed over. */
 static struct model_lock *take_turn(struct history *h, size_t name)
 {
-    struct model_lock *chosen = first(h, name, is_chosen);
-    struct model_lock *next = first(h, name, is_next);
+    struct model_lock *t = first(h, name, is_chosen);
 
-    if (chosen != NULL && !chosen->away) {
-        return chosen;
+    if (t == NULL) {
+        t = first(h, name, is_in_line);
     }
-    if (chosen != NULL) {
-        h->world->seen[SEEN_CHOICE_PASSED]++;
-        chosen->chosen = false;
+    for (; t != NULL && !t->missed; t = first(h, name, is_in_line)) {
+        t->withheld = model_drains_cover(h, t);
+        t->passed = t->away && !t->withheld;
+        if (is_in_line(t)) {
+            break;
+        }
+        h->world->seen[t->withheld ? SEEN_WITHHELD : SEEN_LOCK_PASSED_OVER]++;
+        h->world->seen[SEEN_CHOICE_PASSED] += t->chosen;
+        t->chosen = false;
     }
-    h->world->seen[SEEN_LOCK_PASSED_OVER] += next != NULL && next != first(h, name, waits);
-    return next;
+    return t;
+}
+
+/* Whether a drain keeps the waiter from a free lock. */
+static bool is_denied(struct history *h, const struct model_lock *t)
+{
+    if (model_now(h, t->name).held || first(h, t->name, blocks) != NULL) {
+        return false;
+    }
+    return !h->names[t->name].pause.exists && model_drains_cover(h, t);
 }
 
 /* True: the name was granted, at the next revision. */
@@ -414,6 +438,7 @@ static void note_presence(struct history *h, uint64_t node_id, enum command_op o
         }
         if (op == COMMAND_LOCKS_BACK) {
             t->away = false;
+            t->passed = false;
         } else if (op == COMMAND_LOCKS_SKIP) {
             t->away |= t->missed;
         }
@@ -594,6 +619,8 @@ static struct verdict_result refuse_try(struct history *h, const struct command 
 static struct verdict_result conclude(struct history *h, const struct command *op, bool added)
 {
     struct model_lock *own = find_own(h, model_name(h, op), op);
+    const bool is_drained = own != NULL && is_denied(h, own);
+    struct verdict_result refusal;
 
     if (own != NULL && blocks(own)) {
         return (struct verdict_result){.err = holds(own) && !own->stops ? ERR_OK : ERR_NOT_OWNER,
@@ -603,12 +630,14 @@ static struct verdict_result conclude(struct history *h, const struct command *o
     if (own != NULL && !(added && (op->flags & COMMAND_IF_ABSENT) != 0)) {
         own->has_waited = true;
         model_singletons_adopt(h, own->name);
-        return (struct verdict_result){.err = ERR_OK};
+        return (struct verdict_result){.err = ERR_OK, .is_drained = is_drained};
     }
     if (own != NULL) {
         drop(h, own);
     }
-    return refuse_try(h, op);
+    refusal = refuse_try(h, op);
+    refusal.is_drained = is_drained;
+    return refusal;
 }
 
 static struct verdict apply_items(struct history *h, const struct command *c)

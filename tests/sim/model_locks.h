@@ -30,6 +30,8 @@ struct model_lock {
     enum model_lock_state state;
     bool plain;     /* it stands for an entry that is not a lock */
     bool away;      /* it waits, and is passed over */
+    bool passed;    /* it is away, and its turn has come since */
+    bool withheld;  /* it waits outside of the queue, because it was drained at its turn */
     bool missed;    /* it waits, and its turn leaves the name free */
     bool chosen;    /* it waits, and a move has given it the next turn */
     bool stops;     /* it has been asked to stop, which does not take its entry */

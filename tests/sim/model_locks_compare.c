@@ -85,7 +85,8 @@ static bool on_listed(void *data, const struct lock_info *info)
         const bool has_ttl = !t->expiring || t->ttl_ms == info->ttl_ms;
 
         if (is_ticket(t, c->name, o) && state_of(t) == info->state && t->away == info->is_away &&
-            t->chosen == info->is_chosen && has_ttl) {
+            t->chosen == info->is_chosen && has_ttl &&
+            model_drains_cover(c->history, t) == info->is_drained) {
             c->place = info->state == LOCK_STATE_WAITING ? i + 1 : 0;
             return true;
         }

@@ -78,6 +78,9 @@ static struct model_lock *find_standby(const struct model_steering *s, uint64_t 
         struct model_lock *t = &h->locks.rows[i];
         const bool waits = t->name == s->name && t->state == MODEL_LOCK_WAITING && !t->expiring;
 
+        if (t->withheld || model_drains_cover(h, t)) {
+            continue;
+        }
         if (waits && !t->away && !t->missed && (host_of(h, t) == host) == is_on) {
             return t;
         }

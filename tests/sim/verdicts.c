@@ -18,7 +18,8 @@ static bool same_results(const struct verdict_results *a, const struct verdict_r
         const struct verdict_result *x = &a->at[i], *y = &b->at[i];
 
         if (x->err != y->err || x->created != y->created || x->has_owner != y->has_owner ||
-            x->removed != y->removed || (x->has_owner && !same_owner(&x->owner, &y->owner))) {
+            x->removed != y->removed || x->is_drained != y->is_drained ||
+            (x->has_owner && !same_owner(&x->owner, &y->owner))) {
             return false;
         }
     }

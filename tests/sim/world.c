@@ -389,13 +389,14 @@ static bool pauses_over(struct world *w, void *data)
     size_t name;
 
     (void)data;
-    return !model_steering_find_paused(&w->history, &name);
+    return !model_steering_find_paused(&w->history, &name) && model_drains_are_over(&w->history);
 }
 
 static bool outlive_pauses(struct world *w)
 {
     if (!world_run(w, MS(OUTLIVE_MS), pauses_over, NULL)) {
-        world_fail(w, "a name is still paused, %d ms after everything was whole", OUTLIVE_MS);
+        world_fail(w, "a pause or a drain still applies, %d ms after everything was whole",
+                   OUTLIVE_MS);
         return false;
     }
     return true;

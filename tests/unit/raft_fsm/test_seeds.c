@@ -519,6 +519,36 @@ static void settle_steering(void)
     registry_free(r);
 }
 
+static void settle_drains(const struct command *items)
+{
+    static const uint8_t key[16] = "test_seeds";
+    static const char leads[] = "\15\1\0callsign.hosta\15\1\0callsign.lead1";
+    const struct drain_key kernel = {{"a", 1}, {"kernel", 6}};
+    const struct command all[] = {
+        {.op = COMMAND_LEVEL, .origin.level = 18},
+        {.op = COMMAND_NODE_UP, .node_id = 1, .node = {10000, "", 0, leads, sizeof leads - 1}},
+        {.op = COMMAND_NODE_UP, .node_id = 2, .node = {10000, "", 0, leads, sizeof leads - 1}},
+        {.op = COMMAND_DRAIN_SET, .drain = {{.host = {"a", 1}}, 5000, 1000}},
+        {.op = COMMAND_DRAIN_SET, .drain = {kernel, 5000, 60000}},
+        *items,
+        {.op = COMMAND_DRAIN_EXPIRE, .drain_revision = 3},
+        {.op = COMMAND_DRAIN_END, .drain.key.host = {"b", 1}},
+        {.op = COMMAND_DRAIN_WAKE},
+    };
+    const unsigned count = sizeof all / sizeof all[0];
+    struct registry *r = registry_new(key);
+    struct buf b;
+
+    settle_commands("drain", all, count);
+    for (unsigned i = 0; i < count; i++) {
+        testlocks_apply(r, &all[i]);
+    }
+    testsnapshot_of(r, &b);
+    settle("snapshot", "drains", &b);
+    buf_fini(&b);
+    registry_free(r);
+}
+
 static void seeds_of_locks(void **state)
 {
     struct command items;
@@ -531,6 +561,7 @@ static void seeds_of_locks(void **state)
     settle_singletons(&items);
     settle_reports(&items);
     settle_traits(&items);
+    settle_drains(&items);
     settle_steering();
     buf_fini(&ops);
 }

@@ -1,0 +1,173 @@
+#include "model_drains.h"
+
+#include <inttypes.h>
+
+#include "base/check.h"
+#include "model.h"
+#include "raft_fsm/registry/registry_drains.h"
+#include "world.h"
+
+static uint64_t hash_drain_text(struct singleton_text text)
+{
+    return model_singletons_hash(text.at, text.len);
+}
+
+static struct model_drain *find_model_drain(struct history *h, const struct drain_key *key)
+{
+    for (size_t i = 0; i < h->drains.count; i++) {
+        struct model_drain *d = &h->drains.rows[i];
+
+        if (d->host == hash_drain_text(key->host) && d->reason == hash_drain_text(key->reason)) {
+            return d;
+        }
+    }
+    return NULL;
+}
+
+bool model_drains_cover(const struct history *h, const struct model_lock *t)
+{
+    const struct model_node *n;
+
+    if (t->state != MODEL_LOCK_WAITING || t->expiring) {
+        return false;
+    }
+    n = model_nodes_find(&h->nodes, t->owner.node_id);
+    if (!n->leads && t->traits.role == SINGLETON_NO_KIND) {
+        return false;
+    }
+    for (size_t i = 0; i < h->drains.count; i++) {
+        if (h->drains.rows[i].host == n->host) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool can_return(struct history *h, const struct model_lock *t)
+{
+    const struct command name = model_name_command(h, t->name);
+
+    if (!t->withheld || t->expiring || model_drains_cover(h, t)) {
+        return false;
+    }
+    return !model_claims_claimed(&h->claims, &name);
+}
+
+bool model_drains_are_over(struct history *h)
+{
+    for (size_t i = 0; i < h->locks.count; i++) {
+        if (can_return(h, &h->locks.rows[i])) {
+            return false;
+        }
+    }
+    return h->drains.count == 0;
+}
+
+static void return_waiters(struct history *h, unsigned event)
+{
+    for (size_t i = 0; i < h->locks.count; i++) {
+        struct model_lock *t = &h->locks.rows[i];
+
+        if (can_return(h, t)) {
+            h->world->seen[event]++;
+            t->withheld = false;
+        }
+    }
+}
+
+static struct verdict set_model_drain(struct history *h, const struct command_drain *wish)
+{
+    struct model_drain *d = find_model_drain(h, &wish->key);
+    struct verdict v = {.created = d == NULL, .changed = true, .has_owner = true};
+
+    if (d == NULL && wish->must_exist) {
+        return (struct verdict){.err = ERR_DRAIN_NOT_FOUND};
+    }
+    if (d == NULL) {
+        CHECK(h->drains.count < MODEL_DRAINS_MAX);
+        d = &h->drains.rows[h->drains.count++];
+        *d = (struct model_drain){.host = hash_drain_text(wish->key.host),
+                                  .reason = hash_drain_text(wish->key.reason),
+                                  .since_ms = wish->time_ms};
+    }
+    h->world->seen[v.created ? SEEN_DRAIN_BEGUN : SEEN_DRAIN_RENEWED]++;
+    d->by = h->singletons.author;
+    d->revision = ++h->revision;
+    d->until_ms = wish->time_ms + wish->ttl_ms;
+    d->ttl_ms = (uint32_t)wish->ttl_ms;
+    d->set_us = h->world->now_us;
+    v.owner = (struct owner){d->since_ms, d->until_ms, d->revision};
+    return v;
+}
+
+static struct model_drain *find_expired(struct history *h, uint64_t revision)
+{
+    struct world *w = h->world;
+
+    for (size_t i = 0; i < h->drains.count; i++) {
+        struct model_drain *d = &h->drains.rows[i];
+
+        if (d->revision != revision) {
+            continue;
+        }
+        if (w->now_us < d->set_us + model_nodes_sure_us(w, d->ttl_ms)) {
+            world_fail(w, "a drain of %" PRIu32 " ms expires after %" PRIu64 " us", d->ttl_ms,
+                       w->now_us - d->set_us);
+        }
+        w->seen[SEEN_DRAIN_EXPIRED]++;
+        return d;
+    }
+    return NULL;
+}
+
+/* `d` may be NULL. */
+static struct verdict end_model_drain(struct history *h, struct model_drain *d)
+{
+    if (d == NULL) {
+        return (struct verdict){.changed = false};
+    }
+    *d = h->drains.rows[--h->drains.count];
+    h->revision++;
+    return_waiters(h, SEEN_WITHHELD_RETURNED);
+    return (struct verdict){.changed = true};
+}
+
+struct verdict model_drains_apply(struct history *h, const struct command *c)
+{
+    struct verdict v = {.err = ERR_OK};
+
+    if (!h->drains.enabled) {
+        world_fail(h->world, "the log has a drain before its feature level");
+    } else if (c->op == COMMAND_DRAIN_SET) {
+        v = set_model_drain(h, &c->drain);
+    } else if (c->op == COMMAND_DRAIN_END) {
+        v = end_model_drain(h, find_model_drain(h, &c->drain.key));
+    } else if (c->op == COMMAND_DRAIN_EXPIRE) {
+        v = end_model_drain(h, find_expired(h, c->drain_revision));
+    } else {
+        return_waiters(h, SEEN_WITHHELD_WOKEN);
+    }
+    v.revision = h->revision;
+    return v;
+}
+
+static bool is_same_drain(const struct host_drain *d, const struct model_drain *m)
+{
+    return m != NULL && d->revision == m->revision && d->since_ms == m->since_ms &&
+           d->until_ms == m->until_ms && hash_drain_text(drain_by(d)) == m->by;
+}
+
+void model_drains_compare(struct history *h, const struct registry *r)
+{
+    const struct drain_span all = registry_drains_list(r, (struct singleton_text){.len = 0});
+    bool is_same = all.count == h->drains.count;
+
+    for (unsigned i = 0; i < all.count && is_same; i++) {
+        const struct drain_key key = drain_key_of(&all.at[i]);
+
+        is_same = is_same_drain(&all.at[i], find_model_drain(h, &key));
+    }
+    if (!is_same) {
+        world_fail(h->world, "the drains differ from the model");
+    }
+}
