@@ -174,6 +174,11 @@ def has_unfit_text(body):
     return len(host.encode()) > 128 or len(reason.encode()) > 120 or not reason.isprintable()
 
 
+def has_unfit_drain(members: dict[str, str]) -> bool:
+    host = members.get("host", "")
+    return has_unfit_text(members | {"to": host}) or not host.isprintable()
+
+
 def contradicts_itself(request):
     """Whether the request is invalid for a reason that the document has only in its descriptions.
     """
@@ -198,6 +203,7 @@ def contradicts_itself(request):
                 and {"prefix", "node_id", "unleased", "limit"} & query.keys())
             or misuses_values(query)
             or (path.startswith("/api/singletons/") and has_unfit_text(body))
+            or (path == "/api/drains" and has_unfit_drain(query | body))
             or (query.get("all_envs") == "true" and "env_id" in query)
             or (query.get("attributes") == "true" and query.get("node") != "true")
             or "cursor" in query  # a valid cursor can only come from an answer
