@@ -117,8 +117,9 @@ static void judge_silence(struct model_nodes *m, const struct model_node *n,
         world_fail(w, "node %" PRIu64 " was alive %" PRIu64 " us after its last sign of life",
                    c->node_id, n->renewed_us - alive_us);
     }
-    /* The late copy of a frame looks like another heartbeat. */
-    if (n->beats_open > 0 || w->seen[SEEN_FRAME_DOUBLE] > 0) {
+    /* The late copy of a frame looks like another heartbeat. So does a frame that its own
+     * repetition has overtaken. */
+    if (n->beats_open > 0 || w->seen[SEEN_FRAME_DOUBLE] > 0 || w->seen[SEEN_LEASE_ASK_LATE] > 0) {
         return;
     }
     w->seen[SEEN_SILENCE_CHECKED]++;

@@ -177,6 +177,7 @@ static void transmit(struct simnet_line *l, const struct simnet_frame *from, boo
     if (late) {
         f->arrive_us += rng_below(&w->rng, 20 * (w->tuning.latency_us + MS(5)));
         w->seen[SEEN_FRAME_LATE]++;
+        w->seen[SEEN_LEASE_ASK_LATE] += f->type == FRAME_LEASE_ASK;
     } else {
         f->arrive_us = f->arrive_us > l->last_arrival_us ? f->arrive_us : l->last_arrival_us;
         l->last_arrival_us = f->arrive_us;
