@@ -181,10 +181,20 @@ bool json_doc_flag(const struct json_doc *doc, unsigned object, const char *name
 bool json_doc_equals(const struct json_doc *doc, unsigned object, const char *name,
                      const char *wanted)
 {
-    char word[JSON_DOC_WORD_MAX] = "";
+    const struct json_text *text = find_text(doc, object, name, JSON_TYPE_STRING);
+    struct json_text_bytes bytes;
 
-    (void)json_doc_string(doc, object, name, word, sizeof(word));
-    return strcmp(word, wanted) == 0;
+    if (text == NULL) {
+        return wanted[0] == '\0';
+    }
+    /* json_text_equal() would take a backslash in `wanted` for an escape. */
+    bytes = json_text_bytes(text);
+    for (const char *at = wanted; *at != '\0'; at++) {
+        if (json_text_next(&bytes) != (unsigned char)*at) {
+            return false;
+        }
+    }
+    return json_text_next(&bytes) < 0;
 }
 
 uint64_t json_doc_number(const struct json_doc *doc, unsigned object, const char *name)

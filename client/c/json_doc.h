@@ -23,7 +23,6 @@
 enum {
     JSON_DOC_NODES_MAX = 16384, /* 1000 entries of a list take about 11,000 */
     JSON_DOC_NONE = 0,          /* no node: the outermost value is not a member */
-    JSON_DOC_WORD_MAX = 64,     /* bytes with NUL */
 };
 
 struct json_doc_node {
@@ -66,7 +65,7 @@ bool json_doc_string(const struct json_doc *doc, unsigned object, const char *na
 bool json_doc_has(const struct json_doc *doc, unsigned object, const char *name);
 /* Whether the member is `true`. */
 bool json_doc_flag(const struct json_doc *doc, unsigned object, const char *name);
-/* Whether the member is this string, which must be shorter than JSON_DOC_WORD_MAX. */
+/* Whether the member is this string. A member that is missing, or no string, equals "". */
 bool json_doc_equals(const struct json_doc *doc, unsigned object, const char *name,
                      const char *wanted);
 /* Returns 0 if json_doc_u64() fails. */

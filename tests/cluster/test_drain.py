@@ -155,6 +155,16 @@ def test_a_job_and_its_hold_are_awaited(replica: Any) -> None:
         finish(drain, DONE)
 
 
+@pytest.mark.parametrize("reason", ["r" * 120, '"\u00e4\\' * 30], ids=["plain", "escaped"])
+def test_long_reasons_and_hosts_are_recognized(replica: Any, reason: str) -> None:
+    host = "h" * 100
+    job(replica, "report", host).send("release", "report", outcome=SUCCEEDED)
+    done = call(replica, DONE, "drain", host, "--reason", reason)
+    assert "the job report is recorded only on" in done.stderr
+    assert list(drains(replica)) == [(host, reason)]
+    assert call(replica, DONE, "undrain", host, "--reason", reason).stderr == ""
+
+
 def test_a_waiting_drain_is_renewed_but_not_shortened(replica: Any) -> None:
     runner = job(replica, "report", "a")
     make_drain(replica, "a", 5 * HOUR_S)
