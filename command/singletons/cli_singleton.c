@@ -13,7 +13,7 @@ enum {
     PATH_BYTES_MAX = 8192,
     CELL_BYTES = CALLSIGN_NAME_MAX + 1,
     SHORT_BYTES = 64, /* a number, a time or a duration, with a few words */
-    PAGE_ITEMS = 56,  /* each takes up to 264 of the JSON_DOC_NODES_MAX nodes of a response */
+    PAGE_ITEMS = 64,  /* long items end a page early, so it fits in JSON_DOC_NODES_MAX nodes */
     DRAINS_BYTES_MAX = 1 << 20,
     STANDBYS_SHOWN = 3,
     ENV_COLUMN = 1,

@@ -81,6 +81,24 @@ def test_ps_shows_many_drains_once_with_full_pages(replica):
     assert "host-9 is drained" in callsign("ps", "--host", "host-9", endpoints=[replica]).stderr
 
 
+@pytest.mark.since_release("0.9.0")
+def test_the_densest_pages_fit_in_the_parser_of_a_released_command(replica, released):
+    """Short names and ids, and many drained standbys, give the most JSON nodes for each byte."""
+    names = [str(i) for i in range(130)]
+    runners = [Runner(replica, node, host, role="service")
+               for node, host in enumerate("abcdefghij", 1)]
+    for runner in runners:
+        runner.send("acquire", *names)
+    runners[0].send("release", *names, outcome={"Callsign-Outcome": "failed"})
+    for host in "abcdefghij":
+        for reason in "wxyz":
+            drain(replica, host, reason)
+    assert len(replica.ask("GET", "/api/singletons?limit=64").json()["singletons"]) < 64
+    for program in clusters.COMMAND, released.COMMAND:
+        done = callsign("ps", endpoints=[replica], program=program)
+        assert (done.returncode, len(done.stdout.splitlines())) == (DONE, len(names))
+
+
 def test_a_drained_standby_is_no_cover(replica):
     def health():
         done = callsign("health", "--lock", "mailer", endpoints=[replica])
