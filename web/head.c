@@ -180,27 +180,65 @@ static void add_own(struct head *h, const char *name, const char *value)
     }
 }
 
-/* Whether a line of Accept names that media type, and does not give it the weight 0. */
-static bool accepts_type(const char *value, const char *type)
+/* Returns the next comma or semicolon of Accept that is not in a quoted string, or the end. */
+static const char *find_separator(const char *at)
 {
-    const char *end = strcasestr(value, type);
-    const char *weight;
+    bool is_quoted = false;
 
-    if (end == NULL) {
+    for (; *at != '\0'; at++) {
+        if (*at == '"') {
+            is_quoted = !is_quoted;
+        } else if (is_quoted && *at == '\\' && at[1] != '\0') {
+            at++;
+        } else if (!is_quoted && (*at == ',' || *at == ';')) {
+            break;
+        }
+    }
+    return at;
+}
+
+/* Whether the parameter of a media type is a weight, but not one above 0. */
+static bool is_zero_weight(const char *parameter)
+{
+    const char *at = parameter + strspn(parameter, " \t");
+
+    if (strncasecmp(at, "q=", strlen("q=")) != 0) {
         return false;
     }
-    end += strlen(type);
-    end += strspn(end, " \t");
-    if (*end != ';') {
-        return *end == ',' || *end == '\0';
+    at += strlen("q=");
+    at += strspn(at, "0.");
+    return *at < '1' || *at > '9';
+}
+
+/* Whether the text from `at` to the separator `end` is that media type. */
+static bool is_media_type(const char *at, const char *end, const char *type)
+{
+    at += strspn(at, " \t");
+    if (strncasecmp(at, type, strlen(type)) != 0) {
+        return false;
     }
-    weight = strcasestr(end, "q=");
-    if (weight == NULL || weight > end + strcspn(end, ",")) {
-        return true;
+    at += strlen(type);
+    at += strspn(at, " \t");
+    return at == end;
+}
+
+/* Whether a line of Accept names exactly that media type, with a weight above 0. */
+static bool accepts_type(const char *value, const char *type)
+{
+    for (;;) {
+        const char *end = find_separator(value);
+        bool is_accepted = is_media_type(value, end, type);
+
+        for (; *end == ';'; end = find_separator(end + 1)) {
+            if (is_zero_weight(end + 1)) {
+                is_accepted = false;
+            }
+        }
+        if (is_accepted || *end == '\0') {
+            return is_accepted;
+        }
+        value = end + 1;
     }
-    weight += strlen("q=");
-    weight += strspn(weight, "0.");
-    return *weight >= '1' && *weight <= '9';
 }
 
 void head_add(struct head *h, const char *name, const char *value)
