@@ -17,26 +17,26 @@ import (
 	"callsign.example/callsign/callsigntest"
 )
 
-// released returns a program of release 0.3.0, which tests/lib/release.py builds.
-func released(t *testing.T, program string) string {
+// released returns a program of a release, which tests/lib/release.py builds.
+func released(t *testing.T, version, program string) string {
 	t.Helper()
 	if testing.Short() {
-		t.Skip("needs release 0.3.0")
+		t.Skip("needs release " + version)
 	}
-	pattern := filepath.Join(ok(os.UserCacheDir())(t), "callsign/release-0.3.0-*/build/work", program)
+	pattern := filepath.Join(ok(os.UserCacheDir())(t), "callsign/release-"+version+"-*/build/work", program)
 	for _, path := range ok(filepath.Glob(pattern))(t) {
 		if exec.Command(path, "--version").Run() == nil { // it may be built for another system
 			return path
 		}
 	}
-	t.Skip("release 0.3.0 is not built")
+	t.Skip("release " + version + " is not built")
 	return ""
 }
 
 // startReleased starts one replica of release 0.3.0.
 func startReleased(t *testing.T) *callsigntest.Sandbox {
 	t.Helper()
-	return callsigntest.Start(t, callsigntest.Replicas(1), callsigntest.Daemon(released(t, "callsignd")))
+	return callsigntest.Start(t, callsigntest.Replicas(1), callsigntest.Daemon(released(t, "0.3.0", "callsignd")))
 }
 
 // awaitRival returns a client, and a function that waits until it has read the node of a holder.
@@ -57,7 +57,7 @@ func awaitRival(t *testing.T, box *callsigntest.Sandbox) (*callsign.Client, func
 
 func TestLeadWithReleasedCallsignRun(t *testing.T) {
 	t.Parallel()
-	competeWithRun(t, released(t, "callsign"))
+	competeWithRun(t, released(t, "0.3.0", "callsign"))
 }
 
 func TestLocksNeedAnUpgrade(t *testing.T) {

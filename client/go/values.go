@@ -15,6 +15,8 @@ const (
 	valueType = "application/octet-stream"
 	// rawPageType is a page as a line of JSON, followed by the bytes of its values.
 	rawPageType = "application/vnd.callsign.values"
+	// rawOrJSON is the Accept of requests for several values.
+	rawOrJSON = rawPageType + ", application/json"
 )
 
 // Value is a small piece of state under a key. Keys are separate from names. A value has no holder,
@@ -190,7 +192,7 @@ func (c *Client) ListValuesPage(ctx context.Context, prefix string, at PageOptio
 	var page ValuePage
 	accept := func(a *attempt) bool { return page.read(a) && (page.Next == "" || page.Next != at.Cursor) }
 	r := &request{method: http.MethodGet, path: "/api/values", query: q, accept: accept, needsUpgrade: true}
-	r.header = map[string]string{"Accept": rawPageType + ", application/json"}
+	r.header = map[string]string{"Accept": rawOrJSON}
 	a, err := c.t.do(ctx, r)
 	if err != nil {
 		return ValuePage{}, err
@@ -207,19 +209,28 @@ func (p *ValuePage) read(a *attempt) bool {
 	if mediaType(a.header) != rawPageType {
 		return decode(a.body, p) == nil && p.Values != nil
 	}
-	line, rest, _ := bytes.Cut(a.body, []byte{'\n'})
-	if decode(line, p) != nil || p.Values == nil {
+	line, rest, hasLine := bytes.Cut(a.body, []byte{'\n'})
+	if !hasLine || decode(line, p) != nil || p.Values == nil {
 		return false
 	}
 	for i := range p.Values {
-		v := &p.Values[i]
-		if v.Size < 0 || v.Size > len(rest) {
+		if !p.Values[i].takeData(&rest) {
 			return false
 		}
-		data := make([]byte, v.Size) // a copy, so that one value does not keep the page
-		copy(data, rest)
-		v.Data = data
-		rest = rest[v.Size:]
 	}
 	return len(rest) == 0
+}
+
+// takeData moves the bytes of v out of the rest of a raw response. It copies them, so a value shares
+// no memory with another one, and does not keep the response alive.
+func (v *ListedValue) takeData(rest *[]byte) bool {
+	if v.Size < 0 || v.Size > len(*rest) {
+		return false
+	}
+	source := (*rest)[:v.Size]
+	data := make([]byte, len(source))
+	copy(data, source)
+	v.Data = data
+	*rest = (*rest)[v.Size:]
+	return true
 }

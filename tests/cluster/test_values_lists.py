@@ -177,7 +177,7 @@ def read_raw_page(answer) -> dict:
     """Returns the page as it would be in JSON."""
     line, _, rest = answer.body.partition(b"\n")
     page = json.loads(line)
-    for item in page["values"]:
+    for item in filter(None, page["values"]):
         assert "value" not in item
         item["value"] = base64.b64encode(rest[:item["size"]]).decode()
         rest = rest[item["size"]:]
@@ -207,3 +207,32 @@ def test_a_raw_page_equals_the_page_in_json(new_cluster):
         assert answer.headers["Content-Type"] == "application/json"
     answer = replica.ask("GET", "/api/values", None, {"Accept": f"*/*;q=0, {RAW_PAGE} ; q=0.5"})
     assert answer.headers["Content-Type"] == RAW_PAGE
+
+
+def test_a_raw_lookup_equals_the_lookup_in_json(new_cluster) -> None:
+    replica = start(new_cluster)[1]
+    contents = [b"", b"\n", b'{"env_id":1}', bytes(range(256)), FULL]
+    for n, data in enumerate(contents):
+        assert write(replica, str(n), data).status == 201
+
+    def look_up(keys: list[str], accept: str, query: str = ""):
+        return replica.ask("POST", f"/api/lookup/values{query}", {"keys": keys}, {"Accept": accept})
+
+    for keys in ["none"], ["0"], ["3", "none", "0", "1", "2", "4", "3"], ["4", "none"] * 64:
+        for query in "", "?ids=string", "?consistency=stale":
+            plain = look_up(keys, "application/json", query)
+            raw = look_up(keys, RAW_PAGE, query)
+            assert raw.headers["Content-Type"] == RAW_PAGE
+            assert plain.headers["Vary"] == raw.headers["Vary"] == "Accept"
+            assert read_raw_page(raw) == plain.json()
+
+    for accept in ("*/*", "application/*", f"x{RAW_PAGE}", f"{RAW_PAGE}+json", f"{RAW_PAGE} x",
+                   f"{RAW_PAGE};q=0", f"{RAW_PAGE};aq=1; Q=0.000, */*;q=1", f"{RAW_PAGE};q=",
+                   f"a/b;c={RAW_PAGE}", f'a/b;c="\\",{RAW_PAGE},"', '"\\', ",;"):
+        assert look_up(["1"], accept).headers["Content-Type"] == "application/json", accept
+    for accept in (RAW_PAGE.upper(), f"{RAW_PAGE}2,{RAW_PAGE}", f"{RAW_PAGE};aq=0",
+                   f"a/b;q=0 , {RAW_PAGE} ;q=0.001", f'{RAW_PAGE};a=";q=0", a/b;q=0'):
+        assert look_up(["1"], accept).headers["Content-Type"] == RAW_PAGE, accept
+    refused = look_up([], RAW_PAGE)
+    assert refused.headers["Content-Type"] == "application/problem+json"
+    assert refused.json()["code"] == "bad_json"
