@@ -5,6 +5,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/clock.h"
 #include "base/thread.h"
@@ -20,7 +21,9 @@
 enum {
     RETRY_MS = 1000,
     JUMP_REVISIONS = 100000, /* a restore or a recovery raises the revision by far more */
-    VERIFY_MS = 10000,       /* how soon a round repairs what another program has changed */
+    VERIFY_MIN_MS = 10000,   /* how soon a round repairs what another program has changed */
+    VERIFY_EACH_MS = 1000,   /* a round reads all entries, so each one lengthens the period */
+    VERIFY_MAX_MS = 60000 - SESSION_RENEW_MS, /* the round begins with the next renewal */
     CLIENT_WAIT_US = 2000000,
     RIVAL_CERTAIN_MS =
         2 * SESSION_OVERDUE_MS + 1000, /* one election does not explain renewals this long */
@@ -40,8 +43,10 @@ struct service_publisher {
     char rival[SESSION_ID_SIZE]; /* its ID, while it holds such entries; "": there is none */
     uint64_t rival_since_ms;
     uint64_t verified_revision; /* the last round has read this one; 0: there was none */
-    uint64_t verified_ms;
-    bool is_displaced; /* in this round, a newer session has one of our keys */
+    uint64_t verify_at_ms;
+    uint64_t verify_period_ms;
+    uint64_t verify_phase_ms; /* random, so that the gateways take turns */
+    bool is_displaced;        /* in this round, a newer session has one of our keys */
 
     pthread_mutex_t mutex; /* for the members below */
     pthread_cond_t changed;
@@ -228,6 +233,18 @@ static void publish_entry(struct service_publisher *p, struct task *round,
     }
 }
 
+/* Long periods end at fixed times, which differ between gateways. Otherwise a common event, such as
+ * an outage, would make all gateways verify at the same moment from then on. */
+static void schedule_verification(struct service_publisher *p)
+{
+    const uint64_t now_ms = clock_now_ms();
+
+    p->verify_at_ms = now_ms + p->verify_period_ms;
+    if (p->verify_period_ms > VERIFY_MIN_MS) {
+        p->verify_at_ms -= (now_ms + p->verify_phase_ms) % p->verify_period_ms;
+    }
+}
+
 /* The deadline of the task ends a long round in time for the next renewal. */
 static void run_round(struct service_publisher *p, struct task *t, const struct pair_list *wanted)
 {
@@ -251,7 +268,9 @@ static void run_round(struct service_publisher *p, struct task *t, const struct 
         return;
     }
     p->verified_revision = copies.first_revision;
-    p->verified_ms = clock_now_ms();
+    p->verify_period_ms = MAX(wanted->count * VERIFY_EACH_MS, VERIFY_MIN_MS);
+    p->verify_period_ms = MIN(p->verify_period_ms, VERIFY_MAX_MS);
+    schedule_verification(p);
     for (size_t i = 0; i < wanted->count; i++) {
         publish_entry(p, t, &wanted->items[i], &stored[i],
                       records_find(&copies, kept_keys[i]) != NULL);
@@ -303,7 +322,7 @@ static bool publish_wanted(struct service_publisher *p)
 
 /* Renews the session. A jump of the revision reveals a restore or a recovery.
  * Returns false if a round is needed. */
-static bool renew_without_round(const struct service_publisher *p, struct task *t)
+static bool renew_without_round(struct service_publisher *p, struct task *t)
 {
     const bool has_work =
         p->is_dormant || p->is_displaced || p->may_have_leftovers || p->rival[0] != '\0';
@@ -318,7 +337,14 @@ static bool renew_without_round(const struct service_publisher *p, struct task *
         revision > p->verified_revision + JUMP_REVISIONS) {
         return false;
     }
-    return revision == p->verified_revision || clock_now_ms() < p->verified_ms + VERIFY_MS;
+    if (revision != p->verified_revision) {
+        return clock_now_ms() < p->verify_at_ms;
+    }
+    /* The first write to an idle cluster must not find all large gateways overdue. */
+    if (p->verify_period_ms > VERIFY_MIN_MS) {
+        schedule_verification(p);
+    }
+    return true;
 }
 
 /* Publishes all changes so far. Needs the mutex, and releases it meanwhile. Returns whether it has
@@ -392,6 +418,7 @@ struct service_publisher *service_publisher_start(struct store *store, void *dat
     }
     *p = (struct service_publisher){
         .store = store, .get_wanted = get_wanted, .data = data, .is_dormant = true};
+    p->verify_phase_ms = store_random_id();
     task_init(&p->update_memory, store);
     pthread_mutex_init(&p->mutex, NULL);
     thread_cond_init(&p->changed);

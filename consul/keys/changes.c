@@ -25,6 +25,7 @@ enum {
     LOG_SIZE = 8192,
     LINGER_MS = 5000,      /* the watch outlasts the last blocked read, whose client may return */
     PACE_CHANGED_MS = 500, /* the longest delay of a result that has changed since the index */
+    SILENCE_MS = SESSION_RENEW_MS + 500, /* longer than between the reads of the publisher */
 };
 
 enum changes_outcome {
@@ -342,15 +343,31 @@ static void probe_any_replica(struct changes *c)
     task_fini(&t);
 }
 
+/* A read that accepts stale results continues to wait in an outage, so it needs a probe only after
+ * a long silence, or if it waits for the end of an outage. Needs the lock. */
+static bool waiters_need_probe(struct changes *c)
+{
+    const bool is_silent = clock_now_ms() >= records_contact_ms(c->store->records) + SILENCE_MS;
+
+    for (struct list *at = c->waiters.next; at != &c->waiters; at = at->next) {
+        const struct task *t = LIST_ENTRY(at, struct changes_waiter, link)->task;
+
+        if (is_silent || !t->may_be_stale || t->is_stale) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void changes_probe(struct task *t)
 {
     struct changes *c = t->store->changes;
-    bool has_waiters, has_majority;
+    bool is_needed, has_waiters, has_majority;
 
     (void)pthread_mutex_lock(&c->lock);
-    has_waiters = c->waiters_count > 0;
+    is_needed = waiters_need_probe(c);
     (void)pthread_mutex_unlock(&c->lock);
-    if (!has_waiters && !records_lack_majority(t->store->records)) {
+    if (!is_needed && !records_lack_majority(t->store->records)) {
         return;
     }
     t->vital = true;

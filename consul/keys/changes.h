@@ -68,7 +68,7 @@ uint64_t changes_epoch(const struct changes *c);
 
 /* If reads are blocked, checks that the cluster works, and otherwise fails them. The watch alone
  * would notice an outage too late. Also notices the end of an outage. Call it every
- * CHANGES_PROBE_MS. */
+ * CHANGES_PROBE_MS; it skips most checks while all blocked reads accept stale results. */
 enum { CHANGES_PROBE_MS = 400 };
 void changes_probe(struct task *t);
 

@@ -5,7 +5,26 @@
 #include "consul/store/store.h"
 #include "consul/task/task.h"
 
-enum { CONSISTENT_MS = 1000 /* the time for the first attempt */ };
+enum {
+    CONSISTENT_MS = 1000, /* the time for the first attempt */
+    CONTACT_MS = 400,     /* for this long, a majority's response also confirms cached results */
+};
+
+/* A result from a cache of the gateway does not show that the cluster still has a leader. */
+static bool read_confirmed(struct task *t, void *data, struct changes_view *view,
+                           changes_read_cb read)
+{
+    const uint64_t begun_ms = clock_now_ms();
+
+    if (!read(t, data, view)) {
+        return false;
+    }
+    if (records_contact_ms(t->store->records) + CONTACT_MS >= begun_ms) {
+        return true;
+    }
+    t->deadline_ms = clock_now_ms() + CONSISTENT_MS;
+    return records_probe(t);
+}
 
 /* Returns whether the attempt has decided the read. Otherwise the task is as it was before. */
 static bool try_consistent(struct task *t, void *data, struct changes_view *view,
@@ -16,7 +35,7 @@ static bool try_consistent(struct task *t, void *data, struct changes_view *view
     const uint64_t deadline_ms = t->deadline_ms;
 
     t->deadline_ms = clock_now_ms() + CONSISTENT_MS;
-    if (read(t, data, view) || t->status != 500) {
+    if (read_confirmed(t, data, view, read) || t->status != 500) {
         task_extend(t);
         return true;
     }

@@ -49,6 +49,7 @@ struct records {
     pthread_cond_t landed; /* signalled whenever a flight is done */
     struct list flights;
     atomic_bool lacks_majority;
+    _Atomic uint64_t contact_ms;
 };
 
 struct records *records_new(void)
@@ -318,6 +319,9 @@ static struct records_flight *lead_flight(struct records *r, const struct task *
         store_note_revision(f->task.store, f->list.last_revision);
     }
     (void)pthread_mutex_lock(&r->lock);
+    if (!f->task.failed && !f->task.is_stale) {
+        r->contact_ms = clock_now_ms();
+    }
     f->done = true;
     list_remove(&f->link);
     return f;
@@ -459,4 +463,9 @@ bool records_probe(struct task *t)
 bool records_lack_majority(const struct records *r)
 {
     return r->lacks_majority;
+}
+
+uint64_t records_contact_ms(const struct records *r)
+{
+    return r->contact_ms;
 }

@@ -81,4 +81,7 @@ bool records_probe(struct task *t);
 /* Whether the last linearizable request has found the cluster unavailable. */
 bool records_lack_majority(const struct records *r);
 
+/* When a majority last confirmed a read, by clock_now_ms(); 0: never. */
+uint64_t records_contact_ms(const struct records *r);
+
 #endif

@@ -9,6 +9,7 @@ import urllib.parse
 import cluster as clusters
 import pytest
 from test_gateway_leftovers import fill_quota
+from test_gateway_services import succeed
 
 PASSING = {"TTL": "1h", "Status": "passing"}
 HOUR_MS = 3600 * 1000
@@ -151,6 +152,20 @@ def test_removed_records_are_written_again(single, new_gateway):
     assert list(serf_statuses(gateway)) == ["1", "2", "3"]
     clusters.eventually("they are back", lambda: stored(single, "\x1e") == before,
                         clusters.LONG_WAIT_S)
+
+
+def test_many_services_are_repaired_after_a_restore_and_a_removal(single, new_gateway, folder):
+    gateway = new_gateway(single, "--node-name", "a")
+    for number in range(60):
+        register(gateway, str(number))
+    succeed(single, "snapshot", "save", folder / "backup")
+    register(gateway, "new")
+    succeed(single, "snapshot", "restore", folder / "backup", "--replace")
+    key = "\x1ekept/service/web/a/new"
+    clusters.eventually("the restore is repaired", lambda: stored(single, key))
+
+    assert single[1].ask("DELETE", f"/api/values/{urllib.parse.quote(key)}").status == 200
+    clusters.eventually("it is back", lambda: stored(single, key), 60 + clusters.WAIT_S)
 
 
 def test_a_quick_restart_replaces_the_old_entries_without_an_alarm(single, new_gateway):

@@ -109,6 +109,35 @@ def test_a_blocked_read_outlasts_an_outage(trio, gateway, path):
         assert base64.b64decode(blocked.result(WAIT_S)[0]["Value"]) == b"6"
 
 
+def watch_service(gateway, pool: ThreadPoolExecutor) -> str:
+    """Blocks a stale read, and returns the path of one without `stale` that shares its cache."""
+    assert gateway.ask("PUT", "agent/service/register", {"Name": "web"}).status == 200
+    eventually("it is published", lambda: gateway.call("GET", "health/service/web"))
+    path = f"health/service/web?index={gateway.index('health/service/web')}"
+    pool.submit(gateway.ask, "GET", f"{path}&stale&wait=8s")
+    response = gateway.ask("GET", f"{path}&stale&wait=1s")
+    assert response.headers["X-Consul-KnownLeader"] == "true"
+    assert response.headers["X-Consul-LastContact"] == "0"
+    return path
+
+
+def test_a_cached_result_does_not_hide_an_outage(trio, gateway):
+    with ThreadPoolExecutor() as pool:
+        path = watch_service(gateway, pool)
+        lose_majority(trio, "pause")
+        assert len(read_stale(gateway, f"{path}&stale&wait=1s").json()) == 1
+
+
+def test_a_read_that_joins_stale_ones_fails_in_an_outage(trio, gateway):
+    with ThreadPoolExecutor() as pool:
+        path = watch_service(gateway, pool)
+        # If its wait ended before the gateway has noticed the outage, it would get 200.
+        strict = pool.submit(gateway.ask, "GET", f"{path}&wait=5s")
+        gateway.call("GET", f"{path}&stale&wait=200ms")
+        lose_majority(trio, "pause")
+        assert strict.result(WAIT_S).status == 500
+
+
 def test_stale_reads_fail_without_any_replica(trio, gateway):
     path = f"kv/app/limit?stale&index={gateway.index('kv/app/limit')}"
     lose_majority(trio)
