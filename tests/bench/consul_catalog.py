@@ -1,13 +1,17 @@
-"""The row `status` of ./bench consul: one check changes in a large catalog that all hosts watch.
+"""The rows of ./bench consul with a large catalog that all hosts watch: `status`, in which one
+check changes, and `catalog`, the traffic without such changes.
 
 jobs/catalog.go is the client, and measures the delay. This file measures the costs.
 """
 
 import contextlib
 import json
+import math
 import os
 import subprocess
 import time
+from collections.abc import Iterator
+from typing import NamedTuple
 
 import consul_loads
 import consul_network
@@ -20,8 +24,24 @@ from systems import Member
 
 SERVICES = 100  # of 20 instances each
 LENGTH = 4  # times the usual run, because there are only a few changes in a second
-SETTLE_S = 25  # for this long after the registrations, gateways verify and sweep their entries
+SETTLE_LENGTH = 12  # likewise: for a minute after the registrations, gateways verify their entries
+TRAFFIC_LENGTH = 24  # likewise: two minutes, so that each gateway verifies twice
 IDLE_S = 9  # a multiple of the 3 s after which a gateway renews its session
+
+
+class Scene(NamedTuple):
+    label: str
+    is_stale: bool
+    has_writes: bool
+
+
+# The idle scenes come first, because gateways verify their entries for a minute after a write.
+SCENES = {
+    "idle": Scene("no writes, reads with `stale`", True, False),
+    "idle_strict": Scene("no writes, reads without `stale`", False, False),
+    "writes": Scene("one unrelated write a second, reads with `stale`", True, True),
+    "writes_strict": Scene("one unrelated write a second, reads without `stale`", False, True),
+}
 
 
 def require_streaming(agent: Member) -> None:
@@ -52,7 +72,7 @@ def follow(program: subprocess.Popen[str], system: System, agents: list[Member])
     members = [*system.members, *agents]
     if program.stdout.readline() != "watching\n":
         return {}  # the caller reports why the program has exited
-    time.sleep(SETTLE_S)
+    consul_systems.wait_idle(members)
     before = read_meters()
     time.sleep(IDLE_S)
     idle = growth(before)
@@ -76,18 +96,52 @@ def follow(program: subprocess.Popen[str], system: System, agents: list[Member])
     return figures
 
 
-def status_changes(system: System, job: Job) -> Figures:
-    def command(step: Job) -> list[str]:
-        urls = ",".join(agent.url for agent in agents)
-        return consul_systems.command(urls, step, "--services", str(SERVICES))
+def command(agents: list[Member], job: Job, *flags: str) -> list[str]:
+    urls = ",".join(agent.url for agent in agents)
+    return consul_systems.command(urls, job, "--services", str(SERVICES), *flags)
 
-    consul_network.count_bytes_from_servers(system)
+
+@contextlib.contextmanager
+def new_catalog(system: System, job: Job) -> Iterator[list[Member]]:
+    """Yields the agents, when the work that follows the registrations is done."""
     with consul_systems.new_agents(system, job, consul_loads.AGENTS,
                                    consul_network.AGENT_GROUP) as agents:
         fill = job._replace(name="register", seconds=consul_loads.FILL_S)
-        jobs_run.run_program(command(fill), system, fill, lambda _: {})
+        jobs_run.run_program(command(agents, fill), system, fill, lambda _: {})
         if isinstance(system, consul_systems.Consul):
             require_streaming(agents[0])
+        time.sleep(SETTLE_LENGTH * job.seconds)
+        yield agents
+
+
+def status_changes(system: System, job: Job) -> Figures:
+    consul_network.count_bytes_from_servers(system)
+    with new_catalog(system, job) as agents:
         change = job._replace(seconds=LENGTH * job.seconds)
-        return jobs_run.run_program(command(change), system, change,
+        return jobs_run.run_program(command(agents, change), system, change,
                                     lambda program: follow(program, system, agents))
+
+
+def scene_rate(system: System, agents: list[Member], job: Job, scene: Scene) -> float:
+    """The bytes per second of all packets."""
+    def measure(program: subprocess.Popen[str]) -> Figures:
+        if program.stdout.readline() != "watching\n":
+            return {}  # the caller reports why the program has exited
+        consul_systems.wait_idle([*system.members, *agents])
+        began, before = time.monotonic(), consul_network.all_bytes()
+        for second in range(math.ceil(job.seconds)):
+            if scene.has_writes:
+                consul_loads.send(agents[0], "PUT", "kv/unrelated", str(second))
+            time.sleep(max(0, began + second + 1 - time.monotonic()))
+        rate = (consul_network.all_bytes() - before) / (time.monotonic() - began)
+        jobs_run.resume(program)
+        return {"rate": rate}
+
+    line = command(agents, job, f"--stale={scene.is_stale}")
+    return jobs_run.run_program(line, system, job, measure)["rate"]
+
+
+def traffic(system: System, job: Job) -> Figures:
+    with new_catalog(system, job) as agents:
+        watch = job._replace(seconds=TRAFFIC_LENGTH * job.seconds)
+        return {name: scene_rate(system, agents, watch, scene) for name, scene in SCENES.items()}

@@ -7,6 +7,7 @@ docs/internals/benchmarks.md describes them.
 import argparse
 import contextlib
 import json
+import multiprocessing
 import os
 import pathlib
 import subprocess
@@ -43,8 +44,15 @@ LOADS = {
     "delete": consul_loads.tree,
     "traffic": consul_loads.large_writes,
     "status": consul_catalog.status_changes,
+    "catalog": consul_catalog.traffic,
 }
 ROWS = (*RATES, "watchers", "blocked", *LOADS)
+# The rows of each table, by the name of its report. Each can be published without the others.
+TABLES = {
+    "consul": tuple(row for row in ROWS if row not in ("status", "catalog")),
+    "consul --rows status": ("status",),
+    "consul --rows catalog": ("catalog",),
+}
 
 
 def chosen(options: Options) -> tuple[list[str], list[str]]:
@@ -53,8 +61,17 @@ def chosen(options: Options) -> tuple[list[str], list[str]]:
             [row for row in ROWS if row in options.rows])
 
 
+def chosen_tables(options: Options) -> dict[str, list[str]]:
+    """The rows of each table that has any."""
+    tables = {name: [row for row in rows if row in options.rows] for name, rows in TABLES.items()}
+    return {name: rows for name, rows in tables.items() if rows}
+
+
 def is_partial(options: Options) -> bool:
-    return chosen(options) != (list(SYSTEMS), list(ROWS))
+    """Whether a table would lack a system or a row."""
+    names, _ = chosen(options)
+    lacks_rows = any(tuple(rows) != TABLES[name] for name, rows in chosen_tables(options).items())
+    return lacks_rows or names != list(SYSTEMS)
 
 
 def needs_vault(options: Options) -> bool:
@@ -121,24 +138,35 @@ def measure_jobs(options: Options, folder: pathlib.Path) -> dict[str, jobs.BySys
     return measured
 
 
+def add_load(options: Options, folder: pathlib.Path, name: str, job: Job,
+             series: jobs.Series) -> jobs.Series:
+    """Adds a run in a new cluster to `series`, and returns that."""
+    if series.failure:
+        return series
+    try:
+        with (consul_network.isolated(),
+              consul_systems.new_cluster(name, folder, options.consul) as system):
+            series.runs.append(LOADS[job.name](system, job))
+    except (jobs_run.Failed, AssertionError) as error:  # the latter ends a wait
+        series.failure = f"{SYSTEMS[name]} failed at {job.name}: {error}"
+    return series
+
+
 def measure_load(options: Options, folder: pathlib.Path, row: str) -> jobs.BySystem:
-    """Each run has a new cluster. The systems take turns."""
+    """The systems take turns, except in the long row that only counts bytes."""
     names, _ = chosen(options)
+    job = Job("go", row, options.seconds, 0)
+    if row == "catalog":
+        calls = [(options, folder, name, job, jobs.Series()) for name in names]
+        # Unlike threads, these processes end their members when the benchmark is interrupted.
+        with multiprocessing.get_context("fork").Pool(len(names)) as pool:
+            return dict(zip(names, pool.starmap(add_load, calls), strict=True))
     by_system = {name: jobs.Series() for name in names}
     runs = 1 if row in ("traffic", "status") else options.runs  # those use many agents in turn
     for number in range(runs):
-        job = Job("go", row, options.seconds, 0, number=number)
         order = names[::-1] if number % 2 else names
         for name in order:
-            series = by_system[name]
-            if series.failure:
-                continue
-            try:
-                with (consul_network.isolated(),
-                      consul_systems.new_cluster(name, folder, options.consul) as system):
-                    series.runs.append(LOADS[row](system, job))
-            except (jobs_run.Failed, AssertionError) as error:  # the latter ends a wait
-                series.failure = f"{SYSTEMS[name]} failed at {row}: {error}"
+            add_load(options, folder, name, job._replace(number=number), by_system[name])
     return by_system
 
 
@@ -174,8 +202,12 @@ def status_rows(by_system: jobs.BySystem) -> Iterator[list[str]]:
     yield ["the same catalog without changes: CPU, ms per second",
            *jobs.compared(by_system,
                           lambda run: run["idle_servers_cpu_ms"] + run["idle_agents_cpu_ms"])]
-    yield ["all its traffic, KB per second",
-           *jobs.compared(by_system, lambda run: run["idle_all_bytes"] / 1000)]
+
+
+def catalog_rows(by_system: jobs.BySystem) -> Iterator[list[str]]:
+    for name, scene in consul_catalog.SCENES.items():
+        yield [f"all traffic, KB per second: {scene.label}",
+               *jobs.compared(by_system, lambda run, name=name: run[name] / 1000)]
 
 
 def table_rows(measured: dict[str, jobs.BySystem]) -> Iterator[list[str]]:
@@ -201,6 +233,8 @@ def table_rows(measured: dict[str, jobs.BySystem]) -> Iterator[list[str]]:
                    *jobs.compared(by_system, lambda run: run["bytes"] / 1e6)]
         elif row == "status":
             yield from status_rows(by_system)
+        elif row == "catalog":
+            yield from catalog_rows(by_system)
         else:
             yield ["2,000 blocked reads: RSS of the gateway or agent, MB",
                    *jobs.compared(by_system, lambda run: run["mb"])]
@@ -208,25 +242,39 @@ def table_rows(measured: dict[str, jobs.BySystem]) -> Iterator[list[str]]:
                    *jobs.compared(by_system, lambda run: run["connections"])]
 
 
-def run(options: Options, folder: pathlib.Path) -> None:
-    names, _ = chosen(options)
-    measured = measure_jobs(options, folder)
-    measured |= measure_loads(options, folder)
+def conditions(options: Options, rows: list[str], synced_ms: float) -> str:
+    if rows == ["status"]:
+        return f"One run, with changes for {consul_catalog.LENGTH * options.seconds} s."
+    if rows == ["catalog"]:
+        return (f"{consul_loads.AGENTS} gateways or agents, and 2,000 instances that do not "
+                f"change. Each row is the mean of "
+                f"{consul_catalog.TRAFFIC_LENGTH * options.seconds} s.")
+    text = jobs.conditions(options, synced_ms)
+    if needs_vault(options):
+        text += f" Vault's runs take {consul_loads.VAULT_LENGTH * options.seconds} s."
+    return text
 
-    head = ["job", *(SYSTEMS[name] for name in names)]
+
+def write_table(options: Options, name: str, measured: dict[str, jobs.BySystem],
+                synced_ms: float) -> None:
+    names, _ = chosen(options)
+    head = ["job", *(SYSTEMS[system] for system in names)]
     if len(names) > 1:
         head.append("ratio")
-    page = report.Report(options.results, "consul", "Consul")
+    page = report.Report(options.results, name, "Consul")
     page.say(report.table(head, table_rows(measured)))
-    synced_ms = jobs.sync_ms(folder)
-    conditions = jobs.conditions(options, synced_ms)
-    if needs_vault(options):
-        conditions += f" Vault's runs take {consul_loads.VAULT_LENGTH * options.seconds} s."
-    page.say(conditions)
-    every = list(measured.values())
-    for problem in dict.fromkeys(jobs.problems(every, SYSTEMS)):
+    page.say(conditions(options, list(measured), synced_ms))
+    for problem in dict.fromkeys(jobs.problems(list(measured.values()), SYSTEMS)):
         page.say(f"{problem}.")
     page.end({"fdatasync_ms": synced_ms, **measured})
-    ours = [by_system["callsign"] for by_system in every if "callsign" in by_system]
+
+
+def run(options: Options, folder: pathlib.Path) -> None:
+    measured = measure_jobs(options, folder)
+    measured |= measure_loads(options, folder)
+    synced_ms = jobs.sync_ms(folder)
+    for name, rows in chosen_tables(options).items():
+        write_table(options, name, {row: measured[row] for row in rows}, synced_ms)
+    ours = [by_system["callsign"] for by_system in measured.values() if "callsign" in by_system]
     if any(series.failure or failed_tokens(series) for series in ours):
         sys.exit("consul: FAILED")

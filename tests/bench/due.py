@@ -1,7 +1,8 @@
 """Prints the modes whose published results are out of date: ./bench --due
 
-A mode is due if one of its files differs from the commit that its table names, or if git lacks that
-commit. jobs and gap are always due: they show a change in the code that all modes share.
+A mode is due if one of its files differs from the commit that one of its tables names, or if git
+lacks that commit. jobs and gap are always due: they show a change in the code that all modes
+share.
 """
 
 import re
@@ -29,23 +30,25 @@ FILES = {
 }
 
 
-def published_commit(top: Path, mode: str) -> str | None:
+def published_commits(top: Path, mode: str) -> list[str]:
+    """Of each table of the mode; "" if it names none."""
     pages = "".join((top / "docs" / page).read_text() for page in report.PAGES)
-    block = pages.partition(f"<!-- ./bench {mode} -->")[2]
-    block = block.partition("<!-- end -->")[0]
-    found = re.search(r"\(commit ([0-9a-f]+)\)", block)
-    if found is None:
-        return None
-    return found[1]
+    blocks = re.findall(rf"<!-- ./bench {mode} (.*?)<!-- end -->", pages, re.DOTALL)
+    found = [re.search(r"\(commit ([0-9a-f]+)\)", block) for block in blocks]
+    return [match[1] if match else "" for match in found]
 
 
-def is_due(top: Path, mode: str) -> bool:
-    commit = published_commit(top, mode)
-    if commit is None:
+def has_changed(top: Path, mode: str, commit: str) -> bool:
+    if not commit:
         return True
     command = ["git", "diff", "--quiet", commit, "--", *FILES[mode].split(), ":!*.md"]
     done = subprocess.run(command, cwd=top, capture_output=True, check=False)
     return done.returncode != 0
+
+
+def is_due(top: Path, mode: str) -> bool:
+    commits = published_commits(top, mode)
+    return not commits or any(has_changed(top, mode, commit) for commit in commits)
 
 
 def due_modes(top: Path) -> list[str]:

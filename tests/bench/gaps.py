@@ -66,9 +66,9 @@ class Writer(threading.Thread):
         systems.eventually("puts are accepted", lambda: self.taken and self.taken[-1][0] > moment,
                            max(0, moment - time.monotonic()) + 60)
 
-    def gap_s(self, since):
+    def gaps_s(self, since):
         ends = [end for _, end in self.taken]
-        return max(b - a for a, b in zip(ends, ends[1:], strict=False) if b > since)
+        return [b - a for a, b in zip(ends, ends[1:], strict=False) if b > since]
 
 
 def end_with(number):
@@ -105,14 +105,16 @@ FAULTS = (
 )
 
 
-def one_gap(system, fault, before_s):
+def one_run(system, fault, before_s):
+    """The longest gap, and the sum of all that are longer than an attempt."""
     with Writer(system, ATTEMPT_S) as writer:
         writer.wait_past(time.monotonic() + before_s)
         leader, began = system.leader(), time.monotonic()
         repair = fault(system, leader, writer)
     repair()
     systems.eventually("the member is back", lambda: system.is_ready(leader), 60)
-    return writer.gap_s(began)
+    gaps = writer.gaps_s(began)
+    return max(gaps), sum(gap for gap in gaps if gap > ATTEMPT_S)
 
 
 def slow_put_ms(kind, folder):
@@ -136,15 +138,22 @@ def run(options, folder):
     has_network = network.is_possible()
     faults = [f for f in FAULTS if has_network or not f[3]]
     gaps = {what: {} for what, *_ in faults}
+    flap_totals = {}
     for kind in KINDS:
         with (network.Network() if has_network else contextlib.nullcontext() as net,
               kind(folder, network=net) as system):
             for what, fault, before_s, _ in faults:
                 runs = min(options.runs, 2) if fault is flap else options.runs
-                gaps[what][kind.name] = [one_gap(system, fault, before_s) for _ in range(runs)]
+                results = [one_run(system, fault, before_s) for _ in range(runs)]
+                gaps[what][kind.name] = [longest for longest, _ in results]
+                if fault is flap:
+                    flap_totals[kind.name] = [total for _, total in results]
     rows = [[f"longest gap in s: the leader {what}", report.spread(of["callsign"]),
              report.spread(of["etcd"])] for what, of in gaps.items()]
-    data = {"gaps_s": gaps}
+    if flap_totals:
+        rows.append([f"total pause in s during {FLAP_S} s of that: all gaps above {ATTEMPT_S} s",
+                     report.spread(flap_totals["callsign"]), report.spread(flap_totals["etcd"])])
+    data = {"gaps_s": gaps, "flap_totals_s": flap_totals}
     if slowdisk.is_possible() and not options.quick:
         data["slow_put_ms"] = [slow_put_ms(k, folder) for k in KINDS]
         rows.append([f"put in ms, 10 s after the leader's disk began to take "

@@ -5,6 +5,7 @@ The programs jobs/ (Go) and jobs_client.py (Python) do the jobs. See docs/intern
 
 import argparse
 import contextlib
+import itertools
 import os
 import pathlib
 import sys
@@ -21,6 +22,7 @@ Job = jobs_run.Job
 SYSTEMS = {kind.name: kind
            for kind in (jobs_systems.Callsign, jobs_systems.Etcd, jobs_systems.ZooKeeper)}
 HOLD_S = 12  # longer than a lease, which is lost unless its heartbeats get through
+MODES_APART = 2  # runs form two modes if this factor separates the faster from the slower ones
 
 
 class Language(NamedTuple):
@@ -81,6 +83,15 @@ class Series:
 
     def median(self, figure: Callable[[jobs_run.Figures], float]) -> float | None:
         return None if self.failure else report.median([figure(run) for run in self.runs])
+
+    def summary(self, figure: Callable[[jobs_run.Figures], float]) -> list[float]:
+        """The median, or the range if the runs fall into two modes. Empty after a failure."""
+        if self.failure:
+            return []
+        values = sorted(figure(run) for run in self.runs)
+        if any(high > MODES_APART * low for low, high in itertools.pairwise(values)):
+            return [values[0], values[-1]]
+        return [report.median(values)]
 
 
 BySystem = dict[str, Series]
@@ -214,14 +225,16 @@ def cell(value: float | None) -> str:
 def compared(by_system: BySystem, figure: Callable[[jobs_run.Figures], float],
              more_is_better: bool = False) -> list[str]:
     """The cells of one figure. The ratio is above 1 if callsign, which comes first, is better."""
-    values = [series.median(figure) for series in by_system.values()]
-    row = [cell(value) for value in values]
-    if len(values) == 1:
+    summaries = [series.summary(figure) for series in by_system.values()]
+    row = [" to ".join(map(report.figure, summary)) or "failed" for summary in summaries]
+    if len(summaries) == 1:
         return row
-    if not all(values):
+    if not all(summary and all(summary) for summary in summaries):
         return [*row, ""]
-    ours, theirs = values
-    return [*row, f"{ours / theirs if more_is_better else theirs / ours:.2f}"]
+    ratios = [ours / theirs if more_is_better else theirs / ours
+              for ours, theirs in itertools.product(*summaries)]
+    ends = sorted({min(ratios), max(ratios)})
+    return [*row, " to ".join(f"{ratio:.2f}" for ratio in ends)]
 
 
 def side_by_side(label: str, columns: Columns, figure: Callable[[jobs_run.Figures], float],
@@ -291,8 +304,9 @@ def problems(every: list[BySystem], names: Iterable[str]) -> list[str]:
 
 
 def conditions(options: Options, synced_ms: float) -> str:
-    return (f"Medians of {options.runs} runs; rates and delays are "
-            f"measured for {options.seconds} s. "
+    return (f"Medians of {options.runs} runs, or their range if they fall into two groups that are "
+            f"more than a factor of {MODES_APART} apart. "
+            f"Rates and delays are measured for {options.seconds} s. "
             f"One `fdatasync` takes {report.figure(synced_ms)} ms.")
 
 

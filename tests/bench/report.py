@@ -31,11 +31,16 @@ def table(head, rows):
     return "\n".join(lines)
 
 
+def stem(name: str) -> str:
+    """Of the files of a report, whose name is the command that writes it."""
+    return name.replace(" --rows ", "-")
+
+
 def publish(results: pathlib.Path, name: str, machine: str, docs: pathlib.Path) -> None:
     """Writes one report into its block in the documentation, if it has one."""
     place = re.compile(rf"(<!-- ./bench {name} -->\n).*?(<!-- end -->)", re.DOTALL)
     for page in (docs / page for page in PAGES if place.search((docs / page).read_text())):
-        _, text = (results / f"{name}.md").read_text().split("\n", 1)  # without the heading
+        _, text = (results / f"{stem(name)}.md").read_text().split("\n", 1)  # without the heading
         block = f"{text.strip()}\n\nMeasured with {machine}.\n"
         page.write_text(place.sub(lambda match: match[1] + block + match[2], page.read_text()))
 
@@ -45,7 +50,7 @@ class Report:
 
     def __init__(self, folder, name, heading):
         self.folder = folder
-        self.name = name
+        self.name = stem(name)
         self.text = [f"## {heading}"]
         folder.mkdir(parents=True, exist_ok=True)
 

@@ -92,10 +92,10 @@ def arguments():
         if consul_jobs.needs_root(options) and os.geteuid() != 0:
             parser.error(f"the rows {','.join(consul_jobs.LOADS)} need root; --rows selects others")
         if options.publish and consul_jobs.is_partial(options):
-            parser.error("--publish needs all rows and systems of consul")
+            parser.error("--publish needs both systems of consul, and all rows of each table")
     if options.publish and (options.quick or (options.seconds or RUN_S) < RUN_S):
         parser.error(f"--publish needs runs of at least {RUN_S} s")
-    if options.publish and jobs.is_partial(options):
+    if options.publish and options.modes != ["consul"] and jobs.is_partial(options):
         parser.error("--publish needs all rows, columns and systems of jobs")
     return options
 
@@ -115,6 +115,15 @@ def machine(chosen, options):
             f"Linux {platform.release().partition('-')[0]}")
 
 
+def machines_of_reports(options):
+    machines = {mode: machine({mode}, options) for mode in options.modes if mode != "consul"}
+    if "consul" in options.modes:
+        for name, rows in consul_jobs.chosen_tables(options).items():
+            of_table = argparse.Namespace(**{**vars(options), "rows": rows})
+            machines[name] = machine({"consul"}, of_table)
+    return machines
+
+
 def main():
     options = arguments()
     # A signal that ends this process also ends the members.
@@ -122,7 +131,7 @@ def main():
     print(f"{machine(set(options.modes), options)}, load average {os.getloadavg()[0]:.1f}\n",
           flush=True)
     # Publishing changes the tree, so its commit is noted first.
-    machines = {mode: machine({mode}, options) for mode in options.modes}
+    machines = machines_of_reports(options)
     folder = pathlib.Path(tempfile.mkdtemp(prefix="callsign-bench-"))
     try:
         for mode in options.modes:
@@ -131,8 +140,8 @@ def main():
         shutil.rmtree(folder, ignore_errors=True)
     print(f"written to {options.results}")
     if options.publish:
-        for name in options.modes:
-            report.publish(options.results, name, machines[name], systems.TOP / "docs")
+        for name, measured_with in machines.items():
+            report.publish(options.results, name, measured_with, systems.TOP / "docs")
 
 
 if __name__ == "__main__":

@@ -2,6 +2,7 @@
 
 import re
 import runpy
+import shutil
 
 import pytest
 
@@ -27,6 +28,18 @@ def test_each_mode_has_a_rule_and_each_pattern_a_file(due):
     assert set(re.findall(r'"(\w+)": \w+\.run,', suite)) == {*due["ALWAYS"], *due["FILES"]}
     for pattern in " ".join(due["FILES"].values()).split():
         assert list(TOP.glob(pattern)), pattern
+
+
+@pytest.mark.parametrize("name", ["consul", "consul --rows status", "consul --rows catalog"])
+def test_publishing_a_table_of_consul_keeps_the_others(due, folder, name):
+    report = due["report"]
+    shutil.copytree(TOP / "docs", folder / "docs")
+    before = due["published_commits"](folder, "consul")
+    report.Report(folder, name, "Consul").end({})
+    report.publish(folder, name, "callsign (commit abc)", folder / "docs")
+    after = due["published_commits"](folder, "consul")
+    assert len(after) == 3
+    assert [new for old, new in zip(before, after, strict=True) if old != new] == ["abc"]
 
 
 def test_a_mode_is_due_after_a_change_of_its_code_or_without_its_commit(due, folder):

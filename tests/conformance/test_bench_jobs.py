@@ -131,7 +131,7 @@ def test_fleet_reports_programs_that_ended_between_two_commands(folder):
 
 def test_ratio_of_medians_is_above_one_if_callsign_is_better():
     measured = {
-        "lock": {"callsign": series({"rate": 900}, {"rate": 300}, {"rate": 1}),
+        "lock": {"callsign": series({"rate": 590}, {"rate": 300}, {"rate": 160}),
                  "etcd": series({"rate": 100})},
         "takeover": {"callsign": series({"seconds": 0.1}), "etcd": series({"seconds": 0.4})},
         "handover": {"callsign": series({"seconds": 0.1}), "etcd": series(failure="too slow")},
@@ -139,6 +139,16 @@ def test_ratio_of_medians_is_above_one_if_callsign_is_better():
     rows = {row: {"all": by_system} for row, by_system in measured.items()}
     assert [row[1:] for row in jobs.job_rows("go", 1000, rows)] == [
         ["300", "100", "3.00"], ["100", "400", "4.00"], ["100", "failed", ""]]
+
+
+def test_runs_in_two_modes_show_their_range():
+    def cells(ours: list[float], theirs: list[float], more_is_better: bool) -> list[str]:
+        by_system = {"callsign": series(*ours), "etcd": series(*theirs)}
+        return jobs.compared(by_system, float, more_is_better)
+
+    assert cells([2, 16, 2.1], [90, 96, 99], False) == ["2 to 16", "96", "6.00 to 48.00"]
+    assert cells([10, 30, 31], [1, 1, 5], True) == ["10 to 31", "1 to 5", "2.00 to 31.00"]
+    assert cells([0, 3, 3], [1, 1, 1], False) == ["0 to 3", "1", ""]
 
 
 def test_leader_alone_has_columns_of_its_own():

@@ -14,7 +14,10 @@ import (
 	"github.com/hashicorp/consul/api"
 )
 
-var services = flag.Int("services", 100, "the number of services in the catalog")
+var (
+	services = flag.Int("services", 100, "the number of services in the catalog")
+	stale    = flag.Bool("stale", true, "whether reads of the catalog allow stale results")
+)
 
 const instancesPerService = 20
 
@@ -52,7 +55,7 @@ func (a agent) registerInstance(number int) {
 
 // countPassing blocks on index, and also returns the next one.
 func (a agent) countPassing(service int, index uint64) (int, uint64) {
-	options := &api.QueryOptions{WaitIndex: index, AllowStale: true}
+	options := &api.QueryOptions{WaitIndex: index, AllowStale: *stale}
 	entries, meta, err := a.Health().Service(serviceName(service), "", true, options)
 	check(err)
 	return len(entries), meta.LastIndex
@@ -95,7 +98,7 @@ func (a agent) watchFirstService(arrivals chan<- arrival) {
 
 // watchServices counts the responses with the list of services. It never returns.
 func (a agent) watchServices(responses *atomic.Int64) {
-	options := &api.QueryOptions{AllowStale: true}
+	options := &api.QueryOptions{AllowStale: *stale}
 	for {
 		list, meta, err := a.Catalog().Services(options)
 		check(err)
@@ -107,6 +110,26 @@ func (a agent) watchServices(responses *atomic.Int64) {
 	}
 }
 
+// startWatchers returns when each agent has sent the list of services.
+func startWatchers(arrivals chan<- arrival, lists *atomic.Int64) {
+	agents := connectAgents()
+	for _, a := range agents {
+		go a.watchFirstService(arrivals)
+		go a.watchServices(lists)
+	}
+	for lists.Load() < int64(len(agents)) {
+		time.Sleep(quiet) // the first reads of the list must not count as idle load
+	}
+}
+
+// watchCatalog only keeps its reads blocked.
+func watchCatalog() figures {
+	var lists atomic.Int64
+	startWatchers(make(chan arrival), &lists)
+	pause("watching")
+	return figures{"lists": float64(lists.Load())}
+}
+
 // changeStatuses lets each instance of the first service in turn fail and recover.
 func changeStatuses() figures {
 	writers := connectAgents()
@@ -115,13 +138,7 @@ func changeStatuses() figures {
 	}
 	arrivals := make(chan arrival, len(writers))
 	var lists atomic.Int64
-	for _, a := range connectAgents() {
-		go a.watchFirstService(arrivals)
-		go a.watchServices(&lists)
-	}
-	for lists.Load() < int64(len(writers)) {
-		time.Sleep(quiet) // the first reads of the list must not count as idle load
-	}
+	startWatchers(arrivals, &lists)
 	pause("watching")
 
 	lists.Store(0)

@@ -28,6 +28,7 @@ func init() {
 		"list":         listTree,
 		"register":     fillCatalog,
 		"status":       changeStatuses,
+		"catalog":      watchCatalog,
 		"tokens":       vaultTokens,
 		"relay":        relay,
 	}
