@@ -141,7 +141,7 @@ func unsent(e *endpoint, err error) attempt {
 }
 
 func readBody(resp *http.Response) ([]byte, error) {
-	body := bytes.NewBuffer(takeSpareBody(resp.ContentLength))
+	body := bytes.NewBuffer(takeSpareBody(resp))
 	if resp.ContentLength > 0 && resp.ContentLength <= bodyBytesMax {
 		body.Grow(int(resp.ContentLength) + bytes.MinRead)
 	}
