@@ -19,13 +19,14 @@ TOKENS = {"env": ["write", f"env=1,{ENV}"], "node": ["write", f"node={NODE}"],
 # Operations about the cluster as a whole. Every bound token may use them.
 FOR_ALL = {"getNode", "listNodes", "getCluster", "getMetrics", "getLivez", "getReadyz",
            "getVersion", "getConsole", "getConsoleFile", "getOpenapi", "listLunaticNodes",
-           "getCa"}
+           "getCa", "listDrains"}
 # Operations that no bound token may use.
-FOR_UNBOUND = {"addModule", "getModule", "getLog", "listEnvironments", "getSnapshot", "getUsage"}
+FOR_UNBOUND = {"addModule", "getModule", "getLog", "listEnvironments", "getSnapshot", "getUsage",
+               "drainHost", "undrainHost"}
 # Values for the path, the query and the body.
 VALUES = {"name": "theirs", "env_id": ENV, "node_id": NODE, "process_id": 1, "ttl_ms": 60_000,
           "id": 99, "token": "admin", "file": "console.js", "names": ["theirs"],
-          "key": "theirs", "keys": ["theirs"],
+          "key": "theirs", "keys": ["theirs"], "host": "host-a",
           "ops": [{"op": "put", "name": "theirs", "node_id": NODE, "process_id": 1}]}
 
 # Parameters that cannot select another environment.
@@ -33,7 +34,7 @@ NEUTRAL = {"prefix", "limit", "cursor", "consistency", "at_least", "after", "wai
            "replace", "authority", "credentials", "above", "unleased", "node", "incarnation",
            "if_unlocked", "attributes", "values", "keys_only", "lock", "separator", "linked",
            "if_unused", "client",
-           "attention", "changing", "host", "paused",
+           "attention", "changing", "paused", "reason",
            "all_envs"}  # test_singletons.py shows that it lists only permitted environments
 
 
@@ -105,6 +106,8 @@ def requests_of(method, path, operation, claim_id):
     assert set(query) <= set(VALUES) | NEUTRAL, "does the new parameter keep to the bindings?"
     guard = {"node_id", "process_id"} if method == "DELETE" else set()
     used = [name for name in query if name in {"env_id", "name", "key"} | guard]
+    if operation["operationId"] == "undrainHost":
+        return [(method, target_of(path, ["host"], values), None)]
     content = operation.get("requestBody", {}).get("content", {}).get("application/json")
     schema = resolve(content["schema"]) if content else {"required": []}
     body = {name: values.get(name) for name in schema["required"]} or None

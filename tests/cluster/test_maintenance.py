@@ -221,3 +221,8 @@ def test_three_hosts_are_rebooted_in_turn(site, folder):
     back = clusters.run("bash", "-c", block("callsign move mailer"), cwd=folder, env=env)
     assert back.returncode == DONE, back.stderr
     assert hosts_of(folder, "mailer")[-1] == "host-c"
+
+    once = clusters.run("bash", "-ec", block("callsign drain host-a"), cwd=folder, env=env)
+    assert once.returncode == DONE, once.stderr
+    assert "host-a" not in {hosts_of(folder, name)[-1] for name in SERVICES}
+    assert cluster[1].ask("GET", "/api/drains").json()["drains"] == []

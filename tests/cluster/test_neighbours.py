@@ -46,6 +46,14 @@ def is_read(sock):
     return subprocess.check_output(["ss", "-Htn", ports], text=True).split()[1:2] == ["0"]
 
 
+def are_read(socks):
+    """As is_read, for many connections to one replica."""
+    lines = subprocess.check_output(["ss", "-Htn", f"sport = {socks[0].getpeername()[1]}"], text=True)
+    rows = [line.split() for line in lines.splitlines()]
+    emptied = {int(row[4].rpartition(":")[2]) for row in rows if row[1] == "0"}
+    return all(sock.getsockname()[1] in emptied for sock in socks)
+
+
 def start_watch(team, stack, env_id=1):
     return read_status(team.send(stack, request_bytes("GET", f"/api/watch?env_id={env_id}")))
 
@@ -342,14 +350,15 @@ def test_marked_checkpoints_pass_a_backlog_within_their_bound(new_cluster, stack
     guard = {"op": "guard", "name": "job", "token": token}
     mark, number = b"Callsign-Checkpoints: 1\r\n", b"Callsign-Sequence: 1\r\n"
 
-    def send(request):
-        sock = shop.send(stack, request)
-        clusters.eventually("the replica has read it", lambda: is_read(sock))
-        return sock
+    # One wait for each request would freeze the followers for so long that they drop the leader.
+    def send(requests):
+        socks = [shop.send(stack, request) for request in requests]
+        clusters.eventually("the replica has read them", lambda: are_read(socks))
+        return socks
 
-    def send_batch(headers, ops):
+    def batch(headers, ops):
         request = request_bytes("POST", "/api/batch", {"ops": ops})
-        return send(request.replace(b"Host:", headers + b"Host:"))
+        return request.replace(b"Host:", headers + b"Host:")
 
     def sets(count, size):
         value = base64.b64encode(bytes(size)).decode()
@@ -361,22 +370,22 @@ def test_marked_checkpoints_pass_a_backlog_within_their_bound(new_cluster, stack
     for turn in range(2):  # the second round needs the space that the first one has used
         for replica in cluster.followers():
             replica.pause()
-        backlog = [send(request_bytes("PUT", "/api/values/bulk", bytes(30_000))) for _ in range(90)]
-        waiting = [
-            send_batch(number, [guard, *sets(4, 1024)]),
-            send_batch(mark, [guard, *sets(4, 1024)]),
-            send_batch(mark, sets(1, 1)),
-            send_batch(mark + number, [guard, *sets(2, 4000)]),
-            send_batch(mark + number, [guard, *sets(20, 1), {"op": "unset_prefix", "prefix": "x"}]),
-        ]
+        backlog = send([request_bytes("PUT", "/api/values/bulk", bytes(30_000))] * 90)
+        waiting = send([
+            batch(number, [guard, *sets(4, 1024)]),
+            batch(mark, [guard, *sets(4, 1024)]),
+            batch(mark, sets(1, 1)),
+            batch(mark + number, [guard, *sets(2, 4000)]),
+            batch(mark + number, [guard, *sets(20, 1), {"op": "unset_prefix", "prefix": "x"}]),
+        ])
         # The most that a Go client has in flight.
-        passing = [send_batch(mark + number, [guard, *sets(2, 1780)]) for _ in range(32)]
-        waiting.append(send_batch(mark + number, [guard, *sets(16, 1024)]))
+        passing = send([batch(mark + number, [guard, *sets(2, 1780)])] * 32)
+        waiting += send([batch(mark + number, [guard, *sets(16, 1024)])])
         fence = [{"op": "get", "name": "job"}]
-        passing.append(send_batch(mark + b"Idempotency-Key: %d\r\n" % turn, fence))
+        passing += send([batch(mark + b"Idempotency-Key: %d\r\n" % turn, fence)])
         for replica in cluster:
             replica.resume()
-        last = revision(backlog[-1])
+        last = max(map(revision, backlog))
         assert max(map(revision, passing)) < last < min(map(revision, waiting))
 
 

@@ -13,7 +13,8 @@ import release
 from operations import BOOTSTRAP, READY
 from test_deploy import needs
 
-RUN_ELSEWHERE = (operations.LUNATIC_PAGE, operations.SERVICES_PAGE, operations.SHARING_PAGE)
+RUN_ELSEWHERE = (operations.LUNATIC_PAGE, operations.SERVICES_PAGE, operations.SHARING_PAGE,
+                 operations.MAINTENANCE_PAGE)
 PAGES = [page for page in operations.PAGES if page not in RUN_ELSEWHERE]
 
 KEPT = "[ \"$(callsign get kept | cut -f 1,2)\" = $'3\\t42' ]\n"

@@ -13,6 +13,7 @@ KUBERNETES_PAGE = clusters.TOP / "docs/operations/kubernetes.md"  # see tests/ku
 PAGES = sorted(set((clusters.TOP / "docs/operations").glob("*.md")) - {KUBERNETES_PAGE})
 LUNATIC_PAGE = clusters.TOP / "docs/operations/lunatic.md"  # run by tests/lunatic
 SERVICES_PAGE = clusters.TOP / "docs/operations/services.md"  # run by tests/systemd
+MAINTENANCE_PAGE = clusters.TOP / "docs/operations/maintenance.md"  # run by test_maintenance.py
 PRODUCTION_PAGE = clusters.TOP / "docs/operations/production.md"
 DOCKER_RUN = "One replica and a gateway"  # these two sections are run by tests/docker
 DOCKER_COMPOSE = "Three replicas with Compose"
