@@ -267,7 +267,7 @@ check_go_with_releases() {
     local tests
     tests=$(grep -lE '(released|startReleased)\(t' client/go/*_test.go |
         xargs sed -n 's/^func \(Test\w*\).*/\1/p' | paste -sd '|')
-    check_go go-released "testing the client for Go with release 0.3.0" -run "$tests"
+    check_go go-released "testing the client for Go with old releases" -run "$tests"
 }
 
 stage_python() {
