@@ -56,6 +56,7 @@ EXTRA_DIST += \
 	autogen.sh \
 	bench \
 	lunatic \
+	mkdocs.yml \
 	quickstart \
 	tests/drill \
 	tests/services \

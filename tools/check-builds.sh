@@ -23,6 +23,10 @@ get_generators() {
         tests/generators/run --prepare
 }
 
+get_mkdocs() {
+    step mkdocs-get "installing MkDocs, unless it is cached" tools/build-site --prepare
+}
+
 get_crates() {
     step crates-get "downloading the crates of lunatic, unless they are cached" \
         cargo fetch --locked --target "$(cargo -vV | sed -n 's/^host: //p')" \
@@ -187,6 +191,7 @@ fill_caches() {
     get_tool servers
     get_tool kubernetes
     get_tool typescript
+    get_mkdocs
     get_porcupine
     get_system bookworm
     get_system trixie

@@ -41,6 +41,7 @@ needs_of() { # PATH
     tests/lib/packages.py | tests/lib/roots.py) echo packages docker systemd debian13 ;;
     tests/lib/engine.py) echo packages docker ;;
     tests/lib/release.py) echo all compatibility upgrades ;;
+    mkdocs.yml | tools/build-site | tools/site/*) echo site ;;
     tools/check-dist | tools/check-musl) echo dist ;;
     tools/dependencies | tools/install-deps | tools/get-libraft) echo all conda-forge debian13 ;;
     Makefile.am | */local.am | configure.ac | m4/*) echo all dist ;;

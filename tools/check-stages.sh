@@ -11,7 +11,7 @@ set_up_stage() { # STAGE
     fi
     if is_among "$1" unit smoke essentials sim; then
         needed=smoke
-    elif is_among "$1" "${default[@]}"; then
+    elif is_among "$1" "${default[@]}" site; then
         needed=fast
     elif is_among "$1" "${thorough[@]}" compatibility files; then
         needed="test"
@@ -345,6 +345,11 @@ check_drill() { # NAME RUNS
 
 stage_drill() {
     check_drill drill 1
+}
+
+stage_site() {
+    get_mkdocs || return
+    step_test site "building the manual as a site" '^site:' tools/build-site
 }
 
 stage_generators() {
