@@ -147,7 +147,8 @@ STORIES = {"managed": MANAGED, "own": OWN_CERTIFICATES, "unattended": UNATTENDED
 
 
 PRODUCTION = list(operations.commands([operations.PRODUCTION_PAGE]))
-REPLICAS, CONNECT, SERVICE, ALERTS, BACKUPS, REPLICA_CRASH, SERVICE_CRASH, HANG, PAUSE = PRODUCTION
+(REPLICAS, CONNECT, SERVICE, ALERTS, BACKUPS, REPLICA_CRASH, SERVICE_CRASH, HANG, PAUSE,
+ LIBRARY) = PRODUCTION
 # The service of that page. It records each start, and whether another copy is still running.
 INSTALL_MAILER = """
 install -m 666 /dev/null ../starts
@@ -232,6 +233,7 @@ REHEARSAL = [
     SILENT_NETWORK,
     "Bootstrap the first replica",
     CONNECT,
+    LIBRARY,
     start_programs("moved", 1),
     "Bootstrap the other replicas",
     *BOOTSTRAP[2:],
@@ -386,11 +388,15 @@ def test_the_production_page_from_top_to_bottom(folder: pathlib.Path) -> None:
         ON_TERMINAL,
         "rm deploy\n",  # the page needs nothing from the source tree
         f"exec 3>&1 >'{folder}/output'\n",
-        *(page[heading] for heading in PRODUCTION if heading not in (HANG, PAUSE)),
+        *(page[heading] for heading in PRODUCTION if heading not in (HANG, PAUSE, LIBRARY)),
         mailer_ran_on(11, 12),
         page[HANG],
         mailer_ran_on(11, 12, 11),
         page[PAUSE].replace("callsign pause", mailer_ran_on(11, 12, 11, 12) + "callsign pause"),
+        page[LIBRARY],
+        # The next day's backup has the name of that step.
+        "ssh root@10.0.0.1 systemctl start callsign-backup\n",
+        "ssh root@10.0.0.1 tar -cC /var/lib callsign-backup | tar -x\n",
         f"exec >&3; cp -r prometheus '{folder}'\n",
         f"callsign token list >'{folder}/tokens'\n",
         page["Rotate a token"],
@@ -403,7 +409,7 @@ def test_the_production_page_from_top_to_bottom(folder: pathlib.Path) -> None:
         # The copied backups suffice, and the program needs no new settings.
         *(rebuild(n) for n in (1, 2, 3)),
         restore,
-        "env $(cat shop.env) callsign get shop/cart\n",
+        "env $(cat shop.env) callsign get shop/cart --env 3\n",
     ])
 
     # The page shows the real results.
@@ -417,7 +423,7 @@ def test_the_production_page_from_top_to_bottom(folder: pathlib.Path) -> None:
     # Each program has its own environment, and the alerts watch that of the service.
     tokens = (folder / "tokens").read_text(encoding="utf-8")
     envs = dict(re.findall(r"(\w+)\twrite\t.*env=(\d+)", tokens))
-    assert envs["shop"] != envs["mailer"]
+    assert len({"1", envs["shop"], envs["mailer"]}) == 3
     config = folder / "prometheus/prometheus.yml"
     assert f"env_id: ['{envs['mailer']}']" in config.read_text(encoding="utf-8")
     checked = clusters.run(needs("promtool"), "check", "config", config)
@@ -450,7 +456,7 @@ def test_programs_keep_working(folder: pathlib.Path) -> None:
     first, *others = page[REPLICAS].splitlines(keepends=True)
     page["Bootstrap the first replica"] = first
     page["Bootstrap the other replicas"] = "".join(others)
-    for heading in CONNECT, SERVICE:  # the old release lacks these bindings
+    for heading in CONNECT, LIBRARY:  # the old release lacks these bindings
         page[heading] = re.sub(r"env=\d own-leases[^>]*", "", page[heading])
     page[SERVICE] = re.sub(r"callsign (health|ps).*\n", "", page[SERVICE])  # and singletons
     page["Restart the new replicas"] = page["Rolling restart"].replace("1 2 3", "6 7 8")
