@@ -34,6 +34,7 @@ static const struct other_word other_commands[] = {
     {"subscribe", "watch"},
     {"lock", "run"},
     {"lead", "run"},
+    {"stop", "pause"},
     {"join", "group join"},
     {"environments", "env list"},
     {"members", "member list"},

@@ -263,6 +263,7 @@ static void suggests_what_was_meant(void **state)
         {"txn", "did you mean 'batch'?"},
         {"list --namespace 2", "did you mean '--env'?"},
         {"rm n", "did you mean 'remove'?"},
+        {"stop n", "did you mean 'pause'?"},
         {"stauts", "did you mean 'status'?"},
         {"members", "did you mean 'member list'?"},
         {"help ptu", "did you mean 'put'?"},
