@@ -204,6 +204,7 @@ struct doctor {
     bool sudo;             /* commands for this machine need sudo */
     const char *certifier; /* the path of make-certificates on this machine, or NULL */
     bool is_in_kubernetes; /* this program runs in a pod */
+    bool is_in_compose;    /* it runs in a container of deploy/container/compose.yaml */
     const char *own_pod;   /* the name of that pod if it has a replica, or NULL */
     unsigned looks_count, findings_count;
     struct doctor_look looks[DOCTOR_LOOKS_MAX];
@@ -396,6 +397,9 @@ void doctor_add_tokens(const struct doctor *d, char command[DOCTOR_TEXT_MAX], co
 /* Adds a command that runs doctor again, with `access` and the right scheme for each endpoint. */
 void doctor_add_retry(const struct doctor *d, char command[DOCTOR_TEXT_MAX],
                       const struct doctor_access *access);
+
+/* Returns N if `address` leads to the service callsign-N of Compose, and otherwise 0. */
+uint64_t doctor_find_compose_id(const struct doctor *d, const char *address);
 
 /* --- Pods (doctor_pod.c) --- */
 

@@ -479,6 +479,8 @@ static void judge_load(struct doctor *d, const struct doctor_look *l)
         doctor_say(f->why, "at the limit it accepts no more connections");
         if (doctor_is_pod(d, l->url)) {
             doctor_say(f->advice, "raise the limit of the container runtime");
+        } else if (doctor_find_compose_id(d, l->url) != 0) {
+            doctor_say(f->advice, "raise nofile in compose.yaml, and run docker compose up for it");
         } else {
             doctor_say(f->advice, "raise LimitNOFILE of the service (systemctl edit callsignd)");
         }

@@ -5,7 +5,8 @@
  * callsignd of the Debian package, with its files in /etc/callsignd and /var/lib/callsignd, and is
  * reached with ssh as root, or with sudo on a loopback address. Replicas that deploy/local-cluster
  * started from the current folder are known by their ports, and get commands of that program.
- * Pods get commands of kubectl (doctor_pod.c).
+ * Pods get commands of kubectl (doctor_pod.c). In a container of deploy/container/compose.yaml, its
+ * replicas get commands of Compose, for the directory of that file.
  */
 #include <inttypes.h>
 #include <stdarg.h>
@@ -51,6 +52,38 @@ static const struct {
         {"openssl x509 -in /var/lib/callsignd/replica.pem -noout -ext subjectAltName",
          "openssl x509 -in @/replica-#/replica.pem -noout -ext subjectAltName"},
     [DOCTOR_MANAGED_TOKENS] = {"cat /var/lib/callsignd/tokens", "cat @/replica-#/tokens"},
+};
+
+#define COMPOSE_EXEC "docker compose exec -T callsign-# "
+#define COMPOSE_STOP "docker compose stop callsign-# && "
+#define COMPOSE_UP   "docker compose up --detach --no-recreate callsign-#"
+#define COMPOSE_NAMES \
+    COMPOSE_EXEC "cat /etc/callsignd/http.crt | openssl x509 -noout -ext subjectAltName"
+
+/* The same jobs under Compose. Its replicas are not managed, and share one directory of secrets. */
+static const char *const compose_jobs[DOCTOR_JOBS_N] = {
+    [DOCTOR_START] = "docker compose logs --tail 5 callsign-# && " COMPOSE_STOP COMPOSE_UP,
+    /* The data directory is a mount point, so its files are moved into a subdirectory. */
+    [DOCTOR_AFRESH] = COMPOSE_STOP "docker compose run --rm --no-deps --entrypoint sh callsign-# "
+                                   "-c 'cd /var/lib/callsignd && old=$(mktemp -d old.XXXX) && "
+                                   "find . -mindepth 1 -maxdepth 1 ! -name \"old.*\" "
+                                   "-exec mv -t $old {} +' && " COMPOSE_UP,
+    [DOCTOR_RELOAD] = "docker compose run --rm setup", /* the replicas then follow the files */
+    [DOCTOR_LOG] = "docker compose logs --tail 20 callsign-#",
+    [DOCTOR_INSPECT] = "docker compose run --rm --no-deps --entrypoint callsignd callsign-# "
+                       "inspect /var/lib/callsignd",
+    [DOCTOR_SPACE] = COMPOSE_EXEC "df -h /var/lib/callsignd",
+    [DOCTOR_NAMES] = COMPOSE_NAMES,
+    [DOCTOR_CA] = COMPOSE_EXEC "cat /etc/callsignd/ca.crt",
+    [DOCTOR_TOKEN] = COMPOSE_EXEC "cat /etc/callsignd/health.token",
+    [DOCTOR_TOKENS] = COMPOSE_EXEC "cat /etc/callsignd/tokens",
+    [DOCTOR_TAKE_TOKENS] = COMPOSE_EXEC "cmp - /etc/callsignd/tokens",
+    [DOCTOR_LOAD] = "grep . /proc/loadavg /proc/pressure/*",
+    [DOCTOR_CLIENTS] = COMPOSE_EXEC "cat /proc/net/tcp /proc/net/tcp6",
+    [DOCTOR_LISTENERS] = "docker compose ps",
+    [DOCTOR_CLOCK] = "date -u",
+    [DOCTOR_MANAGED_NAMES] = COMPOSE_NAMES,
+    [DOCTOR_MANAGED_TOKENS] = COMPOSE_EXEC "cat /etc/callsignd/tokens",
 };
 
 /* --- Text --------------------------------------------------------------------------- */
@@ -172,6 +205,8 @@ void doctor_look_around(struct doctor *d)
 
     find_locals(d);
     doctor_find_own_pod(d);
+    d->is_in_compose =
+        access("/.dockerenv", F_OK) == 0 && access("/etc/callsignd/health.token", F_OK) == 0;
     d->sudo = geteuid() != 0;
     for (size_t i = 0; i < sizeof(certifiers) / sizeof(certifiers[0]); i++) {
         if (d->certifier == NULL && access(certifiers[i], X_OK) == 0) {
@@ -214,6 +249,23 @@ static const struct doctor_local *find_local(const struct doctor *d, const char 
         }
     }
     return NULL;
+}
+
+uint64_t doctor_find_compose_id(const struct doctor *d, const char *address)
+{
+    static const char prefix[] = "callsign-";
+    const char *host;
+    uint64_t id = 0;
+
+    if (!d->is_in_compose) {
+        return 0;
+    }
+    host = doctor_host(address);
+    if (strncmp(host, prefix, strlen(prefix)) != 0) {
+        return 0;
+    }
+    host += strlen(prefix);
+    return decimal_parse(host, strlen(host), &id) ? id : 0;
 }
 
 /* --- Commands ------------------------------------------------------------------------- */
@@ -264,12 +316,15 @@ void doctor_add_job(const struct doctor *d, char command[DOCTOR_TEXT_MAX], enum 
 {
     uint64_t id = 0;
     const struct doctor_local *local = find_local(d, address, &id);
+    const uint64_t compose_id = doctor_find_compose_id(d, address);
 
     begin_command(command);
     if (doctor_add_pod_job(d, command, job, address)) {
         return;
     }
-    if (local != NULL) {
+    if (compose_id != 0) {
+        add_local(command, compose_jobs[job], "", compose_id);
+    } else if (local != NULL) {
         add_local(command, jobs[job].local, local->folder, id);
     } else {
         add_script(d, command, jobs[job].service, address, job == DOCTOR_TOKEN);

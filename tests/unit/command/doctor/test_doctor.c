@@ -744,6 +744,29 @@ static void writes_commands_for_pods(void **state)
     expect("files_short", DOCTOR_WARNING, "container runtime");
 }
 
+static void writes_commands_for_compose(void **state)
+{
+    char command[DOCTOR_TEXT_MAX] = "";
+
+    (void)state;
+    make_healthy();
+    doctor_add_job(&d, command, DOCTOR_LOG, "callsign-2:7101");
+    assert_non_null(strstr(command, "ssh root@callsign-2 "));
+
+    d.is_in_compose = true;
+    for (enum doctor_job job = DOCTOR_START; job < DOCTOR_JOBS_N; job++) {
+        command[0] = '\0';
+        doctor_add_job(&d, command, job, "https://callsign-2:8101");
+        assert_null(strstr(command, "ssh"));
+        assert_null(strstr(command, "systemctl"));
+        if (job == DOCTOR_LOG) {
+            assert_string_equal(command, "docker compose logs --tail 20 callsign-2");
+        }
+    }
+    assert_int_equal(doctor_find_compose_id(&d, "callsign-2.example.com:7101"), 0);
+    assert_int_equal(doctor_find_compose_id(&d, "10.0.0.2:7101"), 0);
+}
+
 static void lose_two_volumes(bool is_chart)
 {
     make_pods(is_chart);
@@ -854,6 +877,7 @@ int main(void)
         cmocka_unit_test(finds_keys_of_former_members),
         cmocka_unit_test(advises_a_managed_cluster),
         cmocka_unit_test(writes_commands_for_pods),
+        cmocka_unit_test(writes_commands_for_compose),
         cmocka_unit_test(advises_pods_that_lost_their_volumes),
         cmocka_unit_test(distinguishes_dns_from_the_firewall),
         cmocka_unit_test(keeps_volumes_that_may_be_the_only_copy),
