@@ -424,8 +424,8 @@ static bool set_color(struct options *o, char *value)
 
 const struct options_spec options_specs[] = {
     {"env", "N", SET(ON_ENV), set_env, 0,
-     "the environment (1; for values inside 'callsign\nrun': that of the lock; ps, move --from: "
-     "all)"},
+     "the environment, by default 1. Inside 'callsign\nrun', values default to the lock's "
+     "environment.\nps and move --from search all environments"},
     {"if-absent", NULL, SET(ON(PUT), ON(VALUE_SET)), NULL, TO(if_absent),
      "only if the name is free, or the key has no value"},
     {"if-held", NULL, SET(ON_VALUE_WRITE, ON(BATCH), ON(VALUE_IMPORT)), NULL, TO(if_held),
@@ -522,15 +522,15 @@ const struct options_spec options_specs[] = {
      "asks the command to stop: TERM (default), INT,\nQUIT, HUP, USR1, USR2, WINCH, ALRM, PWR or\n"
      "RTMIN+N. run itself takes it as it takes SIGTERM"},
     {"stop-timeout", "TIME", SET(ON(RUN_JOB)), set_stop_timeout, 0,
-     "the time until SIGKILL when run stops the command\n(7/30 of --ttl); up to 1h, while the "
-     "lease lasts"},
+     "the time until SIGKILL when run stops the command;\nup to 1h, while the lease lasts. The "
+     "default grows\nwith --ttl, and is 2.3 s for a --ttl of 10 s"},
     {"kill-mode", "MODE", SET(ON(RUN_JOB)), set_kill_mode, 0,
      "all (default), or mixed for a service with workers:\nonly the command gets the stop signal "
      "and SIGHUP"},
     {"health-cmd", "COMMAND", SET(ON(RUN_JOB)), set_health_cmd, 0,
      "a check for /bin/sh. If it keeps failing, the\ncommand is stopped, and the name is released"},
     {"health-url", "URL", SET(ON(RUN_JOB)), set_health_url, 0,
-     "the same with a GET request to http:// or\nhttps://; a status from 200 to 399 passes"},
+     "a check that sends GET to this http:// or https://\nURL; a status from 200 to 399 passes"},
     {"health-interval", "TIME", SET(ON(RUN_JOB)), set_health_interval, 0,
      "the wait before each check (5); up to 1h"},
     {"health-timeout", "TIME", SET(ON(RUN_JOB)), set_health_timeout, 0,
