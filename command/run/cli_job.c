@@ -786,6 +786,9 @@ void cli_job_work(void *data, const struct callsign_leadership *l)
     j->wait_end_ms = 0;
     job_rest_fini(&j->rest);
     errand_fini(&j->removal);
+    if (j->is_lost && callsign_lead_loss(l) == CALLSIGN_LOSS_REMOVED) {
+        j->taken_token = callsign_lead_token(l);
+    }
     if (!wants_restart(j)) {
         finish_reaper(j);
     }

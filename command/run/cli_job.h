@@ -55,6 +55,7 @@ struct cli_job {
     uint64_t deadline_ms;   /* the last one that the reaper was given */
     uint64_t wait_end_ms;   /* when the wait after a success ends, or 0 outside of that wait */
     uint64_t grace_end_ms;  /* when the remaining descendants are killed, or 0 */
+    uint64_t taken_token;   /* the fencing token, if an order of the cluster has ended the job */
     bool has_terminated;    /* the stop signal was sent */
     const char *kill_cause; /* why SIGKILL was ordered, or NULL */
     bool is_group_over;     /* the command's group is empty, or this program has killed it */

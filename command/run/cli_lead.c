@@ -151,6 +151,17 @@ static bool rest_after_failure(void)
     return true;
 }
 
+/* The stop and the release must not wait for a lookup, so the exact cause is logged afterwards. */
+static void log_loss(const struct cli_state *r, const struct cli_job *j)
+{
+    struct callsign c = call_detach(r->c, &withdrawal);
+
+    if (j->taken_token != 0 && !j->is_last && job_ending_wants_log()) {
+        c.is_inner = true;
+        run_pause_log_loss(&c, r->o, j->taken_token);
+    }
+}
+
 /* Returns whether to wait for the lock again. */
 static bool prepare_next_job(struct cli_job *j)
 {
@@ -248,6 +259,7 @@ enum callsign_result cli_lead(struct cli_state *r)
     cli_notify_start(r, &candidate);
     do {
         result = lead_run(&candidate, &lead, &task, &r->answer);
+        log_loss(r, &j);
     } while (result == CALLSIGN_DONE && prepare_next_job(&j));
     cli_notify_set(CLI_NOTIFY_STOPS);
     cli_notify_stop();

@@ -7,7 +7,8 @@
 #include "client/c/keeper/lease.h"
 #include "command/singletons/cli_singleton.h"
 
-enum { LOOKUP_MS = 3000 }; /* the result only improves a message */
+/* The results only improve a message. The second lookup delays the next wait for the lock. */
+enum { LOOKUP_MS = 3000, LOSS_LOOKUP_MS = 1000 };
 
 /* `order` is a pause or a drain. */
 static void format_order(const struct json_doc *doc, unsigned order, const char *state,
@@ -59,6 +60,14 @@ static void read_obstacle(const struct json_doc *doc, struct run_pause *ret_paus
     }
 }
 
+static enum callsign_result get_singleton(struct call *call, const struct options *o)
+{
+    call->request.http.is_optional = true;
+    call_put_number(call->target, "/api/singletons?env_id=", o->env_id);
+    call_put_text(call->target, "&name=", o->name);
+    return call_send(call, "GET", TRANSPORT_READ, NULL, NULL);
+}
+
 bool run_pause_describe(struct callsign *c, const struct options *o, struct run_pause *ret_pause)
 {
     struct callsign_answer answer = {.result = CALLSIGN_DONE};
@@ -67,11 +76,43 @@ bool run_pause_describe(struct callsign *c, const struct options *o, struct run_
     if (!call_begin(&call, c, LOOKUP_MS, &answer)) {
         return false;
     }
-    call.request.http.is_optional = true;
-    call_put_number(call.target, "/api/singletons?env_id=", o->env_id);
-    call_put_text(call.target, "&name=", o->name);
-    if (call_send(&call, "GET", TRANSPORT_READ, NULL, NULL) == CALLSIGN_DONE) {
+    if (get_singleton(&call, o) == CALLSIGN_DONE) {
         read_obstacle(&call.from->doc, ret_pause);
     }
     return call_end(&call) == CALLSIGN_DONE;
+}
+
+static void log_cause(const struct json_doc *doc, uint64_t token)
+{
+    static const char *const orders[] = {"moved", "paused", "removed", "replaced"};
+    const unsigned item = json_doc_first(doc, json_doc_member(doc, 0, "singletons"));
+    const unsigned holder = json_doc_member(doc, item, "last_end");
+    char author[CALLSIGN_MESSAGE_MAX] = "";
+    char what[RUN_PAUSE_BYTES];
+
+    if (json_doc_number(doc, holder, "token") != token) {
+        return;
+    }
+    (void)json_doc_string(doc, holder, "by", author, sizeof(author));
+    for (size_t i = 0; i < sizeof(orders) / sizeof(orders[0]); i++) {
+        if (json_doc_equals(doc, holder, "cause", orders[i])) {
+            (void)snprintf(what, sizeof(what), "the name was %s%s%.96s", orders[i],
+                           author[0] != '\0' ? " by " : "", author);
+            cli_warn(what, "");
+        }
+    }
+}
+
+void run_pause_log_loss(struct callsign *c, const struct options *o, uint64_t token)
+{
+    struct callsign_answer answer = {.result = CALLSIGN_DONE};
+    struct call call;
+
+    if (!call_begin(&call, c, LOSS_LOOKUP_MS, &answer)) {
+        return;
+    }
+    if (get_singleton(&call, o) == CALLSIGN_DONE) {
+        log_cause(&call.from->doc, token);
+    }
+    (void)call_end(&call);
 }

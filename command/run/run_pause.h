@@ -1,5 +1,6 @@
 /*
- * run_pause.h - finds out whether a pause or a drain keeps `callsign run` from its lock.
+ * run_pause.h - finds out whether a pause or a drain keeps `callsign run` from its lock, and which
+ * order has taken the lock from it.
  *
  * Threads: any. Memory: that of the caller.
  */
@@ -7,6 +8,7 @@
 #define CALLSIGN_COMMAND_RUN_RUN_PAUSE_H
 
 #include <stdbool.h>
+#include <stdint.h>
 
 struct callsign;
 struct options;
@@ -24,5 +26,9 @@ struct run_pause {
 
 /* Returns false, and leaves *ret_pause unchanged, if the cluster does not respond or is too old. */
 bool run_pause_describe(struct callsign *c, const struct options *o, struct run_pause *ret_pause);
+
+/* Logs whether the holder with the fencing `token`, which has released the lock, was moved, paused,
+ * removed or replaced. Waits up to a second, and logs nothing unless the cluster names the cause. */
+void run_pause_log_loss(struct callsign *c, const struct options *o, uint64_t token);
 
 #endif

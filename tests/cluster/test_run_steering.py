@@ -1,5 +1,6 @@
 """callsign run, when an operator moves or pauses its name."""
 
+import contextlib
 import os
 import re
 import signal
@@ -101,15 +102,39 @@ def test_the_status_shows_the_pause(shared, name):
         manager.await_status("Holds")
 
 
-def test_the_journal_shows_the_pause(shared, name):
-    steer(shared[1], "pause", name, reason="new schema")
+@contextlib.contextmanager
+def journaled(replica, name, *command):
+    """Yields a run whose standard error counts as the journal, and that journal."""
     ours, theirs = os.pipe()
     stream = os.fstat(theirs)
     env = os.environ | {"JOURNAL_STREAM": f"{stream.st_dev}:{stream.st_ino}"}
-    words = [clusters.COMMAND, "run", name, "--endpoint", url(shared[1]),
-             "--wait", str(clusters.LONG_WAIT_S), "--", "true"]
+    words = [clusters.COMMAND, "run", name, "--endpoint", url(replica),
+             "--wait", str(clusters.LONG_WAIT_S), "--", *command]
     with open(ours) as journal, subprocess.Popen(words, stderr=theirs, env=env) as job:
         os.close(theirs)
+        try:
+            yield job, journal
+        finally:
+            job.kill()
+
+
+@pytest.mark.parametrize("cause", ["moved", "paused", "removed"])
+def test_the_journal_names_the_cause_of_a_loss(shared, name, cause):
+    with journaled(shared[1], name, "sleep", "600") as (job, journal):
+        assert "got the lock" in journal.readline()
+        with service(shared[2], name, SERVICE):
+            await_waiters(shared[1], name, 1)
+            if cause == "removed":
+                remove(shared[3], name)
+            else:
+                steer(shared[3], cause.removesuffix("d"), name)
+            assert job.wait(clusters.WAIT_S) == UNAVAILABLE
+            assert re.fullmatch(f"callsign: the name was {cause}( by .+)?\n", list(journal)[-1])
+
+
+def test_the_journal_shows_the_pause(shared, name):
+    steer(shared[1], "pause", name, reason="new schema")
+    with journaled(shared[1], name, "true") as (job, journal):
         assert any(re.search("which is paused by .+: new schema$", line) for line in journal)
         steer(shared[1], "resume", name)
         assert job.wait(clusters.WAIT_S) == DONE
