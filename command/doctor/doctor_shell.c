@@ -57,7 +57,7 @@ static const struct {
 #define COMPOSE_EXEC "docker compose exec -T callsign-# "
 #define COMPOSE_STOP "docker compose stop callsign-# && "
 #define COMPOSE_UP   "docker compose up --detach --no-recreate callsign-#"
-#define COMPOSE_NAMES \
+#define COMPOSE_NAMES                                                                              \
     COMPOSE_EXEC "cat /etc/callsignd/http.crt | openssl x509 -noout -ext subjectAltName"
 
 /* The same jobs under Compose. Its replicas are not managed, and share one directory of secrets. */

@@ -28,7 +28,7 @@ struct run_pause {
 bool run_pause_describe(struct callsign *c, const struct options *o, struct run_pause *ret_pause);
 
 /* Logs whether the holder with the fencing `token`, which has released the lock, was moved, paused,
- * removed or replaced. Waits up to a second, and logs nothing unless the cluster names the cause. */
+ * removed or replaced. Waits up to a second, and logs nothing unless the cluster names it. */
 void run_pause_log_loss(struct callsign *c, const struct options *o, uint64_t token);
 
 #endif

@@ -48,7 +48,8 @@ def is_read(sock):
 
 def are_read(socks):
     """As is_read, for many connections to one replica."""
-    lines = subprocess.check_output(["ss", "-Htn", f"sport = {socks[0].getpeername()[1]}"], text=True)
+    port = socks[0].getpeername()[1]
+    lines = subprocess.check_output(["ss", "-Htn", f"sport = {port}"], text=True)
     rows = [line.split() for line in lines.splitlines()]
     emptied = {int(row[4].rpartition(":")[2]) for row in rows if row[1] == "0"}
     return all(sock.getsockname()[1] in emptied for sock in socks)
