@@ -28,7 +28,7 @@ SHOWN = re.compile(r"^#> (.*\n)", re.M)
 KILLED_JOB = re.compile(r"^bash: line \d+: +\d+ Killed .*\n", re.M)
 # The pages leave these lines out. They have durations, and a killed candidate may not print them.
 RUN_LOG = re.compile(r"callsign: (got the lock|the command (succeeded|stopped) after"
-                     r"|the name was (moved,|lost:)) .*\n")
+                     r"|the name was (moved|paused|lost:)).*\n")
 TIME = re.compile(r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d|\b\d+(\.\d)?s\b")
 HOLDER_PID = re.compile(r"(?<=host-\w) +\d+ ")
 NEEDS_CURL = pytest.mark.skipif(shutil.which("curl") is None, reason="curl is not installed")
