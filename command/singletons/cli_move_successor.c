@@ -174,6 +174,8 @@ static void describe_start(const struct move *m, char ret_why[CALLSIGN_MESSAGE_M
         lack = "has not reported the start of its work";
     } else if (m->state == MOVE_AWAITS_SIGN) {
         lack = "has shown no sign of life";
+    } else if (m->state == MOVE_AWAITS_SETTLING) {
+        lack = "has not run for a second";
     }
     (void)snprintf(ret_why, CALLSIGN_MESSAGE_MAX, "%s has the lock, but %s yet", m->to, lack);
 }

@@ -76,13 +76,25 @@ static bool has_successor_failed(const struct move_evidence *e)
     return successor->work == CLI_WORK_NONE || has_service_quit(e);
 }
 
-/* A holder that was there before the move may have died since its report. */
+/* The time since the successor's first sign of life or its report. */
+static uint64_t age_of_work_ms(const struct move_evidence *e)
+{
+    const int64_t since_ms = MAX(e->successor->start_ms, e->successor->working_since_ms);
+
+    return (uint64_t)llabs(e->item->now_ms - since_ms); /* clocks can step back */
+}
+
+/* A holder that was there before the move may have died since its report. An actor reports when its
+ * init has returned, but many defer the rest of their start, and can still fail in it. */
 static enum move_state judge_reporter(const struct move_evidence *e)
 {
     const bool is_silent = e->lease->state == MOVE_LEASE_UNKNOWN || move_facts_is_overdue(e->lease);
 
     if (e->is_unchanged && is_silent) {
         return MOVE_AWAITS_HEARTBEAT;
+    }
+    if (e->lease->is_shared && age_of_work_ms(e) < SETTLE_MS) {
+        return MOVE_AWAITS_SETTLING;
     }
     return MOVE_WORKED;
 }
@@ -92,8 +104,7 @@ static enum move_state judge_reporter(const struct move_evidence *e)
 static enum move_state judge_heartbeats(const struct move_evidence *e)
 {
     const struct move_lease *lease = e->lease;
-    const int64_t since_ms = MAX(e->successor->start_ms, e->successor->working_since_ms);
-    const uint64_t age_ms = (uint64_t)llabs(e->item->now_ms - since_ms); /* clocks can step back */
+    const uint64_t age_ms = age_of_work_ms(e);
 
     if (age_ms < SETTLE_MS) {
         return MOVE_AWAITS_HEARTBEAT;
@@ -178,6 +189,7 @@ bool move_judge_is_success(enum move_state state)
     case MOVE_AWAITS_REPORT:
     case MOVE_AWAITS_SIGN:
     case MOVE_AWAITS_HEARTBEAT:
+    case MOVE_AWAITS_SETTLING:
     case MOVE_FAILED:
         break;
     }

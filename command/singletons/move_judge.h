@@ -32,6 +32,7 @@ enum move_state {
     MOVE_AWAITS_REPORT,
     MOVE_AWAITS_SIGN,      /* of life, the first since the grant */
     MOVE_AWAITS_HEARTBEAT, /* one that follows the time in which a bad start usually ends */
+    MOVE_AWAITS_SETTLING,  /* the end of that time, for an actor that has reported */
 
     /* The move has succeeded. Only the first state says that the successor works. */
     MOVE_WORKED,

@@ -14,7 +14,8 @@ enum { TEXT_BYTES = 1024 };
 /* It is now 12:00:10. */
 #define AT(seconds)            "'2027-01-01T12:00:" seconds "Z'"
 #define CHECKED                "'checked':true,'start':" AT("01.000")
-#define REPORTED               CHECKED ",'work':'worked','working_since':" AT("09.900")
+#define REPORTED_AT(seconds)   CHECKED ",'work':'worked','working_since':" AT(seconds)
+#define REPORTED               REPORTED_AT("09.900")
 #define AWAITED                "'awaited':true,'start':" AT("01.000")
 #define HEARD_AT(seconds)      AWAITED ",'work':'unknown','working_since':" AT(seconds)
 #define RELEASED(outcome)      ",'cause':'released','outcome':'" outcome "'"
@@ -143,13 +144,16 @@ static void a_reporting_successor_has_started_when_it_says_so(void **state)
 {
     static const struct start_row rows[] = {
         {MOVE_AWAITS_REPORT, "", CHECKED ",'work':'pending'", FRESH},
-        {MOVE_WORKED, "", REPORTED, LEASE(9000, 1000)},
+        {MOVE_WORKED, "", REPORTED, OF_LEADER},
         {MOVE_WORKED, SERVICE, REPORTED ",'cause':'moved'", OF_SERVICE},
         {MOVE_FAILED, "", CHECKED ",'work':'none'" RELEASED("stopped"), FRESH},
         {MOVE_FAILED, "", REPORTED ",'bad':true", FRESH},
         /* Replicas of 0.10.0 send no verdict. */
         {MOVE_AWAITS_REPORT, "", CHECKED, FRESH},
-        {MOVE_WORKED, "", CHECKED ",'working_since':" AT("09.900"), FRESH},
+        {MOVE_WORKED, "", CHECKED ",'working_since':" AT("09.900"), OF_SERVICE},
+        /* An actor, whose lease is shared, must also last for a second. */
+        {MOVE_AWAITS_SETTLING, SERVICE, REPORTED_AT("09.001"), FRESH},
+        {MOVE_WORKED, SERVICE, REPORTED_AT("09.000"), LEASE(9000, 1000)},
     };
 
     (void)state;
@@ -204,7 +208,7 @@ static void a_success_is_work_unless_the_holder_says_service(void **state)
 static void a_holder_on_the_wanted_host_must_be_alive(void **state)
 {
     static const struct start_row rows[] = {
-        {MOVE_WORKED, "", REPORTED, FRESH},
+        {MOVE_WORKED, "", REPORTED, OF_LEADER},
         {MOVE_WORKED, "", REPORTED, NULL},
         {MOVE_AWAITS_HEARTBEAT, "", REPORTED, LEASE(9000, 5999)},
         {MOVE_ALIVE, "", "'work':'unknown','start':" AT("01.000"), LEASE(9000, 7000)},
