@@ -36,6 +36,8 @@ singleton_test_() ->
         fun its_start_does_not_wait_for_an_unreachable_node_that_lives/0,
         fun its_start_outlasts_the_lease_of_a_dead_node/0,
         fun its_start_does_not_wait_for_a_paused_name/0,
+        fun its_start_does_not_wait_on_a_drained_host/0,
+        fun a_move_fails_if_the_successor_crashes_after_its_init/0,
         fun it_starts_during_an_outage/0
     ]).
 
@@ -312,6 +314,33 @@ its_start_does_not_wait_for_a_paused_name() ->
     ?assertEqual(undefined, callsign:whereis_name(a)),
     command("resume $E :a"),
     ?assertEqual(node(), node(await_other(undefined))).
+
+%% The command would refuse the drain, because of the singletons of earlier tests.
+its_start_does_not_wait_on_a_drained_host() ->
+    Host = callsign_codec:holder_host(),
+    Body = #{host => Host, ttl_ms => 60000},
+    callsign_fixture:set_timeout(600000),
+    ask(#{method => "POST", target => "/api/drains", body => Body, expect => <<"drain">>}),
+    supervise(0, a),
+    Child = callsign:whereis_name(a),
+    command(["undrain ", binary_to_list(Host)]),
+    ?assertEqual(undefined, Child),
+    ?assertEqual(node(), node(await_other(undefined))).
+
+%% The child stands for one that connects to its database in handle_continue/2.
+a_move_fails_if_the_successor_crashes_after_its_init() ->
+    callsign_fixture:restart(#{restart_ms => 200}),
+    standby(1),
+    await_other(undefined),
+    Work = fun() ->
+        timer:exit_after(100, no_database),
+        timer:sleep(infinity)
+    end,
+    Start = fun() -> {ok, spawn_link(Work)} end,
+    top(#{id => a, start => {erlang, apply, [Start, []]}}),
+    await_tickets(2),
+    Output = command("move $E :a 2>&1; [ $? = 3 ]"),
+    ?assertNotEqual(nomatch, string:find(Output, "no_database")).
 
 its_start_outlasts_the_lease_of_a_dead_node() ->
     [Former, Next] = [peer(#{ttl_ms => 4000}), peer(#{})],

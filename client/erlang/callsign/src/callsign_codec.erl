@@ -6,7 +6,7 @@
 -module(callsign_codec).
 
 -export([init/0, key/1, process_id/1, reservation_id/0, is_reservation/1, this_node/0, holder/1]).
--export([os_process/1, escape/1, to_json/1, from_json/1]).
+-export([holder_host/0, os_process/1, escape/1, to_json/1, from_json/1]).
 -export_type([key/0]).
 
 -type key() :: binary().
@@ -106,6 +106,7 @@ this_node() ->
         }
     }.
 
+-spec holder_host() -> binary().
 holder_host() ->
     Given = os:getenv("CALLSIGN_HOLDER_HOST", ""),
     IsPrintable = lists:all(fun(C) -> C >= $! andalso C =< $~ end, Given),

@@ -20,7 +20,7 @@
 %% Starts are hurried for this time after one has given up, so that an outage or a netsplit delays
 %% a supervisor once, and not for each singleton.
 -define(HURRY_MS, 500).
-%% A start that waits asks this often whether the name is paused.
+%% A start that waits asks this often whether a pause or a drain withholds the name.
 -define(PAUSE_CHECK_MS, 1000).
 
 -record(state, {
@@ -142,7 +142,7 @@ end_start(#state{scout = Scout}) ->
 give_up() ->
     persistent_term:put(?MODULE, callsign_clock:now() + ?HURRY_MS).
 
-%% A second process ends the scout if the name is paused. So a replica that cannot tell that
+%% A second process ends the scout if the name is withheld. So a replica that cannot tell that
 %% delays nothing.
 scout(Name) ->
     Watcher = spawn_link(fun() -> watch_pause(callsign_codec:key(Name), ?RETRY_MS) end),
@@ -156,11 +156,24 @@ scout(Name) ->
 watch_pause(Key, DelayMs) ->
     timer:sleep(DelayMs),
     case callsign_config:get(mode) =:= cluster andalso read_singleton(Key) of
-        {ok, #{body := #{<<"singletons">> := [#{<<"pause">> := _}]}}} -> exit(shutdown);
         %% The replica is older than 0.9.0, or refuses the token.
-        {ok, #{status := Status}} when Status >= 400, Status =< 404 -> ok;
-        _ -> watch_pause(Key, ?PAUSE_CHECK_MS)
+        {ok, #{status := Status}} when Status >= 400, Status =< 404 ->
+            ok;
+        Result ->
+            case is_withheld(Result) of
+                true -> exit(shutdown);
+                false -> watch_pause(Key, ?PAUSE_CHECK_MS)
+            end
     end.
+
+is_withheld({ok, #{body := #{<<"singletons">> := [#{<<"pause">> := _}]}}}) ->
+    true;
+is_withheld({ok, #{body := #{<<"singletons">> := Singletons, <<"drains">> := Drains}}}) ->
+    IsFree = lists:all(fun(Item) -> not is_map_key(<<"holder">>, Item) end, Singletons),
+    Hosts = [Host || #{<<"host">> := Host} <- Drains],
+    IsFree andalso lists:member(callsign_codec:holder_host(), Hosts);
+is_withheld(_Result) ->
+    false.
 
 read_singleton(Key) ->
     Env = integer_to_binary(callsign_config:get(env_id)),
