@@ -215,11 +215,12 @@ bool cli_lead_prepare(const struct options *o)
 /* Tells the cluster what to expect of this holder. A plain run may be a service or a job. */
 static void describe_job(const struct options *o, const char *ret_marks[MARKS_MAX])
 {
+    const bool is_job = o->hold_ms > 0 || o->has_skip_status || o->max_time_ms > 0 || o->lets_finish;
     size_t count = 0;
 
     ret_marks[count++] = CANDIDATE_ATTRIBUTE;
     ret_marks[count++] = "1";
-    if (o->restart || o->hold_ms > 0 || o->has_skip_status) {
+    if (o->restart || is_job) {
         ret_marks[count++] = "callsign.role";
         ret_marks[count++] = o->restart ? "service" : "job";
     }

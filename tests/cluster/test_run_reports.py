@@ -128,7 +128,9 @@ def test_a_crash_loop_keeps_its_cause(replica, name):
 
 
 @pytest.mark.parametrize(("options", "kind"), [((), None), (("--restart",), "service"),
-                                               (("--wait", 0, "--skip-status", 0), "job")])
+                                               (("--wait", 0, "--skip-status", 0), "job"),
+                                               (("--max-time", "1h"), "job"),
+                                               (("--let-finish",), "job")])
 def test_only_a_service_needs_attention_after_an_orderly_end(replica, name, options, kind):
     assert run(replica, name, *options, "--", "true").returncode == DONE
     assert singleton(replica, name).get("kind") == kind
