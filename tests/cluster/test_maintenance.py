@@ -164,7 +164,7 @@ def start_evenly(cluster, hosts, folder):
 
 
 def install_scripts(folder):
-    script = block("#!/bin/bash").replace("https://$host:8101", "$(cat $host.url)")
+    script = block("#!/bin/bash").replace("https://${addresses[$host]}:8101", "$(cat $host.url)")
     for name, text in ("reboot-and-wait", script), ("ssh", SSH):
         (folder / name).write_text(text)
         (folder / name).chmod(0o755)
