@@ -126,6 +126,11 @@ func (c *Client) abandonedBefore(ops ...Op) []abandonedWrite {
 
 // finishAll finishes the writes before a change. An error is that of the change, which was not sent.
 func finishAll(ctx context.Context, earlier []abandonedWrite) error {
+	for _, a := range earlier { // all fences travel together
+		if !a.isOver() && !a.shared.isFenced() {
+			a.shared.beginFence()
+		}
+	}
 	for _, a := range earlier {
 		if a.isOver() {
 			continue

@@ -195,6 +195,52 @@ func TestLaterChangeFollowsAnAppliedBatch(t *testing.T) {
 	}
 }
 
+// abandonPairs cancels one batch for each two keys, and returns the gate that holds all fences.
+func abandonPairs(t *testing.T, keys ...string) (*callsign.Client, *gate) {
+	fences := newGate(t, newProxy(t, callsigntest.Start(t, callsigntest.Replicas(1))), isFence)
+	var areAbandoned atomic.Bool
+	defer areAbandoned.Store(true)
+	batches := newGate(t, proxyTo(t, fences.url), func(r *http.Request) bool { return !areAbandoned.Load() && isSharedWrite(r) })
+	c := newClient(t, callsign.Config{Endpoints: []string{batches.url}, Timeout: limit, FixedEndpoints: true})
+	ctx, cancel := context.WithCancel(testContext(t))
+	call := func(key string) writeCall {
+		return func(context.Context) (uint64, error) { return setCall(c, key)(ctx) }
+	}
+	var writes []*runningWrite
+	for i := 0; i < len(keys); i += 2 {
+		writes = append(writes, share(t, c, call(keys[i]), call(keys[i+1]))...)
+	}
+	batches.await(int32(len(keys) / 2))
+	cancel()
+	for _, w := range writes {
+		w.expect("unknown")
+	}
+	return c, fences
+}
+
+func TestFencesOfOneChangeTravelTogether(t *testing.T) {
+	t.Parallel()
+	c, fences := abandonPairs(t, "a", "b", "c", "d", "e", "f")
+	_, committed := background(t, func(ctx context.Context) error {
+		_, err := c.Commit(ctx, callsign.SetValueOp("a", nil), callsign.SetValueOp("c", nil), callsign.SetValueOp("e", nil))
+		return err
+	})
+	fences.await(3)
+	fences.open()
+	result(nil, receive(t, "the commit", committed))(t, "ok")
+}
+
+func TestFenceOutlivesItsCaller(t *testing.T) {
+	t.Parallel()
+	c, fences := abandonPairs(t, "a", "b")
+	cancel, left := background(t, func(ctx context.Context) error { _, err := c.SetValue(ctx, "a", nil); return err })
+	fences.await(1)
+	cancel()
+	result(nil, receive(t, "the later write", left))(t, "unavailable")
+	fences.open()
+	eventually(t, "the batch is decided", func() bool { return callsign.CountAbandoned(c) == 0 })
+}
+
 func TestOnlyChangesOfItsNameWaitForTheFence(t *testing.T) {
 	t.Parallel()
 	c, ctx := newLateBatch(t, callsigntest.Start(t, callsigntest.Replicas(1))), testContext(t)

@@ -221,7 +221,22 @@ func (s *sharedWrite) fence(ctx context.Context) error {
 	return s.inTurn(ctx, s.isFenced, s.sendFence)
 }
 
-// inTurn lets one goroutine at a time call step, until isDone. A response to the batch interrupts it.
+// beginFence sends the fence in the background, unless another goroutine has the turn. So callers
+// that each leave within one round trip still get the request decided.
+func (s *sharedWrite) beginFence() {
+	select {
+	case s.turn <- struct{}{}:
+	default:
+		return
+	}
+	ctx, cancel := s.c.t.limit(s.c.t.background.context(), 0)
+	go func() {
+		defer cancel()
+		_ = s.useTurn(ctx, s.isFenced, s.sendFence) // the next call of fence tries again
+	}()
+}
+
+// inTurn lets one goroutine at a time call step, until isDone.
 func (s *sharedWrite) inTurn(ctx context.Context, isDone func() bool, step func(context.Context) error) error {
 	if isDone() {
 		return nil
@@ -231,6 +246,11 @@ func (s *sharedWrite) inTurn(ctx context.Context, isDone func() bool, step func(
 	if !acquire(ctx, s.turn) {
 		return s.c.t.interrupted(ctx, "after a request shared with other writes")
 	}
+	return s.useTurn(ctx, isDone, step)
+}
+
+// useTurn calls step unless isDone, and gives up the turn. A response to the batch interrupts it.
+func (s *sharedWrite) useTurn(ctx context.Context, isDone func() bool, step func(context.Context) error) error {
 	defer func() { <-s.turn }()
 	if isDone() {
 		return nil
