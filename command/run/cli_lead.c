@@ -215,7 +215,8 @@ bool cli_lead_prepare(const struct options *o)
 /* Tells the cluster what to expect of this holder. A plain run may be a service or a job. */
 static void describe_job(const struct options *o, const char *ret_marks[MARKS_MAX])
 {
-    const bool is_job = o->hold_ms > 0 || o->has_skip_status || o->max_time_ms > 0 || o->lets_finish;
+    const bool is_job =
+        o->hold_ms > 0 || o->has_skip_status || o->max_time_ms > 0 || o->lets_finish;
     size_t count = 0;
 
     ret_marks[count++] = CANDIDATE_ATTRIBUTE;

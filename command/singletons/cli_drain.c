@@ -162,8 +162,8 @@ static bool check_host(struct cli_state *r, struct drain_call *d)
     }
     if (e->result != CALLSIGN_DONE) {
         drain_record_describe(r->o, &d->record, state);
-        handover_refuse(r, "no_standby",
-                        "a service has no standby elsewhere, so nothing was changed; %s", state);
+        handover_refuse(r, "no_standby", "a service has no standby %s, so nothing was changed; %s",
+                        r->o->to != NULL ? "on the host of --to" : "elsewhere", state);
         return false;
     }
     /* The name is now accepted, and must not be refused after a change. */
@@ -524,7 +524,11 @@ static void report_success(const struct cli_state *r, const struct drain_call *d
         print_say(stdout, "%s would be drained", o->host);
     } else {
         drain_record_describe(o, &d->record, state);
-        print_say(stdout, "no singleton %s on the host; %s", verb, state);
+        if (d->evacuation.is_host_listed) {
+            print_say(stdout, "no singleton %s on the host; %s", verb, state);
+        } else {
+            print_say(stdout, "no singleton has named this host, so check its spelling; %s", state);
+        }
     }
 }
 

@@ -24,6 +24,7 @@ void move_take_former(struct move *m, const struct move_holder *holder)
 {
     m->handover.token = holder->token;
     m->node_id = holder->node_id;
+    m->former_start_ms = holder->start_ms;
     (void)snprintf(m->from, sizeof(m->from), "%s", holder->host);
 }
 

@@ -29,12 +29,14 @@ struct move {
     /* The former holder. */
     char from[CLI_HOST_BYTES];
     uint64_t node_id;
+    int64_t former_start_ms;
     /* The standby that the cluster has chosen. */
     bool has_choice;
     uint64_t chosen_node_id;
     /* The holder afterwards. */
-    bool is_unchanged; /* it is the former one, which was on the wanted host */
-    bool is_service;   /* by its own lease or ticket */
+    bool is_unchanged;       /* it is the former one, which was on the wanted host */
+    bool is_service;         /* by its own lease or ticket */
+    uint64_t declined_token; /* of the last one that has left the lock to another standby */
     uint64_t new_token;
     uint64_t new_node_id;
     char to[CLI_HOST_BYTES];

@@ -1,4 +1,5 @@
 /* Follows a move to its end: first the grant, and then the start of the direct successor. */
+#include <string.h>
 #include <sys/param.h>
 
 #include "base/clock.h"
@@ -63,7 +64,7 @@ static void take_gap(struct move *m, const struct move_holder *successor,
     if (successor->has_gap) {
         m->gap = MOVE_GAP_MEASURED;
         m->gap_ms = successor->gap_ms;
-    } else if (asked_ms != 0) {
+    } else if (asked_ms != 0 && asked_ms >= m->former_start_ms) {
         /* Older clients do not report when their work has stopped. */
         m->gap = MOVE_GAP_SINCE_REQUEST;
         m->gap_ms = (uint64_t)(MAX(successor->start_ms, successor->working_since_ms) - asked_ms);
@@ -75,7 +76,7 @@ static bool fetch_successor(struct cli_state *r, struct move *m, const struct mo
                             struct move_holder *ret_successor)
 {
     const struct handover *h = &m->handover;
-    const uint64_t token_min = m->is_unchanged ? h->token : h->token + 1;
+    const uint64_t token_min = m->is_unchanged ? h->token : MAX(h->token, m->declined_token) + 1;
     struct cli_body history;
     const bool is_read = handover_fetch_history(r, h->env_id, h->name, &history);
 
@@ -134,6 +135,21 @@ static void refuse_successor(struct cli_state *r, const struct move_holder *succ
                     describe_place(item), item->holder.host);
 }
 
+/* Whether the holder in `item` has followed `declined`, and is in a place that the move accepts. */
+static bool has_substitute(const struct options *o, const struct move *m,
+                           const struct move_holder *declined, const struct move_item *item)
+{
+    const struct move_holder *next = &item->holder;
+
+    if (m->is_unchanged || next->token <= declined->token || next->node_id == m->node_id) {
+        return false;
+    }
+    if (o->to != NULL) {
+        return strcmp(next->host, o->to) == 0;
+    }
+    return o->host == NULL || strcmp(next->host, o->host) != 0;
+}
+
 /* Updates the state. Returns false, and leaves it unchanged, if the cluster cannot be read. */
 static bool poll_successor(struct cli_state *r, struct move *m, struct move_nodes *known)
 {
@@ -160,7 +176,13 @@ static bool poll_successor(struct cli_state *r, struct move *m, struct move_node
         if (!move_fetch_item(r, m, &item)) {
             return false;
         }
-        refuse_successor(r, &successor, &item);
+        if (move_judge_has_declined(&evidence) && has_substitute(r->o, m, &successor, &item)) {
+            m->declined_token = successor.token;
+            take_new_holder(m, &item.holder);
+            state = MOVE_AWAITS_REPORT;
+        } else {
+            refuse_successor(r, &successor, &item);
+        }
     }
     m->state = state;
     return true;
@@ -174,8 +196,6 @@ static void describe_start(const struct move *m, char ret_why[CALLSIGN_MESSAGE_M
         lack = "has not reported the start of its work";
     } else if (m->state == MOVE_AWAITS_SIGN) {
         lack = "has shown no sign of life";
-    } else if (m->state == MOVE_AWAITS_SETTLING) {
-        lack = "has not run for a second";
     }
     (void)snprintf(ret_why, CALLSIGN_MESSAGE_MAX, "%s has the lock, but %s yet", m->to, lack);
 }

@@ -76,35 +76,13 @@ static bool has_successor_failed(const struct move_evidence *e)
     return successor->work == CLI_WORK_NONE || has_service_quit(e);
 }
 
-/* The time since the successor's first sign of life or its report. */
-static uint64_t age_of_work_ms(const struct move_evidence *e)
-{
-    const int64_t since_ms = MAX(e->successor->start_ms, e->successor->working_since_ms);
-
-    return (uint64_t)llabs(e->item->now_ms - since_ms); /* clocks can step back */
-}
-
-/* A holder that was there before the move may have died since its report. An actor reports when its
- * init has returned, but many defer the rest of their start, and can still fail in it. */
-static enum move_state judge_reporter(const struct move_evidence *e)
-{
-    const bool is_silent = e->lease->state == MOVE_LEASE_UNKNOWN || move_facts_is_overdue(e->lease);
-
-    if (e->is_unchanged && is_silent) {
-        return MOVE_AWAITS_HEARTBEAT;
-    }
-    if (e->lease->is_shared && age_of_work_ms(e) < SETTLE_MS) {
-        return MOVE_AWAITS_SETTLING;
-    }
-    return MOVE_WORKED;
-}
-
 /* A process that exits without a release leaves no trace until its lease expires. Only a heartbeat
  * shows that it has survived its start. */
 static enum move_state judge_heartbeats(const struct move_evidence *e)
 {
     const struct move_lease *lease = e->lease;
-    const uint64_t age_ms = age_of_work_ms(e);
+    const int64_t since_ms = MAX(e->successor->start_ms, e->successor->working_since_ms);
+    const uint64_t age_ms = (uint64_t)llabs(e->item->now_ms - since_ms); /* clocks can step back */
 
     if (age_ms < SETTLE_MS) {
         return MOVE_AWAITS_HEARTBEAT;
@@ -122,6 +100,31 @@ static enum move_state judge_heartbeats(const struct move_evidence *e)
         return MOVE_NOT_DUE;
     }
     return MOVE_AWAITS_HEARTBEAT;
+}
+
+/* A holder that was there before the move may have died since its report. An actor reports when its
+ * init has returned, but many defer the rest of their start, and can still fail in it. */
+static enum move_state judge_reporter(const struct move_evidence *e)
+{
+    const bool is_silent = e->lease->state == MOVE_LEASE_UNKNOWN || move_facts_is_overdue(e->lease);
+
+    if (e->is_unchanged && is_silent) {
+        return MOVE_AWAITS_HEARTBEAT;
+    }
+    if (e->lease->is_shared && judge_heartbeats(e) == MOVE_AWAITS_HEARTBEAT) {
+        return MOVE_AWAITS_HEARTBEAT;
+    }
+    return MOVE_WORKED;
+}
+
+bool move_judge_has_declined(const struct move_evidence *e)
+{
+    const struct move_holder *successor = e->successor;
+
+    if (!e->lease->is_shared || successor->is_bad) {
+        return false;
+    }
+    return successor->work == CLI_WORK_NONE && successor->end == MOVE_END_OTHER;
 }
 
 enum move_state move_judge_start(const struct move_evidence *e)
@@ -189,7 +192,6 @@ bool move_judge_is_success(enum move_state state)
     case MOVE_AWAITS_REPORT:
     case MOVE_AWAITS_SIGN:
     case MOVE_AWAITS_HEARTBEAT:
-    case MOVE_AWAITS_SETTLING:
     case MOVE_FAILED:
         break;
     }

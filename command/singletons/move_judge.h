@@ -32,7 +32,6 @@ enum move_state {
     MOVE_AWAITS_REPORT,
     MOVE_AWAITS_SIGN,      /* of life, the first since the grant */
     MOVE_AWAITS_HEARTBEAT, /* one that follows the time in which a bad start usually ends */
-    MOVE_AWAITS_SETTLING,  /* the end of that time, for an actor that has reported */
 
     /* The move has succeeded. Only the first state says that the successor works. */
     MOVE_WORKED,
@@ -66,6 +65,8 @@ struct move_evidence {
 enum move_state move_judge_grant(const struct move_former *former, const struct move_item *item);
 /* Returns one of AWAITS_*, a success other than NOT_AWAITED, or FAILED. */
 enum move_state move_judge_start(const struct move_evidence *e);
+/* Whether an actor has left the lock to the next node without a failure, as by `ignore`. */
+bool move_judge_has_declined(const struct move_evidence *e);
 /* Whether the successor itself has said that it is a service, by its lease or its ticket. */
 bool move_judge_is_own_service(const struct move_evidence *e);
 /* For a move that has succeeded with `token`: returns the holder in `item` that has failed since,

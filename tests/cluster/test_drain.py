@@ -329,7 +329,9 @@ def test_mistakes_change_nothing(replica: Any) -> None:
         call(replica, USAGE, "drain", *words)
     call(replica, USAGE, "undrain", "a", "--for", "1h")
     assert not drains(replica) and item(replica, "web")["state"] == "running"
-    assert "no singleton runs or waits there" in call(replica, DONE, "drain", "c").stderr
+    unknown = call(replica, DONE, "drain", "c")
+    assert "no singleton runs or waits there" in unknown.stderr
+    assert unknown.stdout.startswith("no singleton has named this host")
 
 
 def test_a_bound_token_cannot_drain(new_cluster: Any, folder: Any) -> None:

@@ -27,6 +27,7 @@ each_singleton_reports_only_the_type_of_its_own_crash() ->
         {"secret", ?FAILED("exit")},
         {'a\r\n\x{20ac}', ?FAILED("a???")},
         {kill, ?FAILED("killed")},
+        {{shutdown, {gen_server, call, [other, secret]}}, ?FAILED("shutdown")},
         {shutdown, ?STOPPED},
         {{shutdown, secret}, ?STOPPED}
     ]).

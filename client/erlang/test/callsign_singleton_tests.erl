@@ -38,6 +38,8 @@ singleton_test_() ->
         fun its_start_does_not_wait_for_a_paused_name/0,
         fun its_start_does_not_wait_on_a_drained_host/0,
         fun a_move_fails_if_the_successor_crashes_after_its_init/0,
+        fun a_move_follows_the_holder_after_an_ignored_child/0,
+        fun an_evacuation_stops_no_singleton_during_the_init_of_another/0,
         fun it_starts_during_an_outage/0
     ]).
 
@@ -341,6 +343,41 @@ a_move_fails_if_the_successor_crashes_after_its_init() ->
     await_tickets(2),
     Output = command("move $E :a 2>&1; [ $? = 3 ]"),
     ?assertNotEqual(nomatch, string:find(Output, "no_database")).
+
+a_move_follows_the_holder_after_an_ignored_child() ->
+    standby(1),
+    await_other(undefined),
+    top(#{id => a, start => {erlang, apply, [fun() -> ignore end, []]}}),
+    await_tickets(2),
+    {_, Third} = standby(3),
+    command("move $E :a"),
+    ?assertEqual(Third, node(await_other(undefined))).
+
+%% The new a is slow, and then looks for b, which is moved after it.
+an_evacuation_stops_no_singleton_during_the_init_of_another() ->
+    Former = peer(#{}),
+    on(Former, fun() ->
+        os:putenv("CALLSIGN_HOLDER_HOST", "former"),
+        callsign_fixture:restart(#{}),
+        [unlink(supervise_as(Name, fun callsign_fixture:start_link/1)) || Name <- [a, b]]
+    end),
+    Test = self(),
+    StartSlowly = fun(Name) ->
+        timer:sleep(1000),
+        Test ! {callee, callsign:whereis_name(b)},
+        callsign_fixture:start_link(Name)
+    end,
+    supervise_as(a, StartSlowly),
+    supervise_as(b, fun callsign_fixture:start_link/1),
+    Callee = callsign:whereis_name(b),
+    eventually(fun() -> length(string:split(command("ps $E --json"), "connected", all)) =:= 3 end),
+    command("move $E --from former"),
+    ?assertEqual(Callee, next(callee)).
+
+supervise_as(Name, Start) ->
+    Child = callsign:singleton(Name, #{id => Name, start => {erlang, apply, [Start, [Name]]}}),
+    {ok, Top} = supervisor:start_link(callsign_fixture, {supervisor, 0, [Child]}),
+    Top.
 
 its_start_outlasts_the_lease_of_a_dead_node() ->
     [Former, Next] = [peer(#{ttl_ms => 4000}), peer(#{})],

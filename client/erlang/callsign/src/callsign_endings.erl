@@ -129,6 +129,8 @@ update(Key, Fields) ->
     end.
 
 result_of({shutdown, {failed_to_start_child, _Id, Reason}}) -> {failed, type_of(Reason)};
+%% A call has failed, because its callee was stopped.
+result_of({shutdown, {_Module, call, Arguments}}) when is_list(Arguments) -> {failed, "shutdown"};
 result_of({shutdown, _}) -> stopped;
 result_of(Reason) when Reason =:= shutdown; Reason =:= normal -> stopped;
 result_of(Reason) -> {failed, type_of(Reason)}.

@@ -151,9 +151,11 @@ static void a_reporting_successor_has_started_when_it_says_so(void **state)
         /* Replicas of 0.10.0 send no verdict. */
         {MOVE_AWAITS_REPORT, "", CHECKED, FRESH},
         {MOVE_WORKED, "", CHECKED ",'working_since':" AT("09.900"), OF_SERVICE},
-        /* An actor, whose lease is shared, must also last for a second. */
-        {MOVE_AWAITS_SETTLING, SERVICE, REPORTED_AT("09.001"), FRESH},
-        {MOVE_WORKED, SERVICE, REPORTED_AT("09.000"), LEASE(9000, 1000)},
+        /* An actor, whose lease is shared, also needs a heartbeat after a second. */
+        {MOVE_AWAITS_HEARTBEAT, SERVICE, REPORTED_AT("09.001"), FRESH},
+        {MOVE_AWAITS_HEARTBEAT, SERVICE, REPORTED_AT("08.000"), LEASE(9000, 8000)},
+        {MOVE_WORKED, SERVICE, REPORTED_AT("08.000"), LEASE(9000, 8001)},
+        {MOVE_WORKED, SERVICE, REPORTED_AT("08.000"), LEASE(30000, 25001)},
     };
 
     (void)state;
