@@ -369,6 +369,21 @@ static void judge_no_leader(struct doctor *d, const struct doctor_view *v)
     }
 }
 
+/* A replica whose disk hangs still responds, but falls behind. */
+static void add_laggards(const struct doctor *d, const struct doctor_view *v,
+                         char why[DOCTOR_TEXT_MAX])
+{
+    for (unsigned i = 0; i < v->cluster->members_count; i++) {
+        const struct callsign_member *m = &v->cluster->members[i];
+        const struct doctor_look *l = doctor_look_of(d, v, m->id);
+        const bool is_unready = l != NULL && !l->first.cluster.ready;
+
+        if (is_unready || (m->lag_known && m->lag > 0)) {
+            doctor_add(why, "; replica %" PRIu64 " is not up to date", m->id);
+        }
+    }
+}
+
 static void judge_cannot_commit(struct doctor *d, const struct doctor_view *v)
 {
     struct doctor_finding *f = doctor_find(d, DOCTOR_BROKEN, "cannot_commit");
@@ -387,6 +402,7 @@ static void judge_cannot_commit(struct doctor *d, const struct doctor_view *v)
         doctor_say(f->advice, "free some space; the replicas then need no restart");
         return;
     }
+    add_laggards(d, v, f->why);
     doctor_say(f->advice, "look for disks that are full or hang, and for slow links");
     doctor_add_jobs(d, v, DOCTOR_LOAD, true, f->command);
 }

@@ -56,7 +56,7 @@ static const struct {
 
 #define COMPOSE_EXEC "docker compose exec -T callsign-# "
 #define COMPOSE_STOP "docker compose stop callsign-# && "
-#define COMPOSE_UP   "docker compose up --detach --no-recreate callsign-#"
+#define COMPOSE_UP   "docker compose up --detach callsign-#"
 #define COMPOSE_NAMES                                                                              \
     COMPOSE_EXEC "cat /etc/callsignd/http.crt | openssl x509 -noout -ext subjectAltName"
 

@@ -182,6 +182,20 @@ def test_a_full_replica_is_removed_beside_another_one(small: Cluster) -> None:
     assert write(leader)
 
 
+def test_doctor_names_the_replica_whose_disk_hangs(new_cluster: Any) -> None:
+    cluster = new_cluster()
+    leader, dead, hanging = cluster
+    with hanging_disk(hanging) as hang:
+        cluster.start().wait_ready().lead(leader)
+        cluster.wait_healthy().wait_same()
+        dead.kill()
+        with hang():
+            assert not write(leader)
+            wait_for_report(leader)
+            why = findings(cluster)["cannot_commit"]["why"]
+    assert "replica 3 is not up to date" in why and "replica 1 is not" not in why
+
+
 def test_a_removal_does_not_count_on_a_disk_that_hangs(new_cluster: Any) -> None:
     """The cluster is idle, so the replica has all entries."""
     cluster = new_cluster()
