@@ -40,6 +40,8 @@ enum {
     /* A change waits this long for missing entries to arrive. Under heavy writes, a healthy
      * follower always lacks some, so only the time shows whether it is far behind. */
     LAG_MS = 3000,
+    /* A request with less time left is not probed again, because a healthy voter could be late. */
+    PROBE_AGAIN_MIN_MS = 1500,
     PROMOTE_AGAIN_MS = 1000,
     /* A standby that lacks at most this many entries is promoted. libraft then waits until it has
      * the rest. */
@@ -128,11 +130,15 @@ static enum err refuse_for_silence(const struct members *m, struct service_membe
     return e;
 }
 
+static uint64_t deadline_of(const struct service_members *ask)
+{
+    return ask->request != NULL ? ask->request->deadline_ms : ask->until_ms;
+}
+
 /* Half of the request's time is left for the change itself, or for the refusal to arrive. */
 static bool has_waited_enough(const struct members *m, const struct service_members *ask)
 {
-    const uint64_t until_ms = ask->request != NULL ? ask->request->deadline_ms : ask->until_ms;
-    const uint64_t half_time_ms = (ask->awaited_ms + until_ms) / 2;
+    const uint64_t half_time_ms = (ask->awaited_ms + deadline_of(ask)) / 2;
 
     return now(m) >= MIN(ask->awaited_ms + LAG_MS, half_time_ms);
 }
@@ -386,7 +392,7 @@ static enum err judge_remove(struct members *m, struct service_members *ask)
     if (laggard != 0) {
         return await_member(m, ask, laggard, ERR_WOULD_LOSE_QUORUM);
     }
-    if (has_waited_enough(m, ask)) {
+    if (has_waited_enough(m, ask) && now(m) + PROBE_AGAIN_MIN_MS <= deadline_of(ask)) {
         ask->awaited_ms = 0; /* if the removal cannot begin now, the result is too old to reuse */
     }
     if (ask->id == m->config.id) {
