@@ -251,6 +251,9 @@ static bool is_too_full(const struct members *m, const struct service_members *a
     if (!consensus_is_voter(k->consensus, ask->id) || !answers(m, ask->id)) {
         return false;
     }
+    if (has_waited_enough(m, ask) && !keeps_up(m, ask, ask->id)) {
+        return false; /* its disk hangs */
+    }
     return k->has_full_disk(k->data, id) && !k->has_full_disk(k->data, ask->id);
 }
 
@@ -384,6 +387,9 @@ static enum err judge_remove(struct members *m, struct service_members *ask)
     begin_awaiting(m, ask);
     laggard = find_needed_laggard(m, ask);
     if (laggard != 0 && is_too_full(m, ask, laggard)) {
+        if (!keeps_up(m, ask, ask->id)) {
+            return ERR_AGAIN;
+        }
         snprintf(ask->why, sizeof ask->why,
                  "the disk of replica %" PRIu64 " is full; free some space, or remove it first",
                  laggard);

@@ -182,6 +182,22 @@ def test_a_full_replica_is_removed_beside_another_one(small: Cluster) -> None:
     assert write(leader)
 
 
+def test_a_replica_whose_disk_hangs_is_removed_beside_a_full_one(new_cluster: Any) -> None:
+    cluster = new_cluster(flags=FLAGS)
+    leader, full, hanging = cluster
+    full.data_dir.mkdir()
+    with (hanging_disk(hanging) as hang,
+          clusters.mounted(full.data_dir, "-t", "tmpfs", "-o", "size=64m", "none"),
+          contextlib.ExitStack() as stack):
+        stack.callback(cluster.stop)
+        cluster.start().wait_ready().lead(leader)
+        cluster.wait_healthy()
+        fill(full)
+        wait_until_told(full)
+        with hang():
+            assert remove(leader, hanging).returncode == DONE
+
+
 def test_doctor_names_the_replica_whose_disk_hangs(new_cluster: Any) -> None:
     cluster = new_cluster()
     leader, dead, hanging = cluster
