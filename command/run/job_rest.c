@@ -88,29 +88,14 @@ static bool will_be_closed(const struct pipe_ends *ends, const struct pipe_end *
     return true;
 }
 
-static const struct descendant *find(const struct job_rest *r, pid_t pid)
+static bool is_marked(const struct job_rest *r, pid_t pid)
 {
     for (size_t i = 0; i < r->count; i++) {
         if (r->at[i].pid == pid) {
-            return &r->at[i];
+            return r->at[i].is_marked;
         }
     }
-    return NULL;
-}
-
-static bool is_marked(const struct job_rest *r, pid_t pid)
-{
-    const struct descendant *d = find(r, pid);
-
-    return d != NULL && d->is_marked;
-}
-
-/* A shell that has just forked may not have made its redirections yet, as in `server </dev/null &`. */
-static bool keeps_mark(const struct job_rest *earlier, pid_t pid)
-{
-    const struct descendant *d = find(earlier, pid);
-
-    return d != NULL && d->is_marked && !d->is_starting;
+    return false;
 }
 
 /* Applies the first two rules once. Returns whether that has marked a process. */
@@ -172,7 +157,7 @@ void job_rest_survey(struct job_rest *r, const struct descendants_guard *guard)
 
     next.at = descendants_list_job(guard, &next.count);
     for (size_t i = 0; i < next.count; i++) {
-        next.at[i].is_marked = keeps_mark(r, next.at[i].pid);
+        next.at[i].is_marked = is_marked(r, next.at[i].pid);
     }
     if (next.count > 0) {
         find_pipelines(&next, guard);

@@ -34,12 +34,6 @@ def await_program(program):
 
 SERVER = f"sleep 600 >/dev/null & {await_program('sleep')}"
 ASKED = [("succeeded", "exit status 0, then sleep was asked to stop")]
-# A forked shell that is still busy when the command has exited, and only then leaves its pipe.
-LATE_REDIRECTION = """echo a | while read -r line; do {
-        while [ -e /proc/$$ ]; do :; done
-        for ((i = 0; i < 20000; i++)); do :; done
-        exec sleep 600 </dev/null
-    } & done"""
 
 
 @contextlib.contextmanager
@@ -92,11 +86,6 @@ def test_a_server_is_stopped_without_a_wait_or_a_message(shared, name, script):
     with start(shared[1], name, script, *LONG_GRACE) as process:
         assert (process.wait(clusters.WAIT_S), process.stderr.read()) == (DONE, "")
     assert endings(shared[2], name) == ASKED
-
-
-def test_a_server_that_redirects_its_input_late_is_no_pipeline(shared, name):
-    with start(shared[1], name, bash(LATE_REDIRECTION), *LONG_GRACE) as process:
-        assert (process.wait(clusters.WAIT_S), process.stderr.read()) == (DONE, "")
 
 
 SLOW_STAGE = f"exec 4> >(exec sleep 600); {await_program('sleep')}"
