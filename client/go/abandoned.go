@@ -124,17 +124,22 @@ func (c *Client) abandonedBefore(ops ...Op) []abandonedWrite {
 	return c.t.writes.abandoned.before(c.env, ops...)
 }
 
-// finishAll finishes the writes before a change. An error is that of the change, which was not sent.
-func finishAll(ctx context.Context, earlier []abandonedWrite) error {
-	for _, a := range earlier { // all fences travel together
-		if !a.isOver() && !a.shared.isFenced() {
+// beginFences lets the fences travel together.
+func beginFences(writes []abandonedWrite) {
+	for _, a := range writes {
+		if !a.shared.isFenced() && a.shared.obstacle() == nil {
 			a.shared.beginFence()
 		}
 	}
-	for _, a := range earlier {
+}
+
+// finishAll finishes the writes before a change. An error is that of the change, which was not sent.
+func finishAll(ctx context.Context, earlier []abandonedWrite) error {
+	for i, a := range earlier {
 		if a.isOver() {
 			continue
 		}
+		beginFences(earlier[i:]) // an outage may have outlasted those that were begun before
 		err := a.finish(ctx)
 		if err == nil || a.isOver() {
 			continue
