@@ -376,7 +376,7 @@ static void add_laggards(const struct doctor *d, const struct doctor_view *v,
     for (unsigned i = 0; i < v->cluster->members_count; i++) {
         const struct callsign_member *m = &v->cluster->members[i];
         const struct doctor_look *l = doctor_look_of(d, v, m->id);
-        const bool is_unready = l != NULL && !l->first.cluster.ready;
+        const bool is_unready = l != NULL && l->first.known && !l->first.cluster.ready;
 
         if (is_unready || (m->lag_known && m->lag > 0)) {
             doctor_add(why, "; replica %" PRIu64 " is not up to date", m->id);
@@ -393,6 +393,7 @@ static void judge_cannot_commit(struct doctor *d, const struct doctor_view *v)
     if (v->missing[0] != '\0') {
         doctor_add(f->why, "; no response from %s %s", missing_noun(v), v->missing);
     }
+    add_laggards(d, v, f->why);
     for (const struct doctor_look *l = d->looks; l < d->looks + d->looks_count; l++) {
         if (doctor_same_cluster(d, l, v->source) && l->first.metrics[DOCTOR_STORAGE_SPACE] > 0) {
             doctor_add_job(d, f->command, DOCTOR_SPACE, l->url);
@@ -402,7 +403,6 @@ static void judge_cannot_commit(struct doctor *d, const struct doctor_view *v)
         doctor_say(f->advice, "free some space; the replicas then need no restart");
         return;
     }
-    add_laggards(d, v, f->why);
     doctor_say(f->advice, "look for disks that are full or hang, and for slow links");
     doctor_add_jobs(d, v, DOCTOR_LOAD, true, f->command);
 }
