@@ -195,34 +195,42 @@ static void hand_over(struct cli_state *r, struct evacuation *e, struct move *m)
     }
 }
 
-static bool is_actor_starting(const struct cli_state *r, struct evacuation *e, const struct move *m)
+/* Returns the condition of the singleton if an actor holds it, and otherwise "unknown". */
+static enum cli_condition fetch_actor_condition(const struct cli_state *r, struct evacuation *e,
+                                                const struct move *m)
 {
     struct cli_state aside = {.c = r->c, .o = r->o};
     struct move_item item;
 
-    if (!move_fetch_item(&aside, m, &item)) {
-        return false;
+    if (!move_fetch_item(&aside, m, &item) || !item.holder.is_checked) {
+        return CLI_CONDITION_UNKNOWN;
     }
-    if (item.condition != CLI_CONDITION_STARTING || !item.holder.is_checked) {
-        return false;
+    if (!move_read_node(r, &e->nodes, item.holder.node_id)->lease.is_shared) {
+        return CLI_CONDITION_UNKNOWN;
     }
-    return move_read_node(r, &e->nodes, item.holder.node_id)->lease.is_shared;
+    return item.condition;
 }
 
 /* Actors often call one another in their init. Such a call fails while the callee is being moved,
- * and a few failures end the supervisor. This wait does not count against --wait. */
+ * and a few failures end the supervisor. Only the stop counts against --wait. */
 static void let_actor_start(const struct cli_state *r, struct evacuation *e, const struct move *m)
 {
-    const uint64_t began_ms = clock_now_ms();
-    uint64_t waited_ms = 0;
+    while (e->patience_ms > 0) {
+        const uint64_t began_ms = clock_now_ms();
+        const enum cli_condition condition = fetch_actor_condition(r, e, m);
+        const bool is_starting = condition == CLI_CONDITION_STARTING;
+        const bool is_stopping = condition == CLI_CONDITION_STOPPING && began_ms < e->until_ms;
+        uint64_t waited_ms;
 
-    while (waited_ms < e->patience_ms && is_actor_starting(r, e, m)) {
+        if (!is_starting && !is_stopping) {
+            return;
+        }
         (void)cancel_sleep(NULL, ACTOR_POLL_MS);
         waited_ms = clock_now_ms() - began_ms;
-    }
-    e->patience_ms -= MIN(e->patience_ms, waited_ms);
-    if (r->o->has_wait) {
-        e->until_ms += waited_ms;
+        e->patience_ms -= MIN(e->patience_ms, waited_ms);
+        if (is_starting && r->o->has_wait) {
+            e->until_ms += waited_ms;
+        }
     }
 }
 
@@ -232,7 +240,10 @@ void evacuation_move(struct cli_state *r, struct evacuation *e, struct move *m)
     print_say(stderr, "callsign: moving %u of %u: %s", e->tried, e->planned,
               handover_label(r, &m->handover));
     hand_over(r, e, m);
-    if (m->state == MOVE_GRANTED && e->tried < e->planned) {
+    if (e->tried == e->planned) {
+        return;
+    }
+    if (m->state == MOVE_STOPPING || m->state == MOVE_GRANTED) {
         let_actor_start(r, e, m);
     }
 }
