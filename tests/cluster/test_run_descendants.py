@@ -103,6 +103,19 @@ def process_1():
     return lambda *command: started(*AS_PROCESS_1, *command)
 
 
+def reuse_id(fifo):
+    """Returns a script that starts the process $other with the id $id. It tries repeatedly, because
+    the id may still be in use, or another process may get it first."""
+    return f"""for _ in $(seq 1000); do
+            echo $((id - 1)) >/proc/sys/kernel/ns_last_pid || exit
+            setsid sh -c 'echo $$ >{fifo}; exec sleep 600' &
+            read -r other <{fifo}
+            [ $other = $id ] && break
+            kill $other; wait $other
+        done
+        [ $other = $id ] || exit"""
+
+
 @pytest.mark.parametrize("pending", ["0", "HUP"])
 def test_a_resumed_run_spares_a_group_with_the_id_of_its_command(shared, name, folder, process_1,
                                                                  pending):
@@ -112,10 +125,7 @@ def test_a_resumed_run_spares_a_group_with_the_id_of_its_command(shared, name, f
         read -r id <{folder}/id
         kill -STOP $run
         while [ -e /proc/$id ]; do :; done
-        echo $((id - 1)) >/proc/sys/kernel/ns_last_pid || exit
-        setsid sh -c 'echo $$ >{folder}/id; exec sleep 600' &
-        read -r other <{folder}/id
-        [ $other = $id ] || exit
+        {reuse_id(folder / "id")}
         kill -{pending} $run; kill -CONT $run; wait $run
         kill $other; wait $other; echo $?"""
     command = words(shared[1], name, f"echo $$ >{folder}/id; exec sleep 600", 3)
@@ -134,10 +144,7 @@ def test_the_kill_of_a_daemon_spares_a_group_with_the_id_of_the_command(shared, 
         read -r id <{folder}/id
         while [ -e /proc/$id ]; do :; done
         sleep 0.2
-        echo $((id - 1)) >/proc/sys/kernel/ns_last_pid || exit
-        setsid sh -c 'echo $$ >{folder}/daemon; exec sleep 600' &
-        read -r other <{folder}/daemon
-        [ $other = $id ] || exit
+        {reuse_id(folder / "daemon")}
         wait $run
         kill $other; wait $other; echo $?"""
     script = f"cd {folder}; setsid {STUBBORN} >daemon & read -r _ <daemon; echo $$ >id"
