@@ -78,23 +78,39 @@ static uint32_t signal_bit(int number)
     return UINT32_C(1) << (number - 1);
 }
 
-static void parse_signals(struct process *p, const char *name_end)
+static bool is_running(const char *name_end)
+{
+    return strncmp(name_end, ") R", 3) == 0 || strncmp(name_end, ") D", 3) == 0;
+}
+
+/* Returns the signals that the process may read from a signalfd, or in another thread. A shell
+ * blocks all signals while it forks, which says nothing about that. */
+static uint32_t parse_awaited(const char *name_end)
 {
     const uint32_t blocked = (uint32_t)parse_field(name_end, FIELD_BLOCKED);
+    const uint32_t all = INT32_MAX; /* the field has the signals 1 to 31 */
+    const uint32_t unblockable = signal_bit(SIGKILL) | signal_bit(SIGSTOP);
 
+    if ((blocked | unblockable) == all && is_running(name_end)) {
+        return 0;
+    }
+    return blocked;
+}
+
+static void parse_signals(struct process *p, const char *name_end)
+{
     p->caught = (uint32_t)parse_field(name_end, FIELD_CAUGHT);
     p->ignored = (uint32_t)parse_field(name_end, FIELD_IGNORED);
     p->ignored |= signal_bit(SIGWINCH) & ~p->caught; /* by default */
-    p->ignored &= ~blocked;                          /* those may be read from a signalfd */
+    p->ignored &= ~parse_awaited(name_end);
 }
 
 static void parse_state(struct process *p, const char *name_end)
 {
-    const bool is_running = strncmp(name_end, ") R", 3) == 0 || strncmp(name_end, ") D", 3) == 0;
     const unsigned long flags = parse_field(name_end, FIELD_FLAGS);
 
     p->is_zombie = strncmp(name_end, ") Z", 3) == 0;
-    p->is_starting = is_running && (flags & FLAG_FORKED_ONLY) != 0;
+    p->is_starting = is_running(name_end) && (flags & FLAG_FORKED_ONLY) != 0;
 }
 
 /* Reads a file /proc/PID/stat, in which the program name may contain any character. The parent is 0

@@ -26,10 +26,19 @@ def run(replica, name, *command):
     return callsign("run", name, *command, env={"CALLSIGN_ENDPOINTS": url(replica)})
 
 
+class Run(subprocess.Popen):
+    """A failed test does not wait for its command, whose grace period may last an hour."""
+
+    def __exit__(self, kind, error, traceback):
+        if error is not None:
+            self.kill()
+        super().__exit__(kind, error, traceback)
+
+
 def start(replica, name, script, *options):
-    return subprocess.Popen([clusters.COMMAND, "run", name, "--endpoint", url(replica), *options,
-                             "--", "sh", "-c", script], text=True, stdin=subprocess.PIPE,
-                            stdout=subprocess.PIPE, stderr=subprocess.PIPE)
+    return Run([clusters.COMMAND, "run", name, "--endpoint", url(replica), *options,
+                "--", "sh", "-c", script], text=True, stdin=subprocess.PIPE,
+               stdout=subprocess.PIPE, stderr=subprocess.PIPE)
 
 
 def test_the_command_holds_the_name(shared, name):

@@ -1,7 +1,9 @@
 """callsign run and the processes that a successful command leaves running."""
 
 import contextlib
+import shlex
 import signal
+import sys
 
 import pytest
 
@@ -40,11 +42,8 @@ ASKED = [("succeeded", "exit status 0, then sleep was asked to stop")]
 def waiting(replica, name, script, *options):
     """Yields a run whose command has exited, and has left STAGE."""
     with start(replica, name, bash(STAGE + script), *LONG_GRACE, *options) as process:
-        try:
-            assert process.stdout.readline() == "alone\n"
-            yield process
-        finally:
-            process.kill()
+        assert process.stdout.readline() == "alone\n"
+        yield process
 
 
 def finish(process):
@@ -160,3 +159,23 @@ def test_a_process_that_handles_the_stop_signal_gets_no_sigterm(shared, name):
         process.terminate()
         assert process.stdout.readline() == "terminated\n"
         assert process.communicate("whole\n", timeout=clusters.WAIT_S)[0] == "whole\n"
+
+
+FORKING = """
+import signal
+signal.signal(signal.SIGUSR1, signal.SIG_IGN)
+signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
+print(flush=True)
+while signal.SIGTERM not in signal.sigpending():
+    pass
+print("terminated")
+"""
+
+
+def test_a_process_that_forks_during_the_scan_gets_sigterm(shared, name):
+    """The program stays in the state of a shell that forks: it runs, and blocks all signals."""
+    script = shlex.join([sys.executable, "-c", FORKING]) + " & wait"
+    with start(shared[1], name, script, *LONG_GRACE, "--stop-signal", "USR1") as process:
+        process.stdout.readline()
+        process.terminate()
+        assert process.communicate(timeout=clusters.WAIT_S)[0] == "terminated\n"
