@@ -1,10 +1,11 @@
 /* Follows a move to its end: first the grant, and then the start of the direct successor. */
-#include <string.h>
+#include <stdio.h>
 #include <sys/param.h>
 
 #include "base/clock.h"
 #include "client/c/call.h"
 #include "command/singletons/cli_move.h"
+#include "command/singletons/move_plan.h"
 
 static void take_new_holder(struct move *m, const struct move_holder *holder)
 {
@@ -140,14 +141,12 @@ static bool has_substitute(const struct options *o, const struct move *m,
                            const struct move_holder *declined, const struct move_item *item)
 {
     const struct move_holder *next = &item->holder;
+    const struct move_terms terms = {.from = o->host, .to = o->to};
 
     if (m->is_unchanged || next->token <= declined->token || next->node_id == m->node_id) {
         return false;
     }
-    if (o->to != NULL) {
-        return strcmp(next->host, o->to) == 0;
-    }
-    return o->host == NULL || strcmp(next->host, o->host) != 0;
+    return move_plan_accepts_host(&terms, next->host);
 }
 
 /* Updates the state. Returns false, and leaves it unchanged, if the cluster cannot be read. */

@@ -12,12 +12,12 @@ bool move_plan_is_job(const struct move_item *item, const struct move_lease *lea
     return item->is_job && !lease->lacks_role;
 }
 
-static bool is_wanted_host(const struct move_terms *terms, const char *host)
+bool move_plan_accepts_host(const struct move_terms *terms, const char *host)
 {
     if (terms->to != NULL) {
         return strcmp(host, terms->to) == 0;
     }
-    return strcmp(host, terms->from) != 0;
+    return terms->from == NULL || strcmp(host, terms->from) != 0;
 }
 
 /* A standby that the response does not list may be on a wanted host. */
@@ -31,7 +31,7 @@ static bool has_cover(const struct move_item *item, const struct move_terms *ter
         if (standby->is_drained) {
             continue;
         }
-        if (standby->is_connected && is_wanted_host(terms, standby->host)) {
+        if (standby->is_connected && move_plan_accepts_host(terms, standby->host)) {
             return true;
         }
         known++;

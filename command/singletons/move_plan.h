@@ -25,9 +25,9 @@ enum move_verdict {
 };
 
 struct move_terms {
-    const char *from;
-    const char *to; /* NULL: any other host */
-    bool is_drain;  /* only a drain gets STRANDED and STARTING */
+    const char *from; /* NULL only for move_plan_accepts_host() */
+    const char *to;   /* NULL: any other host */
+    bool is_drain;    /* only a drain gets STRANDED and STARTING */
 };
 
 /* The number of services on each host. Begins zeroed. */
@@ -48,6 +48,8 @@ struct move_candidates {
     } standbys[MOVE_STANDBYS_LISTED];
 };
 
+/* Whether a singleton may go to `host`. */
+bool move_plan_accepts_host(const struct move_terms *terms, const char *host);
 /* Whether the holder is a job, and has not only inherited that kind. `lease` is the holder's. */
 bool move_plan_is_job(const struct move_item *item, const struct move_lease *lease);
 /* `is_job` is the result of move_plan_is_job(). */
