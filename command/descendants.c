@@ -26,8 +26,6 @@ enum {
     FIELD_NAME = 2,
     FIELD_PARENT = 4,
     FIELD_FLAGS = 9,
-    FIELD_BLOCKED = 32,
-    FIELD_IGNORED = 33,
     FIELD_CAUGHT = 34,
     FLAG_FORKED_ONLY = 0x40, /* PF_FORKNOEXEC */
 };
@@ -36,8 +34,7 @@ enum {
 struct process {
     pid_t pid;
     pid_t parent;
-    uint32_t caught;  /* a bit for each signal with a handler, except for the real-time ones */
-    uint32_t ignored; /* the same for those without an effect */
+    uint32_t caught; /* a bit for each signal with a handler, except for the real-time ones */
     char name[DESCENDANTS_NAME_BYTES];
     bool is_zombie;
     bool is_starting;
@@ -70,47 +67,13 @@ static unsigned long parse_field(const char *name_end, int field)
     return strtoul(at, NULL, 10);
 }
 
-static uint32_t signal_bit(int number)
-{
-    if (number >= SIGRTMIN) {
-        return 0;
-    }
-    return UINT32_C(1) << (number - 1);
-}
-
-static bool is_running(const char *name_end)
-{
-    return strncmp(name_end, ") R", 3) == 0 || strncmp(name_end, ") D", 3) == 0;
-}
-
-/* Returns the signals that the process may read from a signalfd, or in another thread. A shell
- * blocks all signals while it forks, which says nothing about that. */
-static uint32_t parse_awaited(const char *name_end)
-{
-    const uint32_t blocked = (uint32_t)parse_field(name_end, FIELD_BLOCKED);
-    const uint32_t all = INT32_MAX; /* the field has the signals 1 to 31 */
-    const uint32_t unblockable = signal_bit(SIGKILL) | signal_bit(SIGSTOP);
-
-    if ((blocked | unblockable) == all && is_running(name_end)) {
-        return 0;
-    }
-    return blocked;
-}
-
-static void parse_signals(struct process *p, const char *name_end)
-{
-    p->caught = (uint32_t)parse_field(name_end, FIELD_CAUGHT);
-    p->ignored = (uint32_t)parse_field(name_end, FIELD_IGNORED);
-    p->ignored |= signal_bit(SIGWINCH) & ~p->caught; /* by default */
-    p->ignored &= ~parse_awaited(name_end);
-}
-
 static void parse_state(struct process *p, const char *name_end)
 {
+    const bool is_running = strncmp(name_end, ") R", 3) == 0 || strncmp(name_end, ") D", 3) == 0;
     const unsigned long flags = parse_field(name_end, FIELD_FLAGS);
 
     p->is_zombie = strncmp(name_end, ") Z", 3) == 0;
-    p->is_starting = is_running(name_end) && (flags & FLAG_FORKED_ONLY) != 0;
+    p->is_starting = is_running && (flags & FLAG_FORKED_ONLY) != 0;
 }
 
 /* Reads a file /proc/PID/stat, in which the program name may contain any character. The parent is 0
@@ -137,7 +100,7 @@ static struct process read_process(int dir_fd, const char *path, pid_t pid)
     p.parent = (pid_t)parse_field(name_end, FIELD_PARENT);
     (void)snprintf(p.name, sizeof(p.name), "%.*s", (int)(name_end - name - 1), name + 1);
     p.is_reaper = strcmp(p.name, DESCENDANTS_REAPER_NAME) == 0;
-    parse_signals(&p, name_end);
+    p.caught = (uint32_t)parse_field(name_end, FIELD_CAUGHT);
     parse_state(&p, name_end);
     return p;
 }
@@ -220,7 +183,7 @@ static bool forwards_signal(const struct process *p, int number)
     if (number >= SIGRTMIN) {
         return true;
     }
-    return number != SIGCONT && (p->caught & signal_bit(number)) != 0;
+    return number != SIGCONT && (p->caught & (UINT32_C(1) << (number - 1))) != 0;
 }
 
 /* Whether `p` is the reaper of a nested `callsign run` that forwards the signal. A child of this
@@ -389,9 +352,6 @@ static bool signal_descendant(const struct process_table *t, const struct proces
 {
     const struct process *leader = find_group_leader(t, p);
 
-    if (t->order.if_ignored != 0 && (p->ignored & signal_bit(t->order.if_ignored)) == 0) {
-        return true;
-    }
     if (p->leads_hidden) {
         return signal_by_id(t, -p->pid, number);
     }
@@ -421,9 +381,8 @@ static enum descendants_result signal_table(struct process_table *t, int number)
     if (!find_descendants(t, number) && has_children()) {
         return DESCENDANTS_HIDDEN;
     }
-    /* SIGKILL needs no groups: the orphans become children of this process, for the next call.
-     * A signal for single processes must not use them. */
-    if (number != SIGKILL && t->order.if_ignored == 0) {
+    /* SIGKILL needs no groups: the orphans become children of this process, for the next call. */
+    if (number != SIGKILL) {
         mark_hidden_groups(t);
     }
     for (size_t i = 0; i < t->count && may_scan(t); i++) {

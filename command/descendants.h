@@ -37,7 +37,6 @@ struct descendants_guard {
 
 struct descendants_order {
     int number;
-    int if_ignored; /* unless 0, only processes that ignore this signal get `number` */
     /* Unless 0, a descendant to leave out. It gets the signal too if /proc has other ids than
      * kill(), or if it shares its group with a hidden process. */
     pid_t spared;

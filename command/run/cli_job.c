@@ -520,8 +520,8 @@ static void record_exit(struct cli_job *j)
     job_ending_note_exit(&j->ending, j->status, stop_signal_of(j->o));
 }
 
-/* Stops what the command has left. The stop signal is that of the command, and may mean nothing to
- * the others. In mixed mode, no process is left that would tell them to exit. */
+/* Stops what the command has left. In mixed mode, no process is left that would tell the others to
+ * exit, and the stop signal of the command may mean nothing to them. */
 static void stop_rest(struct cli_job *j)
 {
     begin_stop(j);
@@ -530,8 +530,6 @@ static void stop_rest(struct cli_job *j)
 
         j->grace_end_ms = MIN(j->grace_end_ms, rest_end_ms);
         reaper_send(&j->reaper, REAPER_SIGNAL, SIGTERM);
-    } else if (stop_signal_of(j->o) != SIGTERM) {
-        reaper_send(&j->reaper, REAPER_TERMINATE, (uint64_t)stop_signal_of(j->o));
     }
 }
 

@@ -49,7 +49,6 @@ struct reaping {
     bool denied;
     /* The orders that need a scan of /proc, and have not been carried out. */
     sigset_t pending;
-    int ignored_signal; /* that of REAPER_TERMINATE, or 0 */
 };
 
 void reaper_send(const struct reaper *r, enum reaper_word word, uint64_t value)
@@ -158,8 +157,6 @@ static void take_orders(struct reaping *r)
             r->deadline_ms = m.value;
         } else if (m.word == REAPER_START) {
             start_command(r, m.value);
-        } else if (m.word == REAPER_TERMINATE) {
-            r->ignored_signal = (int)m.value;
         } else if (m.value == SIGKILL) {
             r->kill_again_ms = KILL_AGAIN_MS;
         } else {
@@ -197,23 +194,17 @@ static void send_if_pending(struct reaping *r, int number, const struct descenda
 
 static bool has_pending(const struct reaping *r)
 {
-    return r->ignored_signal != 0 || !sigisemptyset(&r->pending);
+    return !sigisemptyset(&r->pending);
 }
 
 static void send_pending(struct reaping *r)
 {
     const struct descendants_guard guard = {.may_continue = has_time_to_scan, .data = r};
-    const struct descendants_order terminate = {
-        .number = SIGTERM, .if_ignored = r->ignored_signal, .guard = &guard};
 
-    r->ignored_signal = 0;
     for (int number = 1; number < NSIG; number++) {
         if (number != SIGCONT) {
             send_if_pending(r, number, &guard);
         }
-    }
-    if (terminate.if_ignored != 0) {
-        (void)descendants_signal_some(&terminate);
     }
     send_if_pending(r, SIGCONT, &guard);
 }
@@ -326,7 +317,6 @@ static bool await_reset(struct reaping *r)
             r->has_reported_kill = false;
             r->is_late = false;
             r->denied = false;
-            r->ignored_signal = 0;
             (void)sigemptyset(&r->pending);
             return true;
         }

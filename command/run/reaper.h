@@ -26,10 +26,9 @@ enum reaper_word {
     /* Orders */
     /* Kill all descendants at this time of clock_now_ms(), unless a new deadline replaces it. */
     REAPER_DEADLINE,
-    REAPER_START,     /* fork the command with this fencing token; it waits for SIGCONT */
-    REAPER_SIGNAL,    /* send this signal to all descendants */
-    REAPER_TERMINATE, /* send SIGTERM to the descendants that ignore this signal */
-    REAPER_RESET,     /* after REAPER_EMPTY: prepare for another start */
+    REAPER_START,  /* fork the command with this fencing token; it waits for SIGCONT */
+    REAPER_SIGNAL, /* send this signal to all descendants */
+    REAPER_RESET,  /* after REAPER_EMPTY: prepare for another start */
     /* Reports */
     REAPER_STARTED, /* the id of the command, which is also that of its process group */
     REAPER_STATUS,  /* the command has stopped or ended: its status from waitpid() */

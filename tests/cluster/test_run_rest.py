@@ -1,9 +1,7 @@
 """callsign run and the processes that a successful command leaves running."""
 
 import contextlib
-import shlex
 import signal
-import sys
 
 import pytest
 
@@ -137,45 +135,22 @@ def test_neither_a_check_nor_the_time_limit_applies_to_the_wait(shared, name):
     assert endings(shared[2], name) == ASKED
 
 
-@pytest.mark.parametrize("stop_signal", ["QUIT", "WINCH"])
-def test_a_process_that_ignores_the_stop_signal_gets_sigterm(shared, name, stop_signal):
-    script = f"{SERVER}; trap exit {stop_signal}; echo; while :; do sleep 0.01; done"
-    with start(shared[1], name, f"ulimit -c 0; {script}", *LONG_GRACE,
-               "--stop-signal", stop_signal) as process:
+def test_mixed_mode_ends_a_process_that_ignores_the_stop_signal(shared, name):
+    script = f"{SERVER}; trap exit QUIT; echo; while :; do sleep 0.01; done"
+    with start(shared[1], name, script, *LONG_GRACE, "--stop-signal", "QUIT",
+               "--kill-mode", "mixed") as process:
         process.stdout.readline()
         assert callsign("pause", name, endpoints=[shared[2]]).returncode == DONE
         process.wait(clusters.WAIT_S)
     assert endings(shared[2], name)[0][0] == "stopped"
 
 
-def test_a_process_that_handles_the_stop_signal_gets_no_sigterm(shared, name):
-    """The end of the second process shows that the scan for SIGTERM has passed the worker."""
-    worker = 'trap : USR1; echo; until read -r line; do :; done; echo "$line"'
-    script = (f"exec 3<&0; sh -c '{worker}' <&3 & "
-              "(trap '' USR1; trap 'echo terminated; exit' TERM; echo; "
-              "while :; do sleep 0.01; done) & wait")
-    with start(shared[1], name, script, *LONG_GRACE, "--stop-signal", "USR1") as process:
-        assert process.stdout.readline() + process.stdout.readline() == "\n\n"
-        process.terminate()
-        assert process.stdout.readline() == "terminated\n"
-        assert process.communicate("whole\n", timeout=clusters.WAIT_S)[0] == "whole\n"
-
-
-FORKING = """
-import signal
-signal.signal(signal.SIGUSR1, signal.SIG_IGN)
-signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
-print(flush=True)
-while signal.SIGTERM not in signal.sigpending():
-    pass
-print("terminated")
-"""
-
-
-def test_a_process_that_forks_during_the_scan_gets_sigterm(shared, name):
-    """The program stays in the state of a shell that forks: it runs, and blocks all signals."""
-    script = shlex.join([sys.executable, "-c", FORKING]) + " & wait"
+def test_the_logger_of_a_stopping_server_outlives_the_script(shared, name):
+    """The server takes its time, as if it finished a task. Its logger ignores the stop signal."""
+    server = ('trap "exit 0" USR1; trap "sleep 0.5; read -r line <&3; echo \\$line" EXIT; '
+              "echo; while :; do sleep 0.01; done")
+    script = f"exec 3<&0; sh -c '{server}' 2>/dev/null | (trap '' USR1; exec cat) & wait"
     with start(shared[1], name, script, *LONG_GRACE, "--stop-signal", "USR1") as process:
         process.stdout.readline()
         process.terminate()
-        assert process.communicate(timeout=clusters.WAIT_S)[0] == "terminated\n"
+        assert process.communicate("whole\n", timeout=clusters.WAIT_S)[0] == "whole\n"
