@@ -195,42 +195,34 @@ static void hand_over(struct cli_state *r, struct evacuation *e, struct move *m)
     }
 }
 
-/* Returns the condition of the singleton if an actor holds it, and otherwise "unknown". */
-static enum cli_condition fetch_actor_condition(const struct cli_state *r, struct evacuation *e,
-                                                const struct move *m)
+static bool is_actor_starting(const struct cli_state *r, struct evacuation *e, const struct move *m)
 {
     struct cli_state aside = {.c = r->c, .o = r->o};
     struct move_item item;
 
-    if (!move_fetch_item(&aside, m, &item) || !item.holder.is_checked) {
-        return CLI_CONDITION_UNKNOWN;
+    if (!move_fetch_item(&aside, m, &item)) {
+        return false;
     }
-    if (!move_read_node(r, &e->nodes, item.holder.node_id)->lease.is_shared) {
-        return CLI_CONDITION_UNKNOWN;
+    if (item.condition != CLI_CONDITION_STARTING || !item.holder.is_checked) {
+        return false;
     }
-    return item.condition;
+    return move_read_node(r, &e->nodes, item.holder.node_id)->lease.is_shared;
 }
 
 /* Actors often call one another in their init. Such a call fails while the callee is being moved,
- * and a few failures end the supervisor. Only the stop counts against --wait. */
+ * and a few failures end the supervisor. This wait does not count against --wait. */
 static void let_actor_start(const struct cli_state *r, struct evacuation *e, const struct move *m)
 {
-    while (e->patience_ms > 0) {
-        const uint64_t began_ms = clock_now_ms();
-        const enum cli_condition condition = fetch_actor_condition(r, e, m);
-        const bool is_starting = condition == CLI_CONDITION_STARTING;
-        const bool is_stopping = condition == CLI_CONDITION_STOPPING && began_ms < e->until_ms;
-        uint64_t waited_ms;
+    const uint64_t began_ms = clock_now_ms();
+    uint64_t waited_ms = 0;
 
-        if (!is_starting && !is_stopping) {
-            return;
-        }
+    while (waited_ms < e->patience_ms && is_actor_starting(r, e, m)) {
         (void)cancel_sleep(NULL, ACTOR_POLL_MS);
         waited_ms = clock_now_ms() - began_ms;
-        e->patience_ms -= MIN(e->patience_ms, waited_ms);
-        if (is_starting && r->o->has_wait) {
-            e->until_ms += waited_ms;
-        }
+    }
+    e->patience_ms -= MIN(e->patience_ms, waited_ms);
+    if (r->o->has_wait) {
+        e->until_ms += waited_ms;
     }
 }
 
@@ -240,10 +232,7 @@ void evacuation_move(struct cli_state *r, struct evacuation *e, struct move *m)
     print_say(stderr, "callsign: moving %u of %u: %s", e->tried, e->planned,
               handover_label(r, &m->handover));
     hand_over(r, e, m);
-    if (e->tried == e->planned) {
-        return;
-    }
-    if (m->state == MOVE_STOPPING || m->state == MOVE_GRANTED) {
+    if (m->state == MOVE_GRANTED && e->tried < e->planned) {
         let_actor_start(r, e, m);
     }
 }
