@@ -141,7 +141,8 @@ static bool has_substitute(const struct options *o, const struct move *m,
                            const struct move_holder *declined, const struct move_item *item)
 {
     const struct move_holder *next = &item->holder;
-    const struct move_terms terms = {.from = o->host, .to = o->to};
+    const bool needs_target = o->command != OPTIONS_DRAIN; /* a drain only has to empty its host */
+    const struct move_terms terms = {.from = o->host, .to = needs_target ? o->to : NULL};
 
     if (m->is_unchanged || next->token <= declined->token || next->node_id == m->node_id) {
         return false;
