@@ -68,8 +68,7 @@ static const char *const compose_jobs[DOCTOR_JOBS_N] = {
                                    "-c 'cd /var/lib/callsignd && old=$(mktemp -d old.XXXX) && "
                                    "find . -mindepth 1 -maxdepth 1 ! -name \"old.*\" "
                                    "-exec mv -t $old {} +' && " COMPOSE_UP,
-    /* The replicas then follow the files. */
-    [DOCTOR_RELOAD] = "docker compose run --rm setup prepare-secrets --renew",
+    [DOCTOR_RELOAD] = "docker compose run --rm setup", /* the replicas then follow the files */
     [DOCTOR_LOG] = "docker compose logs --tail 20 callsign-#",
     [DOCTOR_INSPECT] = "docker compose run --rm --no-deps --entrypoint callsignd callsign-# "
                        "inspect /var/lib/callsignd",
