@@ -197,7 +197,11 @@ func TestLaterChangeFollowsAnAppliedBatch(t *testing.T) {
 
 // abandonPairs cancels one batch for each two keys, and returns the gate that holds all fences.
 func abandonPairs(t *testing.T, keys ...string) (*callsign.Client, *gate) {
-	fences := newGate(t, newProxy(t, callsigntest.Start(t, callsigntest.Replicas(1))), isFence)
+	return abandonPairsAt(t, newProxy(t, callsigntest.Start(t, callsigntest.Replicas(1))), keys...)
+}
+
+func abandonPairsAt(t *testing.T, cluster http.Handler, keys ...string) (*callsign.Client, *gate) {
+	fences := newGate(t, cluster, isFence)
 	var areAbandoned atomic.Bool
 	defer areAbandoned.Store(true)
 	batches := newGate(t, proxyTo(t, fences.url), func(r *http.Request) bool { return !areAbandoned.Load() && isSharedWrite(r) })
@@ -240,6 +244,21 @@ func TestFenceOutlivesItsCaller(t *testing.T) {
 	result(nil, receive(t, "the later write", left))(t, "unavailable")
 	fences.open()
 	eventually(t, "the batch is decided", func() bool { return callsign.CountAbandoned(c) == 0 })
+}
+
+// Callers with short deadlines may be waiting for the turn of that fence.
+func TestSilentFenceIsRepeatedBeforeAnEarlierRead(t *testing.T) {
+	t.Parallel()
+	isRead := func(r *http.Request) bool { return strings.Contains(r.URL.String(), "silent") }
+	reads := newGate(t, newProxy(t, callsigntest.Start(t, callsigntest.Replicas(1))), isRead)
+	c, fences := abandonPairsAt(t, proxyTo(t, reads.url), "a", "b")
+	background(t, func(ctx context.Context) error { _, err := c.GetValue(ctx, "silent"); return err })
+	reads.await(1)
+	background(t, func(ctx context.Context) error { _, err := c.SetValue(ctx, "a", nil); return err })
+	fences.await(2)
+	if n := reads.held.Load(); n != 1 {
+		t.Fatal("the read has had", n, "attempts")
+	}
 }
 
 func TestOnlyChangesOfItsNameWaitForTheFence(t *testing.T) {

@@ -51,8 +51,10 @@ type request struct {
 	// isOptional ends the request with its first failed attempt, because the caller has another way.
 	// A write still waits for the attempts that run.
 	isOptional bool
-	brake      *brake           // of a shared write; nil otherwise
-	after      []abandonedWrite // are finished before it is sent
+	// blocksOthers says that calls with shorter deadlines may wait for this request.
+	blocksOthers bool
+	brake        *brake           // of a shared write; nil otherwise
+	after        []abandonedWrite // are finished before it is sent
 }
 
 var errNeedsUpgrade = RefusedError{
@@ -371,8 +373,11 @@ func (c *call) interval(s *schedule) time.Duration {
 		growth = 1 << s.silences
 	}
 	if !c.isPaced() {
-		// A program with a long time limit expects slow responses.
-		d := growth * shorter(longer(c.t.timeout/5, responseMax), 5*responseMax)
+		d := responseMax
+		if !c.r.blocksOthers { // a program with a long time limit expects slow responses
+			d = shorter(longer(c.t.timeout/5, responseMax), 5*responseMax)
+		}
+		d *= growth
 		return between(d, d*3/2)
 	}
 	lease := c.r.lease

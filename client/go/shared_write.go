@@ -291,6 +291,7 @@ func (s *sharedWrite) sendFence(ctx context.Context) error {
 		return err
 	}
 	r.guardedIn = s.era
+	r.blocksOthers = true
 	s.kind.mark(r)
 	_, err = s.c.t.do(ctx, r)
 	if err == nil {
