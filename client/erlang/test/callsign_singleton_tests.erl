@@ -39,6 +39,7 @@ singleton_test_() ->
         fun its_start_does_not_wait_on_a_drained_host/0,
         fun a_move_fails_if_the_successor_crashes_after_its_init/0,
         fun a_move_follows_the_holder_after_an_ignored_child/0,
+        fun a_drain_follows_it_also_beyond_its_target/0,
         fun an_evacuation_stops_no_singleton_during_the_init_of_another/0,
         fun it_starts_during_an_outage/0
     ]).
@@ -353,14 +354,19 @@ a_move_follows_the_holder_after_an_ignored_child() ->
     command("move $E :a"),
     ?assertEqual(Third, node(await_other(undefined))).
 
+a_drain_follows_it_also_beyond_its_target() ->
+    peer_with("drained", [a]),
+    top(#{id => a, start => {erlang, apply, [fun() -> ignore end, []]}}),
+    await_tickets(2),
+    Third = peer_with("third", [a]),
+    await_standbys(2),
+    command(["drain drained --to ", binary_to_list(callsign_codec:holder_host())]),
+    command("undrain drained"),
+    ?assertEqual(on(Third, fun erlang:node/0), node(await_other(undefined))).
+
 %% The new a is slow, and then looks for b, which is moved after it.
 an_evacuation_stops_no_singleton_during_the_init_of_another() ->
-    Former = peer(#{}),
-    on(Former, fun() ->
-        os:putenv("CALLSIGN_HOLDER_HOST", "former"),
-        callsign_fixture:restart(#{}),
-        [unlink(supervise_as(Name, fun callsign_fixture:start_link/1)) || Name <- [a, b]]
-    end),
+    peer_with("former", [a, b]),
     Test = self(),
     StartSlowly = fun(Name) ->
         timer:sleep(1000),
@@ -370,9 +376,24 @@ an_evacuation_stops_no_singleton_during_the_init_of_another() ->
     supervise_as(a, StartSlowly),
     supervise_as(b, fun callsign_fixture:start_link/1),
     Callee = callsign:whereis_name(b),
-    eventually(fun() -> length(string:split(command("ps $E --json"), "connected", all)) =:= 3 end),
+    await_standbys(2),
     command("move $E --from former"),
     ?assertEqual(Callee, next(callee)).
+
+peer_with(Host, Names) ->
+    Peer = peer(#{}),
+    on(Peer, fun() ->
+        os:putenv("CALLSIGN_HOLDER_HOST", Host),
+        callsign_fixture:restart(#{}),
+        [unlink(supervise_as(Name, fun callsign_fixture:start_link/1)) || Name <- Names]
+    end),
+    Peer.
+
+await_standbys(Count) ->
+    eventually(fun() ->
+        Parts = string:split(command("ps $E --json"), "connected", all),
+        length(Parts) =:= Count + 1
+    end).
 
 supervise_as(Name, Start) ->
     Child = callsign:singleton(Name, #{id => Name, start => {erlang, apply, [Start, [Name]]}}),
