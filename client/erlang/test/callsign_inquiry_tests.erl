@@ -24,6 +24,7 @@ stop_test_() ->
         fun shutdown_limits_the_stop/0,
         fun the_setting_limits_the_stop/0,
         fun brutal_kill_is_no_failure/0,
+        fun a_child_that_does_not_trap_exits_is_killed/0,
         fun a_crash_in_terminate_is_a_failure/0,
         fun a_late_or_crashed_shutdown_is_a_failure/0,
         fun a_supervisor_that_gives_up_has_failed/0,
@@ -136,6 +137,14 @@ the_setting_limits_the_stop() ->
 brutal_kill_is_no_failure() ->
     Top = top((worker(registered))#{shutdown := brutal_kill}),
     Child = next(began),
+    pause(),
+    ?assertEqual(killed, exit_reason(Child)),
+    assert_end(<<"stopped">>, none, Top).
+
+a_child_that_does_not_trap_exits_is_killed() ->
+    Top = top(worker(registered)),
+    Child = next(began),
+    true = gen_server:call(Child, fun() -> process_flag(trap_exit, false) end),
     pause(),
     ?assertEqual(killed, exit_reason(Child)),
     assert_end(<<"stopped">>, none, Top).
@@ -257,6 +266,9 @@ init({Test, Mode}) ->
 handle_call(Fun, _From, Test) ->
     {reply, Fun(), Test}.
 
+%% A kill reaches the parent first, so the worker may see that exit before its own signal.
+terminate(killed, _Test) ->
+    ok;
 terminate(_Reason, Test) ->
     Test ! {stopping, self()},
     await_finish().

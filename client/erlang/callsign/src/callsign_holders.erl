@@ -54,7 +54,6 @@
     %% From the child specification of a singleton.
     type = worker :: worker | supervisor,
     shutdown = brutal_kill :: shutdown(),
-    has_started = false :: boolean(),
     %% The pid is that of a callsign_inquiry.
     handover = none :: none | {inquiring | stopping, pid()}
 }).
@@ -262,9 +261,10 @@ handle_cast({proven, Deadline, Ttl}, State0) ->
     {noreply, hand_out_granted(State)};
 handle_cast({started, Key, Starter}, State) ->
     case find(Key, State) of
-        {Ref, #name{stage = held} = Name} -> {noreply, on_started(Ref, Name, Starter, State)};
-        _ -> {noreply, State}
-    end;
+        {_Ref, #name{stage = held} = Name} -> report_start(Name, Starter);
+        _ -> ok
+    end,
+    {noreply, State};
 handle_cast({failing, Reason}, State) ->
     {noreply, State#state{cause = Reason}};
 handle_cast(hold_off, State) ->
@@ -340,8 +340,9 @@ inquire(Ref, #name{term = Term, key = Key, pid = Pid, guard = Token} = Name, Sta
     send_at(callsign_clock:now() + ?INQUIRY_MS, {handover, Ref, unanswered}),
     store(Ref, Name#name{handover = {inquiring, Inquiry}}, State).
 
-%% Such a child has no terminate callback that could run, so its init is not worth waiting for.
-on_handover({kept, #{traps_exits := false}}, Ref, #name{has_started = false}, State) ->
+%% Such a child has no terminate callback that could run. The reason `shutdown' would only keep
+%% supervisors from restarting the transient processes that exit with it.
+on_handover({kept, #{traps_exits := false}}, Ref, _Name, State) ->
     lose([{Ref, removed}], State);
 on_handover({kept, #{members := Members}}, Ref, #name{handover = {_, Inquiry}} = Name, State) ->
     #name{term = Term, key = Key, pid = Pid} = Name,
@@ -359,13 +360,10 @@ on_handover(overdue, Ref, _Name, State) ->
 on_handover(News, Ref, _Name, State) when News =:= unanswered; News =:= removed ->
     lose([{Ref, removed}], State).
 
-on_started(Ref, #name{term = Term, key = Key, pid = Pid, guard = Token} = Name, Starter, State) ->
+report_start(#name{term = Term, key = Key, pid = Pid, guard = Token}, Starter) ->
     case callsign_tree:starter(Term) =:= Starter andalso is_process_alive(Pid) of
-        true ->
-            callsign_starts:report(Key, Token),
-            store(Ref, Name#name{has_started = true}, State);
-        false ->
-            State
+        true -> callsign_starts:report(Key, Token);
+        false -> ok
     end.
 
 note_exit({ok, #name{key = Key}}, Reason) -> callsign_endings:note_exit(Key, Reason);
