@@ -125,10 +125,10 @@ func (c *Client) abandonedBefore(ops ...Op) []abandonedWrite {
 }
 
 // beginFences lets the fences travel together.
-func beginFences(ctx context.Context, writes []abandonedWrite) {
+func beginFences(writes []abandonedWrite) {
 	for _, a := range writes {
 		if !a.shared.isFenced() && a.shared.obstacle() == nil {
-			a.shared.beginFence(ctx)
+			a.shared.beginFence()
 		}
 	}
 }
@@ -139,7 +139,7 @@ func finishAll(ctx context.Context, earlier []abandonedWrite) error {
 		if a.isOver() {
 			continue
 		}
-		beginFences(ctx, earlier[i:]) // those of an earlier call may have ended meanwhile
+		beginFences(earlier[i:]) // an outage may have outlasted those that were begun before
 		err := a.finish(ctx)
 		if err == nil || a.isOver() {
 			continue

@@ -237,7 +237,6 @@ func TestFencesOfOneChangeTravelTogether(t *testing.T) {
 func TestFenceOutlivesItsCaller(t *testing.T) {
 	t.Parallel()
 	c, fences := abandonPairs(t, "a", "b")
-	callsign.ProlongFences(c)
 	cancel, left := background(t, func(ctx context.Context) error { _, err := c.SetValue(ctx, "a", nil); return err })
 	fences.await(1)
 	cancel()

@@ -29,9 +29,6 @@ func GatherWrites(c *Client) {
 	ws.trip = 0
 }
 
-// ProlongFences makes a fence in the background outlast any test.
-func ProlongFences(c *Client) { c.t.writes.fenceGrace = repeatMax }
-
 // CountGathered returns the number of writes that wait for SendGathered.
 func CountGathered(c *Client) (count int) {
 	ws := c.t.writes

@@ -373,11 +373,11 @@ func (c *call) interval(s *schedule) time.Duration {
 		growth = 1 << s.silences
 	}
 	if !c.isPaced() {
-		d := responseMax
-		if !c.r.blocksOthers { // a program with a long time limit expects slow responses
-			d = shorter(longer(c.t.timeout/5, responseMax), 5*responseMax)
+		// A program with a long time limit expects slow responses.
+		d := growth * shorter(longer(c.t.timeout/5, responseMax), 5*responseMax)
+		if c.r.blocksOthers {
+			d = shorter(growth*responseMax, 2*responseMax)
 		}
-		d *= growth
 		return between(d, d*3/2)
 	}
 	lease := c.r.lease

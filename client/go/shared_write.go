@@ -27,9 +27,6 @@ import (
 // Meanwhile, the other callers send the fence: a harmless request with the same idempotency key.
 // Once the batch is decided or settled, no late copy of it has an effect.
 
-// fenceGrace is the time by which a fence in the background outlasts the call that has begun it.
-const fenceGrace = time.Second
-
 var (
 	errNotApplied = errors.New("the shared request has had no effect")
 	errForgotten  = errors.New("the cluster may have forgotten the shared request")
@@ -224,27 +221,18 @@ func (s *sharedWrite) fence(ctx context.Context) error {
 	return s.inTurn(ctx, s.isFenced, s.sendFence)
 }
 
-// beginFence sends the fence in the background, unless another goroutine has the turn. It lasts for
-// fenceGrace longer than caller. So callers that each leave within one round trip still get the
-// request decided, but a silent connection does not keep the turn from later ones.
-func (s *sharedWrite) beginFence(caller context.Context) {
+// beginFence sends the fence in the background, unless another goroutine has the turn. So callers
+// that each leave within one round trip still get the request decided.
+func (s *sharedWrite) beginFence() {
 	select {
 	case s.turn <- struct{}{}:
 	default:
 		return
 	}
-	ctx, cancel := context.WithTimeout(s.c.t.background.context(), repeatMax)
+	ctx, cancel := s.c.t.limit(s.c.t.background.context(), 0)
 	go func() {
 		defer cancel()
 		_ = s.useTurn(ctx, s.isFenced, s.sendFence) // the next call of fence tries again
-	}()
-	go func() {
-		defer cancel()
-		select {
-		case <-caller.Done():
-			sleepOrWake(ctx, s.c.t.writes.fenceGrace, nil)
-		case <-ctx.Done():
-		}
 	}()
 }
 

@@ -80,10 +80,9 @@ type write struct {
 type writes struct {
 	// running has a value for each write that may share. So no more of them overlap than without
 	// sharing, which bounds their backlog in the cluster, and their excess over a soft limit.
-	running    chan struct{}
-	isOff      bool
-	fenceGrace time.Duration
-	abandoned  abandonedWrites
+	running   chan struct{}
+	isOff     bool
+	abandoned abandonedWrites
 
 	mu        sync.Mutex
 	isHeld    bool          // by a test: writes gather until it sends them
@@ -98,7 +97,6 @@ type writes struct {
 func newWrites(isOff bool) *writes {
 	return &writes{
 		isOff:         isOff,
-		fenceGrace:    fenceGrace,
 		running:       make(chan struct{}, laneWidth[laneRequest]),
 		trip:          assumedTrip,
 		inFlight:      map[writeKind]int{},
