@@ -369,6 +369,15 @@ static void judge_no_leader(struct doctor *d, const struct doctor_view *v)
     }
 }
 
+/* A lack of space also makes a replica unready. */
+static bool is_behind(const struct doctor_look *l)
+{
+    if (l == NULL || !l->first.known) {
+        return false;
+    }
+    return !l->first.cluster.ready && l->first.metrics[DOCTOR_STORAGE_SPACE] == 0;
+}
+
 /* A replica whose disk hangs still responds, but falls behind. */
 static void add_laggards(const struct doctor *d, const struct doctor_view *v,
                          char why[DOCTOR_TEXT_MAX])
@@ -376,9 +385,8 @@ static void add_laggards(const struct doctor *d, const struct doctor_view *v,
     for (unsigned i = 0; i < v->cluster->members_count; i++) {
         const struct callsign_member *m = &v->cluster->members[i];
         const struct doctor_look *l = doctor_look_of(d, v, m->id);
-        const bool is_unready = l != NULL && l->first.known && !l->first.cluster.ready;
 
-        if (is_unready || (m->lag_known && m->lag > 0)) {
+        if (is_behind(l) || (m->lag_known && m->lag > 0)) {
             doctor_add(why, "; replica %" PRIu64 " is not up to date", m->id);
         }
     }
@@ -400,7 +408,8 @@ static void judge_cannot_commit(struct doctor *d, const struct doctor_view *v)
         }
     }
     if (f->command[0] != '\0') {
-        doctor_say(f->advice, "free some space; the replicas then need no restart");
+        doctor_say(f->advice, "free some space; the replicas then need no restart. If writes still "
+                              "fail, look for disks that hang");
         return;
     }
     doctor_say(f->advice, "look for disks that are full or hang, and for slow links");

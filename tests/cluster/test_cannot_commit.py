@@ -4,6 +4,7 @@ and no removal makes it depend on such a replica."""
 import contextlib
 import json
 import pathlib
+import shutil
 from collections.abc import Iterator
 from typing import Any
 
@@ -150,6 +151,19 @@ def test_has_leader_fails_without_a_leader(cluster: Cluster) -> None:
     eventually("the leader is gone", lambda: survivor.state()["leader"] is None)
     assert callsign("health", "--has-leader", endpoints=[survivor]).returncode == UNAVAILABLE
     assert survivor.state()["code"] == "no_leader"
+
+
+def test_doctor_does_not_take_a_lack_of_space_for_lag(new_cluster: Any) -> None:
+    with on_small_disks(new_cluster(flags=["--disk-low-mib", "35"])) as cluster:
+        for replica in cluster:
+            free = shutil.disk_usage(replica.data_dir).free
+            ballast(replica).write_bytes(bytes(free - (25 << 20)))
+
+        def is_reported_without_lag() -> bool:
+            write(cluster[1])
+            finding = findings(cluster).get("cannot_commit")
+            return finding is not None and "not up to date" not in finding["why"]
+        eventually("it is reported", is_reported_without_lag, 3 * LONG_WAIT_S)
 
 
 def test_a_removal_does_not_count_on_a_full_disk(small: Cluster) -> None:
