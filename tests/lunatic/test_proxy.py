@@ -16,7 +16,7 @@ def ask_all(url, method, bodies, headers=None):
             target = "/api/registry" if body else "/api/registry/known"
             return one.request(method, target, body, headers).status
     with concurrent.futures.ThreadPoolExecutor(len(bodies)) as pool:
-        return sorted(pool.map(ask, bodies))
+        return list(pool.map(ask, bodies))
 
 
 def put_bodies(names):
@@ -24,17 +24,21 @@ def put_bodies(names):
 
 
 def test_a_hung_replica_is_asked_once_for_a_write(cluster, proxy):
-    """Each of three requests goes to another replica. Reads are repeated on the next one; a write
-    gets 504, because it may have arrived."""
+    """Reads are repeated on the next replica; a write gets 504, because it may have arrived.
+    HAProxy can change its order between two rounds, but six requests contain a whole round."""
     assert ask_all(proxy, "POST", put_bodies(["known"])) == [201]
-    hung = cluster.followers()[0]
-    for method, bodies, expected in (("GET", [None] * 3, [200, 200, 200]),
-                                     ("POST", put_bodies("abc"), [201, 201, 504])):
-        hung.pause()
-        assert ask_all(proxy, method, bodies) == expected, method
-        hung.resume()
-        # Until the proxy uses all replicas again.
-        clusters.eventually("all replicas answer", lambda: len(served_by(proxy)) == 3)
+    hung, healthy = cluster.followers()
+    hung.pause()
+    assert ask_all(proxy, "GET", [None] * 6) == [200] * 6
+    hung.resume()
+    clusters.eventually("all replicas answer", lambda: len(served_by(proxy)) == 3)
+
+    names = "abcdef"
+    hung.pause()
+    written = ask_all(proxy, "POST", put_bodies(names))
+    found = [healthy.ask("GET", f"/api/registry/{name}").status for name in names]
+    hung.resume()
+    assert set(zip(written, found, strict=True)) == {(201, 200), (504, 404)}
 
 
 def served_by(url):
