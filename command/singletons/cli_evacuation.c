@@ -8,17 +8,12 @@
 #include "client/c/call.h"
 #include "client/c/cancel.h"
 
-enum {
-    TURN_MS = 5000,      /* the next move then starts, so that a hung holder blocks none */
-    PATIENCE_MS = 30000, /* for all actors together, so that slow starts add up to no more */
-    ACTOR_POLL_MS = 20,
-};
+enum { TURN_MS = 5000 }; /* the next move then starts, so that a hung holder blocks none */
 
 void evacuation_init(struct evacuation *e, const struct options *o)
 {
     *e = (struct evacuation){
         .terms = {.from = o->host, .to = o->to, .is_drain = o->command == OPTIONS_DRAIN},
-        .patience_ms = o->has_start_wait ? MIN(o->start_wait_ms, PATIENCE_MS) : PATIENCE_MS,
         .result = CALLSIGN_DONE};
 }
 
@@ -178,8 +173,11 @@ static bool follow_restart(struct cli_state *r, struct evacuation *e, struct mov
 
 /* The holder may have restarted since the listing: a one-for-all supervisor restarts the siblings
  * of a moved child. During such a restart, the name is briefly a plain entry. */
-static void hand_over(struct cli_state *r, struct evacuation *e, struct move *m)
+void evacuation_move(struct cli_state *r, struct evacuation *e, struct move *m)
 {
+    e->tried++;
+    print_say(stderr, "callsign: moving %u of %u: %s", e->tried, e->planned,
+              handover_label(r, &m->handover));
     attempt_move(r, e, m);
     for (unsigned retries = 0; retries < MOVE_RETRIES_MAX; retries++) {
         if (m->state == MOVE_MISSED) {
@@ -192,48 +190,6 @@ static void hand_over(struct cli_state *r, struct evacuation *e, struct move *m)
             return;
         }
         attempt_move(r, e, m);
-    }
-}
-
-static bool is_actor_starting(const struct cli_state *r, struct evacuation *e, const struct move *m)
-{
-    struct cli_state aside = {.c = r->c, .o = r->o};
-    struct move_item item;
-
-    if (!move_fetch_item(&aside, m, &item)) {
-        return false;
-    }
-    if (item.condition != CLI_CONDITION_STARTING || !item.holder.is_checked) {
-        return false;
-    }
-    return move_read_node(r, &e->nodes, item.holder.node_id)->lease.is_shared;
-}
-
-/* Actors often call one another in their init. Such a call fails while the callee is being moved,
- * and a few failures end the supervisor. This wait does not count against --wait. */
-static void let_actor_start(const struct cli_state *r, struct evacuation *e, const struct move *m)
-{
-    const uint64_t began_ms = clock_now_ms();
-    uint64_t waited_ms = 0;
-
-    while (waited_ms < e->patience_ms && is_actor_starting(r, e, m)) {
-        (void)cancel_sleep(NULL, ACTOR_POLL_MS);
-        waited_ms = clock_now_ms() - began_ms;
-    }
-    e->patience_ms -= MIN(e->patience_ms, waited_ms);
-    if (r->o->has_wait) {
-        e->until_ms += waited_ms;
-    }
-}
-
-void evacuation_move(struct cli_state *r, struct evacuation *e, struct move *m)
-{
-    e->tried++;
-    print_say(stderr, "callsign: moving %u of %u: %s", e->tried, e->planned,
-              handover_label(r, &m->handover));
-    hand_over(r, e, m);
-    if (m->state == MOVE_GRANTED && e->tried < e->planned) {
-        let_actor_start(r, e, m);
     }
 }
 

@@ -27,7 +27,6 @@ struct evacuation {
     struct move *first;       /* owned: the moves to try or to await */
     unsigned planned, tried;  /* the numbers of moves */
     uint64_t until_ms;        /* the end of --wait */
-    uint64_t patience_ms;     /* what is left of the time to wait for actors between moves */
     struct move_loads *loads; /* borrowed; NULL: the order of the queue chooses the successors */
     struct move_nodes nodes;
     enum callsign_result result;
@@ -78,8 +77,7 @@ void evacuation_plan_unfinished(struct cli_state *r, struct evacuation *e,
 
 /* --- The moves -------------------------------------------------------------------------------- */
 
-/* Requests a planned move, and waits briefly for the grant, and for the init of an actor. Leaves
- * the result in r->answer. */
+/* Requests a planned move, and waits briefly for the grant. Leaves the result in r->answer. */
 void evacuation_move(struct cli_state *r, struct evacuation *e, struct move *m);
 
 /* Prints a line about one singleton. */

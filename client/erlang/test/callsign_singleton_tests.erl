@@ -40,7 +40,6 @@ singleton_test_() ->
         fun a_move_fails_if_the_successor_crashes_after_its_init/0,
         fun a_move_follows_the_holder_after_an_ignored_child/0,
         fun a_drain_follows_it_also_beyond_its_target/0,
-        fun an_evacuation_stops_no_singleton_during_the_init_of_another/0,
         fun it_starts_during_an_outage/0
     ]).
 
@@ -355,37 +354,21 @@ a_move_follows_the_holder_after_an_ignored_child() ->
     ?assertEqual(Third, node(await_other(undefined))).
 
 a_drain_follows_it_also_beyond_its_target() ->
-    peer_with("drained", [a]),
+    standby_on("drained"),
     top(#{id => a, start => {erlang, apply, [fun() -> ignore end, []]}}),
     await_tickets(2),
-    Third = peer_with("third", [a]),
+    Third = standby_on("third"),
     await_standbys(2),
     command(["drain drained --to ", binary_to_list(callsign_codec:holder_host())]),
     command("undrain drained"),
     ?assertEqual(on(Third, fun erlang:node/0), node(await_other(undefined))).
 
-%% The new a is slow, and then looks for b, which is moved after it.
-an_evacuation_stops_no_singleton_during_the_init_of_another() ->
-    peer_with("former", [a, b]),
-    Test = self(),
-    StartSlowly = fun(Name) ->
-        timer:sleep(1000),
-        Test ! {callee, callsign:whereis_name(b)},
-        callsign_fixture:start_link(Name)
-    end,
-    supervise_as(a, StartSlowly),
-    supervise_as(b, fun callsign_fixture:start_link/1),
-    Callee = callsign:whereis_name(b),
-    await_standbys(2),
-    command("move $E --from former"),
-    ?assertEqual(Callee, next(callee)).
-
-peer_with(Host, Names) ->
+standby_on(Host) ->
     Peer = peer(#{}),
     on(Peer, fun() ->
         os:putenv("CALLSIGN_HOLDER_HOST", Host),
         callsign_fixture:restart(#{}),
-        [unlink(supervise_as(Name, fun callsign_fixture:start_link/1)) || Name <- Names]
+        unlink(supervise_as(a, fun callsign_fixture:start_link/1))
     end),
     Peer.
 
