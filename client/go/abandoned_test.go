@@ -197,11 +197,11 @@ func TestLaterChangeFollowsAnAppliedBatch(t *testing.T) {
 
 // abandonPairs cancels one batch for each two keys, and returns the gate that holds all fences.
 func abandonPairs(t *testing.T, keys ...string) (*callsign.Client, *gate) {
-	return abandonPairsAt(t, newProxy(t, callsigntest.Start(t, callsigntest.Replicas(1))), keys...)
+	return abandonPairsHolding(t, isFence, keys...)
 }
 
-func abandonPairsAt(t *testing.T, cluster http.Handler, keys ...string) (*callsign.Client, *gate) {
-	fences := newGate(t, cluster, isFence)
+func abandonPairsHolding(t *testing.T, holds func(*http.Request) bool, keys ...string) (*callsign.Client, *gate) {
+	fences := newGate(t, newProxy(t, callsigntest.Start(t, callsigntest.Replicas(1))), holds)
 	var areAbandoned atomic.Bool
 	defer areAbandoned.Store(true)
 	batches := newGate(t, proxyTo(t, fences.url), func(r *http.Request) bool { return !areAbandoned.Load() && isSharedWrite(r) })
@@ -229,7 +229,7 @@ func TestFencesOfOneChangeTravelTogether(t *testing.T) {
 		_, err := c.Commit(ctx, callsign.SetValueOp("a", nil), callsign.SetValueOp("c", nil), callsign.SetValueOp("e", nil))
 		return err
 	})
-	fences.await(3)
+	fences.await(4) // three in the background, and its own
 	fences.open()
 	result(nil, receive(t, "the commit", committed))(t, "ok")
 }
@@ -245,19 +245,15 @@ func TestFenceOutlivesItsCaller(t *testing.T) {
 	eventually(t, "the batch is decided", func() bool { return callsign.CountAbandoned(c) == 0 })
 }
 
-// Callers with short deadlines may be waiting for the turn of that fence.
-func TestSilentFenceIsRepeatedBeforeAnEarlierRead(t *testing.T) {
+func TestChangeDoesNotWaitForTheSilentFenceOfAnother(t *testing.T) {
 	t.Parallel()
-	isRead := func(r *http.Request) bool { return strings.Contains(r.URL.String(), "silent") }
-	reads := newGate(t, newProxy(t, callsigntest.Start(t, callsigntest.Replicas(1))), isRead)
-	c, fences := abandonPairsAt(t, proxyTo(t, reads.url), "a", "b")
-	background(t, func(ctx context.Context) error { _, err := c.GetValue(ctx, "silent"); return err })
-	reads.await(1)
-	background(t, func(ctx context.Context) error { _, err := c.SetValue(ctx, "a", nil); return err })
-	fences.await(2)
-	if n := reads.held.Load(); n != 1 {
-		t.Fatal("the read has had", n, "attempts")
-	}
+	var hasRecovered atomic.Bool
+	c, fences := abandonPairsHolding(t, func(r *http.Request) bool { return !hasRecovered.Load() && isFence(r) }, "a", "b")
+	_, patient := background(t, func(ctx context.Context) error { _, err := c.SetValue(ctx, "a", nil); return err })
+	fences.await(2) // its own, and the one in the background
+	hasRecovered.Store(true)
+	ok(c.SetValue(testContext(t), "b", nil))(t)
+	result(nil, receive(t, "the first change", patient))(t, "ok")
 }
 
 func TestOnlyChangesOfItsNameWaitForTheFence(t *testing.T) {

@@ -51,10 +51,8 @@ type request struct {
 	// isOptional ends the request with its first failed attempt, because the caller has another way.
 	// A write still waits for the attempts that run.
 	isOptional bool
-	// blocksOthers says that calls with shorter deadlines may wait for this request.
-	blocksOthers bool
-	brake        *brake           // of a shared write; nil otherwise
-	after        []abandonedWrite // are finished before it is sent
+	brake      *brake           // of a shared write; nil otherwise
+	after      []abandonedWrite // are finished before it is sent
 }
 
 var errNeedsUpgrade = RefusedError{
@@ -375,9 +373,6 @@ func (c *call) interval(s *schedule) time.Duration {
 	if !c.isPaced() {
 		// A program with a long time limit expects slow responses.
 		d := growth * shorter(longer(c.t.timeout/5, responseMax), 5*responseMax)
-		if c.r.blocksOthers {
-			d = shorter(growth*responseMax, 2*responseMax)
-		}
 		return between(d, d*3/2)
 	}
 	lease := c.r.lease

@@ -47,10 +47,12 @@ type sharedWrite struct {
 	began   time.Duration      // on leaseClock
 	cancel  context.CancelFunc // nil if no request is sent
 
-	brake     brake         // applied in the state "stopped" and all later ones
-	departed  atomic.Int32  // callers that have left before it was settled
-	turn      chan struct{} // its holder sends the fence or the replay
-	isDecided atomic.Bool
+	brake    brake         // applied in the state "stopped" and all later ones
+	departed atomic.Int32  // callers that have left before it was settled
+	turn     chan struct{} // its holder sends the fence or the replay
+
+	fencing sync.Once
+	fenced  chan struct{} // closed in the states "decided" and "settled"
 
 	concluded sync.Once
 	settled   chan struct{}
@@ -58,7 +60,9 @@ type sharedWrite struct {
 }
 
 func newSharedWrite(c *Client, kind writeKind) *sharedWrite {
-	s := &sharedWrite{c: c, kind: kind, settled: make(chan struct{}), turn: make(chan struct{}, 1)}
+	s := &sharedWrite{c: c, kind: kind, turn: make(chan struct{}, 1)}
+	s.fenced = make(chan struct{})
+	s.settled = make(chan struct{})
 	s.brake.applied = make(chan struct{})
 	return s
 }
@@ -170,6 +174,7 @@ func (s *sharedWrite) conclude(results []opResult) {
 	s.concluded.Do(func() {
 		s.results = results
 		close(s.settled)
+		s.markFenced()
 		s.brake.apply()
 		if s.cancel != nil {
 			s.cancel()
@@ -180,7 +185,9 @@ func (s *sharedWrite) conclude(results []opResult) {
 func (s *sharedWrite) isSettled() bool { return isClosed(s.settled) }
 
 // isFenced reports whether a late copy of the request would have no effect.
-func (s *sharedWrite) isFenced() bool { return s.isSettled() || s.isDecided.Load() }
+func (s *sharedWrite) isFenced() bool { return isClosed(s.fenced) }
+
+func (s *sharedWrite) markFenced() { s.fencing.Do(func() { close(s.fenced) }) }
 
 // obstacle returns why the key of the request can no longer show its outcome, or nil.
 func (s *sharedWrite) obstacle() error {
@@ -210,15 +217,18 @@ func (s *sharedWrite) leave() {
 
 // settle finds the outcome of a stopped request. After an error, that is still unknown.
 func (s *sharedWrite) settle(ctx context.Context) error {
-	if err := s.fence(ctx); err != nil {
+	if err := s.inTurn(ctx, s.fenced, s.sendFence); err != nil {
 		return err
 	}
-	return s.inTurn(ctx, s.isSettled, s.replay)
+	return s.inTurn(ctx, s.settled, s.replay)
 }
 
-// fence makes sure that no late copy of a stopped request has an effect.
+// fence makes sure that no late copy of a stopped request has an effect. It does not wait for the
+// turn, whose holder may have a later deadline and a silent connection.
 func (s *sharedWrite) fence(ctx context.Context) error {
-	return s.inTurn(ctx, s.isFenced, s.sendFence)
+	ctx, cancel := s.c.t.limit(ctx, 0)
+	defer cancel()
+	return s.until(ctx, s.fenced, s.sendFence)
 }
 
 // beginFence sends the fence in the background, unless another goroutine has the turn. So callers
@@ -232,13 +242,13 @@ func (s *sharedWrite) beginFence() {
 	ctx, cancel := s.c.t.limit(s.c.t.background.context(), 0)
 	go func() {
 		defer cancel()
-		_ = s.useTurn(ctx, s.isFenced, s.sendFence) // the next call of fence tries again
+		_ = s.useTurn(ctx, s.fenced, s.sendFence) // the next change tries again
 	}()
 }
 
-// inTurn lets one goroutine at a time call step, until isDone.
-func (s *sharedWrite) inTurn(ctx context.Context, isDone func() bool, step func(context.Context) error) error {
-	if isDone() {
+// inTurn lets one goroutine at a time call step, until done is closed.
+func (s *sharedWrite) inTurn(ctx context.Context, done chan struct{}, step func(context.Context) error) error {
+	if isClosed(done) {
 		return nil
 	}
 	ctx, cancel := s.c.t.limit(ctx, 0)
@@ -246,13 +256,18 @@ func (s *sharedWrite) inTurn(ctx context.Context, isDone func() bool, step func(
 	if !acquire(ctx, s.turn) {
 		return s.c.t.interrupted(ctx, "after a request shared with other writes")
 	}
-	return s.useTurn(ctx, isDone, step)
+	return s.useTurn(ctx, done, step)
 }
 
-// useTurn calls step unless isDone, and gives up the turn. A response to the batch interrupts it.
-func (s *sharedWrite) useTurn(ctx context.Context, isDone func() bool, step func(context.Context) error) error {
+// useTurn calls until, and gives up the turn.
+func (s *sharedWrite) useTurn(ctx context.Context, done chan struct{}, step func(context.Context) error) error {
 	defer func() { <-s.turn }()
-	if isDone() {
+	return s.until(ctx, done, step)
+}
+
+// until calls step unless done is closed, and interrupts it when that happens.
+func (s *sharedWrite) until(ctx context.Context, done chan struct{}, step func(context.Context) error) error {
+	if isClosed(done) {
 		return nil
 	}
 
@@ -260,13 +275,13 @@ func (s *sharedWrite) useTurn(ctx context.Context, isDone func() bool, step func
 	defer interrupt()
 	go func() {
 		select {
-		case <-s.settled:
+		case <-done:
 			interrupt()
 		case <-ctx.Done():
 		}
 	}()
 	err := step(ctx)
-	if isDone() {
+	if isClosed(done) {
 		return nil
 	}
 	return unsettledBy(err)
@@ -279,13 +294,12 @@ func (s *sharedWrite) sendFence(ctx context.Context) error {
 		return err
 	}
 	r.guardedIn = s.era
-	r.blocksOthers = true
 	s.kind.mark(r)
 	_, err = s.c.t.do(ctx, r)
 	if err == nil {
 		s.conclude(nil)
 	} else if refusal(err).Code == "idempotency_mismatch" {
-		s.isDecided.Store(true)
+		s.markFenced()
 	}
 	return err
 }
