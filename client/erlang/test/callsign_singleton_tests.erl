@@ -368,7 +368,7 @@ standby_on(Host) ->
     on(Peer, fun() ->
         os:putenv("CALLSIGN_HOLDER_HOST", Host),
         callsign_fixture:restart(#{}),
-        unlink(supervise_as(a, fun callsign_fixture:start_link/1))
+        unlink(supervise(0, a))
     end),
     Peer.
 
@@ -377,11 +377,6 @@ await_standbys(Count) ->
         Parts = string:split(command("ps $E --json"), "connected", all),
         length(Parts) =:= Count + 1
     end).
-
-supervise_as(Name, Start) ->
-    Child = callsign:singleton(Name, #{id => Name, start => {erlang, apply, [Start, [Name]]}}),
-    {ok, Top} = supervisor:start_link(callsign_fixture, {supervisor, 0, [Child]}),
-    Top.
 
 its_start_outlasts_the_lease_of_a_dead_node() ->
     [Former, Next] = [peer(#{ttl_ms => 4000}), peer(#{})],
