@@ -7,8 +7,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <sys/sysmacros.h>
 #include <unistd.h>
+
+#ifndef STATX_TYPE /* musl before 1.2.5 has no statx() */
+#include <linux/stat.h>
+#endif
 
 enum { PIPE_ENDS_MAX = 1024 }; /* a job that leaves more has left a server */
 
@@ -32,7 +37,7 @@ static void add_pipe_end(struct pipe_ends *ends, int dir_fd, const char *name,
     struct stat link;
 
     /* stat() would block for a file whose server does not respond. */
-    if (statx(dir_fd, name, AT_STATX_DONT_SYNC, STATX_TYPE | STATX_INO, &file) != 0) {
+    if (syscall(SYS_statx, dir_fd, name, AT_STATX_DONT_SYNC, STATX_TYPE | STATX_INO, &file) != 0) {
         return;
     }
     if (!S_ISFIFO(file.stx_mode)) {
