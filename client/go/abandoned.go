@@ -52,10 +52,12 @@ func (a abandonedWrite) isOvertakenBy(ops []Op) bool {
 	return false
 }
 
-// finish makes sure that the write is applied now or never.
-func (a abandonedWrite) finish(ctx context.Context) error {
-	if err := a.shared.fence(ctx); err != nil {
-		return err
+// finish makes sure that the write is applied now or never. f is nil if its batch needs no fence.
+func (a abandonedWrite) finish(ctx context.Context, f *fence) error {
+	if f != nil {
+		if err := f.await(ctx); err != nil {
+			return err
+		}
 	}
 	if session := a.repeater(); session != nil {
 		return session.complete(ctx, a.w.op.name)
@@ -124,23 +126,28 @@ func (c *Client) abandonedBefore(ops ...Op) []abandonedWrite {
 	return c.t.writes.abandoned.before(c.env, ops...)
 }
 
-// beginFences lets the fences travel together.
-func beginFences(writes []abandonedWrite) {
+// beginFences sends one fence for each undecided batch, so that they travel together.
+func beginFences(ctx context.Context, writes []abandonedWrite) map[*sharedWrite]*fence {
+	fences := map[*sharedWrite]*fence{}
 	for _, a := range writes {
-		if !a.shared.isFenced() && a.shared.obstacle() == nil {
-			a.shared.beginFence()
+		if fences[a.shared] == nil && !a.shared.isFenced() && a.shared.obstacle() == nil {
+			fences[a.shared] = a.shared.beginFence(ctx)
 		}
 	}
+	return fences
 }
 
 // finishAll finishes the writes before a change. An error is that of the change, which was not sent.
 func finishAll(ctx context.Context, earlier []abandonedWrite) error {
-	for i, a := range earlier {
+	if len(earlier) == 0 {
+		return nil
+	}
+	fences := beginFences(ctx, earlier)
+	for _, a := range earlier {
 		if a.isOver() {
 			continue
 		}
-		beginFences(earlier[i:]) // an outage may have outlasted those that were begun before
-		err := a.finish(ctx)
+		err := a.finish(ctx, fences[a.shared])
 		if err == nil || a.isOver() {
 			continue
 		}

@@ -229,7 +229,7 @@ func TestFencesOfOneChangeTravelTogether(t *testing.T) {
 		_, err := c.Commit(ctx, callsign.SetValueOp("a", nil), callsign.SetValueOp("c", nil), callsign.SetValueOp("e", nil))
 		return err
 	})
-	fences.await(4) // three in the background, and its own
+	fences.await(3)
 	fences.open()
 	result(nil, receive(t, "the commit", committed))(t, "ok")
 }
@@ -250,7 +250,7 @@ func TestChangeDoesNotWaitForTheSilentFenceOfAnother(t *testing.T) {
 	var hasRecovered atomic.Bool
 	c, fences := abandonPairsHolding(t, func(r *http.Request) bool { return !hasRecovered.Load() && isFence(r) }, "a", "b")
 	_, patient := background(t, func(ctx context.Context) error { _, err := c.SetValue(ctx, "a", nil); return err })
-	fences.await(2) // its own, and the one in the background
+	fences.await(1)
 	hasRecovered.Store(true)
 	ok(c.SetValue(testContext(t), "b", nil))(t)
 	result(nil, receive(t, "the first change", patient))(t, "ok")

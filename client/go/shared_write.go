@@ -49,10 +49,11 @@ type sharedWrite struct {
 
 	brake    brake         // applied in the state "stopped" and all later ones
 	departed atomic.Int32  // callers that have left before it was settled
-	turn     chan struct{} // its holder sends the fence or the replay
+	turn     chan struct{} // the remaining caller that holds it sends the fence or the replay
 
-	fencing sync.Once
-	fenced  chan struct{} // closed in the states "decided" and "settled"
+	hasLastingFence atomic.Bool // see beginFence
+	fencing         sync.Once
+	fenced          chan struct{} // closed in the states "decided" and "settled"
 
 	concluded sync.Once
 	settled   chan struct{}
@@ -189,12 +190,15 @@ func (s *sharedWrite) isFenced() bool { return isClosed(s.fenced) }
 
 func (s *sharedWrite) markFenced() { s.fencing.Do(func() { close(s.fenced) }) }
 
+// keyLeft returns for how long the cluster is sure to remember the key of the request.
+func (s *sharedWrite) keyLeft() time.Duration { return repeatMax - (leaseClock() - s.began) }
+
 // obstacle returns why the key of the request can no longer show its outcome, or nil.
 func (s *sharedWrite) obstacle() error {
 	if s.era.isOver.Load() {
 		return errMoved
 	}
-	if leaseClock()-s.began >= repeatMax {
+	if s.keyLeft() <= 0 {
 		return errForgotten
 	}
 	return nil
@@ -223,30 +227,59 @@ func (s *sharedWrite) settle(ctx context.Context) error {
 	return s.inTurn(ctx, s.settled, s.replay)
 }
 
-// fence makes sure that no late copy of a stopped request has an effect. It does not wait for the
-// turn, whose holder may have a later deadline and a silent connection.
-func (s *sharedWrite) fence(ctx context.Context) error {
-	ctx, cancel := s.c.t.limit(ctx, 0)
-	defer cancel()
-	return s.until(ctx, s.fenced, s.sendFence)
+// fence is a request with which a later change makes sure that no copy of a batch has an effect.
+type fence struct {
+	of    *sharedWrite
+	ended chan struct{}
+	err   error // constant once ended is closed
 }
 
-// beginFence sends the fence in the background, unless another goroutine has the turn. So callers
-// that each leave within one round trip still get the request decided.
-func (s *sharedWrite) beginFence() {
-	select {
-	case s.turn <- struct{}{}:
-	default:
-		return
+// beginFence sends a fence for one change. That of another change may be on a silent connection, so
+// each has its own. None interrupts another, because the connections would then count as silent.
+//
+// One fence at a time outlasts its caller. So callers that each leave within one round trip still get
+// the request decided.
+func (s *sharedWrite) beginFence(caller context.Context) *fence {
+	t := s.c.t
+	parent, left := caller, t.timeout
+	if deadline, ok := caller.Deadline(); ok {
+		left = time.Until(deadline)
 	}
-	ctx, cancel := s.c.t.limit(s.c.t.background.context(), 0)
+	isLasting := s.hasLastingFence.CompareAndSwap(false, true)
+	if isLasting {
+		parent = t.background.context()
+		left = longer(left, t.timeout)
+	}
+	ctx, cancel := context.WithTimeout(parent, shorter(left, s.keyLeft()))
+	f := &fence{of: s, ended: make(chan struct{})}
 	go func() {
+		defer close(f.ended)
 		defer cancel()
-		_ = s.useTurn(ctx, s.fenced, s.sendFence) // the next change tries again
+		f.err = s.sendFence(ctx)
+		if isLasting {
+			s.hasLastingFence.Store(false)
+		}
 	}()
+	return f
 }
 
-// inTurn lets one goroutine at a time call step, until done is closed.
+// await returns nil as soon as this fence, another one, or a response has decided the batch.
+func (f *fence) await(ctx context.Context) error {
+	var err error
+	select {
+	case <-f.of.fenced:
+	case <-f.ended:
+		err = f.err
+	case <-ctx.Done():
+		err = f.of.c.t.interrupted(ctx, "after a request shared with other writes")
+	}
+	if f.of.isFenced() {
+		return nil
+	}
+	return unsettledBy(err)
+}
+
+// inTurn lets one goroutine at a time call step, until done is closed. That interrupts it.
 func (s *sharedWrite) inTurn(ctx context.Context, done chan struct{}, step func(context.Context) error) error {
 	if isClosed(done) {
 		return nil
@@ -256,22 +289,12 @@ func (s *sharedWrite) inTurn(ctx context.Context, done chan struct{}, step func(
 	if !acquire(ctx, s.turn) {
 		return s.c.t.interrupted(ctx, "after a request shared with other writes")
 	}
-	return s.useTurn(ctx, done, step)
-}
-
-// useTurn calls until, and gives up the turn.
-func (s *sharedWrite) useTurn(ctx context.Context, done chan struct{}, step func(context.Context) error) error {
 	defer func() { <-s.turn }()
-	return s.until(ctx, done, step)
-}
-
-// until calls step unless done is closed, and interrupts it when that happens.
-func (s *sharedWrite) until(ctx context.Context, done chan struct{}, step func(context.Context) error) error {
 	if isClosed(done) {
 		return nil
 	}
 
-	ctx, interrupt := context.WithTimeout(ctx, repeatMax-(leaseClock()-s.began))
+	ctx, interrupt := context.WithTimeout(ctx, s.keyLeft())
 	defer interrupt()
 	go func() {
 		select {
