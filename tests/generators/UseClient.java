@@ -26,7 +26,7 @@ final class UseClient {
         check(node.getAttributes().containsKey("callsign.lead"), node);
 
         var page = api.listSingletons(
-            null, null, "scheduler", null, null, null, null, null, null, null, null);
+            null, null, "scheduler", null, null, null, null, null, null, null, null, null);
         var holder = page.getSingletons().get(0).getHolder();
         check(holder.getNodeId().equals(entry.getNodeId()), holder);
         check(holder.getProcessId().equals(entry.getProcessId()), holder);
