@@ -6,7 +6,6 @@ from typing import Any
 
 import pytest
 
-import release
 from cluster import eventually
 from command import DONE, callsign
 from test_command_holders import FAILED, SUCCEEDED, lease, shown
@@ -171,12 +170,11 @@ def test_restarts_are_counted_without_the_pass_of_a_start(replica: Any) -> None:
     assert "restarted at least 2 times; failed on a" in shown(replica, "history", "x")[1]
 
 
+@pytest.mark.since_release("0.10.0")
 @pytest.mark.until_release("0.10.0")
 @pytest.mark.parametrize("released_ids", [(1,), (2, 3)])
 def test_the_headers_are_dropped_among_released_replicas(
         new_cluster: Any, released: Any, released_ids: tuple[int, ...]) -> None:
-    if release.is_before("0.10.0"):
-        pytest.skip("the release takes no reports")
     cluster = new_cluster(3)
     for replica_id in released_ids:
         cluster[replica_id].daemon = released.DAEMON
