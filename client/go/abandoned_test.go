@@ -245,6 +245,16 @@ func TestFenceOutlivesItsCaller(t *testing.T) {
 	eventually(t, "the batch is decided", func() bool { return callsign.CountAbandoned(c) == 0 })
 }
 
+func TestChangeOutlivesClose(t *testing.T) {
+	t.Parallel()
+	c, fences := abandonPairs(t, "a", "b")
+	_, written := background(t, func(ctx context.Context) error { _, err := c.SetValue(ctx, "a", nil); return err })
+	fences.await(1)
+	c.Close()
+	fences.open()
+	result(nil, receive(t, "the later write", written))(t, "ok")
+}
+
 func TestChangeDoesNotWaitForTheSilentFenceOfAnother(t *testing.T) {
 	t.Parallel()
 	var hasRecovered atomic.Bool
@@ -254,6 +264,70 @@ func TestChangeDoesNotWaitForTheSilentFenceOfAnother(t *testing.T) {
 	hasRecovered.Store(true)
 	ok(c.SetValue(testContext(t), "b", nil))(t)
 	result(nil, receive(t, "the first change", patient))(t, "ok")
+}
+
+// Its response would keep the connection. Without one, it must free its place in the lane.
+func TestObsoleteFenceEndsOnlyAfterASilence(t *testing.T) {
+	t.Parallel()
+	var batches atomic.Int32
+	third := make(chan context.Context, 1)
+	g := newGate(t, newProxy(t, callsigntest.Start(t, callsigntest.Replicas(1))), func(r *http.Request) bool {
+		if !isBatch(r) {
+			return false
+		}
+		n := batches.Add(1)
+		if n == 3 {
+			third <- r.Context()
+		}
+		return n != 4 // the fence of the second change
+	})
+	c := newClient(t, callsign.Config{Endpoints: []string{g.url}, Timeout: 2 * limit, FixedEndpoints: true})
+	for i, w := range share(t, c, setCall(c, "a"), setCall(c, "b")) {
+		g.await(int32(1 + i)) // the batch, and then the fence of its remaining caller
+		w.cancel()
+		w.expect("unknown")
+	}
+	_, slow := background(t, func(ctx context.Context) error { _, err := c.SetValue(ctx, "a", nil); return err })
+	slowFence := receive(t, "the fence of the first change", third)
+	began := time.Now()
+	ok(c.SetValue(testContext(t), "b", nil))(t)
+	result(nil, receive(t, "the first change", slow))(t, "ok")
+	receive(t, "the end of the silent fence", slowFence.Done())
+	if waited := time.Since(began); waited < 3*time.Second {
+		t.Fatalf("the fence of the first change was cancelled after %v", waited)
+	}
+}
+
+func TestObsoleteFencesAreNotSent(t *testing.T) {
+	t.Parallel()
+	const changes = 30
+	c, fences := abandonPairs(t, "a", "b")
+	callsign.NarrowLane(c)
+	wait := together(t, changes, func(int) error { _, err := c.SetValue(testContext(t), "a", nil); return err })
+	fences.await(1)
+	fences.open()
+	wait()
+	// The next one can enter the lane before the first has marked its batch.
+	if sent := fences.held.Load(); sent > changes/3 {
+		t.Fatalf("%d fences were sent for one batch", sent)
+	}
+}
+
+func TestObsoleteFenceKeepsIdleConnections(t *testing.T) {
+	t.Parallel()
+	for _, isObsolete := range []bool{false, true} {
+		replica := newProxy(t, callsigntest.Start(t, callsigntest.Replicas(1)))
+		silent := newGate(t, replica, isBatch)
+		writes := newGate(t, proxyTo(t, silent.url), func(r *http.Request) bool { return !isBatch(r) })
+		c := newClient(t, callsign.Config{Endpoints: []string{writes.url}, Timeout: limit, FixedEndpoints: true, SeparateWrites: true})
+		wait := together(t, 3, func(i int) error { _, err := c.SetValue(testContext(t), fmt.Sprint(i), nil); return err })
+		writes.await(3)
+		writes.open()
+		wait()
+		if idle := callsign.CountIdleAfterSilence(c, isObsolete); (idle > 0) != isObsolete {
+			t.Errorf("%d connections are idle if obsolete is %v", idle, isObsolete)
+		}
+	}
 }
 
 func TestOnlyChangesOfItsNameWaitForTheFence(t *testing.T) {

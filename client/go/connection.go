@@ -127,7 +127,7 @@ func (p *pool) roundTrip(ctx context.Context, r *request, message []byte) (_ *ht
 			return resp, copies, nil
 		}
 		if ctx.Err() != nil {
-			if silence := time.Since(began); silence >= r.hold+patience {
+			if silence := time.Since(began); silence >= r.hold+patience && !isClosed(r.obsolete) {
 				p.closeIdle(silence) // they may be dead too
 			}
 			return nil, copies, err

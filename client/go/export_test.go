@@ -71,3 +71,28 @@ func SendGathered(c *Client) {
 		ws.dispatch(s)
 	}
 }
+
+// NarrowLane lets only one further request run at a time.
+func NarrowLane(c *Client) {
+	for i := 1; i < laneWidth[laneRequest]; i++ {
+		c.t.running[laneRequest] <- struct{}{}
+	}
+}
+
+// CountIdleAfterSilence interrupts a batch that gets no response, and counts the idle connections.
+func CountIdleAfterSilence(c *Client, isObsolete bool) int {
+	ctx, cancel := context.WithTimeout(context.Background(), 10*patience)
+	defer cancel()
+	obsolete := make(chan struct{})
+	if isObsolete {
+		close(obsolete)
+	}
+	r, _ := c.newBatch([]Op{GetOp("a")}, randomKey(), &batchResponse{})
+	r.obsolete = obsolete
+	e, with := c.t.first.Load(), c.t.credentials.get(ctx)
+	_, _, _ = c.t.send(ctx, e, r, with)
+	p := with.pools.of(e)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return len(p.idle)
+}

@@ -53,6 +53,7 @@ type request struct {
 	isOptional bool
 	brake      *brake           // of a shared write; nil otherwise
 	after      []abandonedWrite // are finished before it is sent
+	obsolete   <-chan struct{}  // of a fence: closed once its batch is decided; nil otherwise
 }
 
 var errNeedsUpgrade = RefusedError{
@@ -156,6 +157,9 @@ func (t *transport) do(ctx context.Context, r *request) (attempt, error) {
 		return attempt{}, err
 	}
 	defer t.leave(r.lane)
+	if isClosed(r.obsolete) {
+		return attempt{}, errStopped
+	}
 	first, cause := c.runInEra(ctx)
 	for r.isStranded() && c.decision == nil && !c.lost { // it has had no effect in the former cluster
 		first, cause = c.runInEra(ctx)

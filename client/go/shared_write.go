@@ -235,7 +235,7 @@ type fence struct {
 }
 
 // beginFence sends a fence for one change. That of another change may be on a silent connection, so
-// each has its own. None interrupts another, because the connections would then count as silent.
+// each has its own. None interrupts another, because that would cost its connection.
 //
 // One fence at a time outlasts its caller. So callers that each leave within one round trip still get
 // the request decided.
@@ -247,11 +247,14 @@ func (s *sharedWrite) beginFence(caller context.Context) *fence {
 	}
 	isLasting := s.hasLastingFence.CompareAndSwap(false, true)
 	if isLasting {
-		parent = t.background.context()
+		parent = context.Background()
 		left = longer(left, t.timeout)
 	}
 	ctx, cancel := context.WithTimeout(parent, shorter(left, s.keyLeft()))
 	f := &fence{of: s, ended: make(chan struct{})}
+	if isLasting {
+		go f.cancelWhenUseless(t.background.context(), caller, cancel)
+	}
 	go func() {
 		defer close(f.ended)
 		defer cancel()
@@ -261,6 +264,21 @@ func (s *sharedWrite) beginFence(caller context.Context) *fence {
 		}
 	}()
 	return f
+}
+
+// cancelWhenUseless ends a lasting fence. On a silent connection, it would keep its place in the lane.
+func (f *fence) cancelWhenUseless(client, caller context.Context, cancel context.CancelFunc) {
+	defer cancel()
+	select {
+	case <-f.ended:
+	case <-f.of.fenced:
+		sleepOrWake(client, silenceMax, f.ended) // a response keeps the connection
+	case <-client.Done(): // Close ends no call
+		select {
+		case <-f.ended:
+		case <-caller.Done():
+		}
+	}
 }
 
 // await returns nil as soon as this fence, another one, or a response has decided the batch.
@@ -317,6 +335,7 @@ func (s *sharedWrite) sendFence(ctx context.Context) error {
 		return err
 	}
 	r.guardedIn = s.era
+	r.obsolete = s.fenced
 	s.kind.mark(r)
 	_, err = s.c.t.do(ctx, r)
 	if err == nil {
