@@ -431,6 +431,13 @@ enum err datadir_set_cluster(struct datadir *d, const uint8_t identity[DATADIR_C
     return err;
 }
 
+void datadir_reserve_cluster(struct datadir *d)
+{
+    if (!d->founded) {
+        datadir_file_reserve(d, "identity");
+    }
+}
+
 const char *datadir_why(const struct datadir *d)
 {
     return d->why;

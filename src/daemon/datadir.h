@@ -102,6 +102,8 @@ const char *datadir_log_path(const struct datadir *d);
  * disk, so set it again. */
 bool datadir_cluster(const struct datadir *d, uint8_t ret_identity[DATADIR_CLUSTER_ID_BYTES]);
 enum err datadir_set_cluster(struct datadir *d, const uint8_t identity[DATADIR_CLUSTER_ID_BYTES]);
+/* Reserves space for datadir_set_cluster(), unless an identity is stored. Errors are ignored. */
+void datadir_reserve_cluster(struct datadir *d);
 
 /* The reason of the last failure on `d`, in one line. */
 const char *datadir_why(const struct datadir *d);

@@ -525,6 +525,7 @@ static int open_core(struct replica *r, struct core_config *config, struct core_
     if (!config->voter) {
         /* Reserve space now, because the disk may be full when this replica becomes a voter. */
         datadir_marker_reserve(r->datadir, REPLICA_MARKER_VOTER);
+        datadir_reserve_cluster(r->datadir);
     }
     env->disk = storage_raft_io(r->storage);
     e = core_init(&r->core, config, env, why, sizeof why);

@@ -3,6 +3,7 @@ segments of the log and restart. With a full disk they vote, write to the log an
 
 import contextlib
 import pathlib
+import shutil
 import threading
 
 import pytest
@@ -202,7 +203,7 @@ def test_a_full_disk_and_a_dead_leader(small_disk):
 
 
 def test_a_disk_that_is_full_before_the_first_vote(small_disk):
-    """A new cluster, or a replica that catches up: it must note on disk that it votes."""
+    """In a new cluster, a replica must note on disk that it votes."""
     cluster, mount = small_disk
     victim = cluster[3]
     victim.start()
@@ -211,6 +212,31 @@ def test_a_disk_that_is_full_before_the_first_vote(small_disk):
         cluster[1].start()
         cluster[2].start()
         clusters.eventually("all vote", lambda: all("event=votes" in r.log for r in cluster))
+        lose_the_leader(cluster, victim, "full")
+    cluster.wait_ready()
+
+
+def test_a_disk_that_is_full_before_the_replica_knows_its_cluster(small_disk):
+    """A replica that catches up must first store the identity. So must the slowest of a new cluster."""
+    cluster, mount = small_disk
+    victim = cluster[3]
+    cluster.start().wait_ready()
+    clusters.eventually("it votes", lambda: "event=votes" in victim.log)
+    victim.kill()
+    for path in victim.data_dir.iterdir():
+        if path.is_dir():
+            shutil.rmtree(path)
+        else:
+            path.unlink()
+    others = cluster.running()
+    for replica in others:
+        replica.pause()
+    victim.start()
+    clusters.eventually("it has a log", lambda: victim.log.count("event=started") == 2)
+    with Filler(mount):
+        for replica in others:
+            replica.resume()
+        clusters.eventually("it votes again", lambda: victim.log.count("event=votes") == 2)
         lose_the_leader(cluster, victim, "full")
     cluster.wait_ready()
 
