@@ -145,8 +145,12 @@ a_child_that_does_not_trap_exits_is_killed() ->
     Top = top(worker(registered)),
     Child = next(began),
     true = gen_server:call(Child, fun() -> process_flag(trap_exit, false) end),
+    ok = sys:suspend(callsign_lookup),
     pause(),
     ?assertEqual(killed, exit_reason(Child)),
+    {messages, Waiting} = process_info(whereis(callsign_lookup), messages),
+    ?assertEqual([], [Lookup || {'$gen_call', _From, Lookup} <- Waiting]),
+    ok = sys:resume(callsign_lookup),
     assert_end(<<"stopped">>, none, Top).
 
 a_crash_in_terminate_is_a_failure() ->

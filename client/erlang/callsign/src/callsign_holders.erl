@@ -340,11 +340,7 @@ inquire(Ref, #name{term = Term, key = Key, pid = Pid, guard = Token} = Name, Sta
     send_at(callsign_clock:now() + ?INQUIRY_MS, {handover, Ref, unanswered}),
     store(Ref, Name#name{handover = {inquiring, Inquiry}}, State).
 
-%% Such a child has no terminate callback that could run. The reason `shutdown' would only keep
-%% supervisors from restarting the transient processes that exit with it.
-on_handover({kept, #{traps_exits := false}}, Ref, _Name, State) ->
-    lose([{Ref, removed}], State);
-on_handover({kept, #{members := Members}}, Ref, #name{handover = {_, Inquiry}} = Name, State) ->
+on_handover({kept, Members}, Ref, #name{handover = {_, Inquiry}} = Name, State) ->
     #name{term = Term, key = Key, pid = Pid} = Name,
     callsign_tree:pin(Term, Members),
     callsign_endings:note_request(Key),

@@ -10,7 +10,7 @@
 -define(REPEAT_MS, 200).
 
 %% `kept' is told once at most, and `removed' is the last news.
--type news() :: {kept, #{members := [pid()], traps_exits := boolean()}} | removed.
+-type news() :: {kept, Members :: [pid()]} | removed.
 -type tell() :: fun((news()) -> term()).
 
 %% The caller kills this process when it needs no more news.
@@ -20,15 +20,20 @@ start(Key, Token, Tree, Tell) ->
     spawn(fun() -> run(Key, Token, Tree, Tell) end).
 
 run(Key, Token, {Starter, Child}, Tell) ->
-    case read(Key, Token) of
-        kept ->
-            TrapsExits = process_info(Child, trap_exit) =:= {trap_exit, true},
-            Tell({kept, #{members => callsign_tree:members([Starter]), traps_exits => TrapsExits}}),
+    case traps_exits(Child) andalso read(Key, Token) =:= kept of
+        true ->
+            Tell({kept, callsign_tree:members([Starter])}),
             await_removal(Key, Token);
-        _RemovedOrUnknown ->
+        false ->
             ok
     end,
     Tell(removed).
+
+%% Any other child has no terminate callback that could run, so it is killed without a lookup. The
+%% reason `shutdown' would only keep supervisors from restarting the transient processes that exit
+%% with it.
+traps_exits(Child) ->
+    process_info(Child, trap_exit) =:= {trap_exit, true}.
 
 %% An outage does not end a stop that has begun: the lease limits that.
 await_removal(Key, Token) ->
