@@ -298,6 +298,24 @@ func TestObsoleteFenceEndsOnlyAfterASilence(t *testing.T) {
 	}
 }
 
+func TestFencesLeaveRoomForReads(t *testing.T) {
+	t.Parallel()
+	c, fences := abandonPairs(t, "a", "b", "c", "d")
+	wait := together(t, 40, func(int) error {
+		_, err := c.Commit(testContext(t), callsign.SetValueOp("a", nil), callsign.SetValueOp("c", nil))
+		return err
+	})
+	fences.await(64)
+	ctx, cancel := context.WithTimeout(testContext(t), limit/4)
+	defer cancel()
+	_, err := c.GetValue(ctx, "other", callsign.Stale())
+	fences.open()
+	wait()
+	if !errors.Is(err, callsign.ErrNotFound) {
+		t.Fatalf("the read returned %v", err)
+	}
+}
+
 func TestObsoleteFencesAreNotSent(t *testing.T) {
 	t.Parallel()
 	const changes = 30

@@ -72,10 +72,10 @@ func SendGathered(c *Client) {
 	}
 }
 
-// NarrowLane lets only one further request run at a time.
+// NarrowLane lets only one further fence run at a time.
 func NarrowLane(c *Client) {
-	for i := 1; i < laneWidth[laneRequest]; i++ {
-		c.t.running[laneRequest] <- struct{}{}
+	for i := 1; i < laneWidth[laneFence]; i++ {
+		c.t.running[laneFence] <- struct{}{}
 	}
 }
 

@@ -26,6 +26,7 @@ type lane int
 
 const (
 	laneRequest lane = iota // lookups and changes
+	laneFence               // fences, of which one change can have many
 	laneLease               // requests that take, renew or revoke a lease
 	laneSession             // heartbeats and polls of a lease with tickets, and repeated heartbeats
 	laneClaim               // claims that wait
@@ -38,8 +39,8 @@ const (
 func (l lane) keepsLease() bool { return l == laneLease || l == laneSession }
 
 // laneWidth limits the connections of a lane to each endpoint; 0 is no limit. For the requests of
-// the program, it also limits how many run at a time.
-var laneWidth = [laneCount]int{laneRequest: 64, laneLease: 32, laneClaim: 256, laneLock: 32, laneProbe: 32}
+// the program and their fences, it also limits how many run at a time.
+var laneWidth = [laneCount]int{laneRequest: 64, laneFence: 64, laneLease: 32, laneClaim: 256, laneLock: 32, laneProbe: 32}
 
 // pools has the connections of each endpoint.
 type pools struct {

@@ -335,6 +335,7 @@ func (s *sharedWrite) sendFence(ctx context.Context) error {
 		return err
 	}
 	r.guardedIn = s.era
+	r.lane = laneFence
 	r.obsolete = s.fenced
 	s.kind.mark(r)
 	_, err = s.c.t.do(ctx, r)

@@ -50,7 +50,7 @@ func newTransport(cfg Config) (*transport, error) {
 		return nil, err
 	}
 	t := &transport{timeout: cfg.Timeout, logger: cfg.Logger, writes: newWrites(cfg.SeparateWrites)}
-	for _, l := range []lane{laneRequest, laneClaim} {
+	for _, l := range []lane{laneRequest, laneFence, laneClaim} {
 		t.running[l] = make(chan struct{}, laneWidth[l])
 	}
 	var given []*endpoint
