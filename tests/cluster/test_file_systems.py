@@ -217,7 +217,7 @@ def test_a_disk_that_is_full_before_the_first_vote(small_disk):
 
 
 def test_a_disk_that_is_full_before_the_replica_knows_its_cluster(small_disk):
-    """A replica that catches up must first store the identity. So must the slowest of a new cluster."""
+    """A replica that catches up first stores the identity, as does the last of a new cluster."""
     cluster, mount = small_disk
     victim = cluster[3]
     cluster.start().wait_ready()
