@@ -348,10 +348,31 @@ static bool signal_one(const struct process_table *t, pid_t pid, int number)
     return !denied;
 }
 
+static bool is_in_first_group(const struct process_table *t, const struct process *p)
+{
+    return t->order.first_group > 0 && t->self == getpid() &&
+           getpgid(p->pid) == t->order.first_group;
+}
+
+/* Without a descendant in it, the id of the group may belong to others. Returns false if permission
+ * is denied. */
+static bool signal_first_group(const struct process_table *t, int number)
+{
+    for (size_t i = 0; i < t->count && may_scan(t); i++) {
+        if (t->at[i].descends && is_in_first_group(t, &t->at[i])) {
+            return signal_by_id(t, -t->order.first_group, number);
+        }
+    }
+    return true;
+}
+
 static bool signal_descendant(const struct process_table *t, const struct process *p, int number)
 {
     const struct process *leader = find_group_leader(t, p);
 
+    if (is_in_first_group(t, p)) {
+        return true;
+    }
     if (p->leads_hidden) {
         return signal_by_id(t, -p->pid, number);
     }
@@ -384,6 +405,9 @@ static enum descendants_result signal_table(struct process_table *t, int number)
     /* SIGKILL needs no groups: the orphans become children of this process, for the next call. */
     if (number != SIGKILL) {
         mark_hidden_groups(t);
+    }
+    if (!signal_first_group(t, number)) {
+        result = DESCENDANTS_DENIED;
     }
     for (size_t i = 0; i < t->count && may_scan(t); i++) {
         /* Children continue first, so that no parent finds them stopped. */

@@ -40,6 +40,9 @@ struct descendants_order {
     /* Unless 0, a descendant to leave out. It gets the signal too if /proc has other ids than
      * kill(), or if it shares its group with a hidden process. */
     pid_t spared;
+    /* Unless 0, a process group that gets the signal first and in one step, so that no member acts
+     * on the end of another. Ignored if /proc has other ids than kill(). */
+    pid_t first_group;
     const struct descendants_guard *guard; /* may be NULL */
 };
 

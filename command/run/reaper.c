@@ -184,8 +184,13 @@ static bool has_time_to_scan(void *data)
 
 static void send_if_pending(struct reaping *r, int number, const struct descendants_guard *guard)
 {
-    const struct descendants_order order = {.number = number, .guard = guard};
+    struct descendants_order order = {.number = number, .guard = guard};
 
+    /* Otherwise the end of a pipeline could take the death of its source for the end of its input,
+     * and store an incomplete result. SIGCONT has an order of its own. */
+    if (number != SIGCONT) {
+        order.first_group = r->command;
+    }
     if (sigismember(&r->pending, number) == 1) {
         (void)sigdelset(&r->pending, number);
         (void)reach_descendants(r, &order);

@@ -65,6 +65,28 @@ def test_the_time_limit_sends_one_stop_signal_and_gives_the_grace_period(shared,
     assert endings(shared[1], name) == [("failed", "the time limit of 3 s was reached")]
 
 
+@pytest.mark.parametrize("stop", ["limit", "signal", "pause"])
+def test_a_stop_stores_no_incomplete_output(shared, name, tmp_path, stop):
+    """If each process were signalled in turn, those between the ends of the pipe would give the
+    reader the time to finish."""
+    script = f"""
+        cd {shlex.quote(str(tmp_path))}
+        mkfifo pipe
+        sleep 600 3<>pipe &
+        for i in $(seq 200); do sleep 600 & done
+        (echo reading; read -r line; echo stored) <pipe
+    """
+    limit = "5" if stop == "limit" else "1h"
+    with start(shared[1], name, script, "--max-time", limit, "--stop-timeout", "1h") as process:
+        if stop != "limit":
+            assert process.stdout.readline() == "reading\n"
+        if stop == "signal":
+            process.terminate()
+        if stop == "pause":
+            assert callsign("pause", name, endpoints=[shared[1]]).returncode == DONE
+        assert "stored" not in process.stdout.read()
+
+
 def test_a_job_that_is_killed_after_its_time_limit_is_held(shared, name):
     with start(shared[1], name, "trap '' TERM; exec sleep 600", "--max-time", "1",
                "--stop-timeout", "0.1", "--hold", "1h") as process:
