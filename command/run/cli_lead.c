@@ -182,6 +182,8 @@ bool cli_lead_prepare(const struct options *o)
     const uint64_t watchdog_ms = cli_notify_init();
     const bool has_check = options_has_check(&o->health);
     const double cpus = cpu_limit_find();
+    const struct reaper_job job = {
+        .words = o->names + 1, .is_watched = watchdog_ms > 0, .is_group_first = o->max_time_ms > 0};
 
     health = (struct job_health){.o = &o->health, .is_used = has_check || watchdog_ms > 0};
     if (descendants_can_escape()) {
@@ -198,7 +200,7 @@ bool cli_lead_prepare(const struct options *o)
     if (!job_watchdog_init(watchdog_ms)) {
         return false;
     }
-    if (!reaper_start(&prepared_reaper, o->names + 1, watchdog_ms > 0)) {
+    if (!reaper_start(&prepared_reaper, &job)) {
         return false;
     }
     /* A copy of the reaper's socket would hide the death of this process from the reaper. */

@@ -34,8 +34,7 @@ static const struct descendants_order KILL_ORDER = {.number = SIGKILL};
 /* The state of the reaper itself. */
 struct reaping {
     struct reaper owner; /* the process `callsign run`, and the socket to it */
-    char **words;
-    bool is_watched;
+    struct reaper_job job;
     sigset_t mask; /* the signals that the command blocks */
     int signals;   /* a signalfd */
     pid_t command; /* 0 until the command is started */
@@ -85,14 +84,14 @@ static _Noreturn void exec_command(const struct reaping *r, pid_t parent)
     if (number == SIGTSTP) {
         (void)raise(SIGTSTP); /* takes effect when it is no longer blocked */
     }
-    if (r->is_watched && getenv("WATCHDOG_PID") != NULL) {
+    if (r->job.is_watched && getenv("WATCHDOG_PID") != NULL) {
         (void)helper_export("WATCHDOG_PID", (uint64_t)getpid());
     }
     (void)signal(SIGPIPE, SIG_DFL);
     run_signals_reset_stop();
     (void)sigprocmask(SIG_SETMASK, &r->mask, NULL);
-    (void)execvp(r->words[0], r->words);
-    (void)fprintf(stderr, "callsign: %s: %s\n", r->words[0], strerror(errno));
+    (void)execvp(r->job.words[0], r->job.words);
+    (void)fprintf(stderr, "callsign: %s: %s\n", r->job.words[0], strerror(errno));
     _exit(SHELL_NOT_FOUND);
 }
 
@@ -186,9 +185,8 @@ static void send_if_pending(struct reaping *r, int number, const struct descenda
 {
     struct descendants_order order = {.number = number, .guard = guard};
 
-    /* Otherwise the end of a pipeline could take the death of its source for the end of its input,
-     * and store an incomplete result. SIGCONT has an order of its own. */
-    if (number != SIGCONT) {
+    /* SIGCONT has an order of its own. */
+    if (r->job.is_group_first && number != SIGCONT) {
         order.first_group = r->command;
     }
     if (sigismember(&r->pending, number) == 1) {
@@ -378,9 +376,9 @@ static _Noreturn void serve_owner(struct reaping *r)
 
 /* --- In callsign run ------------------------------------------------------------------- */
 
-bool reaper_start(struct reaper *r, char **words, bool is_watched)
+bool reaper_start(struct reaper *r, const struct reaper_job *job)
 {
-    struct reaping own = {.owner.pid = getpid(), .words = words, .is_watched = is_watched};
+    struct reaping own = {.owner.pid = getpid(), .job = *job};
 
     r->pid = helper_fork(&r->fd, &own.mask);
     if (r->pid == 0) {

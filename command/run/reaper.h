@@ -51,10 +51,17 @@ struct reaper {
     int fd; /* a socket to the process `pid` */
 };
 
-/* Forks the reaper for the command in `words`. With `is_watched`, the command gets its id in
- * WATCHDOG_PID, if that is set. The calling process must have only one thread. On failure, returns
- * false and sets errno. */
-bool reaper_start(struct reaper *r, char **words, bool is_watched);
+struct reaper_job {
+    char **words;    /* the command */
+    bool is_watched; /* the command gets its id in WATCHDOG_PID, if that is set */
+    /* As with timeout(1), the command's process group gets a signal in one step. Otherwise the
+     * descendants get it by ascending id. Decision 0125 compares these orders. */
+    bool is_group_first;
+};
+
+/* Forks the reaper. The calling process must have only one thread. On failure, returns false and
+ * sets errno. */
+bool reaper_start(struct reaper *r, const struct reaper_job *job);
 
 void reaper_send(const struct reaper *r, enum reaper_word word, uint64_t value);
 /* Takes the next report; with `waits`, waits for it. Returns false if there is none. Then r->fd is

@@ -66,7 +66,7 @@ def test_the_time_limit_sends_one_stop_signal_and_gives_the_grace_period(shared,
 
 
 @pytest.mark.parametrize("stop", ["limit", "signal", "pause"])
-def test_a_stop_stores_no_incomplete_output(shared, name, tmp_path, stop):
+def test_a_job_with_a_time_limit_stores_no_incomplete_output(shared, name, tmp_path, stop):
     """If each process were signalled in turn, those between the ends of the pipe would give the
     reader the time to finish."""
     script = f"""
