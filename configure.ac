@@ -84,7 +84,10 @@ CALLSIGN_CPPFLAGS=
 CALLSIGN_LDFLAGS=
 CALLSIGN_LIB_LDFLAGS=
 
-CALLSIGN_CC_FLAGS([CALLSIGN_CFLAGS], [-std=c11 dnl
+# Debian 12 builds its packages with GCC 12, which knows C23 only by the name of its draft.
+CALLSIGN_CC_FLAGS([CALLSIGN_CFLAGS], [-std=c23])
+AS_IF([test -z "$CALLSIGN_CFLAGS"], [CALLSIGN_CC_FLAGS([CALLSIGN_CFLAGS], [-std=c2x])])
+CALLSIGN_CC_FLAGS([CALLSIGN_CFLAGS], [dnl
 -Wall -Wextra -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Wpointer-arith dnl
 -Wcast-align -Wwrite-strings -Wvla -Wformat=2 -Wformat-security -Wundef -Wdate-time])
 AS_IF([test "$enable_werror" = yes], [AS_VAR_APPEND([CALLSIGN_CFLAGS], [" -Werror"])])

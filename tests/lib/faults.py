@@ -101,7 +101,7 @@ def build_library(name, folder):
     """Compiles tests/lib/NAME.c for preloading(), and returns the path of the library."""
     library = folder / f"{name}.so"
     source = pathlib.Path(__file__).with_name(f"{name}.c")
-    subprocess.run(["cc", "-std=c11", "-shared", "-fPIC", "-o", library, source, "-ldl"],
+    subprocess.run(["cc", "-std=c2x", "-shared", "-fPIC", "-o", library, source, "-ldl"],
                    check=True)
     return library
 
