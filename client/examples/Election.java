@@ -1,4 +1,4 @@
-// An election over HTTP, without dependencies, for Java 17 or later: java Election.java [NAME]
+// An election over HTTP, without dependencies, for Java 25 or later: java Election.java [NAME]
 //
 // The numbered steps are those of docs/election-over-http.md. It reads these variables:
 //

@@ -1,7 +1,7 @@
 // An election over HTTP, without dependencies: node election.mts [NAME]
 //
-// Node.js runs this file since 22.18, or since 22.6 with --experimental-strip-types. The numbered
-// steps are those of docs/election-over-http.md. It reads these variables:
+// Node.js 26 or later runs this file without compiling. The numbered steps are those of
+// docs/election-over-http.md. It reads these variables:
 //
 //   CALLSIGN_ENDPOINTS    the addresses or URLs of all replicas, separated by commas
 //   CALLSIGN_TOKEN_FILE   a file with an access token

@@ -1,6 +1,6 @@
 module callsign/tests/bench/etcd
 
-go 1.26.0
+go 1.27
 
 // ./bench builds the server as well.
 tool go.etcd.io/etcd/server/v3

@@ -1,6 +1,6 @@
 module callsign/tests/chaos/sharing
 
-go 1.19
+go 1.27
 
 require (
 	callsign.example/callsign v0.0.0
