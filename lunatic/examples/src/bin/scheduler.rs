@@ -4,7 +4,7 @@ use std::time::Duration;
 
 fn main() {
     let token = callsign_guest::lead("scheduler");
-    for job in 1.. {
+    for job in 1..=u64::MAX {
         println!("job {job} with token {token}");
         lunatic::sleep(Duration::from_secs(1));
     }

@@ -146,9 +146,10 @@ async fn blame_supervisor(
     child: &Candidate,
     supervisor_end: Option<impl Future<Output = End>>,
 ) -> Infallible {
-    let Some(end) = supervisor_end else { return pending().await };
-    if end.await == End::Failure {
-        node.locks().revise_stop(child, Outcome::SupervisorFailed);
+    if let Some(end) = supervisor_end {
+        if end.await == End::Failure {
+            node.locks().revise_stop(child, Outcome::SupervisorFailed);
+        }
     }
     pending().await
 }
