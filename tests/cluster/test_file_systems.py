@@ -126,7 +126,7 @@ def test_starts_and_restarts(folder, kind):
 
 class Filler(threading.Thread):
     """Fills a file system, also with space that is freed later, like the growing log file of
-    another program."""
+    another program. Afterwards, btrfs reports free space only at its next commit, within 30 s."""
 
     def __init__(self, mount):
         super().__init__(daemon=True)
@@ -213,7 +213,7 @@ def test_a_disk_that_is_full_before_the_first_vote(small_disk):
         cluster[2].start()
         clusters.eventually("all vote", lambda: all("event=votes" in r.log for r in cluster))
         lose_the_leader(cluster, victim, "full")
-    cluster.wait_ready()
+    cluster.wait_ready(clusters.LONG_WAIT_S)
 
 
 def test_a_disk_that_is_full_before_the_replica_knows_its_cluster(small_disk):
@@ -238,7 +238,7 @@ def test_a_disk_that_is_full_before_the_replica_knows_its_cluster(small_disk):
             replica.resume()
         clusters.eventually("it votes again", lambda: victim.log.count("event=votes") == 2)
         lose_the_leader(cluster, victim, "full")
-    cluster.wait_ready()
+    cluster.wait_ready(clusters.LONG_WAIT_S)
 
 
 def test_a_full_disk_that_has_a_copy_of_the_log(new_cluster, folder):
