@@ -1,6 +1,6 @@
 module callsign/tests/bench/consul
 
-go 1.27
+go 1.27.0
 
 // ./bench builds the server as well.
 tool github.com/hashicorp/consul

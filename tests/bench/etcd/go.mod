@@ -1,6 +1,6 @@
 module callsign/tests/bench/etcd
 
-go 1.27
+go 1.27.0
 
 // ./bench builds the server as well.
 tool go.etcd.io/etcd/server/v3
