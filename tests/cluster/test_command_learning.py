@@ -117,6 +117,12 @@ def wait_cached(cache: pathlib.Path, replica: Replica) -> None:
     eventually(f"the cache has replica {replica.id}", is_cached)
 
 
+def wait_warned_once(log: pathlib.Path) -> None:
+    """A thread of its own prints the warning, so a response can come before it."""
+    eventually(f"{log.name} has the warning", lambda: WARNING in log.read_text())
+    assert log.read_text().count(WARNING) == 1
+
+
 def replace(cluster: Grown, old_id: int) -> None:
     old, new = cluster[old_id], cluster.another(old_id + 3, cluster.running())
     join(cluster, new, old)
@@ -354,7 +360,7 @@ def test_a_job_follows_its_run_without_a_cache(
     for old_id in 1, 2, 3:
         replace(three, old_id)
         run.checkpoint(f"without-{old_id}")
-    assert run.path.read_text().count(WARNING) == 1
+    wait_warned_once(run.path)
     run.process.stdin.close()
     run.process.stdin = None
     assert run.process.wait(clusters.WAIT_S) == DONE
@@ -384,11 +390,11 @@ def test_an_idle_gateway_follows_and_remembers(
         replace(three, old_id)
         wait_cached(cache, three[old_id + 3])
     assert gateway.pair("key")["Session"] == session
-    assert gateway.log.count(WARNING) == 1
+    wait_warned_once(gateway.log_path)
     gateway.kill()
     gateway.start()
     assert gateway.put(f"key?acquire={session}", b"2")
-    assert gateway.log.count(WARNING) == 1
+    wait_warned_once(gateway.log_path)
 
 
 def rebuild(cluster: clusters.Cluster) -> None:
