@@ -114,6 +114,6 @@ struct json_names {
 
 /* Adds a name. Returns false if it is already present, even with different escapes. The caller must
  * not add more than JSON_MEMBERS_MAX names. */
-bool json_names_add(struct json_names *n, const struct json_text *name);
+bool json_names_add(struct json_names *n, const struct json_text *text);
 
 #endif

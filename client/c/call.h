@@ -130,8 +130,8 @@ bool call_parse_entry(const struct json_doc *doc, unsigned node, struct callsign
  * environment or name. */
 bool call_parse_named(const struct json_doc *doc, unsigned node, uint64_t env_id, const char *name,
                       struct callsign_entry *ret_entry);
-/* Reads /api/cluster. *ret_cluster is changed even on failure. */
-bool call_parse_cluster(const struct json_doc *doc, struct callsign_cluster *ret_cluster);
+/* Reads /api/cluster. *c is changed even on failure. */
+bool call_parse_cluster(const struct json_doc *doc, struct callsign_cluster *c);
 
 /* An item of `catchups` in /api/cluster. */
 struct call_catchup {
