@@ -134,6 +134,7 @@ static bool receive(struct proxy *p, struct proxy_connection *c, int from)
     struct proxy_flow *flow = &c->flows[from];
     struct proxy_chunk *chunk;
     char bytes[READ_BYTES];
+    /* NOLINTNEXTLINE(clang-analyzer-unix.BlockInCriticalSection): the socket does not block */
     const ssize_t n = recv(c->ends[from].fd, bytes, sizeof(bytes), 0);
 
     if (n <= 0) {
