@@ -1,9 +1,10 @@
-"""The tests of release 0.10.0 that depend on internals or expect a corrected bug, with reasons."""
+"""The tests of release 0.11.0 that depend on internals or expect a corrected bug, with reasons."""
 
 # Files of client/go, and tests in the other files.
 GO = {
     "address_order_test.go": "is part of the package, and calls private functions",
     "json_decode_test.go": "is part of the package, and calls private functions",
+    "lookups_decode_test.go": "is part of the package, and calls private functions",
     "members_test.go": "is part of the package, and calls private functions",
     "survey_test.go": "is part of the package, and calls private functions",
     "transport_test.go": "is part of the package, and calls private functions",
@@ -30,7 +31,7 @@ C = {
 # In tests/conformance.
 CONFORMANCE = {
     "test_bench_jobs.py": "tests the benchmark",
-    "test_released_clients.py": "tests the clients of 0.9.0",
+    "test_released_clients.py": "tests the clients of 0.10.0",
 }
 CONFORMANCE_TESTS = {}
 

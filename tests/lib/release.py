@@ -23,13 +23,14 @@ COMMITS = {"0.1.0": "7c9d336798976a2467054ec3695a43d8c972ca32",
            "0.7.0": "a82723a27400828d3a6770bd95a5cbdf850e3f53",
            "0.8.0": "8833012c85e6e6aa7b6501812ad7621fac367e29",
            "0.9.0": "7a29f9662aacd410e1d417b6b371d0e48e717bae",
-           "0.10.0": "3279e24a96572473885c43b7470723ef072d1666"}
+           "0.10.0": "3279e24a96572473885c43b7470723ef072d1666",
+           "0.11.0": "4964173076f9f26be6cde312613ae56955215a7b"}
 LAST = list(COMMITS)[-1]
 VERSION = os.environ.get("CALLSIGN_RELEASE", LAST)
 COMMIT = COMMITS[VERSION]
 # The highest feature level of each.
 LEVELS = {"0.1.0": 1, "0.2.0": 6, "0.3.0": 7, "0.4.0": 9, "0.5.0": 11, "0.6.0": 13, "0.7.0": 14,
-          "0.8.0": 15, "0.9.0": 16, "0.10.0": 17}
+          "0.8.0": 15, "0.9.0": 16, "0.10.0": 17, "0.11.0": 18}
 LEVEL = LEVELS[VERSION]
 TOP = pathlib.Path(__file__).resolve().parents[2]
 CACHE = pathlib.Path(os.environ.get("XDG_CACHE_HOME") or pathlib.Path.home() / ".cache", "callsign")
