@@ -1,35 +1,51 @@
 #include "command/backup_file.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "base/crc32c.h"
+#include "base/file.h"
 #include "base/hex.h"
 #include "raft_fsm/snapshots/snapshot_format.h"
 
 enum {
+    READ_BYTES = 64 << 10,
     CLUSTER_BYTES = 20,
     PAUSE_HEAD_BYTES = 18, /* the length of the name, the environment and the time */
     LEVEL_RELEASED = 1,    /* backups of this level lack the section SNAPSHOT_ORIGIN */
 };
 
-static const char truncated[] = "the file ends too early";
+/* The part of the file that the next bytes belong to. */
+enum backup_part { PART_HEAD, PART_SECTION_HEAD, PART_ITEMS, PART_BEHIND_END };
 
 struct backup_reader {
-    int fd;
-    uint8_t *piece; /* an owned buffer of SNAPSHOT_PIECE_MAX bytes */
+    enum backup_part part;
+    size_t wanted, have; /* the bytes of that part, and how many of them are in `piece` */
+    uint8_t section_head[SNAPSHOT_SECTION_HEAD_BYTES];
+    uint64_t section_at; /* the offset of the current section */
+    uint32_t last_kind;
+    uint64_t names; /* in the sections so far */
     struct backup_file file;
     struct backup_pause **pauses_tail;
-    char *why;
-    size_t why_size;
+    char why[BACKUP_WHY_MAX]; /* "" until a fault is found */
+    uint8_t piece[];          /* SNAPSHOT_PIECE_MAX bytes */
 };
 
 static bool fail(struct backup_reader *in, const char *why)
 {
-    (void)snprintf(in->why, in->why_size, "%s", why);
+    (void)snprintf(in->why, sizeof(in->why), "%s", why);
+    return false;
+}
+
+static bool fail_section(struct backup_reader *in)
+{
+    (void)snprintf(in->why, sizeof(in->why), "the section at byte %" PRIu64 " is damaged",
+                   in->section_at);
     return false;
 }
 
@@ -43,49 +59,23 @@ static uint64_t number(const uint8_t *bytes, unsigned n)
     return value;
 }
 
-/* Returns the number of bytes read, which is less than `n` only at the end of the file. After an
- * error, returns -1 and sets errno. */
-static ssize_t read_some(struct backup_reader *in, uint8_t *bytes, size_t n)
+static void expect(struct backup_reader *in, enum backup_part part, size_t bytes)
 {
-    size_t have = 0;
-
-    while (have < n) {
-        ssize_t got = read(in->fd, bytes + have, n - have);
-
-        if (got < 0 && errno != EINTR) {
-            return -1;
-        }
-        if (got == 0) {
-            break;
-        }
-        if (got > 0) {
-            have += (size_t)got;
-        }
-    }
-    in->file.bytes += have;
-    return (ssize_t)have;
+    in->part = part;
+    in->wanted = bytes;
+    in->have = 0;
 }
 
-static bool read_all(struct backup_reader *in, uint8_t *bytes, size_t n)
+static void expect_section(struct backup_reader *in)
 {
-    ssize_t got = read_some(in, bytes, n);
-
-    if (got < 0) {
-        return fail(in, strerror(errno));
-    }
-    if ((size_t)got != n) {
-        return fail(in, truncated);
-    }
-    return true;
+    in->section_at = in->file.bytes;
+    expect(in, PART_SECTION_HEAD, SNAPSHOT_SECTION_HEAD_BYTES);
 }
 
-static bool read_head(struct backup_reader *in)
+static bool take_head(struct backup_reader *in)
 {
-    uint8_t head[SNAPSHOT_HEAD_BYTES];
+    const uint8_t *head = in->piece;
 
-    if (!read_all(in, head, sizeof(head))) {
-        return false;
-    }
     if (memcmp(head, SNAPSHOT_MAGIC, SNAPSHOT_MAGIC_BYTES) != 0) {
         return fail(in, "this is not a backup of callsign");
     }
@@ -99,6 +89,7 @@ static bool read_head(struct backup_reader *in)
     in->file.log_time_ms = number(head + 24, 8);
     in->file.names = number(head + 32, 8);
     in->file.digest = number(head + 40, 8);
+    expect_section(in);
     return true;
 }
 
@@ -172,105 +163,196 @@ static bool take_pauses(struct backup_reader *in, size_t section_bytes)
     return true;
 }
 
-/* Reads one section. */
-static bool read_section(struct backup_reader *in, uint32_t *ret_kind, uint64_t *ret_count)
+static bool take_section_head(struct backup_reader *in)
 {
-    uint8_t head[SNAPSHOT_SECTION_HEAD_BYTES];
-    uint64_t bytes;
-    char why[64];
-    uint64_t at = in->file.bytes;
+    const uint64_t bytes = number(in->piece + SNAPSHOT_SECTION_LENGTH_AT, 4);
 
-    if (!read_all(in, head, sizeof(head))) {
-        return false;
+    if (bytes > SNAPSHOT_PIECE_MAX) {
+        return fail_section(in);
     }
-    bytes = number(head + SNAPSHOT_SECTION_LENGTH_AT, 4);
-    if (bytes <= SNAPSHOT_PIECE_MAX && !read_all(in, in->piece, bytes)) {
-        return false;
-    }
-    if (bytes > SNAPSHOT_PIECE_MAX ||
-        number(head + SNAPSHOT_SECTION_CRC_AT, 4) !=
-            crc32c(crc32c(0, head, SNAPSHOT_SECTION_CRC_AT), in->piece, bytes)) {
-        (void)snprintf(why, sizeof(why), "the section at byte %llu is damaged",
-                       (unsigned long long)at);
-        return fail(in, why);
-    }
-    *ret_kind = (uint32_t)number(head, 4);
-    *ret_count = number(head + SNAPSHOT_SECTION_COUNT_AT, 4);
-    if (*ret_kind == SNAPSHOT_ORIGIN) {
-        take_cluster(in, bytes);
-    } else if (*ret_kind == SNAPSHOT_VAULT) {
+    memcpy(in->section_head, in->piece, sizeof(in->section_head));
+    expect(in, PART_ITEMS, (size_t)bytes);
+    return true;
+}
+
+/* Adds the section in `piece` to the summary. */
+static bool summarize(struct backup_reader *in, uint32_t kind, uint64_t count)
+{
+    switch (kind) {
+    case SNAPSHOT_ENTRIES:
+        in->names += count;
+        break;
+    case SNAPSHOT_KEYS:
+        in->file.keys += count;
+        break;
+    case SNAPSHOT_CLAIMS:
+        in->file.claims += count;
+        break;
+    case SNAPSHOT_VALUES:
+        in->file.values += count;
+        break;
+    case SNAPSHOT_NODES:
+        in->file.nodes += count;
+        break;
+    case SNAPSHOT_ORIGIN:
+        take_cluster(in, in->have);
+        break;
+    case SNAPSHOT_VAULT:
         in->file.has_credentials = true;
-    } else if (*ret_kind == SNAPSHOT_PAUSES) {
-        return take_pauses(in, (size_t)bytes);
+        break;
+    case SNAPSHOT_PAUSES:
+        return take_pauses(in, in->have);
+    default:
+        break;
     }
     return true;
 }
 
-static bool read_sections(struct backup_reader *in)
+static bool take_items(struct backup_reader *in)
 {
-    uint32_t kind = 0, last = 0;
-    uint64_t count = 0, names = 0;
-    uint8_t more;
+    const uint8_t *head = in->section_head;
+    const uint32_t crc = crc32c(crc32c(0, head, SNAPSHOT_SECTION_CRC_AT), in->piece, in->have);
+    const uint32_t kind = (uint32_t)number(head, 4);
+    const uint64_t count = number(head + SNAPSHOT_SECTION_COUNT_AT, 4);
+    const bool is_end = kind == SNAPSHOT_END;
 
-    while (kind != SNAPSHOT_END) {
-        if (!read_section(in, &kind, &count)) {
-            return false;
-        }
-        if ((kind == SNAPSHOT_END) != (count == 0) || (kind != SNAPSHOT_END && kind < last)) {
-            return fail(in, "the sections are out of order");
-        }
-        last = kind;
-        switch (kind) {
-        case SNAPSHOT_ENTRIES:
-            names += count;
-            break;
-        case SNAPSHOT_KEYS:
-            in->file.keys += count;
-            break;
-        case SNAPSHOT_CLAIMS:
-            in->file.claims += count;
-            break;
-        case SNAPSHOT_VALUES:
-            in->file.values += count;
-            break;
-        case SNAPSHOT_NODES:
-            in->file.nodes += count;
-            break;
-        default:
-            break;
-        }
+    if (number(head + SNAPSHOT_SECTION_CRC_AT, 4) != crc) {
+        return fail_section(in);
     }
-    if (names != in->file.names) {
+    if (is_end != (count == 0) || (!is_end && kind < in->last_kind)) {
+        return fail(in, "the sections are out of order");
+    }
+    in->last_kind = kind;
+    if (!summarize(in, kind, count)) {
+        return false;
+    }
+    if (!is_end) {
+        expect_section(in);
+        return true;
+    }
+    if (in->names != in->file.names) {
         return fail(in, "names are missing");
     }
-    if (read_some(in, &more, 1) != 0) {
-        return fail(in, "there is more data after the end");
-    }
+    expect(in, PART_BEHIND_END, 1);
     return true;
 }
 
-bool backup_file_read(int fd, struct backup_file *ret_file, char *ret_why, size_t why_size)
+/* Judges the part that has just become complete. */
+static bool take_part(struct backup_reader *in)
 {
-    struct backup_reader in = {.fd = fd, .why_size = why_size, .file.level = LEVEL_RELEASED};
-    bool whole;
+    switch (in->part) {
+    case PART_HEAD:
+        return take_head(in);
+    case PART_SECTION_HEAD:
+        return take_section_head(in);
+    case PART_ITEMS:
+        return take_items(in);
+    case PART_BEHIND_END:
+        break;
+    }
+    return fail(in, "there is more data after the end");
+}
 
-    in.why = ret_why;
-    in.pauses_tail = &in.file.pauses;
-    in.piece = malloc(SNAPSHOT_PIECE_MAX);
-    if (in.piece == NULL) {
-        return fail(&in, "out of memory");
+struct backup_reader *backup_reader_new(void)
+{
+    struct backup_reader *in = calloc(1, sizeof(*in) + SNAPSHOT_PIECE_MAX);
+
+    if (in != NULL) {
+        backup_reader_restart(in);
     }
-    whole = read_head(&in);
-    if (whole) {
-        whole = read_sections(&in);
+    return in;
+}
+
+void backup_reader_restart(struct backup_reader *in)
+{
+    backup_file_fini(&in->file);
+    memset(in, 0, sizeof(*in));
+    in->file.level = LEVEL_RELEASED;
+    in->pauses_tail = &in->file.pauses;
+    expect(in, PART_HEAD, SNAPSHOT_HEAD_BYTES);
+}
+
+void backup_reader_free(struct backup_reader *in)
+{
+    if (in != NULL) {
+        backup_file_fini(&in->file);
+        free(in);
     }
-    free(in.piece);
-    if (whole) {
-        *ret_file = in.file;
-    } else {
-        backup_file_fini(&in.file);
+}
+
+bool backup_reader_take(struct backup_reader *in, const void *bytes, size_t n)
+{
+    const uint8_t *at = bytes;
+
+    while (in->why[0] == '\0') {
+        const size_t step = MIN(n, in->wanted - in->have);
+
+        memcpy(in->piece + in->have, at, step);
+        in->have += step;
+        in->file.bytes += step;
+        at += step;
+        n -= step;
+        if (in->have < in->wanted) {
+            return true;
+        }
+        (void)take_part(in);
     }
-    return whole;
+    return false;
+}
+
+bool backup_reader_end(struct backup_reader *in, struct backup_file *ret_file,
+                       char ret_why[BACKUP_WHY_MAX])
+{
+    if (in->why[0] == '\0' && in->part != PART_BEHIND_END) {
+        (void)fail(in, "the file ends too early");
+    }
+    if (in->why[0] != '\0') {
+        memcpy(ret_why, in->why, BACKUP_WHY_MAX);
+        return false;
+    }
+    *ret_file = in->file;
+    in->file.pauses = NULL;
+    return true;
+}
+
+/* Returns at the end of the file, or after the first fault. */
+static void take_file(struct backup_reader *in, int fd, int copy_fd)
+{
+    uint8_t bytes[READ_BYTES];
+    ssize_t got;
+
+    while ((got = read(fd, bytes, sizeof(bytes))) != 0) {
+        if (got < 0 && errno == EINTR) {
+            continue;
+        }
+        if (got < 0) {
+            (void)fail(in, strerror(errno));
+            return;
+        }
+        if (!backup_reader_take(in, bytes, (size_t)got)) {
+            return;
+        }
+        if (copy_fd >= 0 && !file_write_all(copy_fd, bytes, (size_t)got)) {
+            (void)snprintf(in->why, sizeof(in->why), "it cannot be copied: %s", strerror(errno));
+            return;
+        }
+    }
+}
+
+bool backup_file_read(int fd, int copy_fd, struct backup_file *ret_file,
+                      char ret_why[BACKUP_WHY_MAX])
+{
+    struct backup_reader *in = backup_reader_new();
+    bool is_complete;
+
+    if (in == NULL) {
+        (void)snprintf(ret_why, BACKUP_WHY_MAX, "out of memory");
+        return false;
+    }
+    take_file(in, fd, copy_fd);
+    is_complete = backup_reader_end(in, ret_file, ret_why);
+    backup_reader_free(in);
+    return is_complete;
 }
 
 void backup_file_fini(struct backup_file *file)

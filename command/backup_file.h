@@ -14,6 +14,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+enum { BACKUP_IDENTITY_MAX = 33, BACKUP_WHY_MAX = 256 };
+
 struct backup_pause {
     struct backup_pause *next; /* owned */
     uint64_t env_id;
@@ -32,14 +34,31 @@ struct backup_file {
     uint64_t claims;
     uint64_t nodes; /* the number of node leases */
     uint64_t digest;
-    uint64_t level;       /* feature level of its cluster */
-    char identity[33];    /* the cluster's identity as 32 hex digits, or "" if it had none */
+    uint64_t level; /* feature level of its cluster */
+    /* The cluster's identity as 32 hex digits, or "" if it had none. */
+    char identity[BACKUP_IDENTITY_MAX];
     bool has_credentials; /* the backup contains the CA and the tokens of its cluster */
 };
 
-/* Reads `fd` to its end. Returns false if the file cannot be read or is not a complete backup, and
- * writes the reason to `ret_why`. After a success, call backup_file_fini(). */
-bool backup_file_read(int fd, struct backup_file *ret_file, char *ret_why, size_t why_size);
+/* Checks a backup whose bytes arrive in pieces of any size. */
+struct backup_reader;
+
+/* Returns NULL if there is no memory. */
+struct backup_reader *backup_reader_new(void);
+/* Forgets all bytes so far. */
+void backup_reader_restart(struct backup_reader *in);
+void backup_reader_free(struct backup_reader *in);
+/* Takes the next bytes. Returns false if the bytes so far cannot be the beginning of a backup. */
+bool backup_reader_take(struct backup_reader *in, const void *bytes, size_t n);
+/* Ends the input. Returns false with the reason if it was not a complete backup. After a success,
+ * call backup_file_fini(). */
+bool backup_reader_end(struct backup_reader *in, struct backup_file *ret_file,
+                       char ret_why[BACKUP_WHY_MAX]);
+
+/* Reads `fd` to its end, and also writes the bytes to `copy_fd` unless that is -1. Returns like
+ * backup_reader_end(), and also fails if a read or a write does. */
+bool backup_file_read(int fd, int copy_fd, struct backup_file *ret_file,
+                      char ret_why[BACKUP_WHY_MAX]);
 /* Frees the pauses. The other members stay valid. */
 void backup_file_fini(struct backup_file *file);
 

@@ -1,28 +1,21 @@
-/* Commands for backups. */
-#include <dirent.h>
+/* callsign snapshot restore, and snapshot inspect */
 #include <errno.h>
 #include <fcntl.h>
-#include <fnmatch.h>
 #include <inttypes.h>
 #include <limits.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
-#include <sys/file.h>
 #include <sys/mman.h>
+#include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
 
-#include "base/file.h"
 #include "client/c/call.h"
 #include "command/backup_file.h"
 #include "command/cli_state.h"
 
 enum {
-    PATH_BYTES_MAX = 64 << 10,
-    COPY_BYTES = 16 << 10,
     PAUSE_JSON_MAX = 32 << 10,
-    WHY_MAX = 256,
     WHEN_MAX = 32,
     US_PER_S = 1000000,
     RESTORE_BEGIN_MS = 10000,     /* the timeout for finding a replica that accepts the backup */
@@ -32,294 +25,6 @@ enum {
      * the duration of a restore, and for the revision jumps of a few restores in a row. */
     CLOCK_SLACK_S = 3 * 3600,
 };
-
-/* --- save ------------------------------------------------------------------------------- */
-
-struct backup_target {
-    int fd;
-    bool once;   /* the target may be a pipe, which cannot be rewritten */
-    bool begun;  /* bytes were written */
-    int failure; /* the errno of a failed operation, or 0 */
-    struct progress *progress;
-};
-
-static bool rewind_target(struct backup_target *out)
-{
-    if (out->once && out->begun) {
-        out->failure = EPIPE;
-        return false;
-    }
-    if (out->once) {
-        return true;
-    }
-    if (ftruncate(out->fd, 0) != 0 || lseek(out->fd, 0, SEEK_SET) != 0) {
-        out->failure = errno;
-        return false;
-    }
-    return true;
-}
-
-static bool on_bytes(void *data, const char *bytes, size_t n)
-{
-    struct backup_target *out = data;
-
-    if (bytes == NULL) {
-        out->progress->count = 0;
-        return rewind_target(out);
-    }
-    progress_add(out->progress, n);
-    out->begun = true;
-    if (!file_write_all(out->fd, bytes, n)) {
-        out->failure = errno;
-        return false;
-    }
-    return true;
-}
-
-static const char *choose_path(const struct options *o)
-{
-    if (o->with_credentials && o->without_authority) {
-        return "/api/snapshot?credentials=true&authority=false";
-    }
-    if (o->with_credentials) {
-        return "/api/snapshot?credentials=true";
-    }
-    if (o->without_authority) {
-        return "/api/snapshot?authority=false";
-    }
-    return "/api/snapshot";
-}
-
-/* Adds the required release to the message. An older replica only reports an unknown parameter. */
-static void explain_old_replica(struct cli_state *r, const char *option)
-{
-    struct callsign_answer *a = &r->answer;
-    const size_t len = strlen(a->message);
-
-    if (strcmp(a->code, "bad_query") == 0) {
-        (void)snprintf(a->message + len, sizeof(a->message) - len,
-                       " (%s needs a replica of release 0.4.0 or later)", option);
-    }
-}
-
-/* Like callsign_fetch(), but does not time out while bytes arrive. */
-static void download(struct cli_state *r, struct backup_target *out)
-{
-    struct call call;
-
-    if (!call_check(r->c, &r->answer, NULL, 0) || !call_begin(&call, r->c, 0, &r->answer)) {
-        return;
-    }
-    text_put_string(call.target, choose_path(r->o));
-    call.request.http.sink = on_bytes;
-    call.request.http.data = out;
-    call.request.http.renews = true;
-    (void)call_send(&call, "GET", TRANSPORT_READ, NULL, NULL);
-    (void)call_end(&call);
-}
-
-/* Writes the snapshot of a replica to out->fd. */
-static enum callsign_result fetch(struct cli_state *r, struct backup_target *out)
-{
-    out->progress = &r->progress;
-    progress_begin(&r->progress, "bytes", r->form != PRINT_JSON);
-    download(r, out);
-    progress_end(&r->progress);
-    if (out->failure != 0) {
-        return cli_fail_here(r, r->o->name, strerror(out->failure));
-    }
-    if (r->o->with_credentials) {
-        explain_old_replica(r, "--with-credentials");
-    }
-    return cli_finish_quietly(r);
-}
-
-/* Checks that the backup is complete, and has what was asked for: a proxy may drop the query. */
-static enum callsign_result verify(struct cli_state *r, int fd, struct backup_file *ret_file)
-{
-    char why[WHY_MAX] = "";
-
-    if (lseek(fd, 0, SEEK_SET) != 0 || !backup_file_read(fd, ret_file, why, sizeof(why))) {
-        return cli_fail_here(r, "the replica sent an incomplete backup", why);
-    }
-    backup_file_fini(ret_file);
-    if (r->o->with_credentials && !ret_file->has_credentials) {
-        return cli_fail_here(r, "the replica sent a backup without credentials",
-                             "nothing was saved");
-    }
-    return CALLSIGN_DONE;
-}
-
-/* Checks and syncs the backup, and renames it from `part` to its final name. */
-static enum callsign_result keep(struct cli_state *r, int fd, const char *part)
-{
-    struct backup_file file = {.bytes = 0};
-    const enum callsign_result result = verify(r, fd, &file);
-
-    if (result != CALLSIGN_DONE) {
-        return result;
-    }
-    if (!file_sync(fd) || rename(part, r->o->name) != 0 || !file_sync_parent(r->o->name)) {
-        return cli_fail_here(r, r->o->name, strerror(errno));
-    }
-    return cli_finish(r,
-                      "saved %" PRIu64 " names and %" PRIu64 " values at revision %" PRIu64
-                      ", %" PRIu64 " bytes",
-                      file.names, file.values, file.revision, file.bytes);
-}
-
-/* Saves a backup. The file has the suffix ".part" until it is complete and synced. */
-static enum callsign_result save_file(struct cli_state *r)
-{
-    struct backup_target out = {.fd = -1};
-    enum callsign_result result;
-    struct text_buf part;
-
-    text_init(&part, PATH_BYTES_MAX);
-    text_put_string(&part, r->o->name);
-    text_put_string(&part, ".part");
-    /* Do not reuse a leftover file, because other users may be able to read it. */
-    (void)unlink(text_string(&part));
-    out.fd = open(text_string(&part), O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    if (out.fd < 0) {
-        result = cli_fail_here(r, text_string(&part), strerror(errno));
-        text_fini(&part);
-        return result;
-    }
-    result = fetch(r, &out);
-    if (result == CALLSIGN_DONE) {
-        result = keep(r, out.fd, text_string(&part));
-    }
-    (void)close(out.fd);
-    if (result != CALLSIGN_DONE) {
-        (void)unlink(text_string(&part));
-    }
-    text_fini(&part);
-    return result;
-}
-
-/* Copies the file to standard output. On failure, returns false and sets errno. */
-static bool copy_to_output(int fd)
-{
-    char bytes[COPY_BYTES];
-    ssize_t got;
-
-    if (lseek(fd, 0, SEEK_SET) != 0) {
-        return false;
-    }
-    while ((got = read(fd, bytes, sizeof(bytes))) > 0) {
-        if (!file_write_all(STDOUT_FILENO, bytes, (size_t)got)) {
-            return false;
-        }
-    }
-    return got == 0;
-}
-
-/* The credentials are at the end of the backup. It is kept in memory until they are seen, so that
- * the key of the CA reaches no disk on its way to a program that encrypts it. */
-static enum callsign_result print_verified(struct cli_state *r)
-{
-    struct backup_target out = {.fd = memfd_create("backup", MFD_CLOEXEC)};
-    struct backup_file file = {.bytes = 0};
-    enum callsign_result result;
-
-    if (out.fd < 0) {
-        return cli_fail_here(r, "memfd_create", strerror(errno));
-    }
-    result = fetch(r, &out);
-    if (result == CALLSIGN_DONE) {
-        result = verify(r, out.fd, &file);
-    }
-    if (result == CALLSIGN_DONE && !copy_to_output(out.fd)) {
-        result = cli_fail_here(r, r->o->name, strerror(errno));
-    }
-    (void)close(out.fd);
-    return result;
-}
-
-/* --- save --keep ------------------------------------------------------------------------ */
-
-#define SERIES "callsign-[0-9]*T[0-9]*Z.backup"
-
-static int is_of_series(const struct dirent *e)
-{
-    return fnmatch(SERIES, e->d_name, 0) == 0 || fnmatch(SERIES ".part", e->d_name, 0) == 0;
-}
-
-/* Removes all backups except the newest `keep`, and the partial files of interrupted commands. The
- * backup `newest` stays even if the clock was set back. */
-static void remove_old(const char *dir, int dir_fd, const char *newest, uint64_t keep)
-{
-    struct dirent **found = NULL;
-    uint64_t kept = 1;
-
-    for (int i = scandir(dir, &found, is_of_series, alphasort); i > 0; i--) {
-        const char *name = found[i - 1]->d_name;
-        const bool is_newest = strcmp(name, newest) == 0;
-        const bool is_complete = fnmatch(SERIES, name, 0) == 0;
-
-        if (!is_newest && is_complete && kept < keep) {
-            kept++;
-        } else if (!is_newest && unlinkat(dir_fd, name, 0) != 0) {
-            cli_warn("an old backup cannot be removed", strerror(errno));
-        }
-        free(found[i - 1]);
-    }
-    free(found);
-}
-
-/* Older backups are removed only when the new one is verified and on disk. */
-static enum callsign_result save_in_series(struct cli_state *r)
-{
-    const struct options *given = r->o;
-    const int fd = open(given->name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    char name[NAME_MAX], path[PATH_MAX + NAME_MAX + 1];
-    struct options one = *given;
-    enum callsign_result result;
-    struct timespec now;
-    struct tm tm;
-    size_t len;
-
-    if (fd < 0) {
-        return cli_fail_here(r, given->name, strerror(errno));
-    }
-    /* Without the lock, a concurrent `snapshot save` would remove our partial file. */
-    (void)flock(fd, LOCK_EX);
-    (void)clock_gettime(CLOCK_REALTIME, &now);
-    len = strftime(name, sizeof(name), "callsign-%Y%m%dT%H%M%S", gmtime_r(&now.tv_sec, &tm));
-    (void)snprintf(name + len, sizeof(name) - len, ".%03dZ.backup", (int)(now.tv_nsec / 1000000));
-    (void)snprintf(path, sizeof(path), "%s/%s", given->name, name);
-    one.name = path;
-    r->o = &one;
-    result = save_file(r);
-    r->o = given;
-    if (result == CALLSIGN_DONE) {
-        remove_old(given->name, fd, name, given->keep);
-    }
-    (void)close(fd);
-    return result;
-}
-
-enum callsign_result cli_snapshot_save(struct cli_state *r)
-{
-    struct backup_target out = {.fd = STDOUT_FILENO, .once = true};
-
-    if (r->o->keep != 0) {
-        return save_in_series(r);
-    }
-    if (strcmp(r->o->name, "-") != 0) {
-        return save_file(r);
-    }
-    if (isatty(STDOUT_FILENO) != 0) {
-        (void)call_finish(&r->answer, CALLSIGN_INVALID, "usage",
-                          "a backup is binary data: name a file, or redirect standard output");
-        return cli_fail(r);
-    }
-    if (r->o->with_credentials) {
-        return print_verified(r);
-    }
-    return fetch(r, &out);
-}
 
 /* --- restore --------------------------------------------------------------------------- */
 
@@ -468,49 +173,92 @@ static enum callsign_result send_file(struct cli_state *r, const struct restore_
     return CALLSIGN_DONE;
 }
 
-static int is_complete_backup(const struct dirent *e)
+/* Opens a path, or "-" for standard input. Returns -1 after it has printed a failure. */
+static int open_input(struct cli_state *r, const char *path)
 {
-    return fnmatch(SERIES, e->d_name, 0) == 0;
+    int fd;
+
+    if (strcmp(path, "-") == 0) {
+        fd = fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, 0);
+    } else {
+        fd = open(path, O_RDONLY | O_NOCTTY | O_CLOEXEC);
+    }
+    if (fd < 0) {
+        (void)cli_fail_here(r, path, strerror(errno));
+        return -1;
+    }
+    if (isatty(fd) != 0) {
+        (void)close(fd);
+        (void)call_finish(&r->answer, CALLSIGN_INVALID, "usage",
+                          "a backup is binary data: name a file, or redirect standard input");
+        (void)cli_fail(r);
+        return -1;
+    }
+    return fd;
 }
 
-/* Opens a file, or the newest backup in a directory of `save --keep`. Returns -1 with errno. */
-static int open_newest(const char *path)
-{
-    struct dirent **found = NULL;
-    const int count = scandir(path, &found, is_complete_backup, alphasort);
-    char newest[PATH_MAX + NAME_MAX + 1];
-
-    if (count == 0) {
-        cli_warn("the directory has no backup of `snapshot save --keep`", path);
-    } else if (count > 0) {
-        (void)snprintf(newest, sizeof(newest), "%s/%s", path, found[count - 1]->d_name);
-        cli_warn("the newest backup", newest);
-        path = newest;
-    }
-    for (int i = 0; i < count; i++) {
-        free(found[i]);
-    }
-    free(found);
-    return open(path, O_RDONLY | O_CLOEXEC);
-}
-
-/* A damaged backup is not sent. */
-enum callsign_result cli_restore_file(struct cli_state *r, const struct restore_terms *how)
+/* A damaged backup is not sent. If `copy` is not -1, it gets the bytes and is sent instead. */
+static enum callsign_result verify_and_send(struct cli_state *r, const struct restore_terms *how,
+                                            int fd, int copy)
 {
     struct backup_file file;
     enum callsign_result result;
-    char why[WHY_MAX];
-    int fd = open_newest(how->path);
+    char why[BACKUP_WHY_MAX];
 
+    if (!backup_file_read(fd, copy, &file, why)) {
+        return cli_fail_here(r, how->path, why);
+    }
+    result = send_file(r, how, copy >= 0 ? copy : fd, &file);
+    backup_file_fini(&file);
+    return result;
+}
+
+/* A pipe can be read only once. Its copy is in memory, so that decrypted secrets reach no disk. */
+static enum callsign_result restore_from(struct cli_state *r, const struct restore_terms *how,
+                                         int fd)
+{
+    enum callsign_result result;
+    struct stat st;
+    int copy;
+
+    if (fstat(fd, &st) == 0 && S_ISREG(st.st_mode) && lseek(fd, 0, SEEK_CUR) == 0) {
+        return verify_and_send(r, how, fd, -1);
+    }
+    copy = memfd_create("backup", MFD_CLOEXEC);
+    if (copy < 0) {
+        return cli_fail_here(r, "memfd_create", strerror(errno));
+    }
+    result = verify_and_send(r, how, fd, copy);
+    (void)close(copy);
+    return result;
+}
+
+static bool is_directory(const char *path)
+{
+    struct stat st;
+
+    return strcmp(path, "-") != 0 && stat(path, &st) == 0 && S_ISDIR(st.st_mode);
+}
+
+enum callsign_result cli_restore_file(struct cli_state *r, const struct restore_terms *how)
+{
+    struct restore_terms chosen = *how;
+    char newest[PATH_MAX + NAME_MAX + 1];
+    enum callsign_result result;
+    int fd;
+
+    if (is_directory(how->path)) {
+        if (!cli_choose_backup(r, how->path, newest, sizeof(newest))) {
+            return r->answer.result;
+        }
+        cli_warn("the newest backup", newest);
+        chosen.path = newest;
+    }
+    fd = open_input(r, chosen.path);
     if (fd < 0) {
-        return cli_fail_here(r, how->path, strerror(errno));
+        return r->answer.result;
     }
-    if (backup_file_read(fd, &file, why, sizeof(why))) {
-        result = send_file(r, how, fd, &file);
-        backup_file_fini(&file);
-    } else {
-        result = cli_fail_here(r, how->path, why);
-    }
+    result = restore_from(r, &chosen, fd);
     (void)close(fd);
     return result;
 }
@@ -569,14 +317,14 @@ static void print_file(const struct cli_state *r, const struct backup_file *f)
 enum callsign_result cli_snapshot_inspect(struct cli_state *r)
 {
     struct backup_file file;
-    char why[WHY_MAX];
-    int fd = open(r->o->name, O_RDONLY | O_CLOEXEC);
+    char why[BACKUP_WHY_MAX];
+    const int fd = open_input(r, r->o->name);
     bool whole;
 
     if (fd < 0) {
-        return cli_fail_here(r, r->o->name, strerror(errno));
+        return r->answer.result;
     }
-    whole = backup_file_read(fd, &file, why, sizeof(why));
+    whole = backup_file_read(fd, -1, &file, why);
     (void)close(fd);
     if (!whole) {
         return cli_fail_here(r, r->o->name, why);

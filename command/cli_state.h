@@ -195,13 +195,16 @@ enum callsign_result cli_snapshot_restore(struct cli_state *r);
 enum callsign_result cli_snapshot_inspect(struct cli_state *r);
 
 struct restore_terms {
-    const char *path; /* a backup, or a directory with some */
+    const char *path; /* a backup, a directory with some, or "-" */
     bool replace;
     const char *key;              /* the idempotency key; NULL: a new one */
     bool (*may_send)(void *data); /* asked before each attempt; may be NULL */
     void *data;
 };
 
+/* Finds the backup to restore in a directory of `save --keep`. Returns false after it has printed a
+ * failure. */
+bool cli_choose_backup(struct cli_state *r, const char *directory, char *ret_path, size_t size);
 /* Restores a backup, and prints the result. */
 enum callsign_result cli_restore_file(struct cli_state *r, const struct restore_terms *how);
 

@@ -455,7 +455,8 @@ const struct options_spec options_specs[] = {
     {"grace", "TIME", SET(ON(CA_ROTATE)), set_grace, 0,
      "time for the clients to get the new CA before the\nreplicas use it (7d)"},
     {"keep", "N", SET(ON(SNAPSHOT_SAVE)), set_keep, 0,
-     "FILE is a directory: add a backup with the time in\nits name, and keep only the newest N"},
+     "FILE is a directory: add a backup with the time in\nits name, and keep this cluster's newest "
+     "N"},
     {"without-authority", NULL, SET(ON(SNAPSHOT_SAVE)), NULL, TO(without_authority),
      "leave out lunatic nodes, and the secrets that let\na reader of the backup add nodes"},
     {"with-credentials", NULL, SET(ON(SNAPSHOT_SAVE)), NULL, TO(with_credentials),

@@ -143,8 +143,8 @@ def test_only_an_admin_gets_the_credentials(old, new_cluster, tmp_path):
 
 def test_the_file_is_private_and_a_restore_changes_no_token(old):
     old.output("token", "create", "revoked", "read")
-    (old.folder / "backup.part").touch()
-    (old.folder / "backup.part").chmod(0o666)
+    (old.folder / "backup").touch()
+    (old.folder / "backup").chmod(0o666)
     backup = save(old)
     assert backup.stat().st_mode & 0o777 == 0o600
     assert old.json("snapshot", "inspect", backup)["credentials"] is True

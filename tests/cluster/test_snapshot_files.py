@@ -1,0 +1,297 @@
+"""Where `snapshot save` puts a backup, and where `snapshot restore` takes one from."""
+
+import contextlib
+import http.server
+import json
+import os
+import subprocess
+import threading
+
+import pytest
+
+import api
+import cluster as clusters
+from command import DONE, FAILED, USAGE, callsign, on_terminal, script, url
+
+
+@pytest.fixture
+def new_replica(new_cluster):
+    """Gives clusters of one replica, each with its own identity and the name `origin`."""
+    made = []
+
+    def make():
+        replica = new_cluster(1, name=f"cluster-{len(made)}").start().wait_ready()[1]
+        made.append(replica)
+        clusters.eventually("it has an identity", lambda: replica.state()["identity"])
+        set_origin(replica, len(made))
+        return replica
+    return make
+
+
+@pytest.fixture
+def one(new_replica):
+    return new_replica()
+
+
+def set_origin(replica, process_id):
+    owner = {"node_id": 1, "process_id": process_id}
+    assert replica.ask("PUT", "/api/registry/origin", owner).status in (200, 201)
+
+
+def origin(replica):
+    return replica.ask("GET", "/api/registry/origin").json()["process_id"]
+
+
+def save(replica, path, *options):
+    done = callsign("snapshot", "save", path, *options, endpoints=[replica])
+    assert done.returncode == DONE, done.stderr
+    return done
+
+
+def add_to_series(replica, directory, keep=9):
+    """Returns the new file."""
+    before = set(directory.iterdir())
+    save(replica, directory, "--keep", keep)
+    [made] = set(directory.iterdir()) - before
+    return made
+
+
+def restore(replica, path):
+    return callsign("snapshot", "restore", path, "--replace", endpoints=[replica])
+
+
+def revision_in(path):
+    done = callsign("snapshot", "inspect", path, "--json")
+    assert done.returncode == DONE, done.stderr
+    return json.loads(done.stdout)["revision"]
+
+
+class Proxy(http.server.ThreadingHTTPServer):
+    """Responds with `body`, but holds its last byte back until `may_end` is set."""
+
+    def __init__(self, body):
+        super().__init__((api.HOST, 0), self.Handler)
+        self.body = body
+        self.is_holding, self.may_end = threading.Event(), threading.Event()
+        self.url = f"http://{api.HOST}:{self.server_port}"
+
+    class Handler(http.server.BaseHTTPRequestHandler):
+        def do_GET(self):
+            self.send_response(200)
+            self.send_header("Content-Length", str(len(self.server.body)))
+            self.send_header("Callsign-Revision", "1")
+            self.end_headers()
+            with contextlib.suppress(OSError):
+                self.wfile.write(self.server.body[:-1])
+                self.server.is_holding.set()
+                self.server.may_end.wait()
+                self.wfile.write(self.server.body[-1:])
+
+
+@contextlib.contextmanager
+def serving(body):
+    with Proxy(body) as proxy:
+        threading.Thread(target=proxy.serve_forever, args=(0.05,), daemon=True).start()
+        try:
+            yield proxy
+        finally:
+            proxy.may_end.set()
+            proxy.shutdown()
+
+
+@contextlib.contextmanager
+def held_save(replica, *words):
+    """Gives a `save` that waits for its last byte, and the event that sends that byte."""
+    with serving(replica.ask("GET", "/api/snapshot").body) as proxy:
+        command = [clusters.COMMAND, "snapshot", "save", *words, "--endpoint", proxy.url]
+        with subprocess.Popen(command) as process:
+            try:
+                assert proxy.is_holding.wait(clusters.WAIT_S)
+                yield process, proxy.may_end
+            finally:
+                process.kill()
+
+
+def finish(held):
+    process, may_end = held
+    may_end.set()
+    assert process.wait(clusters.WAIT_S) == DONE
+
+
+def test_overlapping_saves_publish_only_their_own_bytes(one, tmp_path):
+    path = tmp_path / "backup"
+    expected = one.ask("GET", "/api/snapshot").body
+    with held_save(one, path) as first:
+        set_origin(one, 2)
+        with held_save(one, path) as second:
+            finish(first)
+            assert path.read_bytes() == expected
+            finish(second)
+    assert revision_in(path) == one.state()["revision"]
+    assert list(tmp_path.iterdir()) == [path]
+
+
+def test_the_next_save_removes_what_a_killed_one_has_left(one, tmp_path):
+    with held_save(one, tmp_path / "first"):
+        pass
+    [draft] = tmp_path.iterdir()
+    assert draft.suffix == ".part" and draft.stat().st_mode & 0o777 == 0o600
+    save(one, tmp_path / "second")
+    assert list(tmp_path.iterdir()) == [tmp_path / "second"]
+
+
+def test_overlapping_rotations_do_not_remove_each_other(one, tmp_path):
+    oldest = add_to_series(one, tmp_path)
+    with (held_save(one, tmp_path, "--keep=1") as first,
+          held_save(one, tmp_path, "--keep=1") as second):
+        finish(second)
+        finish(first)
+    assert not oldest.exists() and len(list(tmp_path.iterdir())) == 2
+    newest = add_to_series(one, tmp_path, keep=1)
+    assert list(tmp_path.iterdir()) == [newest]
+
+
+def test_a_rotation_removes_only_backups_of_its_cluster(new_replica, tmp_path):
+    production, staging = new_replica(), new_replica()
+    kept = {add_to_series(production, tmp_path) for _ in range(3)}
+    add_to_series(staging, tmp_path)
+    kept.add(add_to_series(staging, tmp_path))
+    damaged = add_to_series(staging, tmp_path)
+    damaged.write_bytes(damaged.read_bytes()[:-1])
+    kept.add(damaged)
+
+    done = save(staging, tmp_path, "--keep", 2)
+    assert "has left 4 backups" in done.stderr
+    left = set(tmp_path.iterdir())
+    assert kept < left and len(left) == len(kept) + 1
+
+
+def test_a_rotation_of_one_cluster_prints_nothing(one, tmp_path):
+    add_to_series(one, tmp_path)
+    done = save(one, tmp_path, "--keep", 1)
+    assert (done.stdout, done.stderr) == ("", "")
+
+
+def test_a_restore_takes_the_newest_backup_of_its_cluster(new_replica, tmp_path):
+    production, staging = new_replica(), new_replica()
+    for process_id in (10, 11):
+        set_origin(production, process_id)
+        add_to_series(production, tmp_path)
+    add_to_series(staging, tmp_path)
+    set_origin(production, 12)
+    assert restore(production, tmp_path).returncode == DONE
+    assert origin(production) == 11
+
+
+def test_a_new_cluster_does_not_choose_among_others(new_replica, tmp_path):
+    production, staging, new = new_replica(), new_replica(), new_replica()
+    files = {replica: add_to_series(replica, tmp_path) for replica in (production, staging)}
+    refused = restore(new, tmp_path)
+    assert refused.returncode == FAILED and origin(new) == 3
+    for replica, file in files.items():
+        identity = replica.state()["identity"]
+        assert f"{file.name} is the newest backup of the cluster {identity}" in refused.stderr
+
+    files[staging].unlink()
+    assert restore(new, tmp_path).returncode == DONE
+    assert origin(new) == 1
+
+
+def test_a_restore_skips_no_damaged_backup(one, tmp_path):
+    assert "has no backup" in restore(one, tmp_path).stderr
+    older, newer = add_to_series(one, tmp_path), add_to_series(one, tmp_path)
+    whole = newer.read_bytes()
+    newer.write_bytes(whole[:-1])
+    refused = restore(one, tmp_path)
+    assert refused.returncode == FAILED and newer.name in refused.stderr
+
+    older.write_bytes(b"")
+    assert restore(one, tmp_path).returncode == FAILED
+    newer.write_bytes(whole)
+    assert restore(one, tmp_path).returncode == DONE
+
+
+def test_a_save_replaces_the_target_of_links(one, tmp_path):
+    (tmp_path / "disk").mkdir()
+    link, inner, target = tmp_path / "link", tmp_path / "disk/inner", tmp_path / "disk/backup"
+    link.symlink_to(inner)
+    inner.symlink_to("backup")
+    save(one, link)
+    with target.open("rb") as reader:
+        first = target.read_bytes()
+        set_origin(one, 2)
+        save(one, link)
+        assert reader.read() == first
+    assert link.is_symlink() and inner.is_symlink()
+    assert revision_in(target) == one.state()["revision"]
+    assert set(target.parent.iterdir()) == {inner, target}
+
+
+def test_a_save_refuses_what_cannot_take_a_backup(one, tmp_path):
+    (tmp_path / "loop").symlink_to("loop")
+    (tmp_path / "unmounted").symlink_to("disk/backup")
+    for path, cause in ((tmp_path / "loop", "symbolic links"), (tmp_path, "Is a directory"),
+                        (tmp_path / "unmounted", "No such file")):
+        done = callsign("snapshot", "save", path, endpoints=[one])
+        assert done.returncode == FAILED and cause in done.stderr
+    assert all(path.is_symlink() for path in tmp_path.iterdir())
+
+
+def test_a_save_writes_into_a_pipe(one, tmp_path):
+    os.mkfifo(tmp_path / "pipe")
+    script("cat pipe >named & callsign snapshot save pipe; wait\n"
+           "callsign snapshot save >(cat >substituted); wait $!\n"
+           "callsign snapshot save /dev/fd/1 --json | cat >standard\n",
+           tmp_path, CALLSIGN_ENDPOINTS=url(one))
+    assert (tmp_path / "pipe").is_fifo()
+    for name in ("named", "substituted", "standard"):
+        assert revision_in(tmp_path / name) == one.state()["revision"]
+
+
+def test_a_save_reports_a_full_device(one):
+    with open("/dev/full", "wb") as full:
+        done = callsign("snapshot", "save", f"/proc/{os.getpid()}/fd/{full.fileno()}",
+                        endpoints=[one])
+    assert done.returncode == FAILED and "No space left" in done.stderr
+
+
+@pytest.mark.parametrize("fault", ["cut", "flipped", "longer", "a page"])
+def test_a_save_to_standard_output_fails_without_a_complete_backup(one, tmp_path, fault):
+    whole = one.ask("GET", "/api/snapshot").body
+    body = {"cut": whole[:-16], "flipped": whole[:80] + b"\xff" + whole[81:],
+            "longer": whole + b"\n", "a page": b"<html>Sign in</html>" * 9}[fault]
+    with serving(body) as proxy, open(tmp_path / "out", "wb") as out:
+        proxy.may_end.set()
+        done = subprocess.run([clusters.COMMAND, "snapshot", "save", "-", "--endpoint", proxy.url],
+                              stdout=out, stderr=subprocess.PIPE, text=True, check=False,
+                              timeout=clusters.WAIT_S)
+    assert done.returncode == FAILED and "incomplete backup" in done.stderr
+
+
+@pytest.mark.parametrize("line", [
+    "cat backup | {} -", "{} <(cat backup)", "{} - <backup", "cat backup | {} /dev/stdin",
+    "dd if=backup bs=1 status=none | {} -",
+    "(echo title; cat backup) >titled; (read -r; {} -) <titled"])
+def test_a_restore_reads_pipes(one, tmp_path, line):
+    save(one, tmp_path / "backup")
+    set_origin(one, 2)
+    assert "names\t1\n" in script(line.format("callsign snapshot inspect"), tmp_path)
+    script(line.format("callsign snapshot restore --replace"), tmp_path,
+           CALLSIGN_ENDPOINTS=url(one))
+    assert origin(one) == 1
+
+
+@pytest.mark.parametrize("source", ["head -c -1 backup", "cat backup backup", "true", "yes"])
+def test_a_restore_sends_nothing_of_a_damaged_stream(one, tmp_path, source):
+    save(one, tmp_path / "backup")
+    set_origin(one, 2)
+    before = one.state()["commit_index"]
+    status = script(f"callsign snapshot restore --replace - < <({source}) || echo $?", tmp_path,
+                    CALLSIGN_ENDPOINTS=url(one))
+    assert int(status) == FAILED
+    assert (one.state()["commit_index"], origin(one)) == (before, 2)
+
+
+def test_a_terminal_is_no_place_for_a_backup(one):
+    for words in (["save", "/dev/fd/1"], ["restore", "-"]):
+        assert "binary data" in on_terminal(one, "snapshot", *words, status=USAGE)[0]
