@@ -15,9 +15,9 @@
 
 enum {
     TICK_MS = 50,
-    /* The connect timeout is below the 1 s after which TCP resends a lost SYN. Even with the
-     * longest pause between attempts, a repaired network is detected within 1.2 s. */
-    CONNECT_MS = 700,
+    /* The longest round trip at which replicas connect. TCP resends a lost SYN after 1 s. So even
+     * with the longest pause between attempts, a repaired network is detected within 1.2 s. */
+    CONNECT_MS = 1500,
     CERTIFICATE_CHECK_MS = 60000, /* interval for checking the certificates of open links */
     COMPLAIN_MS = 30000,          /* pause before the same warning is logged again */
 };

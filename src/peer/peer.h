@@ -53,7 +53,7 @@
 
 enum {
     PEER_QUEUE_BYTES_MAX = 64 << 20,
-    PEER_HANDSHAKE_MS = 3000,
+    PEER_HANDSHAKE_MS = 6000, /* with TLS, it takes up to four round trips */
     PEER_STRANGERS_MAX = 32,
     PEER_PING_MS = 1000,
     PEER_DEAD_MS = 3000,

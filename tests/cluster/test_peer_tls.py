@@ -14,6 +14,7 @@ import pytest
 import api
 import certs
 import cluster as clusters
+import links
 import stranger
 import writers
 from stranger import ENDS_S, all_of
@@ -46,6 +47,16 @@ def test_failover(new_cluster):
         acked, _, _ = load.check(cluster)
         assert acked >= 300
     cluster.wait_same()
+
+
+def test_replicas_connect_over_a_round_trip_of_more_than_a_second(new_cluster):
+    cluster = new_cluster(2).secure()
+    with links.interposed(cluster) as all_links:
+        for link in all_links.values():
+            link.delay_s = 0.55
+        cluster.start()
+        clusters.eventually("both have connected",
+                            lambda: all("event=peer_connected" in r.log for r in cluster))
 
 
 def test_a_snapshot_comes_over_tls(new_cluster):

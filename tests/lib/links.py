@@ -29,6 +29,7 @@ class Link:
         self._whole.set()
         self._tap = None
         self.rate: int | None = None  # bytes per second towards the target, over all connections
+        self.delay_s = 0.0  # in each direction
         self.delivered_bytes = 0  # towards the target
         self._wire = threading.Lock()
         self._listener = socket.create_server(address)
@@ -85,6 +86,8 @@ class Link:
             while data := source.recv(1 << 13 if self.rate else 1 << 16):
                 if is_inbound:
                     self._occupy(len(data))
+                if self.delay_s:
+                    time.sleep(self.delay_s)
                 self._whole.wait()
                 target.sendall(data)
                 if tap := self._tap:
