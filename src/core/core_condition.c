@@ -24,6 +24,9 @@ static uint8_t own_condition(const struct core *c)
     if (core_condition_cannot_commit(c)) {
         flags |= CORE_CANNOT_COMMIT;
     }
+    if (c->condition.unstored_ms >= CORE_HANG_MS) {
+        flags |= CORE_DISK_HANGS;
+    }
     return flags;
 }
 
@@ -60,7 +63,20 @@ void core_condition_note(struct core *c, uint64_t id, uint8_t flags)
     }
 }
 
-/* The time adds up over several leaders, because those without space pass the leadership around. */
+static void watch_own_disk(struct core *c, uint64_t elapsed_ms)
+{
+    struct core_condition *k = &c->condition;
+    const uint64_t stored_index = consensus_stored_index(&c->consensus);
+
+    if (stored_index == k->stored_index && stored_index < consensus_last_index(&c->consensus)) {
+        k->unstored_ms += elapsed_ms;
+    } else {
+        k->unstored_ms = 0;
+    }
+    k->stored_index = stored_index;
+}
+
+/* The time adds up over several leaders, because those whose disks fail pass the leadership on. */
 void core_condition_turn(struct core *c)
 {
     struct core_condition *k = &c->condition;
@@ -74,6 +90,7 @@ void core_condition_turn(struct core *c)
 
     k->turn_ms = now_ms;
     k->commit_index = commit_index;
+    watch_own_disk(c, elapsed_ms);
     if (c->seen_leader == 0) {
         return;
     }

@@ -23,12 +23,15 @@ struct core;
 
 /* The cluster cannot commit if its writes have been blocked for this long. */
 enum { CORE_BLOCKED_MS = 10000 };
+/* Shorter, so that the members know this cause by then. */
+enum { CORE_HANG_MS = CORE_BLOCKED_MS / 2 };
 
 /* The flags of a condition. They are constants of the protocol. */
 enum {
     CORE_SHORT_OF_SPACE = 1, /* as the leader, the replica refuses all writes */
     CORE_DISK_FULL = 2,      /* its log may grow only into space that it has reserved */
     CORE_CANNOT_COMMIT = 4,
+    CORE_DISK_HANGS = 8, /* entries have waited for its disk for CORE_HANG_MS */
 };
 
 struct core_condition_report {
@@ -40,7 +43,8 @@ struct core_condition {
     struct core_condition_report reports[CONSENSUS_MEMBERS_MAX];
     bool is_disk_full; /* set by the owner */
     uint64_t blocked_ms;
-    uint64_t turn_ms, commit_index; /* of the last iteration */
+    uint64_t unstored_ms; /* for how long entries have waited, and the disk has stored none */
+    uint64_t turn_ms, commit_index, stored_index; /* of the last iteration */
 };
 
 /* Returns the flags of replica `id`, which may be this one. */

@@ -1,5 +1,6 @@
 #include "core/core.h"
 #include "core/core_internal.h"
+#include "core/core_space.h"
 #include "peer/frame.h"
 
 /* --- Events of the links -------------------------------------------------------- */
@@ -145,9 +146,9 @@ static uint64_t heard_ms(void *data, uint64_t id)
     return contact->ms;
 }
 
-static bool has_full_disk(void *data, uint64_t id)
+static enum members_space space_of(void *data, uint64_t id)
 {
-    return (core_condition_of(data, id) & CORE_DISK_FULL) != 0;
+    return core_space_of(data, id);
 }
 
 void core_links_init(struct core *c, const struct core_config *config,
@@ -161,7 +162,7 @@ void core_links_init(struct core *c, const struct core_config *config,
         .now_ms = c->env.now_ms,
         .clock = c->env.data,
         .heard = heard_ms,
-        .has_full_disk = has_full_disk,
+        .space_of = space_of,
         .places = c->env.places,
         .places_data = c->env.data,
         .answer = answer,

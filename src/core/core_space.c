@@ -90,19 +90,35 @@ static bool is_slow(struct core *c, uint64_t now_ms)
                                                 .others = held_by_others(c)});
 }
 
-/* Returns the other voter with the most acknowledged entries. libraft would choose by sent
- * entries, and so might choose an unreachable replica. */
-static uint64_t most_advanced(const struct core *c)
+enum members_space core_space_of(const struct core *c, uint64_t id)
 {
-    struct voter voters[CONSENSUS_MEMBERS_MAX], best = {.id = 0};
-    const unsigned count = other_voters(c, voters);
+    const uint8_t flags = core_condition_of(c, id);
 
-    for (unsigned i = 0; i < count; i++) {
-        if (voters[i].match > best.match) {
-            best = voters[i];
-        }
+    if ((flags & CORE_DISK_FULL) != 0) {
+        return MEMBERS_DISK_FULL;
     }
-    return best.id;
+    if ((flags & CORE_SHORT_OF_SPACE) != 0) {
+        return MEMBERS_SHORT_OF_SPACE;
+    }
+    return MEMBERS_HAS_SPACE;
+}
+
+/* Returns the voter to offer the leadership to, or 0 if none would do better. libraft would choose
+ * by sent entries, and so might choose one that is unreachable or short of space. */
+static uint64_t choose_successor(const struct core *c, bool stalled, bool slow)
+{
+    const uint64_t best = members_best_successor(&c->members);
+    const enum members_space ours = core_space_of(c, c->id);
+    enum members_space theirs;
+
+    if (best == 0 || stalled || c->is_leaving) {
+        return best;
+    }
+    theirs = core_space_of(c, best);
+    if (theirs > ours || (slow && theirs == ours)) {
+        return best;
+    }
+    return 0;
 }
 
 /* The next leader may have the same trouble and hand leadership back, so the time between two
@@ -112,10 +128,13 @@ void core_space_turn(struct core *c)
     const uint64_t now_ms = c->env.now_ms(c->env.data);
     const bool stalled = is_stalled(c), slow = is_slow(c, now_ms);
     const bool may_lead = !stalled && !slow && !c->short_of_space && !c->is_leaving;
-    uint64_t successor = 0; /* 0: libraft chooses */
+    uint64_t successor;
 
-    if (may_lead || !consensus_leads_for_sure(&c->consensus) || now_ms < c->hand_over_ms ||
-        consensus_voters(&c->consensus) < 2) {
+    if (may_lead || !consensus_leads_for_sure(&c->consensus) || now_ms < c->hand_over_ms) {
+        return;
+    }
+    successor = choose_successor(c, stalled, slow);
+    if (successor == 0) {
         return;
     }
     if (!c->short_of_space && now_ms - c->hand_over_ms > HAND_OVER_MAX_MS) {
@@ -127,9 +146,6 @@ void core_space_turn(struct core *c)
     }
     if (stalled || slow) {
         c->stats.offers_for_disk++;
-    }
-    if (stalled || slow || c->is_leaving) {
-        successor = most_advanced(c);
     }
     /* A failed transfer is retried later. */
     (void)consensus_transfer(&c->consensus, successor);

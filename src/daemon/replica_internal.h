@@ -365,6 +365,8 @@ void replica_peer_address(const struct replica *r, uint64_t id, char *ret_peer, 
 /* For the core: reads and writes the note of consent.h in the data directory. */
 enum err replica_read_note(struct replica *r, struct consent_note *ret);
 enum err replica_write_note(void *data, const struct consent_note *n);
+/* Reserves space for the next note, so that a full disk does not prevent a consent. */
+void replica_reserve_note(struct replica *r);
 /* For the core: all addresses of `id` that this replica knows. */
 void replica_places(void *data, uint64_t id, struct members_places *ret);
 /* Logs why a step of the start failed; returns the exit code. */

@@ -104,8 +104,15 @@ enum err replica_write_note(void *data, const struct consent_note *n)
     buf_fini(&b);
     if (e != ERR_OK) {
         log_event(LOG_WARN, "note_failed", "why=%s", LOG_Q(datadir_why(r->datadir)));
+        return e;
     }
-    return e;
+    replica_reserve_note(r);
+    return ERR_OK;
+}
+
+void replica_reserve_note(struct replica *r)
+{
+    datadir_marker_reserve(r->datadir, MARKER_CONSENT);
 }
 
 enum err replica_read_note(struct replica *r, struct consent_note *ret)

@@ -527,6 +527,7 @@ static int open_core(struct replica *r, struct core_config *config, struct core_
         datadir_marker_reserve(r->datadir, REPLICA_MARKER_VOTER);
         datadir_reserve_cluster(r->datadir);
     }
+    replica_reserve_note(r);
     env->disk = storage_raft_io(r->storage);
     e = core_init(&r->core, config, env, why, sizeof why);
     if (e != ERR_OK) {

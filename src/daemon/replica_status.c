@@ -96,10 +96,26 @@ static void judge_health(const struct replica *r, struct service_cluster *k)
     }
 }
 
+/* Appends `heading` and the voters whose condition has `flag`. Returns false if there are none. */
+static bool list_voters_with(const struct replica *r, const struct service_cluster *k, uint8_t flag,
+                             const char *heading, struct buf *why)
+{
+    const char *separator = heading;
+
+    for (unsigned i = 0; i < k->members_count; i++) {
+        const struct service_member *m = &k->members[i];
+
+        if (m->role == SERVICE_ROLE_VOTER && (core_condition_of(&r->core, m->id) & flag) != 0) {
+            buf_printf(why, "%sreplica %" PRIu64, separator, m->id);
+            separator = ", ";
+        }
+    }
+    return separator != heading;
+}
+
 static void judge_commits(const struct replica *r, struct service_cluster *k)
 {
-    const char *separator = "; short of disk space: ";
-    bool has_cause = false;
+    bool is_any_short, does_any_hang;
     struct buf why;
 
     if (k->leader_id == 0 || !core_condition_cannot_commit(&r->core)) {
@@ -108,17 +124,9 @@ static void judge_commits(const struct replica *r, struct service_cluster *k)
     buf_init(&why, sizeof k->why_blocked);
     buf_printf(&why, "the cluster has been unable to commit writes for at least %d s",
                CORE_BLOCKED_MS / 1000);
-    for (unsigned i = 0; i < k->members_count; i++) {
-        const struct service_member *m = &k->members[i];
-        const bool is_short = (core_condition_of(&r->core, m->id) & CORE_SHORT_OF_SPACE) != 0;
-
-        if (m->role == SERVICE_ROLE_VOTER && is_short) {
-            buf_printf(&why, "%sreplica %" PRIu64, separator, m->id);
-            separator = ", ";
-            has_cause = true;
-        }
-    }
-    if (!has_cause) {
+    is_any_short = list_voters_with(r, k, CORE_SHORT_OF_SPACE, "; short of disk space: ", &why);
+    does_any_hang = list_voters_with(r, k, CORE_DISK_HANGS, "; the disk stores nothing: ", &why);
+    if (!is_any_short && !does_any_hang) {
         buf_put_string(&why, "; the leader or too many other voters do not store the log");
     }
     k->health = SERVICE_NO_QUORUM;

@@ -114,6 +114,11 @@ static bool answers(const struct members *m, uint64_t id)
             now(m) - heard_ms <= (uint64_t)SILENCE * m->config.election_timeout_ms);
 }
 
+static enum members_space space_of(const struct members *m, uint64_t id)
+{
+    return m->config.space_of(m->config.data, id);
+}
+
 /* Whether members that are reachable may not have answered this leader yet. */
 static bool is_new_leader(const struct members *m)
 {
@@ -254,7 +259,28 @@ static bool is_too_full(const struct members *m, const struct service_members *a
     if (has_waited_enough(m, ask) && !keeps_up(m, ask, ask->id)) {
         return false; /* its disk hangs */
     }
-    return k->has_full_disk(k->data, id) && !k->has_full_disk(k->data, ask->id);
+    return space_of(m, id) == MEMBERS_DISK_FULL && space_of(m, ask->id) != MEMBERS_DISK_FULL;
+}
+
+/* H4: whether ask->id is the only voter that answers and has the space to lead. */
+static bool is_last_with_space(const struct members *m, const struct service_members *ask)
+{
+    const struct consensus *c = m->config.consensus;
+    bool can_lead = false;
+    int role;
+
+    for (unsigned i = 0; i < consensus_members(c); i++) {
+        const uint64_t id = consensus_member(c, i, &role);
+
+        if (role != RAFT_VOTER || !answers(m, id) || space_of(m, id) != MEMBERS_HAS_SPACE) {
+            continue;
+        }
+        if (id != ask->id) {
+            return false;
+        }
+        can_lead = true;
+    }
+    return can_lead;
 }
 
 /* H1: returns a voter that a majority of the voters without ask->id needs, and that does not keep
@@ -310,8 +336,25 @@ static bool may_vote(const struct members *m, uint64_t id)
            consensus_match_index(c, id) + PROMOTE_LAG_MAX >= consensus_last_index(c);
 }
 
-/* The reachable voter with the longest log; 0: none. */
-static uint64_t best_successor(const struct members *m)
+/* Whether voter `id` would be a better leader than voter `other`. One that catches up would stop
+ * all writes for an election timeout, and then not take over. */
+static bool is_fitter(const struct members *m, uint64_t id, uint64_t other)
+{
+    const struct consensus *c = m->config.consensus;
+    struct catchup_report ours, theirs;
+
+    consensus_catchup(c, id, &ours);
+    consensus_catchup(c, other, &theirs);
+    if ((ours.phase == CATCHUP_NONE) != (theirs.phase == CATCHUP_NONE)) {
+        return ours.phase == CATCHUP_NONE;
+    }
+    if (space_of(m, id) != space_of(m, other)) {
+        return space_of(m, id) > space_of(m, other);
+    }
+    return consensus_match_index(c, id) > consensus_match_index(c, other);
+}
+
+uint64_t members_best_successor(const struct members *m)
 {
     const struct consensus *c = m->config.consensus;
     uint64_t best = 0;
@@ -321,7 +364,7 @@ static uint64_t best_successor(const struct members *m)
         uint64_t id = consensus_member(c, i, &role);
 
         if (role == RAFT_VOTER && id != m->config.id && answers(m, id) &&
-            (best == 0 || consensus_match_index(c, id) > consensus_match_index(c, best))) {
+            (best == 0 || is_fitter(m, id, best))) {
             best = id;
         }
     }
@@ -360,7 +403,7 @@ static enum err judge_add(struct members *m, struct service_members *ask)
 static bool other_voter_agrees(struct members *m)
 {
     const struct consensus *c = m->config.consensus;
-    uint64_t other = best_successor(m);
+    uint64_t other = members_best_successor(m);
 
     if (consensus_voters(c) != 2) {
         return true;
@@ -371,21 +414,12 @@ static bool other_voter_agrees(struct members *m)
     return consent_given(m->config.consent, other);
 }
 
-static enum err judge_remove(struct members *m, struct service_members *ask)
+/* H1 and H4: refuses a removal after which the disks of the others would stop all writes. Returns
+ * ERR_OK if they would not. */
+static enum err judge_remaining_disks(struct members *m, struct service_members *ask)
 {
-    struct consensus *c = m->config.consensus;
-    struct member_set set;
-    uint64_t laggard;
+    const uint64_t laggard = find_needed_laggard(m, ask);
 
-    consensus_get_members(c, &set);
-    if (consensus_find_member(&set, ask->id) == NULL) {
-        return ERR_MEMBER_NOT_FOUND;
-    }
-    if (!may_lose(m, ask)) {
-        return refuse_for_silence(m, ask, ERR_WOULD_LOSE_QUORUM);
-    }
-    begin_awaiting(m, ask);
-    laggard = find_needed_laggard(m, ask);
     if (laggard != 0 && is_too_full(m, ask, laggard)) {
         if (!keeps_up(m, ask, ask->id)) {
             return ERR_AGAIN;
@@ -398,21 +432,63 @@ static enum err judge_remove(struct members *m, struct service_members *ask)
     if (laggard != 0) {
         return await_member(m, ask, laggard, ERR_WOULD_LOSE_QUORUM);
     }
-    if (has_waited_enough(m, ask) && now(m) + PROBE_AGAIN_MIN_MS <= deadline_of(ask)) {
-        ask->awaited_ms = 0; /* if the removal cannot begin now, the result is too old to reuse */
+    if (!is_last_with_space(m, ask)) {
+        return ERR_OK;
     }
+    if (!keeps_up(m, ask, ask->id)) {
+        return has_waited_enough(m, ask) ? ERR_OK : ERR_AGAIN; /* its disk may hang */
+    }
+    snprintf(ask->why, sizeof ask->why,
+             "replica %" PRIu64 " is the only voter with enough disk space to lead; free space "
+             "on the others, or add another one first",
+             ask->id);
+    return ERR_WOULD_LOSE_QUORUM;
+}
+
+/* H3: the voter to remove has not agreed yet. With a full disk, it may be unable to note that. */
+static enum err await_consent(const struct members *m, struct service_members *ask)
+{
+    if (space_of(m, ask->id) != MEMBERS_DISK_FULL || !has_waited_enough(m, ask)) {
+        return ERR_AGAIN;
+    }
+    snprintf(ask->why, sizeof ask->why,
+             "replica %" PRIu64 " is one of two voters, and its disk is too full to store its "
+             "consent; free some space there",
+             ask->id);
+    return ERR_WOULD_LOSE_QUORUM;
+}
+
+static enum err judge_remove(struct members *m, struct service_members *ask)
+{
+    struct consensus *c = m->config.consensus;
+    struct member_set set;
+    enum err e;
+
+    consensus_get_members(c, &set);
+    if (consensus_find_member(&set, ask->id) == NULL) {
+        return ERR_MEMBER_NOT_FOUND;
+    }
+    if (!may_lose(m, ask)) {
+        return refuse_for_silence(m, ask, ERR_WOULD_LOSE_QUORUM);
+    }
+    begin_awaiting(m, ask);
+    e = judge_remaining_disks(m, ask);
+    if (e != ERR_OK) {
+        return e;
+    }
+    e = ERR_AGAIN;
     if (ask->id == m->config.id) {
         /* The next leader removes this one: the request is sent to it. */
-        (void)consensus_transfer(c, best_successor(m));
-        return ERR_AGAIN;
-    }
-    if (consensus_is_voter(c, ask->id) && !other_voter_agrees(m)) {
-        return ERR_AGAIN;
-    }
-    if (consensus_remove(c, ask->id) == ERR_OK) {
+        (void)consensus_transfer(c, members_best_successor(m));
+    } else if (consensus_is_voter(c, ask->id) && !other_voter_agrees(m)) {
+        e = await_consent(m, ask);
+    } else if (consensus_remove(c, ask->id) == ERR_OK) {
         ask->step = MEMBERS_CHANGING;
     }
-    return ERR_AGAIN;
+    if (has_waited_enough(m, ask) && now(m) + PROBE_AGAIN_MIN_MS <= deadline_of(ask)) {
+        ask->awaited_ms = 0; /* if the removal has not begun, the result is too old to reuse */
+    }
+    return e;
 }
 
 static enum err judge_transfer(struct members *m, struct service_members *ask)

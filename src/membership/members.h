@@ -15,6 +15,7 @@
  *        probation is over. Voters on probation could not help to elect the next leader.
  *   H3   Removal of one of two voters, or promotion of a third one: the voter that does not lead
  *        agrees (consent.h).
+ *   H4   Removal of a voter that has the space to lead, and keeps up: another one has it too.
  *
  * A new member must not have an address of another member. It begins as a spare. The leader
  * promotes it to standby immediately, so that it receives the log, and to voter under H2. A leader
@@ -65,6 +66,13 @@ struct members_known {
  * arrived, or the connection has ended since. */
 typedef uint64_t (*members_heard_cb)(void *data, uint64_t id);
 
+/* The free space on the disk of a member, in rising order. */
+enum members_space {
+    MEMBERS_DISK_FULL,      /* its log may grow only into space that it has reserved */
+    MEMBERS_SHORT_OF_SPACE, /* as the leader, it refuses all writes */
+    MEMBERS_HAS_SPACE,      /* also if that is unknown */
+};
+
 /* Adds the addresses of member `id` that the owner knows (members_address.h). */
 typedef void (*members_places_cb)(void *data, uint64_t id, struct members_places *ret);
 
@@ -76,7 +84,7 @@ struct members_config {
     uint64_t (*now_ms)(void *data);
     void *clock; /* argument for now_ms() */
     members_heard_cb heard;
-    bool (*has_full_disk)(void *data, uint64_t id); /* false if that is unknown */
+    enum members_space (*space_of)(void *data, uint64_t id);
     struct consent *consent;
     const struct probation *probation;
     members_places_cb places; /* NULL: only the addresses in the configuration are known */
@@ -84,7 +92,7 @@ struct members_config {
     /* Called when a request is answered; r->err is set. The callback may only queue the
      * response. */
     void (*answer)(void *data, struct service_request *r);
-    void *data; /* argument for heard(), has_full_disk() and answer() */
+    void *data; /* argument for heard(), space_of() and answer() */
 };
 
 struct members {
@@ -140,6 +148,10 @@ void members_after_pause(struct members *m);
 
 /* Continues all requests and promotes members. Call it once per loop iteration. */
 void members_turn(struct members *m);
+
+/* As the leader: the other voter that answers and is best suited to lead, or 0 if none answers. One
+ * that is up to date comes first, then free space counts, and then the length of the log. */
+uint64_t members_best_successor(const struct members *m);
 
 /* Decides whether to accept a connection from replica `id`. `address` is its peer address, or "" if
  * unknown. Returns true if links with `id` are kept, because it was known or is admitted now. */

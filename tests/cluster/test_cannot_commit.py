@@ -41,6 +41,13 @@ def small(new_cluster: Any) -> Iterator[Cluster]:
         yield cluster
 
 
+@pytest.fixture
+def demanding(new_cluster: Any) -> Iterator[Cluster]:
+    """A cluster in which make_short() has its effect."""
+    with on_small_disks(new_cluster(flags=["--disk-low-mib", "35"])) as cluster:
+        yield cluster
+
+
 def ballast(replica: Replica) -> pathlib.Path:
     return replica.data_dir / "ballast"
 
@@ -50,6 +57,14 @@ def fill(*replicas: Replica) -> None:
         clusters.fill_up(ballast(replica))
     eventually("the full disks are noticed",
                lambda: all(r.metric("callsign_storage_space") == 2 for r in replicas))
+
+
+def make_short(*replicas: Replica) -> None:
+    for replica in replicas:
+        free = shutil.disk_usage(replica.data_dir).free
+        ballast(replica).write_bytes(bytes(free - (25 << 20)))
+        eventually("the low disk is noticed",
+                   lambda r=replica: r.metric("callsign_storage_space") == 1)
 
 
 def write(replica: Replica) -> bool:
@@ -153,17 +168,91 @@ def test_has_leader_fails_without_a_leader(cluster: Cluster) -> None:
     assert survivor.state()["code"] == "no_leader"
 
 
-def test_doctor_does_not_take_a_lack_of_space_for_lag(new_cluster: Any) -> None:
-    with on_small_disks(new_cluster(flags=["--disk-low-mib", "35"])) as cluster:
-        for replica in cluster:
-            free = shutil.disk_usage(replica.data_dir).free
-            ballast(replica).write_bytes(bytes(free - (25 << 20)))
+def test_doctor_does_not_take_a_lack_of_space_for_lag(demanding: Cluster) -> None:
+    make_short(*demanding)
 
-        def is_reported_without_lag() -> bool:
-            write(cluster[1])
-            finding = findings(cluster).get("cannot_commit")
-            return finding is not None and "not up to date" not in finding["why"]
-        eventually("it is reported", is_reported_without_lag, 3 * LONG_WAIT_S)
+    def is_reported_without_lag() -> bool:
+        write(demanding[1])
+        finding = findings(demanding).get("cannot_commit")
+        return finding is not None and "not up to date" not in finding["why"]
+    eventually("it is reported", is_reported_without_lag, 3 * LONG_WAIT_S)
+
+
+@pytest.mark.parametrize("healthy_id", [2, 3])
+def test_a_leader_without_space_hands_over_to_a_voter_with_space(
+        demanding: Cluster, healthy_id: int) -> None:
+    leader, healthy, short = demanding[1], demanding[healthy_id], demanding[5 - healthy_id]
+    make_short(short)
+    wait_until_told(short)
+    make_short(leader)
+    eventually("it takes over", lambda: healthy.state()["state"] == "leader")
+    eventually("a write succeeds", lambda: write(healthy))
+    assert f"event=leader_known leader={short.id}" not in healthy.log.rpartition("leader=1")[2]
+
+
+def test_a_leader_without_space_waits_for_a_voter_with_space(demanding: Cluster) -> None:
+    leader, short, healthy = demanding
+    healthy.kill()
+    make_short(short)
+    wait_until_told(short)
+    eventually("it is missed", lambda: not leader.state()["members"][2]["connected"])
+    term = leader.state()["term"]
+    make_short(leader)
+    wait_for_report(leader)
+    assert leader.state()["term"] == term
+    healthy.start()
+    eventually("a write succeeds", lambda: write(short))
+    assert healthy.state()["state"] == "leader"
+
+
+def test_the_last_voter_with_space_is_not_removed(demanding: Cluster) -> None:
+    leader, second, third = demanding
+    make_short(second, third)
+    wait_until_told(second)
+    wait_until_told(third)
+    for remaining in (third, second):
+        refused = remove(remaining, leader)
+        assert refused.returncode == REFUSED
+        assert "replica 1 is the only voter with enough disk space" in refused.stderr
+        assert remove(leader, remaining).returncode == DONE
+        assert write(leader)
+
+
+def test_a_leader_is_removed_beside_a_voter_without_space(demanding: Cluster) -> None:
+    leader, short, healthy = demanding
+    make_short(short)
+    wait_until_told(short)
+    assert remove(healthy, leader).returncode == DONE
+    assert healthy.state()["state"] == "leader" and write(healthy)
+
+
+def keep_two_voters(cluster: Cluster) -> tuple[Replica, Replica]:
+    leader, follower, third = cluster
+    assert remove(leader, third).returncode == DONE
+    third.kill()
+    assert write(leader)
+    eventually("the follower knows of it", lambda: len(follower.state()["members"]) == 2)
+    wait_until_told(follower)
+    return leader, follower
+
+
+def test_a_full_follower_of_two_voters_is_removed(small: Cluster) -> None:
+    leader, follower = keep_two_voters(small)
+    fill(follower)
+    assert remove(leader, follower).returncode == DONE
+    assert write(leader)
+
+
+def test_a_follower_of_two_that_cannot_consent_is_named(small: Cluster) -> None:
+    leader, follower = keep_two_voters(small)
+    reserve = follower.data_dir / "consent.marker.new"
+    eventually("the space is reserved", reserve.exists)
+    reserve.unlink()
+    fill(follower)
+    wait_until_told(follower)
+    refused = remove(leader, follower)
+    assert refused.returncode == REFUSED
+    assert "replica 2 is one of two voters, and its disk is too full" in refused.stderr
 
 
 def test_a_removal_does_not_count_on_a_full_disk(small: Cluster) -> None:
@@ -224,6 +313,18 @@ def test_doctor_names_the_replica_whose_disk_hangs(new_cluster: Any) -> None:
             wait_for_report(leader)
             why = findings(cluster)["cannot_commit"]["why"]
     assert "replica 3 is not up to date" in why and "replica 1 is not" not in why
+
+
+def test_doctor_names_a_leader_whose_disk_hangs(new_cluster: Any) -> None:
+    cluster = new_cluster(1)
+    with hanging_disk(cluster[1]) as hang:
+        assert write(cluster.start().wait_healthy()[1])
+        with hang():
+            assert not write(cluster[1])
+            wait_for_report(cluster[1])
+            why = findings(cluster)["cannot_commit"]["why"]
+        eventually("a write succeeds", lambda: write(cluster[1]))
+    assert "the disk stores nothing: replica 1" in why
 
 
 def test_a_removal_does_not_count_on_a_disk_that_hangs(new_cluster: Any) -> None:
