@@ -9,7 +9,7 @@
 
 enum {
     FEATURE_LEVEL_RELEASED = 1, /* the level of a cluster that never raised it */
-    FEATURE_LEVEL_MAX = 18,     /* the highest level in feature.def; this program understands it */
+    FEATURE_LEVEL_MAX = 19,     /* the highest level in feature.def; this program understands it */
 };
 
 enum feature {

@@ -16,6 +16,9 @@
  *   u8 count, then each: u8 outcome, u8 flags, the owner with RESULT_OWNER,
  *                  or u32 removed (not 0) with RESULT_REMOVED
  *                  with FLAG_RESULTS
+ *
+ * The short encoding leaves out each number of a result's owner that equals that of the previous
+ * owner, and sets RESULT_SAME_* instead. Before the first, the numbers are 0, 0 and `revision`.
  */
 #include "raft_fsm/commands/verdict.h"
 
@@ -45,6 +48,10 @@ enum {
     RESULT_OWNER = 1 << 1,
     RESULT_REMOVED = 1 << 2,
     RESULT_DRAINED = 1 << 3,
+    RESULT_SAME_NODE = 1 << 4,
+    RESULT_SAME_PROCESS = 1 << 5,
+    RESULT_SAME_REVISION = 1 << 6,
+    RESULT_SAME = RESULT_SAME_NODE | RESULT_SAME_PROCESS | RESULT_SAME_REVISION,
 };
 
 static const struct {
@@ -155,11 +162,18 @@ static void put_outcome(struct buf *out, enum err e)
     CHECK(!"the outcome must be in the table outcomes[]");
 }
 
-static void code_owner(struct codec x, struct owner *o)
+/* Writes or reads the numbers that `flags` does not mark as the same. */
+static void code_owner(struct codec x, unsigned flags, struct owner *o)
 {
-    o->node_id = codec_u64(x, o->node_id);
-    o->process_id = codec_u64(x, o->process_id);
-    o->revision = codec_u64(x, o->revision);
+    if ((flags & RESULT_SAME_NODE) == 0) {
+        o->node_id = codec_u64(x, o->node_id);
+    }
+    if ((flags & RESULT_SAME_PROCESS) == 0) {
+        o->process_id = codec_u64(x, o->process_id);
+    }
+    if ((flags & RESULT_SAME_REVISION) == 0) {
+        o->revision = codec_u64(x, o->revision);
+    }
 }
 
 /* Writes or reads the numbers in front of the name. */
@@ -167,7 +181,7 @@ static void code_numbers(struct codec x, unsigned flags, struct verdict *v)
 {
     v->revision = codec_u64(x, v->revision);
     if ((flags & FLAG_OWNER) != 0) {
-        code_owner(x, &v->owner);
+        code_owner(x, 0, &v->owner);
     }
     if ((flags & FLAG_REMOVED) != 0) {
         v->removed = codec_u64(x, v->removed);
@@ -199,17 +213,41 @@ static uint8_t flags_of_result(const struct verdict_result *r)
     return flags;
 }
 
-static void put_results(struct buf *out, struct verdict_results *results)
+static uint8_t flags_of_same(const struct owner *o, const struct owner *previous)
 {
+    uint8_t flags = 0;
+
+    if (o->node_id == previous->node_id) {
+        flags |= RESULT_SAME_NODE;
+    }
+    if (o->process_id == previous->process_id) {
+        flags |= RESULT_SAME_PROCESS;
+    }
+    if (o->revision == previous->revision) {
+        flags |= RESULT_SAME_REVISION;
+    }
+    return flags;
+}
+
+static void put_results(struct buf *out, const struct verdict *v, bool is_short)
+{
+    const struct verdict_results *results = v->results;
+    struct owner previous = {.revision = v->revision};
+
     CHECK(results->count >= 1 && results->count <= COMMAND_OPS_MAX);
     buf_put_u8(out, (uint8_t)results->count);
     for (unsigned i = 0; i < results->count; i++) {
-        struct verdict_result *r = &results->at[i];
+        const struct verdict_result *r = &results->at[i];
+        uint8_t flags = flags_of_result(r);
 
+        if (is_short && r->has_owner) {
+            flags |= flags_of_same(&r->owner, &previous);
+        }
         put_outcome(out, r->err);
-        buf_put_u8(out, flags_of_result(r));
+        buf_put_u8(out, flags);
         if (r->has_owner) {
-            code_owner(codec_writer(out), &r->owner);
+            previous = r->owner;
+            code_owner(codec_writer(out), flags, &previous);
         } else if (r->removed != 0) {
             buf_put_u32(out, r->removed);
         }
@@ -263,7 +301,7 @@ bool verdict_known(const struct verdict *v)
     return known;
 }
 
-void verdict_encode(const struct verdict *v, struct buf *out)
+static void put_verdict(const struct verdict *v, bool is_short, struct buf *out)
 {
     unsigned flags = flags_of(v);
     struct verdict numbers = *v;
@@ -281,8 +319,18 @@ void verdict_encode(const struct verdict *v, struct buf *out)
         put_outcome(out, v->refused_by);
     }
     if ((flags & FLAG_RESULTS) != 0) {
-        put_results(out, v->results);
+        put_results(out, v, is_short);
     }
+}
+
+void verdict_encode(const struct verdict *v, struct buf *out)
+{
+    put_verdict(v, false, out);
+}
+
+void verdict_encode_short(const struct verdict *v, struct buf *out)
+{
+    put_verdict(v, true, out);
 }
 
 /* --- Decoding ------------------------------------------------------------------- */
@@ -301,8 +349,9 @@ static enum err take_outcome(struct cursor *in)
 }
 
 /* Reads the results. Returns NULL if the bytes are not valid results. */
-static struct verdict_results *take_results(struct cursor *in)
+static struct verdict_results *take_results(struct cursor *in, uint64_t revision, bool may_be_short)
 {
+    struct owner previous = {.revision = revision};
     unsigned count = cursor_u8(in);
     struct verdict_results *results;
 
@@ -312,7 +361,7 @@ static struct verdict_results *take_results(struct cursor *in)
     results = verdict_results_new(count);
     for (unsigned i = 0; i < count; i++) {
         struct verdict_result *r = &results->at[i];
-        unsigned flags;
+        unsigned flags, same = 0;
 
         r->err = take_outcome(in);
         flags = cursor_u8(in);
@@ -320,11 +369,13 @@ static struct verdict_results *take_results(struct cursor *in)
         r->is_drained = (flags & RESULT_DRAINED) != 0;
         r->has_owner = (flags & RESULT_OWNER) != 0;
         if (r->has_owner) {
-            code_owner(codec_reader(in), &r->owner);
+            same = may_be_short ? flags & RESULT_SAME : 0;
+            code_owner(codec_reader(in), same, &previous);
+            r->owner = previous;
         } else if ((flags & RESULT_REMOVED) != 0) {
             r->removed = cursor_u32(in);
         }
-        if (flags != flags_of_result(r)) {
+        if (flags != (flags_of_result(r) | same)) {
             in->bad = true;
         }
     }
@@ -344,7 +395,7 @@ static struct verdict_name *take_name(struct cursor *in)
     return verdict_name_new(env_id, bytes, len);
 }
 
-bool verdict_decode(struct cursor *in, struct verdict *ret_verdict)
+static bool take_verdict(struct cursor *in, bool may_be_short, struct verdict *ret_verdict)
 {
     struct verdict v = {.err = take_outcome(in)};
     unsigned flags = cursor_u16(in);
@@ -362,7 +413,7 @@ bool verdict_decode(struct cursor *in, struct verdict *ret_verdict)
         v.refused_by = take_outcome(in);
     }
     if ((flags & FLAG_RESULTS) != 0) {
-        v.results = take_results(in);
+        v.results = take_results(in, v.revision, may_be_short);
     }
     /* The flags differ if one is unknown, or if the field that it announces is not valid. */
     if (in->bad || flags != flags_of(&v)) {
@@ -371,4 +422,14 @@ bool verdict_decode(struct cursor *in, struct verdict *ret_verdict)
     }
     *ret_verdict = v;
     return true;
+}
+
+bool verdict_decode(struct cursor *in, struct verdict *ret_verdict)
+{
+    return take_verdict(in, false, ret_verdict);
+}
+
+bool verdict_decode_either(struct cursor *in, struct verdict *ret_verdict)
+{
+    return take_verdict(in, true, ret_verdict);
 }

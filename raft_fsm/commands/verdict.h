@@ -3,7 +3,8 @@
  * forwarded the command, and kept with its idempotency key.
  *
  * Invariants
- *   1. Each verdict has exactly one encoding, of at most VERDICT_ENCODED_MAX bytes.
+ *   1. Each verdict has exactly one plain encoding, of at most VERDICT_ENCODED_MAX bytes. Its short
+ *      encoding, which only idempotency keys use, is never longer.
  *   2. A decoded verdict is one that the state machine can give. An outcome that only newer
  *      programs know is ERR_OUTCOME_UNKNOWN.
  *
@@ -25,6 +26,8 @@ struct cursor;
 
 /* The largest verdict is that of a full batch: 128 results of 26 bytes, and the head. */
 enum { VERDICT_ENCODED_MAX = 3400 };
+/* The largest one of a single write is that of a confirmed claim, with its name. */
+enum { VERDICT_SINGLE_MAX = 1104 };
 
 /* The result of one operation of a batch that was carried out. For those of a COMMAND_LOCKS, see
  * registry_locks_commands.c. */
@@ -103,9 +106,13 @@ void verdict_copy(struct verdict *to, const struct verdict *from);
 bool verdict_known(const struct verdict *v);
 
 void verdict_encode(const struct verdict *v, struct buf *out);
+/* Leaves out the numbers that the results of a batch repeat. */
+void verdict_encode_short(const struct verdict *v, struct buf *out);
 
 /* Takes one verdict off the cursor. Returns false if the bytes are not a verdict; ret_verdict is
  * unchanged. */
 bool verdict_decode(struct cursor *in, struct verdict *ret_verdict);
+/* Like verdict_decode(), but also takes the short encoding. */
+bool verdict_decode_either(struct cursor *in, struct verdict *ret_verdict);
 
 #endif

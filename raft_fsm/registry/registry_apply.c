@@ -571,6 +571,7 @@ void registry_begin(struct registry *r, const struct command *c, uint64_t now_ms
     }
     r->keys.scoped = registry_has(r, FEATURE_KEY_SCOPES);
     r->keys.fair = registry_has(r, FEATURE_FAIR_SHARES);
+    r->keys.bounded = registry_has(r, FEATURE_BOUNDED_KEYS);
     keys_expire(&r->keys, r->log_time_ms);
     r->claims.offers = registry_has(r, FEATURE_CLAIM_OFFERS);
     registry_recording_begin(r, c);

@@ -51,6 +51,8 @@ struct key {
 
 _Static_assert(sizeof(struct key) + COMMAND_KEY_MAX + VERDICT_ENCODED_MAX <= SLAB_OBJECT_MAX,
                "a key fits the slab");
+_Static_assert(KEYS_RESULT_BYTES_MAX / KEYS_MAX >= VERDICT_SINGLE_MAX,
+               "only batches reach the bound in bytes");
 
 /* This hash key is not secret. It is part of the format and must not change. */
 static const uint8_t digest_key[16] = "callsign keys  ";
@@ -60,6 +62,7 @@ void keys_init(struct keys *k, struct registry_heap *heap, const uint8_t hash_ke
     *k = (struct keys){.heap = heap};
     memcpy(k->hash_key, hash_key, sizeof k->hash_key);
     shares_init(&k->shares, hash_key);
+    shares_init(&k->weights, hash_key);
 }
 
 void keys_fini(struct keys *k)
@@ -67,6 +70,7 @@ void keys_fini(struct keys *k)
     free(k->buckets);
     k->buckets = NULL;
     shares_fini(&k->shares);
+    shares_fini(&k->weights);
 }
 
 static uint64_t hash_of(const struct keys *k, uint64_t scope, const char *key, size_t key_len)
@@ -136,6 +140,17 @@ static void remove_from_share(struct keys *k, const struct key *key)
     shares_set(&k->shares, &share);
 }
 
+/* Adds `bytes`, modulo 2^64. Among equal weights, the lowest scope counts as the largest. */
+static void weigh(struct keys *k, uint64_t scope, uint64_t bytes)
+{
+    struct share weight = shares_of(&k->weights, scope);
+
+    weight.count += bytes;
+    weight.oldest = scope;
+    shares_set(&k->weights, &weight);
+    k->result_bytes += bytes;
+}
+
 static void link_key(struct keys *k, struct key *key)
 {
     if (k->last == NULL) {
@@ -149,6 +164,7 @@ static void link_key(struct keys *k, struct key *key)
     k->last = key;
     add_to_bucket(k, key);
     add_to_share(k, key);
+    weigh(k, key->scope, key->verdict_len);
     k->count++;
     k->digest += mix(key);
 }
@@ -157,6 +173,7 @@ static void link_key(struct keys *k, struct key *key)
 static void retire(struct keys *k, struct key *key)
 {
     remove_from_share(k, key);
+    weigh(k, key->scope, -(uint64_t)key->verdict_len);
     remove_from_bucket(k, key);
     if (key->older != NULL) {
         key->older->newer = key->newer;
@@ -200,6 +217,13 @@ static uint64_t scope_of(const struct keys *k, const struct command *c)
     return c->env_id;
 }
 
+static void make_room(struct keys *k, size_t result_bytes)
+{
+    while (k->result_bytes + result_bytes > KEYS_RESULT_BYTES_MAX) {
+        retire(k, shares_of(&k->shares, k->weights.rows[0].user).first);
+    }
+}
+
 void keys_add(struct keys *k, const struct keys_use *use, const struct verdict *v, uint64_t birth)
 {
     struct keys_entry e = {.at_ms = use->now_ms,
@@ -213,7 +237,12 @@ void keys_add(struct keys *k, const struct keys_use *use, const struct verdict *
         retire(k, k->fair ? k->shares.rows[0].first : k->first);
     }
     buf_init(&verdict, VERDICT_ENCODED_MAX);
-    verdict_encode(v, &verdict);
+    if (k->bounded) {
+        verdict_encode_short(v, &verdict);
+        make_room(k, verdict.len);
+    } else {
+        verdict_encode(v, &verdict);
+    }
     CHECK(!verdict.overflow);
     e.verdict = verdict.data;
     e.verdict_len = verdict.len;
@@ -293,7 +322,7 @@ enum keys_find keys_find(const struct keys *k, const struct keys_use *use,
         return KEYS_OTHER;
     }
     cursor_init(&in, key->bytes + key->key_len, key->verdict_len);
-    is_valid = verdict_decode(&in, &v);
+    is_valid = verdict_decode_either(&in, &v);
     CHECK(is_valid);
     if (!may_see_result(use->command, &v)) {
         verdict_clear(&v);
@@ -394,7 +423,7 @@ static bool verdict_valid(const uint8_t *bytes, size_t n)
     bool valid;
 
     cursor_init(&in, bytes, n);
-    if (n > VERDICT_ENCODED_MAX || !verdict_decode(&in, &v)) {
+    if (n > VERDICT_ENCODED_MAX || !verdict_decode_either(&in, &v)) {
         return false;
     }
     valid = cursor_left(&in) == 0 && verdict_known(&v) && !v.replayed;
@@ -446,16 +475,19 @@ static void verify_scope(const struct share *share, struct findings *f)
 void keys_verify(const struct keys *k, struct findings *f)
 {
     const struct key *last = NULL;
-    uint64_t count = 0, digest = 0;
-    struct shares scopes;
+    uint64_t count = 0, digest = 0, result_bytes = 0;
+    struct shares scopes, weights;
 
     shares_init(&scopes, k->hash_key);
+    shares_init(&weights, k->hash_key);
     for (const struct key *key = k->first; key != NULL; key = key->newer) {
         const bool is_in_order = last == NULL || last->at_ms <= key->at_ms;
 
         findings_expect(f, key->older == last && is_in_order, "keys: the list is in order of time");
         findings_expect(f, is_in_bucket(k, key), "keys: each key is in the hash table");
         shares_add(&scopes, key->scope, 1);
+        shares_add(&weights, key->scope, key->verdict_len);
+        result_bytes += key->verdict_len;
         digest += mix(key);
         count++;
         last = key;
@@ -465,7 +497,10 @@ void keys_verify(const struct keys *k, struct findings *f)
                     "keys: count and digest match the keys");
     findings_expect(f, shares_match(&k->shares, &scopes),
                     "keys: each scope is charged for its keys");
+    findings_expect(f, shares_match(&k->weights, &weights) && result_bytes == k->result_bytes,
+                    "keys: each scope is charged for its results");
     shares_fini(&scopes);
+    shares_fini(&weights);
     for (size_t i = 0; i < k->shares.count; i++) {
         verify_scope(&k->shares.rows[i], f);
     }

@@ -5,7 +5,8 @@
  * A key is unique in its scope: with FEATURE_KEY_SCOPES that is command_scope(), without it the
  * environment in the command. A key is kept for KEYS_TTL_MS of log time. If there are KEYS_MAX
  * keys, a new one replaces the oldest, with FEATURE_FAIR_SHARES the oldest of the scope that has
- * the most keys.
+ * the most keys. With FEATURE_BOUNDED_KEYS, results have the short encoding, and together at most
+ * KEYS_RESULT_BYTES_MAX. A new key replaces as many as necessary of the scope with the most bytes.
  *
  * Invariants
  *   1. Keys are in the order of their addition. That is also the order of their times, because log
@@ -37,6 +38,9 @@ struct verdict;
 enum {
     KEYS_MAX = 100000,
     KEYS_TTL_MS = 600000,
+    /* A snapshot holds another copy, and a replica that receives one has three. Older snapshots may
+     * have more, until the next key is added. */
+    KEYS_RESULT_BYTES_MAX = 112 << 20,
 };
 
 struct keys {
@@ -45,12 +49,15 @@ struct keys {
     struct key **buckets; /* owned; NULL until the first key */
     struct key *first;    /* the oldest key */
     struct key *last;
-    struct shares shares; /* the keys of each scope */
+    struct shares shares;  /* the keys of each scope */
+    struct shares weights; /* the bytes of each scope's results */
     uint64_t count;
+    uint64_t result_bytes;
     uint64_t digest; /* the sum of the keys' hashes, modulo 2^64 */
-    /* FEATURE_KEY_SCOPES is in use. The registry sets this and `fair` before each command. */
+    /* FEATURE_KEY_SCOPES is in use. The registry sets these three before each command. */
     bool scoped;
-    bool fair; /* FEATURE_FAIR_SHARES is in use */
+    bool fair;    /* FEATURE_FAIR_SHARES is in use */
+    bool bounded; /* FEATURE_BOUNDED_KEYS is in use */
 };
 
 /* The keys of one scope: the oldest, and how many. */

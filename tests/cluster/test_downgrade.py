@@ -14,7 +14,7 @@ from test_upgrade import upgrade, wait_switched
 TOO_OLD = "a program that is too old for this cluster: start a newer one"
 
 # The first release with the feature level of this version.
-SAME_LEVEL = "0.11.0"
+SAME_LEVEL = "0.12.0"
 with_a_lower_level = pytest.mark.before_release(SAME_LEVEL)
 
 

@@ -10,9 +10,11 @@
 
 #include "base/buf.h"
 #include "raft_fsm/commands/command.h"
+#include "raft_fsm/commands/verdict.h"
 #include "raft_fsm/locks/claims.h"
 #include "raft_fsm/registry/registry.h"
 #include "raft_fsm/registry/registry_claims.h"
+#include "raft_fsm/registry/registry_internal.h"
 #include "raft_fsm/snapshots/snapshot.h"
 #include "raft_fsm/state/keys.h"
 #include "testrandom.h"
@@ -123,6 +125,97 @@ static void a_snapshot_changes_no_choice(void **state)
     registry_free(r);
 }
 
+/* Adds or finds a key with the results of a batch. If `is_uniform`, they differ only in their
+ * process, as for 64 shared puts. Otherwise there are 128, which repeat no number. */
+static bool is_batch_replayed(struct registry *r, uint64_t env_id, uint64_t number, bool is_uniform)
+{
+    char key[24];
+    const int len = snprintf(key, sizeof key, "batch %llu", (unsigned long long)number);
+    const struct command c = {
+        .op = COMMAND_REMOVE, .key = key, .key_len = (size_t)len, .env_id = env_id};
+    const struct keys_use use = {.command = &c};
+    struct verdict v = {.revision = 7};
+    const bool is_known = keys_find(&r->keys, &use, &v) == KEYS_SAME;
+
+    if (!is_known) {
+        v.results = verdict_results_new(is_uniform ? COMMAND_OPS_MAX / 2 : COMMAND_OPS_MAX);
+        for (unsigned i = 0; i < v.results->count; i++) {
+            const uint64_t other = is_uniform ? 7 : 100 + i;
+
+            v.results->at[i] =
+                (struct verdict_result){.has_owner = true, .owner = {other, 1 + i, other}};
+        }
+        keys_add(&r->keys, &use, &v, 0);
+    }
+    verdict_clear(&v);
+    return is_known;
+}
+
+enum { LARGEST_BATCHES_MAX = KEYS_RESULT_BYTES_MAX / (26 * COMMAND_OPS_MAX) };
+
+static void ordinary_batches_stay_within_the_bound(void **state)
+{
+    struct registry *r = new_registry(FEATURE_BOUNDED_KEYS);
+
+    (void)state;
+    assert_false(is_replayed(r, GREEDY, 0));
+    for (uint64_t i = 1; i < KEYS_MAX; i++) {
+        assert_false(is_batch_replayed(r, GREEDY, i, true));
+    }
+    assert_true(registry_keys(r) == KEYS_MAX);
+    assert_true(is_replayed(r, GREEDY, 0));
+    registry_free(r);
+}
+
+/* The modest environment has more keys, but fewer bytes. */
+static void large_results_drop_keys_of_their_own_environment(void **state)
+{
+    struct registry *r = new_registry(FEATURE_BOUNDED_KEYS);
+    const uint64_t batches = LARGEST_BATCHES_MAX + 1000;
+
+    (void)state;
+    for (uint64_t i = 0; i < KEYS_MAX / 2; i++) {
+        assert_false(is_replayed(r, MODEST, i));
+    }
+    for (uint64_t i = 0; i < batches; i++) {
+        assert_false(is_batch_replayed(r, GREEDY, i, false));
+    }
+    assert_in_range(r->keys.result_bytes, KEYS_RESULT_BYTES_MAX - VERDICT_ENCODED_MAX,
+                    KEYS_RESULT_BYTES_MAX);
+    assert_true(is_replayed(r, MODEST, 0));
+    assert_true(is_batch_replayed(r, GREEDY, 2000, false));
+    assert_false(is_batch_replayed(r, GREEDY, 999, false));
+    registry_free(r);
+}
+
+static void an_older_snapshot_beyond_the_bound_loads(void **state)
+{
+    const struct command level = {.op = COMMAND_LEVEL,
+                                  .origin.level = feature_level(FEATURE_BOUNDED_KEYS)};
+    struct registry *r = new_registry(FEATURE_DRAINS), *both[2];
+    const uint64_t batches = LARGEST_BATCHES_MAX + 1000;
+    struct verdict v;
+
+    (void)state;
+    assert_false(is_replayed(r, THIRD, 0));
+    for (uint64_t i = 0; i < batches; i++) {
+        assert_false(is_batch_replayed(r, GREEDY + i % 2, i, false));
+    }
+    both[0] = r;
+    both[1] = copy_of(r);
+    for (unsigned i = 0; i < 2; i++) {
+        registry_apply(both[i], &level, 0, &v);
+        assert_true(registry_keys(both[i]) == batches + 1);
+        assert_false(is_replayed(both[i], THIRD, 1));
+        assert_true(both[i]->keys.result_bytes <= KEYS_RESULT_BYTES_MAX);
+        assert_true(is_replayed(both[i], THIRD, 0));
+        assert_true(is_batch_replayed(both[i], GREEDY, 2000, false));
+    }
+    assert_true(registry_digest(both[0]) == registry_digest(both[1]));
+    registry_free(both[0]);
+    registry_free(both[1]);
+}
+
 /* --- Claims ------------------------------------------------------------------------- */
 
 /* As many claims in the environment as it gets, on names of their own. */
@@ -171,6 +264,9 @@ int main(void)
         cmocka_unit_test(a_flood_of_keys_drops_those_of_its_own_environment),
         cmocka_unit_test(below_the_level_nothing_changes),
         cmocka_unit_test(a_snapshot_changes_no_choice),
+        cmocka_unit_test(ordinary_batches_stay_within_the_bound),
+        cmocka_unit_test(large_results_drop_keys_of_their_own_environment),
+        cmocka_unit_test(an_older_snapshot_beyond_the_bound_loads),
         cmocka_unit_test(there_are_claims_for_everybody),
     };
 

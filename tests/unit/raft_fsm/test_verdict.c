@@ -99,6 +99,68 @@ static void assert_equal(const struct verdict *a, const struct verdict *b)
     }
 }
 
+/* Makes the owners of the results repeat numbers, as those of a real batch do. */
+static void repeat_numbers(struct testrandom *random, struct verdict *v)
+{
+    struct owner previous = {.revision = v->revision};
+
+    for (unsigned i = 0; v->results != NULL && i < v->results->count; i++) {
+        struct owner *o = &v->results->at[i].owner;
+
+        if (!v->results->at[i].has_owner) {
+            continue;
+        }
+        if (testrandom_below(random, 2) == 0) {
+            o->node_id = previous.node_id;
+        }
+        if (testrandom_below(random, 2) == 0) {
+            o->process_id = previous.process_id;
+        }
+        if (testrandom_below(random, 2) == 0) {
+            o->revision = previous.revision;
+        }
+        previous = *o;
+    }
+}
+
+static void the_short_encoding_loses_nothing(void **state)
+{
+    struct testrandom random;
+    struct buf plain, brief;
+    unsigned shorter = 0;
+
+    (void)state;
+    testrandom_init(&random);
+    buf_init(&plain, VERDICT_ENCODED_MAX);
+    buf_init(&brief, VERDICT_ENCODED_MAX);
+    for (unsigned i = 0; i < 5000; i++) {
+        struct verdict v = random_verdict(&random), decoded;
+        struct cursor in;
+
+        repeat_numbers(&random, &v);
+        buf_reset(&plain);
+        buf_reset(&brief);
+        verdict_encode(&v, &plain);
+        verdict_encode_short(&v, &brief);
+        assert_true(brief.len <= plain.len);
+        assert_true(v.results != NULL || plain.len <= VERDICT_SINGLE_MAX);
+        cursor_init(&in, brief.data, brief.len);
+        assert_true(verdict_decode_either(&in, &decoded));
+        assert_int_equal(cursor_left(&in), 0);
+        assert_equal(&v, &decoded);
+        verdict_clear(&decoded);
+        if (brief.len < plain.len) {
+            cursor_init(&in, brief.data, brief.len);
+            assert_false(verdict_decode(&in, &decoded));
+            shorter++;
+        }
+        verdict_clear(&v);
+    }
+    assert_true(shorter > 100);
+    buf_fini(&plain);
+    buf_fini(&brief);
+}
+
 static void decodes_what_it_encodes(void **state)
 {
     struct testrandom random;
@@ -197,6 +259,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(decodes_what_it_encodes),
+        cmocka_unit_test(the_short_encoding_loses_nothing),
         cmocka_unit_test(the_largest_fits_its_bound),
         cmocka_unit_test(fewer_bytes_are_no_verdict),
         cmocka_unit_test(a_newer_outcome_is_unknown_and_newer_flags_are_refused),
