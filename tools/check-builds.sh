@@ -189,6 +189,7 @@ fill_caches() {
     get_linters
     get_tool prometheus
     get_tool servers
+    get_tool libmicrohttpd
     get_tool kubernetes
     get_tool typescript
     get_mkdocs

@@ -44,7 +44,9 @@ needs_of() { # PATH
     tests/lib/release.py) echo all compatibility upgrades ;;
     mkdocs.yml | tools/build-site | tools/site/*) echo site ;;
     tools/check-dist | tools/check-musl) echo dist ;;
-    tools/dependencies | tools/install-deps | tools/get-libraft) echo all conda-forge debian13 ;;
+    tools/dependencies | tools/install-deps | tools/get-libraft | tools/unpack-deb)
+        echo all conda-forge debian13
+        ;;
     Makefile.am | */local.am | configure.ac | m4/*) echo all dist ;;
     deploy/container/* | .dockerignore) echo packages docker 'test_deploy*.py' ;;
     deploy/debian/* | deploy/systemd/* | deploy/build-deb) echo packages systemd 'test_deploy.py' ;;

@@ -144,7 +144,7 @@ stage_cluster() {
     once build_plain && once build_asan || return
     build_releases
     start_background_work tsan lunatic tidy # an earlier start would delay these builds
-    once get_tool prometheus && once get_tool servers || return
+    once get_tool prometheus && once get_tool servers && once get_tool libmicrohttpd || return
     # test_hostile.py uses the daemon with sanitizers.
     CALLSIGN_ASAN_BUILDDIR=$top/build/check-asan \
         step_pytest cluster "running the tests on real daemons" "$plain" \
@@ -161,7 +161,7 @@ stage_files() {
         once build_asan || return
     fi
     build_releases
-    once get_tool prometheus && once get_tool servers || return
+    once get_tool prometheus && once get_tool servers && once get_tool libmicrohttpd || return
     # Status 5 means that no test has the marks.
     local wrapper=(sh -c '"$@" || [ $? -eq 5 ]' sh)
     step_pytest files "running ${#test_files[@]} files of tests/cluster" "$plain" \

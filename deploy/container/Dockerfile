@@ -8,7 +8,7 @@
 FROM debian:trixie AS build
 WORKDIR /src
 # Debian 13 has no libraft 0.15. install-deps gets it with get-libraft, for static linking.
-COPY tools/dependencies tools/get-libraft tools/install-deps tools/
+COPY tools/dependencies tools/get-libraft tools/install-deps tools/unpack-deb tools/
 RUN tools/install-deps build
 COPY . .
 RUN ./autogen.sh \

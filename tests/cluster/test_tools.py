@@ -43,7 +43,8 @@ def test_configure_links_the_libraft_of_the_user_statically(folder):
 
 def test_a_libraft_with_another_checksum_is_not_used(folder):
     (folder / "tools").mkdir()
-    shutil.copy(TOP / "tools/get-libraft", folder / "tools")
+    for name in "get-libraft", "unpack-deb":
+        shutil.copy(TOP / "tools" / name, folder / "tools")
     write(folder / "mirror/pool/main/r/raft/libraft-dev_0.15.0-1_arm64.deb", "something else")
     done = clusters.run(folder / "tools/get-libraft", "arm64",
                         env={**os.environ, "DEBIAN_MIRROR": f"file://{folder}/mirror"})
