@@ -21,8 +21,8 @@
 #include "consul/store/store.h"
 #include "consul/task/monitor.h"
 #include "web/head.h"
+#include "web/httpd.h"
 #include "web/site.h"
-#include "web/tls.h"
 
 enum {
     CONNECTIONS_MAX = 4096,
@@ -40,10 +40,16 @@ enum {
 
 struct front_request {
     struct task task;
+    const char *target_end; /* in the buffer of libmicrohttpd */
     bool has_head;
     bool is_trusted; /* Host, Origin and secret were accepted; never for /livez and /readyz */
     struct text_buf body;
     size_t received;
+};
+
+struct front_connection {
+    struct lobby_connection *in_lobby;
+    struct front_request *request; /* owned; NULL between requests */
 };
 
 /* --- Guards ------------------------------------------------------------------- */
@@ -53,7 +59,7 @@ static const char *find_header(struct MHD_Connection *connection, const char *na
     return MHD_lookup_connection_value(connection, MHD_HEADER_KIND, name);
 }
 
-static struct lobby_connection *find_in_lobby(struct MHD_Connection *connection)
+static struct front_connection *find_context(struct MHD_Connection *connection)
 {
     return MHD_get_connection_info(connection, MHD_CONNECTION_INFO_SOCKET_CONTEXT)->socket_context;
 }
@@ -107,6 +113,21 @@ static void log_denial(struct MHD_Connection *connection, const char *why)
     }
     monitor_note(MONITOR_REQUEST_DENIED, "client=%s why=%s host=%s", client, LOG_Q(why),
                  LOG_Q(find_header(connection, "Host")));
+}
+
+/* Fails the request, and returns false, if it could be read in two ways. */
+static bool check_framing(struct front_request *r, struct MHD_Connection *connection,
+                          const char *version)
+{
+    struct head head = {.err = ERR_OK};
+
+    httpd_read_head(connection, &head);
+    httpd_check_line(&head, r->target_end, version);
+    if (!head.broken) {
+        return true;
+    }
+    return task_fail(&r->task, (unsigned)err_http_status(head.err), "%s",
+                     head.detail != NULL ? head.detail : err_text(head.err));
 }
 
 static bool is_probe(const struct task *t)
@@ -253,13 +274,16 @@ static enum MHD_Result send_response(struct MHD_Connection *connection,
 static void *on_target(void *data, const char *target, struct MHD_Connection *connection)
 {
     struct front_server *f = data;
+    struct front_connection *c = find_context(connection);
     struct front_request *r = calloc(1, sizeof(*r));
 
     CHECK(r != NULL);
-    lobby_enter(&f->lobby, find_in_lobby(connection));
+    c->request = r;
+    lobby_enter(&f->lobby, c->in_lobby);
     task_init(&r->task, f->store);
     text_init(&r->body, BODY_MAX);
     (void)task_read_target(&r->task, target != NULL ? target : "");
+    r->target_end = httpd_hide_query(target);
     return r;
 }
 
@@ -272,9 +296,12 @@ static enum MHD_Result on_request(void *data, struct MHD_Connection *connection,
     struct front_request *r = *request;
 
     (void)url;
-    (void)version;
     if (!r->has_head) {
         r->has_head = true;
+        if (!check_framing(r, connection, version)) {
+            answer_request(f, r, connection, method);
+            return send_response(connection, r);
+        }
         check_head(f, r, connection);
         return MHD_YES;
     }
@@ -284,38 +311,49 @@ static enum MHD_Result on_request(void *data, struct MHD_Connection *connection,
         return r->received <= DRAIN_MAX ? MHD_YES : MHD_NO;
     }
     if (r->is_trusted) {
-        lobby_leave(&f->lobby, find_in_lobby(connection));
+        lobby_leave(&f->lobby, find_context(connection)->in_lobby);
     }
     answer_request(f, r, connection, method);
     return send_response(connection, r);
 }
 
+static void free_request(struct front_connection *c)
+{
+    if (c->request != NULL) {
+        text_fini(&c->request->body);
+        task_fini(&c->request->task);
+        free(c->request);
+        c->request = NULL;
+    }
+}
+
 static void on_completed(void *data, struct MHD_Connection *connection, void **request,
                          enum MHD_RequestTerminationCode code)
 {
-    struct front_request *r = *request;
-
     (void)data;
-    (void)connection;
     (void)code;
-    if (r != NULL) {
-        text_fini(&r->body);
-        task_fini(&r->task);
-        free(r);
-        *request = NULL;
-    }
+    free_request(find_context(connection));
+    *request = NULL;
 }
 
 /* --- The server --------------------------------------------------------------- */
 
-/* libmicrohttpd reports the end of a connection before it closes the socket. */
+/* libmicrohttpd reports the end of a connection before it closes the socket. Version 0.9 does not
+ * call on_completed() for a request with both too many cookies and an invalid length. */
 static void on_connection(void *data, struct MHD_Connection *connection, void **context,
                           enum MHD_ConnectionNotificationCode code)
 {
+    struct front_connection *c = *context;
+
     if (code == MHD_CONNECTION_NOTIFY_STARTED) {
-        *context = lobby_add(data, find_socket(connection));
-    } else if (*context != NULL) {
-        lobby_remove(data, *context);
+        c = calloc(1, sizeof(*c));
+        CHECK(c != NULL);
+        c->in_lobby = lobby_add(data, find_socket(connection));
+        *context = c;
+    } else if (c != NULL) {
+        free_request(c);
+        lobby_remove(data, c->in_lobby);
+        free(c);
         *context = NULL;
     }
 }
@@ -372,33 +410,32 @@ bool front_open(struct front_server *f, struct task *t, const struct consul_conf
 
 bool front_serve(struct front_server *f, struct task *t, const struct routes_table *tables)
 {
-    unsigned flags = MHD_USE_THREAD_PER_CONNECTION | MHD_USE_POLL_INTERNAL_THREAD | MHD_USE_ITC;
-    struct MHD_OptionItem tls[] = {
-        {MHD_OPTION_HTTPS_PRIORITIES, 0, (void *)(uintptr_t)TLS_PRIORITIES},
+    const struct MHD_OptionItem options[] = {
+        {MHD_OPTION_NOTIFY_COMPLETED, (intptr_t)on_completed, f},
+        {MHD_OPTION_NOTIFY_CONNECTION, (intptr_t)on_connection, &f->lobby},
+        {MHD_OPTION_CONNECTION_LIMIT, f->lobby.connections_max, NULL},
+        {MHD_OPTION_CONNECTION_TIMEOUT, IDLE_S, NULL},
+        {MHD_OPTION_CONNECTION_MEMORY_LIMIT, HEAD_BYTES, NULL},
+        {MHD_OPTION_THREAD_STACK_SIZE, STACK_BYTES, NULL},
+        {MHD_OPTION_END, 0, NULL},
+    };
+    const struct MHD_OptionItem tls[] = {
         {MHD_OPTION_HTTPS_CERT_CALLBACK, 0, (void *)(uintptr_t)front_secrets_on_certificate},
         {MHD_OPTION_END, 0, NULL},
     };
+    struct httpd_config httpd = {
+        .flags = MHD_USE_THREAD_PER_CONNECTION | MHD_USE_POLL_INTERNAL_THREAD | MHD_USE_ITC,
+        .on_target = on_target,
+        .on_request = on_request,
+        .data = f,
+        .options = options,
+        .tls = f->config->http_cert != NULL ? tls : NULL,
+    };
 
-    if (f->config->http_cert != NULL) {
-        flags |= MHD_USE_TLS;
-    } else {
-        tls[0].option = MHD_OPTION_END;
-    }
     f->tables = tables;
     for (unsigned i = 0; i < f->listen.count; i++) {
-        /* clang-format off */
-        f->daemons[i] = MHD_start_daemon(flags, 0, NULL, NULL, on_request, f,
-            MHD_OPTION_LISTEN_SOCKET, f->listen.fds[i],
-            MHD_OPTION_URI_LOG_CALLBACK, on_target, f,
-            MHD_OPTION_NOTIFY_COMPLETED, on_completed, f,
-            MHD_OPTION_NOTIFY_CONNECTION, on_connection, &f->lobby,
-            MHD_OPTION_CONNECTION_LIMIT, f->lobby.connections_max,
-            MHD_OPTION_CONNECTION_TIMEOUT, (unsigned)IDLE_S,
-            MHD_OPTION_CONNECTION_MEMORY_LIMIT, (size_t)HEAD_BYTES,
-            MHD_OPTION_THREAD_STACK_SIZE, (size_t)STACK_BYTES,
-            MHD_OPTION_ARRAY, tls,
-            MHD_OPTION_END);
-        /* clang-format on */
+        httpd.listen_fd = f->listen.fds[i];
+        f->daemons[i] = httpd_start(&httpd);
         if (f->daemons[i] == NULL) {
             return task_fail(t, 500, "the HTTP server cannot start");
         }

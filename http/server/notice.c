@@ -11,7 +11,7 @@
 #include "base/mem.h"
 #include "http/problem.h"
 #include "http/token.h"
-#include "web/tls.h"
+#include "web/httpd.h"
 
 #define BEARER "Bearer "
 
@@ -74,6 +74,15 @@ static enum MHD_Result respond(const struct notice *n, struct MHD_Connection *co
     return result;
 }
 
+static void *on_target(void *cls, const char *target, struct MHD_Connection *connection)
+{
+    (void)cls;
+    (void)connection;
+    (void)httpd_hide_query(target);
+    return NULL;
+}
+
+/* Responds in the first call, which closes the connection. So the framing needs no check. */
 static enum MHD_Result on_access(void *cls, struct MHD_Connection *connection, const char *path,
                                  const char *method, const char *version, const char *upload,
                                  size_t *upload_size, void **state)
@@ -92,19 +101,27 @@ static enum MHD_Result on_access(void *cls, struct MHD_Connection *connection, c
 /* Takes the socket, also after a failure. */
 static void serve_socket(struct notice *n, int fd, const char *identity)
 {
-    struct MHD_OptionItem options[] = {
-        {MHD_OPTION_LISTEN_SOCKET, fd, NULL},
+    const struct MHD_OptionItem options[] = {
         {MHD_OPTION_CONNECTION_LIMIT, CONNECTIONS_MAX, NULL},
         {MHD_OPTION_CONNECTION_MEMORY_LIMIT, CONNECTION_BYTES, NULL},
         {MHD_OPTION_CONNECTION_TIMEOUT, IDLE_S, NULL},
-        {MHD_OPTION_HTTPS_PRIORITIES, 0, (void *)(uintptr_t)TLS_PRIORITIES},
+        {MHD_OPTION_END, 0, NULL},
+    };
+    const struct MHD_OptionItem tls[] = {
         {MHD_OPTION_HTTPS_MEM_KEY, 0, (void *)(uintptr_t)identity},
         {MHD_OPTION_HTTPS_MEM_CERT, 0, (void *)(uintptr_t)identity},
         {MHD_OPTION_END, 0, NULL},
     };
-    const unsigned flags = MHD_USE_POLL_INTERNAL_THREAD | MHD_USE_ITC | MHD_USE_TLS;
-    struct MHD_Daemon *daemon = MHD_start_daemon(flags, 0, NULL, NULL, on_access, n,
-                                                 MHD_OPTION_ARRAY, options, MHD_OPTION_END);
+    const struct httpd_config httpd = {
+        .flags = MHD_USE_POLL_INTERNAL_THREAD | MHD_USE_ITC,
+        .listen_fd = fd,
+        .on_target = on_target,
+        .on_request = on_access,
+        .data = n,
+        .options = options,
+        .tls = tls,
+    };
+    struct MHD_Daemon *daemon = httpd_start(&httpd);
 
     if (daemon == NULL) {
         (void)close(fd);

@@ -25,6 +25,7 @@
 #include "http/watch/longpoll.h"
 #include "http/watch/stream.h"
 #include "http/watch/watches.h"
+#include "web/httpd.h"
 
 enum {
     /* A client that reads its backup at less than 100 kB/s is disconnected. */
@@ -328,12 +329,11 @@ void *request_on_uri(void *cls, const char *uri, struct MHD_Connection *connecti
     conn_begin_request(&h->conns, x->conn);
     if (uri != NULL) {
         x->uri_len = strlen(uri);
-        x->uri_end = uri + x->uri_len;
         if (x->uri_len <= EXCHANGE_LINE_MAX) {
             copy_target(x, uri);
         }
-        request_target_hide_query(uri);
     }
+    x->uri_end = httpd_hide_query(uri);
     return x;
 }
 
@@ -342,7 +342,7 @@ void request_on_refusal(struct exchange_host *h, unsigned status)
     struct exchange *x = request_answer_unparsed(h);
 
     if (x != NULL) {
-        request_target_read_headers(x);
+        httpd_read_head(x->connection, &x->head);
         request_answer_refused(x, status);
         x->closes = true;
         (void)send_answer(x);
@@ -357,18 +357,15 @@ static enum MHD_Result begin(struct exchange *x, const char *method, const char 
     enum err err;
 
     x->is_head = strcmp(method, "HEAD") == 0;
-    request_target_read_headers(x);
+    httpd_read_head(x->connection, head);
     err = request_target_check_sizes(x, method, version);
+    if (err == ERR_OK) {
+        httpd_check_line(head, x->uri_end, version);
+    }
     if (head->err != ERR_OK) {
         exchange_refuse(x, head->err, head->detail);
     } else if (err != ERR_OK) {
         exchange_refuse(x, err, NULL);
-    } else if (head->host == NULL && strcmp(version, "HTTP/1.0") != 0) {
-        exchange_refuse(x, ERR_BAD_HEADER, HEAD_NO_HOST);
-        head->broken = true;
-    } else if (request_target_has_nul(x, version)) {
-        exchange_refuse(x, ERR_BAD_REQUEST, "the request target is malformed");
-        head->broken = true;
     } else {
         request_target_read(x, method);
     }

@@ -11,33 +11,6 @@
 #include "web/site.h"
 #include "web/uri.h"
 
-/* libmicrohttpd parses the query after this callback and uses some 70 bytes of the connection's
- * memory for each parameter. When that memory is exhausted, version 1.0 refuses the request; 0.9
- * queues a response, loses track of it, and the connection hangs. We parse the query ourselves, so
- * it is cut off after the '?', in the buffer that libmicrohttpd is about to modify. */
-void request_target_hide_query(const char *uri)
-{
-    char *question = strchr(uri, '?');
-
-    if (question != NULL && question[1] != '\0') {
-        question[1] = '\0';
-    }
-}
-
-static enum MHD_Result on_header(void *cls, enum MHD_ValueKind kind, const char *name,
-                                 const char *value)
-{
-    (void)kind;
-    head_add(cls, name, value != NULL ? value : "");
-    return MHD_YES;
-}
-
-void request_target_read_headers(struct exchange *x)
-{
-    MHD_get_connection_values(x->connection, MHD_HEADER_KIND, on_header, &x->head);
-    head_end(&x->head);
-}
-
 enum err request_target_check_sizes(const struct exchange *x, const char *method,
                                     const char *version)
 {
@@ -230,17 +203,4 @@ void request_target_read(struct exchange *x, const char *method)
     if (write_take_incarnation(x)) {
         find_name(x, &m);
     }
-}
-
-/* libmicrohttpd 0.9 passes the target as a string, which ends at the first NUL that the client
- * sent. The request would change another name than the client wrote. The version begins one byte
- * after the real end of the target. */
-bool request_target_has_nul(const struct exchange *x, const char *version)
-{
-#if MHD_VERSION < 0x01000000
-    return x->uri_end == NULL || (version[0] != '\0' && version != x->uri_end + 1);
-#else
-    (void)version;
-    return x->uri_end == NULL;
-#endif
 }

@@ -5,17 +5,9 @@
 #ifndef CALLSIGN_HTTP_SERVER_REQUEST_TARGET_H
 #define CALLSIGN_HTTP_SERVER_REQUEST_TARGET_H
 
-#include <stdbool.h>
-
 #include "base/err.h"
 
 struct exchange;
-
-/* Removes the query from `uri`, libmicrohttpd's own copy of the target. */
-void request_target_hide_query(const char *uri);
-
-/* Fills x->head from the headers that libmicrohttpd has received. Errors are in x->head.err. */
-void request_target_read_headers(struct exchange *x);
 
 /* Checks the sizes of the request line and the headers. Returns ERR_OK, ERR_URI_TOO_LONG or
  * ERR_HEADERS_TOO_LARGE. */
@@ -25,8 +17,5 @@ enum err request_target_check_sizes(const struct exchange *x, const char *method
 /* Reads x->uri, after the headers: sets the route, the token, the query and the name or id, or
  * refuses the request. */
 void request_target_read(struct exchange *x, const char *method);
-
-/* Whether the target, which `version` follows, contains a NUL. */
-bool request_target_has_nul(const struct exchange *x, const char *version);
 
 #endif

@@ -10,6 +10,7 @@
 #include "http/server/exchange.h"
 #include "http/server/request.h"
 #include "http/server/server.h"
+#include "web/httpd.h"
 #include "web/tls.h"
 
 static void on_log(void *cls, const char *format, va_list args)
@@ -43,45 +44,36 @@ static void on_log(void *cls, const char *format, va_list args)
     log_event(LOG_DEBUG, "libmicrohttpd", "message=%s", LOG_Q(text));
 }
 
-/* Leaves targets as they are: uri.c decodes them, once. */
-static size_t keep_escapes(void *cls, struct MHD_Connection *connection, char *text)
-{
-    (void)cls;
-    (void)connection;
-    return strlen(text);
-}
-
 struct MHD_Daemon *server_daemon_start(struct exchange_host *h, int listen_fd)
 {
     const struct http_config *config = h->config;
     unsigned connections = conn_table_capacity(&h->conns) + HTTP_SURPLUS_MAX;
     unsigned per_client = (config->connections_per_client + config->threads - 1) / config->threads;
     unsigned idle_timeout_s = (config->idle_timeout_ms + 999) / 1000;
-    unsigned tls = config->cert_file != NULL ? MHD_USE_TLS : 0;
-    struct MHD_OptionItem plain[] = {{MHD_OPTION_END, 0, NULL}};
-    struct MHD_OptionItem secure[] = {
-        {MHD_OPTION_HTTPS_PRIORITIES, 0, (void *)(uintptr_t)TLS_PRIORITIES},
+    const struct MHD_OptionItem options[] = {
+        {MHD_OPTION_EXTERNAL_LOGGER, (intptr_t)on_log, h},
+        {MHD_OPTION_CONNECTION_LIMIT, connections, NULL},
+        {MHD_OPTION_PER_IP_CONNECTION_LIMIT, per_client, NULL},
+        {MHD_OPTION_CONNECTION_MEMORY_LIMIT, CONN_MEMORY_BYTES, NULL},
+        {MHD_OPTION_CONNECTION_TIMEOUT, idle_timeout_s, NULL},
+        {MHD_OPTION_SIGPIPE_HANDLED_BY_APP, 1, NULL},
+        {MHD_OPTION_NOTIFY_COMPLETED, (intptr_t)request_on_completed, h},
+        {MHD_OPTION_NOTIFY_CONNECTION, (intptr_t)conn_on_notify, &h->conns},
+        {MHD_OPTION_END, 0, NULL},
+    };
+    const struct MHD_OptionItem tls[] = {
         {MHD_OPTION_HTTPS_CERT_CALLBACK, 0, (void *)(uintptr_t)tls_on_certificate},
         {MHD_OPTION_END, 0, NULL},
     };
+    const struct httpd_config httpd = {
+        .flags = MHD_USE_EPOLL | MHD_ALLOW_SUSPEND_RESUME | MHD_USE_ERROR_LOG,
+        .listen_fd = listen_fd,
+        .on_target = request_on_uri,
+        .on_request = request_on_access,
+        .data = h,
+        .options = options,
+        .tls = config->cert_file != NULL ? tls : NULL,
+    };
 
-    /* The logger has to be the first option. */
-    return MHD_start_daemon(
-        MHD_USE_EPOLL | MHD_ALLOW_SUSPEND_RESUME | MHD_USE_ERROR_LOG | tls, 0, NULL, NULL,
-        request_on_access, h, MHD_OPTION_EXTERNAL_LOGGER, on_log, h, MHD_OPTION_LISTEN_SOCKET,
-        listen_fd, MHD_OPTION_CONNECTION_LIMIT, connections, MHD_OPTION_PER_IP_CONNECTION_LIMIT,
-        per_client, MHD_OPTION_CONNECTION_MEMORY_LIMIT, (size_t)CONN_MEMORY_BYTES,
-        MHD_OPTION_CONNECTION_TIMEOUT, idle_timeout_s, MHD_OPTION_SIGPIPE_HANDLED_BY_APP, 1,
-#if MHD_VERSION >= 0x01000000
-        /* At level 0, version 1.0.1 would misread a chunk with an extension, not refuse it. */
-        MHD_OPTION_CLIENT_DISCIPLINE_LVL, 1,
-#else
-        /* In strict mode, a request without Host gets two header sections. request.c checks Host
-         * instead. */
-        MHD_OPTION_STRICT_FOR_CLIENT, 0,
-#endif
-        MHD_OPTION_UNESCAPE_CALLBACK, keep_escapes, NULL, MHD_OPTION_URI_LOG_CALLBACK,
-        request_on_uri, h, MHD_OPTION_NOTIFY_COMPLETED, request_on_completed, h,
-        MHD_OPTION_NOTIFY_CONNECTION, conn_on_notify, &h->conns, MHD_OPTION_ARRAY,
-        tls != 0 ? secure : plain, MHD_OPTION_END);
+    return httpd_start(&httpd);
 }
