@@ -25,6 +25,7 @@ struct check_probe {
     bool follows_redirects;
     bool is_head;
     uint64_t deadline_ms; /* for all requests together */
+    bool has_expired;
     CURL *curl;
     struct curl_slist *headers;
     pthread_t thread;
@@ -266,9 +267,26 @@ release:
     return NULL;
 }
 
+const struct check_result *check_probe_expire(struct check_probe *p, uint64_t now_ms)
+{
+    /* libcurl has the same text for a timeout. */
+    static const struct check_result timeout = {CHECKUP_CRITICAL, "Timeout was reached"};
+
+    if (now_ms < p->deadline_ms) {
+        return NULL;
+    }
+    p->has_expired = true;
+    return &timeout;
+}
+
+bool check_probe_has_ended(const struct check_probe *p)
+{
+    return atomic_load(&p->done);
+}
+
 const struct check_result *check_probe_result(const struct check_probe *p)
 {
-    return atomic_load(&p->done) ? &p->result : NULL;
+    return p->has_expired ? NULL : &p->result;
 }
 
 void check_probe_cancel(struct check_probe *p)

@@ -24,7 +24,14 @@ struct check_result {
 /* Copies what it needs of the check, and borrows the guard. NULL: no memory or no thread. */
 struct check_probe *check_probe_new(const struct checkup *c, const struct check_guard *guard);
 
-/* NULL while the probe runs. */
+/* A probe that waits for a name server outlasts its deadline, because libcurl cannot cancel a
+ * lookup. If the deadline has passed, this gives up the probe's own result, and returns that of a
+ * timeout, also in later calls. Otherwise it returns NULL. */
+const struct check_result *check_probe_expire(struct check_probe *p, uint64_t now_ms);
+
+bool check_probe_has_ended(const struct check_probe *p);
+
+/* The result of a probe that has ended. NULL if it has expired. */
 const struct check_result *check_probe_result(const struct check_probe *p);
 
 /* Ends the probe within about a second, unless it waits for a name server. */

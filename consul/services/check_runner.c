@@ -31,6 +31,15 @@ static struct checkup *check_of(const struct service_table *table, const struct 
     return NULL;
 }
 
+/* `result` may be NULL. Returns whether the status has changed. */
+static bool record_result(struct checkup *c, const struct check_result *result, uint64_t now_ms)
+{
+    if (result == NULL) {
+        return false;
+    }
+    return check_runner_record(c, result->status, result->output, now_ms);
+}
+
 static bool collect_results(struct check_runner *r, const struct service_table *table,
                             uint64_t now_ms)
 {
@@ -39,19 +48,19 @@ static bool collect_results(struct check_runner *r, const struct service_table *
 
     for (size_t i = 0; i < r->probes_count; i++) {
         struct check_probe *probe = r->probes[i];
-        const struct check_result *result = check_probe_result(probe);
+        const bool has_ended = check_probe_has_ended(probe);
         struct checkup *c = check_of(table, probe);
 
         if (c == NULL) {
             check_probe_cancel(probe);
-        } else if (result != NULL) {
-            has_changed |= check_runner_record(c, result->status, result->output, now_ms);
+        } else if (has_ended) {
+            has_changed |= record_result(c, check_probe_result(probe), now_ms);
             c->state.probe = NULL;
         }
-        if (result == NULL) {
-            r->probes[running++] = probe;
-        } else {
+        if (has_ended) {
             check_probe_free(probe);
+        } else {
+            r->probes[running++] = probe;
         }
     }
     r->probes_count = running;
@@ -68,7 +77,11 @@ static bool run_due_check(struct check_runner *r, struct checkup *c, uint64_t no
     if (c->kind == CHECKUP_TTL) {
         return check_runner_record(c, CHECKUP_CRITICAL, "TTL expired", now_ms);
     }
-    if (c->state.probe != NULL || r->probes_count == SERVICE_TABLE_CHECKS_MAX) {
+    /* A check has one probe at a time, so that a silent name server does not pile up threads. */
+    if (c->state.probe != NULL) {
+        return record_result(c, check_probe_expire(c->state.probe, now_ms), now_ms);
+    }
+    if (r->probes_count == SERVICE_TABLE_CHECKS_MAX) {
         return false;
     }
     probe = check_probe_new(c, &r->guard);

@@ -29,11 +29,11 @@ struct checkup_header {
 /* Times are those of clock_now_ms(). */
 struct checkup_state {
     enum checkup_status status;
-    bool has_failed;                 /* it has a result, and the last one was not passing */
-    uint64_t since_ms;               /* when it got this status */
-    uint64_t due_ms;                 /* the TTL expires, or the next probe starts */
-    uint64_t valid_until_wall_ms;    /* last update plus TTL, on clock_wall_ms(); 0: no update */
-    const struct check_probe *probe; /* the HTTP or TCP run in progress; borrowed */
+    bool has_failed;              /* it has a result, and the last one was not passing */
+    uint64_t since_ms;            /* when it got this status */
+    uint64_t due_ms;              /* the TTL expires, or the next probe starts */
+    uint64_t valid_until_wall_ms; /* last update plus TTL, on clock_wall_ms(); 0: no update */
+    struct check_probe *probe;    /* the HTTP or TCP run in progress; borrowed */
     char output[CHECKUP_OUTPUT_SIZE];
 };
 

@@ -111,6 +111,32 @@ until_done eval '[ $(cat ?.log | grep -c event=peer_unreachable) -ge 6 ]'
 ! ask 2 get one --timeout 1 && ! grep event=peer_connected ?.log
 """
 
+# A lookup takes 150 s, which is longer than this script may run.
+CHECKS = RESOLVER + """
+echo "options timeout:30 attempts:5" >> resolv.conf
+start 1
+"$COMMAND" gateway --listen 127.0.0.1:8500 --endpoint http://127.0.0.1:8101 2>gateway.log &
+agent() { path=$1; shift; curl -sf --noproxy '*' "http://127.0.0.1:8500/v1/agent/$path" "$@"; }
+register() { # NAME KIND TARGET
+    agent service/register -X PUT -d '{"Name": "'$1'",
+        "Check": {"'$2'": "'$3'", "Interval": "1s", "Timeout": "1s"}}'
+}
+both_have() { [ "$(agent checks | grep -o "$1" | wc -l)" = 2 ]; }
+has_failed() { grep -q "check_failed.*service=.\\?$1" gateway.log; }
+count_lookups() { grep -c ' 0100007F:0035 01 ' /proc/net/udp; }
+until_done register tcp TCP web.example:8101
+register http HTTP http://web.example:8101/livez
+until_done both_have '"passing"'
+touch away
+until_done both_have '"critical"'
+both_have "Timeout was reached" || exit 1
+
+# While this TTL runs, both checks become due several times.
+agent service/register -X PUT -d '{"Name": "clock", "Check": {"TTL": "4s"}}'
+until_done has_failed clock
+[ "$(count_lookups)" = 2 ]
+"""
+
 
 def run_apart(script, folder):
     if clusters.run("unshare", "--net", "--mount", "true").returncode != 0:
@@ -143,6 +169,10 @@ def test_signals_while_a_name_is_looked_up(folder):
 def test_a_silent_name_server_before_one_that_answers(folder):
     """The C library would ask the second one after 5 s."""
     run_apart(SECOND, folder)
+
+
+def test_checks_of_the_gateway_time_out_with_one_lookup_each(folder):
+    run_apart(CHECKS, folder)
 
 
 @pytest.mark.parametrize("closed", ["<&-", ">&-", "2>&-", "<&- >&- 2>&-"])
