@@ -13,6 +13,12 @@ static enum callsign_result refuse_argument(struct cli_state *r, const char *why
     return cli_fail(r);
 }
 
+/* Returns whether the API server has asked for a retry within --timeout, and its time has come. */
+static bool wait_for_retry(const struct cli_state *r)
+{
+    return kube_api_wait(r->started_ms + r->o->timeout_ms);
+}
+
 /* A missing StatefulSet has no pods. The whole object is nested too deeply for json_doc.h. */
 static bool count_pods(struct cli_state *r, uint64_t *ret_count)
 {
@@ -154,7 +160,9 @@ enum callsign_result cli_kubernetes_prepare(struct cli_state *r)
                                "a request must be new=ID or restore=ID, and each may occur once");
     }
     kube_secret_init(&seed, r->o->name, KUBE_SEED_SUFFIX);
-    is_done = prepare_seed(r, &seed);
+    do {
+        is_done = prepare_seed(r, &seed);
+    } while (!is_done && wait_for_retry(r));
     kube_secret_fini(&seed);
     if (!is_done) {
         return cli_fail(r);
@@ -173,8 +181,10 @@ enum callsign_result cli_kubernetes_shrink(struct cli_state *r)
     if (!decimal_parse(word, strlen(word), &wanted) || wanted == 0) {
         return refuse_argument(r, "COUNT must be a positive integer");
     }
-    if (!count_pods(r, &pods)) {
-        return cli_fail(r);
+    while (!count_pods(r, &pods)) {
+        if (!wait_for_retry(r)) {
+            return cli_fail(r);
+        }
     }
     for (uint64_t id = pods; id > wanted; id--) {
         if (!kube_cluster_remove(r, id)) {

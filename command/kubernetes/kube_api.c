@@ -1,10 +1,13 @@
 #include "command/kubernetes/kube_api.h"
 
 #include <curl/curl.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
+#include "base/clock.h"
 #include "client/c/call.h"
 #include "client/c/token_file.h"
 
@@ -12,6 +15,7 @@
 
 enum {
     REQUEST_TIMEOUT_S = 20,
+    RETRY_AFTER_MAX_S = 60, /* a wrong header must not stop a pod's work for long */
     URL_BYTES_MAX = 2048,
     STATUS_OK = 200,
     STATUS_CREATED = 201,
@@ -25,8 +29,15 @@ struct kube_request {
     const char *patch;        /* the body of a PATCH, or NULL for a GET */
     const char *content_type; /* the header that says which kind of patch it is */
     long status;              /* 0 without a complete response */
+    curl_off_t retry_after_s; /* 0 or less without that header */
     char error[CURL_ERROR_SIZE];
 };
+
+/* The last failure with Retry-After. */
+static struct {
+    uint64_t until_ms;
+    char why[CALLSIGN_MESSAGE_MAX];
+} backoff;
 
 static bool fail_request(const struct kube_object *o, struct callsign_answer *answer,
                          enum callsign_result result, const char *why)
@@ -102,6 +113,7 @@ static void perform_request(struct kube_request *request, const char *url, const
     }
     if (curl_easy_perform(curl) == CURLE_OK) {
         (void)curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &request->status);
+        (void)curl_easy_getinfo(curl, CURLINFO_RETRY_AFTER, &request->retry_after_s);
     }
     curl_easy_cleanup(curl);
     curl_slist_free_all(headers);
@@ -137,6 +149,12 @@ static bool read_response(struct kube_object *o, const struct kube_request *requ
     if (!json_doc_string(&o->doc, 0, "message", why, sizeof(why))) {
         (void)snprintf(why, sizeof(why), "unexpected response with status %ld", request->status);
     }
+    if (request->retry_after_s > 0) {
+        const uint64_t wait_s = (uint64_t)MIN(request->retry_after_s, RETRY_AFTER_MAX_S);
+
+        backoff.until_ms = clock_now_ms() + wait_s * 1000;
+        memcpy(backoff.why, why, sizeof(why));
+    }
     return fail_request(o, answer, result_of_failure(request), why);
 }
 
@@ -146,6 +164,9 @@ static bool send_request(struct kube_object *o, struct kube_request *request,
     char token[TOKEN_FILE_MAX];
     struct text_buf url;
 
+    if (clock_now_ms() < backoff.until_ms) {
+        return fail_request(o, answer, CALLSIGN_UNAVAILABLE, backoff.why);
+    }
     text_init(&url, URL_BYTES_MAX);
     if (!put_url(o, &url) || token_file_read(ACCOUNT_DIR "token", token) != NULL) {
         text_fini(&url);
@@ -184,4 +205,15 @@ bool kube_api_patch(struct kube_object *o, const char *content_type, const char 
     struct kube_request request = {.patch = patch, .content_type = content_type};
 
     return send_request(o, &request, answer);
+}
+
+bool kube_api_wait(uint64_t deadline_ms)
+{
+    const uint64_t now_ms = clock_now_ms();
+
+    if (backoff.until_ms <= now_ms || backoff.until_ms > deadline_ms) {
+        return false;
+    }
+    (void)poll(NULL, 0, (int)(backoff.until_ms - now_ms));
+    return true;
 }

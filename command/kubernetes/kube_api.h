@@ -3,6 +3,9 @@
  *
  * Each request has the name of its object in the path, so a Role can list the permitted names.
  *
+ * After a response with Retry-After, all requests of the process fail without being sent, until
+ * that time or a minute has passed. So a caller retries at its own pace, within its time limit.
+ *
  * Threads: one. A handle of callsign must exist, which has initialised libcurl.
  * Memory: up to KUBE_API_BYTES_MAX for a response.
  */
@@ -41,5 +44,9 @@ void kube_api_fini(struct kube_object *o);
 bool kube_api_get(struct kube_object *o, struct callsign_answer *answer);
 bool kube_api_patch(struct kube_object *o, const char *content_type, const char *patch,
                     struct callsign_answer *answer);
+
+/* Waits until Retry-After permits the next request. Returns false immediately if there is nothing
+ * to wait for, or if the wait would end after `deadline_ms`, a time of clock_now_ms(). */
+bool kube_api_wait(uint64_t deadline_ms);
 
 #endif
