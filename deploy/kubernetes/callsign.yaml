@@ -55,7 +55,7 @@ metadata:
 spec:
   selector: {app.kubernetes.io/name: callsign}
   ports:
-    - {name: http, port: 8101, targetPort: http}
+    - {name: http, port: 8101, targetPort: http, appProtocol: https}
 ---
 apiVersion: v1
 kind: Service
@@ -67,8 +67,8 @@ spec:
   publishNotReadyAddresses: true
   selector: {app.kubernetes.io/name: callsign}
   ports:
-    - {name: peer, port: 7101, targetPort: peer}
-    - {name: http, port: 8101, targetPort: http}
+    - {name: peer, port: 7101, targetPort: peer, appProtocol: tls}
+    - {name: http, port: 8101, targetPort: http, appProtocol: https}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

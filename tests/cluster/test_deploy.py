@@ -387,6 +387,7 @@ def test_kubernetes_objects_fit_each_other():
     for service in ("callsign", "callsign-peers"):
         for port in objects["Service", service]["spec"]["ports"]:
             assert ports[port["targetPort"]] == port["port"]
+            assert port["appProtocol"] == {"http": "https", "peer": "tls"}[port["name"]]
     assert objects["PodDisruptionBudget", "callsign"]["spec"]["maxUnavailable"] == 1
     assert container["livenessProbe"]["httpGet"]["path"] == "/livez"
     assert container["readinessProbe"]["httpGet"]["path"] == "/readyz"

@@ -3,6 +3,7 @@
 import json
 import shutil
 
+import pytest
 from cluster import TOP
 from kube_chart import CHART, each_helm
 
@@ -54,6 +55,23 @@ def test_each_request_changes_an_object_that_is_not_a_hook(chart):
     assert render() == render()
     for key in ("restore.id", "startOver.id"):
         assert len({render(f"{key}={word}") for word in ("first", "second", "")}) == 3
+
+
+@each_helm
+@pytest.mark.parametrize("release", ["my.release", "1st", "callsign.2"])
+def test_a_name_that_services_cannot_have_is_refused(namespace, helm, release):
+    done = namespace.attempt(helm, "template", release, CHART)
+    assert done.returncode != 0
+    assert "must begin with a letter and have no dot" in done.stderr
+
+
+def test_services_announce_tls(namespace):
+    rendered = namespace.run("helm", "template", "shop-2", CHART, "--show-only",
+                             "templates/network.yaml")
+    namespace.run("kubectl", "apply", "--filename=-", stdin=rendered)
+    ports = [(port["name"], port["appProtocol"]) for service in namespace.get("services")["items"]
+             for port in service["spec"]["ports"]]
+    assert sorted(ports) == [("http", "https"), ("http", "https"), ("peer", "tls")]
 
 
 def test_rendered_objects_can_be_applied_repeatedly_and_have_labels(chart, namespace):

@@ -3,6 +3,9 @@
 {{- $name := .Release.Name }}
 {{- if not (contains "callsign" $name) }}{{ $name = printf "%s-callsign" $name }}{{ end }}
 {{- if gt (len $name) 45 }}{{ fail (printf "the name %s must have at most 45 characters" $name) }}{{ end }}
+{{- if not (regexMatch "^[a-z][-a-z0-9]*$" $name) }}
+{{- fail (printf "the name %s must begin with a letter and have no dot, because Services get it" $name) }}
+{{- end }}
 {{- $name }}
 {{- end }}
 

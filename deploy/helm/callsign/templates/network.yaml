@@ -7,7 +7,7 @@ metadata:
 spec:
   selector: {{- include "callsign.selector" (list . "replica") | nindent 4 }}
   ports:
-    - {name: http, port: 8101, targetPort: http}
+    - {name: http, port: 8101, targetPort: http, appProtocol: https}
 ---
 apiVersion: v1
 kind: Service
@@ -20,8 +20,8 @@ spec:
   publishNotReadyAddresses: true
   selector: {{- include "callsign.selector" (list . "replica") | nindent 4 }}
   ports:
-    - {name: peer, port: 7101, targetPort: peer}
-    - {name: http, port: 8101, targetPort: http}
+    - {name: peer, port: 7101, targetPort: peer, appProtocol: tls}
+    - {name: http, port: 8101, targetPort: http, appProtocol: https}
 {{- if .Values.networkPolicy.enabled }}
 ---
 apiVersion: networking.k8s.io/v1
