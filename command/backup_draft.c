@@ -4,10 +4,12 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <fnmatch.h>
+#include <linux/magic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/vfs.h>
 #include <unistd.h>
 
 #include "base/file.h"
@@ -33,6 +35,17 @@ static bool name_sibling(const char *path, const char *name, char ret_sibling[PA
     return true;
 }
 
+static bool is_in_proc(const char *link)
+{
+    char directory[PATH_MAX];
+    struct statfs fs;
+
+    if (!name_sibling(link, ".", directory) || statfs(directory, &fs) != 0) {
+        return false;
+    }
+    return fs.f_type == PROC_SUPER_MAGIC;
+}
+
 /* realpath() would refuse a link whose target does not exist yet. */
 bool backup_draft_find_target(const char *path, char ret_target[PATH_MAX])
 {
@@ -44,6 +57,10 @@ bool backup_draft_find_target(const char *path, char ret_target[PATH_MAX])
 
         if (readlink(ret_target, content, sizeof(content) - 1) < 0) {
             return errno == EINVAL || errno == ENOENT;
+        }
+        if (is_in_proc(ret_target)) {
+            ret_target[0] = '\0';
+            return true;
         }
         if (!name_sibling(ret_target, content, next)) {
             return false;

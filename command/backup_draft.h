@@ -22,7 +22,8 @@ struct backup_draft {
     char target[PATH_MAX]; /* not a symbolic link */
 };
 
-/* Finds the name that `path` finally leads to, which need not exist. */
+/* Finds the name that `path` finally leads to, which need not exist. Gives "" if that is an open
+ * file of a process, as for /dev/stdout: its holder would not see a file that replaces it. */
 bool backup_draft_find_target(const char *path, char ret_target[PATH_MAX]);
 
 /* Creates an empty draft for `target`. After a success, call backup_draft_fini(). */

@@ -1,6 +1,7 @@
 /*
  * Which backup `snapshot restore` takes from a directory: the newest one of the cluster that it
- * restores. A new cluster has none, and takes the newest one of the only cluster there.
+ * restores. A new cluster has none, and takes the newest one if all backups there are of one
+ * cluster. A file that cannot be read may be of any cluster.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -9,104 +10,88 @@
 #include "command/backup_series.h"
 #include "command/cli_state.h"
 
-/* Whether this is the newest readable backup of its cluster. */
-static bool is_newest(const struct backup_series *s, const struct backup_series_item *item)
+static bool is_readable(const struct backup_series_item *item)
 {
-    return backup_series_newest(s, item->identity) == item;
+    return item->why[0] == '\0';
 }
 
-/* Returns the number of clusters, and the newest backup of one of them, or NULL. */
-static size_t count_clusters(const struct backup_series *s,
-                             const struct backup_series_item **ret_newest)
-{
-    size_t clusters = 0;
-
-    *ret_newest = NULL;
-    for (size_t i = 0; i < s->count; i++) {
-        if (is_newest(s, &s->items[i])) {
-            *ret_newest = &s->items[i];
-            clusters++;
-        }
-    }
-    return clusters;
-}
-
-static void list_clusters(const struct backup_series *s)
+static bool are_of_one_cluster(const struct backup_series *s)
 {
     for (size_t i = 0; i < s->count; i++) {
-        const struct backup_series_item *item = &s->items[i];
-
-        if (is_newest(s, item)) {
-            (void)fputs("callsign: ", stderr);
-            print_say(stderr, "%s is the newest backup of the cluster %s", item->name,
-                      item->identity[0] != '\0' ? item->identity : "without an identity");
+        if (!is_readable(&s->items[i]) || strcmp(s->items[i].identity, s->items[0].identity) != 0) {
+            return false;
         }
     }
-}
-
-/* Returns the newest backup of this cluster, or NULL after it has printed a failure. */
-static const struct backup_series_item *find_own(struct cli_state *r, const char *directory,
-                                                 const struct backup_series *s)
-{
-    const struct backup_series_item *own = NULL;
-    char identity[BACKUP_IDENTITY_MAX];
-    struct cli_body body;
-    const bool has_responded = cli_fetch(r, "/api/cluster", &body);
-
-    if (has_responded && json_doc_string(&body.doc, 0, "identity", identity, sizeof(identity))) {
-        own = backup_series_newest(s, identity);
-    }
-    cli_free_body(&body);
-    if (!has_responded) {
-        (void)cli_fail(r);
-    } else if (own == NULL) {
-        list_clusters(s);
-        (void)cli_fail_here(r, directory,
-                            "it has backups of several clusters, and none is known to be of this "
-                            "one; name the file to restore");
-    }
-    return own;
+    return true;
 }
 
 /* Skipping such a file could silently restore an older state than the operator expects. */
-static bool refuse_newer_unreadable(struct cli_state *r, const struct backup_series *s,
+static bool is_any_newer_unreadable(const struct backup_series *s,
                                     const struct backup_series_item *chosen)
 {
-    for (size_t i = 0; i < s->count && &s->items[i] != chosen; i++) {
-        const struct backup_series_item *item = &s->items[i];
-        char why[CALLSIGN_MESSAGE_MAX];
-
-        if (item->why[0] != '\0') {
-            (void)snprintf(why, sizeof(why),
-                           "%.200s; it may be the newest backup, so name the file to restore",
-                           item->why);
-            (void)cli_fail_here(r, item->name, why);
+    for (const struct backup_series_item *item = s->items; item != chosen; item++) {
+        if (!is_readable(item)) {
             return true;
         }
     }
     return false;
 }
 
+static void list_choices(const struct backup_series *s)
+{
+    for (size_t i = 0; i < s->count; i++) {
+        const struct backup_series_item *item = &s->items[i];
+
+        if (!is_readable(item)) {
+            print_say(stderr, "callsign: %s cannot be read: %s", item->name, item->why);
+        } else if (backup_series_newest(s, item->identity) == item) {
+            print_say(stderr, "callsign: %s is the newest backup of the cluster %s", item->name,
+                      item->identity[0] != '\0' ? item->identity : "without an identity");
+        }
+    }
+}
+
+/* Finds the newest readable backup of this cluster, or NULL. Returns false if the request fails. */
+static bool find_own(struct cli_state *r, const struct backup_series *s,
+                     const struct backup_series_item **ret_own)
+{
+    char identity[BACKUP_IDENTITY_MAX];
+    struct cli_body body;
+    const bool has_responded = cli_fetch(r, "/api/cluster", &body);
+
+    *ret_own = NULL;
+    if (has_responded && json_doc_string(&body.doc, 0, "identity", identity, sizeof(identity))) {
+        *ret_own = backup_series_newest(s, identity);
+    }
+    cli_free_body(&body);
+    return has_responded;
+}
+
 /* Returns NULL after it has printed a failure. */
 static const struct backup_series_item *choose(struct cli_state *r, const char *directory,
                                                const struct backup_series *s)
 {
-    const struct backup_series_item *chosen;
+    const struct backup_series_item *own;
 
     if (s->count == 0) {
         (void)cli_fail_here(r, directory, "it has no backup of 'snapshot save --keep'");
         return NULL;
     }
-    if (count_clusters(s, &chosen) > 1) {
-        chosen = find_own(r, directory, s);
-        if (chosen == NULL) {
-            return NULL;
-        }
+    if (are_of_one_cluster(s)) {
+        return &s->items[0];
     }
-    if (refuse_newer_unreadable(r, s, chosen)) {
+    if (!find_own(r, s, &own)) {
+        (void)cli_fail(r);
         return NULL;
     }
-    return chosen;
+    if (own != NULL && !is_any_newer_unreadable(s, own)) {
+        return own;
+    }
+    list_choices(s);
+    (void)cli_fail_here(r, directory,
+                        "no file there is known to be the newest backup of this cluster; name the "
+                        "file to restore");
+    return NULL;
 }
 
 bool cli_choose_backup(struct cli_state *r, const char *directory, char *ret_path, size_t size)

@@ -179,7 +179,7 @@ static enum callsign_result save_file(struct cli_state *r, const char *target,
                       ret_file->names, ret_file->values, ret_file->revision, ret_file->bytes);
 }
 
-/* --- To a pipe or a device ---------------------------------------------------------------- */
+/* --- To a pipe, a device or an open file ------------------------------------------------- */
 
 /* On failure, returns false and sets errno. */
 static bool copy_file(int from, int to)
@@ -239,9 +239,9 @@ static enum callsign_result save_stream(struct cli_state *r, int fd)
     return result;
 }
 
-static enum callsign_result save_in_place(struct cli_state *r)
+static enum callsign_result save_in_place(struct cli_state *r, int flags)
 {
-    const int fd = open(r->o->name, O_WRONLY | O_TRUNC | O_NOCTTY | O_CLOEXEC);
+    const int fd = open(r->o->name, O_WRONLY | O_NOCTTY | O_CLOEXEC | flags);
     enum callsign_result result;
 
     if (fd < 0) {
@@ -313,13 +313,6 @@ static enum callsign_result add_to_series(struct cli_state *r)
 
 /* --- The command --------------------------------------------------------------------------- */
 
-/* Whether the path leads to something that no other file can replace: a pipe, a device, or an open
- * file without a name. */
-static bool is_irreplaceable(const struct stat *st)
-{
-    return !S_ISREG(st->st_mode) || st->st_nlink == 0;
-}
-
 enum callsign_result cli_snapshot_save(struct cli_state *r)
 {
     struct backup_file file = {.bytes = 0};
@@ -338,11 +331,14 @@ enum callsign_result cli_snapshot_save(struct cli_state *r)
     if (!exists && errno != ENOENT) {
         return cli_fail_here(r, r->o->name, strerror(errno));
     }
-    if (exists && is_irreplaceable(&st)) {
-        return save_in_place(r);
+    if (exists && !S_ISREG(st.st_mode)) {
+        return save_in_place(r, 0);
     }
     if (!backup_draft_find_target(r->o->name, target)) {
         return cli_fail_here(r, r->o->name, strerror(errno));
+    }
+    if (target[0] == '\0') {
+        return save_in_place(r, O_APPEND);
     }
     return save_file(r, target, &file);
 }

@@ -211,6 +211,24 @@ def test_a_restore_skips_no_damaged_backup(one, tmp_path):
     assert restore(one, tmp_path).returncode == DONE
 
 
+def test_a_restore_does_not_take_another_cluster_for_a_damaged_one(new_replica, tmp_path):
+    production, staging = new_replica(), new_replica()
+    own = add_to_series(production, tmp_path)
+    own.write_bytes(own.read_bytes()[:-1])
+    foreign = add_to_series(staging, tmp_path)
+    refused = restore(production, tmp_path)
+    assert refused.returncode == FAILED and origin(production) == 1
+    assert f"{own.name} cannot be read" in refused.stderr and foreign.name in refused.stderr
+
+
+def test_a_save_writes_into_an_open_file(one, tmp_path):
+    script("exec 3<>held; callsign snapshot save /dev/fd/1 >&3; cat <&3 >copy\n"
+           "echo title >log; callsign snapshot save /dev/fd/1 >>log\n",
+           tmp_path, CALLSIGN_ENDPOINTS=url(one))
+    assert revision_in(tmp_path / "copy") == one.state()["revision"]
+    assert (tmp_path / "log").read_bytes() == b"title\n" + (tmp_path / "copy").read_bytes()
+
+
 def test_a_save_replaces_the_target_of_links(one, tmp_path):
     (tmp_path / "disk").mkdir()
     link, inner, target = tmp_path / "link", tmp_path / "disk/inner", tmp_path / "disk/backup"
