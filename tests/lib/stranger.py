@@ -15,7 +15,7 @@ HELLO, WELCOME, REFUSED, PING, IDENTITY = range(1, 6)
 LEVEL = max(int(level) for level in re.findall(
     r"^FEATURE\(\w+, (\d+),", (clusters.TOP / "raft_fsm/feature.def").read_text(), re.MULTILINE))
 
-ENDS_S = 6  # a replica closes such connections after 3 s, or later on a busy machine
+ENDS_S = 12  # a replica closes such connections after 6 s, or later on a busy machine
 
 
 def crc32c(data):
