@@ -159,11 +159,15 @@ void file_overwrite_in_place(int fd)
 
 uint64_t file_space(int fd)
 {
+    enum { INODES_MIN = 4 }; /* for a segment of the log, a snapshot and small files */
     struct statvfs fs;
 
     /* File systems without a limit, such as ramfs, have a size of 0. */
     if (fstatvfs(fd, &fs) != 0 || fs.f_blocks == 0) {
         return UINT64_MAX;
+    }
+    if (fs.f_files != 0 && fs.f_favail < INODES_MIN) {
+        return 0;
     }
     return (uint64_t)fs.f_bavail * (uint64_t)fs.f_frsize;
 }

@@ -68,7 +68,7 @@ int file_open_parent(const char *path, const char **ret_name);
 void file_overwrite_in_place(int fd);
 
 /* Returns the free bytes in the file system of `fd`, or UINT64_MAX if they are unlimited or
- * unknown. */
+ * unknown. Returns 0 if it has almost no inodes left, because new files cannot use the bytes. */
 uint64_t file_space(int fd);
 
 /* Like strerror(), for calls whose arguments are known to be valid. EINVAL and similar errors then

@@ -54,13 +54,18 @@ void core_condition_note(struct core *c, uint64_t id, uint8_t flags)
             chosen = report;
             break;
         }
-        if (report->flags == 0) {
+        if (report->flags == 0 || !core_knows(c, report->id)) {
             chosen = report;
         }
     }
     if (chosen != NULL) {
         *chosen = (struct core_condition_report){.id = id, .flags = flags};
     }
+}
+
+void core_condition_note_lost(struct core *c, uint64_t id)
+{
+    core_condition_note(c, id, core_condition_of(c, id) & (CORE_SHORT_OF_SPACE | CORE_DISK_FULL));
 }
 
 static void watch_own_disk(struct core *c, uint64_t elapsed_ms)

@@ -6,7 +6,7 @@
  * disk has failed. So each replica has a condition, which its owner sends to the other members.
  *
  * Invariants
- *   1. A replica whose condition is unknown has none of the flags.
+ *   1. A replica that has never sent its condition has none of the flags.
  *   2. Pauses of this process, and times without a leader, do not count towards CORE_BLOCKED_MS.
  *
  * Threads: the core thread. Memory: none of its own.
@@ -49,8 +49,10 @@ struct core_condition {
 
 /* Returns the flags of replica `id`, which may be this one. */
 uint8_t core_condition_of(const struct core *c, uint64_t id);
-/* Records the flags that replica `id` has sent. Pass 0 when they are no longer known. */
+/* Records the flags that replica `id` has sent. */
 void core_condition_note(struct core *c, uint64_t id, uint8_t flags);
+/* Forgets them after a link has broken, except those about space: a restart frees no disk. */
+void core_condition_note_lost(struct core *c, uint64_t id);
 
 /* Call it once per loop iteration, after core_confirm_turn(). */
 void core_condition_turn(struct core *c);

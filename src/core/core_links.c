@@ -62,7 +62,7 @@ void core_on_link_down(struct core *c, uint64_t id, bool outgoing)
         raftio_link_down(&c->consensus.raftio, id);
     } else {
         consensus_on_link_lost(&c->consensus, id);
-        core_condition_note(c, id, 0);
+        core_condition_note_lost(c, id);
     }
     readgate_link_down(&c->readgate, id);
     relay_link_down(&c->forward.relay, id);

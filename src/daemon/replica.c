@@ -82,6 +82,7 @@ static void on_link(void *data, uint64_t id, bool up)
         replica_note_host(r, id);
         replica_share_hosts(r, id);
         replica_sync_addresses(r);
+        r->usage_sent_ms = 0; /* it must learn the condition of this disk now */
     }
     if (!up && r->state != CLOSING) {
         core_on_link_down(&r->core, id, true);

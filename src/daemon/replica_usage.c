@@ -65,7 +65,7 @@ void replica_usage_beat(struct replica *r)
 {
     const uint64_t now_ms = clock_now_ms();
     const uint8_t condition = core_condition_of(&r->core, r->config->id);
-    const bool is_due = now_ms - r->usage_sent_ms >= USAGE_PERIOD_MS;
+    const bool is_due = r->usage_sent_ms == 0 || now_ms - r->usage_sent_ms >= USAGE_PERIOD_MS;
 
     if (r->state == RUNNING && (is_due || condition != r->sent_condition)) {
         r->usage_sent_ms = now_ms;

@@ -3,6 +3,7 @@ and no removal makes it depend on such a replica."""
 
 import contextlib
 import json
+import os
 import pathlib
 import shutil
 from collections.abc import Iterator
@@ -266,6 +267,27 @@ def test_a_removal_does_not_count_on_a_full_disk(small: Cluster) -> None:
     assert "continue" not in findings(small)["disk_full"]["why"]
     assert remove(leader, full).returncode == DONE
     assert write(leader)
+
+
+def test_a_removal_does_not_count_on_a_full_disk_after_its_restart(small: Cluster) -> None:
+    leader, full, healthy = small
+    fill(full)
+    wait_until_told(full)
+    full.kill()
+    eventually("it is missed", lambda: not leader.state()["members"][1]["connected"])
+    full.start()
+    eventually("it is back", lambda: full.log.count("event=leader_known leader=1") >= 2)
+    assert remove(leader, healthy).returncode == REFUSED
+
+
+def test_a_removal_does_not_count_on_a_disk_without_inodes(small: Cluster) -> None:
+    leader, full, healthy = small
+    space = os.statvfs(full.data_dir)
+    inodes = f"remount,nr_inodes={space.f_files - space.f_ffree + 1}"
+    assert clusters.run("mount", "-o", inodes, full.data_dir).returncode == 0
+    eventually("it is noticed", lambda: full.metric("callsign_storage_space") == 2)
+    wait_until_told(full)
+    assert "the disk of replica 2 is full" in remove(leader, healthy).stderr
 
 
 def test_a_dead_replica_is_removed_beside_a_full_one(small: Cluster) -> None:
