@@ -36,6 +36,9 @@ needs_of() { # PATH
     tests/kubernetes/* | tools/get-kubernetes) echo kubernetes ;;
     tests/lunatic/* | tools/get-lunatic) echo lunatic ;;
     tests/packages/*) echo packages ;;
+    tests/stored/* | tests/lib/stored.py | tests/lib/replay.c)
+        echo 'test_stored*.py test_gateway_views.py'
+        ;;
     tests/systemd/*) echo systemd ;;
     tests/systems/* | quickstart | tools/conda-forge.yml) echo conda-forge debian13 ;;
     tests/long-tests) echo all long ;;
@@ -49,6 +52,7 @@ needs_of() { # PATH
         ;;
     Makefile.am | */local.am | configure.ac | m4/*) echo all dist ;;
     deploy/container/* | .dockerignore) echo packages docker 'test_deploy*.py' ;;
+    deploy/debian/callsignd.postinst) echo packages systemd 'test_deploy.py test_stored*.py' ;;
     deploy/debian/* | deploy/systemd/* | deploy/build-deb) echo packages systemd 'test_deploy.py' ;;
     deploy/helm/* | deploy/kubernetes/*) echo kubernetes 'test_chart.py' ;;
 
@@ -68,6 +72,7 @@ needs_of() { # PATH
     client/*) echo all compatibility ;;
     lunatic/registry-api/*) echo lunatic clients compatibility ;;
     lunatic/*) echo lunatic ;;
+    # Stored and sent formats. The level all has the tests of stored data, test_stored*.py.
     base/codec.h | http/backup.* | http/token* | src/consensus/raftio_wire.* | src/trust/* | \
         src/daemon/keystore.* | src/membership/members* | src/modules/modfile.* | \
         raft_fsm/* | src/storage/* | src/peer/* | src/daemon/datadir*) echo all upgrades ;;

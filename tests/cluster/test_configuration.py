@@ -34,39 +34,6 @@ def check(conf, *flags):
 # --- Quotes and comments --------------------------------------------------------
 
 
-@pytest.mark.only_release("0.1.0")
-def test_an_upgrade_finds_its_data(released, folder):
-    """Release 0.1.0 read quotes and comments as part of the value."""
-    literal = folder / "one   # the big disk"
-    replica = Configured(folder, f"data-dir = {literal}", 'cluster-name = "prod"')
-    replica.daemon = released.DAEMON
-    replica.start()
-    replica.wait_ready()
-    with replica.api() as a:
-        assert a.put("shard-7", 3, 42).status == 201
-    assert replica.terminate() == 0
-    assert literal.is_dir()
-
-    replica.daemon = clusters.DAEMON
-    replica.start()
-    replica.wait_ready()
-    assert replica.ask("GET", "/api/registry/shard-7").status == 200
-    assert replica.terminate() == 0
-    assert not (folder / "one").exists()
-    warnings = [line for line in replica.log.splitlines() if "event=config_literal" in line]
-    assert len(warnings) == 2
-    assert f"write data-dir = '{literal}'" in warnings[0]
-    advice = "cluster-name = '\"prod\"'"
-    assert f"write {advice}" in warnings[1].replace('\\"', '"')
-    literal.rename(folder / "one")
-    replica.write(f"data-dir = {literal}", advice)
-    replica.start()
-    replica.wait_ready()
-    assert replica.ask("GET", "/api/registry/shard-7").status == 200
-    assert replica.terminate() == 0
-    assert replica.log.count("event=config_literal") == 2
-
-
 def test_a_new_replica_ignores_quotes_and_comments(folder):
     replica = Configured(folder, f'DATA_DIR = "{folder}/one"   # the big disk',
                          "request-timeout-ms = 2s ; seconds")

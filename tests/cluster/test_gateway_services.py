@@ -344,28 +344,20 @@ def test_after_a_crash_only_recent_updates_count(single, new_gateway, folder):
 
 
 @pytest.mark.since_release("0.6.0")
-def test_the_services_file_of_a_release(released, single, new_gateway, folder):
+def test_a_released_gateway_reads_the_services_file(released, single, new_gateway, folder):
     gateway = new_gateway(single, "--services-file", folder / "services")
-
-    def restart_as(program):
-        gateway.stop()
-        gateway.command[0] = program
-        return local_statuses(gateway.start())
-
-    restart_as(released.COMMAND)
-    address = "0.0.0.0" if released.VERSION == "0.6.0" else ""  # later releases refuse it
     with application() as app:
-        register(gateway, Address=address, Checks=[
+        register(gateway, Checks=[
             {"CheckID": "ttl", "TTL": "1h"},
             {"CheckID": "http", "HTTP": f"http://{app.address}/", "Interval": "1h",
              "Timeout": "1h"}])
         put(gateway, "check/pass/ttl")
         wait_statuses(gateway, {"ttl": "passing", "http": "passing"})
-        app.shutdown()  # it listens, but does not respond
-        assert restart_as(clusters.COMMAND) == {"ttl": "passing", "http": "critical"}
     put(gateway, "service/maintenance/web?enable=true")
-    assert restart_as(released.COMMAND) == {"ttl": "passing", "http": "critical",
-                                            "_service_maintenance:web": "critical"}
+    gateway.stop()
+    gateway.command[0] = released.COMMAND
+    assert local_statuses(gateway.start()) == {"ttl": "passing", "http": "critical",
+                                               "_service_maintenance:web": "critical"}
 
 
 def test_a_failure_and_a_recovery_are_logged_once(single, new_gateway):

@@ -8,6 +8,7 @@ import api
 import certs
 import cluster as clusters
 import pytest
+import stored
 import test_console
 from command import UNAVAILABLE, callsign
 from test_command_holders import acquire, lease, shown
@@ -35,8 +36,12 @@ def register(gateway, name, number, status="passing", **fields):
 
 
 def end_gateway(replica, gateway, host):
-    """Kills a gateway, and revokes its leases, which would take 20 s to expire."""
     gateway.kill()
+    revoke_leases(replica, host)
+
+
+def revoke_leases(replica, host):
+    """Those of a dead gateway would take 20 s to expire."""
     for node in replica.ask("GET", "/api/nodes?state=up").json()["nodes"]:
         if node["attributes"].get("consul.node") == host:
             assert replica.ask("DELETE", f"/api/nodes/{node['node_id']}").status == 200
@@ -213,19 +218,18 @@ def test_health_is_unknown_without_a_majority(browser, new_cluster, new_gateway)
     assert rows(browser, "services") == [["web", "1", "unknown (was 1 passing)"]]
 
 
-@pytest.mark.since_release("0.6.0")
-def test_the_records_of_a_released_gateway(browser, replica, gateway, released):
-    gateway.stop()
-    gateway.command[0] = released.COMMAND
-    gateway.start()
-    register(gateway, "web", 1)
-    assert gateway.put(f"leader?acquire={gateway.session(LockDelay='15s')}", b"primary")
+@pytest.mark.parametrize("version", ["0.6.0", stored.releases()[-1]])
+def test_the_records_of_a_released_gateway(browser, version, folder, new_cluster):
+    scene = stored.Scene(version, "gateway", folder)
+    replica = stored.wait_upgraded(scene.adopt(new_cluster(1)).start())[1]
     look_at(browser, replica)
-    wait_for_table(browser, "instances", (2, 3), [["passing", "db-17"]])
-    wait_for_table(browser, "values", (0, 3), [["leader", "db-17"]])
+    wait_for_table(browser, "instances", (1, 2, 3),
+                   [["web-2", "critical", "db-17"], ["web-1", "passing", "db-17"]])
+    wait_for_table(browser, "values", (0, 3),
+                   [["app/flags", ""], ["app/large", ""], ["app/plain", ""], ["leader", "db-17"]])
     assert "(host db-17)" in shown(replica, "get", "leader")[-1]
-    end_gateway(replica, gateway, "db-17")
-    wait_for_table(browser, "instances", (2,), [["critical"]])
+    revoke_leases(replica, "db-17")
+    wait_for_table(browser, "instances", (2,), [["critical"], ["critical"]])
     assert " critical " in shown(replica, "service", "list")[1]
     assert_no_records(browser, replica)
 

@@ -234,22 +234,6 @@ def test_hosts_join_a_survivor_that_has_joined(managed):
     assert managed.json("get", "kept")["process_id"] == 42
 
 
-def test_hosts_join_a_survivor_that_a_release_has_recovered(new_managed, released):
-    has_init = released.VERSION not in ("0.1.0", "0.2.0")
-    cluster = new_managed()
-    cluster[1].daemon = released.DAEMON if has_init else clusters.DAEMON
-    survivor = cluster.init().new_host()
-    survivor.daemon = cluster[1].daemon
-    assert survivor.prepare("join", cluster.invite()).returncode == 0
-    cluster.start_joined(survivor)
-    recover(cluster, survivor)
-    survivor.daemon = clusters.DAEMON
-    survivor.restart()
-    survivor.wait_ready()
-    cluster.join()
-    assert_all_know_each_other(cluster)
-
-
 def test_hosts_join_a_survivor_that_was_no_voter(new_managed):
     cluster = new_managed().init()
     survivor = cluster.join()

@@ -12,8 +12,8 @@ import pytest
 import certs
 import cluster as clusters
 import watch
-from test_upgrade import upgrade, wait_switched
-from test_values import FULL, batch, read, set_op, start, write
+from test_upgrade import wait_switched
+from test_values import FULL, batch, set_op, start, write
 
 pytestmark = pytest.mark.essential
 
@@ -254,24 +254,3 @@ def test_a_log_entry_has_few_large_operations(new_cluster):
     refusals = [refusal(answer) for answer in answers if answer.code != "overloaded"]
     assert refusals == [("prefix_too_large", 4)] * 100
     assert replica.state()["commit_index"] >= before + 100
-
-
-@pytest.mark.since_release("0.6.0")
-@pytest.mark.until_release("0.6.0")
-def test_prefixes_wait_for_the_upgrade_and_cover_old_backups(released_cluster):
-    cluster = released_cluster().start().wait_ready()
-    wait_switched(cluster)
-    fill(cluster[1], numbered("a/", 200))
-    old_backup = cluster[1].ask("GET", "/api/snapshot").body
-    for replica in cluster:
-        assert batch(replica, unset("a/")).code == "bad_json"
-        if replica is not cluster[1]:
-            assert batch(cluster[1], set_op("b", b""), unset("a/")).code == "upgrade_in_progress"
-        upgrade(replica)
-        cluster.leader()
-    wait_switched(cluster)
-    assert read(cluster[1], "b").status == 404
-    assert removed(batch(cluster[1], unset("a/"))) == [200]
-    assert cluster.leader().ask("PUT", "/api/snapshot", old_backup).status == 200
-    assert removed(batch(cluster[2], set_op("a/new", b""), unset("a/"))) == [None, 201]
-    cluster.wait_same()

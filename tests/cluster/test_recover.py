@@ -92,33 +92,12 @@ def test_a_wrong_clock(new_cluster, offset: str) -> None:
     assert revision + JUMP < start(replica) < 2**53
 
 
-def test_data_of_the_release(released_cluster) -> None:
-    cluster = released_cluster().start().wait_ready()
+def test_values_get_a_new_revision(cluster: clusters.Cluster) -> None:
     survivor = cluster.leader()
-    revision = entry(survivor, "kept", "PUT", OWNER).revision
-    cluster.stop()
-    survivor.daemon = clusters.DAEMON
-    recover(survivor)
-    start(survivor)
-    assert entry(survivor, "kept").json()["revision"] > revision + JUMP
-
-
-def check_values_are_raised(cluster: clusters.Cluster) -> None:
-    survivor = cluster.start().wait_ready().leader()
     etag = survivor.ask("PUT", "/api/values/a", b"kept").headers["ETag"]
     cluster.stop()
-    survivor.daemon = clusters.DAEMON
     recover(survivor)
     revision = start(survivor)
     found = survivor.ask("GET", "/api/values/a")
     assert (found.body, found.headers["ETag"]) == (b"kept", f'"{revision}"')
     assert survivor.ask("PUT", "/api/values/a", b"", {"If-Match": etag}).status == 412
-
-
-def test_values_get_a_new_revision(new_cluster) -> None:
-    check_values_are_raised(new_cluster())
-
-
-@pytest.mark.since_release("0.5.0")
-def test_values_of_the_release_get_a_new_revision(released_cluster) -> None:
-    check_values_are_raised(released_cluster())

@@ -139,15 +139,3 @@ def test_an_interrupted_separation_must_be_finished(new_cluster, folder) -> None
         copy.kill()
         shutil.rmtree(copy.data_dir)
     assert count > 4
-
-
-@pytest.mark.since_release("0.2.0")
-def test_a_copy_of_the_release_is_recognized(released_cluster) -> None:
-    cluster = released_cluster().start().wait_ready()
-    original = fill(cluster)
-    copy = cluster[3]
-    copy.kill()
-    assert SEPARATE in recover(copy)
-    copy.daemon = clusters.DAEMON
-    start(copy)
-    check_is_separate(copy, original)

@@ -110,28 +110,6 @@ def test_everything_comes_back_through_any_replica(cluster):
     assert after.json()["revision"] == answer.revision + 1
 
 
-@pytest.mark.only_release("0.1.0")
-def test_identity_and_level_stay(released_cluster, new_cluster, tmp_path):
-    """The cluster keeps its own identity and feature level, whether the backup has others or none.
-    """
-    cluster = new_cluster(1, name="new").start().wait_ready()
-    other = new_cluster(1, name="other").start().wait_ready()
-    old = released_cluster(1, name="old").start().wait_ready()
-    before = cluster[1].state()
-    for source, told in (other, other[1].state()), (old, {"identity": None, "level": 1}):
-        register(source[1], 10)
-        path = tmp_path / "backup"
-        assert callsign("snapshot", "save", path, endpoints=source).returncode == DONE
-        said = json.loads(callsign("snapshot", "inspect", path, "--json").stdout)
-        assert (said["identity"], said["level"]) == (told["identity"], told["level"])
-        assert said["identity"] != before["identity"]
-        done = callsign("snapshot", "restore", path, "--replace", endpoints=cluster)
-        assert done.returncode == DONE, done.stderr
-        after = cluster[1].state()
-        assert after["names"] == 10
-        assert (after["identity"], after["level"]) == (before["identity"], before["level"])
-
-
 @pytest.mark.smoke
 def test_into_a_new_cluster_by_the_command(new_cluster, tmp_path):
     old = new_cluster(1).start().wait_ready()

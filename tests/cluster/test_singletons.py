@@ -12,7 +12,7 @@ from test_lock_metrics import gauges
 from test_locks import TTL_MS, Node, entry
 from test_openapi import check_answer
 from test_tokens import bearer, new_token
-from test_upgrade import upgrade, wait_switched
+from test_upgrade import wait_switched
 
 FAILURE = {"Callsign-Outcome": "failed", "Callsign-Reason": "exit status 9",
            "Callsign-Duration-Ms": "41000"}
@@ -308,38 +308,3 @@ def test_the_audit_log_has_hosts_and_reasons(new_cluster, folder):
     assert [(line["event"], line["host"], line["pid"], line.get("reason")) for line in logged] == [
         ("put", "host-a", "77", None), ("remove", "host-a", "77", "exit status 9"),
         ("put", "host-b", "77", None), ("node_down", "host-b", "77", "done")]
-
-
-@pytest.mark.only_release("0.8.0")
-def test_an_upgrade_adopts_held_locks(released_cluster):
-    cluster = released_cluster(3)
-    cluster[3].daemon = clusters.DAEMON
-    cluster.start().wait_ready()
-    eventually("the release's level", lambda: all(r.state()["level"] > 1 for r in cluster))
-    job = Job(cluster[3])
-    job.acquire("held")
-    for leader in cluster[1], cluster[3]:
-        cluster.lead(leader)
-        job.run("nightly", FAILURE)
-        Job(cluster[2]).run("nightly", FAILURE)
-        silent = Node(cluster[3], 1000)
-        silent.proof()
-        eventually("an expiry", lambda node=silent: node.tickets().status != 200)
-        assert cluster[3].ask("DELETE", "/api/environments/8").status == 200
-    assert ask(cluster[3]).code == ask(cluster[3], "DELETE", name="a").code == "upgrade_in_progress"
-    for verb in "move", "pause", "resume":
-        refusal = cluster[3].ask("POST", f"/api/singletons/{verb}", {"name": "held"})
-        assert refusal.code == "upgrade_in_progress"
-    assert "holders" not in history(cluster[3], "held")
-    assert gauges(cluster[3], "held").keys() == {"held", "standbys", "holder"}
-    cluster.wait_same()
-
-    upgrade(cluster[1])
-    upgrade(cluster[2])
-    wait_switched(cluster)
-    assert keys(cluster[1]) == [(1, "held")]
-    holder = singleton(cluster[1], "held")["holder"]
-    assert holder["host"] == "host-a" and "held_before" in holder and "start" not in holder
-    job.finish("held", FAILURE)
-    assert singleton(cluster[2], "held")["last_end"]["bad"]
-    cluster.wait_same()

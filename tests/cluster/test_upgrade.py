@@ -146,29 +146,6 @@ def test_under_load(released_cluster, rng, first):
         contents.confirm(cluster)
 
 
-@pytest.mark.parametrize("count, snapshots", [(3, True), (3, False), (1, True)])
-def test_all_replicas_at_the_same_time(released_cluster, count, snapshots):
-    """The data directories contain logs, with and without snapshots."""
-    flags = ["--snapshot-threshold", "20", "--snapshot-trailing", "5"]
-    cluster = released_cluster(count, flags if snapshots else WITHOUT_SNAPSHOTS)
-    contents = Contents(cluster.start().wait_ready())
-    for replica in cluster:
-        if snapshots:
-            with replica.api() as one:
-                clusters.eventually("a snapshot",
-                                    lambda: one.metric("callsign_snapshots_taken_total") > 0)
-            replica.kill()
-        else:
-            assert replica.terminate() == 0
-        replica.daemon = clusters.DAEMON
-    cluster.start().wait_ready()
-    wait_switched(cluster)
-    for replica in cluster:
-        contents.check(replica)
-    contents.confirm(cluster)
-    cluster.wait_same()
-
-
 def test_with_certificates_and_tokens(released_cluster):
     cluster = released_cluster().secure().start().wait_ready()
     contents = Contents(cluster)
@@ -199,43 +176,3 @@ def test_backups(released, released_cluster, new_cluster, tmp_path):
     new.wait_same()
     for replica in new:
         contents.check_names(replica, json.loads(done.stdout)["revision"])
-
-
-@pytest.mark.only_release("0.1.0")
-def test_a_full_disk_keeps_no_replica_from_serving(released, folder):
-    """The replica learns the identity of its cluster from the log, but cannot store it in its
-    directory until there is space."""
-    replica = clusters.Replica(folder, 1, flags=["--disk-low-mib", "1"])
-    replica.daemon = released.DAEMON
-    replica.data_dir.mkdir()
-    with clusters.mounted(replica.data_dir, "-t", "tmpfs", "-o", "size=128m", "tmpfs") as mount:
-        if mount is None:
-            pytest.skip("mounting is not allowed here: needs root")
-        replica.start()
-        replica.wait_ready()
-        with replica.api() as a:
-            assert a.put("kept", 1, 2).status == 201
-        assert replica.terminate() == 0
-        identity = replica.data_dir / "identity"
-        without = identity.read_bytes()
-        # The identity is logged before the disk is full, because later there is no space for
-        # entries.
-        replica.daemon = clusters.DAEMON
-        replica.start()
-        clusters.eventually("the log has it", lambda: "event=cluster_known" in replica.log)
-        assert replica.terminate() == 0
-        identity.write_bytes(without)
-        balloon = replica.data_dir / "balloon"
-        clusters.fill_up(balloon)
-        before = len(replica.log)
-        replica.start()
-        clusters.eventually("it says what is missing",
-                            lambda: "event=marker_failed" in replica.log[before:])
-        assert "No space left" in replica.log[before:]
-        clusters.eventually("it serves", lambda: "event=http_listening" in replica.log[before:])
-        with replica.api() as a:
-            assert a.get("kept").status == 200
-        balloon.unlink()
-        clusters.eventually("it has written it",
-                            lambda: "event=cluster_known" in replica.log[before:])
-        assert replica.terminate() == 0

@@ -210,28 +210,3 @@ def test_tickets_outlast_a_rolling_upgrade(released_cluster):
     tickets.check(cluster[1])
     tickets.pass_on()
     cluster.wait_same()
-
-
-@pytest.mark.since_release("0.4.0")
-@pytest.mark.parametrize("source", ["log", "snapshot"])
-def test_data_with_tickets_opens(released_cluster, source):
-    flags = {"log": WITHOUT_SNAPSHOTS,
-             "snapshot": ["--snapshot-threshold", "20", "--snapshot-trailing", "5"]}[source]
-    cluster = released_cluster(1, flags).start().wait_ready()
-    replica = cluster[1]
-    tickets = Tickets(replica)
-
-    def write_and_count_snapshots() -> float:
-        Node(replica)
-        return replica.metric("callsign_snapshots_taken_total")
-
-    if source == "snapshot":
-        # The next one may have begun before the last ticket was made.
-        wanted = write_and_count_snapshots() + 2
-        eventually("a snapshot has the tickets", lambda: write_and_count_snapshots() >= wanted)
-    replica.kill()
-    replica.daemon = clusters.DAEMON
-    cluster.start().wait_ready()
-    wait_switched(cluster)
-    tickets.check(replica)
-    tickets.pass_on()

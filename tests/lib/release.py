@@ -61,10 +61,6 @@ class Release:
 SELECTED = Release(VERSION)
 SOURCES = SELECTED.SOURCES
 BUILD = SELECTED.BUILD
-# Programs that use its libcallsign.
-CLIENTS = {"0.1.0": "client/examples/follow client/examples/lookup client/examples/singleton "
-                    "client/examples/spawn tests/client/compare tests/client/hammer"
-           }.get(VERSION, "cluster-programs")
 _DONE = "build/complete"  # written last: an interrupted build starts again
 
 
@@ -81,18 +77,19 @@ def require(version=VERSION):
                              "python3 tests/lib/release.py")
 
 
-def build():
+def build(version=VERSION, commit=COMMIT):
     """Returns when the programs exist. If several processes call this at the same time, one builds
     and the others wait. Raises Missing if git does not have the commit, as in a release archive or
     a shallow clone."""
-    if (SOURCES / _DONE).exists():
+    built = sources(version)
+    if (built / _DONE).exists():
         return
-    _find_commit(COMMIT)
+    _find_commit(commit)
     CACHE.mkdir(parents=True, exist_ok=True)
-    with open(f"{SOURCES}.lock", "w", encoding="ascii") as lock:
+    with open(f"{built}.lock", "w", encoding="ascii") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        if not (SOURCES / _DONE).exists():
-            _build()
+        if not (built / _DONE).exists():
+            _build(version, commit)
 
 
 def _find_commit(commit):
@@ -106,14 +103,25 @@ def _find_commit(commit):
         raise Missing(f"releases are built from the git history: {why}")
 
 
-def _build():
-    shutil.rmtree(SOURCES, ignore_errors=True)
-    BUILD.mkdir(parents=True)
+def _clients(version):
+    """The targets of the programs that use its libcallsign, if tests run them."""
+    if version not in COMMITS:
+        return ""
+    if version == "0.1.0":
+        return ("client/examples/follow client/examples/lookup client/examples/singleton "
+                "client/examples/spawn tests/client/compare tests/client/hammer")
+    return "cluster-programs"
+
+
+def _build(version, commit):
+    built = sources(version)
+    shutil.rmtree(built, ignore_errors=True)
+    (built / "build" / "work").mkdir(parents=True)
     # The make that runs the tests must not share its job server with this one.
     env = {k: v for k, v in os.environ.items() if k not in ("MAKEFLAGS", "MFLAGS", "MAKELEVEL")}
     # The releases accept any libraft that pkg-config finds, but work only with 0.15.
     steps = f"""
-        git -C '{TOP}' archive --output='{SOURCES}/release.tar' {COMMIT}
+        git -C '{TOP}' archive --output='{built}/release.tar' {commit}
         tar --extract --file=release.tar
         if ! pkg-config --exists 'raft >= 0.15' 'raft < 0.16'; then
             cp -R "${{RAFT_DIR:-$('{TOP}/tools/get-libraft')}}" build/libraft
@@ -122,13 +130,13 @@ def _build():
         ./autogen.sh
         cd build/work
         ../../configure --disable-tests --disable-static CFLAGS=-O1  # compiles faster
-        make -j{os.cpu_count()} callsignd callsign libcallsign.la {CLIENTS}
+        make -j{os.cpu_count()} callsignd callsign libcallsign.la {_clients(version)}
     """
-    with open(SOURCES / "build" / "log", "w", encoding="utf-8") as log:
-        done = subprocess.run(["sh", "-ex"], input=steps, text=True, cwd=SOURCES, env=env,
+    with open(built / "build" / "log", "w", encoding="utf-8") as log:
+        done = subprocess.run(["sh", "-ex"], input=steps, text=True, cwd=built, env=env,
                               stdout=log, stderr=log, check=False)
-    assert done.returncode == 0, f"release {VERSION} does not build: {log.name}"
-    (SOURCES / _DONE).touch()
+    assert done.returncode == 0, f"release {version} does not build: {log.name}"
+    (built / _DONE).touch()
 
 
 if __name__ == "__main__":
