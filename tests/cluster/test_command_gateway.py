@@ -243,7 +243,6 @@ def test_other_keys_with_the_same_character_stay_plain(shared, folder):
     assert stored(shared, "u/") == saved
 
 
-@pytest.mark.since_release("0.5.0")
 def test_replicas_of_a_release(released_cluster, new_gateway, folder):
     cluster = released_cluster(1).start().wait_ready()
     fill(new_gateway(cluster), "a/")
@@ -254,7 +253,6 @@ def test_replicas_of_a_release(released_cluster, new_gateway, folder):
     assert value(cluster, "get", "a/large") == LARGEST
 
 
-@pytest.mark.since_release("0.6.0")
 @pytest.mark.parametrize("form", [[], ["--json"]])
 def test_plain_values_give_the_output_of_the_release(released, new_cluster, form):
     steps = ["get z", "remove z", "remove z --if-revision=1", "set z 1 --if-revision=1",

@@ -162,12 +162,3 @@ def test_the_history_has_the_host_of_each_run(replica):
         *[["first", "610"]] * 2, *[["sec\\x0Aond", "610"]] * 2, *[["-", "610"]] * 2, ["-", "-"]]
     piped = callsign("history", "runs", "--headers", endpoints=[replica]).stdout.splitlines()
     assert {line.count("\t") for line in piped} == {6}
-
-
-@pytest.mark.until_release("0.3.0")
-def test_replicas_without_locks(released_cluster):
-    only = released_cluster(1).start().wait_ready()[1]
-    lease(only, 71, "old")
-    assert callsign("put", "old", 71, 1, endpoints=[only]).returncode == DONE
-    assert shown(only, "get", "old")[2:] == ["registered by node 71 (host old, pid 710)"]
-    assert len(shown(only, "get", "none", status=NOT_FOUND)) == 1

@@ -584,27 +584,6 @@ def test_a_bound_token_is_told_its_environments(new_cluster, folder):
         "move", "--from", "a", "--token-file", secret, endpoints=[replica]).stderr)
 
 
-@pytest.mark.only_release("0.9.0")
-def test_older_replicas_are_steered_with_warnings(released_cluster):
-    replica = released_cluster(1).start().wait_ready()[1]
-    eventually("the level", lambda: replica.ask("GET", "/api/singletons").status == 200)
-    for node, host in enumerate("ab", 1):
-        lease(replica, node, host)
-        acquire(replica, "job", node)
-    with stopping(replica, "move", "--from", "a") as move:
-        end(replica, 1)
-        assert "not known whether a successor works" in finish(move, DONE)[1]
-    with stopping(replica, "pause", "job", "--exclusive") as pause:
-        assert shown(replica, "health", "--lock", "job", status=REFUSED)[0].startswith("stopping")
-        end(replica, 2)
-        assert "simultaneous" in finish(pause, DONE)[1]
-    for words, status, warning in [("pause job --exclusive", REFUSED, "already paused"),
-                                   ("pause job --reason mine", DONE, "the first reason stays"),
-                                   ("env remove 1", DONE, "the removal resumes job")]:
-        done = callsign(*words.split(), endpoints=[replica])
-        assert done.returncode == status and warning in done.stderr
-
-
 def test_a_pause_warns_if_two_environments_know_the_name(cluster):
     for env_id in 2, 1, 2:
         assert run(cluster[1], "mailer", "--env", env_id, "--", "true").returncode == DONE

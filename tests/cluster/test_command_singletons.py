@@ -8,9 +8,8 @@ import time
 import pytest
 
 import cluster as clusters
-import release
 from cluster import eventually
-from command import DONE, NOT_FOUND, UNAVAILABLE, USAGE, callsign, wait_renewed
+from command import DONE, NOT_FOUND, USAGE, callsign, wait_renewed
 from test_command_holders import FAILED, SUCCEEDED, Runner, acquire, lease, shown
 from test_lock_metrics import verdict
 from test_run import run, start
@@ -229,22 +228,3 @@ def test_ten_thousand_singletons(replica):
     print(f"ps took {time.monotonic() - began:.2f} s")
     assert [line.split()[0] for line in lines[1:]] == names
     assert len(piped(replica, "ps", "--host", "host-12")) == 100
-
-
-@pytest.mark.until_release("0.8.0")
-@pytest.mark.since_release("0.4.0")
-def test_older_replicas(released_cluster):
-    cluster = released_cluster(3)
-    cluster[3].daemon = clusters.DAEMON
-    cluster.start().wait_ready()
-    lease(cluster[1], 1, "old")
-    piped(cluster[1], "put", "a", 1, 1)
-    for one in cluster[1], cluster[3]:
-        for words in ["ps"], ["forget", "a"]:
-            done = callsign(*words, "--fixed-endpoints", endpoints=[one])
-            assert (done.returncode, done.stdout) == (UNAVAILABLE, "")
-            assert "release 0.9.0" in done.stderr
-        # Before 0.5.0, a list has no nodes, and so no hosts.
-        has_hosts = one is cluster[3] or not release.is_before("0.5.0")
-        assert shown(one, "list")[1].endswith(" old a" if has_hosts else " 1 a")
-        assert " put " in shown(one, "history", "a")[1]

@@ -8,7 +8,7 @@ import threading
 import pytest
 
 import cluster as clusters
-from command import DONE, REFUSED, UNAVAILABLE, USAGE, callsign, on_terminal, script, url
+from command import DONE, REFUSED, USAGE, callsign, on_terminal, script, url
 
 ODD = {"b/ '\"\\\n\t\x7f\u202e/../%41": bytes(range(256)), "b/": b"", "b/" + "\1" * 1022: b"\r\n"}
 
@@ -132,13 +132,6 @@ def test_history(shared):
         lines = output(shared[2], "history", "h", *options).splitlines()
         assert [line.split("\t")[2:4] for line in lines] == events
     assert {"put", "set", "unset"} <= set(" ".join(on_terminal(shared[2], "history", "h")).split())
-
-
-@pytest.mark.only_release("0.5.0")
-def test_a_replica_without_a_history_of_values(released_cluster):
-    replica = released_cluster(1).start().wait_ready()[1]
-    assert callsign("history", "h", "--values", endpoints=[replica]).returncode == UNAVAILABLE
-    assert "may have changes" in on_terminal(replica, "history", "h")[-1]
 
 
 def test_a_cluster_that_has_only_values(new_cluster, folder):

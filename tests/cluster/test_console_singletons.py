@@ -330,19 +330,6 @@ def test_a_bound_token_sees_its_environment(page, folder):
         await_text(page, "attention", "1 singleton has")
 
 
-@pytest.mark.until_release("0.8.0")
-def test_during_an_upgrade_it_begins_with_the_names(page, released_cluster):
-    three = released_cluster()
-    three[1].daemon = clusters.DAEMON
-    three.start().wait_ready()
-    with three[1].api() as a:
-        assert a.put("printer", 1, 1).status == 201
-    look_at(page, three[1], "")
-    await_text(page, "singletons-note", "Finish the upgrade")
-    await_text(page, "entries", "printer")
-    eventually("the header is green", lambda: is_green(page))
-
-
 def test_links_without_a_view_show_names(page, replica):
     with replica.api() as a:
         assert a.put("printer", 1, 1).status == 201

@@ -13,10 +13,6 @@ from test_upgrade import upgrade, wait_switched
 
 TOO_OLD = "a program that is too old for this cluster: start a newer one"
 
-# The first release with the feature level of this version.
-SAME_LEVEL = "0.12.0"
-with_a_lower_level = pytest.mark.before_release(SAME_LEVEL)
-
 
 def go_back(replica, released):
     """Starts the replica with the last release. Returns a function that returns its log since then.
@@ -41,9 +37,8 @@ def upgraded(released_cluster):
 
 
 def check_ended(replica, log):
-    """0.1.0 refuses the data directory; later releases end at an entry or snapshot."""
     assert replica.wait_exit() == 3
-    assert "use the newer program" in log() or "a version this program does not know" in log()
+    assert "a version this program does not know" in log()
 
 
 def check_all(cluster):
@@ -64,7 +59,6 @@ def test_before_all_are_upgraded(released, released_cluster, who):
         check_all(cluster)
 
 
-@with_a_lower_level
 def test_after_all_are_upgraded(released, upgraded):
     leader, (replica, other) = upgraded.leader(), upgraded.followers()
     term = leader.state()["term"]
@@ -88,7 +82,6 @@ def test_after_all_are_upgraded(released, upgraded):
     check_all(upgraded)
 
 
-@with_a_lower_level
 def test_all_go_back_and_return(released, upgraded):
     for replica in upgraded:
         assert replica.terminate() == 0
@@ -131,7 +124,6 @@ def test_while_the_last_one_is_upgraded(released, released_cluster, rng):
     check_all(cluster)
 
 
-@with_a_lower_level
 def test_backups_do_not_go_back(released, released_cluster, upgraded, tmp_path):
     """The command of the last release can save and read the backups. Replicas of the last release
     refuse to restore them, and keep their names."""
@@ -146,17 +138,3 @@ def test_backups_do_not_go_back(released, released_cluster, upgraded, tmp_path):
     assert (done.status, done.code) == (400, "bad_backup")
     for replica in old:
         contents.check(replica)
-
-
-@pytest.mark.since_release(SAME_LEVEL)
-def test_replicas_and_backups_go_back_within_a_level(released, upgraded):
-    assert upgraded.leader().state()["level"] == released.LEVEL
-    backup = upgraded.leader().ask("GET", "/api/snapshot").body
-    for replica in upgraded:
-        go_back(replica, released)
-        check_all(upgraded)
-    done = upgraded.leader().ask("PUT", "/api/snapshot?replace=true", backup)
-    assert done.status == 200, done
-    upgraded.wait_same()
-    for replica in upgraded:
-        upgraded.contents.check_names(replica, done.json()["revision"])

@@ -420,14 +420,7 @@ def check_released_run(replica: Any, program: Any, folder: Any) -> None:
         assert is_withheld and run.result().returncode == DONE and mark.exists()
 
 
-@pytest.mark.since_release("0.4.0")
 def test_a_released_run_waits(replica: Any, released: Any, folder: Any) -> None:
-    check_released_run(replica, released.COMMAND, folder)
-
-
-@pytest.mark.since_release("0.6.0")
-@pytest.mark.until_release("0.6.0")
-def test_an_older_run_waits(replica: Any, released: Any, folder: Any) -> None:
     check_released_run(replica, released.COMMAND, folder)
 
 

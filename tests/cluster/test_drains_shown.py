@@ -81,7 +81,6 @@ def test_ps_shows_many_drains_once_with_full_pages(replica):
     assert "host-9 is drained" in callsign("ps", "--host", "host-9", endpoints=[replica]).stderr
 
 
-@pytest.mark.since_release("0.9.0")
 def test_the_densest_pages_fit_in_the_parser_of_a_released_command(replica, released):
     """Short names and ids, and many drained standbys, give the most JSON nodes for each byte."""
     names = [str(i) for i in range(130)]

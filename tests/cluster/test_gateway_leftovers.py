@@ -5,7 +5,6 @@ import itertools
 import pytest
 
 import api
-import release
 from cluster import eventually
 from test_gateway import stored
 from test_gateway_sessions import nodes
@@ -136,21 +135,3 @@ def test_an_overwritten_part_is_an_error_until_the_same_bytes_are_set(small, gat
     assert gateway.ask("GET", "kv/torn").status == 500
     gateway.put("torn", data)
     assert gateway.pair("torn")["Value"] == data
-
-
-@pytest.mark.since_release("0.6.0")
-@pytest.mark.until_release("0.6.0")
-@pytest.mark.usefixtures("released")
-@pytest.mark.parametrize("behavior", ["release", "delete"])
-def test_a_released_gateway_shares_the_locks(small, gateway, new_gateway, behavior):
-    old = new_gateway(small)
-    old.stop()
-    old.command[0] = release.SELECTED.COMMAND
-    old.start()
-    for holder, rival in (gateway, old), (old, gateway), (gateway, old):
-        session = holder.session(Behavior=behavior)
-        assert holder.put(f"leader?acquire={session}", b"x") is True
-        assert rival.put(f"leader?acquire={rival.session()}") is False
-        assert rival.pair("leader") == holder.pair("leader")
-        holder.call("PUT", f"session/destroy/{session}")
-        assert holder.ask("GET", "kv/?recurse").body == rival.ask("GET", "kv/?recurse").body

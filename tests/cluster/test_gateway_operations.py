@@ -10,7 +10,6 @@ from cluster import eventually
 from test_credentials_follow import token_file
 from test_locks import Node
 from test_recover import recover
-from test_upgrade import upgrade, wait_switched
 
 SPARE_MAX = 32768
 
@@ -120,21 +119,6 @@ def test_a_recovery_keeps_holders_and_repeats_no_index(cluster, new_gateway):
     assert lost.ask("renew").status == 404
     Session(gateway).hold("job")
     assert gateway.pair("job")["ModifyIndex"] > index
-
-
-@pytest.mark.only_release("0.5.0")
-def test_a_holder_continues_through_a_rolling_upgrade(released_cluster, new_gateway):
-    cluster = released_cluster().start().wait_ready()
-    wait_switched(cluster)
-    gateway = new_gateway(cluster)
-    holder = Session(gateway, LockDelay="15s").hold("job")
-    for replica in cluster:
-        assert gateway.ask("PUT", "session/create", {"TTL": "24h"}).status == 500
-        upgrade(replica)
-        holder.check_holds("job")
-    wait_switched(cluster)
-    Session(gateway, TTL="24h").hold("long")
-    holder.hand_over("job")
 
 
 def test_a_holder_continues_through_a_rotation_of_the_ca(folder, new_gateway):

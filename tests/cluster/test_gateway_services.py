@@ -343,7 +343,6 @@ def test_after_a_crash_only_recent_updates_count(single, new_gateway, folder):
     assert local_statuses(gateway.start())["updated"] == "critical"
 
 
-@pytest.mark.since_release("0.6.0")
 def test_a_released_gateway_reads_the_services_file(released, single, new_gateway, folder):
     gateway = new_gateway(single, "--services-file", folder / "services")
     with application() as app:

@@ -12,7 +12,6 @@ import api
 import links
 from cluster import eventually
 from test_gateway import op, stored
-from test_upgrade import upgrade, wait_switched
 
 PREFIX_MAX = 10000
 
@@ -291,24 +290,3 @@ def test_a_slow_replica_is_not_reported_as_a_missing_leader(tapped):
     resumed.set()
     assert response.status == 500
     assert b"leader" not in response.body
-
-
-@pytest.mark.since_release("0.6.0")
-@pytest.mark.until_release("0.6.0")
-def test_trees_work_through_a_rolling_upgrade(released_cluster, new_gateway):
-    def replace_tree(count):
-        fill(gateway, numbered("t/a/", count))
-        assert gateway.call("GET", "kv/t/?keys&separator=/") == ["t/a/"]
-        gateway.call("PUT", "txn", [op("delete-tree", "t/"), op("set", "t/b")])
-        assert gateway.call("GET", "kv/t/?keys") == ["t/b"]
-        fill(gateway, numbered("t/c/", 100))
-        assert gateway.call("DELETE", "kv/t/?recurse") is True
-
-    cluster = released_cluster().start().wait_ready()
-    wait_switched(cluster)
-    gateway = new_gateway(cluster)
-    for replica in cluster:
-        replace_tree(60)
-        upgrade(replica)
-    wait_switched(cluster)
-    replace_tree(200)

@@ -15,8 +15,7 @@ from collections.abc import Callable, Iterator
 import cluster as clusters
 import pytest
 from gateways import Gateway
-from test_gateway_services import PASSING, put, register
-from test_upgrade import upgrade, wait_switched
+from test_gateway_services import put, register
 
 SESSION_S = 20
 POLL_S = 0.05
@@ -134,130 +133,6 @@ def all_passing(*instances: str) -> Health:
 
 
 # --- Gateways of both versions ---------------------------------------------------------------
-
-@pytest.mark.since_release("0.6.0")
-@pytest.mark.until_release("0.6.0")
-def test_each_version_follows_the_instances_of_the_other(released, new_cluster, new_host):
-    cluster = new_cluster(1).start().wait_ready()
-    old, new = new_host(cluster, program=released.COMMAND), new_host(cluster)
-    fields = {"Port": 80, "Address": "127.0.0.7", "Tags": ["blue"], "Meta": {"k": "é"}}
-    for owner, reader in (old, new), (new, old):
-        with observed(reader) as view:
-            register(owner, "one", Check=PASSING, **fields)
-            view.wait(one="passing")
-            [entry] = reader.call("GET", f"{ROUTE}?passing&tag=blue")
-            assert {name: entry["Service"][name] for name in fields} == fields
-            assert entry["Node"]["Node"] == f"node-{owner.port}"
-            assert reader.call("GET", "catalog/services") == {"web": ["blue"]}
-            assert reader.ask("GET", "kv/?recurse").status == 404
-            for verb, status in ("warn", "warning"), ("fail", "critical"), ("pass", "passing"):
-                put(owner, f"check/{verb}/service:one")
-                view.wait(one=status)
-            put(owner, "service/deregister/one")
-            view.wait()
-        assert reader.call("GET", "catalog/services") == {}
-
-
-@pytest.mark.since_release("0.6.0")
-@pytest.mark.until_release("0.6.0")
-@pytest.mark.parametrize("route", ["maintenance", "service/maintenance/one"])
-def test_maintenance_never_passes_in_a_released_gateway(released, new_cluster, new_host, route):
-    cluster = new_cluster(1).start().wait_ready()
-    old, host = new_host(cluster, program=released.COMMAND), new_host(cluster, "one")
-    put(host, f"{route}?enable=true")
-    with observed(old, one="critical") as view:
-        for end in host.kill, host.stop:
-            end()
-            host.start()
-            register(host, "one", Check=PASSING, Tags=[end.__name__])
-            put(host, "check/pass/service:one")
-            wait_for(lambda: old.call("GET", "catalog/services"), {"web": [end.__name__]})
-            view.wait(one="critical")
-            assert old.call("GET", f"{ROUTE}?passing") == []
-    assert "passing" not in view.history("one")
-    put(host, f"{route}?enable=false")
-    wait_for(lambda: read_health(old), all_passing("one"))
-
-
-@pytest.mark.since_release("0.6.0")
-@pytest.mark.until_release("0.6.0")
-def test_a_dead_instance_never_passes_in_a_released_gateway(released, released_cluster, new_host):
-    """The replicas begin with the release too. No new gateway is alive when the sessions end."""
-    cluster = released_cluster().start().wait_ready()
-    wait_switched(cluster)
-    old = new_host(cluster, "alive", program=released.COMMAND)
-    dead_old = new_host(cluster, "dead_old", program=released.COMMAND)
-    dead = new_host(cluster, "dead")
-    register(dead, "unchecked")
-    with observed(old, **all_passing("alive", "dead_old", "dead", "unchecked")) as old_view:
-        dead.kill()
-        dead_old.kill()
-        old_view.wait(alive="passing")
-        new = new_host(cluster, "new")
-        expected = {"alive": "passing", "dead": "critical", "unchecked": "critical"}
-        with observed(new, new="passing", **expected) as new_view:
-            for replica in cluster:
-                upgrade(replica)
-            wait_switched(cluster)
-            put(new, "check/warn/service:new")
-            new_view.wait(new="warning", **expected)
-            old_view.wait(alive="passing", new="warning")
-    for instance in "dead", "unchecked":
-        assert old_view.history(instance) == ["passing", "absent"]
-        assert new_view.history(instance) == ["critical"]
-    assert old_view.history("alive") == new_view.history("alive") == ["passing"]
-
-    dead.start()
-    wait_for(lambda: passing(read_health(old)), {"alive", "dead", "unchecked"})
-
-
-@pytest.mark.since_release("0.6.0")
-@pytest.mark.until_release("0.6.0")
-@pytest.mark.parametrize("end", [Gateway.stop, Gateway.kill])
-def test_a_host_is_upgraded_and_goes_back(released, new_cluster, new_host, end):
-    cluster = new_cluster(1).start().wait_ready()
-    old, new = new_host(cluster, program=released.COMMAND), new_host(cluster)
-    host = new_host(cluster, "kept", "first", "second", program=released.COMMAND)
-    witness = new_host(cluster, "witness", program=released.COMMAND)
-    expected = all_passing("kept", "first", "second", "witness")
-    with observed(old, **expected) as old_view, observed(new, **expected) as new_view:
-        def wait_both() -> None:
-            old_view.wait(**expected)
-            new_view.wait(**expected)
-
-        for program, dropped, status in ((clusters.COMMAND, "first", "warning"),
-                                         (released.COMMAND, "second", "passing")):
-            end(host)
-            start_as(host, program)
-            assert host.call("GET", "agent/checks")["service:kept"]["Status"] == expected["kept"]
-            put(host, "check/update/service:kept", {"Status": status})
-            expected["kept"] = status
-            wait_both()
-            put(host, f"service/deregister/{dropped}")
-            del expected[dropped]
-            wait_both()
-
-        # Once the witness has left, the sessions of the host's earlier processes have ended too.
-        end(witness)
-        del expected["witness"]
-        wait_both()
-        host.stop()
-        expected.clear()
-        wait_both()
-    assert old.call("GET", "catalog/services") == new.call("GET", "catalog/services") == {}
-
-
-@pytest.mark.since_release("0.6.0")
-@pytest.mark.until_release("0.6.0")
-def test_going_back_keeps_an_instance_in_maintenance(released, new_cluster, new_host):
-    host = new_host(new_cluster(1).start().wait_ready(), "alive", "serviced")
-    put(host, "service/maintenance/serviced?enable=true")
-    put(host, "maintenance?enable=true")
-    put(host, "maintenance?enable=false")  # the release refuses a file with a check of the node
-    host.stop()
-    start_as(host, released.COMMAND)
-    wait_for(lambda: read_health(host), {"alive": "passing", "serviced": "critical"})
-
 
 # --- Failures of the cluster -----------------------------------------------------------------
 

@@ -9,8 +9,7 @@ import pytest
 import api
 import cluster as clusters
 from contents import Contents
-from members import Grown, put_member, voters
-from test_doctor import ask, wait_healthy
+from test_doctor import ask
 
 APART = "they belong to different clusters, which were founded apart"
 TOO_OLD = "a program that is too old for this cluster: start a newer one"
@@ -148,58 +147,9 @@ def test_an_empty_replica_between_two_clusters(two):
     two.check()
 
 
-@pytest.mark.only_release("0.1.0")
-def test_a_new_member_of_the_first_release(folder, released):
-    """It is too old for the cluster, and both sides log this. Then it is started with the new
-    program."""
-    with Grown(folder) as cluster:
-        leader = cluster.start().wait_ready().leader()
-        new = cluster.another(4, list(cluster))
-        new.daemon = released.DAEMON
-        assert put_member(leader, new).status == 200
-        new.start()
-        clusters.eventually("both say why", lambda: TOO_OLD in new.log and TOO_OLD in leader.log)
-        assert next(m for m in leader.state()["members"] if m["id"] == 4)["level"] in (None, 1)
-        assert new.running and not new.is_ready()
-        assert leader.ask("PUT", "/api/registry/a", {"node_id": 1, "process_id": 1}).status == 201
-        new.kill()
-        new.daemon = clusters.DAEMON
-        new.start()
-        clusters.eventually("it votes", lambda: 4 in voters(leader) and new.is_ready())
-        clusters.eventually("it has the level of the others", lambda: {
-            m["level"] for m in leader.state()["members"]} == {leader.state()["level"]})
-
-
 def test_doctor_reports_both(two):
     status, found, _ = ask(two.production[1], two.staging[1])
     assert status == 4 and set(found) == {"two_clusters", "names_unleased"}
     for replica in two.production[1], two.staging[1]:
         assert replica.state()["identity"] in found["two_clusters"]["why"]
         assert f"http://{api.HOST}:{replica.http_port}" in found["two_clusters"]["command"]
-
-
-@pytest.mark.only_release("0.1.0")
-def test_doctor_names_the_replica_that_prevents_the_upgrade(released_cluster):
-    cluster = released_cluster().start().wait_ready()
-    status, found, _ = ask(cluster[1])
-    assert status == 0 and "replicas 1, 2, 3 " in found["identity_unknown"]["what"]
-    assert cluster[1].state().get("identity") is None and "level_held" not in found
-    old = cluster.followers()[0]
-    for replica in cluster:
-        if replica is not old:
-            replica.terminate()
-            replica.daemon = clusters.DAEMON
-            replica.start()
-            replica.wait_ready()
-    cluster.wait_ready()
-    status, found, _ = ask(cluster[1])
-    assert status == 0 and f"replica {old.id} keeps" in found["level_held"]["what"]
-    assert "too old" in found["level_held"]["why"]
-    assert f"replica {old.id} can" in found["identity_unknown"]["what"]
-    old.terminate()
-    old.daemon = clusters.DAEMON
-    old.start()
-    cluster.wait_ready()
-    clusters.eventually("the level is raised", lambda: {r.state()["level"] for r in cluster} == {
-        m["level"] for m in cluster.leader().state()["members"]} != {1})
-    wait_healthy(cluster[1])

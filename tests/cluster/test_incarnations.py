@@ -3,13 +3,12 @@ ends, and late requests of that run are refused, by every replica."""
 
 import uuid
 
-import pytest
 
 import cluster as clusters
 import watch
 from test_claims import claim, end
 from test_nodes import node
-from test_upgrade import upgrade, wait_switched
+from test_upgrade import wait_switched
 
 
 def begin(replica, node_id, key=None, ttl_ms=60000, **more):
@@ -130,23 +129,3 @@ def test_restarts_and_restores(new_cluster):
     for replica in other:
         assert beat(replica, 5, present).status == 200
         assert beat(replica, 5, latest).code == "node_not_found"
-
-
-@pytest.mark.only_release("0.1.0")
-def test_an_upgrade(released_cluster):
-    """During the upgrade, no replica treats the request as one without an incarnation."""
-    cluster = released_cluster().start().wait_ready()
-    target, body, key = "/api/nodes/5?incarnation=new", {"ttl_ms": 60000}, {"Idempotency-Key": "k"}
-    assert cluster[1].ask("PUT", "/api/nodes/5", body).status == 200
-    assert cluster[1].ask("PUT", "/api/registry/inc", {"node_id": 5, "process_id": 1}).status == 201
-    upgrade(cluster[1])
-    for replica, code in ((cluster[1], "upgrade_in_progress"), (cluster[2], "bad_query")):
-        assert replica.ask("PUT", target, body, key).code == code
-    for replica in (cluster[2], cluster[3]):
-        upgrade(replica)
-    assert cluster[1].ask("GET", "/api/registry/inc").status == 200
-    wait_switched(cluster)
-    number = begin(cluster[2], 5).json()["incarnation"]
-    assert cluster[3].ask("GET", "/api/registry/inc").status == 404
-    assert put(cluster[3], "inc", 5, number).status == 201
-    cluster.wait_same()

@@ -303,13 +303,6 @@ def test_local_mode_is_refused(start):
     assert start().ask("lock a") == ["invalid", "a", "bad_request"]
 
 
-@pytest.mark.since_release("0.3.0")
-@pytest.mark.until_release("0.3.0")
-def test_a_cluster_without_locks(released_cluster, start):
-    replica = released_cluster(1).start().wait_ready()[1]
-    assert start(replica).ask("lock a") == ["unavailable", "a", "upgrade_in_progress"]
-
-
 def test_only_a_waiter_has_short_polls_and_it_ends_a_silent_long_one(shared, start, name):
     holder = start(shared[1])
     holder.lock(name)

@@ -113,18 +113,6 @@ def test_an_outage_is_not_a_missing_holder(new_cluster):
     assert (done.returncode, done.stdout) == (UNAVAILABLE, "")
 
 
-@pytest.mark.until_release("0.6.0")
-def test_one_new_replica_is_enough(released_cluster):
-    cluster = released_cluster(3)
-    cluster[3].daemon = clusters.DAEMON
-    cluster.start().wait_ready()
-    words = ("health", "--lock", "a", "--fixed-endpoints")
-    assert callsign(*words, endpoints=cluster).stdout.startswith("no_holder")
-    refused = callsign(*words, endpoints=[cluster[1], cluster[2]])
-    assert (refused.returncode, refused.stdout) == (UNAVAILABLE, "")
-    assert "release 0.8.0" in refused.stderr
-
-
 def test_names_are_escaped_and_listed_once(shared):
     odd = 'a"} 0\ncallsign_lock_standbys{} 7\n\\ ü&+'
     Node(shared[1]).acquire(odd)

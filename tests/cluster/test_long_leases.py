@@ -5,7 +5,7 @@ import pytest
 import cluster as clusters
 from command import callsign, url
 from test_locks import Node, entry
-from test_upgrade import upgrade, wait_switched
+from test_upgrade import wait_switched
 
 LONGEST = {"long_ttl_ms": 172_860_000}
 SHOWN = {"ttl_ms": 600_000, **LONGEST}
@@ -74,29 +74,11 @@ def test_a_former_holder_blocks_a_lock_for_ten_minutes_at_most(replica):
     assert (former["state"], former["ttl_ms"]) == ("expiring", 600_000)
 
 
-@pytest.mark.before_release("0.6.0")
-def test_long_leases_wait_for_the_upgrade(replica, released_cluster):
-    backup = replica.ask("GET", "/api/snapshot").body
-    cluster = released_cluster(name="old").start().wait_ready()
-    upgrade(cluster[1])
-    upgrade(cluster[2])
-    cluster.leader()
-    assert take(cluster[1]).code == "upgrade_in_progress"
-    assert cluster[1].ask("PUT", "/api/snapshot", backup).code == "upgrade_in_progress"
-    # libcallsign recognises an older replica by these words.
-    assert "the body takes ttl_ms" in take(cluster[3]).json()["message"]
-    upgrade(cluster[3])
-    wait_switched(cluster)
-    hold(cluster.leader())
-    check_lease(cluster.followers()[0])
-
-
 def test_the_released_command_lists_a_long_lease(replica, released):
     done = clusters.run(released.COMMAND, "node", "list", "--endpoint", url(replica))
     assert str(NODE) in done.stdout, done
 
 
-@pytest.mark.since_release("0.2.0")
 def test_the_released_library_reads_a_long_lease(replica, released, tmp_path):
     libraries = released.BUILD / ".libs"
     built = clusters.run("cc", "-xc", "-", f"-I{released.SOURCES}/client", f"-L{libraries}",

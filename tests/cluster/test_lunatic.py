@@ -285,24 +285,6 @@ def test_a_node_that_was_unreachable_gets_its_lease_back(shared, folder):
     node.stop(shared[1])
 
 
-@pytest.mark.only_release("0.1.0")
-def test_nodes_join_when_all_replicas_are_upgraded(released_cluster, folder):
-    cluster = released_cluster()
-    cluster[1].daemon = cluster[2].daemon = clusters.DAEMON
-    cluster.start().wait_ready()
-    for request in ("POST", "/", lunatic.new_registration(folder)), ("GET", "/nodes"):
-        answer = cluster[1].ask(*request)
-        assert (answer.status, answer.code) == (503, "upgrade_in_progress"), answer
-    assert cluster[3].terminate() == 0
-    cluster[3].daemon = clusters.DAEMON
-    cluster[3].start()
-    cluster[3].wait_ready()
-    clusters.eventually("the cluster uses the new level",
-                        lambda: cluster[1].ask("GET", "/nodes").status == 200)
-    node = lunatic.Node(cluster[2], lunatic.new_registration(folder)).start(cluster[3])
-    assert node.nodes(cluster[1]) == [node.id]
-
-
 # --- Bad requests --------------------------------------------------------------------
 
 

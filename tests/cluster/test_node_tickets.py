@@ -1,10 +1,8 @@
 """The summary of a node's tickets, and if_unlocked (docs/api/locks.md, docs/api/nodes.md)."""
 
-import pytest
 
 import api
 from test_locks import TTL_MS, Node, entry, queue
-from test_upgrade import upgrade, wait_switched
 
 
 def delete_unlocked(node: Node) -> api.Answer:
@@ -55,17 +53,3 @@ def test_if_unlocked_ends_no_expiring_lock(shared, name: str) -> None:
         assert queue(shared[1], name) == [(node.id, "expiring")]
     node.delete()
     assert queue(shared[1], name) == []
-
-
-@pytest.mark.before_release("0.5.0")
-def test_if_unlocked_waits_for_the_upgrade(released_cluster) -> None:
-    cluster = released_cluster().start().wait_ready()
-    first, *others = cluster
-    node = Node(first)
-    assert delete_unlocked(node).code == "bad_query"
-    upgrade(first)
-    assert delete_unlocked(node).code == "upgrade_in_progress"
-    for replica in others:
-        upgrade(replica)
-    wait_switched(cluster)
-    assert delete_unlocked(node).status == 200

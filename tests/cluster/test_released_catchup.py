@@ -12,8 +12,7 @@ from writers import Writers
 VALUES = (6 << 20) // len(FULL)
 MISSED_ENTRIES = 2000
 
-pytestmark = [pytest.mark.since_release("0.8.0"),
-              pytest.mark.parametrize("newer", ["leader", "follower"])]
+pytestmark = pytest.mark.parametrize("newer", ["leader", "follower"])
 
 
 def start(released_cluster, newer, threshold):

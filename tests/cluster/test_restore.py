@@ -201,23 +201,6 @@ def test_the_operator_gives_a_lower_bound(new_cluster, tmp_path):
     assert cluster[1].state()["revision"] == first.revision
 
 
-@pytest.mark.until_release("0.3.0")
-def test_older_replicas_follow_the_chosen_revision(released_cluster, tmp_path):
-    """They cannot choose it: they refuse a bound, and the command warns about their revision."""
-    cluster = released_cluster(3)
-    cluster[3].daemon = clusters.DAEMON
-    cluster.start().wait_ready()
-    path = tmp_path / "backup"
-    path.write_bytes(cluster[1].ask("GET", "/api/snapshot").body)
-    assert restore(cluster[1], path.read_bytes(), "?above=7").code == "bad_query"
-    done = callsign("snapshot", "restore", path, endpoints=[cluster[1]])
-    assert done.returncode == DONE and "older release" in done.stderr
-    revision = restore(cluster[3], path.read_bytes()).revision
-    assert abs(revision - time.time_ns() // 1000) < BILLION
-    cluster.wait_same()
-    assert take(cluster[1], 1) == revision + 1
-
-
 def test_lunatic_nodes_continue_in_a_new_cluster(new_cluster, folder, tmp_path):
     """Nodes never register again. Without the authority in the backup, the new cluster would not
     know them."""

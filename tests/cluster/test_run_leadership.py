@@ -176,51 +176,17 @@ def test_a_waiter_whose_lease_was_revoked_queues_again(shared, name):
             assert second.wait(clusters.WAIT_S) == DONE
 
 
-@pytest.mark.since_release("0.3.0")
 @pytest.mark.parametrize("first", ["released", "new"])
-@pytest.mark.parametrize("kind", [
-    pytest.param("watches", marks=pytest.mark.until_release("0.3.0")),
-    pytest.param("queues", marks=pytest.mark.since_release("0.4.0"))])
-def test_candidates_of_a_release_and_of_this_version(shared, released, name, first, kind):
+def test_candidates_of_a_release_and_of_this_version(shared, released, name, first):
     """The second one waits for the first one, although its name was removed."""
     programs = [released.COMMAND, clusters.COMMAND][::1 if first == "released" else -1]
     with proxy(shared[1]) as way, candidate(way.url, name, "--ttl", "4", *WORK,
                                             program=programs[0]) as leader:
         with candidate(url(shared[2]), name, *after(leader), program=programs[1]) as second:
-            if first == "released" or kind == "queues":
-                await_waiters(shared[2], name, 1)
-            else:
-                eventually("it waits", lambda: shared[2].metric("callsign_watches") == 1)
+            await_waiters(shared[2], name, 1)
             way.drops = lambda _: True
             assert callsign("remove", name, endpoints=[shared[3]]).returncode == DONE
             assert second.wait(clusters.WAIT_S) == DONE
-
-
-@pytest.mark.since_release("0.3.0")
-@pytest.mark.until_release("0.3.0")
-def test_without_locks_a_candidate_waits_for_a_leader_that_it_saw(released_cluster):
-    replica = released_cluster(1).start().wait_ready()[1]
-    with proxy(replica) as way, candidate(way.url, "a", "--ttl", "4", *WORK) as leader:
-        with candidate(url(replica), "a", "--timeout", "600", *after(leader)) as second:
-            eventually("it waits", lambda: replica.metric("callsign_watches") == 1)
-            once = callsign("run", "a", "--wait", 0, "--endpoint", url(replica), "--", "true")
-            assert once.returncode == REFUSED
-            way.drops = lambda _: True
-            assert callsign("remove", "a", endpoints=[replica]).returncode == DONE
-            assert second.wait(clusters.WAIT_S) == DONE
-
-
-@pytest.mark.since_release("0.3.0")
-@pytest.mark.until_release("0.3.0")
-def test_during_an_upgrade_a_candidate_does_without_locks(released_cluster):
-    """It does not use up its timeout first."""
-    cluster = released_cluster(3)
-    cluster[1].daemon = cluster[2].daemon = clusters.DAEMON
-    cluster.start().wait_ready()
-    for replica in cluster[1], cluster[3]:
-        done = callsign("run", "a", "--wait", 0, "--timeout", 600, "--endpoint", url(replica), "--",
-                        "echo", "ran")
-        assert (done.returncode, done.stdout, done.stderr) == (DONE, "ran\n", "")
 
 
 def test_wait_0_tries_once(shared, name):

@@ -5,7 +5,6 @@ from datetime import datetime, timedelta
 
 import pytest
 
-import release
 from cluster import eventually
 from command import DONE, callsign
 from test_command_holders import shown
@@ -79,17 +78,6 @@ def test_all_show_the_same_condition(new_cluster):
         assert re.findall(r'condition="(\w+)"} 1', page) == [condition]
         assert gauges(replica, "mailer").get("holder") == item.get("holder", {}).get("token")
     assert [row["work"] for row in history(replica, "mailer")["holders"]] == ["worked", "none"]
-
-
-@pytest.mark.only_release("0.10.0")
-def test_the_command_derives_it_for_an_older_replica(released_cluster):
-    cluster = released_cluster(1).start().wait_ready()
-    eventually("the level is raised",
-               lambda: cluster[1].ask("GET", "/api/cluster").json()["level"] == release.LEVEL)
-    for condition in follow_a_move(cluster[1]):
-        check_commands(cluster[1], condition)
-    assert not any(line.startswith("unknown") for line in shown(cluster[1], "history", "mailer"))
-    check_cleanup(cluster[1])
 
 
 def test_a_failed_service_is_stopping_until_its_release(new_cluster):

@@ -15,7 +15,7 @@ import operations
 import teams
 from teams import request_bytes
 from test_locks import queue
-from test_upgrade import upgrade, wait_switched
+from test_upgrade import wait_switched
 
 TERMS = {"ttl_ms": teams.TTL_MS}
 
@@ -121,30 +121,6 @@ def test_names_and_claims_without_a_lease_are_not_taken_over(three):
     claim = {"name": "claimed", "node_id": 6, **TERMS}
     assert faulty.ask("POST", "/api/claims?env_id=7", claim).status < 300
     assert_cannot_change(shop, 6)
-
-
-@pytest.mark.only_release("0.7.0")
-def test_the_bindings_wait_for_the_upgrade(released_cluster):
-    cluster = released_cluster()
-    admin, shop = teams.start(cluster, {"admin": "admin", "shop": "write env=1 leases"})
-    assert admin.callsign("top").returncode == command.UNAVAILABLE
-    upgrade(cluster[1])
-    assert shop.lease(5).status == 200
-    for bindings in "own-leases", "bytes=1":
-        body = {"name": "shop", "role": "write", "bindings": bindings}
-        assert admin.ask("POST", "/api/tokens", body).code == "upgrade_in_progress"
-    assert admin.ask("DELETE", "/api/nodes/5?if_unused=true").code == "upgrade_in_progress"
-    assert "only 1 of 3 replicas" in admin.callsign("top").stderr
-    cluster.wait_same()
-    upgrade(cluster[2])
-    upgrade(cluster[3])
-    wait_switched(cluster)
-    assert shop.lease(6).status == 200
-    own = admin.create("shop", "env=1 own-leases")
-    assert_only_owner_renews(shop, own, 5)
-    assert own.lease(6).status == 200
-    assert admin.callsign("node", "sweep", "(unknown)").stdout == "1\t0\n"
-    assert not [replica for replica in cluster if "peer_nonsense" in replica.log]
 
 
 def test_bytes_limits_each_environment(three):

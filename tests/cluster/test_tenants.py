@@ -8,7 +8,7 @@ import api
 import cluster as clusters
 from test_locks import TTL_MS, Node, entry
 from test_tokens import bearer, new_token
-from test_upgrade import upgrade, wait_switched
+from test_upgrade import wait_switched
 
 
 @pytest.fixture(scope="module")
@@ -159,24 +159,3 @@ def test_own_names_ends_only_its_own_claims(guarded, name: str) -> None:
 def test_own_names_needs_a_node(guarded) -> None:
     body = {"name": "t", "role": "write", "bindings": "env=1 own-names"}
     assert "needs node=ID" in guarded[1].ask("POST", "/api/tokens", body).json()["detail"]
-
-
-@pytest.mark.before_release("0.5.0")
-def test_own_names_waits_for_the_upgrade(released_cluster, folder) -> None:
-    path = folder / "tokens"
-    admin = new_token(path, "admin", "admin")
-    cluster = released_cluster(flags=["--tokens", str(path)])
-    for replica in cluster:
-        replica.access = api.Access(token=admin)
-    first, *others = cluster.start().wait_ready()
-    assert entry(first, "theirs", "PUT", {"node_id": 4, "process_id": 1}).status == 201
-    own = bearer(new_token(path, "own", "write", "node=3", "own-names"))
-    put = ("PUT", "/api/registry/theirs", {"node_id": 3, "process_id": 1}, own)
-    upgrade(first)
-    assert first.ask(*put).code == "upgrade_in_progress"
-    body = {"name": "t", "role": "write", "bindings": "node=3 own-names"}
-    assert first.ask("POST", "/api/tokens", body).code == "upgrade_in_progress"
-    for replica in others:
-        upgrade(replica)
-    wait_switched(cluster)
-    assert first.ask(*put).code == "not_owner"

@@ -168,28 +168,3 @@ def test_restarts_are_counted_without_the_pass_of_a_start(replica: Any) -> None:
         assert shown(replica, "ps")[1].endswith(f"restarted at least {words}; running on a")
     send(replica, "release", 1, FAILED, process_id=6)
     assert "restarted at least 2 times; failed on a" in shown(replica, "history", "x")[1]
-
-
-@pytest.mark.since_release("0.10.0")
-@pytest.mark.until_release("0.10.0")
-@pytest.mark.parametrize("released_ids", [(1,), (2, 3)])
-def test_the_headers_are_dropped_among_released_replicas(
-        new_cluster: Any, released: Any, released_ids: tuple[int, ...]) -> None:
-    cluster = new_cluster(3)
-    for replica_id in released_ids:
-        cluster[replica_id].daemon = released.DAEMON
-    cluster.start().wait_ready()
-    eventually("the level of the release", lambda: all(
-        one.ask("GET", "/api/singletons").json().get("reports") for one in cluster))
-    for leader in cluster[1], cluster[3]:
-        cluster.lead(leader)
-        for node, one in enumerate(cluster, 1):
-            lease(one, node, "h")
-            assert send(one, "acquire", node, SERVICE)["state"] in ("held", "waiting")
-        for node in 1, 2, 3:
-            for one in cluster:
-                item, = listed(one)
-                assert "kind" not in item and "checked" not in item["holder"]
-            send(leader, "release", node)
-    cluster.wait_same()
-    assert not any("peer_nonsense" in one.log for one in cluster)

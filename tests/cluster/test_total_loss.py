@@ -11,7 +11,7 @@ import pytest
 import api
 import cluster as clusters
 import lunatic
-from command import DONE, FAILED, UNAVAILABLE, callsign
+from command import FAILED, UNAVAILABLE, callsign
 from managed import Managed
 from operations import PAGES, READY, commands
 
@@ -178,13 +178,6 @@ def test_no_file_silently_lacks_the_credentials(old, tmp_path):
                                            *words], env={"HOME": str(tmp_path)})
         assert printed == bodies[-1]
         server.shutdown()
-
-
-@pytest.mark.until_release("0.3.0")
-def test_an_older_replica_refuses_credentials(released_cluster, tmp_path):
-    cluster = released_cluster(1).start().wait_ready()
-    done = callsign("snapshot", "save", tmp_path / "b", "--with-credentials", endpoints=cluster)
-    assert done.returncode != DONE and "0.4.0" in done.stderr and not list(tmp_path.iterdir())
 
 
 def test_init_refuses_other_files_and_can_be_repeated(old, new):

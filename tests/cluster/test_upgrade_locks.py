@@ -6,11 +6,11 @@ import subprocess
 
 import pytest
 from test_locks import TTL_MS, Node, entry, queue
-from test_upgrade import WITHOUT_SNAPSHOTS, Load, check_not_switched, upgrade, wait_switched
+from test_upgrade import WITHOUT_SNAPSHOTS, check_not_switched, upgrade, wait_switched
 
 import cluster as clusters
 from cluster import eventually
-from command import DONE, UNAVAILABLE, callsign, url, wait_renewed
+from command import DONE, callsign, url, wait_renewed
 
 # Works until its input ends, also after SIGTERM. While it works, it has the lock on a file, so a
 # second worker would print no token.
@@ -84,50 +84,6 @@ def take_over_with_a_lock(cluster, compete, leader, removes):
     return successor
 
 
-@pytest.mark.only_release("0.3.0")
-def test_leaders_continue_and_locks_take_over(released, released_cluster, compete, rng):
-    cluster = released_cluster(flags=WITHOUT_SNAPSHOTS).start().wait_ready()
-    # On this cluster, the new command uses the protocol of the release.
-    programs = {"released": released.COMMAND, "new": clusters.COMMAND}
-    leaders = {(version, end): compete(program, cluster, f"{version}-{end}").wait_leading()
-               for version, program in programs.items() for end in ("resigns", "removed", "waited")}
-    standbys = {"released": compete(programs["new"], cluster, "released-waited"),
-                "new": compete(programs["released"], cluster, "new-waited")}
-
-    with Load(cluster, rng) as load:
-        for replica in [cluster.leader(), *cluster.followers()]:
-            load.wait_progress()
-            check_not_switched(cluster)
-            upgrade(replica)
-        wait_switched(cluster)
-        load.wait_progress()
-        load.check()
-    wait_renewed(cluster.leader(), leaders["new", "resigns"].entry["node_id"])
-    for leader in leaders.values():
-        leader.check_leading()
-
-    # Candidates that have waited since before the upgrade take over from the other version.
-    for version, standby in standbys.items():
-        assert not standby.has_printed()
-        leader = leaders.pop((version, "waited"))
-        assert leader.stop() == DONE
-        standby.wait_leading(after=leader)
-
-    successors = {key: take_over_with_a_lock(cluster, compete, leader, key[1] == "removed")
-                  for key, leader in leaders.items()}
-    for key, successor in successors.items():
-        successor.wait_leading(after=leaders[key])
-        assert states(cluster, successor.name) == ["held"]
-        assert leaders[key].stop() == (UNAVAILABLE if key[1] == "removed" else DONE)
-
-    # A released candidate follows a lock.
-    holder = successors["new", "resigns"]
-    last = compete(released.COMMAND, cluster, holder.name)
-    assert holder.stop() == DONE
-    last.wait_leading(after=holder)
-
-
-@pytest.mark.since_release("0.4.0")
 def test_holders_and_waiters_of_both_versions_continue(released, released_cluster, compete):
     cluster = released_cluster().start().wait_ready()
     lines = {}
@@ -196,7 +152,6 @@ class Tickets:
                 assert waiter.release(name)
 
 
-@pytest.mark.since_release("0.4.0")
 def test_tickets_outlast_a_rolling_upgrade(released_cluster):
     cluster = released_cluster().start().wait_ready()
     tickets = Tickets(cluster[1])

@@ -12,7 +12,6 @@ from command import DONE, callsign
 from contents import Contents
 from managed import Managed
 
-pytestmark = pytest.mark.since_release("0.3.0")
 
 
 class Released(Managed):

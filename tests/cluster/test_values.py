@@ -17,7 +17,7 @@ import cluster as clusters
 import watch
 from command import DONE, NOT_FOUND, REFUSED, USAGE, callsign, url
 from test_command_holders import acquire, lease
-from test_upgrade import upgrade, wait_switched
+from test_upgrade import wait_switched
 
 pytestmark = pytest.mark.essential
 
@@ -279,21 +279,3 @@ def test_the_command_has_values_in_batches_and_watches(new_cluster):
     with watching(cluster[2], "--values", "--prefix", "mixed/") as events:
         assert next(events)["event"] == "put"
         assert base64.b64decode(next(events)["value"]) == b"two words"
-
-
-@pytest.mark.only_release("0.4.0")
-def test_values_are_refused_until_the_upgrade_is_complete(released_cluster):
-    cluster = released_cluster().start().wait_ready()
-    wait_switched(cluster)
-    upgrade(cluster[1])
-    upgrade(cluster[2])
-    cluster.leader()
-    assert write(cluster[1], "a", b"x").code == "upgrade_in_progress"
-    assert batch(cluster[3], set_op("a", b"x")).status == 400
-    for words in (("get", "a"), ("set", "a", "x"), ("remove", "a")):
-        refused = callsign("value", *words, "--timeout", "2", endpoints=[cluster[3]])
-        assert "need release 0.5.0" in refused.stderr, refused
-    upgrade(cluster[3])
-    wait_switched(cluster)
-    cluster.leader()
-    assert write(cluster[3], "a", b"x").status == 201

@@ -162,14 +162,6 @@ def test_library(new_cluster):
     check_library(start(new_cluster)[1])
 
 
-@pytest.mark.since_release("0.5.0")
-@pytest.mark.until_release("0.6.0")
-def test_library_with_older_replicas(released_cluster):
-    replica = released_cluster(1).start().wait_ready()[1]
-    assert replica.ask("GET", "/api/values?separator=/").code == "bad_query"
-    check_library(replica)
-
-
 RAW_PAGE = "application/vnd.callsign.values"
 
 

@@ -115,7 +115,6 @@ def test_concurrent_processes_of_a_script_all_succeed(shared):
     assert len(shared[1].ask("GET", "/api/values?prefix=many/").json()["values"]) == 40
 
 
-@pytest.mark.since_release("0.5.0")
 def test_holders_of_both_versions_write_throughout_an_upgrade(released, released_cluster):
     cluster = released_cluster().start().wait_ready()
     wait_switched(cluster)

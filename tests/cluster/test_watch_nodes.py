@@ -222,25 +222,3 @@ def test_tokens_learn_only_what_they_can_look_up(new_cluster, folder):
         assert take(stream, 4) == [("node_changed", 1, {"address": texts(2)["address"]}),
                                    ("node_up", 2, None),
                                    ("node_changed", 1, texts(4)), ("put", "a", texts(3))]
-
-
-@pytest.mark.until_release("0.3.0")
-def test_during_an_upgrade(released, new_cluster):
-    """The old replica refuses the parameter. The new ones serve it at each feature level, and send
-    the same events as the old one without it."""
-    cluster = new_cluster()
-    old, new = cluster[1], cluster[2]
-    old.daemon = released.DAEMON
-    cluster.start().wait_ready()
-    with pytest.raises(watch.Refused, match="400.*bad_query"):
-        open_stream(old)
-    start = put(old, "early", 1)
-    lease(old, 1, texts(1))
-    put(old, "a", 1)
-    with open_stream(new, after=start) as stream:
-        assert take(stream, 2) == [("node_up", 1, texts(1)), ("put", "a", texts(1))]
-    seen = []
-    for replica in (old, new):
-        with open_stream(replica, "", after=start) as stream:
-            seen.append([summary(event) for event in stream.until("put")])
-    assert seen[0] == seen[1]

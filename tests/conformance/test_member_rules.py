@@ -124,25 +124,6 @@ def test_a_change_is_followed_without_a_heartbeat(scene, client):
 
 
 @each_client
-@pytest.mark.until_release("0.6.0")
-def test_programs_begin_to_learn_during_an_upgrade(scene, client, released):
-    """Replica 2 keeps the release, and so refuses the requests to a learned endpoint."""
-    for replica in scene.cluster:
-        replica.daemon = released.DAEMON
-    scene.cluster.start().wait_ready().lead(scene.leader)
-    programs = Programs(scene, client, DEFAULT_TTL_S)
-    for replica in scene.cluster[3], scene.cluster[1]:
-        assert replica.terminate() == 0
-        replica.daemon = clusters.DAEMON
-        replica.start()
-        scene.cluster.wait_healthy()
-        programs.check_working()
-    let_pass(PROMPT_S, time.monotonic())
-    scene.cluster[1].kill()
-    programs.check_survival()
-
-
-@each_client
 def test_an_idle_client_sends_no_request_to_learn(scene, client):
     given, *learned = scene.start_behind_gateways()
     version = list_of(scene.leader)["version"]
@@ -285,12 +266,6 @@ def check_stranger_is_not_used(scene, client, stranger):
 @each_client
 def test_another_cluster_at_a_learned_address_is_not_used(scene, client):
     check_stranger_is_not_used(scene, client, scene.start_stranger())
-
-
-@each_client
-@pytest.mark.until_release("0.6.0")
-def test_an_older_cluster_at_a_learned_address_is_not_used(scene, client, released):
-    check_stranger_is_not_used(scene, client, scene.start_stranger(released.DAEMON))
 
 
 @each_client

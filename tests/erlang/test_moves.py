@@ -111,13 +111,11 @@ def test_a_counter_keeps_each_acknowledged_increment(folder, language):
         assert_moves_keep_the_count(nodes, functools.partial(sandbox.ask, 1))
 
 
-@pytest.mark.since_release("0.9.0")
 def test_a_released_replica_moves_the_counter_with_its_state(folder, released_replica):
     with two_nodes(folder, "erlang", [f"{api.HOST}:{released_replica.http_port}"]) as nodes:
         assert_moves_keep_the_count(nodes, released_replica.ask)
 
 
-@pytest.mark.since_release("0.4.0")
 def test_a_removal_in_a_released_replica_ends_the_turn(folder, released, released_replica):
     endpoint = f"{api.HOST}:{released_replica.http_port}"
     env = {**erlang_nodes.environment(folder), "CALLSIGN_ENDPOINTS": endpoint}

@@ -69,41 +69,15 @@ def pytest_configure(config):
     config.addinivalue_line("markers", "essential: ./check runs it, unless it needs a release or "
                                        "the whole machine")
     config.addinivalue_line("markers", "released: uses the programs of a release (automatic)")
-    config.addinivalue_line("markers", "only_release(version): about what that release lacks; runs "
-                                       "only if CALLSIGN_RELEASE selects it")
-    config.addinivalue_line("markers", "since_release(version): about what earlier releases lack; "
-                                       "does not run if CALLSIGN_RELEASE selects one of them")
-    config.addinivalue_line("markers", "before_release(version): about what earlier releases lack; "
-                                       "runs only if CALLSIGN_RELEASE selects one of them")
-    config.addinivalue_line("markers", "until_release(version): about what later releases have "
-                                       "added; uses that release instead of the last one, and "
-                                       "otherwise runs only with earlier ones")
     for program in (clusters.DAEMON, clusters.COMMAND):
         if not os.access(program, os.X_OK):
             pytest.exit(f"{program} is missing: build it, or set CALLSIGN_BUILDDIR", 2)
 
 
-def _fits_release(item):
-    only = item.get_closest_marker("only_release")
-    if only is not None:
-        return only.args[0] == release.VERSION
-    before = item.get_closest_marker("before_release")
-    if before is not None:
-        return release.is_before(before.args[0])
-    until = item.get_closest_marker("until_release")
-    if until is not None and release.VERSION != release.LAST:
-        if not release.is_before(until.args[0]):
-            return False  # the run with the last release uses the same programs
-    return not any(release.is_before(since.args[0]) for since in item.iter_markers("since_release"))
-
-
 @pytest.hookimpl(tryfirst=True)  # before pytest-xdist reads the marks
-def pytest_collection_modifyitems(config, items):
+def pytest_collection_modifyitems(items):
     """With --dist loadgroup, tests that share the cluster of their module run in one process, one
     after the other. Each other test runs in the next free process."""
-    others = [item for item in items if not _fits_release(item)]
-    config.hook.pytest_deselected(items=others)
-    items[:] = [item for item in items if item not in others]
     items.sort(key=lambda item: not item.path.stem.startswith(FIRST))
     for item in items:
         if "released" in item.fixturenames:
@@ -215,17 +189,13 @@ def cluster(new_cluster):
 
 
 @pytest.fixture
-def released(request):
-    """The programs of a release. Skips the test where they cannot be built."""
-    version = release.VERSION
-    until = request.node.get_closest_marker("until_release")
-    if until is not None:
-        version = min(version, until.args[0], key=list(release.COMMITS).index)
+def released():
+    """The programs of the last release. Skips the test where they cannot be built."""
     try:
-        release.require(version)
+        release.require()
     except release.Missing as why:
         pytest.skip(str(why))
-    return release.Release(version)
+    return release.Release(release.VERSION)
 
 
 @pytest.fixture

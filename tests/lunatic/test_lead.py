@@ -191,9 +191,7 @@ def test_a_restore_ends_the_leader_before_the_next_begins(alone, new_leader):
     assert [(ticket["state"], ticket["token"]) for ticket in tickets(alone)] == [("held", later)]
 
 
-@pytest.mark.parametrize("is_released", [
-    pytest.param(False, id="new"), pytest.param(True, id="released"),
-    pytest.param(True, id="without_locks", marks=pytest.mark.until_release("0.3.0"))])
+@pytest.mark.parametrize("is_released", [False, True], ids=["new", "released"])
 def test_guests_compete_with_callsign_run(alone, new_leader, folder, request, is_released):
     program = request.getfixturevalue("released").COMMAND if is_released else clusters.COMMAND
     first = new_leader(alone)
@@ -216,36 +214,3 @@ def test_guests_compete_with_callsign_run(alone, new_leader, folder, request, is
             run.terminate()
     assert run.returncode == 0
     assert leads(second)[1] >= ended
-
-
-@pytest.mark.parametrize("count", [1, 2], ids=["route_not_found", "upgrade_in_progress"])
-@pytest.mark.until_release("0.3.0")
-def test_a_cluster_without_locks(released_cluster, new_leader, count):
-    cluster = released_cluster(count)
-    if count == 2:
-        cluster[1].daemon = clusters.DAEMON
-    replica = cluster.start().wait_ready()[1]
-    node = new_leader(replica, LEASE)
-    token, _ = leads(node)
-    assert len(entries_of_leaders(replica)) == 1
-    remove(replica)
-    assert leads(node, 2)[0] > token
-
-
-@pytest.mark.until_release("0.3.0")
-def test_a_leader_continues_while_its_cluster_gets_locks(released_cluster, new_leader):
-    replica = released_cluster(1).start().wait_ready()[1]
-    first = new_leader(replica)
-    token, _ = leads(first)
-    assert replica.terminate() == 0
-    replica.daemon = clusters.DAEMON
-    replica.start()
-    replica.wait_ready()
-    clusters.eventually("locks", lambda: replica.ask("GET", "/api/locks?name=leader").status == 200)
-    second = new_leader(replica)
-    wait_tickets(replica, 3)
-    first.wait_for_next(r"rules until \d+")
-    assert "is killed" not in first.log
-    assert first.terminate() == 0
-    later, since = leads(second)
-    assert later > token and since >= ruled_until(first)

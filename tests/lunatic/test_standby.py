@@ -1,7 +1,6 @@
 """Supervisors whose named children run on another node: CALLSIGN_STANDBY."""
 
 import contextlib
-import shutil
 import time
 import urllib.parse
 
@@ -10,7 +9,6 @@ import pytest
 import api
 import cluster as clusters
 import links
-import lunatic_node
 from test_applications import PREFIX, SHORT_LEASE, place, process, wait_for_other, wait_until_free
 from test_links import TOLD, begin_waits, results
 
@@ -275,21 +273,6 @@ def test_an_unknown_kind_of_singletons_is_refused(proxy, new_node):
     node = new_node("hold", proxy, {"CALLSIGN_SINGLETONS": "lock"})
     assert node.process.wait(clusters.WAIT_S) == 1
     assert 'CALLSIGN_SINGLETONS is "lock", but must be names or locks' in node.log
-
-
-@pytest.mark.until_release("0.3.0")
-def test_singletons_on_a_cluster_without_locks(released_cluster, new_node, folder):
-    guests = lunatic_node.built("build-guests", clusters.TOP / "tests/lunatic/puppet")
-    shutil.copy(guests / "puppet.wasm", folder)
-    replica = released_cluster(1).start().wait_ready()[1]
-    node = new_node("puppet", f"http://{api.HOST}:{replica.http_port}/", LOCKS)
-    assert node.id
-    place(node("supervise job"))
-    assert "'job' is not a lock, because a replica is too old" in node.log
-    first = node("lookup job")
-    assert replica.ask("DELETE", f"/api/registry?{JOB}").status == 200
-    wait_for_other(node, "job", first)
-    assert (runs(node, first), node("ask job")) == (False, "0")
 
 
 # --- Restores ------------------------------------------------------------------------

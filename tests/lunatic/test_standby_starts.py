@@ -5,7 +5,6 @@ import concurrent.futures
 import pytest
 
 import api
-import certs
 import cluster as clusters
 from command import REFUSED, callsign
 from test_applications import PREFIX, outage, place, wait_for_other
@@ -223,23 +222,6 @@ def test_the_token_of_a_node_reads_a_pause_and_reports(secure_cluster, new_node,
     assert wait_for_condition(cluster, "running")["holder"]["work"] == "worked"
 
 
-@pytest.mark.since_release("0.10.0")
-@pytest.mark.until_release("0.10.0")
-def test_released_replicas_with_tokens_tell_no_pause(released_cluster, new_node, puppet):
-    cluster = released_cluster(1).secure()
-    join_token = certs.new_token(clusters.DAEMON, cluster.certs / "tokens", "nodes", "join")
-    node = join_during_pause(cluster.start().wait_ready(), join_token, new_node)
-    with concurrent.futures.ThreadPoolExecutor() as pool:
-        start = pool.submit(node, "supervise job")
-        try:
-            node.wait_for(".*the start of 'job' waits for another holder, or the end of a pause")
-        finally:
-            cluster[1].ask("POST", "/api/singletons/resume", {"name": NAME})
-        place(start.result())
-    assert node("ask job") == "0"
-
-
-@pytest.mark.since_release("0.10.0")
 def test_singletons_move_among_released_replicas(released_cluster, new_node, puppet):
     cluster = released_cluster(1).start().wait_ready()
     url = f"http://{api.HOST}:{cluster[1].http_port}/"
