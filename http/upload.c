@@ -27,7 +27,6 @@ enum {
     /* How long a command is retried. The restore itself lives longer (RESTORE_IDLE_MS). */
     RETRY_TIMEOUT_MS = 20000,
     PAUSE_MS = 50,
-    LEVEL_MS = 5000, /* how long to wait for a new cluster to reach its feature level */
 };
 
 struct upload {
@@ -177,39 +176,6 @@ static void fail(struct upload *u, enum err err, const char *why)
     (void)snprintf(u->result.why, sizeof(u->result.why), "%s", why);
 }
 
-/* Waits until all members understand everything in the backup: in a new cluster this takes a
- * moment. */
-static bool wait_for_level(struct upload *u, unsigned needed)
-{
-    const uint64_t end_ms = clock_awake_ms() + LEVEL_MS;
-    struct service_request *r = &u->request;
-    unsigned level = 0;
-
-    for (;;) {
-        r->op = SERVICE_CLUSTER;
-        u->result.err = submit(u);
-        if (u->result.err == ERR_OK) {
-            level = r->cluster->level;
-            free(r->cluster);
-            r->cluster = NULL;
-        }
-        if (level >= needed) {
-            return true;
-        }
-        if (u->result.err != ERR_OK || clock_awake_ms() >= end_ms ||
-            atomic_load_explicit(&u->cancelled, memory_order_relaxed)) {
-            break;
-        }
-        (void)poll(NULL, 0, PAUSE_MS);
-    }
-    if (u->result.err == ERR_OK) {
-        fail(u, ERR_UPGRADE_IN_PROGRESS,
-             "the backup has values, singletons, lunatic nodes or incarnations, which not all "
-             "replicas support yet");
-    }
-    return false;
-}
-
 /* Checks the file. Nothing was changed yet. */
 static bool check_file(struct upload *u, struct snapshot_summary *ret_summary)
 {
@@ -350,9 +316,6 @@ static void restore(struct upload *u)
         return;
     }
     if (!check_file(u, &summary)) {
-        return;
-    }
-    if (summary.level > FEATURE_LEVEL_RELEASED && !wait_for_level(u, summary.level)) {
         return;
     }
     u->result.names = summary.names;

@@ -37,7 +37,7 @@ struct runtime_list_node {
 struct runtime_list {
     atomic_uint references;
     uint64_t revision; /* revision of the registry when the runtime list was made */
-    bool enabled;      /* all members understand FEATURE_CONTROL */
+    bool enabled;      /* see registry_may_serve() */
     struct authority_record authority;
     unsigned count;
     struct runtime_list_node at[]; /* sorted by id; removed nodes are included */

@@ -390,8 +390,7 @@ struct service_lock_count {
 
 /* Up to SERVICE_LOOKUP_MAX locks to examine together. */
 struct service_lock_metrics {
-    bool is_recorded; /* the cluster has FEATURE_SINGLETONS */
-    bool is_frozen;   /* the cluster cannot commit, so a holder may be dead */
+    bool is_frozen; /* the cluster cannot commit, so a holder may be dead */
     unsigned count;
     struct service_lock_count at[];
 };
@@ -440,8 +439,6 @@ struct service_singleton {
 
 /* A page of singletons, in one allocation. Even an empty one may not be the last: see `more`. */
 struct service_singletons {
-    bool is_recorded;   /* the cluster has FEATURE_SINGLETONS */
-    bool has_handovers; /* and FEATURE_HANDOVERS */
     bool more;
     unsigned count;
     uint64_t last_env_id; /* with `more`: the next page begins after this environment and name */
@@ -463,8 +460,7 @@ enum {
 
 /* Copies of some drains, in one allocation. */
 struct service_drains {
-    bool is_supported; /* the cluster has FEATURE_DRAINS */
-    unsigned total;    /* also those that were left out */
+    unsigned total; /* also those that were left out */
     unsigned count;
     struct host_drain at[];
 };
@@ -494,6 +490,7 @@ enum service_trouble {
     SERVICE_RESTORE_DUE, /* this replica has a lost cluster's credentials, but not yet its names */
     SERVICE_MEMBER_TOO_SLOW, /* a member cannot catch up with this leader */
     SERVICE_CANNOT_COMMIT,   /* there is a leader, but no write succeeds */
+    SERVICE_LEVEL_TOO_LOW,   /* the cluster has not reached FEATURE_LEVEL_OLDEST */
     SERVICE_TROUBLES
 };
 

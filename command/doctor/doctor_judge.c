@@ -194,6 +194,17 @@ static void judge_restore_due(struct doctor *d, const struct doctor_look *l)
     doctor_add_call(d, f->command, "snapshot restore FILE", l->url);
 }
 
+static void judge_low_level(struct doctor *d, const struct doctor_look *l)
+{
+    struct doctor_finding *f = doctor_find(d, DOCTOR_BROKEN, "level_too_low");
+
+    doctor_say(f->what, "%s refuses all requests about names", doctor_name(l));
+    doctor_say(f->why, "%s", l->first.cluster.why);
+    doctor_say(f->advice, "start, upgrade or remove the members that keep the level low; they have "
+                          "no level, or a low one, in");
+    doctor_add_call(d, f->command, "member list", l->url);
+}
+
 /* Reports a replica that is not ready, although there is a leader. */
 static void judge_readiness(struct doctor *d, const struct doctor_view *v,
                             const struct doctor_look *l)
@@ -211,6 +222,10 @@ static void judge_readiness(struct doctor *d, const struct doctor_view *v,
     }
     if (strcmp(l->first.trouble.code, "restore_due") == 0) {
         judge_restore_due(d, l);
+        return;
+    }
+    if (strcmp(l->first.trouble.code, "level_too_low") == 0) {
+        judge_low_level(d, l);
         return;
     }
     if (v->cannot_commit) {

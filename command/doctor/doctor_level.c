@@ -1,15 +1,13 @@
-/* Finds members that prevent the cluster from using new features. */
+/* Finds members that are too old for this release, or prevent the use of new features. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/param.h>
 
 #include "command/doctor/doctor.h"
+#include "raft_fsm/feature.h"
 
-enum {
-    LEVEL_RELEASED = 1, /* release 0.1.0, which has no identities */
-    LIST_MAX = 256,
-};
+enum { LIST_MAX = 256 };
 
 /* The feature level of a member, as reported by itself (`own`) and by the leader (`heard`). An
  * unknown level is 0. */
@@ -77,7 +75,7 @@ static void judge_standing(struct doctor *d, const struct standing *s,
 {
     const char *place = s->look != NULL ? s->look->url : s->member->peer_address;
     bool old = level_of(s) != 0 && level_of(s) <= level;
-    bool silent = s->heard == 0 && own_level(source) > LEVEL_RELEASED;
+    bool silent = s->heard == 0 && own_level(source) > FEATURE_LEVEL_RELEASED;
     bool lacks_identity = s->look != NULL && state_of(source)->levels.identity[0] != '\0' &&
                           state_of(s->look)->levels.identity[0] == '\0';
     struct doctor_finding *f;
@@ -109,19 +107,24 @@ static void judge_standing(struct doctor *d, const struct standing *s,
     }
 }
 
-static void judge_released(struct doctor *d, const struct doctor_look *source, const char *ids,
-                           bool many)
+static bool is_too_old(const struct standing *s)
 {
-    struct doctor_finding *f = doctor_find(d, DOCTOR_NOTE, "identity_unknown");
+    return level_of(s) != 0 && level_of(s) < FEATURE_LEVEL_OLDEST;
+}
 
-    doctor_say(f->what, "replica%s %s can mistake a replica of another cluster for a member",
-               many ? "s" : "", ids);
-    doctor_say(f->why,
-               "%s of release 0.1.0, which compares only cluster ids; these are equal for all "
-               "clusters with the default name and the same member ids",
-               many ? "they are" : "it is");
-    doctor_say(f->advice, "install the newer version, on one replica after the other; the levels "
-                          "are shown by");
+static void judge_too_old(struct doctor *d, const struct doctor_look *source, const char *ids,
+                          bool many)
+{
+    struct doctor_finding *f = doctor_find(d, DOCTOR_WARNING, "release_too_old");
+
+    doctor_say(f->what, "replica%s %s run%s a release before 0.11.0", many ? "s" : "", ids,
+               many ? "" : "s");
+    doctor_say(f->why, "the clients and replicas of this release need 0.11.0 or later");
+    doctor_say(f->advice,
+               "upgrade one replica at a time to 0.11.0, and continue when the cluster has feature "
+               "level %d. Or accept a short outage, and replace all replicas together; the levels "
+               "are shown by",
+               FEATURE_LEVEL_OLDEST);
     doctor_add_call(d, f->command, "member list", source->url);
 }
 
@@ -131,7 +134,7 @@ void doctor_judge_levels(struct doctor *d, const struct doctor_look *source)
     uint64_t level = cluster_level(d, source);
     uint64_t highest = 0;
     char ids[LIST_MAX] = "";
-    unsigned released = 0;
+    unsigned too_old = 0;
 
     for (unsigned i = 0; i < c->members_count; i++) {
         struct standing s;
@@ -139,10 +142,10 @@ void doctor_judge_levels(struct doctor *d, const struct doctor_look *source)
 
         fill_standing(d, source, i, &s);
         highest = MAX(highest, level_of(&s));
-        if (level_of(&s) == LEVEL_RELEASED) {
-            (void)snprintf(ids + len, sizeof(ids) - len, "%s%" PRIu64, released > 0 ? ", " : "",
+        if (is_too_old(&s)) {
+            (void)snprintf(ids + len, sizeof(ids) - len, "%s%" PRIu64, too_old > 0 ? ", " : "",
                            s.member->id);
-            released++;
+            too_old++;
         }
     }
     /* Only a leader raises the level. Other findings report a missing leader. */
@@ -151,9 +154,11 @@ void doctor_judge_levels(struct doctor *d, const struct doctor_look *source)
         struct standing s;
 
         fill_standing(d, source, i, &s);
-        judge_standing(d, &s, source, level);
+        if (!is_too_old(&s)) {
+            judge_standing(d, &s, source, level);
+        }
     }
-    if (released > 0) {
-        judge_released(d, source, ids, released > 1);
+    if (too_old > 0) {
+        judge_too_old(d, source, ids, too_old > 1);
     }
 }

@@ -67,9 +67,7 @@ static void put_former_members(struct exchange *x, const struct ca *ca)
     unsigned count = 0;
     uint64_t id;
 
-    if (!vault_call_get_keyholders(x, ca, &k)) {
-        return;
-    }
+    vault_call_get_keyholders(x, ca, &k);
     for (size_t at = 0; keyholders_next_former(&k, &at, &id); count++) {
         buf_put_string(&x->out, count == 0 ? ",\"former_members\":[" : ",");
         buf_printf(&x->out, "{\"id\":%" PRIu64 "}", id);
@@ -123,7 +121,8 @@ static const char *find_flaw(const struct exchange *x, const struct ca *ca)
     if (ca->phase == CA_STEADY) {
         return NULL;
     }
-    if (vault_call_get_keyholders(x, ca, &k) && keyholders_former_has_newest(&k)) {
+    vault_call_get_keyholders(x, ca, &k);
+    if (keyholders_former_has_newest(&k)) {
         return "a former member has the key of the new CA, so the rotation has begun again with "
                "another one and a full grace period: run `callsign ca update` for each client";
     }
@@ -189,7 +188,8 @@ static void rotate(struct exchange *x)
     if (!vault_call_find_ca(x, &c->ca)) {
         return;
     }
-    if (vault_call_get_keyholders(x, &c->ca, &k) && keyholders_find_change(&k, &c->keyholder)) {
+    vault_call_get_keyholders(x, &c->ca, &k);
+    if (keyholders_find_change(&k, &c->keyholder)) {
         vault_call_prepare(x, &c->keyholder.record);
     } else {
         change_ca(x);

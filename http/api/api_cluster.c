@@ -27,6 +27,7 @@ static const char *const troubles[SERVICE_TROUBLES] = {
     [SERVICE_RESTORE_DUE] = "restore_due",
     [SERVICE_MEMBER_TOO_SLOW] = "member_too_slow",
     [SERVICE_CANNOT_COMMIT] = "cannot_commit",
+    [SERVICE_LEVEL_TOO_LOW] = "level_too_low",
 };
 
 static const char *const roles[] = {[SERVICE_ROLE_VOTER] = "voter",

@@ -44,7 +44,7 @@ enum { LEASE_MS = 20000 };
 
 /* --- All routes ------------------------------------------------------------------- */
 
-/* Whether the cluster supports lunatic nodes, and this replica knows the calling node. */
+/* Whether the cluster has its level, and this replica knows the calling node. */
 static bool is_prepared(const struct exchange *x, const struct runtime_list *r)
 {
     return r->enabled && auth_knows_caller(x, r);
@@ -70,7 +70,7 @@ static void begin(struct exchange *x, void (*start)(struct exchange *x))
 static bool check_prepared(struct exchange *x)
 {
     if (!x->host->control.runtime_list->enabled) {
-        exchange_refuse(x, ERR_UPGRADE_IN_PROGRESS, NULL);
+        exchange_refuse(x, ERR_NOT_CAUGHT_UP, NULL);
         return false;
     }
     if (!x->caller_unsure) {

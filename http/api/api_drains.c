@@ -160,10 +160,6 @@ void api_drains_list_answer(struct exchange *x)
     if (!exchange_has_succeeded(x)) {
         return;
     }
-    if (!r->drains->is_supported) {
-        exchange_refuse(x, ERR_UPGRADE_IN_PROGRESS, NULL);
-        return;
-    }
     x->no_cache = true;
     x->has_staleness = r->consistency == SERVICE_STALE;
     x->staleness_ms = r->staleness_ms;

@@ -18,7 +18,6 @@
 #include "http/server/exchange.h"
 #include "http/token_vault.h"
 #include "http/write.h"
-#include "raft_fsm/feature.h"
 
 enum { TTL_DEFAULT_S = 3600, TTL_MAX_S = 30 * 86400 };
 
@@ -90,12 +89,11 @@ static void choose_addresses(const struct exchange *x, struct invitations_call *
     }
 }
 
-/* Records which token made the invitation. Does nothing below the level of FEATURE_KEY_HOLDERS,
- * because older replicas could not read a record with an author. */
+/* Records which token made the invitation. */
 static void note_author(const struct exchange *x, const struct ca *ca,
                         struct invitation_record *record)
 {
-    if (x->token == NULL || x->request.cluster->level < feature_level(FEATURE_KEY_HOLDERS)) {
+    if (x->token == NULL) {
         return;
     }
     record->author = INVITATION_BY_FILE_TOKEN;

@@ -92,7 +92,8 @@ static void hand_over_ca(struct exchange *x)
     if (!vault_call_find_ca(x, &ca)) {
         return;
     }
-    if (vault_call_get_keyholders(x, &ca, &k) && keyholders_find_change(&k, &c->keyholder)) {
+    vault_call_get_keyholders(x, &ca, &k);
+    if (keyholders_find_change(&k, &c->keyholder)) {
         vault_call_change(x, &c->keyholder.record);
     } else {
         reply_joined(x, &ca);

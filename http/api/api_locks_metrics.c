@@ -162,15 +162,13 @@ void api_locks_metrics_answer(struct exchange *x)
                    sample_standbys);
     put_lock_gauge(x, "callsign_lock_holder", "A number that changes with the holder.",
                    sample_holder);
-    if (x->request.lock_metrics->is_recorded) {
-        put_lock_gauge(x, "callsign_lock_last_success_timestamp_seconds",
-                       "When a holder last ended with success, or 0.", sample_success);
-        put_lock_gauge(x, "callsign_lock_last_failure_timestamp_seconds",
-                       "When a holder last failed or went silent, or 0.", sample_failure);
-        put_lock_gauge(x, "callsign_lock_paused",
-                       "1 if the name is paused, and its holder has stopped.", sample_paused);
-        put_conditions(&x->out, x->request.lock_metrics);
-    }
+    put_lock_gauge(x, "callsign_lock_last_success_timestamp_seconds",
+                   "When a holder last ended with success, or 0.", sample_success);
+    put_lock_gauge(x, "callsign_lock_last_failure_timestamp_seconds",
+                   "When a holder last failed or went silent, or 0.", sample_failure);
+    put_lock_gauge(x, "callsign_lock_paused",
+                   "1 if the name is paused, and its holder has stopped.", sample_paused);
+    put_conditions(&x->out, x->request.lock_metrics);
     if (x->request.lock_metrics->is_frozen) {
         metrics_put_head(&x->out, "callsign_locks_frozen", "gauge",
                          "1 while the cluster cannot commit, so that a holder may be dead.");

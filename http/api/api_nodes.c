@@ -104,7 +104,7 @@ static bool take_ttl(struct exchange *x, const struct node_body *body, uint32_t 
     return true;
 }
 
-/* Holders of locks count with ttl_ms, and C clients up to release 0.5.0 refuse a higher one. */
+/* Holders of locks count with ttl_ms, so a longer time has a member of its own. */
 static void put_ttl(struct buf *out, uint64_t ttl_ms)
 {
     if (ttl_ms > COMMAND_TTL_MAX_MS) {

@@ -236,9 +236,7 @@ static void put_singletons(struct exchange *x)
     }
     put_bindings(out, &x->request);
     put_page_drains(out, x->request.drains);
-    if (page->has_handovers) {
-        buf_put_string(out, ",\"reports\":true");
-    }
+    buf_put_string(out, ",\"reports\":true");
     json_put_known_time(out, ",\"now\":", service_time_ms(x->host->service));
     json_put_number(out, ",\"revision\":", x->request.revision);
     buf_put_string(out, "}\n");
@@ -249,10 +247,6 @@ void api_singletons_list_answer(struct exchange *x)
     const struct service_request *r = &x->request;
 
     if (!exchange_has_succeeded(x)) {
-        return;
-    }
-    if (!r->singletons->is_recorded) {
-        exchange_refuse(x, ERR_UPGRADE_IN_PROGRESS, NULL);
         return;
     }
     x->no_cache = true;

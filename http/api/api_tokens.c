@@ -125,17 +125,8 @@ static const char *read_token(const struct token_body *body, uint32_t seen, stru
 static void create(struct exchange *x)
 {
     struct token_call *c = x->call->state;
-    /* The level of own-names extends the record of a token, also by its creator. */
-    const bool has_extended_records = x->request.cluster->level >= feature_level(FEATURE_OWN_NAMES);
-    const bool has_clients = x->request.cluster->level >= feature_level(FEATURE_CLIENTS);
     struct vault_record change;
 
-    /* An older replica could neither accept nor revoke the token. */
-    if ((c->token.own_names && !has_extended_records) ||
-        (token_binds_author(&c->token) && !has_clients)) {
-        exchange_refuse(x, ERR_UPGRADE_IN_PROGRESS, NULL);
-        return;
-    }
     if (c->ttl_s != 0 && !vault_call_check_time(x)) {
         return;
     }
@@ -145,7 +136,7 @@ static void create(struct exchange *x)
         c->token.expires_s = c->token.created_s + c->ttl_s + 1;
     }
     change = token_vault_change(&c->token, &x->call->texts);
-    if (has_extended_records && x->token != NULL) {
+    if (x->token != NULL) {
         token_vault_add_creator(&change, x->token, &x->call->texts);
     }
     vault_call_change(x, &change);

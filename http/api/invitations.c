@@ -4,7 +4,7 @@
 #include "http/server/exchange_call.h"
 #include "http/token_vault.h"
 
-/* The expiry time that marks a revoked invitation. Replicas of release 0.3.0 see it as expired. */
+/* The expiry time that marks a revoked invitation. */
 enum { REVOKED_S = 1 };
 
 bool invitations_next(const struct exchange *x, size_t *at, struct invitations_entry *ret_entry)

@@ -36,8 +36,8 @@ static void on_cluster(struct exchange *x)
     if (!auth_confirm(x, &x->host->vault)) {
         return;
     }
-    if (x->request.cluster->level < feature_level(FEATURE_VAULT)) {
-        exchange_refuse(x, ERR_UPGRADE_IN_PROGRESS, NULL);
+    if (x->request.cluster->level < FEATURE_LEVEL_OLDEST) {
+        exchange_refuse(x, ERR_NOT_CAUGHT_UP, NULL);
     } else if (x->host->config->is_managed && x->host->vault.version == 0) {
         exchange_refuse(x, ERR_NOT_CAUGHT_UP, NULL); /* the vault is not in the log yet */
     } else if (x->host->conns.now_ms >= x->call->end_ms) {
@@ -107,20 +107,16 @@ const struct service_member *vault_call_find_member(const struct exchange *x, ui
     return NULL;
 }
 
-bool vault_call_get_keyholders(const struct exchange *x, const struct ca *ca,
+void vault_call_get_keyholders(const struct exchange *x, const struct ca *ca,
                                struct keyholders *ret_keyholders)
 {
     const struct service_cluster *k = x->request.cluster;
 
-    if (k->level < feature_level(FEATURE_KEY_HOLDERS)) {
-        return false;
-    }
     *ret_keyholders =
         (struct keyholders){.vault = &x->host->vault, .ca = ca, .count = k->members_count};
     for (unsigned i = 0; i < k->members_count; i++) {
         ret_keyholders->members[i] = k->members[i].id;
     }
-    return true;
 }
 
 bool vault_call_check_time(struct exchange *x)

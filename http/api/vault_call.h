@@ -53,9 +53,8 @@ void vault_call_change_members(struct exchange *x, const struct service_members 
 bool vault_call_find_ca(struct exchange *x, struct ca *ret_ca);
 /* Returns the member with this id, or NULL. */
 const struct service_member *vault_call_find_member(const struct exchange *x, uint64_t id);
-/* Describes which members hold the key of the CA. The result borrows `ca`. Returns false if the
- * feature level of the cluster is too low to track key holders. */
-bool vault_call_get_keyholders(const struct exchange *x, const struct ca *ca,
+/* Describes which members hold the key of the CA. The result borrows `ca`. */
+void vault_call_get_keyholders(const struct exchange *x, const struct ca *ca,
                                struct keyholders *ret_keyholders);
 /* Call it before a date is stored or compared. Returns false if the clocks disagree, and the
  * request is refused. */

@@ -19,12 +19,12 @@ export function startLock({env, name}) {
   say("lock-note", "");
 }
 
-// A cluster at an older level has no such list. A refusal is shown with the names already.
+// A refusal is shown with the names already.
 async function getList(kind, {env, name}, signal) {
   try {
     return (await getStale(`/api/${kind}`, {env_id: env, name}, signal))[kind];
   } catch (error) {
-    if (error.code === "upgrade_in_progress" || error.status < 500) {
+    if (error.status < 500) {
       return [];
     }
     throw error;

@@ -7,7 +7,6 @@ import {byId, clock, fill, say, span} from "./dom.js";
 import {colourOfCondition, describeOperation, hostOf, showTimeline} from "./timeline.js";
 import {address, chooseStartPage, currentView} from "./views.js";
 
-const LEVEL = 16; // the feature level with records of singletons
 const ROWS = 200; // at first, and for each "Show more"
 const PAGE_MAX = 1000;
 const TIMEOUT_MS = 5000; // for each page
@@ -39,7 +38,6 @@ let nextSurvey = 0; // time
 let shown = []; // the items in the table
 let record; // the history of the wanted name
 
-const lacksRecords = () => cluster.ready && cluster.level < LEVEL;
 const isFiltered = () => Object.values(wanted).some(Boolean);
 const withoutEmpty = (object) => Object.fromEntries(Object.entries(object).filter(([, value]) => value !== ""));
 const addressOf = (filter) => `#${new URLSearchParams({view: "singletons", ...withoutEmpty(filter)})}`;
@@ -115,10 +113,6 @@ async function getFirst(query, count) {
 // Reads all singletons that need attention, if that is due. They may be thousands, so do not wait for it.
 export async function surveySingletons() {
   const began = performance.now();
-  if (lacksRecords()) {
-    showAttention("");
-    return;
-  }
   if (began < nextSurvey) {
     return;
   }
@@ -140,10 +134,6 @@ export async function surveySingletons() {
 export async function getSingletons(signal) {
   const of = wanted;
   const {env, prefix, host, name} = of;
-  if (lacksRecords()) {
-    return {of, refusal: `The cluster records singletons from feature level ${LEVEL}, and is at level ${cluster.level}. `
-      + "Finish the upgrade of all replicas. Until then, locks are shown with the names."};
-  }
   try {
     if (name === "") {
       const scope = env === "" ? {all_envs: true} : {env_id: env};

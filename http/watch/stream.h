@@ -24,7 +24,7 @@
  *      stream reads the history instead of queueing much, and begins again if contents are gone.
  *      With `keys_only`, it needs no contents.
  *   7. A stream can pause within a revision, which may have COMMAND_RANGES_MAX unsets.
- *   8. After `synced`, no `reset` follows a part of a revision: the Go clients up to release 0.7.0
+ *   8. After `synced`, no `reset` follows a part of a revision: a client could
  *      take the `id: 0` before it for the end of that revision. If a revision cannot be completed,
  *      its events are taken back from the queue. If some may have been sent, the stream ends.
  *

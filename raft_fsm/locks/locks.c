@@ -75,7 +75,7 @@ void locks_free(struct locks *k)
     free(k);
 }
 
-/* A table that was never used adds nothing, so that older releases have the same digest. */
+/* A table that was never used adds nothing, as in the digests of stored snapshots. */
 uint64_t locks_digest(const struct locks *k)
 {
     if (k->version == 0) {
@@ -93,7 +93,7 @@ static uint64_t mix_session(const struct lock_session_terms *t)
                               t->loss.cause, t->loss.revision, t->loss.last_alive_ms};
     size_t count = sizeof words / sizeof words[0];
 
-    /* A missing loss and client 0 are left out, so that older releases compute the same digest. */
+    /* A missing loss and client 0 are left out, as in the digests of stored snapshots. */
     if (t->loss.cause == SINGLETON_NO_CAUSE) {
         count -= 3;
         if (t->client == 0) {
@@ -474,7 +474,7 @@ static uint64_t mix_ticket(const struct lock_terms *t)
                               t->process_id,  t->token,  t->stage,   t->sequence, flags};
     size_t count = sizeof words / sizeof words[0];
 
-    /* Zeros at the end are left out, so that older releases have the same digest. */
+    /* Zeros at the end are left out, as in the digests of stored snapshots. */
     if (flags == 0) {
         count--;
         if (t->sequence == 0) {

@@ -263,76 +263,14 @@ const struct vault *registry_vault(const struct registry *r)
     return &r->vault;
 }
 
-bool registry_permits(const struct registry *r, const struct command *c)
+bool registry_may_serve(const struct registry *r)
 {
-    if (r->origin.level < command_level_of(c->op)) {
-        return false;
-    }
-    /* Some flags and members are newer than their operation. The first match decides, so the
-     * highest level comes first. */
-    if (c->op == COMMAND_LOCKS_STEER && c->steering.is_exclusive) {
-        return registry_has(r, FEATURE_HANDOVERS);
-    }
-    if (c->op == COMMAND_NODE_UP && (c->flags & COMMAND_IF_REVISION) != 0) {
-        return registry_has(r, FEATURE_HANDOVERS);
-    }
-    if (command_has_bound_author(c) || command_spares_names(c)) {
-        return registry_has(r, FEATURE_CLIENTS);
-    }
-    if (!registry_has(r, FEATURE_PREFIXES) && command_has_prefixes(c)) {
-        return false;
-    }
-    if (c->op == COMMAND_NODE_UP && c->node.ttl_ms > COMMAND_TTL_MAX_MS) {
-        return registry_has(r, FEATURE_LONG_LEASES);
-    }
-    if (command_spares_locks(c)) {
-        return registry_has(r, FEATURE_IF_UNLOCKED);
-    }
-    if (command_replaces(c->op) && (c->flags & COMMAND_BOUND) != 0) {
-        return registry_has(r, FEATURE_OWN_NAMES);
-    }
-    if (c->op == COMMAND_VAULT_SET && c->record.kind == VAULT_RESTORE_DUE) {
-        return registry_has(r, FEATURE_RESTORE_DUE);
-    }
-    return (c->flags & COMMAND_INCARNATION) == 0 || registry_has(r, FEATURE_INCARNATIONS);
+    return r->origin.level >= FEATURE_LEVEL_OLDEST;
 }
 
-const struct command *registry_writable(const struct registry *r, const struct command *c,
-                                        struct command *copy)
+bool registry_permits(const struct registry *r, const struct command *c)
 {
-    const bool has_details = singleton_report_any(&c->context.report) || c->context.silence_ms != 0;
-    const bool drops_details = has_details && !registry_has(r, FEATURE_SINGLETONS);
-    const bool drops_worked = c->context.report.has_worked && !registry_has(r, FEATURE_REPORTS);
-    const bool drops_traits =
-        ticket_traits_any(c->context.traits) && !registry_has(r, FEATURE_TICKET_TRAITS);
-    unsigned unknown = 0;
-
-    if (!registry_has(r, FEATURE_BOUND_CLAIMS)) {
-        unknown |= COMMAND_BOUND;
-    }
-    if (!registry_has(r, c->context.is_address ? FEATURE_CLIENTS : FEATURE_AUTHORS)) {
-        unknown |= COMMAND_AUTHORED;
-    }
-    if (command_is_ordered(c) && !registry_has(r, FEATURE_SEQUENCES)) {
-        unknown |= COMMAND_ORDERED;
-    }
-    if ((c->flags & unknown) == 0 && !drops_details && !drops_worked && !drops_traits) {
-        return c;
-    }
-    *copy = *c;
-    copy->flags &= ~unknown;
-    if (drops_traits) {
-        copy->context.traits = (struct ticket_traits){.role = SINGLETON_NO_KIND};
-    }
-    if (drops_worked) {
-        copy->context.report.has_worked = false;
-        copy->context.report.worked_ms = 0;
-    }
-    if (drops_details) {
-        copy->context.report = (struct singleton_report){.outcome = SINGLETON_NO_OUTCOME};
-        copy->context.silence_ms = 0;
-    }
-    return copy;
+    return r->origin.level >= command_level_of(c->op);
 }
 
 /* A walk over the entries of a registry or of a view. */

@@ -182,6 +182,10 @@ bool registry_view_find_node(const struct registry_view *v, uint64_t node_id,
 uint64_t registry_view_keys(const struct registry_view *v);
 void registry_view_walk_keys(const struct registry_view *v, keys_visit_cb visit, void *data);
 
+/* Whether the cluster has FEATURE_LEVEL_OLDEST. Code that serves clients can then rely on all
+ * features up to that level. */
+bool registry_may_serve(const struct registry *r);
+
 /* Whether all members of the cluster can decode a command of a client. Returns false if some have
  * to be upgraded first. */
 bool registry_permits(const struct registry *r, const struct command *c);
@@ -191,11 +195,6 @@ bool registry_permits(const struct registry *r, const struct command *c);
  * yet. */
 unsigned registry_estimate_prefixes(const struct registry *r, const struct command *c,
                                     size_t pending_bytes);
-
-/* Removes the flags of a command that members cannot understand at the level of the cluster. To be
- * called before a client's command is proposed. Returns `c`, or `copy` after filling it in. */
-const struct command *registry_writable(const struct registry *r, const struct command *c,
-                                        struct command *copy);
 
 /* To load a snapshot, pass all entries and values in rising order of (env_id, name), and finally
  * the counters. Returns ERR_MALFORMED if the order is wrong, a name is not valid, or a revision is

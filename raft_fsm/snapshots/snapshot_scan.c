@@ -37,7 +37,6 @@ struct scan {
     uint64_t values_bytes;
     uint64_t singletons_bytes;
     uint64_t pauses;
-    uint64_t running_leases;
     uint64_t digest;
     uint64_t bytes;
     struct scan_end names_end;
@@ -46,7 +45,6 @@ struct scan {
     struct scan_end pauses_end;
     bool has_node;
     uint64_t last_node;
-    unsigned level;      /* the feature level that a restore of the snapshot needs */
     struct vault *vault; /* receives the vault of the snapshot; may be NULL */
 };
 
@@ -93,13 +91,6 @@ static bool keys_follow(struct scan_end *end, const struct registry_tree *tree)
     return true;
 }
 
-static void require_feature(struct scan *s, enum feature f)
-{
-    const unsigned level = feature_level(f);
-
-    s->level = MAX(s->level, level);
-}
-
 static bool nodes_follow(struct scan *s, const struct registry *r)
 {
     const struct nodes *n = &r->nodes;
@@ -110,17 +101,6 @@ static bool nodes_follow(struct scan *s, const struct registry *r)
     if (s->has_node && n->leases[0]->node_id <= s->last_node) {
         return false;
     }
-    for (unsigned i = 0; i < n->leases_count; i++) {
-        if (n->leases[i]->incarnation != 0) {
-            require_feature(s, FEATURE_INCARNATIONS);
-        }
-        if (n->leases[i]->client_len > 0) {
-            require_feature(s, FEATURE_CLIENTS);
-        }
-        if (n->leases[i]->ttl_ms > COMMAND_TTL_MAX_MS) {
-            require_feature(s, FEATURE_LONG_LEASES);
-        }
-    }
     s->has_node = true;
     s->last_node = n->leases[n->leases_count - 1]->node_id;
     return true;
@@ -128,21 +108,12 @@ static bool nodes_follow(struct scan *s, const struct registry *r)
 
 static bool singletons_follow(struct scan *s, const struct singletons *t)
 {
-    if (t->count > 0) {
-        require_feature(s, FEATURE_SINGLETONS);
-    }
-    if (singletons_need_reports(t)) {
-        require_feature(s, FEATURE_REPORTS);
-    }
     s->singletons_bytes += t->bytes;
     return s->singletons_bytes <= SINGLETONS_BYTES_MAX && keys_follow(&s->singletons_end, &t->tree);
 }
 
 static bool pauses_follow(struct scan *s, const struct pauses *t)
 {
-    if (t->count > 0) {
-        require_feature(s, FEATURE_STEERING);
-    }
     s->pauses += t->count;
     return s->pauses <= PAUSES_RESTORED_MAX && keys_follow(&s->pauses_end, &t->tree);
 }
@@ -167,16 +138,9 @@ static enum err check_section(struct scan *s)
     if (r->locks->weight > 0) {
         err = ERR_MALFORMED;
     }
-    if (r->values.count > 0) {
-        require_feature(s, FEATURE_VALUES);
-    }
     s->names += r->count;
     s->values += r->values.count;
     s->values_bytes += r->values.bytes;
-    s->running_leases += r->nodes.up_count;
-    if (s->values_bytes > VALUES_BYTES_MAX || s->running_leases > NODES_LEASES_MAX) {
-        require_feature(s, FEATURE_RESERVES);
-    }
     s->digest += r->entries_digest + r->keys.digest + r->claims.digest + r->nodes.digest +
                  origin_digest(&r->origin) + marks_digest(&r->marks, s->reader.head.revision) +
                  control_digest(&r->control) + r->vault.digest + locks_digest(r->locks) +
@@ -208,9 +172,6 @@ static enum err visit_section(struct scan *s)
                 return ERR_SYSTEM;
             }
             run = item;
-        }
-        if (kind >= SNAPSHOT_AUTHORITY) {
-            require_feature(s, FEATURE_CONTROL);
         }
     }
     return ERR_OK;
@@ -286,7 +247,7 @@ static enum err scan_all(struct scan *s)
 
 enum err snapshot_scan(const struct snapshot_scan *with, struct snapshot_summary *ret_summary)
 {
-    struct scan s = {.with = with, .level = FEATURE_LEVEL_RELEASED};
+    struct scan s = {.with = with};
     const enum err err = scan_all(&s);
 
     *ret_summary = (struct snapshot_summary){.revision = s.reader.head.revision,
@@ -295,8 +256,7 @@ enum err snapshot_scan(const struct snapshot_scan *with, struct snapshot_summary
                                              .values = s.values,
                                              .digest = s.reader.head.digest,
                                              .claims_made = s.reader.claims_made,
-                                             .bytes = s.bytes,
-                                             .level = s.level};
+                                             .bytes = s.bytes};
     return err;
 }
 

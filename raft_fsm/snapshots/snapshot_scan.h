@@ -36,9 +36,6 @@ struct snapshot_summary {
     uint64_t digest;
     uint64_t claims_made; /* the highest number of a claim */
     uint64_t bytes;       /* number of bytes read; after an error, up to the faulty section */
-    /* The lowest feature level at which the snapshot can be restored. Older replicas would exit,
-     * because they cannot decode its lunatic nodes, incarnations or values. */
-    unsigned level;
 };
 
 /* Scans a snapshot. Returns ERR_MALFORMED if it is damaged, too short or too long, ERR_VERSION if a

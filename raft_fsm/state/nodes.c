@@ -268,7 +268,7 @@ static uint64_t mix_lease(const struct node_lease *l)
                               (uint64_t)l->address_len << 16 | l->attributes_len, l->incarnation};
     size_t count = sizeof words / sizeof words[0];
 
-    /* Incarnation 0 is left out, so that older releases compute the same digest. */
+    /* Incarnation 0 is left out, as in the digests of stored snapshots. */
     if (l->incarnation == 0) {
         count--;
     }

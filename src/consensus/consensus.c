@@ -142,19 +142,34 @@ void consensus_fini(struct consensus *c)
 
 /* --- Proposing --------------------------------------------------------------- */
 
+/* Returns why a command that is not about the cluster itself must be refused, or ERR_OK. */
+static enum err judge_ordinary(const struct consensus *c)
+{
+    if (c->refusal != ERR_OK) {
+        return c->refusal;
+    }
+    if (!registry_may_serve(c->fsm.registry)) {
+        return ERR_NO_LEADER; /* its sender retries, and the level is usually raised by then */
+    }
+    if (c->queued >= CONSENSUS_QUEUE_MAX) {
+        return ERR_OVERLOADED;
+    }
+    return ERR_OK;
+}
+
 enum err consensus_propose(struct consensus *c, struct proposal *p)
 {
+    enum err refusal;
+
     if (c->closing) {
         return ERR_SHUTTING_DOWN;
     }
     if (!consensus_leads(c)) {
         return ERR_NO_LEADER;
     }
-    if (c->refusal != ERR_OK) {
-        return c->refusal;
-    }
-    if (c->queued >= CONSENSUS_QUEUE_MAX && !p->first) {
-        return ERR_OVERLOADED;
+    refusal = p->first ? ERR_OK : judge_ordinary(c);
+    if (refusal != ERR_OK) {
+        return refusal;
     }
     p->slot = NULL;
     p->refusal.reason = COMMAND_NOT_REFUSED;

@@ -18,6 +18,7 @@
  *   5. The configuration changes by one server at a time, and only after the
  *      barrier of this leader's term is applied (GUARD_BARRIER_BEFORE_CHANGE).
  *   6. While consensus_must_raise() is true, only commands about the cluster itself enter the log.
+ *      The same holds until registry_may_serve() is true.
  *
  * Threads: the core thread. Memory: CONSENSUS_QUEUE_MAX proposals, which belong
  * to the callers, and COMMAND_BATCH_BYTES_MAX bytes in flight.
@@ -129,13 +130,11 @@ struct consensus {
     enum err change_end; /* result of the last change: ERR_OK, ERR_AGAIN (nothing changed),
                             ERR_OUTCOME_UNKNOWN */
     bool started, closing;
-    enum err refusal;    /* reason to refuse all proposals, or ERR_OK. Set by the owner */
+    enum err refusal;    /* reason to refuse ordinary proposals, or ERR_OK. Set by the owner */
     struct log_end loss; /* acknowledged writes after this entry may be lost. Set by the owner */
     uint64_t seen_leader, seen_term;
-    uint64_t life; /* random number of this process start. Set by the owner */
-    /* Terms in which this leader last proposed a mark, and the LEVEL command that introduces marks
-     * (consensus_mark.h). */
-    uint64_t marked_term, levelled_term;
+    uint64_t life;        /* random number of this process start. Set by the owner */
+    uint64_t marked_term; /* in which this leader last proposed a mark (consensus_mark.h) */
     guard_fatal_cb fatal;
     uint64_t (*wall_ms)(void *data);
     void (*progress)(void *data);
@@ -179,8 +178,8 @@ void consensus_close(struct consensus *c, void (*closed)(void *data));
 void consensus_fini(struct consensus *c);
 
 /* Queues a proposal. After ERR_OK, its `done` will be called. The proposal is not queued after an
- * error: ERR_NO_LEADER (this replica does not lead), ERR_OVERLOADED, ERR_SHUTTING_DOWN or
- * c->refusal. */
+ * error: ERR_NO_LEADER (this replica does not lead, or not yet at a sufficient level),
+ * ERR_OVERLOADED, ERR_SHUTTING_DOWN or c->refusal. */
 enum err consensus_propose(struct consensus *c, struct proposal *p);
 /* Withdraws a proposal because its caller no longer waits; `done` is not called. Returns true if
  * the proposal was never submitted, and false if its outcome is unknown. */

@@ -80,13 +80,10 @@ static bool add_command(struct consensus *c, struct consensus_flight *f,
 }
 
 /* Adds the wall-clock time, which the history takes from the first command of each entry.
- * Returns `copy`, or `command` unchanged if the cluster lacks that feature. */
+ * Returns `copy`. */
 static const struct command *add_time(const struct consensus *c, const struct command *command,
                                       struct command *copy)
 {
-    if (!registry_has(c->fsm.registry, FEATURE_AUTHORS)) {
-        return command;
-    }
     *copy = *command;
     command_ensure_context(copy)->time_ms = c->wall_ms(c->data);
     return copy;
@@ -131,12 +128,9 @@ static unsigned fill(struct consensus *c, struct consensus_flight *f, struct raf
     f->count = 0;
     while (has_next(c) && c->pipeline.tickets + tickets < PIPELINE_TICKETS_MAX) {
         struct proposal *p = LIST_ENTRY(c->queue.next, struct proposal, link);
-        struct command mark, writable, refused, timed;
+        struct command mark, refused, timed;
         const struct command *command = p->command;
 
-        if (!p->forwarded) {
-            command = registry_writable(c->fsm.registry, command, &writable);
-        }
         if (p->refusal.reason != COMMAND_NOT_REFUSED) {
             refused = *command;
             command_ensure_context(&refused)->refusal = p->refusal;
@@ -188,7 +182,6 @@ static void requeue_proposals(struct consensus *c, struct consensus_flight *f)
         }
     }
     c->marked_term = 0;
-    c->levelled_term = 0;
     f->count = 0;
     list_splice_back(&back, &c->queue);
     list_splice_back(&c->queue, &back);
@@ -226,19 +219,16 @@ static bool submit(struct consensus *c)
 }
 
 /* Whether an entry may be submitted before the earlier ones are applied. Its contents depend on
- * the applied state, so that state must include all entries of earlier terms. It must also have
- * FEATURE_MARKS, so that history marks do not depend on a LEVEL command in flight. A higher
+ * the applied state, so that state must include all entries of earlier terms. A higher
  * level in flight is harmless: it only permits features that the entry does not use yet. */
 static bool may_follow(const struct consensus *c)
 {
-    return !c->draining_pipeline && consensus_leads_for_sure(c) &&
-           registry_has(c->fsm.registry, FEATURE_MARKS);
+    return !c->draining_pipeline && consensus_leads_for_sure(c);
 }
 
 bool consensus_flush(struct consensus *c)
 {
-    while (has_next(c) && !c->closing && consensus_leads(c) && consensus_mark_settled(c) &&
-           consensus_quota_settled(c)) {
+    while (has_next(c) && !c->closing && consensus_leads(c) && consensus_quota_settled(c)) {
         if (c->pipeline.count == 0) {
             c->draining_pipeline = false;
             consensus_quota_refuse(c);

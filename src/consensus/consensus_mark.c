@@ -4,18 +4,7 @@
 
 #include "consensus/consensus.h"
 #include "raft_fsm/commands/command.h"
-#include "raft_fsm/feature.h"
 #include "raft_fsm/table/siphash.h"
-
-static bool has_marks(const struct consensus *c)
-{
-    return registry_has(c->fsm.registry, FEATURE_MARKS);
-}
-
-bool consensus_mark_settled(const struct consensus *c)
-{
-    return has_marks(c) || consensus_has_barrier(c);
-}
 
 /* Returns a different history mark for each replica, process start and term. */
 static uint64_t derive_mark(const struct consensus *c)
@@ -32,14 +21,9 @@ bool consensus_mark_due(struct consensus *c, const struct command *next, struct 
     const uint64_t term = c->raft.current_term;
 
     if (command_originates(next->op) && next->op != COMMAND_RAISE) {
-        /* A replica that understands the LEVEL command also understands history marks. It applies
-         * the next mark after LEVEL, so the mark need not wait for the commit of LEVEL. */
-        if (next->op == COMMAND_LEVEL && next->origin.level >= feature_level(FEATURE_MARKS)) {
-            c->levelled_term = term;
-        }
         return false;
     }
-    if (c->marked_term == term || (!has_marks(c) && c->levelled_term != term)) {
+    if (c->marked_term == term) {
         return false;
     }
     c->marked_term = term;

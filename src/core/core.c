@@ -184,36 +184,11 @@ static bool add_limits(struct core *c, struct service_request *r)
     return registry_quota_mark_crowded(registry(c), &r->command, r->names_max);
 }
 
-/* Whether a wrong ERR_UPGRADE_IN_PROGRESS would make the client use a weaker protocol, or give
- * up. */
-static bool has_fallback(const struct command *k)
-{
-    if (k->op == COMMAND_NODE_UP && (k->flags & COMMAND_IF_REVISION) != 0) {
-        return true;
-    }
-    if (command_family_of(k->op) == COMMAND_FAMILY_DRAIN) {
-        return true;
-    }
-    return k->op == COMMAND_LOCKS || k->op == COMMAND_VALUES || k->op == COMMAND_LOCKS_FORGET ||
-           k->op == COMMAND_LOCKS_STEER || k->op == COMMAND_LOCKS_REPORT ||
-           command_spares_locks(k) || command_has_bound_author(k);
-}
-
-/* After a start this replica does not know yet how many names there are, and whether the cluster
- * has a level at which the token's bindings can be sent (registry_writable). */
+/* After a start, this replica does not know yet how many names there are, or the cluster's level. */
 static bool must_catch_up(const struct core *c, const struct service_request *r)
 {
-    if (has_fallback(&r->command) && !registry_permits(registry(c), &r->command)) {
+    if (!registry_may_serve(registry(c)) || !registry_permits(registry(c), &r->command)) {
         return true;
-    }
-    if (command_is_ordered(&r->command) && !registry_has(registry(c), FEATURE_SEQUENCES)) {
-        return true; /* the number may be dropped only if the cluster really lacks the level */
-    }
-    if (r->command.context.report.has_worked && !c->was_caught_up) {
-        return true; /* registry_writable() drops that time while the level seems too low */
-    }
-    if (ticket_traits_any(r->command.context.traits) && !c->was_caught_up) {
-        return true; /* and also these */
     }
     if (r->command.op == COMMAND_LOCKS_STEER) {
         return true; /* this replica may not know the last keys of the gateway */
@@ -221,7 +196,7 @@ static bool must_catch_up(const struct core *c, const struct service_request *r)
     if (r->tenant.is_guest) {
         return true; /* this replica may not know the last tickets of the node */
     }
-    return !c->was_caught_up && (r->names_max != 0 || (r->command.flags & COMMAND_BOUND) != 0);
+    return !c->was_caught_up && r->names_max != 0;
 }
 
 /* A write is refused only after it has passed the read gate. Until then, this replica may not
@@ -317,6 +292,13 @@ static void on_majority(void *data)
     leases_note_majority(&c->leases);
 }
 
+/* SERVICE_CATCH_UP checks the token for a change of the members. */
+bool core_has_level_for(const struct core *c, const struct service_request *r)
+{
+    return registry_may_serve(registry(c)) || r->op == SERVICE_MEMBERS ||
+           r->op == SERVICE_CATCH_UP || r->op == SERVICE_HEARTBEAT;
+}
+
 static void on_gate_open(void *data, struct readgate_waiter *w)
 {
     struct core *c = data;
@@ -330,7 +312,9 @@ static void on_gate_open(void *data, struct readgate_waiter *w)
         leases_confirmed(&c->leases);
         return;
     }
-    if (service_op_reads(r->op)) {
+    if (!core_has_level_for(c, r)) {
+        list_push_back(&c->awaiting_level, &w->link);
+    } else if (service_op_reads(r->op)) {
         core_reads_open(c, r);
     } else if (r->op == SERVICE_HEARTBEAT) {
         core_nodes_caught_up(c, r);
@@ -338,6 +322,16 @@ static void on_gate_open(void *data, struct readgate_waiter *w)
         submit_write_confirmed(c, r);
     } else {
         core_claims_caught_up(c, r);
+    }
+}
+
+/* Continues the requests that have passed the read gate before the cluster could serve them. */
+static void open_awaiting_level(struct core *c)
+{
+    while (!list_empty(&c->awaiting_level) && registry_may_serve(registry(c))) {
+        struct list *link = list_pop_front(&c->awaiting_level);
+
+        on_gate_open(c, LIST_ENTRY(link, struct readgate_waiter, link));
     }
 }
 
@@ -350,9 +344,6 @@ static void begin(struct core *c, struct service_request *r)
         core_kinds_serve(c, r);
     } else if (c->draining) {
         core_answer(c, r, ERR_SHUTTING_DOWN);
-    } else if (!has_fallback(&r->command) && !registry_permits(registry(c), &r->command)) {
-        /* The others are checked after the read gate: see must_catch_up(). */
-        core_answer(c, r, ERR_UPGRADE_IN_PROGRESS);
     } else if (service_op_reads(r->op)) {
         core_reads_begin(c, r);
     } else {
@@ -473,6 +464,14 @@ static bool waits_for_missing_leader(const struct core *c, const struct service_
            core_leader_wait_expired(c);
 }
 
+static enum err cause_of_expiry(const struct core *c, const struct service_request *r)
+{
+    if (c->is_caught_up && !core_has_level_for(c, r)) {
+        return ERR_NOT_CAUGHT_UP;
+    }
+    return ERR_NO_LEADER;
+}
+
 /* Checks the requests at an interval, over several iterations if there are many. Checked ones move
  * to the end of the list. */
 static void scan_deadlines(struct core *c, struct core_requests *q, unsigned interval_ms)
@@ -497,7 +496,7 @@ static void scan_deadlines(struct core *c, struct core_requests *q, unsigned int
         r = LIST_ENTRY(link, struct service_request, link);
         if (is_past_deadline(r, now_ms) || waits_for_missing_leader(c, r) ||
             core_claims_must_leave(c, r)) {
-            expire(c, r, ERR_NO_LEADER);
+            expire(c, r, cause_of_expiry(c, r));
         } else if (r->lock_state == CORE_LOCK_WAITING) {
             core_locks_check_wait(c, r);
         }
@@ -553,6 +552,7 @@ static void turn_requests(struct core *c)
     /* Continue the writes that have waited, so that they are queued before the new ones. */
     reroute(c);
     core_yield_turn(c);
+    open_awaiting_level(c);
 
     /* Begin the new requests. Heartbeats come first, because a late one can cost a lease. */
     core_lanes_run(c, CORE_LANE_BEAT, begin);
@@ -671,6 +671,7 @@ enum err core_init(struct core *c, const struct core_config *config, const struc
     core_locks_init(&c->locks);
     core_runtimes_init(&c->runtimes);
     list_init(&c->catching);
+    list_init(&c->awaiting_level);
     list_init(&c->confirm.waiter.link);
     e = consensus_init(&c->consensus, &config->consensus, &cenv, errmsg, errmsg_len);
     if (e != ERR_OK) {

@@ -20,6 +20,8 @@
  *   3. ERR_PROCESS_NOT_FOUND answers a read only from a state that satisfies
  *      the consistency it asked for. A stale read is not answered from a state
  *      that is older than the one before the start.
+ *   4. Below FEATURE_LEVEL_OLDEST, only reports, heartbeats and changes of the members are served.
+ *      Other requests wait for that level, or get ERR_NOT_CAUGHT_UP.
  *
  * Threads: the core thread. Memory: requests belong to the callers; see CORE_REQUESTS_MAX.
  */
@@ -151,7 +153,8 @@ struct core {
     unsigned live_count;           /* both together */
     struct list parked;            /* proposals that wait for a leader */
     struct core_yield yield;
-    struct list catching; /* reads with at_least that wait for a revision */
+    struct list catching;       /* reads with at_least that wait for a revision */
+    struct list awaiting_level; /* requests that have passed the read gate; see invariant 4 */
     uint64_t seen_revision;
     struct core_commits commits;
     struct core_confirm confirm;

@@ -6,7 +6,7 @@
  *     -> WAITING      when it has                                        core_claims_caught_up
  *   WAITING      The ticket is in the log.                               core_claims_wait
  *     -> answered     when the ticket has the claim here, or is gone     check_ticket
- *     -> TAKING       instead, from FEATURE_CLAIM_OFFERS on, when the ticket may get the claim: the
+ *     -> TAKING       instead, when the ticket may get the claim: the
  *                     client is told only of a claim that was taken      take
  *   TAKING       The leader is asked for the claim.
  *     -> answered with the result, or WAITING again                      core_claims_taken
@@ -26,7 +26,6 @@
 #include "core/core.h"
 #include "core/core_internal.h"
 #include "raft_fsm/commands/command.h"
-#include "raft_fsm/feature.h"
 #include "raft_fsm/registry/registry.h"
 #include "raft_fsm/registry/registry_claims.h"
 #include "raft_fsm/registry/registry_nodes.h"
@@ -94,11 +93,6 @@ static void settle(struct core *c, struct service_request *r)
     end_wait(c, r, err);
 }
 
-static bool has_offers(const struct core *c)
-{
-    return registry_has(registry(c), FEATURE_CLAIM_OFFERS);
-}
-
 static bool is_gone(const struct service_request *r)
 {
     return atomic_load_explicit(&r->gone, memory_order_relaxed);
@@ -154,12 +148,8 @@ static void check_ticket(struct core *c, struct service_request *r)
         settle(c, r);
     } else if (info.stage == CLAIM_WAITS || r->claim_state == CORE_CLAIM_SETTLING) {
         return;
-    } else if (has_offers(c)) {
-        take_if_due(c, r);
     } else {
-        r->verdict.created = true;
-        r->proposed_ms = 0; /* the time of the grant is unknown here */
-        end_wait(c, r, ERR_OK);
+        take_if_due(c, r);
     }
 }
 
@@ -216,7 +206,7 @@ void core_claims_withdrawn(struct core *c, struct service_request *r)
     r->claim_state = CORE_CLAIM_NONE;
     if (r->verdict.err == ERR_CLAIM_NOT_FOUND) {
         await_end(c, r);
-    } else if (r->verdict.err == ERR_OK && has_offers(c) && !is_gone(r)) {
+    } else if (r->verdict.err == ERR_OK && !is_gone(r)) {
         take(c, r); /* the client already took the claim through another replica */
     } else {
         /* A wait that a shutdown cuts short has an unknown outcome. ERR_CLAIM_HELD would imply

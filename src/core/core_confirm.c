@@ -10,6 +10,7 @@
 
 #include "core/core.h"
 #include "core/core_internal.h"
+#include "raft_fsm/registry/registry.h"
 
 enum {
     CONFIRM_MS = READGATE_CONFIRM_MS,
@@ -102,5 +103,5 @@ bool core_ready(struct core *c)
 {
     return probation_over(&c->probation) && c->seen_leader != 0 && c->is_caught_up &&
            c->confirm.has_level && !core_confirm_expired(c) && !c->is_leaving && !c->draining &&
-           !c->short_of_space;
+           !c->short_of_space && registry_may_serve(c->consensus.fsm.registry);
 }

@@ -33,7 +33,6 @@ struct service_drains *core_drains_copy(const struct registry *registry, struct 
     const struct drain_span span = registry_drains_list(registry, host);
     struct service_drains *copy = allocate_drains(span.count, limit);
 
-    copy->is_supported = registry_has(registry, FEATURE_DRAINS);
     for (; copy->count < MIN(span.count, limit); copy->count++) {
         copy->at[copy->count] = span.at[copy->count];
     }
@@ -45,7 +44,6 @@ struct service_drains *core_drains_copy_latest(const struct registry *registry, 
     const struct drain_span all = registry_drains_list(registry, (struct singleton_text){.len = 0});
     struct service_drains *copy = allocate_drains(all.count, limit);
 
-    copy->is_supported = registry_has(registry, FEATURE_DRAINS);
     for (unsigned first = 0; first < all.count && copy->count < limit; copy->count++) {
         const struct singleton_text host = drain_key_of(&all.at[first]).host;
         const struct drain_span span = registry_drains_list(registry, host);

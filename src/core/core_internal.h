@@ -40,6 +40,8 @@ enum { CORE_LEADER_PATIENCE = 5 };
 bool core_leader_wait_expired(const struct core *c);
 /* Sends the request's command to the leader, or keeps it until there is one. */
 void core_propose(struct core *c, struct service_request *r);
+/* Whether the level that is applied here suffices to serve `r` (core.h, invariant 4). */
+bool core_has_level_for(const struct core *c, const struct service_request *r);
 /* Handles SERVICE_WRITE. */
 void core_write_begin(struct core *c, struct service_request *r);
 /* Answers the request, which then belongs to its caller again. */

@@ -1,7 +1,7 @@
 /*
  * Finds the holder of named locks, and counts their standbys, for monitoring.
  *
- * Sessions of gateways, and clients before release 0.4.0, hold a name as a plain entry. Such an
+ * Sessions of gateways hold a name as a plain entry. Such an
  * entry counts only under a lease, because nothing else shows that its process still lives.
  */
 #include "core/appraisal.h"
@@ -93,7 +93,6 @@ static void count_lock(const struct registry *registry, struct service_lock_coun
 
 void core_lock_metrics(const struct registry *registry, struct service_lock_metrics *lock_metrics)
 {
-    lock_metrics->is_recorded = registry_has(registry, FEATURE_SINGLETONS);
     for (unsigned i = 0; i < lock_metrics->count; i++) {
         count_lock(registry, &lock_metrics->at[i]);
     }

@@ -195,8 +195,6 @@ void core_locks_read(struct core *c, struct service_request *r)
     }
     if (r->op == SERVICE_LOCKS && r->command.name_len > 0) {
         finish(c, r, ERR_OK);
-    } else if (!registry_has(registry(c), FEATURE_LOCKS)) {
-        finish(c, r, ERR_UPGRADE_IN_PROGRESS);
     } else if (r->op == SERVICE_LOCKS_WAIT) {
         begin_wait(c, r);
         check_waiter(c, r);

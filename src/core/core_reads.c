@@ -14,7 +14,7 @@ static void look_up(struct core *c, struct service_request *r)
     r->staleness_ms = core_staleness_ms(c);
     /* After a start the registry is that of the last snapshot, or empty: only a leader knows how
      * much of the log is committed. */
-    if (r->consistency == SERVICE_STALE && !c->was_caught_up) {
+    if ((r->consistency == SERVICE_STALE && !c->was_caught_up) || !core_has_level_for(c, r)) {
         core_answer(c, r, ERR_NOT_CAUGHT_UP);
         return;
     }

@@ -141,8 +141,7 @@ static void begin_term(struct core *c, uint64_t now_ms)
 static void make_runtime_list(struct core *c, uint64_t now_ms)
 {
     struct core_runtimes *k = &c->runtimes;
-    struct runtime_list *made =
-        runtime_list_new(registry(c), registry_has(registry(c), FEATURE_CONTROL));
+    struct runtime_list *made = runtime_list_new(registry(c), registry_may_serve(registry(c)));
 
     k->made_ms = now_ms;
     k->seen_version = registry_control_version(registry(c));
@@ -166,7 +165,7 @@ bool core_runtimes_turn(struct core *c)
         remove_modules(c, now_ms);
     }
     if (k->seen_version == registry_control_version(registry(c)) &&
-        k->seen_enabled == registry_has(registry(c), FEATURE_CONTROL)) {
+        k->seen_enabled == registry_may_serve(registry(c))) {
         return false;
     }
     if (now_ms - k->made_ms < CORE_RUNTIME_LIST_MS) {

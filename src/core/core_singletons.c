@@ -186,7 +186,6 @@ struct service_singletons *core_singletons_find(const struct registry *registry,
         return NULL;
     }
     c = begin_copy(1);
-    c.page->is_recorded = true;
     to = copy_record(&c, registry_singletons_head(s), s, SINGLETON_HOLDERS_MAX);
     copy_operations(&c, s, to);
     return c.page;
@@ -521,8 +520,6 @@ struct service_singletons *core_singletons_page(const struct registry *registry,
         g.envs_count = r->tenant.envs_count;
     }
     g.copy = begin_copy(list->limit);
-    g.copy.page->is_recorded = registry_has(registry, FEATURE_SINGLETONS);
-    g.copy.page->has_handovers = registry_has(registry, FEATURE_HANDOVERS);
     seek_prefix(&g, list->after_env_id);
     if (list->after_len > 0) {
         g.from.name = list->after;

@@ -80,6 +80,19 @@ static void fill_restore_due(const struct registry *registry, struct service_clu
              "the cluster was started from a backup, and serves no names until one is restored");
 }
 
+static void fill_low_level(const struct core *c, struct service_cluster *ret_cluster)
+{
+    if (ret_cluster->trouble != SERVICE_NO_TROUBLE || !c->is_caught_up ||
+        registry_may_serve(c->consensus.fsm.registry)) {
+        return;
+    }
+    ret_cluster->trouble = SERVICE_LEVEL_TOO_LOW;
+    snprintf(ret_cluster->why, sizeof ret_cluster->why,
+             "the cluster has feature level %u, and this replica serves only from level %d on: "
+             "start each member with release 0.11.0 or later, or remove it",
+             ret_cluster->level, FEATURE_LEVEL_OLDEST);
+}
+
 static void fill_probation(const struct probation *p, struct service_cluster *ret_cluster)
 {
     ret_cluster->trouble = probation_why(p, ret_cluster->why, sizeof ret_cluster->why);
@@ -126,6 +139,7 @@ static void fill_cluster(struct core *c, struct service_cluster *ret_cluster)
         snprintf(ret_cluster->why, sizeof ret_cluster->why, "this replica is stopping");
     }
     fill_unconfirmed(c, ret_cluster);
+    fill_low_level(c, ret_cluster);
     fill_restore_due(registry, ret_cluster);
     for (unsigned i = 0; i < consensus_members(k) && i < SERVICE_MEMBERS_MAX; i++) {
         struct service_member *m = &ret_cluster->members[ret_cluster->members_count++];

@@ -177,10 +177,7 @@ void forward_take_queue(struct forward *f, struct list *ret_queue)
 
 static bool put(void *owner, const struct relay_item *i, unsigned pos, struct buf *out)
 {
-    const struct forward *f = owner;
-    struct command copy;
-    const struct command *c =
-        registry_writable(f->consensus->fsm.registry, proposal_of(i)->command, &copy);
+    const struct command *c = proposal_of(i)->command;
     size_t at = out->len;
 
     buf_put_u32(out, 0);

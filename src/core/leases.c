@@ -278,13 +278,13 @@ static void propose_end(struct leases *l, const struct node_info *lease, struct 
 
     e->command.op = COMMAND_NODE_DOWN;
     e->command.flags = COMMAND_IF_REVISION;
-    if (now(l) < expiry_ms && registry_has(registry(l), FEATURE_LOCKS)) {
+    if (now(l) < expiry_ms) {
         e->command.flags |= COMMAND_EARLY;
         e->session = registry_locks_session_number(registry(l), lease->node_id);
         e->ttl_ms = lease->ttl_ms;
         e->expiry = (struct lock_clock){.term = l->term, .due_ms = expiry_ms};
     }
-    if (clock->heard_ms != 0 && registry_has(registry(l), FEATURE_SINGLETONS)) {
+    if (clock->heard_ms != 0) {
         e->command.flags |= COMMAND_AUTHORED;
         e->heard_ms = clock->heard_ms;
     }

@@ -9,7 +9,6 @@
  *                 u64 ms left, u64 revision,
  *                 with has_locks u32 held, u32 waiting, u32 lost, u64 tokens }
  *
- * A node has locks only with FEATURE_LOCKS, so every replica that gets them can read them.
  */
 #include <sys/param.h>
 

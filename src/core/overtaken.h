@@ -10,8 +10,8 @@
  *   1. Only a retry with a higher number gets priority, so an abandoned change never does.
  *   2. A priority ends at most OVERTAKEN_MEMORY_MS after the last refusal.
  *   3. A change gets no priority if it was ever refused in a crowd: among changes with several
- *      different numbers that are close together. They come from one client that overtakes itself,
- *      as those of 0.6.0 do with slow disks. Delaying its other changes would make them time out.
+ *      different numbers that are close together. They come from one client that overtakes itself.
+ *      Delaying its other changes would make them time out.
  *   4. This state decides only when a change is proposed, never its result.
  *
  * Threads: the core thread. Memory: that of the caller, all zero at first.

@@ -14,7 +14,6 @@
 #include "base/log.h"
 #include "daemon/replica_internal.h"
 #include "peer/frame.h"
-#include "raft_fsm/feature.h"
 
 enum {
     ASK_MS = 1000,
@@ -34,14 +33,9 @@ static int64_t own_base_ms(void)
     return (int64_t)clock_wall_ms() - (int64_t)clock_now_ms();
 }
 
-bool replica_can_tell(const struct replica *r, uint64_t id, enum feature f)
+bool replica_can_tell(const struct replica *r, uint64_t id)
 {
-    const struct greeting *g = preamble_find(&r->core.preamble, id);
-
-    if (id == r->config->id || g == NULL) {
-        return false;
-    }
-    return g->level >= feature_level(f) && peers_connected(r->peers, id);
+    return id != r->config->id && peers_connected(r->peers, id);
 }
 
 /* Returns the clock reading of member `id`, or NULL if it is missing or too old. */
@@ -77,12 +71,10 @@ static struct replica_reading *choose_slot(struct replica *r, uint64_t id)
 
 /* --- The time of the cluster --------------------------------------------------------- */
 
-/* Collects the clock readings of the voters. Until all members support CLOCK frames, the local
- * clock replaces each missing reading. */
+/* Collects the clock readings of the voters. */
 static void collect_readings(const struct replica *r, struct clocks_readings *ret_readings)
 {
     const struct consensus *c = &r->core.consensus;
-    const bool all_tell = preamble_level(&r->core.preamble) >= feature_level(FEATURE_CLOCKS);
 
     *ret_readings = (struct clocks_readings){.own_ms = own_base_ms()};
     for (unsigned i = 0; i < consensus_members(c); i++) {
@@ -96,7 +88,7 @@ static void collect_readings(const struct replica *r, struct clocks_readings *re
         ret_readings->voters++;
         if (reading != NULL) {
             ret_readings->bases_ms[ret_readings->count++] = reading->base_ms;
-        } else if (id == r->config->id || !all_tell) {
+        } else if (id == r->config->id) {
             ret_readings->bases_ms[ret_readings->count++] = ret_readings->own_ms;
         }
     }
@@ -201,7 +193,7 @@ void replica_clocks_beat(struct replica *r)
         int role;
         const uint64_t id = consensus_member(c, i, &role);
 
-        if (!replica_can_tell(r, id, FEATURE_CLOCKS)) {
+        if (!replica_can_tell(r, id)) {
             continue;
         }
         if (is_due || find_reading(r, id) == NULL) {

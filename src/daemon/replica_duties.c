@@ -13,7 +13,6 @@
 
 #include "base/log.h"
 #include "daemon/replica_internal.h"
-#include "raft_fsm/feature.h"
 #include "raft_fsm/registry/registry.h"
 #include "trust/keyholders.h"
 
@@ -174,7 +173,7 @@ static bool note_keyholders(struct replica *r)
     struct keyholders_change change;
     int role;
 
-    if (!r->config->managed || !registry_has(c->fsm.registry, FEATURE_KEY_HOLDERS)) {
+    if (!r->config->managed) {
         return false;
     }
     for (k.count = 0; k.count < consensus_members(c); k.count++) {

@@ -6,8 +6,6 @@
 #include "base/address.h"
 #include "daemon/replica_internal.h"
 
-enum { HOST_LEVEL = 10 }; /* a program of a lower feature level logs HOST as an error */
-
 void replica_remember_host(struct replica *r, uint64_t id, const char *address)
 {
     char numeric[PEER_ADDRESS_MAX];
@@ -35,11 +33,10 @@ void replica_note_host(struct replica *r, uint64_t id)
 /* Tells `to` where this replica is connected to `id`, if it has links to both. */
 static void send_host(struct replica *r, uint64_t to, uint64_t id)
 {
-    const struct greeting *g = preamble_find(&r->core.preamble, to);
     char numeric[PEER_ADDRESS_MAX];
     struct frame f = {.type = FRAME_HOST, .id = id, .payload = (const uint8_t *)numeric};
 
-    if (g == NULL || g->level < HOST_LEVEL || !peers_numeric_address(r->peers, id, numeric)) {
+    if (!peers_numeric_address(r->peers, id, numeric)) {
         return;
     }
     f.payload_len = strlen(numeric);

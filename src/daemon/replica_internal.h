@@ -335,9 +335,8 @@ void replica_vault_beat(struct replica *r);
 void replica_free_vault(struct replica *r);
 /* replica_clocks.c: asks the other members for their time, and calls replica_update_time(). */
 void replica_clocks_beat(struct replica *r);
-/* Whether `id` is another member that is connected and knows the feature. One that does not know it
- * would log its frames as errors. */
-bool replica_can_tell(const struct replica *r, uint64_t id, enum feature f);
+/* Whether `id` is another member that is connected. */
+bool replica_can_tell(const struct replica *r, uint64_t id);
 /* Handles CLOCK and CLOCK_RESULT. ERR_MALFORMED: the payload is invalid. */
 enum err replica_on_clock(struct replica *r, uint64_t from, const struct frame *f);
 /* Derives the time of the cluster again, and passes it to the HTTP threads. */

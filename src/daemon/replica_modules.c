@@ -8,7 +8,6 @@
 #include "daemon/replica_internal.h"
 #include "modules/modstore.h"
 #include "raft_fsm/control/control.h"
-#include "raft_fsm/feature.h"
 #include "raft_fsm/registry/registry.h"
 #include "raft_fsm/registry/registry_control.h"
 #include "raft_fsm/state/origin.h"
@@ -75,7 +74,7 @@ void replica_sync_modules(struct replica *r)
     const struct registry *registry = r->core.consensus.fsm.registry;
     const struct control *k = registry_control(registry);
     const struct replica_modules now = {
-        .enabled = registry_origin(registry)->level >= feature_level(FEATURE_CONTROL),
+        .enabled = registry_may_serve(registry),
         .up_to_date = core_ready(&r->core),
         .newest = newest_node(k),
         .digest = k->modules.digest,

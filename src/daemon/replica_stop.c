@@ -26,14 +26,13 @@
 #include "daemon/replica_internal.h"
 
 enum {
-    STOP_LEVEL = 10,  /* a program of a lower feature level logs STOP as an error */
     OUTAGE_MS = 3000, /* a shorter loss of the quorum does not end the wait */
     COMPLAIN_MS = 30000,
     DELAY_MAX_MS = 27000, /* without --stop-wait-s; the exit may take 8 s more */
     SILENCE_MS = 2000,    /* a voter without a response for this time takes no clients */
 };
 
-/* The payload of STOP: flags, and the time since the signal, which older programs omit. */
+/* The payload of STOP: flags, and the time since the signal. */
 enum { IS_RESPONSE = 1, VOTES = 2, SERVES = 4, STOPS = 8, IS_CONGESTED = 16 };
 enum { DELAY_UNIT_MS = 200 };
 
@@ -128,10 +127,10 @@ enum err replica_on_stop(struct replica *r, uint64_t from, const struct frame *f
 {
     struct replica_report *report = find_report(r, from);
 
-    if (f->payload_len == 0) {
+    if (f->payload_len < 2) {
         return ERR_MALFORMED;
     }
-    if (f->payload_len > 1 && f->payload[1] != 0) {
+    if (f->payload[1] != 0) {
         note_peer_delay(r, (uint64_t)f->payload[1] * DELAY_UNIT_MS);
     }
     if ((f->payload[0] & IS_RESPONSE) == 0) {
@@ -151,12 +150,8 @@ enum err replica_on_stop(struct replica *r, uint64_t from, const struct frame *f
 /* Asks the connected voter `id` for its report, and returns what is known so far. */
 static struct replica_report poll_voter(struct replica *r, uint64_t id)
 {
-    const struct greeting *g = preamble_find(&r->core.preamble, id);
     const struct replica_report *report = find_report(r, id);
 
-    if (g == NULL || g->level < STOP_LEVEL) {
-        return (struct replica_report){.flags = VOTES | SERVES, .expiry_ms = UINT64_MAX};
-    }
     send_flags(r, id, own_flags(r));
     if (report == NULL) {
         return (struct replica_report){.flags = VOTES};

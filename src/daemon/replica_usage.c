@@ -3,27 +3,23 @@
  * replica (core_condition.h).
  *
  *   USAGE   u8 is_truncated, u8 count, and for each client: u8 name_len, name, u64 requests,
- *           u64 refusals, u64 streams, u64 connections; then u8 condition, which releases up to
- *           0.10.0 neither send nor read
+ *           u64 refusals, u64 streams, u64 connections; then u8 condition
  */
 #include "daemon/replica_internal.h"
 #include "peer/frame.h"
-#include "raft_fsm/feature.h"
 #include "usage.h"
 
 enum err replica_on_usage(struct replica *r, uint64_t from, const struct frame *f)
 {
     struct usage usage = {.count = 0};
-    uint8_t condition = 0;
+    uint8_t condition;
     struct cursor in;
 
     cursor_init(&in, f->payload, f->payload_len);
     usage_code(codec_reader(&in), &usage);
+    condition = cursor_u8(&in);
     if (in.bad) {
         return ERR_MALFORMED;
-    }
-    if (cursor_left(&in) > 0) {
-        condition = cursor_u8(&in);
     }
     core_condition_note(&r->core, from, condition);
     if (r->state == RUNNING) {
@@ -42,7 +38,7 @@ static void tell_members(struct replica *r, const struct buf *payload)
         int role;
         const uint64_t id = consensus_member(c, i, &role);
 
-        if (replica_can_tell(r, id, FEATURE_CLIENTS)) {
+        if (replica_can_tell(r, id)) {
             (void)peers_send(r->peers, id, &f); /* the next one replaces a lost frame */
         }
     }

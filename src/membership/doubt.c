@@ -473,7 +473,7 @@ static void why_not_decided(const struct doubt *d, char *ret_why, unsigned n)
     } else if (find_untold(d) != 0) {
         snprintf(ret_why, n,
                  "--accept-data-loss: waiting for replica %" PRIu64
-                 " to store the loss; it needs release 0.5.0 or later, and free disk space",
+                 " to store the loss; it needs free disk space",
                  find_untold(d));
     }
 }

@@ -78,11 +78,14 @@ static unsigned level_of(const struct preamble *p, uint64_t id)
     const unsigned sealed = feature_level(FEATURE_SEALED);
     const struct greeting *g = preamble_find(p, id);
 
-    if (g == NULL) {
-        return FEATURE_LEVEL_RELEASED;
+    if (g == NULL && origin->level < sealed) {
+        return origin->level; /* it may have data without the identity */
     }
-    if (g->level >= sealed && !(origin->founded && g->founded &&
-                                memcmp(g->identity, origin->identity, sizeof g->identity) == 0)) {
+    if (g == NULL) {
+        return FEATURE_LEVEL_OLDEST;
+    }
+    if (!origin->founded || !g->founded ||
+        memcmp(g->identity, origin->identity, sizeof g->identity) != 0) {
         return sealed - 1;
     }
     return g->level;
@@ -229,10 +232,7 @@ void preamble_turn(struct preamble *p)
         p->survived_ms = registry_log_time_ms(registry(p));
     }
     propose_origin(p);
-    if (p->level.busy) {
-        return; /* at the new level, a raise may cover more: FEATURE_RAISED_VALUES */
-    }
-    if (!p->raise.busy && registry_has(registry(p), FEATURE_RAISES)) {
+    if (!p->level.busy && !p->raise.busy && registry_may_serve(registry(p))) {
         propose_raise(p);
     }
 }

@@ -339,7 +339,7 @@ static enum err on_result(struct probation *p, uint64_t from, const struct frame
     if (consensus_take_configuration(&c, &a.committed) != ERR_OK) {
         return ERR_MALFORMED;
     }
-    if (cursor_left(&c) != 0) { /* the first release does not send these fields */
+    if (cursor_left(&c) != 0) { /* only in response to PROBE_LOG */
         a.stored_term = cursor_u64(&c);
         a.stored_index = cursor_u64(&c);
         a.whole = (flags & RESULT_WHOLE) != 0 && a.stored_term != 0;

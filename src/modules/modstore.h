@@ -60,7 +60,7 @@ struct modstore *modstore_start(const struct modstore_config *config);
 
 /* The part of the replicated state that the thread needs. */
 struct modstore_view {
-    bool enabled;    /* all members understand FEATURE_CONTROL */
+    bool enabled;    /* see registry_may_serve() */
     bool up_to_date; /* this replica has caught up with the leader */
     uint64_t newest; /* the id of the lunatic node that joined last, or 0 */
     unsigned members_count;

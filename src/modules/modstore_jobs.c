@@ -253,7 +253,7 @@ static void step_add(struct modstore *s, struct modstore_job *j)
 
     if (!s->view->enabled) {
         if (s->now_ms >= j->deadline_ms - MODSTORE_JOB_MS + LEVEL_MS) {
-            end_job(s, j, ERR_UPGRADE_IN_PROGRESS, "");
+            end_job(s, j, ERR_NOT_CAUGHT_UP, "");
         }
         return;
     }

@@ -1,6 +1,7 @@
 #include "peer/greeting.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 #include "raft_fsm/feature.h"
 
@@ -19,7 +20,7 @@ const char *greeting_judge(const struct greeting *own, unsigned cluster_level,
         memcmp(own->identity, theirs->identity, sizeof own->identity) != 0) {
         return GREETING_OTHER_IDENTITY;
     }
-    if (theirs->level < cluster_level) {
+    if (theirs->level < MIN(own->level, FEATURE_LEVEL_OLDEST) || theirs->level < cluster_level) {
         return GREETING_TOO_OLD;
     }
     if (cluster_level >= feature_level(FEATURE_SEALED) && theirs->has_data && !theirs->founded) {

@@ -8,12 +8,12 @@
  *                                 are the same
  *   identity I   none, no data    yes: it joins, or lost its disk
  *   identity I   none, but data   until the cluster is sealed: the other is a member that has
- *                                 not caught up, or its program knows no identities
- *   none         none             yes: a new cluster, or release 0.1.0
+ *                                 not caught up
+ *   none         none             yes: a new cluster, or the data of release 0.1.0
  *
  * The table is symmetric. A cluster seals itself when all members know the identity
  * (preamble.h). In addition, a program is refused if it does not support the feature level of
- * the cluster.
+ * the cluster, or FEATURE_LEVEL_OLDEST if `own` does. For Raft, such a refusal is a partition.
  *
  * Threads: pure functions.
  */
@@ -32,7 +32,7 @@ struct greeting {
     uint8_t identity[COMMAND_IDENTITY_BYTES];
 };
 
-/* Assumed for programs that send no greeting. */
+/* Assumed for release 0.1.0, which sends no greeting, so that it gets a readable refusal. */
 extern const struct greeting greeting_released;
 
 bool greeting_same(const struct greeting *a, const struct greeting *b);

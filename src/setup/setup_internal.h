@@ -149,7 +149,7 @@ bool setup_write_profile(struct setup *s, const struct buf *token);
  * failure. */
 bool setup_join(struct setup *s);
 /* Whether a member in the invitation confirms that the existing replica was removed, or is to be
- * replaced. Changes nothing in the cluster. Replicas before release 0.5.0 never confirm it. */
+ * replaced. Changes nothing in the cluster. */
 bool setup_is_dismissed(struct setup *s);
 /* Parses a whole HTTP response, and returns its status, or 0 if it is malformed. Sets *ret_welcome
  * for status 200, and `ret_why` (SETUP_WHY_MAX bytes) for any other status. Returns SETUP_UNUSABLE

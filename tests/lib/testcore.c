@@ -15,6 +15,7 @@
 #include "base/check.h"
 #include "base/list.h"
 #include "base/mem.h"
+#include "raft_fsm/feature.h"
 #include "raft_fsm/registry/registry.h"
 #include "service.h"
 
@@ -67,7 +68,7 @@ static struct service_cluster *describe(struct testcore *core, bool ready)
     snprintf(c->cluster_id, sizeof(c->cluster_id), "%032x", 0xabc);
     snprintf(c->identity, sizeof(c->identity), "%s",
              ready ? "00112233445566778899aabbccddeeff" : "");
-    c->level = 2;
+    c->level = FEATURE_LEVEL_OLDEST;
     c->replica_id = TESTCORE_REPLICA_ID;
     c->leader_id = ready ? TESTCORE_REPLICA_ID : 0;
     c->state = ready ? "leader" : "candidate";
@@ -87,7 +88,7 @@ static struct service_cluster *describe(struct testcore *core, bool ready)
                                             .http_address = "127.0.0.1:8107",
                                             .connected = true,
                                             .lag_known = true,
-                                            .level = 3};
+                                            .level = FEATURE_LEVEL_MAX};
     c->members[1] = (struct service_member){.id = 8,
                                             .peer_address = "127.0.0.1:7108",
                                             .last_contact_ms = UINT64_MAX,

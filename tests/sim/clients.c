@@ -522,6 +522,7 @@ static bool was_too_late(const struct client_call *c)
 static bool may_be_behind(const struct client_call *c)
 {
     return c->request.consistency == SERVICE_AT_LEAST ||
+           !registry_may_serve(c->node->core->consensus.fsm.registry) ||
            (c->request.consistency == SERVICE_STALE && !c->node->core->was_caught_up);
 }
 

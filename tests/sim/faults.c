@@ -225,7 +225,6 @@ static void doubt(struct world *w)
     for (unsigned i = 0; i < w->size; i++) {
         struct node *n = &w->nodes[i];
 
-        n->released = false; /* accepting a loss needs FEATURE_RAISES on all members */
         /* Without any log a replica would not know which others to ask. */
         if (operator_is_member(w, n) && n->disk.undo.from != 1 && rng_chance(&w->rng, 800)) {
             simdisk_doubt(&n->disk, n != best);

@@ -14,16 +14,14 @@ static const struct origin *origin(const struct node *n)
     return registry_origin(n->core->consensus.fsm.registry);
 }
 
-/* Whether a replica has stored the identity of the cluster. From then on the operator does not
- * start the released program any more, as the documentation requires. */
-static bool has_identity(const struct world *w)
+static void on_upgraded(struct world *w, struct node *n, void *data)
 {
-    for (unsigned i = 0; i < w->size; i++) {
-        if (w->nodes[i].disk.identity.founded) {
-            return true;
-        }
+    (void)w;
+    (void)data;
+    if (n->up && !n->draining && n->is_too_old) {
+        node_crash(n);
+        node_start(n);
     }
-    return false;
 }
 
 void identity_start(struct node *n)
@@ -32,22 +30,24 @@ void identity_start(struct node *n)
 
     n->greeting = (struct greeting){.level = 0};
     n->adopted.founded = false;
-    n->released = (n->life == 0 ? w->tuning.released && !n->joins : n->released) &&
-                  rng_chance(&w->rng, 500) && !has_identity(w);
-    w->seen[SEEN_RELEASED] += n->released;
+    n->is_too_old =
+        w->tuning.has_old_programs && w->size > 1 && !n->is_too_old && rng_chance(&w->rng, 150);
+    w->seen[SEEN_OLD_PROGRAM] += n->is_too_old;
+    if (n->is_too_old) {
+        node_after(n, MS(1000), on_upgraded, NULL);
+    }
 }
 
-/* In some runs the records of singletons begin late, when there already are locks. In others the
- * reports do, when there already are records. */
-static unsigned offered_level(const struct world *w)
+/* Some runs begin with the previous release, so that the level rises under load. */
+static unsigned offered_level(const struct node *n)
 {
-    const bool is_early = w->clients.submitted < w->options.ops / 3;
+    const struct world *w = n->world;
 
-    if (w->options.seed % 3 == 0 && is_early) {
-        return feature_level(FEATURE_SINGLETONS) - 1;
+    if (n->is_too_old) {
+        return FEATURE_LEVEL_OLDEST - 1;
     }
-    if (w->options.seed % 4 == 0 && w->clients.submitted < w->options.ops * 2 / 3) {
-        return feature_level(FEATURE_REPORTS) - 1;
+    if (w->options.seed % 3 == 0 && w->clients.submitted < w->options.ops / 3) {
+        return FEATURE_LEVEL_OLDEST;
     }
     return FEATURE_LEVEL_MAX;
 }
@@ -57,12 +57,7 @@ static void learn(struct node *n, struct greeting *ret_own)
 {
     struct greeting *kept = &n->disk.identity;
 
-    *ret_own =
-        (struct greeting){.level = offered_level(n->world), .has_data = core_has_data(n->core)};
-    if (n->released) {
-        *ret_own = greeting_released;
-        return;
-    }
+    *ret_own = (struct greeting){.level = offered_level(n), .has_data = core_has_data(n->core)};
     if (!kept->founded && origin(n)->founded) {
         kept->founded = true;
         memcpy(kept->identity, origin(n)->identity, sizeof kept->identity);
@@ -76,26 +71,7 @@ static void learn(struct node *n, struct greeting *ret_own)
 
 static unsigned level(const struct node *n)
 {
-    return n->released ? FEATURE_LEVEL_RELEASED : preamble_level(&n->core->preamble);
-}
-
-/* As in peers_introduce(). A removed replica can still have links when the level is raised. */
-static void disconnect_older(struct node *n)
-{
-    struct world *w = n->world;
-
-    if (level(n) <= FEATURE_LEVEL_RELEASED) {
-        return;
-    }
-    for (unsigned i = 0; i < w->size; i++) {
-        const bool out = simnet_line(w, n->index, i)->state == LINE_UP;
-        const bool in = simnet_line(w, i, n->index)->state == LINE_UP;
-
-        if (w->nodes[i].released && (in || out)) {
-            world_trace(w, "%u disconnects the older program of %u", n->index + 1, i + 1);
-            simnet_disconnect(n, i);
-        }
-    }
+    return preamble_level(&n->core->preamble);
 }
 
 void identity_step(struct node *n)
@@ -106,12 +82,6 @@ void identity_step(struct node *n)
     if (!n->up || n->closing) {
         return;
     }
-    if (n->released && origin(n)->level > FEATURE_LEVEL_RELEASED) {
-        world_fail(w, "replica %u has the program of the release, at level %u", n->index + 1,
-                   origin(n)->level);
-        return;
-    }
-    disconnect_older(n);
     learn(n, &own);
     w->seen[SEEN_SEALED] |= registry_has(n->core->consensus.fsm.registry, FEATURE_SEALED);
     if (greeting_same(&own, &n->greeting)) {
@@ -124,7 +94,7 @@ void identity_step(struct node *n)
         bool out = simnet_line(w, n->index, i)->state == LINE_UP;
         bool in = simnet_line(w, i, n->index)->state == LINE_UP;
 
-        if (other->up && !other->released && (in || out)) {
+        if (other->up && (in || out)) {
             core_on_greeting(other->core, n->id, &own);
             if (in && own.founded && !other->adopted.founded) {
                 other->adopted = own;
@@ -152,18 +122,15 @@ static void on_told(struct world *w, struct node *n, void *data)
         return;
     }
     node_crash(n);
-    if (!n->released) {
-        simdisk_wipe(&n->disk);
-        n->joins = true;
-        n->was_without_past = true;
-        w->seen[SEEN_TOO_OLD]++;
-    }
-    node_start(n); /* with the new program */
+    simdisk_wipe(&n->disk);
+    n->joins = true;
+    n->was_without_past = true;
+    w->seen[SEEN_TOO_OLD]++;
+    node_start(n);
 }
 
 /* The replica was refused. If it was removed before the cluster had an identity, and then added
- * again with its old disk or the old program, the operator follows the advice in its log message.
- * */
+ * again with its old disk, the operator follows the advice in its log message. */
 static void heed(struct node *n)
 {
     if (n->greeting.has_data && !n->greeting.founded) {
@@ -189,6 +156,13 @@ bool identity_meet(struct node *from, struct node *to)
     }
     to_is_refused = greeting_judge(&own, level(from), &theirs) != NULL;
     from_is_refused = greeting_judge(&theirs, level(to), &own) != NULL;
+    if (from->is_too_old || to->is_too_old) {
+        if (from->is_too_old != to->is_too_old && !from_is_refused && !to_is_refused) {
+            world_fail(from->world, "replicas %u and %u connect, although one is too old",
+                       from->index + 1, to->index + 1);
+        }
+        return false;
+    }
     if (from_is_refused) {
         heed(from);
     }

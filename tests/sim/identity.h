@@ -3,8 +3,7 @@
  * world. It does what the daemon does in src/daemon/replica_identity.c and
  * src/peer/peer_identity.c.
  *
- * Some replicas begin as the released program, which knows neither levels nor identities, and run
- * the new program after a restart.
+ * Sometimes a replica starts with a program that is too old. It is refused, and soon upgraded.
  */
 #ifndef CALLSIGN_TESTS_SIM_IDENTITY_H
 #define CALLSIGN_TESTS_SIM_IDENTITY_H

@@ -155,7 +155,6 @@ void model_singletons_adopt(struct history *h, size_t name)
 
         if (t->name == name && has_held(t)) {
             h->world->seen[SEEN_SINGLETON_ADOPTED]++;
-            h->world->seen[SEEN_SINGLETON_UPGRADED] += h->singletons.command->op == COMMAND_LEVEL;
             append_holder(h, t, true);
         }
     }
@@ -316,7 +315,6 @@ static void close_holder(struct history *h, const struct model_lock *t, enum sin
     seen[SEEN_HOLDER_LAST_ALIVE] += m->loss.last_alive_ms != 0;
     seen[SEEN_HOLDER_REPORTED] += model_singletons_is_given(&m->report);
     seen[SEEN_HOLDER_WORKED] += m->report.has_worked;
-    seen[SEEN_HOLDER_BEFORE_REPORTS] += !h->singletons.has_reports;
     seen[SEEN_HOLD_EXPIRED] += m->finished_ms != 0 && m->loss.cause == SINGLETON_LEASE_EXPIRED;
     if (h->singletons.has_reports) {
         model_reports_fold(h, &h->names[t->name].singleton);

@@ -486,8 +486,8 @@ void node_start(struct node *n)
     world_trace(n->world, "%u starts: term %llu, entries %llu to %llu, snapshot %llu", n->index + 1,
                 n->disk.term, n->disk.start, simdisk_last(&n->disk), n->disk.snapshot.index);
     n->world->seen[SEEN_RESTART] += n->life > 0;
-    identity_start(n);
     n->life++;
+    identity_start(n);
     n->up = true;
     n->core = mem_zalloc(1, sizeof *n->core);
     n->seen_members = 0;

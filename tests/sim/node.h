@@ -42,7 +42,7 @@ struct node {
     struct core *core;
     struct runtime_list *runtime_list; /* the last one that the core made; NULL: none yet */
     struct simdisk disk;
-    bool released;                     /* it runs the released program */
+    bool is_too_old;                   /* its program does not support FEATURE_LEVEL_OLDEST */
     struct greeting greeting, adopted; /* identity.h */
     struct net net;
     struct list answered; /* requests that the core answered in this step */

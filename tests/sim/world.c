@@ -156,7 +156,7 @@ static void draw_tuning(struct world *w)
     t->snapshot_error_per_mille = CHOOSE(w, 0, 20, 200);
     t->drift = (w->options.faults & (1u << FAULT_CLOCK)) != 0 && rng_chance(&w->rng, 300);
     w->seen[SEEN_CLOCK_DRIFT] += t->drift;
-    t->released = all_kinds && rng_chance(&w->rng, 300);
+    t->has_old_programs = all_kinds && rng_chance(&w->rng, 300);
     if (rng_chance(&w->rng, 50)) {
         t->long_names = true;
         t->names = 900;

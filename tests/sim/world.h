@@ -79,9 +79,9 @@ struct world_tuning {
     size_t queue_bytes_max;         /* of a connection */
     uint64_t late_turn_per_mille;
     uint64_t snapshot_error_per_mille;
-    bool slow_transfers; /* links have a limited rate, and snapshots take long */
-    bool drift;          /* monotonic clocks run up to a tenth too fast or slow */
-    bool released;       /* some replicas begin as the released program */
+    bool slow_transfers;   /* links have a limited rate, and snapshots take long */
+    bool drift;            /* monotonic clocks run up to a tenth too fast or slow */
+    bool has_old_programs; /* some starts of replicas are with a program that is too old */
 };
 
 struct world {

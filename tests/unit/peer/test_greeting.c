@@ -44,9 +44,18 @@ static void test_the_table(void **state)
 
 static void test_an_older_program(void **state)
 {
+    struct greeting older = in_a;
+
     (void)state;
-    assert_null(greeting_judge(&lagging, FEATURE_LEVEL_RELEASED, &greeting_released));
-    assert_non_null(greeting_judge(&in_a, feature_level(FEATURE_FOUNDING), &greeting_released));
+    for (unsigned level = FEATURE_LEVEL_RELEASED; level < FEATURE_LEVEL_OLDEST; level++) {
+        older.level = level;
+        assert_string_equal(greeting_judge(&in_a, level, &older), GREETING_TOO_OLD);
+    }
+    assert_string_equal(greeting_judge(&lagging, FEATURE_LEVEL_RELEASED, &greeting_released),
+                        GREETING_TOO_OLD);
+    older.level = FEATURE_LEVEL_OLDEST;
+    assert_null(greeting_judge(&in_a, FEATURE_LEVEL_OLDEST, &older));
+    assert_string_equal(greeting_judge(&in_a, FEATURE_LEVEL_OLDEST + 1, &older), GREETING_TOO_OLD);
 }
 
 int main(void)

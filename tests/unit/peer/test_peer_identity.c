@@ -223,15 +223,12 @@ static void test_an_older_program(void **state)
     rig_start(&r, 0);
     introduce(&r, 0, NULL, true);
     name(&r, 0, 1);
-    raw_join(&w, &r, 2, 1); /* HELLO, and WELCOME is the answer */
-    introduce(&r, 0, "a", true);
-    raw_expect_end(&w);
-    raw_close(&w);
     raw_dial(&w, &r, rig_address(1));
     raw_send_hello(&w, &(struct hello){.version_min = 1, .version_max = 1, .from = 2, .to = 1});
     assert_true(raw_receive(&w, &f));
     assert_int_equal(f.type, FRAME_REFUSED);
     assert_int_equal(hello_get_refused(&f, &refusal), ERR_OK);
+    assert_string_equal(refusal.reason, GREETING_TOO_OLD);
     assert_int_equal(refusal.not_member_at, 0);
     raw_close(&w);
     rig_fini(&r);

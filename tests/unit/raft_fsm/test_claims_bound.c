@@ -155,37 +155,12 @@ static void what_is_no_binding(void **state)
     assert_int_equal(command_check(&c), ERR_MALFORMED);
 }
 
-/* Members of a lower level could not read it. */
-static void a_binding_is_written_once_all_understand_it(void **state)
-{
-    const unsigned needed = feature_level(FEATURE_BOUND_CLAIMS);
-    struct command c, room, level = {.op = COMMAND_LEVEL};
-    struct registry *r = registry_new(hash_key);
-    const struct command *written;
-    struct verdict v;
-    struct buf bytes;
-
-    (void)state;
-    buf_init(&bytes, COMMAND_BINDING_BYTES_MAX);
-    c = end_of(COMMAND_CLAIM_ABORT, 1, &within[0], &bytes);
-    for (level.origin.level = 2; level.origin.level <= needed; level.origin.level++) {
-        written = registry_writable(r, &c, &room);
-        assert_int_equal(written->flags, 0);
-        assert_int_equal(written->claim.id, 1);
-        registry_apply(r, &level, 0, &v);
-    }
-    assert_ptr_equal(registry_writable(r, &c, &room), &c);
-    buf_fini(&bytes);
-    registry_free(r);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(only_its_own_client_ends_a_claim),
         cmocka_unit_test(bindings_travel),
         cmocka_unit_test(what_is_no_binding),
-        cmocka_unit_test(a_binding_is_written_once_all_understand_it),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

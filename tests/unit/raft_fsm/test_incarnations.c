@@ -322,18 +322,6 @@ static void watches_see_the_node_go_and_come(void **state)
     history_free(h);
 }
 
-/* Members of an older version cannot decode such a command, and would stop. */
-static void it_waits_for_the_upgrade(void **state)
-{
-    const struct command c = beginning("1"), plain = of_node(COMMAND_NODE_UP, 0);
-    struct registry *r = registry_new(hash_key);
-
-    (void)state;
-    assert_false(registry_permits(r, &c));
-    assert_true(registry_permits(r, &plain));
-    registry_free(r);
-}
-
 static void what_no_client_means_is_not_valid(void **state)
 {
     struct command c = of_name(COMMAND_PUT, "a", 0);
@@ -361,7 +349,6 @@ int main(void)
         cmocka_unit_test(without_it_nothing_changes),
         cmocka_unit_test(a_snapshot_has_it),
         cmocka_unit_test(watches_see_the_node_go_and_come),
-        cmocka_unit_test(it_waits_for_the_upgrade),
         cmocka_unit_test(what_no_client_means_is_not_valid),
     };
 

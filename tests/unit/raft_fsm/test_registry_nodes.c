@@ -526,9 +526,7 @@ static void spare_leases_leave_half_of_the_nodes(void **state)
     for (uint64_t i = 0; i <= NODES_SPARE_MAX; i++) {
         assert_int_equal(up_spare(r, i).err, ERR_OK);
     }
-    assert_false(registry_permits(r, &long_lease));
     apply(r, (struct command){.op = COMMAND_LEVEL, .origin.level = 13});
-    assert_true(registry_permits(r, &long_lease));
     down(r, 0);
     assert_int_equal(up_spare(r, 0).err, ERR_TOO_MANY_NODES);
     assert_int_equal(apply(r, long_lease).err, ERR_TOO_MANY_NODES);

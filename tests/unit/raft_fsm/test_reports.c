@@ -395,21 +395,14 @@ static void nothing_new_is_written_before_the_level(void **state)
 {
     const struct command level = {.op = COMMAND_LEVEL,
                                   .origin.level = feature_level(FEATURE_REPORTS)};
-    const struct command deletion = {
-        .op = COMMAND_NODE_DOWN, .flags = COMMAND_AUTHORED, .context.report = hang};
     const struct command report = report_of(JOB, 1);
     struct scene *s = *state;
-    struct command copy;
 
     acquire(s, SERVICE);
     assert_false(registry_permits(s->registry, &report));
-    assert_ptr_equal(registry_writable(s->registry, &deletion, &copy), &copy);
-    assert_false(copy.context.report.has_worked);
-    assert_int_equal(copy.context.report.duration_ms, hang.duration_ms);
 
     testlocks_apply(s->registry, &level);
     assert_true(registry_permits(s->registry, &report));
-    assert_ptr_equal(registry_writable(s->registry, &deletion, &copy), &deletion);
     assert_true(report_work(s, nothing));
 }
 
@@ -435,20 +428,14 @@ static void the_lower_level_drops_traits_until_a_waiter_repeats_them(void **stat
     const struct command level = {.op = COMMAND_LEVEL,
                                   .origin.level = feature_level(FEATURE_TICKET_TRAITS)};
     const struct ticket_traits traits = {SINGLETON_SERVICE, true};
-    const struct command locks = {
-        .op = COMMAND_LOCKS, .flags = COMMAND_AUTHORED, .context.traits = traits};
     struct scene *s = *state;
-    struct command copy;
 
-    assert_ptr_equal(registry_writable(s->registry, &locks, &copy), &copy);
-    assert_false(ticket_traits_any(copy.context.traits));
     s->context.traits = traits;
     acquire(s, JOB);
     acquire(s, PLAIN);
     assert_int_equal(newest(s).work.kind, SINGLETON_JOB);
 
     testlocks_apply(s->registry, &level);
-    assert_ptr_equal(registry_writable(s->registry, &locks, &copy), &locks);
     acquire(s, PLAIN);
     release(s, JOB, nothing);
     assert_int_equal(newest(s).work.kind, SINGLETON_SERVICE);
@@ -617,13 +604,11 @@ static void a_pause_lasts_and_names_the_author_of_its_reason(void **state)
 
 static void the_lower_level_moves_and_pauses_as_before(void **state)
 {
-    const struct command exclusive = exclusive_pause();
     struct scene *s = *state;
 
     acquire(s, JOB);
     move_to(s, PLAIN);
     assert_false(registry_singletons_await(s->registry, PLAIN));
-    assert_false(registry_permits(s->registry, &exclusive));
     apply_with(s, testlocks_steer(SINGLETON_PAUSE, "a", "first"), nothing);
     s->context.name = "ops";
     apply_with(s, testlocks_steer(SINGLETON_PAUSE, "a", "second"), nothing);

@@ -449,9 +449,7 @@ static void forgetting_keeps_present_holders_and_other_environments(void **state
 static void the_new_level_adopts_present_singletons(void **state)
 {
     const unsigned level = feature_level(FEATURE_SINGLETONS);
-    struct command c = {.op = COMMAND_NODE_DOWN, .flags = COMMAND_AUTHORED, .context = failure};
     struct registry *r = new_cluster_at(level - 1);
-    struct command copy;
 
     free_cluster(state);
     *state = r;
@@ -459,15 +457,10 @@ static void the_new_level_adopts_present_singletons(void **state)
     acquire(r, "alone", WORKER);
     acquire(r, "awaited", WORKER);
     acquire(r, "awaited", STANDBY);
-    c.context.silence_ms = SILENCE_MS;
-    assert_ptr_equal(registry_writable(r, &c, &copy), &copy);
-    assert_false(singleton_report_any(&copy.context.report));
-    assert_int_equal(copy.context.silence_ms, 0);
     assert_false(registry_permits(r, &(struct command){.op = COMMAND_LOCKS_FORGET}));
     assert_int_equal(registry_singletons_count(r), 0);
 
     testlocks_apply(r, &(struct command){.op = COMMAND_LEVEL, .origin.level = level});
-    assert_ptr_equal(registry_writable(r, &c, &copy), &c);
     assert_int_equal(registry_singletons_count(r), 2);
     assert_true(holder(r, "declared", 0).held_before);
     assert_int_equal(holder(r, "awaited", 0).node_id, WORKER);
@@ -513,9 +506,8 @@ static bool on_items(void *data, unsigned kind, const uint8_t *items, size_t n)
     return is_loaded;
 }
 
-/* Restores a backup of `source`, which needs `feature` and has `names` plain entries. */
-static bool restore_with(struct registry **registry, struct registry *source, uint64_t names,
-                         enum feature feature)
+/* Restores a backup of `source`, which has `names` plain entries. */
+static bool restore_from(struct registry **registry, struct registry *source, uint64_t names)
 {
     const struct command commit = {
         .op = COMMAND_RESTORE_COMMIT, .flags = COMMAND_KEYED, .key = "k", .key_len = 1};
@@ -532,18 +524,12 @@ static bool restore_with(struct registry **registry, struct registry *source, ui
     assert_true(
         apply_step(&s, (struct command){.op = COMMAND_RESTORE_BEGIN, .restore.names = names}));
     is_restored = snapshot_scan(&(struct snapshot_scan){on_read, on_items, &s}, &summary) == ERR_OK;
-    assert_int_equal(summary.level, feature_level(feature));
     assert_int_equal(apply_step(&s, commit), is_restored);
     restore_fini(&s.restore);
     buf_fini(&backup);
     registry_view_free(view);
     *registry = s.registry;
     return is_restored;
-}
-
-static bool restore_from(struct registry **registry, struct registry *source, uint64_t names)
-{
-    return restore_with(registry, source, names, FEATURE_SINGLETONS);
 }
 
 static void only_a_backup_with_reports_needs_their_level(void **state)
@@ -558,8 +544,8 @@ static void only_a_backup_with_reports_needs_their_level(void **state)
     report.flags = COMMAND_IF_REVISION | COMMAND_IF_OWNER;
     report.if_revision = holder(source, "a", 0).token;
     apply_as(source, report, failure);
-    assert_false(restore_with(&older, source, 0, FEATURE_REPORTS));
-    assert_true(restore_with(&r, source, 0, FEATURE_REPORTS));
+    assert_false(restore_from(&older, source, 0));
+    assert_true(restore_from(&r, source, 0));
     *state = r;
     assert_int_equal(holder(r, "a", 0).work.finished_ms, failure.time_ms);
     assert_int_equal(head(r, "a")->last_failure_ms, failure.time_ms);

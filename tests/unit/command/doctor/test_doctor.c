@@ -271,49 +271,45 @@ static void finds_who_holds_the_level(void **state)
 {
     (void)state;
     make_healthy();
-    set_levels((uint64_t[]){3, 3, 3}, 3);
+    set_levels((uint64_t[]){19, 19, 19}, 19);
     assert_null(judge(""));
     assert_int_equal(d.findings_count, 0);
 
-    set_levels((uint64_t[]){3, 2, 3}, 2);
+    set_levels((uint64_t[]){19, 18, 19}, 18);
     assert_non_null(judge("level_held"));
-    assert_non_null(strstr(d.findings[0].why, "too old and understands level 2"));
-    expect("level_held", DOCTOR_NOTE, "replica 2 keeps the cluster at feature level 2");
+    assert_non_null(strstr(d.findings[0].why, "too old and understands level 18"));
+    expect("level_held", DOCTOR_NOTE, "replica 2 keeps the cluster at feature level 18");
 
     /* It runs, but the leader has no word of it. */
-    set_levels((uint64_t[]){3, 3, 3}, 2);
+    set_levels((uint64_t[]){19, 19, 19}, 2);
     d.looks[0].last.levels.members[2] = 0;
     assert_non_null(judge("level_held"));
     assert_non_null(strstr(d.findings[0].why, "has not heard from it"));
     expect("level_held", DOCTOR_NOTE, "callsign member remove 3");
 
-    set_levels((uint64_t[]){3, 3, 3}, 2);
+    set_levels((uint64_t[]){19, 19, 19}, 2);
     d.looks[1].last.levels.identity[0] = '\0';
     assert_non_null(judge("level_held"));
     assert_non_null(strstr(d.findings[0].why, "does not have the identity"));
     expect("level_held", DOCTOR_NOTE, "replica 2 ");
 
     /* Nobody is to blame: it is about to be raised. */
-    set_levels((uint64_t[]){3, 3, 3}, 2);
+    set_levels((uint64_t[]){19, 19, 19}, 2);
     assert_null(judge("level_held"));
     make_healthy();
 }
 
-static void names_those_that_know_no_identity(void **state)
+static void tells_an_older_cluster_how_to_upgrade(void **state)
 {
     (void)state;
     make_healthy();
     set_levels((uint64_t[]){1, 1, 1}, 1);
-    expect("identity_unknown", DOCTOR_NOTE, "replicas 1, 2, 3 can mistake a replica of another");
-    set_levels((uint64_t[]){3, 3, 1}, 1);
-    assert_non_null(judge("level_held"));
-    assert_non_null(judge("identity_unknown"));
-    assert_int_equal(d.findings_count, 2);
-    /* The leader itself is the old one: it tells nothing of the others. */
-    set_levels((uint64_t[]){1, 3, 3}, 1);
-    d.looks[0].last.levels.members[1] = d.looks[0].last.levels.members[2] = 0;
-    assert_non_null(strstr(judge("level_held")->what, "replica 1 "));
-    assert_int_equal(d.findings_count, 2);
+    expect("release_too_old", DOCTOR_WARNING, "replicas 1, 2, 3 run a release before 0.11.0");
+    set_levels((uint64_t[]){18, 18, 17}, 17);
+    expect("release_too_old", DOCTOR_WARNING, "replica 3 runs a release before 0.11.0");
+    assert_non_null(strstr(d.findings[0].advice, "one replica at a time to 0.11.0"));
+    set_levels((uint64_t[]){18, 18, 18}, 18);
+    assert_null(judge(""));
     make_healthy();
 }
 
@@ -866,7 +862,7 @@ int main(void)
         cmocka_unit_test(reads_the_numbers),
         cmocka_unit_test(knows_what_is_open),
         cmocka_unit_test(finds_who_holds_the_level),
-        cmocka_unit_test(names_those_that_know_no_identity),
+        cmocka_unit_test(tells_an_older_cluster_how_to_upgrade),
         cmocka_unit_test(tells_clusters_apart),
         cmocka_unit_test(writes_commands_for_other_machines),
         cmocka_unit_test(writes_commands_for_this_machine),
