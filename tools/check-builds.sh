@@ -126,25 +126,8 @@ build_tsan() {
 }
 
 # Fails without a failed step if git does not have the release.
-build_release() { # [VERSION]
-    step "release${1:+-$1}" "building ${1:-the last release}, unless it is cached" \
-        env ${1:+CALLSIGN_RELEASE="$1"} python3 tests/lib/release.py
-}
-
-# The last release, and those that tests name with the mark until_release.
-build_releases() {
-    local version
-    once build_release || return
-    for version in 0.3.0 0.6.0 0.8.0; do
-        once build_release "$version" || return
-    done
-}
-
-build_all_releases() {
-    local version
-    for version in "${releases[@]}"; do
-        once build_release "$version"
-    done
+build_release() {
+    step release "building the last release, unless it is cached" python3 tests/lib/release.py
 }
 
 build_lunatic() {
@@ -206,5 +189,5 @@ fill_caches() {
     get_generators
     get_tool consul
     build_lunatic
-    build_all_releases
+    build_release
 }

@@ -18,7 +18,6 @@ needs_of() { # PATH
 
     # The files of one stage
     tests/cluster/test_operations.py) echo clients "${1##*/}" ;;
-    tests/cluster/test_upgrade*.py) echo upgrades "${1##*/}" ;;
     tests/cluster/test_*.py) echo "${1##*/}" ;;
     check | .ci/* | tools/check-*.sh) echo all ;;
     tests/unit/* | tests/sim/* | tests/fuzz/*) echo asan tsan ;;
@@ -31,7 +30,7 @@ needs_of() { # PATH
     tests/consul/* | consul/examples/* | tools/get-consul) echo consul ;;
     tests/docker/*) echo docker ;;
     tests/drill/* | tools/get-typescript | tools/typescript/*) echo drill ;;
-    tests/erlang/*) echo erlang upgrades ;;
+    tests/erlang/*) echo erlang ;;
     tests/generators/*) echo generators ;;
     tests/kubernetes/* | tools/get-kubernetes) echo kubernetes ;;
     tests/lunatic/* | tools/get-lunatic) echo lunatic ;;
@@ -44,7 +43,7 @@ needs_of() { # PATH
     tests/long-tests) echo all long ;;
     tests/lib/packages.py | tests/lib/roots.py) echo packages docker systemd debian13 ;;
     tests/lib/engine.py) echo packages docker ;;
-    tests/lib/release.py) echo all compatibility upgrades ;;
+    tests/lib/release.py) echo all compatibility ;;
     mkdocs.yml | tools/build-site | tools/site/*) echo site ;;
     tools/check-dist | tools/check-musl) echo dist ;;
     tools/dependencies | tools/install-deps | tools/get-libraft | tools/unpack-deb)
@@ -72,10 +71,6 @@ needs_of() { # PATH
     client/*) echo all compatibility ;;
     lunatic/registry-api/*) echo lunatic clients compatibility ;;
     lunatic/*) echo lunatic ;;
-    # Stored and sent formats. The level all has the tests of stored data, test_stored*.py.
-    base/codec.h | http/backup.* | http/token* | src/consensus/raftio_wire.* | src/trust/* | \
-        src/daemon/keystore.* | src/membership/members* | src/modules/modfile.* | \
-        raft_fsm/* | src/storage/* | src/peer/* | src/daemon/datadir*) echo all upgrades ;;
     *) echo all ;;
     esac
 }

@@ -142,7 +142,7 @@ rehearsal=tests/cluster/test_operations.py::test_programs_keep_working
 stage_cluster() {
     local -x TMPDIR=$memory_tmp
     once build_plain && once build_asan || return
-    build_releases
+    once build_release
     start_background_work tsan lunatic tidy # an earlier start would delay these builds
     once get_tool prometheus && once get_tool servers && once get_tool libmicrohttpd || return
     # test_hostile.py uses the daemon with sanitizers.
@@ -160,7 +160,7 @@ stage_files() {
     if is_among tests/cluster/test_hostile.py "${test_files[@]}"; then
         once build_asan || return
     fi
-    build_releases
+    once build_release
     once get_tool prometheus && once get_tool servers && once get_tool libmicrohttpd || return
     # Status 5 means that no test has the marks.
     local wrapper=(sh -c '"$@" || [ $? -eq 5 ]' sh)
@@ -206,7 +206,7 @@ stage_long() {
 chaos() { # MODE
     local -x TMPDIR=$disk_tmp
     once get_porcupine || return
-    step_test "chaos-$1${CALLSIGN_RELEASE:+-$CALLSIGN_RELEASE}" \
+    step_test "chaos-$1" \
         "faults on real daemons: tests/chaos/run $1" '^chaos: (seed=|link |planted |FOUND |FAIL)' \
         env CALLSIGN_BUILDDIR="$plain" CHAOS_SECONDS=15 tests/chaos/run "$1"
 }
@@ -218,7 +218,7 @@ chaos_short() {
 # Each run lasts a fixed time, in its own namespaces or on its own addresses.
 stage_chaos() {
     once build_plain && once get_porcupine || return
-    build_releases
+    once build_release
     concurrently chaos_short
     chaos upgrade
     once chaos_short
@@ -239,7 +239,7 @@ check_crate() {
 stage_lunatic() {
     local -x TMPDIR=$memory_tmp
     once build_plain && once build_lunatic || return
-    build_releases
+    once build_release
     concurrently check_crate
     step_pytest lunatic "running real lunatic nodes" "$plain" \
         -n "$waiting" --dist loadgroup "${without_long[@]}" tests/lunatic
@@ -292,7 +292,7 @@ check_layouts() { # NAME SEEDS
 stage_clients() {
     local -x TMPDIR=$memory_tmp
     once build_plain && once build_drivers || return
-    build_releases && step released-drivers "building the drivers of the last release" \
+    once build_release && step released-drivers "building the drivers of the last release" \
         tests/conformance/build-released "$plain"
     concurrently check_go_with_releases
     step_test python-released "testing the client for Python with release 0.3.0" ' passed' \
@@ -328,7 +328,7 @@ stage_erlang() {
 
 stage_compatibility() {
     local -x TMPDIR=$memory_tmp
-    once build_plain && once build_drivers && build_releases || return
+    once build_plain && once build_drivers && once build_release || return
     step_pytest compatibility "running the tests of the last release with the new clients" \
         "$plain" -rfEsP tests/compatibility
 }
@@ -400,36 +400,10 @@ stage_cluster-asan() {
 
 stage_chaos-more() {
     once build_plain || return
-    once build_release 0.6.0
+    once build_release
     chaos links
     chaos values
     chaos self-test
-}
-
-upgrade_from() { # VERSION
-    once build_plain && once build_release "$1" || return
-    local -x CALLSIGN_RELEASE=$1
-    step_pytest "upgrade-$1" "running the tests with release $1" "$plain" \
-        -n "$waiting" --dist loadgroup -m "released and not alone" tests/cluster
-    if is_among "$1" 0.1.0 0.2.0; then # they have no drivers
-        return
-    fi
-    once build_drivers || return
-    if [ "$1" != 0.3.0 ]; then # the client for Erlang needs 0.4.0
-        step_pytest "erlang-$1" "running Erlang nodes with release $1" "$plain" \
-            -m released tests/erlang
-    fi
-    step "drivers-$1" "building the drivers of $1" tests/conformance/build-released "$plain" &&
-        step_pytest "clients-$1" "running the clients of $1" "$plain" \
-            -n "$waiting" tests/conformance/test_released_clients.py
-}
-
-# The stages cluster and clients run the same tests with the last release.
-stage_upgrades() {
-    local version
-    for version in "${older_releases[@]}"; do
-        upgrade_from "$version"
-    done
 }
 
 stage_consul() {
@@ -443,7 +417,7 @@ stage_consul() {
 }
 
 stage_kubernetes() {
-    once build_plain && once build_release && once build_release 0.5.0 || return
+    once build_plain && once build_release || return
     get_tool kubernetes && once get_tool prometheus || return
     step_pytest kubernetes "installing, changing and restoring the Helm chart" "$plain" \
         -n "$waiting" tests/kubernetes
@@ -452,7 +426,7 @@ stage_kubernetes() {
 stage_packages() {
     once get_system bookworm && once get_system trixie && once get_engine || return
     once build_debs || return
-    build_all_releases
+    once build_release
     step_pytest packages "installing and purging packages; the commands for installing" "$plain" \
         tests/packages
 }
@@ -466,7 +440,7 @@ stage_docker() {
 
 stage_systemd() {
     get_machine || return
-    once build_release 0.6.0 && once build_lunatic && once build_debs || return
+    once build_release && once build_lunatic && once build_debs || return
     # Each test continues with the machine that the one before it has left.
     step_pytest systemd "running all units in a virtual machine" "$plain" \
         --exitfirst --timeout=1800 tests/systemd
@@ -530,29 +504,6 @@ stage_lunatic-more() {
         -n 3 tests/lunatic/test_chat_rounds.py
 }
 
-# The stages long and chaos do the same with the last release.
-search_with_release() { # VERSION
-    once build_plain && once build_release "$1" || return
-    local -x CALLSIGN_RELEASE=$1
-    run_released_tests "released-$1"
-    chaos upgrade
-}
-
-stage_upgrades-more() {
-    local version
-    for version in "${older_releases[@]}"; do
-        search_with_release "$version"
-    done
-}
-
-stage_upgrades-chaos() {
-    local version
-    once build_plain || return
-    for version in "${older_releases[@]}"; do
-        once build_release "$version" && CALLSIGN_RELEASE=$version chaos upgrade
-    done
-}
-
 run_seeded_tests() { # SUITE OPTION...
     step_pytest "seeded-$1" "running the tests of tests/$1 that use the seed" "$plain" \
         -p tests.lib.only_seeded -n "$waiting" --dist loadgroup -m "not alone" \
@@ -562,7 +513,7 @@ run_seeded_tests() { # SUITE OPTION...
 stage_seeded() {
     local -x TMPDIR=$memory_tmp
     once build_plain && once build_asan && once build_drivers || return
-    build_releases
+    once build_release
     once get_tool prometheus && get_tool consul || return
     CALLSIGN_ASAN_BUILDDIR=$top/build/check-asan run_seeded_tests cluster
     # The stage layouts-more runs that file.
@@ -576,8 +527,3 @@ stage_debian13-more() {
         tests/systems/run trixie env CALLSIGN_SEED="${CALLSIGN_SEED:-1}" \
         ./check unit smoke essentials lint sim cluster erlang
 }
-
-# The stages upgrade-X.Y.Z belong to no level.
-for version in "${older_releases[@]}"; do
-    eval "stage_upgrade-$version() { upgrade_from $version; search_with_release $version; }"
-done

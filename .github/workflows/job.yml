@@ -41,13 +41,10 @@ jobs:
       - if: ${{ !inputs.stage }}
         run: .ci/run
       - if: inputs.stage
-        name: Build the releases that earlier stages would have built
+        name: Build the release that earlier stages would have built
         run: |
           tools/install-deps test
-          versions=$(PYTHONPATH=tests/lib python3 -Bc 'import release; print(*release.COMMITS)')
-          for version in $versions; do
-            CALLSIGN_RELEASE=$version python3 tests/lib/release.py
-          done
+          python3 tests/lib/release.py
       - if: inputs.stage
         run: ./check $STAGE
         env:

@@ -372,6 +372,6 @@ def test_a_full_replica_is_removed_among_released_ones(
     with on_small_disks(cluster):
         fill(cluster[3])
         assert remove(cluster[1], cluster[3]).returncode == DONE
-        owner = {"node_id": 1, "process_id": 1}  # the first releases have no values
+        owner = {"node_id": 1, "process_id": 1}
         assert cluster[1].ask("PUT", "/api/registry/after", owner).status == 201
         assert not any("peer_nonsense" in replica.log for replica in cluster)

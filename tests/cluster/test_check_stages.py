@@ -7,26 +7,24 @@ import shlex
 import sys
 
 import cluster as clusters
-import release
 from cluster import TOP
 
 # Several stages share the tests of these directories.
 SHARED = ("tests/cluster", "tests/conformance")
-# Runs a stage without its builds, and prints the release and the arguments of each call of pytest.
+# Runs a stage without its builds, and prints the arguments of each call of pytest.
 DRY_RUN = """
 once() { [[ $1 = @(build|get)_* ]] || "$@"; }
 for name in step step_test step_make concurrently start_background_work rm mkdir; do
     eval "$name() { true; }"
 done
-step_pytest() { shift 3; echo "${CALLSIGN_RELEASE:-${releases[-1]}} ${*@Q}"; }
+step_pytest() { shift 3; echo "${*@Q}"; }
 logs=/none memory_tmp=/none disk_tmp=/none stages=()
 "stage_$1"
 """
 
 
 def output(*command, **options):
-    env = {name: text for name, text in os.environ.items()
-           if not name.startswith(("PYTEST_", "CALLSIGN_RELEASE"))}
+    env = {name: text for name, text in os.environ.items() if not name.startswith("PYTEST_")}
     done = clusters.run(*command, cwd=TOP, env=env, timeout=5 * clusters.LONG_WAIT_S, **options)
     assert (done.returncode, done.stderr) == (0, ""), done.stdout
     return done.stdout
@@ -48,10 +46,10 @@ def pytest_calls(stage):
 
 def collected_files(stage):
     files = set()
-    for version, *arguments in pytest_calls(stage):
+    for arguments in pytest_calls(stage):
         if arguments[-1].startswith(SHARED):
-            listed = output("env", f"CALLSIGN_RELEASE={version}", sys.executable, "-m", "pytest",
-                            "-p", "no:cacheprovider", "--collect-only", "-qq", *arguments)
+            listed = output(sys.executable, "-m", "pytest", "-p", "no:cacheprovider",
+                            "--collect-only", "-qq", *arguments)
             files.update(re.findall(r"^(tests/\S+\.py): \d+$", listed, re.M))
     return files
 
@@ -62,7 +60,6 @@ def test_the_stage_seeded_collects_each_file_that_uses_the_seed():
                 for path in (TOP / directory).glob("test_*.py") if using.search(path.read_text())}
     expected.remove("tests/conformance/test_layouts.py")  # layouts-more runs it
     expected.remove("tests/cluster/test_run.py")  # its seeded test needs the whole machine
-    expected.remove("tests/cluster/test_upgrade_locks.py")  # its seeded test is only for 0.3.0
     collected = collected_files("seeded")
     assert collected >= expected
     assert "tests/cluster/test_api.py" not in collected
@@ -74,11 +71,6 @@ def test_a_stage_is_selected_by_its_own_directory():
             directory = "/".join(target.split("/")[:2])
             if directory not in SHARED:
                 assert stage in needs_of(f"{directory}/test_new.py")
-
-
-def test_upgrades_has_each_earlier_release():
-    versions = [version for version, *_, target in pytest_calls("upgrades") if target == SHARED[0]]
-    assert [*versions, release.LAST] == list(release.COMMITS)
 
 
 def test_a_page_selects_the_tests_that_read_pages():

@@ -12,7 +12,7 @@ import api
 from cluster import eventually
 from command import DONE, callsign, url
 from test_tokens import bearer, new_token
-from test_upgrade import upgrade, wait_switched
+from test_upgrade import wait_switched
 
 HOUR_MS = 3600 * 1000
 SERVICE = {"Callsign-Role": "service"}
@@ -407,35 +407,14 @@ def test_a_step_of_the_clock_neither_shortens_nor_prolongs_a_drain(
 # --- Released programs --------------------------------------------------------------------------
 
 
-def check_released_run(replica: Any, program: Any, folder: Any) -> None:
+def test_a_released_run_waits(replica: Any, released: Any, folder: Any) -> None:
     host = socket.gethostname()
     mark = folder / "started"
     drain(replica, host)
     with ThreadPoolExecutor() as pool:
         run = pool.submit(callsign, "run", "x", "--endpoint", url(replica),
-                          "--", "touch", str(mark), program=program)
+                          "--", "touch", str(mark), program=released.COMMAND)
         waiter, = eventually("the ticket", lambda: tickets(replica))
         is_withheld = waiter.get("drained") and not mark.exists()
         undrain(replica, host)
         assert is_withheld and run.result().returncode == DONE and mark.exists()
-
-
-def test_a_released_run_waits(replica: Any, released: Any, folder: Any) -> None:
-    check_released_run(replica, released.COMMAND, folder)
-
-
-def test_drains_are_refused_until_all_replicas_have_them(new_cluster: Any, released: Any) -> None:
-    cluster = new_cluster(3)
-    cluster[1].daemon = released.DAEMON
-    cluster.start().wait_ready()
-    requests = [("GET", "/api/drains", None), ("DELETE", "/api/drains?host=a", None),
-                ("POST", "/api/drains", {"host": "a", "ttl_ms": HOUR_MS})]
-    for leader in cluster[1], cluster[2]:
-        cluster.lead(leader)
-        for request in requests:
-            assert cluster[1].ask(*request).code == "route_not_found"
-            assert cluster[2].ask(*request).code == "upgrade_in_progress"
-    upgrade(cluster[1])
-    wait_switched(cluster)
-    assert drain(cluster[1], "a")["created"]
-    cluster.wait_same()

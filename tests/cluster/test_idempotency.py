@@ -193,7 +193,6 @@ def test_tenants_do_not_meet_the_keys_of_others(new_cluster, folder):
 
 
 def test_first_outcomes_outlast_an_upgrade(released_cluster):
-    """Release 0.1.0 stores keys in another place."""
     cluster = released_cluster().start().wait_ready()
     claims = [cluster[1].ask("POST", "/api/claims?env_id=7",
                              {"name": f"claimed-{i}", "node_id": 1, "ttl_ms": 600_000})

@@ -86,6 +86,5 @@ def test_the_released_library_reads_a_long_lease(replica, released, tmp_path):
                          input=READER)
     assert built.returncode == 0, built.stderr
     done = clusters.run(tmp_path / "reader", url(replica))
-    knows_long_leases = released.LEVEL >= 13
-    ttl_ms = SHOWN["long_ttl_ms" if knows_long_leases else "ttl_ms"]
+    ttl_ms = SHOWN["long_ttl_ms"]
     assert (done.returncode, done.stdout) == (0, f"{ttl_ms}\n")

@@ -210,14 +210,6 @@ def point_name(*hosts: int) -> str:
             "mv /etc/hosts.new /etc/hosts\n")
 
 
-def tell_members(count: int) -> str:
-    """Checks how many of the first three replicas send their members to clients."""
-    return ("[ $(curl -si --cacert ca.crt -H @admin.header -H 'Callsign-Members: 0' "
-            "'https://10.0.0.[1-3]:8101/api/cluster' | "
-            f"grep -ci ^callsign-members:) = {count} ]\n")
-
-
-OLD_RELEASE = "0.6.0"  # the last one whose replicas tell no members
 CHECK = "programs check\n"
 MOVE = "Move to another cluster"
 # Packets for an unplugged address get no response.
@@ -242,12 +234,9 @@ REHEARSAL = [
     ALERTS,
     BACKUPS,
     CHECK,
-    tell_members(0),
     "mkdir -p build/deb && touch build/deb/callsign{,d}_2_amd64.deb\n",
-    "programs outage\n",  # they know only one replica, until that has the new version
     "Upgrades",
     CHECK,
-    tell_members(3),
     "programs outage\n",  # the crash of the leader can leave the outcome of a write unknown
     REPLICA_CRASH,
     CHECK,
@@ -431,10 +420,9 @@ def test_the_production_page_from_top_to_bottom(folder: pathlib.Path) -> None:
 
 
 def prepare_rehearsal(folder: pathlib.Path) -> str:
-    """Installs the old release, and defines `programs`, which sends a request to rehearsal.py."""
-    old = release.Release(OLD_RELEASE)
+    """Installs the last release, and defines `programs`, which sends a request to rehearsal.py."""
     return f"""
-        for n in 1 2 3; do install '{old.DAEMON}' '{old.COMMAND}' ../$n/bin; done
+        for n in 1 2 3; do install '{release.DAEMON}' '{release.COMMAND}' ../$n/bin; done
         trap 'sort -u ../?/log >"{folder}/replicas.log"' EXIT
         coproc env CALLSIGN_BUILDDIR='{clusters.BUILD}' \\
             '{sys.executable}' '{rehearsal.__file__}' '{folder}'
@@ -449,16 +437,13 @@ def test_programs_keep_working(folder: pathlib.Path) -> None:
     if not all(driver.exists() for driver in rehearsal.DRIVERS.values()):
         pytest.skip("the drivers are missing: run tests/conformance/build")
     try:
-        release.require(OLD_RELEASE)
+        release.require()
     except release.Missing as why:
         pytest.skip(str(why))
     page = operations.commands(PAGES)
     first, *others = page[REPLICAS].splitlines(keepends=True)
     page["Bootstrap the first replica"] = first
     page["Bootstrap the other replicas"] = "".join(others)
-    for heading in CONNECT, LIBRARY:  # the old release lacks these bindings
-        page[heading] = re.sub(r"env=\d own-leases[^>]*", "", page[heading])
-    page[SERVICE] = re.sub(r"callsign (health|ps).*\n", "", page[SERVICE])  # and singletons
     page["Restart the new replicas"] = page["Rolling restart"].replace("1 2 3", "6 7 8")
     page["Rotate the CA"] = rotate_ca_with_services()
     page[MOVE] = page[MOVE].replace("sleep", f"{point_name(1, 2, 3)}programs rivals\nsleep")

@@ -5,6 +5,7 @@ import re
 import pytest
 
 import release
+import stored
 
 pytestmark = pytest.mark.essential  # a change of the changelog selects no further stage
 
@@ -22,6 +23,5 @@ def test_each_named_release_can_be_pinned():
 
 def test_a_release_is_named_and_tested_before_the_next_one_begins():
     _, *finished = re.findall(r"^## ([\w.]+)", CHANGELOG, re.M)
-    assert finished
-    for version in finished:
-        assert PINS[version] == release.COMMITS[version]
+    assert (finished[0], PINS[finished[0]]) == (release.VERSION, release.COMMIT)
+    assert set(finished) <= set(stored.releases())

@@ -85,7 +85,7 @@ def confirm_claim(scene: stored.Scene, replica: clusters.Replica) -> None:
 
 
 def test_each_release_has_a_small_archive():
-    assert set(release.COMMITS) <= set(stored.releases())
+    assert release.VERSION in stored.releases()
     assert stored.releases()[0] == "0.1.0"
     assert sum(stored.archive_of(v).stat().st_size for v in stored.releases()) < ARCHIVES_BYTES_MAX
 

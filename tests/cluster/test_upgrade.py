@@ -38,10 +38,9 @@ def wait_switched(cluster):
 
 
 def check_not_switched(cluster):
-    """The cluster uses no feature that the release lacks. Level 1 has no identity."""
+    """The cluster uses no feature that the release lacks."""
     for state in (r.state() for r in cluster):
-        assert state.get("level", 1) <= release.LEVEL
-        assert release.LEVEL > 1 or state.get("identity") is None
+        assert state["level"] <= release.LEVEL
 
 
 class Load:

@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 from test_locks import TTL_MS, Node, entry, queue
-from test_upgrade import WITHOUT_SNAPSHOTS, check_not_switched, upgrade, wait_switched
+from test_upgrade import check_not_switched, upgrade, wait_switched
 
 import cluster as clusters
 from cluster import eventually

@@ -17,7 +17,7 @@ from managed import Managed
 class Released(Managed):
     """Uses the programs of the release, until `daemon` and `program` are changed."""
 
-    daemon, program = release.SELECTED.DAEMON, release.SELECTED.COMMAND
+    daemon, program = release.DAEMON, release.COMMAND
 
     def new_host(self):
         host = super().new_host()

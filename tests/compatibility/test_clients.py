@@ -10,13 +10,13 @@ import shutil
 import subprocess
 from collections.abc import Iterable
 from pathlib import Path
+from types import ModuleType
 
 import left_out
 import pytest
 from differences import Differences
 
 import cluster as clusters
-import release
 
 BUILD = clusters.BUILD.resolve()
 SYSTEM_PYTHON = "/usr/bin/python3"
@@ -31,7 +31,7 @@ class Tree:
     """The sources of the release. Its build directory has the daemon, the command and the library
     of this version."""
 
-    def __init__(self, released: release.Release, top: Path) -> None:
+    def __init__(self, released: ModuleType, top: Path) -> None:
         self.top = top
         self.build = top / "build"
         self.run("tar", "--extract", "--file", released.SOURCES / "release.tar")
@@ -85,7 +85,7 @@ class Tree:
 
 
 @pytest.fixture
-def tree(released: release.Release, folder: Path) -> Tree:
+def tree(released: ModuleType, folder: Path) -> Tree:
     return Tree(released, folder)
 
 

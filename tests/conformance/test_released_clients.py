@@ -43,10 +43,9 @@ def test_watchers_see_only_the_names_of_mixed_batches(folder, client):
                                 lambda n=number: watcher.names() == {"w/a": (5, n)})
 
 
-if not release.is_before("0.8.0"):
-    @pytest.mark.parametrize("client", [*RELEASED, f"{release.VERSION}-erlang"])
-    def test_a_holder_is_moved_paused_and_resumed(stack, folder, client):
-        test_steering.test_a_holder_is_moved_paused_and_resumed(LockScene(stack, folder), client)
+@pytest.mark.parametrize("client", [*RELEASED, f"{release.VERSION}-erlang"])
+def test_a_holder_is_moved_paused_and_resumed(stack, folder, client):
+    test_steering.test_a_holder_is_moved_paused_and_resumed(LockScene(stack, folder), client)
 
 
 def test_clients_of_both_versions_elect_and_watch_under_faults(folder, monkeypatch):

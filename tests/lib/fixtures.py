@@ -195,7 +195,7 @@ def released():
         release.require()
     except release.Missing as why:
         pytest.skip(str(why))
-    return release.Release(release.VERSION)
+    return release
 
 
 @pytest.fixture

@@ -9,14 +9,14 @@ import pytest
 
 import release
 
-# Since 0.2.0, deploy/build-deb writes this file.
+# Otherwise deploy/build-deb writes this file.
 CHANGELOG = """callsign ({}-1) unstable; urgency=medium
 
   * See CHANGELOG.md.
 
  -- callsign maintainers <maintainers@callsign.invalid>  Thu, 17 Dec 2026 00:00:00 +0000
 """
-# The programs of the releases are there already: other tests use them too.
+# The programs of the release are there already: other tests use them too.
 BUILT = """
 override_dh_autoreconf override_dh_auto_configure override_dh_auto_build override_dh_auto_test:
 \t@true
@@ -39,18 +39,17 @@ def of_tree() -> dict[str, pathlib.Path]:
     return found
 
 
-def of_release(version: str) -> list[pathlib.Path]:
+def of_release() -> list[pathlib.Path]:
     """Returns `callsignd` and `callsign`. Skips the test if git does not have the release."""
     try:
-        release.require(version)
+        release.require()
     except release.Missing as missing:
         pytest.skip(str(missing))
-    sources = release.sources(version)
+    sources = release.SOURCES
     folder = sources / "debian"
     shutil.rmtree(folder, ignore_errors=True)
     shutil.copytree(sources / "deploy/debian", folder)
-    if not (folder / "changelog").exists():
-        (folder / "changelog").write_text(CHANGELOG.format(version))
+    (folder / "changelog").write_text(CHANGELOG.format(release.VERSION))
     with open(folder / "rules", "a", encoding="utf-8") as rules:
         rules.write(BUILT)
     built = subprocess.run([folder / "rules", "binary"], cwd=sources, capture_output=True,

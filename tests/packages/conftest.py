@@ -55,7 +55,7 @@ def debs():
     return packages.of_tree()
 
 
-@pytest.fixture(scope="session", params=release.COMMITS)
-def released(request):
-    """The version of a release, and its packages `callsignd` and `callsign`."""
-    return request.param, packages.of_release(request.param)
+@pytest.fixture(scope="session")
+def released():
+    """The version of the last release, and its packages `callsignd` and `callsign`."""
+    return release.VERSION, packages.of_release()

@@ -2,7 +2,7 @@
 
 It builds the release from the git history. Without COMMIT, it takes the one in the present archive.
 The programs run in namespaces of their own, so the archive has no path, port or name of this
-machine. Its keys and tokens are made for it alone.
+machine. Its keys and tokens are made for it alone. Releases up to 0.5.0 need libhttp-parser-dev.
 """
 
 import os

@@ -17,7 +17,6 @@ import roots  # noqa: E402
 
 TOP = pathlib.Path(__file__).resolve().parents[2]
 WORK = TOP / "build/systemd"
-OLD_RELEASE = "0.6.0"  # the last one with backups in /var/lib/private
 
 
 def built_by(*command: str) -> pathlib.Path:
@@ -31,7 +30,7 @@ def operator_files() -> dict[str, pathlib.Path]:
              "mailer": TOP / "tests/systemd/mailer"}
     for path in "deploy/haproxy/node.cfg", "deploy/systemd/lunatic-node.service":
         files[path] = TOP / path
-    for package in packages.of_release(OLD_RELEASE):
+    for package in packages.of_release():
         files[f"released/{package.name}"] = package
     new = packages.of_tree()
     for package in new["callsign"], new["callsignd"]:

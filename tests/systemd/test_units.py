@@ -71,7 +71,7 @@ def test_the_release_is_set_up(guest: Guest) -> None:
     guest.run(MANUAL["Bootstrap a cluster"].splitlines()[0])
     follow(guest, "Get access from your machine")
     follow(guest, "Scheduled backups")
-    guest.run("systemctl start callsign-backup; test -L /var/lib/callsign-backup")
+    guest.run("systemctl start callsign-backup")
 
     settings = re.search(r"```ini\n(.*?)```", (TOP / "docs/consul.md").read_text(), re.S)[1]
     follow(guest, "Give a host the CA")
@@ -113,6 +113,7 @@ def test_a_backup_replaces_the_link_without_the_package(guest: Guest) -> None:
     before = count_copied_backups(guest)
     guest.run("""cd /var/lib
         chown -R 61234:61234 callsign-backup
+        mkdir -p -m 700 private
         mv callsign-backup private
         ln -s private/callsign-backup .
         systemctl start callsign-backup""")
