@@ -117,7 +117,6 @@ nav:
       - docs/safety.md
       - docs/performance.md
       - docs/compatibility.md
-      - docs/older-releases.md
       - CHANGELOG.md
       - SECURITY.md
   - Internals:
@@ -137,7 +136,6 @@ nav:
           - docs/internals/clients.md
           - docs/internals/overtaken-writes.md
           - docs/internals/paused-machines.md
-          - docs/internals/election-without-locks.md
           - docs/internals/erlang.md
       - The gateway:
           - docs/internals/gateway.md

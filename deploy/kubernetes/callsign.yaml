@@ -161,7 +161,6 @@ spec:
             - name: POD_NAME
               valueFrom:
                 fieldRef: {fieldPath: metadata.name}
-            # A variable, because images before 0.6.0 would refuse the flag.
             - {name: CALLSIGN_CONFIRM_BOOTSTRAP, value: "yes"}
           ports:
             - {name: peer, containerPort: 7101}

@@ -44,8 +44,8 @@ groups:
             See docs/operations/alerts.md#callsignreplicadown
       - alert: CallsignReplicasMissing
         # A pod without an address is no target, so it has no "up" at all. Each target counts as a
-        # voter unless it denies that: it may be down, which has its own alert, or have a release
-        # before 0.9.0. The leader's number comes first, because others may have missed a removal.
+        # voter unless it denies that: it may be down, which has its own alert. The leader's number
+        # comes first, because others may have missed a removal.
         expr: >-
           sum by (job) (callsign_is_voter{job="callsign"} or on (instance) clamp_min(up{job="callsign"}, 1))
           < (max by (job) (callsign_voters and callsign_is_leader == 1) or max by (job) (callsign_voters))
