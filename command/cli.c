@@ -49,7 +49,6 @@ static const char *where_to_look(enum options_command command)
     case OPTIONS_MEMBER_ADD:
     case OPTIONS_MEMBER_REMOVE:
     case OPTIONS_MEMBER_LEAD:
-    case OPTIONS_KUBERNETES_SHRINK:
         return "member list";
     case OPTIONS_NODE_UP:
     case OPTIONS_NODE_KEEP:
@@ -73,7 +72,6 @@ static const char *where_to_look(enum options_command command)
     case OPTIONS_ENV_REMOVE:
         return "env list";
     case OPTIONS_SNAPSHOT_RESTORE:
-    case OPTIONS_KUBERNETES_PREPARE:
     case OPTIONS_KUBERNETES_RESTORE:
         return "status";
     default:
@@ -651,9 +649,7 @@ static enum callsign_result (*const runs[OPTIONS_COMMANDS_N])(struct cli_state *
     [OPTIONS_HEALTH] = cli_health,
     [OPTIONS_TOP] = cli_top,
     [OPTIONS_DOCTOR] = cli_doctor,
-    [OPTIONS_KUBERNETES_PREPARE] = cli_kubernetes_prepare,
     [OPTIONS_KUBERNETES_PUBLISH] = cli_kubernetes_publish,
-    [OPTIONS_KUBERNETES_SHRINK] = cli_kubernetes_shrink,
     [OPTIONS_KUBERNETES_RESTORE] = cli_kubernetes_restore,
     [OPTIONS_VERSION_COMMAND] = cli_version,
     [OPTIONS_HELP_COMMAND] = NULL, /* options_parse() handles this command */

@@ -208,9 +208,7 @@ bool cli_choose_backup(struct cli_state *r, const char *directory, char *ret_pat
 /* Restores a backup, and prints the result. */
 enum callsign_result cli_restore_file(struct cli_state *r, const struct restore_terms *how);
 
-enum callsign_result cli_kubernetes_prepare(struct cli_state *r);
 enum callsign_result cli_kubernetes_publish(struct cli_state *r);
-enum callsign_result cli_kubernetes_shrink(struct cli_state *r);
 enum callsign_result cli_kubernetes_restore(struct cli_state *r);
 
 #endif

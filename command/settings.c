@@ -253,7 +253,7 @@ static bool use_lock(struct options *o, char *ret_why)
 }
 
 /* The values of a job are in the environment of its lock. Its names stay in environment 1, where
- * scripts for earlier releases expect them. */
+ * other programs look them up. */
 static void choose_environment(struct options *o)
 {
     const char *of_lock = job_variables_of_lock("ENV");
@@ -674,9 +674,7 @@ static bool keeps_to_endpoints(enum options_command command, bool is_explicit)
     case OPTIONS_STATUS:
     case OPTIONS_HEALTH:
     case OPTIONS_DOCTOR:
-    case OPTIONS_KUBERNETES_PREPARE:
     case OPTIONS_KUBERNETES_PUBLISH:
-    case OPTIONS_KUBERNETES_SHRINK:
     case OPTIONS_KUBERNETES_RESTORE:
         return true;
     case OPTIONS_RUN_JOB:

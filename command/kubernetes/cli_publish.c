@@ -231,16 +231,11 @@ enum callsign_result cli_kubernetes_publish(struct cli_state *r)
 {
     struct publisher p = {.r = r, .volume = r->o->names[1]};
 
-    if (r->o->token_file == NULL && !r->o->with_config_map) {
-        (void)call_finish(&r->answer, CALLSIGN_INVALID, "bad_request",
-                          "this command needs an admin token: give it with --token-file FILE");
-        return cli_fail(r);
-    }
     p.volume_fd = open(p.volume, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (p.volume_fd < 0) {
         return cli_fail_here(r, p.volume, strerror(errno));
     }
-    kube_release_init(&p.release, r->o->name, r->o->with_config_map);
+    kube_release_init(&p.release, r->o->name);
     text_init(&p.file, KUBE_API_BYTES_MAX);
     publish_forever(&p);
 }

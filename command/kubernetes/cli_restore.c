@@ -44,9 +44,6 @@ static bool is_ordered(const struct restore_job *j)
     const struct kube_release *k = &j->release;
     char file[PATH_MAX];
 
-    if (!k->has_config) {
-        return true;
-    }
     kube_release_text(k, "restore-file", file, sizeof(file));
     return strcmp(k->restore.id, j->order.id) == 0 && strcmp(file, j->r->o->names[1]) == 0 &&
            kube_release_number(k, "restore-above") == j->r->o->above;
@@ -80,17 +77,6 @@ static bool check_order(struct restore_job *j)
     return true;
 }
 
-/* Without a ConfigMap, the first attempt ties the request to its cluster. */
-static bool check_attempts(struct restore_job *j, bool was_sent_here)
-{
-    const bool is_first = kube_seed_use(&j->release.seed, "restore-begun", j->order.id);
-
-    if (is_first || was_sent_here || j->cluster.is_due) {
-        return true;
-    }
-    return fail_as_ended(j, "earlier-attempt");
-}
-
 static bool read_cluster(struct restore_job *j)
 {
     if (!kube_cluster_read(&j->look, &j->cluster)) {
@@ -111,21 +97,15 @@ static bool note_attempt(struct restore_job *j)
     struct kube_release *k = &j->release;
     char fact[KUBE_WORD_MAX], digits[KUBE_WORD_MAX];
     uint64_t before = j->cluster.revision;
-    bool was_sent, may_send;
 
     (void)snprintf(fact, sizeof(fact), SENT_TO "%s", j->cluster.id);
-    was_sent = kube_release_find(k, &j->order, fact, digits);
+    (void)kube_release_find(k, &j->order, fact, digits);
     (void)decimal_parse(digits, strlen(digits), &before);
     if (j->cluster.serves && j->cluster.revision >= before + RESTORE_RAISE_MIN) {
         j->is_restored = true;
         return true;
     }
-    if (k->has_config) {
-        may_send = check_order(j);
-    } else {
-        may_send = check_attempts(j, was_sent);
-    }
-    if (!may_send) {
+    if (!check_order(j)) {
         return false;
     }
     decimal_format(before, digits);
@@ -243,7 +223,7 @@ enum callsign_result cli_kubernetes_restore(struct cli_state *r)
         return cli_fail_here(r, "the settings of the client", why);
     }
     (void)setvbuf(stdout, NULL, _IOLBF, 0);
-    kube_release_init(&j.release, r->o->name, r->o->with_config_map);
+    kube_release_init(&j.release, r->o->name);
     result = run_job(&j);
     kube_release_fini(&j.release);
     callsign_free(j.look.c);

@@ -16,10 +16,9 @@ struct kube_note {
 
 /* --- Loading and saving ---------------------------------------------------------------------- */
 
-void kube_release_init(struct kube_release *k, const char *name, bool has_config)
+void kube_release_init(struct kube_release *k, const char *name)
 {
-    *k = (struct kube_release){
-        .has_config = has_config, .start.kind = "new", .restore.kind = "restore"};
+    *k = (struct kube_release){.start.kind = "new", .restore.kind = "restore"};
     kube_api_init(&k->config, "/api/v1", "configmaps", name);
     kube_secret_init(&k->seed, name, KUBE_SEED_SUFFIX);
     text_init(&k->notes, KUBE_API_BYTES_MAX);
@@ -37,9 +36,7 @@ void kube_release_text(const struct kube_release *k, const char *key, char *ret,
     const struct json_doc *doc = &k->config.doc;
 
     ret[0] = '\0';
-    if (k->has_config) {
-        (void)json_doc_string(doc, json_doc_member(doc, 0, "data"), key, ret, size);
-    }
+    (void)json_doc_string(doc, json_doc_member(doc, 0, "data"), key, ret, size);
 }
 
 uint64_t kube_release_number(const struct kube_release *k, const char *key)
@@ -57,7 +54,7 @@ bool kube_release_load(struct kube_release *k, struct callsign_answer *answer)
     if (!kube_secret_load(&k->seed, answer)) {
         return false;
     }
-    if (k->has_config && !kube_api_get(&k->config, answer)) {
+    if (!kube_api_get(&k->config, answer)) {
         return false;
     }
     kube_release_text(k, k->start.kind, k->start.id, sizeof(k->start.id));

@@ -35,7 +35,6 @@ struct kube_order {
 };
 
 struct kube_release {
-    bool has_config; /* the chart of release 0.5.0 does not let pods read its ConfigMap */
     struct kube_object config;
     struct kube_order start, restore;
     struct kube_secret seed;
@@ -43,7 +42,7 @@ struct kube_release {
     struct text_buf notes;
 };
 
-void kube_release_init(struct kube_release *k, const char *name, bool has_config);
+void kube_release_init(struct kube_release *k, const char *name);
 void kube_release_fini(struct kube_release *k);
 
 /* Errors are those of kube_secret.h. A save includes `cluster` and the notes. */

@@ -36,18 +36,6 @@ bool kube_seed_copy(struct kube_secret *secret, const char *key, const char *dir
     return true;
 }
 
-bool kube_seed_use(struct kube_secret *seed, const char *action, const char *id)
-{
-    char key[KUBE_API_NAME_MAX];
-
-    (void)snprintf(key, sizeof(key), USED_KEY, action, id);
-    if (kube_secret_has(seed, key)) {
-        return false;
-    }
-    kube_secret_set_string(seed, key, "yes");
-    return true;
-}
-
 bool kube_seed_is_used(const struct kube_secret *seed, const char *action, const char *id)
 {
     char key[KUBE_API_NAME_MAX];

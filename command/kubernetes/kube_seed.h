@@ -18,7 +18,7 @@
 #define KUBE_SEED_ADMIN      "admin.token"
 #define KUBE_SEED_CLUSTER    "cluster"
 #define KUBE_SEED_NOTES      "requests"         /* see kube_release.h */
-#define KUBE_SEED_PERMISSION "bootstrap"        /* from `callsign kubernetes prepare` */
+#define KUBE_SEED_PERMISSION "bootstrap"        /* stored by the chart of release 0.5.0 */
 #define KUBE_SEED_VOLUME     "bootstrap-volume" /* the only one that may use it */
 #define KUBE_SEED_REVISION   "revision"         /* a later bootstrap begins a billion above it */
 
@@ -37,9 +37,7 @@ extern const struct kube_seed_client kube_seed_clients[KUBE_SEED_CLIENTS_N];
 bool kube_seed_copy(struct kube_secret *secret, const char *key, const char *dir, const char *file,
                     struct callsign_answer *answer);
 
-/* Notes that an action is taken for the request `id`, as the chart of release 0.5.0 does. Returns
- * false if that was noted before. */
-bool kube_seed_use(struct kube_secret *seed, const char *action, const char *id);
+/* Whether the chart of release 0.5.0 has stored that it took an action for the request `id`. */
 bool kube_seed_is_used(const struct kube_secret *seed, const char *action, const char *id);
 
 #endif

@@ -118,8 +118,8 @@ static bool reserve_order(struct kube_release *k, const struct kube_order *order
     return true;
 }
 
-/* Reserves the permission that `callsign kubernetes prepare` stores for this volume. Returns false
- * if there is none, or if another volume may have used it. */
+/* Reserves the permission that the chart of release 0.5.0 has stored, for this volume. Returns
+ * false if there is none, or if another volume may have used it. */
 static bool reserve_prepared(struct kube_secret *seed, const char *volume)
 {
     if (!kube_secret_has(seed, KUBE_SEED_PERMISSION)) {
@@ -165,7 +165,7 @@ bool publish_choose_permission(struct publisher *p, char ret_line[PUBLISH_PERMIS
     if (!publish_find_credentials(p, &has_existed)) {
         return false;
     }
-    if (k->has_config && !has_existed && k->restore.id[0] == '\0') {
+    if (!has_existed && k->restore.id[0] == '\0') {
         (void)snprintf(ret_line, PUBLISH_PERMISSION_MAX, "new");
     }
     return true;

@@ -35,65 +35,16 @@ static const struct options_health health_defaults = {
 #define ON(command) OPTIONS_ON(command)
 #define SET(...)    OPTIONS_SET(__VA_ARGS__)
 
-/* Abbreviations that were unambiguous in an earlier release, and must keep their meaning. */
-static const struct {
-    const char *name;
-    const char *meant;
-} shortened[] = {{"ch", "chunk"},
-                 {"h", "help"},
-                 {"he", "help"},
-                 {"hea", "headers"},
-                 {"ho", "hold"},
-                 {"p", "prefix"},
-                 {"pr", "prefix"},
-                 {"v", "version"},
-                 {"w", "wait"},
-                 {"at", "at-least"},
-                 {"d", "datacenter"},
-                 {"ex", "expires"},
-                 {"f", "fresh"},
-                 {"fr", "fresh"},
-                 {"ins", "insecure-token"},
-                 {"inse", "insecure-token"},
-                 {"insec", "insecure-token"},
-                 {"insecu", "insecure-token"},
-                 {"insecur", "insecure-token"},
-                 {"k", "key"},
-                 {"ke", "key"},
-                 {"li", "listen"},
-                 {"lo", "locate"},
-                 {"loc", "locate"},
-                 {"r", "replace"},
-                 {"re", "replace"},
-                 {"st", "stop-timeout"},
-                 {"sto", "stop-timeout"},
-                 {"stop", "stop-timeout"},
-                 {"stop-", "stop-timeout"},
-                 {"wi", "without-authority"},
-                 {"wit", "without-authority"},
-                 {"with", "without-authority"}};
-
-enum { SHORTENED_N = sizeof(shortened) / sizeof(shortened[0]) };
-
 static void fill_long_options(struct option *longs)
 {
-    struct option *next = longs + options_specs_count;
-
     for (int i = 0; i < (int)options_specs_count; i++) {
         longs[i] = (struct option){
             .name = options_specs[i].name,
             .has_arg = options_specs[i].argument != NULL ? required_argument : no_argument,
             .val = OPTION_FIRST + i,
         };
-        for (int s = 0; s < SHORTENED_N; s++) {
-            if (strcmp(shortened[s].meant, options_specs[i].name) == 0) {
-                *next = longs[i];
-                next->name = shortened[s].name;
-                next++;
-            }
-        }
     }
-    *next = (struct option){.name = NULL};
+    longs[options_specs_count] = (struct option){.name = NULL};
 }
 
 /* Returns the number of words in the name of the command, or 0 if there is no such command. */
@@ -155,7 +106,7 @@ __attribute__((format(printf, 2, 3))) static enum options_action wrong(char *ret
     return OPTIONS_USAGE;
 }
 
-/* Adds to the warning. It is for lines that earlier releases accept, and may be intended. */
+/* Adds to the warning. It is for lines that look wrong, but may be intended. */
 __attribute__((format(printf, 2, 3))) static void add_warning(struct options *o, const char *format,
                                                               ...)
 {
@@ -379,7 +330,12 @@ static enum options_action check_given(const struct options *o, char *ret_why)
 static enum options_action check(struct options *o, char *ret_why)
 {
     const bool is_list = o->command == OPTIONS_LIST || o->command == OPTIONS_VALUE_LIST;
+    const bool is_of_chart =
+        o->command == OPTIONS_KUBERNETES_PUBLISH || o->command == OPTIONS_KUBERNETES_RESTORE;
 
+    if (is_of_chart && !o->with_config_map) {
+        return wrong(ret_why, "this command needs --with-config-map: upgrade the Helm chart");
+    }
     if (o->if_absent && o->has_if_revision) {
         return wrong(ret_why, "--if-absent and --if-revision exclude each other");
     }
@@ -551,36 +507,6 @@ bool options_is_given(const struct options *o, const char *name)
     return false;
 }
 
-static void set_given(struct options *o, const char *name, bool is_given)
-{
-    for (unsigned i = 0; i < options_specs_count; i++) {
-        if (strcmp(options_specs[i].name, name) == 0) {
-            o->given[i] = is_given;
-        }
-    }
-}
-
-/* Until release 0.6.0, --insecure was short for --insecure-token. It keeps that effect. */
-static void expand_insecure(struct options *o)
-{
-    if (o->gateway.insecure) {
-        o->insecure_token = true;
-        set_given(o, "insecure", false);
-        set_given(o, "insecure-token", true);
-    }
-}
-
-/* Until release 0.8.0, --to was short for --token-file. It still is, except for move and drain. */
-static void expand_to(struct options *o)
-{
-    if (o->to != NULL && o->command != OPTIONS_MOVE && o->command != OPTIONS_DRAIN) {
-        o->token_file = o->to;
-        o->to = NULL;
-        set_given(o, "to", false);
-        set_given(o, "token-file", true);
-    }
-}
-
 /* Reads a word that begins with -h or -V. A text such as "-high" is no request for help. */
 static enum options_action take_letter(const char *word, char *ret_why)
 {
@@ -601,8 +527,8 @@ struct options_words {
     int before_separator; /* the number of words before "--" */
 };
 
-/* Whether the words are "run NAME PROGRAM", or more. Earlier releases took an option after these
- * for their own, so passing it on could silently move the lock. */
+/* Whether the words are "run NAME PROGRAM", or more. An option after these may be meant for
+ * `run`, so passing it on could silently move the lock. */
 static bool has_program(const struct options_words *words)
 {
     return words->count >= 3 && strcmp(words->at[0], "run") == 0;
@@ -623,7 +549,7 @@ static void find_late_json(int count, char **rest, struct options *o)
 static enum options_action parse_options(int argc, char **argv, struct options *o,
                                          struct options_words *words, char *ret_why)
 {
-    struct option longs[OPTIONS_SPECS_MAX + SHORTENED_N + 1];
+    struct option longs[OPTIONS_SPECS_MAX + 1];
     int next = 1; /* the word that getopt_long() reads */
     int at;
 
@@ -827,8 +753,7 @@ enum options_action options_parse(int argc, char **argv, struct options *ret_opt
         action = parse_words(words.count, words.at, o, ret_why);
     }
     if (action == OPTIONS_RUN) {
-        expand_insecure(o);
-        expand_to(o);
+        o->insecure_token |= o->gateway.insecure;
         action = check_given(o, ret_why);
     }
     if (action == OPTIONS_RUN) {

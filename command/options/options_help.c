@@ -55,7 +55,7 @@ const char *const options_tasks[OPTIONS_COMMANDS_N] = {
     [OPTIONS_VALUE_GET] = "Manage values, groups, leases and environments",
     [OPTIONS_MEMBER_LIST] = "Operate the cluster",
     [OPTIONS_GATEWAY] = "Serve programs for Consul",
-    [OPTIONS_KUBERNETES_PREPARE] = "Internal commands of the Helm chart",
+    [OPTIONS_KUBERNETES_PUBLISH] = "Internal commands of the Helm chart",
     [OPTIONS_SANDBOX] = "Test and learn",
 };
 

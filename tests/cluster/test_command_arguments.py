@@ -55,7 +55,7 @@ def test_a_doubtful_line_keeps_its_meaning(run: Run, line: str, output: str, war
     ("value remove --prefix --if-held", "--prefix needs a value"),
     ("value set k -high", "not an option"),
     ("value set k -Very", "not an option"),
-    ("list --f", "does not take --fresh"),
+    ("list --fre", "does not take --fresh"),
     ("gateway --timeout 9 --token-file absent", "--timeout has no effect"),
     ("sandbox run --faults a --faults b", "only the last --faults"),
 ])
@@ -65,7 +65,7 @@ def test_a_wrong_line_is_refused(run: Run, line: str, why: str) -> None:
     assert why in done.stderr
 
 
-@pytest.mark.parametrize("option", ["-h", "-V", "--help", "--v"])
+@pytest.mark.parametrize("option", ["-h", "-V", "--help", "--ver"])
 def test_a_command_that_was_not_run_says_so(run: Run, option: str) -> None:
     assert "was not run" in run(f"value set k {option}").stderr
     assert run(f"value set {option}").stderr == ""

@@ -19,7 +19,7 @@ UNAVAILABLE = 4
 ACCOUNT = "/var/run/secrets/kubernetes.io/serviceaccount"
 IN_POD = f'mount -t tmpfs none /var/run; mkdir -p {ACCOUNT}; cp account/* {ACCOUNT}; exec "$@"'
 BODY = b'{"message": "too many requests"}'
-HOOKS = ["prepare callsign -", "shrink callsign 3", "restore callsign backups first"]
+RESTORE = "restore callsign backups first --with-config-map"
 PUBLISH = "publish callsign . https://callsign:8101 --with-config-map"
 
 
@@ -73,7 +73,7 @@ def start(folder, server):
         process.communicate()
 
 
-@pytest.mark.parametrize("line", [PUBLISH, *HOOKS])
+@pytest.mark.parametrize("line", [PUBLISH, RESTORE])
 def test_a_retry_comes_no_earlier_than_asked(server, start, line):
     server.retry_after_s = 2  # longer than the commands' own pause
     process = start(f"{line} --timeout=600")
@@ -83,10 +83,9 @@ def test_a_retry_comes_no_earlier_than_asked(server, start, line):
     assert process.wait(clusters.WAIT_S) == -signal.SIGTERM
 
 
-@pytest.mark.parametrize("line", HOOKS)
-def test_a_hook_keeps_its_time_limit(server, start, line):
+def test_a_hook_keeps_its_time_limit(server, start):
     server.retry_after_s = 3600
-    process = start(f"{line} --timeout=2")
+    process = start(f"{RESTORE} --timeout=2")
     assert process.wait(clusters.WAIT_S) == UNAVAILABLE
     assert b"too many requests" in process.stderr.read()
     assert len(server.arrivals) == 1

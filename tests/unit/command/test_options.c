@@ -106,28 +106,32 @@ static void hides_secrets_in_errors(void **state)
     assert_non_null(strstr(why, "'***' is no command"));
 }
 
-/* As in release 0.1, also where new options begin alike. */
-static void options_can_be_shortened(void **state)
+static void options_can_be_shortened_if_that_is_unambiguous(void **state)
 {
     (void)state;
     assert_int_equal(parse("get n --token f --insecure-token"), OPTIONS_RUN);
     assert_string_equal(o.token_file, "f");
     assert_true(o.insecure_token);
-    assert_int_equal(parse("get n --insecure"), OPTIONS_RUN);
-    assert_true(o.insecure_token);
-    assert_int_equal(parse("gateway --ins"), OPTIONS_RUN);
-    assert_true(o.insecure_token);
-    assert_false(o.gateway.insecure);
-    assert_int_equal(parse("list --p w/"), OPTIONS_RUN);
+    assert_int_equal(parse("list --pre=w/"), OPTIONS_RUN);
     assert_string_equal(o.prefix, "w/");
-    assert_int_equal(parse("list --pr=w/"), OPTIONS_RUN);
-    assert_string_equal(o.prefix, "w/");
-    assert_int_equal(parse("claim take n 3 --w 2"), OPTIONS_RUN);
-    assert_int_equal(o.wait_ms, 2000);
-    assert_int_equal(parse("--h"), OPTIONS_HELP);
-    assert_int_equal(parse("--he"), OPTIONS_HELP);
-    assert_int_equal(parse("get n --hea --lo --loc"), OPTIONS_RUN);
-    assert_true(o.headers && o.locate);
+    assert_int_equal(parse("list --pr=w/"), OPTIONS_USAGE);
+    assert_int_equal(parse("get n --to f"), OPTIONS_USAGE);
+}
+
+static void only_the_gateway_takes_insecure(void **state)
+{
+    (void)state;
+    assert_int_equal(parse("gateway --insecure"), OPTIONS_RUN);
+    assert_true(o.gateway.insecure && o.insecure_token);
+    assert_int_equal(parse("get n --insecure"), OPTIONS_USAGE);
+}
+
+static void the_commands_of_the_chart_need_its_config_map(void **state)
+{
+    (void)state;
+    assert_int_equal(parse("kubernetes publish n dir a:1 --with-config-map"), OPTIONS_RUN);
+    assert_int_equal(parse("kubernetes publish n dir a:1"), OPTIONS_USAGE);
+    assert_int_equal(parse("kubernetes restore n file id"), OPTIONS_USAGE);
 }
 
 static void takes_the_times_of_docker(void **state)
@@ -467,7 +471,9 @@ int main(void)
         cmocka_unit_test(refuses_the_rest),
         cmocka_unit_test(says_what_a_value_has_to_be),
         cmocka_unit_test(hides_secrets_in_errors),
-        cmocka_unit_test(options_can_be_shortened),
+        cmocka_unit_test(options_can_be_shortened_if_that_is_unambiguous),
+        cmocka_unit_test(only_the_gateway_takes_insecure),
+        cmocka_unit_test(the_commands_of_the_chart_need_its_config_map),
         cmocka_unit_test(takes_the_times_of_docker),
         cmocka_unit_test(treats_both_forms_of_a_set_alike),
         cmocka_unit_test(helps_with_one_command),
