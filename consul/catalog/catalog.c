@@ -205,9 +205,9 @@ static void put_services(struct task *t, struct catalog_entries all)
 
 /* --- Nodes --------------------------------------------------------------------- */
 
-/* Takes the entries of the next node from `rest`. The first of them stands for the node: a gateway
- * of release 0.6.0 has only instances. Dead entries of a live node are left out, because they would
- * look healthy next to its serfHealth. */
+/* Takes the entries of the next node from `rest`. The first of them stands for the node, whose own
+ * entry may be missing. Dead entries of a live node are left out, because they would look healthy
+ * next to its serfHealth. */
 static struct catalog_entries take_node(struct task *t, struct catalog_entries *rest)
 {
     struct catalog_entries node = {.count = 0};

@@ -8,7 +8,7 @@
  *
  * The session of a gateway holds this live entry, which is deleted when the session ends. A kept
  * copy, below CATALOG_KEPT_PREFIX, then remains and stands for the dead instance or node.
- * Gateways of release 0.6.0 read and write only the live entries of instances.
+ * Release 0.6.0 has stored only live entries of instances, so readers do not require the others.
  *
  * Readers skip other members, which later gateways may add.
  *

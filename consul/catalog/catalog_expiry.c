@@ -21,9 +21,8 @@ enum {
 
 struct catalog_expiry {
     struct task *task;
-    struct records_list live;  /* the keys of the live entries, and of their metadata */
-    struct records_list kept;  /* the keys of their copies, which outlast a gateway */
-    struct text_buf old_nodes; /* the names of the gateways of 0.6.0, separated by spaces */
+    struct records_list live; /* the keys of the live entries, and of their metadata */
+    struct records_list kept; /* the keys of their copies, which outlast a gateway */
     bool is_quota_short;
 };
 
@@ -63,29 +62,7 @@ static bool is_quota_short(struct task *t)
     return answer.result == CALLSIGN_DONE && quota != 0 && used > quota / 100 * QUOTA_PERCENT_MAX;
 }
 
-/* Finds the nodes that have written an entry without its copy, as release 0.6.0 does. Entries that
- * are newer than the list of the copies prove nothing, and are skipped. */
-static void find_old_nodes(struct catalog_expiry *x)
-{
-    for (size_t i = 0; i < x->live.count; i++) {
-        const struct records_item *entry = &x->live.items[i], *copy;
-        const char *node;
-
-        if (strstr(entry->key, PAIR_NOTE) != NULL || entry->revision > x->kept.first_revision) {
-            continue;
-        }
-        copy = records_find(&x->kept, catalog_entry_kept_key(x->task, entry->key));
-        if (copy != NULL && copy->revision >= entry->revision) {
-            continue;
-        }
-        node = catalog_entry_node(x->task, entry->key);
-        if (!fields_is_listed(text_string(&x->old_nodes), node)) {
-            text_put_string(&x->old_nodes, task_format(x->task, "%s ", node));
-        }
-    }
-}
-
-/* Reads the copies whose live entry is absent or newer. */
+/* Reads the copies whose live entry is absent. */
 static bool read_abandoned(struct catalog_expiry *x, struct records_list *ret_copies)
 {
     const char **keys = task_alloc(x->task, x->kept.count * sizeof *keys);
@@ -96,7 +73,7 @@ static bool read_abandoned(struct catalog_expiry *x, struct records_list *ret_co
         const struct records_item *entry =
             records_find(&x->live, catalog_entry_live_key(x->task, copy->key));
 
-        if (entry == NULL || entry->revision > copy->revision) {
+        if (entry == NULL) {
             keys[query.count++] = copy->key;
         }
     }
@@ -138,8 +115,6 @@ static void expire_copy(const struct catalog_expiry *x, const struct records_ite
 
     if (x->is_quota_short) {
         why = "quota";
-    } else if (fields_is_listed(text_string(&x->old_nodes), node)) {
-        why = "downgraded";
     }
     if (why != NULL) {
         plan_write(op, NULL, 0);
@@ -167,8 +142,6 @@ bool catalog_expiry_run(struct task *t)
     if (!read_abandoned(&x, &copies) || copies.count == 0) {
         return t->failed;
     }
-    text_init(&x.old_nodes, TASK_RESPONSE_MAX);
-    find_old_nodes(&x);
     x.is_quota_short = is_quota_short(t);
     task_extend(t);
 
@@ -179,6 +152,5 @@ bool catalog_expiry_run(struct task *t)
             expire_copy(&x, &copies.items[i]);
         }
     }
-    text_fini(&x.old_nodes);
     return true;
 }

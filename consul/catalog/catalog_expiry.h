@@ -3,8 +3,7 @@
  *
  * Each live entry has a copy that outlasts its gateway. The first run that finds a copy without its
  * live entry writes the time into it. A later run removes it after 72 hours, or after its
- * DeregisterCriticalServiceAfter. It goes earlier if the quota is nearly full, or if its node now
- * runs a gateway of release 0.6.0, which ignores copies.
+ * DeregisterCriticalServiceAfter. It goes earlier if the quota is nearly full.
  *
  * Invariant: only copies are changed, so no clock can remove a live instance.
  *

@@ -15,8 +15,8 @@ static bool has_switch(const struct task *t, const char *name)
     return task_parameter(t, name) != NULL;
 }
 
-/* Only slashes at the start are dropped. Transactions and gateways of 0.6.0 take "a//b" literally,
- * so an acquire that turned it into "a/b" would give their lock a second holder. */
+/* Only slashes at the start are dropped. Transactions take "a//b" literally, so an acquire that
+ * turned it into "a/b" would give their lock a second holder. */
 static const char *key_of_path(const struct task *t)
 {
     const char *key = task_literal_rest(t);

@@ -256,9 +256,7 @@ static void record_commit(struct txn_attempt *a, uint64_t revision)
 /* Stops early if the batch is too large. */
 static bool plan_attempt(struct txn_attempt *a, struct plan_batch *plan)
 {
-    if (!a->limits->lacks_prefixes) {
-        plan_trees(a, plan);
-    }
+    plan_trees(a, plan);
     for (size_t i = 0; i < a->count && plan->count <= CALLSIGN_BATCH_MAX; i++) {
         if (!plan_key(a, plan, &a->keys[i])) {
             return false;
@@ -299,9 +297,6 @@ static void on_obstacle(struct txn_attempt *a, const struct plan_batch *plan)
         break;
     case PLAN_FULL:
         a->limits->is_full = true;
-        break;
-    case PLAN_UNSUPPORTED:
-        a->limits->lacks_prefixes = true;
         break;
     case PLAN_TOO_LARGE:
         a->txn->abandoned = true;

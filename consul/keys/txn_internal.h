@@ -18,9 +18,8 @@ struct txn_key {
 
 /* What earlier attempts have learned. */
 struct txn_limits {
-    bool is_full;        /* the quota is full, so a lock reserves none for its next holder */
-    bool lacks_room;     /* the batch fits only without optional padding and checks */
-    bool lacks_prefixes; /* a replica is too old, so a tree is checked key by key */
+    bool is_full;    /* the quota is full, so a lock reserves none for its next holder */
+    bool lacks_room; /* the batch fits only without optional padding and checks */
 };
 
 struct txn_attempt {

@@ -20,7 +20,7 @@ struct txn_key *txn_find_key(const struct txn_attempt *a, const char *key)
 
 const struct txn_op *txn_find_tree(const struct txn_attempt *a, const char *key, bool deletes)
 {
-    if (strcmp(key, PAIR_LOWEST) < 0 || a->limits->lacks_prefixes) {
+    if (strcmp(key, PAIR_LOWEST) < 0) {
         return NULL;
     }
     for (size_t i = 0; i < a->txn->count; i++) {

@@ -144,11 +144,6 @@ enum plan_result plan_send(struct plan_batch *p)
         p->refused = &p->ops[refused];
         return judge_refusal(p, &answer);
     }
-    if (p->has_prefix && strcmp(answer.code, "upgrade_in_progress") == 0) {
-        p->refused = p->ops;
-        p->obstacle = PLAN_UNSUPPORTED;
-        return PLAN_CONFLICT;
-    }
     if (answer.result != CALLSIGN_DONE) {
         (void)store_fail(t, &answer);
         return PLAN_FAILED;

@@ -16,10 +16,9 @@ struct task;
 
 /* Why a batch was not applied. */
 enum plan_obstacle {
-    PLAN_CHANGED,     /* a condition was not met */
-    PLAN_FULL,        /* only with `can_shrink`: the quota is full */
-    PLAN_TOO_LARGE,   /* only after plan_prefix(): a tree has too many values */
-    PLAN_UNSUPPORTED, /* only after plan_prefix(): a replica is too old for that */
+    PLAN_CHANGED,   /* a condition was not met */
+    PLAN_FULL,      /* only with `can_shrink`: the quota is full */
+    PLAN_TOO_LARGE, /* only after plan_prefix(): a tree has too many values */
 };
 
 /* Initialize it with the task. */

@@ -91,7 +91,7 @@ def test_a_dead_host_stays_as_critical(single, new_gateway, pool):
     assert reader.call("GET", "catalog/services") == {"web": []}
     members = reader.call("GET", "agent/members")
     assert {member["Name"]: member["Status"] for member in members} == {"a": 4, "b": 1}
-    assert stored(single, "\x1eservice/") == {}  # all that release 0.6.0 reads
+    assert stored(single, "\x1eservice/") == {}  # the live entries
 
     services = watch(pool, reader, "catalog/services")
     host.start()

@@ -1,4 +1,4 @@
-"""The catalog with gateways and replicas of release 0.6.0, and during failures of the cluster.
+"""The catalog during the upgrade of a gateway, and during failures of the cluster.
 
 The session of a dead gateway takes 20 s to end, so a test that waits for it has several hosts.
 """
@@ -133,6 +133,33 @@ def all_passing(*instances: str) -> Health:
 
 
 # --- Gateways of both versions ---------------------------------------------------------------
+
+@pytest.mark.parametrize("end", [Gateway.stop, Gateway.kill])
+def test_an_upgraded_host_keeps_its_lock_and_services(released, new_cluster, new_host, end):
+    cluster = new_cluster(1).start().wait_ready()
+    host = new_host(cluster, "kept", "dropped", program=released.COMMAND)
+    old, new = new_host(cluster, program=released.COMMAND), new_host(cluster)
+    session = host.session()
+    assert host.put(f"leader?acquire={session}", b"primary") is True
+    held = host.pair("leader")
+
+    first = all_passing("kept", "dropped")
+    with observed(old, **first) as old_view, observed(new, **first) as new_view:
+        end(host)
+        start_as(host, clusters.COMMAND)
+        assert host.call("GET", "agent/checks")["service:kept"]["Status"] == "passing"
+        put(host, "check/warn/service:kept")
+        put(host, "service/deregister/dropped")
+        old_view.wait(kept="warning")
+        new_view.wait(kept="warning")
+
+    assert host.call("PUT", f"session/renew/{session}")[0]["ID"] == session
+    assert host.pair("leader") == held
+    for rival in old, new:
+        assert rival.put(f"leader?acquire={rival.session()}") is False
+    assert host.put(f"leader?release={session}") is True
+    assert old.put(f"leader?acquire={old.session()}") is True
+
 
 # --- Failures of the cluster -----------------------------------------------------------------
 
