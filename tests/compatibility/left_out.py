@@ -23,6 +23,7 @@ ERLANG_FUNCTIONS = {}
 
 # In tests/cluster.
 C = {
+    "test_keeper_locks.py::test_a_cluster_without_locks": "needs replicas of 0.3.0",
     "test_library.py::test_a_documented_program_without_one_line": "runs make install",
     "test_library.py::test_only_our_names_are_exported": "runs make install",
     "test_library.py::test_ten_lines": "runs make install",
