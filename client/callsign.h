@@ -13,6 +13,11 @@
  * callsign_outcome() returns which of the three. An outage is never reported as
  * NOT_FOUND.
  *
+ * All replicas need release 0.11.0 or later. If one does not know the route of a call,
+ * or the cluster lacks the necessary feature level until the deadline, the result is
+ * UNAVAILABLE "upgrade_in_progress". A write is UNKNOWN instead if an earlier attempt
+ * got no response.
+ *
  * Invariants
  *   1. Strings are NUL-terminated UTF-8; ids are exact over 0 to 2^64-1. An
  *      env_id of 0 is environment 0; CALLSIGN_ENV_DEFAULT is the default of the
@@ -167,10 +172,10 @@ struct callsign_config {
     /* Its first line is the bearer token, and has precedence over `token`. It is read again for
      * each connection and when a replica refuses the token, so a token can be replaced while the
      * handle is in use. A watch or candidate whose token expires or is revoked waits for the next
-     * one, unless the program was built with version 0.3 or older. NULL: none. */
+     * one. NULL: none. */
     const char *token_file;
     /* NULL: each message is a line on standard error, which is dropped if the reader is stuck.
-     * Programs that were built with version 0.3 or older print nothing. */
+     * Nothing is written if `size` ends before this member. */
     callsign_trouble_cb on_trouble;
     void *trouble_data;
     /* A handle that was given a member's own address learns the other members, and uses them when
@@ -288,9 +293,7 @@ enum callsign_op_kind {
     CALLSIGN_OP_CHECK = 6,
     CALLSIGN_OP_GUARD = 7, /* the lock `name` must be held with the token in if_revision */
     /* For the values whose keys begin with `name`, which may be empty. With more than
-     * CALLSIGN_PREFIX_MAX of them, the batch is refused with the reason "prefix_too_large". Until
-     * all replicas have release 0.7.0, the result is UNAVAILABLE "upgrade_in_progress", or UNKNOWN
-     * if an earlier attempt got no response. */
+     * CALLSIGN_PREFIX_MAX of them, the batch is refused with the reason "prefix_too_large". */
     CALLSIGN_OP_CHECK_PREFIX = 8,
     CALLSIGN_OP_UNSET_PREFIX = 9,
 };
@@ -583,8 +586,6 @@ struct callsign_value_change {
  * set     DONE INVALID REFUSED UNAVAILABLE UNKNOWN FAILED; with DONE, ret_answer->revision is
  *         that of the value
  * remove  DONE NOT_FOUND INVALID REFUSED UNAVAILABLE UNKNOWN FAILED
- *
- * Replicas older than release 0.5.0 cause UNAVAILABLE "upgrade_in_progress".
  */
 enum callsign_result callsign_value_get(struct callsign *c, const struct callsign_value_get *get,
                                         struct callsign_value *ret_value,
@@ -670,8 +671,8 @@ enum callsign_result callsign_claim_abort(struct callsign *c,
 /* --- Nodes ------------------------------------------------------------------- */
 
 /* Takes or renews the lease. With an incarnation, its number is in *ret_answer, and REFUSED says
- * that it has ended. From release 0.6.0 of the replicas on, ttl_ms may be up to
- * CALLSIGN_LONG_TTL_MAX_MS. DONE INVALID REFUSED UNAVAILABLE UNKNOWN FAILED */
+ * that it has ended. ttl_ms may be up to CALLSIGN_LONG_TTL_MAX_MS.
+ * DONE INVALID REFUSED UNAVAILABLE UNKNOWN FAILED */
 enum callsign_result callsign_node_register(struct callsign *c, const struct callsign_node *node,
                                             struct callsign_answer *ret_answer);
 
@@ -814,7 +815,7 @@ enum callsign_result callsign_keeper_leave(struct callsign_keeper *k, uint64_t *
  *
  * All locks of a keeper share its lease, three threads and two connections. Any thread may call
  * these functions, but not after the keeper has begun to stop; a lock can be used and released even
- * then. A cluster without locks is UNAVAILABLE "upgrade_in_progress", and local mode is INVALID.
+ * then. In local mode they return INVALID.
  *
  * Callbacks are called one at a time by a thread of the keeper, so they should not wait for long.
  * They may take and release locks, but must not stop the keeper. They delay no heartbeat.
@@ -946,9 +947,9 @@ typedef void (*callsign_work_cb)(void *data, const struct callsign_leadership *l
  *
  * Candidates are served in order. The next one begins when `work` has returned or the leader's time
  * has run out, also if a client takes the name away; revoking the lease counts as a release. In
- * local mode, and while the cluster has replicas without locks, there is no order, and a candidate
- * waits only for leaders that it has seen. After a suspension of the machine, `work` continues
- * briefly until it notices. So what must never be done twice also needs the fencing token.
+ * local mode there is no order, and a candidate waits only for leaders that it has seen. After a
+ * suspension of the machine, `work` continues briefly until it notices. So what must never be done
+ * twice also needs the fencing token.
  */
 enum callsign_result callsign_lead(struct callsign *c, const struct callsign_lead *lead,
                                    callsign_work_cb work, void *data,
@@ -967,7 +968,7 @@ uint64_t callsign_lead_token(const struct callsign_leadership *l);
 
 /* Tells the cluster that the work has started. It never waits: a thread sends the report, and
  * retries it until `work` returns. Any thread may call it until then, also repeatedly. It has no
- * effect without `reports_start`, in local mode, and with replicas before release 0.10.0. */
+ * effect without `reports_start`, or in local mode. */
 void callsign_lead_report_start(const struct callsign_leadership *l);
 
 /* Makes the history of the name show this work as failed; otherwise it is stopped, unless its lease

@@ -434,16 +434,14 @@ static bool on_located_entry(void *data, const struct callsign_entry *entry,
     return wants_more;
 }
 
-/* A terminal also shows hosts, unless the replica is too old to list them. */
+/* A terminal also shows hosts. */
 static void show_entries(struct cli_state *r, const struct callsign_list *l)
 {
     if (r->form == PRINT_TABLE) {
         (void)callsign_locate_all(r->c, l, on_located_entry, r, &r->answer);
-        if (r->answer.result != CALLSIGN_INVALID || r->rows.begun) {
-            return;
-        }
+    } else {
+        (void)callsign_list(r->c, l, on_entry, r, &r->answer);
     }
-    (void)callsign_list(r->c, l, on_entry, r, &r->answer);
 }
 
 enum callsign_result cli_list(struct cli_state *r)

@@ -35,14 +35,9 @@ static bool request_body(struct cli_state *r, const struct body_request *request
     if (request->json[0] != '\0') {
         text_put_string(call.body, request->json);
     }
-    call.request.http.is_optional = r->needs_upgrade != NULL;
     if (call_send(&call, request->method, request->kind, NULL, NULL) == CALLSIGN_DONE) {
         text_put_string(&ret_body->text, text_string(&call.from->body));
         (void)json_doc_read(&ret_body->doc, text_string(&ret_body->text), ret_body->text.len);
-    }
-    if (r->needs_upgrade != NULL && strcmp(r->answer.code, "upgrade_in_progress") == 0) {
-        (void)call_finish(&r->answer, CALLSIGN_UNAVAILABLE, "upgrade_in_progress",
-                          r->needs_upgrade);
     }
     return call_end(&call) == CALLSIGN_DONE;
 }

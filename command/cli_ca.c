@@ -121,7 +121,7 @@ static void finish_rotation(struct cli_state *r, const struct cli_body *body)
     if (r->o->fresh && json_doc_member(&body->doc, 0, "new_key") == JSON_DOC_NONE) {
         (void)call_finish(&r->answer, CALLSIGN_REFUSED, "upgrade_in_progress",
                           "the replica does not know --fresh, and may have continued a rotation "
-                          "that had begun: upgrade it, and repeat the command");
+                          "that had begun: " CALL_UNSUPPORTED_MESSAGE);
         return;
     }
     print_phase(r, body);

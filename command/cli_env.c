@@ -104,7 +104,7 @@ enum callsign_result cli_env_remove(struct cli_state *r)
     uint64_t removed = 0;
     bool has_begun = false;
 
-    /* This precedes the removal, because older replicas end the pauses. */
+    /* This precedes the removal, so that it refuses a replica that would end the pauses. */
     if (!cli_mention_pauses(r)) {
         return cli_fail(r);
     }

@@ -101,8 +101,8 @@ static void compare_with_clock(const struct cli_state *r)
 
     if (ahead_s < -CLOCK_SLACK_S && r->o->above == 0) {
         cli_warn("the new revision is behind this machine's clock",
-                 "a clock is wrong, or the replica has an older release; if a lost cluster may "
-                 "have used higher revisions, restore again with --above");
+                 "a clock is wrong; if a lost cluster may have used higher revisions, restore "
+                 "again with --above");
     } else if (ahead_s > CLOCK_SLACK_S) {
         cli_warn("the new revision is ahead of this machine's clock",
                  "after a loss of this cluster, restore with --above");

@@ -80,18 +80,6 @@ static const char *choose_path(const struct options *o)
     return "/api/snapshot";
 }
 
-/* Adds the required release to the message. An older replica only reports an unknown parameter. */
-static void explain_old_replica(struct cli_state *r, const char *option)
-{
-    struct callsign_answer *a = &r->answer;
-    const size_t len = strlen(a->message);
-
-    if (strcmp(a->code, "bad_query") == 0) {
-        (void)snprintf(a->message + len, sizeof(a->message) - len,
-                       " (%s needs a replica of release 0.4.0 or later)", option);
-    }
-}
-
 /* Like callsign_fetch(), but does not time out while bytes arrive. */
 static void download(struct cli_state *r, struct backup_target *out)
 {
@@ -116,9 +104,6 @@ static enum callsign_result verify(struct cli_state *r, const struct backup_targ
 
     if (out->failure != NULL) {
         return cli_fail_here(r, r->o->name, out->failure);
-    }
-    if (r->o->with_credentials) {
-        explain_old_replica(r, "--with-credentials");
     }
     if (r->answer.result != CALLSIGN_DONE) {
         return cli_fail(r);

@@ -34,9 +34,8 @@ struct cli_state {
     uint64_t hidden;         /* records of gateways that a list on a terminal has left out */
     uint64_t dead_nodes;     /* those that `node list` on a terminal has left out */
     uint64_t leases_ended, leases_kept; /* so far, by `node sweep` */
-    const char *new_bindings;  /* borrowed: those of the token that `token create` has made */
-    const char *needs_upgrade; /* the message if the cluster lacks a route, or NULL */
-    void *page_data;           /* for the callback of cli_fetch_list() */
+    const char *new_bindings; /* borrowed: those of the token that `token create` has made */
+    void *page_data;          /* for the callback of cli_fetch_list() */
 };
 
 /* Prints the failure in the chosen form, and returns the result. */

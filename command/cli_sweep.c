@@ -115,7 +115,7 @@ static enum callsign_result fail_sweep(struct cli_state *r)
                        r->leases_ended, r->answer.message);
         (void)call_finish(&r->answer, CALLSIGN_UNKNOWN, "outcome_unknown", why);
     } else if (strcmp(r->answer.code, "bad_query") == 0) {
-        cli_warn("node sweep needs the name of a client, and release 0.8.0 on all replicas", "");
+        cli_warn("node sweep needs the name of a client", "");
     }
     return cli_fail(r);
 }
@@ -146,8 +146,7 @@ enum callsign_result cli_node_sweep(struct cli_state *r)
         return fail_sweep(r);
     }
     if (r->leases_ended + r->leases_kept == 0) {
-        cli_warn("no lease has this client",
-                 "those from before release 0.8.0 belong to (unknown); see callsign top");
+        cli_warn("no lease has this client", "callsign top shows the clients that have leases");
     }
     print_counts(r);
     return CALLSIGN_DONE;

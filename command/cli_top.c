@@ -75,7 +75,6 @@ enum callsign_result cli_top(struct cli_state *r)
 
         print_usage(r, &borrowed);
     }
-    call_explain_missing_route(&call, "top needs a replica of release 0.8.0 or later");
     (void)call_end(&call);
     return cli_finish_quietly(r);
 }

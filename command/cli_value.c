@@ -343,7 +343,8 @@ static bool send_removals(struct value_removal *m)
     return true;
 }
 
-/* Lets the replicas remove plain values, if they can. Returns false if the command must stop. */
+/* Lets the replicas remove plain values, if the token may. Returns false if the command must
+ * stop. */
 static bool remove_unlinked(struct value_removal *m)
 {
     static const struct callsign_range range = {.keep_linked = PAIR_NOTE,
@@ -357,7 +358,7 @@ static bool remove_unlinked(struct value_removal *m)
                                                   .name = m->r->o->prefix,
                                                   .range = &range};
         if (!send_removals(m)) {
-            return strcmp(a->code, "upgrade_in_progress") == 0 || strcmp(a->code, "forbidden") == 0;
+            return strcmp(a->code, "forbidden") == 0;
         }
     } while (a->removed >= CALLSIGN_PREFIX_MAX / 2);
     return true;

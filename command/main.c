@@ -56,7 +56,7 @@ static bool is_regular(const char *path)
 }
 
 /* Reports a mistake in the command line or the settings. The text is printed with --json too,
- * because scripts for release 0.8.0 look for it on standard error. */
+ * because scripts may look for it on standard error. */
 static void report_usage(const struct options *o, enum callsign_result result, const char *why)
 {
     (void)fprintf(stderr, "callsign: %s\n", why);

@@ -99,6 +99,13 @@ static const char head[] =
     "the output is JSON; lists and streams have one object on each line. With\n"
     ".B \\-\\-headers\n"
     "there are headings in other output, too.\n"
+    ".PP\n"
+    "All replicas need release 0.11.0 or later. If one lacks a route that a command needs, the\n"
+    "command says so and exits with 4. For the upgrade of an older cluster,\n"
+    ".BR status \", \" doctor \", \" member\n"
+    "and\n"
+    ".B snapshot save\n"
+    "work with any release.\n"
     ".SH COMMANDS\n";
 
 static const char batches[] =

@@ -75,6 +75,21 @@ enum callsign_result call_finish_cancelled(struct callsign_answer *a)
     return call_finish(a, CALLSIGN_UNAVAILABLE, "cancelled", "the call was cancelled");
 }
 
+enum callsign_result call_finish_unsupported(struct callsign_answer *a)
+{
+    return call_finish(a, CALLSIGN_UNAVAILABLE, "upgrade_in_progress", CALL_UNSUPPORTED_MESSAGE);
+}
+
+bool call_is_unsupported(const struct callsign_answer *a)
+{
+    return strcmp(a->code, "upgrade_in_progress") == 0;
+}
+
+bool call_lacks_route(const struct channel_answer *from)
+{
+    return strcmp(from->code, "route_not_found") == 0;
+}
+
 bool call_check(const struct callsign *c, struct callsign_answer *a, const uint64_t *reserved,
                 unsigned n)
 {
@@ -159,14 +174,6 @@ void call_wait(struct call *call, uint32_t wait_ms)
 {
     call->request.wait_s = (wait_ms + 999) / 1000;
     call_hold(call, wait_ms);
-}
-
-void call_explain_missing_route(struct call *call, const char *message)
-{
-    if (call->answer->result == CALLSIGN_FAILED &&
-        strcmp(call->from->code, "route_not_found") == 0) {
-        (void)call_finish(call->answer, CALLSIGN_UNAVAILABLE, "upgrade_in_progress", message);
-    }
 }
 
 enum callsign_result call_end(struct call *call)
@@ -300,14 +307,6 @@ static bool is_complete(struct call *call)
     return false;
 }
 
-static bool lacks_route(const struct call *call)
-{
-    const char *code = call->from->code;
-
-    return call->request.http.is_optional &&
-           (strcmp(code, "upgrade_in_progress") == 0 || strcmp(code, "route_not_found") == 0);
-}
-
 /* The transport calls this for each response. */
 static bool accept(void *data)
 {
@@ -324,7 +323,7 @@ static bool accept(void *data)
     case CALLSIGN_UNCHANGED:
         return call->may_wait;
     case CALLSIGN_FAILED:
-        return lacks_route(call);
+        return call_lacks_route(from);
     default:
         /* A 4xx without a code comes from another server, such as a load balancer. */
         return from->code[0] != '\0';
@@ -361,6 +360,10 @@ static enum callsign_result give_up(struct call *call, const struct transport_re
     if (sent->guarded) {
         return call_finish(a, CALLSIGN_INVALID, "insecure_token", sent->why);
     }
+    if (sent->awaits_upgrade) {
+        return call_finish(a, CALLSIGN_UNAVAILABLE, "upgrade_in_progress",
+                           "not all replicas support this request: upgrade them");
+    }
     if (!sent->strange) {
         const char *code = call->from->code[0] != '\0' ? call->from->code : "unreachable";
 
@@ -370,6 +373,17 @@ static enum callsign_result give_up(struct call *call, const struct transport_re
         return call_finish(a, CALLSIGN_INVALID, "bad_answer", sent->why);
     }
     return call_finish(a, CALLSIGN_FAILED, "bad_answer", sent->why);
+}
+
+/* The idempotency key does not keep this refusal, so a newer replica may apply a lost attempt. */
+static enum callsign_result report_missing_route(struct call *call,
+                                                 const struct transport_result *sent)
+{
+    if (sent->has_lost_attempt && call->request.kind != TRANSPORT_READ) {
+        return call_finish(call->answer, CALLSIGN_UNKNOWN, "outcome_unknown",
+                           "an attempt got no response, and " CALL_UNSUPPORTED_MESSAGE);
+    }
+    return call_finish_unsupported(call->answer);
 }
 
 static void send_in_series(struct call *call, struct transport_result *ret_sent)
@@ -413,7 +427,6 @@ enum callsign_result call_send(struct call *call, const char *method, enum trans
     send_in_series(call, &sent);
     (void)text_copy(a->endpoint, sizeof(a->endpoint), sent.endpoint,
                     strnlen(sent.endpoint, sizeof(a->endpoint) - 1));
-    call->has_lost_attempt = sent.has_lost_attempt;
     a->served_by = call->from->served_by;
     a->staleness_ms = call->from->staleness_ms;
     a->has_revision = call->from->has_revision;
@@ -430,9 +443,8 @@ enum callsign_result call_send(struct call *call, const char *method, enum trans
     case TRANSPORT_ANSWERED:
         break;
     }
-    if (lacks_route(call)) {
-        return call_finish(a, CALLSIGN_UNAVAILABLE, "upgrade_in_progress",
-                           "not all replicas support this request: upgrade them");
+    if (call_lacks_route(call->from)) {
+        return report_missing_route(call, &sent);
     }
     if (a->result != CALLSIGN_DONE) {
         return refuse(call, a->result);

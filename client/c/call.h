@@ -20,6 +20,8 @@
 #include "client/c/net/transport.h"
 #include "client/callsign.h"
 
+#define CALL_UNSUPPORTED_MESSAGE "all replicas need release 0.11.0 or later"
+
 struct cancel;
 struct leftovers;
 struct local;
@@ -29,9 +31,6 @@ struct callsign {
     struct transport *transport;    /* NULL in local mode */
     struct local *local;            /* NULL except in local mode */
     struct trouble_queue *troubles; /* NULL: failures are not reported */
-    /* Whether a watch or candidate waits for a new token after a refusal. False for programs built
-     * before on_trouble existed, because they could not be told about the wait. */
-    bool waits_for_tokens;
     uint32_t timeout_ms;
     bool is_inner;         /* for internal requests, whose results the program never sees */
     bool is_branch;        /* does not own `transport`, `local`, `troubles` and `leftovers` */
@@ -81,7 +80,6 @@ struct call {
     const void *data;           /* for `take` */
     bool is_raw;                /* a successful response need not be JSON */
     bool may_wait;              /* 304 is a valid response */
-    bool has_lost_attempt;      /* after call_send(): see transport_result */
     char condition[64];         /* buffer for a header line */
 };
 
@@ -111,9 +109,6 @@ enum callsign_result call_send(struct call *call, const char *method, enum trans
 /* Copies the entry to the response. Returns false if it has another environment or name. */
 bool call_take_entry(struct call *call, uint64_t env_id, const char *name);
 
-/* If the call failed because the replicas lack its route, makes it UNAVAILABLE with `message`. */
-void call_explain_missing_route(struct call *call, const char *message);
-
 /* Returns the result of the call. */
 enum callsign_result call_end(struct call *call);
 
@@ -124,6 +119,12 @@ enum callsign_result call_result_of(long status, const char *code);
 enum callsign_result call_finish(struct callsign_answer *a, enum callsign_result result,
                                  const char *code, const char *message);
 enum callsign_result call_finish_cancelled(struct callsign_answer *a);
+/* The one result for a replica that is too old: UNAVAILABLE "upgrade_in_progress". */
+enum callsign_result call_finish_unsupported(struct callsign_answer *a);
+/* Whether a replica is too old, or the cluster has not reached the necessary feature level. */
+bool call_is_unsupported(const struct callsign_answer *a);
+/* Whether the replica does not know the route. call_send() then gives the result above. */
+bool call_lacks_route(const struct channel_answer *from);
 
 bool call_parse_entry(const struct json_doc *doc, unsigned node, struct callsign_entry *ret_entry);
 /* Reads an entry like call_parse_entry(), but also returns false if the object has another
@@ -153,7 +154,8 @@ struct call_levels {
     struct call_catchup catchups[CALLSIGN_MEMBERS_MAX];
 };
 
-/* Reads the levels from /api/cluster. Release 0.1.0 does not send them, and supports level 1. */
+/* Reads the levels from /api/cluster, also for the upgrade of an older cluster. A replica that
+ * sends none supports level 1. */
 void call_parse_levels(const struct json_doc *doc, struct call_levels *ret_levels);
 
 /* As callsign_status(); *ret_levels is zero in local mode. */

@@ -180,7 +180,6 @@ static enum callsign_result open_transport(struct callsign *c, const struct call
     }
     /* An older program cannot turn the messages off, and may use descriptor 2 for its data. */
     if (config->size >= offsetof(struct callsign_config, trouble_data)) {
-        c->waits_for_tokens = true;
         c->troubles = trouble_queue_new(config->on_trouble, config->trouble_data);
         if (c->troubles == NULL) {
             return fail(ret_why, CALLSIGN_FAILED, "out of memory");

@@ -300,31 +300,6 @@ static void take_refusal(const struct call *call, size_t count, size_t *ret_inde
     }
 }
 
-/* The operations were checked here, so a replica that cannot read them is an older one. */
-static bool lacks_prefixes(const struct call *call)
-{
-    const char *code = call->answer->code;
-
-    if (!call->request.http.is_optional) {
-        return false;
-    }
-    return strcmp(code, "bad_json") == 0 || strcmp(code, "upgrade_in_progress") == 0;
-}
-
-/* The idempotency key does not keep this refusal, so a lost attempt can follow the upgrade. */
-static void report_upgrade(const struct call *call)
-{
-    if (call->has_lost_attempt) {
-        (void)call_finish(
-            call->answer, CALLSIGN_UNKNOWN, "outcome_unknown",
-            "an attempt got no response, and the next one met an upgrade in progress");
-    } else {
-        (void)call_finish(
-            call->answer, CALLSIGN_UNAVAILABLE, "upgrade_in_progress",
-            "operations on prefixes need release 0.7.0 on all replicas: upgrade them");
-    }
-}
-
 static bool check_guards(struct call *call, const struct callsign_batch *batch,
                          size_t *ret_refused_index)
 {
@@ -371,15 +346,12 @@ enum callsign_result callsign_batch(struct callsign *c, const struct callsign_ba
         put_op(call.body, &batch->ops[i]);
         call.request.is_ordered |= batch->ops[i].kind == CALLSIGN_OP_GUARD;
         call.request.is_bound |= batch->ops[i].has_if_revision;
-        call.request.http.is_optional |= is_of_prefix(&batch->ops[i]);
     }
     text_put_string(call.body, "]}");
     if (call_send(&call, "POST", TRANSPORT_KEYED, take, batch) == CALLSIGN_DONE) {
         (void)parse_results(&call.from->doc, batch, ret_results, &ret_answer->removed);
     } else if (ret_answer->result == CALLSIGN_REFUSED) {
         take_refusal(&call, batch->ops_count, ret_refused_index);
-    } else if (lacks_prefixes(&call)) {
-        report_upgrade(&call);
     }
     return call_end(&call);
 }

@@ -94,7 +94,6 @@ enum callsign_result callsign_lookup(struct callsign *c, const struct callsign_l
     if (call_send(&call, "POST", TRANSPORT_READ, take_entries, lookup) == CALLSIGN_DONE) {
         visit_entries(&call.from->doc, visit, data);
     }
-    call_explain_missing_route(&call, "lookups of several names need release 0.5.0");
     return call_end(&call);
 }
 
@@ -174,7 +173,6 @@ enum callsign_result callsign_value_lookup(struct callsign *c, const struct call
             drop_answered_keys(&call.from->doc, &rest);
             more = value_doc_visit(&call, false, visit, data);
         }
-        call_explain_missing_route(&call, VALUE_DOC_UNSUPPORTED);
         (void)call_end(&call);
     }
     return ret_answer->result;

@@ -14,13 +14,6 @@ static void put_key(struct text_buf *target, const char *key, uint64_t env_id)
     call_put_number(target, "&env_id=", env_id);
 }
 
-/* Like call_end(), and explains the response of replicas that have no values. */
-static enum callsign_result end_value_call(struct call *call)
-{
-    call_explain_missing_route(call, VALUE_DOC_UNSUPPORTED);
-    return call_end(call);
-}
-
 /* Any bytes can be a value, so only the headers tell it from the page of a gateway. */
 static bool take_value(struct call *call, const void *data)
 {
@@ -53,7 +46,7 @@ enum callsign_result callsign_value_get(struct callsign *c, const struct callsig
         ret_value->size = call.from->body.len;
         memcpy(ret_value->bytes, text_string(&call.from->body), ret_value->size + 1);
     }
-    return end_value_call(&call);
+    return call_end(&call);
 }
 
 static bool check_change(const struct callsign *c, const struct callsign_value_change *change,
@@ -122,7 +115,7 @@ static enum callsign_result change_value(struct callsign *c,
         sets) {
         a->has_revision = json_doc_u64(&call.from->doc, 0, "revision", &a->revision);
     }
-    return end_value_call(&call);
+    return call_end(&call);
 }
 
 enum callsign_result callsign_value_set(struct callsign *c,

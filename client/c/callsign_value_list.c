@@ -1,8 +1,4 @@
-/*
- * Lists values. Replicas before release 0.7.0 refuse separator= and linked=. The list then
- * continues without them from the same cursor, and its pages are filtered here.
- */
-#include <stdio.h>
+/* Lists values, one page at a time. */
 #include <string.h>
 
 #include "base/utf8.h"
@@ -27,11 +23,15 @@ struct value_place {
 struct value_page {
     const struct callsign_value_list *list;
     const char *prefix;
-    unsigned limit;
-    bool is_selected; /* the replica applies `separator` or `linked` */
     struct value_place start;
     struct value_place *end; /* set by take_value_page() */
 };
+
+/* Returns `separator` or `linked`, or NULL if the list has neither. */
+static const char *selector_of(const struct callsign_value_list *list)
+{
+    return list->separator != NULL ? list->separator : list->linked;
+}
 
 /* Checks a page before its values are visited. The keys must rise, or the cursor after a page
  * without linked values, so that a faulty server cannot cause an endless list. */
@@ -71,7 +71,7 @@ static bool take_value_page(struct call *call, const void *data)
     if (first != JSON_DOC_NONE) {
         return true;
     }
-    return page->is_selected && strcmp(end->cursor, page->start.cursor) > 0;
+    return selector_of(page->list) != NULL && strcmp(end->cursor, page->start.cursor) > 0;
 }
 
 static enum callsign_result read_value_page(struct call *call, const struct value_page *page)
@@ -79,142 +79,27 @@ static enum callsign_result read_value_page(struct call *call, const struct valu
     const struct callsign_value_list *list = page->list;
     struct text_buf *target = call->target;
 
-    call_put_number(target, "/api/values?limit=", page->limit);
+    call_put_number(target, "/api/values?limit=", PAGE_VALUES);
     call_put_number(target, "&env_id=", list->env_id);
     call_put_text(target, "&prefix=", page->prefix);
     if (list->keys_only) {
         text_put_string(target, "&keys_only=true");
     }
     call->request.http.accepts_raw_page = !list->keys_only;
-    if (page->is_selected && list->separator != NULL) {
+    if (list->separator != NULL) {
         call_put_text(target, "&separator=", list->separator);
     }
-    if (page->is_selected && list->linked != NULL) {
+    if (list->linked != NULL) {
         call_put_text(target, "&linked=", list->linked);
     }
     if (page->start.cursor[0] != '\0') {
         call_put_text(target, "&cursor=", page->start.cursor);
     }
     call_put_consistency(target, list->consistency, list->at_least);
-    (void)call_send(call, "GET", TRANSPORT_READ, take_value_page, page);
-    call_explain_missing_route(call, VALUE_DOC_UNSUPPORTED);
-    return call->answer->result;
-}
-
-/* --- The filter for older replicas --------------------------------------------------- */
-
-struct value_filter {
-    struct call *call;
-    const struct value_page *page;
-    unsigned values;                      /* the array in the response */
-    unsigned next;                        /* its element after the current value */
-    char previous[CALLSIGN_NAME_MAX + 1]; /* the key before the current value */
-    callsign_value_cb visit;
-    void *data;
-};
-
-static bool continues_folder(const struct value_filter *f, const char *key)
-{
-    const char *separator = f->page->list->separator;
-    const char *found = strstr(key + strlen(f->page->prefix), separator);
-
-    if (found == NULL) {
-        return false;
-    }
-    return strncmp(key, f->previous, (size_t)(found - key) + strlen(separator)) == 0;
-}
-
-/* Asks a replica whether a key has that prefix. A failure becomes the result of the list. */
-static bool probe_prefix(const struct value_filter *f, const char *prefix)
-{
-    struct value_place end = {.cursor = ""};
-    const struct value_page page = {
-        .list = f->page->list, .prefix = prefix, .limit = 1, .end = &end};
-    struct callsign_answer answer = {0};
-    struct call call;
-
-    if (call_begin(&call, f->call->c, page.list->timeout_ms, &answer)) {
-        (void)read_value_page(&call, &page);
-        (void)call_end(&call);
-    }
-    if (answer.result != CALLSIGN_DONE) {
-        *f->call->answer = answer;
-        return false;
-    }
-    return end.last[0] != '\0';
-}
-
-/* Whether a key after the current one has that prefix. */
-static bool find_prefix(const struct value_filter *f, const char *prefix)
-{
-    const struct json_doc *doc = &f->call->from->doc;
-    char key[CALLSIGN_NAME_MAX + 1];
-
-    for (unsigned i = f->next; i != JSON_DOC_NONE; i = json_doc_after(doc, f->values, i)) {
-        int order;
-
-        (void)json_doc_string(doc, i, "key", key, sizeof(key));
-        order = strncmp(key, prefix, strlen(prefix));
-        if (order >= 0) {
-            return order == 0;
-        }
-    }
-    if (f->page->end->cursor[0] == '\0') {
-        return false;
-    }
-    return probe_prefix(f, prefix);
-}
-
-static bool check_linked(const struct value_filter *f, const char *key)
-{
-    const char *link = f->page->list->linked;
-    char prefix[CALLSIGN_NAME_MAX + 1];
-
-    if (strstr(key, link) != NULL) {
-        return true;
-    }
-    if (snprintf(prefix, sizeof(prefix), "%s%s", key, link) > CALLSIGN_NAME_MAX) {
-        return false;
-    }
-    return find_prefix(f, prefix);
-}
-
-static bool on_unfiltered(void *data, const struct callsign_value_item *item)
-{
-    struct value_filter *f = data;
-    bool is_listed;
-
-    f->next = json_doc_after(&f->call->from->doc, f->values, f->next);
-    if (f->page->list->separator != NULL) {
-        is_listed = !continues_folder(f, item->key);
-    } else {
-        is_listed = check_linked(f, item->key);
-    }
-    memcpy(f->previous, item->key, strlen(item->key) + 1);
-    if (!is_listed) {
-        return f->call->answer->result == CALLSIGN_DONE;
-    }
-    return f->visit(f->data, item);
-}
-
-static bool visit_filtered(struct call *call, const struct value_page *page,
-                           callsign_value_cb visit, void *data)
-{
-    struct value_filter f = {.call = call, .page = page, .visit = visit, .data = data};
-
-    f.values = json_doc_member(&call->from->doc, 0, "values");
-    f.next = json_doc_first(&call->from->doc, f.values);
-    memcpy(f.previous, page->start.last, sizeof(f.previous));
-    return value_doc_visit(call, page->list->keys_only, on_unfiltered, &f);
+    return call_send(call, "GET", TRANSPORT_READ, take_value_page, page);
 }
 
 /* --- The list ------------------------------------------------------------------------ */
-
-/* Returns `separator` or `linked`, or NULL if the list has neither. */
-static const char *selector_of(const struct callsign_value_list *list)
-{
-    return list->separator != NULL ? list->separator : list->linked;
-}
 
 static bool check_selector(const struct callsign_value_list *list, struct callsign_answer *a)
 {
@@ -242,22 +127,12 @@ static bool check_selector(const struct callsign_value_list *list, struct callsi
 static bool list_page(struct call *call, struct value_page *page, callsign_value_cb visit,
                       void *data)
 {
-    const enum callsign_result result = read_value_page(call, page);
     bool more;
 
-    if (page->is_selected && strcmp(call->answer->code, "bad_query") == 0) {
-        page->is_selected = false;
-        *call->answer = (struct callsign_answer){0};
-        return true;
-    }
-    if (result != CALLSIGN_DONE) {
+    if (read_value_page(call, page) != CALLSIGN_DONE) {
         return false;
     }
-    if (selector_of(page->list) != NULL && !page->is_selected) {
-        more = visit_filtered(call, page, visit, data);
-    } else {
-        more = value_doc_visit(call, page->list->keys_only, visit, data);
-    }
+    more = value_doc_visit(call, page->list->keys_only, visit, data);
     page->start = *page->end;
     return more && page->start.cursor[0] != '\0';
 }
@@ -267,7 +142,7 @@ enum callsign_result callsign_value_list(struct callsign *c, const struct callsi
                                          struct callsign_answer *ret_answer)
 {
     struct value_place end = {.cursor = ""};
-    struct value_page page = {.list = list, .prefix = "", .limit = PAGE_VALUES, .end = &end};
+    struct value_page page = {.list = list, .prefix = "", .end = &end};
     struct call_series pages = {.has_begun = false};
     struct call call;
     bool more;
@@ -282,7 +157,6 @@ enum callsign_result callsign_value_list(struct callsign *c, const struct callsi
     if (page.prefix[0] != '\0' && !call_check_name(ret_answer, page.prefix)) {
         return ret_answer->result;
     }
-    page.is_selected = selector_of(list) != NULL;
     do {
         if (!call_begin(&call, c, list->timeout_ms, ret_answer)) {
             break;

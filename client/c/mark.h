@@ -20,7 +20,7 @@ enum {
 bool mark_parse(const char *s, size_t n, uint64_t *ret_mark);
 void mark_format(uint64_t mark, char ret_text[MARK_MAX]);
 
-/* The header that sends a mark; old replicas ignore it. */
+/* The header that sends a mark. */
 void mark_format_header(uint64_t mark, char ret_line[MARK_HEADER_MAX]);
 
 /* Parses a revision with an optional mark: "1042" or "1042-9f86d081884c7d65". A missing mark is 0.

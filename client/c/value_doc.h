@@ -8,8 +8,6 @@
 
 #include "client/callsign.h"
 
-#define VALUE_DOC_UNSUPPORTED "values need release 0.5.0 on all replicas"
-
 struct call;
 struct json_doc;
 

@@ -42,7 +42,7 @@
 #include "client/c/net/sse.h"
 
 enum {
-    IDLE_MS = 15000,     /* replicas send a bookmark every 5 s; those of release 0.1.0 every 10 s */
+    IDLE_MS = 15000,     /* replicas send a bookmark every 5 s */
     BEGIN_MAX_MS = 4000, /* a replica begins a stream, or refuses it, within 3 s by default */
     YIELD_MAX_MS = 200,  /* after a stream has broken, heartbeats reconnect first */
 };
@@ -202,7 +202,6 @@ static bool parse_value_event(struct event_stream *s)
 {
     struct callsign_event *e = &s->event;
 
-    /* Replicas before release 0.7.0 send the contents in any case. */
     if (!s->watch->keys_only && !parse_contents(s)) {
         return false;
     }
@@ -472,14 +471,16 @@ static bool pause_until(struct watch *w, uint64_t until_ms)
 /* Whether a replica has refused the watch. */
 static bool is_refusal(const struct channel_answer *from)
 {
-    return from->status >= 400 && from->code[0] != '\0' &&
-           strcmp(from->code, "route_not_found") != 0;
+    return from->status >= 400 && from->code[0] != '\0';
 }
 
 static enum callsign_result refuse(struct callsign_answer *a, const struct channel_answer *from)
 {
     char message[CALLSIGN_MESSAGE_MAX] = "";
 
+    if (call_lacks_route(from)) {
+        return call_finish_unsupported(a);
+    }
     if (!json_doc_string(&from->doc, 0, "message", message, sizeof(message))) {
         (void)snprintf(message, sizeof(message), "the replica answered with status %ld",
                        from->status);
@@ -585,7 +586,7 @@ static bool no_endpoint_can_serve(struct event_stream *s, const struct channel *
 static bool awaits_token(const struct event_stream *s, const struct channel *ch)
 {
     const struct callsign *c = s->watch->c;
-    const bool may_wait = c->is_inner || (s->was_admitted && c->waits_for_tokens);
+    const bool may_wait = c->is_inner || s->was_admitted;
 
     if (transport_awaits_files(c->transport, ch)) {
         return true;

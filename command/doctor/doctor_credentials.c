@@ -130,8 +130,7 @@ static void judge_reload(struct doctor *d, const struct doctor_look *l)
                m[DOCTOR_HTTP_RELOAD] == 0
                    ? "certificates for the links"
                    : "tokens, certificate for HTTPS or key for lunatic nodes");
-    doctor_say(f->advice,
-               "correct the file (before release 0.5.0, also send SIGHUP); its log names the file");
+    doctor_say(f->advice, "correct the file; its log names the file");
     doctor_add_job(d, f->command, DOCTOR_LOG, l->url);
 }
 

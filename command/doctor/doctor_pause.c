@@ -57,7 +57,7 @@ void doctor_judge_pauses(struct doctor *d, const struct cli_state *r)
 {
     struct pause_search search = {.doctor = d};
     struct callsign hurried = call_detach(r->c, NULL);
-    struct cli_state own = {.c = &hurried, .o = r->o, .needs_upgrade = "", .page_data = &search};
+    struct cli_state own = {.c = &hurried, .o = r->o, .page_data = &search};
 
     for (unsigned i = 0; i < d->asked && search.url == NULL; i++) {
         if (d->looks[i].first.known && d->looks[i].ready) {

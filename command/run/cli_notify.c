@@ -240,8 +240,7 @@ static bool follow_once(struct callsign *c, struct callsign_answer *a)
 static void note_failed_lookup(const struct callsign_answer *a)
 {
     const bool is_refused = strcmp(a->code, "forbidden") == 0 ||
-                            strcmp(a->code, "bad_request") == 0 ||
-                            strcmp(a->code, "upgrade_in_progress") == 0;
+                            strcmp(a->code, "bad_request") == 0 || call_is_unsupported(a);
 
     if (is_refused) {
         note_cluster("", "");

@@ -41,8 +41,8 @@ void job_variables_read_members(char *ret_text, size_t size);
 /* Whether this process is a job, and has not chosen a cluster with a variable of its own. */
 bool job_variables_apply(void);
 
-/* Whether `path` exists, and is not the configuration file of `run`. False under release 0.6.0 of
- * `run`, which does not name its file. */
+/* Whether `path` exists, and is not the configuration file of `run`. False if `run` has named no
+ * file. */
 bool job_variables_is_other_config(const char *path);
 
 /* Returns the setting of the lock, or "". */

@@ -62,7 +62,6 @@ static void read_obstacle(const struct json_doc *doc, struct run_pause *ret_paus
 
 static enum callsign_result get_singleton(struct call *call, const struct options *o)
 {
-    call->request.http.is_optional = true;
     call_put_number(call->target, "/api/singletons?env_id=", o->env_id);
     call_put_text(call->target, "&name=", o->name);
     return call_send(call, "GET", TRANSPORT_READ, NULL, NULL);

@@ -537,7 +537,6 @@ enum callsign_result cli_drain(struct cli_state *r)
     static struct drain_call d; /* too large for the stack */
     enum drain_progress progress = DRAIN_EMPTY;
 
-    r->needs_upgrade = drain_record_needs_upgrade;
     evacuation_init(&d.evacuation, r->o);
     d.evacuation.loads = &d.loads;
     if (!check_host(r, &d)) {

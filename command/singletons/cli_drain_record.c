@@ -14,10 +14,6 @@ enum {
     FAREWELL_BYTES = 4 * DRAIN_RECORD_TEXT_BYTES + 64, /* a byte may be shown as \xNN */
 };
 
-const char drain_record_needs_upgrade[] =
-    "drain and undrain work only when all replicas run release 0.11.0 or later; until then, use "
-    "'callsign move --from'";
-
 /* --- Descriptions ----------------------------------------------------------------------------- */
 
 static void format_end(int64_t time_ms, char separator, char ret_text[TIME_BYTES])
@@ -134,15 +130,6 @@ static void set_state(const struct options *o, struct drain_record *d,
 
 /* --- Requests --------------------------------------------------------------------------------- */
 
-/* Released replicas do not know the route. */
-static void explain_missing_route(struct cli_state *r)
-{
-    if (strcmp(r->answer.code, "route_not_found") == 0) {
-        (void)call_finish(&r->answer, CALLSIGN_UNAVAILABLE, "upgrade_in_progress",
-                          drain_record_needs_upgrade);
-    }
-}
-
 /* It is used like cli_fetch(). */
 static bool fetch_drains(struct cli_state *r, struct cli_body *ret_body)
 {
@@ -154,7 +141,6 @@ static bool fetch_drains(struct cli_state *r, struct cli_body *ret_body)
         cli_refuse_body(r);
     }
     text_fini(&path);
-    explain_missing_route(r);
     return r->answer.result == CALLSIGN_DONE;
 }
 
@@ -235,7 +221,6 @@ static bool post_drain(struct cli_state *r, struct drain_record *d, uint64_t ttl
     }
     cli_free_body(&body);
     text_fini(&json);
-    explain_missing_route(r);
     return r->answer.result == CALLSIGN_DONE;
 }
 
@@ -286,7 +271,6 @@ bool drain_record_end(struct cli_state *r, struct drain_record *d, bool *ret_has
     }
     cli_free_body(&body);
     text_fini(&path);
-    explain_missing_route(r);
     return r->answer.result == CALLSIGN_DONE;
 }
 
@@ -334,7 +318,6 @@ enum callsign_result cli_undrain(struct cli_state *r)
     bool has_ended = false;
     bool is_free = false;
 
-    r->needs_upgrade = drain_record_needs_upgrade;
     if (!drain_record_end(r, &d, &has_ended)) {
         return cli_fail(r);
     }

@@ -29,8 +29,6 @@ struct drain_record {
     unsigned others; /* drains of the host with other reasons */
 };
 
-extern const char drain_record_needs_upgrade[];
-
 bool drain_record_read(struct cli_state *r, struct drain_record *d);
 /* Begins the drain, or sets its end. */
 bool drain_record_begin(struct cli_state *r, struct drain_record *d, uint64_t ttl_ms);

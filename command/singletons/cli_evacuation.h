@@ -43,7 +43,6 @@ struct evacuation {
     unsigned doubts;                    /* holders that may be on the host */
     bool has_shown_doubts;              /* in an earlier survey */
     char scope[EVACUATION_SCOPE_BYTES]; /* the environments of a bound token, or "" */
-    bool has_reports;
 };
 
 void evacuation_init(struct evacuation *e, const struct options *o);

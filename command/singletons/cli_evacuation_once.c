@@ -105,7 +105,6 @@ enum callsign_result cli_move_from(struct cli_state *r)
 {
     struct evacuation e;
 
-    r->needs_upgrade = handover_needs_upgrade;
     evacuation_init(&e, r->o);
     empty_host(r, &e);
     evacuation_fini(&e);

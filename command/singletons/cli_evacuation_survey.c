@@ -33,7 +33,6 @@ static void take_scope(struct evacuation *e, const struct json_doc *doc)
 {
     const unsigned list = json_doc_member(doc, 0, "only_envs");
 
-    e->has_reports = json_doc_flag(doc, 0, "reports");
     e->scope[0] = '\0';
     for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE;
          i = json_doc_after(doc, list, i)) {
@@ -50,6 +49,9 @@ static void take_items(struct cli_state *r, const struct cli_body *page, bool fi
     const struct json_doc *doc = &page->doc;
     const unsigned list = json_doc_member(doc, 0, "singletons");
 
+    if (!cli_check_singletons(r, doc)) {
+        return;
+    }
     if (first) {
         take_scope(e, doc);
         e->unseen = &e->first;
@@ -167,10 +169,6 @@ void evacuation_warn_of_limits(const struct evacuation *e)
     if (e->scope[0] != '\0') {
         print_say(stderr, "callsign: warning: the token sees only these environments: %s",
                   e->scope);
-    }
-    if (!e->has_reports) {
-        print_say(stderr, "callsign: warning: replicas before release 0.10.0 do not say whether "
-                          "the token or a full budget of records hides singletons");
     }
     if (!e->is_host_listed) {
         cli_warn(e->terms.from, "no singleton runs or waits there; 'callsign ps' shows the hosts");

@@ -15,9 +15,6 @@ enum {
     NOTICE_NEXT_MS = 30000,
 };
 
-const char handover_needs_upgrade[] =
-    "move, pause and resume work only when all replicas run release 0.9.0 or later";
-
 void handover_refuse(struct cli_state *r, const char *code, const char *format, ...)
 {
     char why[CALLSIGN_MESSAGE_MAX];
@@ -191,7 +188,6 @@ bool handover_begin(struct cli_state *r, struct handover *ret_handover)
     if (!call_check_name(&r->answer, r->o->name)) {
         return false;
     }
-    r->needs_upgrade = handover_needs_upgrade;
     *ret_handover = (struct handover){.env_id = r->o->env_id};
     (void)snprintf(ret_handover->name, sizeof(ret_handover->name), "%s", r->o->name);
     return true;

@@ -42,8 +42,6 @@ struct handover_terms {
 typedef bool (*handover_judge_cb)(struct cli_state *r, struct handover *h,
                                   const struct json_doc *doc, unsigned item);
 
-extern const char handover_needs_upgrade[];
-
 /* Prepares an operation on r->o->name. Returns false and sets r->answer if that is invalid. */
 bool handover_begin(struct cli_state *r, struct handover *ret_handover);
 /* Sends the request. Returns false if it fails. Always call cli_free_body() afterwards. */

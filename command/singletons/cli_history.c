@@ -132,9 +132,6 @@ static unsigned fetch_changes(struct cli_state *r, const char *name, bool of_val
         if (list == JSON_DOC_NONE) {
             cli_refuse_body(r);
         }
-    } else if (of_value && strcmp(r->answer.code, "bad_query") == 0) {
-        (void)call_finish(&r->answer, CALLSIGN_UNAVAILABLE, "upgrade_in_progress",
-                          "the history of values needs a replica newer than release 0.5.0");
     }
     text_fini(&path);
     return list;

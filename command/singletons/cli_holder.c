@@ -224,8 +224,7 @@ static bool explain_lock(struct cli_state *r)
 
         has_tickets = json_doc_first(&body.doc, list) != JSON_DOC_NONE;
         print_tickets(r, &body.doc, list);
-    } else if (r->answer.result == CALLSIGN_UNAVAILABLE &&
-               strcmp(r->answer.code, "upgrade_in_progress") != 0) {
+    } else if (r->answer.result == CALLSIGN_UNAVAILABLE) {
         cli_warn("cannot tell whether the name has a lock", r->answer.message);
     }
     cli_free_body(&body);
@@ -241,9 +240,7 @@ static void explain_operation(struct cli_state *r)
     char host[CLI_HOST_BYTES];
     unsigned item;
 
-    r->needs_upgrade = ""; /* an older cluster has neither, so do not wait for it */
     item = cli_fetch_singleton(r, r->o->env_id, r->o->name, &body);
-    r->needs_upgrade = NULL;
     cli_read_host(&body.doc, json_doc_member(&body.doc, item, "moving_to"), host);
     if (cli_describe_pause(&body.doc, item, pause)) {
         print_visible(stdout, pause);

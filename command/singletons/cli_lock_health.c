@@ -3,7 +3,7 @@
  *
  * It reads the same metrics. Prometheus counts the changes of the holder in its own samples; this
  * command has none, and counts them in the record of the singleton. The changes of the name count
- * if they show more: a record has only 20 rows, and other locks and older replicas have none.
+ * if they show more: a record has only 20 rows, and other locks have none.
  */
 #include <curl/curl.h>
 #include <inttypes.h>
@@ -89,12 +89,7 @@ static bool fetch_samples(struct cli_state *r, struct lock_health *h)
     call_put_text(call.target, "/metrics/locks?name=", r->o->lock);
     call_put_number(call.target, "&env_id=", r->o->env_id);
     call.is_raw = true;
-    /* The route needs no feature level, so any one new replica is enough. */
     (void)call_send(&call, "GET", TRANSPORT_READ, take_samples, &h);
-    if (r->answer.result != CALLSIGN_DONE && strcmp(call.from->code, "route_not_found") == 0) {
-        (void)call_finish(&r->answer, CALLSIGN_UNAVAILABLE, "upgrade_in_progress",
-                          "--lock needs a replica of release 0.8.0 or later");
-    }
     return call_end(&call) == CALLSIGN_DONE;
 }
 
@@ -231,24 +226,17 @@ static bool fetch_changes(struct cli_state *r, struct lock_health *h)
     return is_done;
 }
 
-/* The metrics of replicas up to release 0.10.0 lack the condition. */
+/* The metrics show neither a pause that waits for the holder, nor a drained standby. */
 static bool fetch_condition(struct cli_state *r, struct lock_health *h)
 {
-    struct cli_state aside = {.c = r->c, .o = r->o, .needs_upgrade = handover_needs_upgrade};
     struct cli_body body;
-    const unsigned item = cli_fetch_singleton(&aside, r->o->env_id, r->o->lock, &body);
+    const unsigned item = cli_fetch_singleton(r, r->o->env_id, r->o->lock, &body);
 
     h->condition = cli_read_condition(&body.doc, item);
     h->has_pause = json_doc_has(&body.doc, item, "pause");
     h->has_drained_standby = json_doc_number(&body.doc, item, "drained_count") > 0;
     cli_free_body(&body);
-    /* Replicas before 0.9.0 have neither the route nor pauses. */
-    if (aside.answer.result != CALLSIGN_DONE &&
-        strcmp(aside.answer.code, "upgrade_in_progress") != 0) {
-        r->answer = aside.answer;
-        return false;
-    }
-    return true;
+    return r->answer.result == CALLSIGN_DONE;
 }
 
 static const char *explain_no_holder(const struct lock_health *h)

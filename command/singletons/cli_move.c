@@ -171,8 +171,8 @@ enum callsign_result move_report(const struct cli_state *r, const struct move *m
 
 void move_warn_unrecorded(void)
 {
-    print_say(stderr, "callsign: warning: it is not known whether a successor works: that needs "
-                      "release 0.10.0 on all replicas, and a record of the singleton");
+    print_say(stderr, "callsign: warning: it is not known whether a successor works: that needs a "
+                      "record of the singleton");
 }
 
 /* Asks the present holder to stop. */

@@ -66,7 +66,7 @@ static void take_gap(struct move *m, const struct move_holder *successor,
         m->gap = MOVE_GAP_MEASURED;
         m->gap_ms = successor->gap_ms;
     } else if (asked_ms != 0 && asked_ms >= m->former_start_ms) {
-        /* Older clients do not report when their work has stopped. */
+        /* The former holder has not reported when its work stopped. */
         m->gap = MOVE_GAP_SINCE_REQUEST;
         m->gap_ms = (uint64_t)(MAX(successor->start_ms, successor->working_since_ms) - asked_ms);
     }

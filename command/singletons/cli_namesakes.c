@@ -134,7 +134,7 @@ bool namesakes_check(struct cli_state *r)
 
 void namesakes_mention(const struct cli_state *r, const char *name)
 {
-    struct cli_state aside = {.c = r->c, .o = r->o, .needs_upgrade = handover_needs_upgrade};
+    struct cli_state aside = {.c = r->c, .o = r->o};
     struct namesakes n = {.name = name};
 
     if (find_namesakes(&aside, &n) && n.is_forgotten) {

@@ -55,26 +55,19 @@ static enum callsign_result finish_switch(const struct cli_state *r, bool is_cha
     return cli_finish(r, "%s", done);
 }
 
-/* Returns whether the request has changed something. Replicas of 0.9.0 have no exclusive pause, and
- * would show a second reason under the name of the first author. */
+/* Returns whether the request has changed something. */
 static bool request_pause(struct cli_state *r, const struct handover *h)
 {
     char earlier[CLI_PAUSE_BYTES] = "paused";
     struct cli_body body;
     const unsigned item = cli_fetch_singleton(r, h->env_id, h->name, &body);
     const bool was_paused = cli_describe_pause(&body.doc, item, earlier);
-    const bool is_old = !json_doc_flag(&body.doc, 0, "reports");
-    struct handover_terms terms = {.reason = r->o->reason,
-                                   .is_exclusive = r->o->exclusive && !is_old};
+    const struct handover_terms terms = {.reason = r->o->reason, .is_exclusive = r->o->exclusive};
     bool is_changed = false;
 
     cli_free_body(&body);
     if (r->answer.result != CALLSIGN_DONE) {
         return false;
-    }
-    if (is_old && was_paused && terms.reason != NULL) {
-        terms.reason = NULL;
-        cli_warn("the first reason stays", "replicas before 0.10.0 cannot record a second author");
     }
     if (!was_paused || !r->o->exclusive) {
         is_changed = switch_pause(r, h, "/api/singletons/pause", &terms);
@@ -89,8 +82,6 @@ static bool request_pause(struct cli_state *r, const struct handover *h)
                   "callsign: warning: %s was already %s; one resume ends both pauses, even if the "
                   "first one used --exclusive",
                   h->name, earlier);
-    } else if (r->o->exclusive && is_old) {
-        cli_warn("--exclusive may miss a simultaneous pause", "a replica is older than 0.10.0");
     }
     return is_changed;
 }
@@ -138,8 +129,10 @@ static void mention_pauses(struct cli_state *r, const struct cli_body *page, boo
     const struct json_doc *doc = &page->doc;
     const unsigned list = json_doc_member(doc, 0, "singletons");
 
-    (void)r;
     (void)first;
+    if (!cli_check_singletons(r, doc)) {
+        return;
+    }
     for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE;
          i = json_doc_after(doc, list, i)) {
         char name[CALLSIGN_NAME_MAX + 1] = "";
@@ -147,14 +140,7 @@ static void mention_pauses(struct cli_state *r, const struct cli_body *page, boo
 
         (void)json_doc_string(doc, i, "name", name, sizeof(name));
         (void)cli_describe_pause(doc, i, pause);
-        if (json_doc_flag(doc, 0, "reports")) {
-            print_say(stderr, "callsign: until 'callsign resume', %s stays %s", name, pause);
-        } else {
-            print_say(stderr,
-                      "callsign: warning: with replicas before 0.10.0, the removal resumes %s, "
-                      "which was %s",
-                      name, pause);
-        }
+        print_say(stderr, "callsign: until 'callsign resume', %s stays %s", name, pause);
     }
 }
 
@@ -165,10 +151,7 @@ bool cli_mention_pauses(struct cli_state *r)
     text_init(&path, HANDOVER_TEXT_MAX);
     call_put_number(&path, "/api/singletons?paused=true&limit=", HANDOVER_PAGE_ITEMS);
     call_put_number(&path, "&env_id=", r->o->env_id);
-    r->needs_upgrade = handover_needs_upgrade;
     (void)cli_fetch_list(r, text_string(&path), "singletons", mention_pauses);
-    r->needs_upgrade = NULL;
     text_fini(&path);
-    return r->answer.result != CALLSIGN_UNAVAILABLE ||
-           strcmp(r->answer.code, "upgrade_in_progress") == 0;
+    return r->answer.result != CALLSIGN_UNAVAILABLE;
 }

@@ -41,44 +41,8 @@ static const char *const condition_names[] = {
 
 /* --- Work and condition ----------------------------------------------------------------------- */
 
-/* The rules of the manual, except the one that needs the previous holder. */
-static enum cli_work derive_work(const struct json_doc *doc, unsigned holder)
-{
-    const bool is_awaited = json_doc_flag(doc, holder, "awaited");
-    const bool is_over = json_doc_has(doc, holder, "end") || json_doc_has(doc, holder, "finished");
-    const bool is_stopped = json_doc_equals(doc, holder, "outcome", "stopped");
-    const bool has_failed = json_doc_equals(doc, holder, "outcome", "failed");
-    const bool is_released = json_doc_equals(doc, holder, "cause", "released");
-    const bool took_no_time = json_doc_has(doc, holder, "duration_ms") &&
-                              json_doc_number(doc, holder, "duration_ms") == 0;
-
-    if (json_doc_has(doc, holder, "count")) {
-        return CLI_WORK_NONE;
-    }
-    if (json_doc_has(doc, holder, "worked_ms") ||
-        json_doc_equals(doc, holder, "outcome", "succeeded")) {
-        return CLI_WORK_WORKED;
-    }
-    if (json_doc_has(doc, holder, "working_since")) {
-        return is_awaited ? CLI_WORK_UNKNOWN : CLI_WORK_WORKED;
-    }
-    if (is_stopped && took_no_time) {
-        return CLI_WORK_NONE;
-    }
-    if (is_awaited && is_released && !has_failed) {
-        return CLI_WORK_UNKNOWN;
-    }
-    if (is_awaited || json_doc_flag(doc, holder, "checked")) {
-        return is_over ? CLI_WORK_NONE : CLI_WORK_PENDING;
-    }
-    return CLI_WORK_UNKNOWN;
-}
-
 enum cli_work cli_read_work(const struct json_doc *doc, unsigned holder)
 {
-    if (!json_doc_has(doc, holder, "work")) {
-        return derive_work(doc, holder);
-    }
     for (unsigned i = 0; i < sizeof(work_names) / sizeof(work_names[0]); i++) {
         if (json_doc_equals(doc, holder, "work", work_names[i])) {
             return (enum cli_work)i;
@@ -87,37 +51,26 @@ enum cli_work cli_read_work(const struct json_doc *doc, unsigned holder)
     return CLI_WORK_UNKNOWN;
 }
 
-static enum cli_condition parse_condition(const struct json_doc *doc, unsigned item,
-                                          const char *member)
+enum cli_condition cli_read_condition(const struct json_doc *doc, unsigned item)
 {
     for (unsigned i = 0; i < sizeof(condition_names) / sizeof(condition_names[0]); i++) {
-        if (json_doc_equals(doc, item, member, condition_names[i])) {
+        if (json_doc_equals(doc, item, "condition", condition_names[i])) {
             return (enum cli_condition)i;
         }
     }
     return CLI_CONDITION_UNKNOWN;
 }
 
-enum cli_condition cli_read_condition(const struct json_doc *doc, unsigned item)
+bool cli_check_singletons(struct cli_state *r, const struct json_doc *page)
 {
-    const unsigned holder = json_doc_member(doc, item, "holder");
-    const bool has_failed = json_doc_equals(doc, holder, "outcome", "failed");
-    enum cli_condition state;
+    const unsigned first = json_doc_first(page, json_doc_member(page, 0, "singletons"));
+    const bool lacks_condition = first != JSON_DOC_NONE && !json_doc_has(page, first, "condition");
 
-    if (json_doc_has(doc, item, "condition")) {
-        return parse_condition(doc, item, "condition");
+    if (lacks_condition || !json_doc_flag(page, 0, "reports")) {
+        (void)call_finish_unsupported(&r->answer);
+        return false;
     }
-    if (has_failed && !json_doc_equals(doc, item, "kind", "job")) {
-        return CLI_CONDITION_STOPPING;
-    }
-    if (json_doc_has(doc, item, "phase")) {
-        return parse_condition(doc, item, "phase");
-    }
-    state = parse_condition(doc, item, "state");
-    if (state == CLI_CONDITION_FREE && json_doc_equals(doc, item, "kind", "service")) {
-        return CLI_CONDITION_DOWN;
-    }
-    return state;
+    return true;
 }
 
 /* --- Cells ------------------------------------------------------------------------------------ */
@@ -268,6 +221,8 @@ unsigned cli_fetch_singleton(struct cli_state *r, uint64_t env_id, const char *n
         list = json_doc_member(&ret_body->doc, 0, "singletons");
         if (list == JSON_DOC_NONE) {
             cli_refuse_body(r);
+        } else if (!cli_check_singletons(r, &ret_body->doc)) {
+            list = JSON_DOC_NONE;
         }
     }
     text_fini(&path);
@@ -439,6 +394,9 @@ static void take_singletons(struct cli_state *r, const struct cli_body *page, bo
     const struct json_doc *doc = &page->doc;
     const unsigned items = json_doc_member(doc, 0, "singletons");
 
+    if (!cli_check_singletons(r, doc)) {
+        return;
+    }
     if (first) {
         put_drains(&list->drains, doc);
     }
@@ -477,10 +435,6 @@ static void print_singletons(const struct cli_state *r, struct singleton_list *l
     print_whole_sheet(stdout, r->form, &list->sheet);
 }
 
-static const char needs_upgrade[] =
-    "singletons are recorded only when all replicas run release 0.9.0 or later; until then, "
-    "'callsign list' shows the holders";
-
 struct spelling_search {
     const char *wanted;
     char found[CLI_HOST_BYTES];
@@ -509,8 +463,7 @@ static void warn_of_spelling(const struct cli_state *r)
 {
     struct options all_hosts = *r->o;
     struct spelling_search search = {.wanted = r->o->host};
-    struct cli_state aside = {
-        .c = r->c, .o = &all_hosts, .needs_upgrade = needs_upgrade, .page_data = &search};
+    struct cli_state aside = {.c = r->c, .o = &all_hosts, .page_data = &search};
 
     all_hosts.host = NULL;
     (void)fflush(stdout);
@@ -536,7 +489,6 @@ enum callsign_result cli_ps(struct cli_state *r)
     }
     print_sheet_init(&list.sheet, headings);
     text_init(&list.drains, DRAINS_BYTES_MAX);
-    r->needs_upgrade = needs_upgrade;
     r->page_data = &list;
     (void)cli_fetch_singletons(r, take_singletons);
     r->page_data = NULL;
@@ -567,7 +519,6 @@ enum callsign_result cli_forget(struct cli_state *r)
     text_init(&path, PATH_BYTES_MAX);
     call_put_text(&path, "/api/singletons?name=", r->o->name);
     call_put_number(&path, "&env_id=", r->o->env_id);
-    r->needs_upgrade = needs_upgrade;
     if (cli_change(r, "DELETE", text_string(&path), "", &body)) {
         if (!json_doc_bool(&body.doc, 0, "forgotten", &is_forgotten)) {
             cli_refuse_body(r);

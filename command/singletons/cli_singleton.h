@@ -34,10 +34,14 @@ enum cli_condition {
     CLI_CONDITION_REGISTERED,
 };
 
-/* Return what the replica has judged, or derive it for a replica of release 0.10.0 or earlier.
- * JSON_DOC_NONE, and a value of a later release, give "unknown". */
+/* Return what the replica has judged. JSON_DOC_NONE, and a value of a later release, give
+ * "unknown". */
 enum cli_work cli_read_work(const struct json_doc *doc, unsigned holder);
 enum cli_condition cli_read_condition(const struct json_doc *doc, unsigned item);
+
+/* Returns false, and sets r->answer, if a page of singletons comes from a replica that is too old
+ * to judge them. Without its verdicts, a failed or paused singleton would look healthy. */
+bool cli_check_singletons(struct cli_state *r, const struct json_doc *page);
 
 /* Reads one singleton, and returns its item. Returns JSON_DOC_NONE if the name is none, or if
  * r->answer is a failure. Always call cli_free_body() afterwards. */

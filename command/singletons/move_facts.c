@@ -55,15 +55,13 @@ static void read_standbys(const struct json_doc *doc, unsigned list, struct move
 
 void move_facts_read_item(const struct json_doc *doc, unsigned item, struct move_item *ret_item)
 {
-    const bool has_reports = json_doc_flag(doc, 0, "reports");
-
     *ret_item = (struct move_item){
         .env_id = json_doc_number(doc, item, "env_id"),
         .now_ms = cli_read_time_ms(doc, 0, "now"),
         .condition = cli_read_condition(doc, item),
         .is_service = json_doc_equals(doc, item, "kind", "service"),
         .is_job = json_doc_equals(doc, item, "kind", "job"),
-        .is_recorded = has_reports && !json_doc_flag(doc, item, "unrecorded"),
+        .is_recorded = !json_doc_flag(doc, item, "unrecorded"),
         .standby_count = json_doc_number(doc, item, "standby_count"),
         .drained_count = json_doc_number(doc, item, "drained_count"),
     };

@@ -346,10 +346,3 @@ def test_a_bound_token_cannot_drain(new_cluster: Any, folder: Any) -> None:
 
     eventually("the level", lambda: status("drain") != UNAVAILABLE)
     assert (status("drain"), status("undrain")) == (USAGE, USAGE)
-
-
-def test_released_replicas_are_refused(released_cluster: Any) -> None:
-    replica = released_cluster(1).start().wait_ready()[1]
-    for word in "drain", "undrain":
-        done = call(replica, UNAVAILABLE, word, "a")
-        assert "nothing was changed" in done.stderr and "release 0.11.0" in done.stderr

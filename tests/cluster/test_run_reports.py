@@ -152,11 +152,3 @@ def test_a_report_without_a_response_delays_no_stop(replica, name, folder):
             await_work(replica, name)
             holder.terminate()
             assert holder.wait(clusters.WAIT_S) == 128 + signal.SIGTERM
-
-
-def test_a_released_replica_need_not_know_reports(new_cluster, released, folder):
-    cluster = new_cluster(1)
-    cluster[1].daemon = released.DAEMON
-    old = cluster.start().wait_ready()[1]
-    done = run(old, "a", *check_of(folder), "--hold", 2, "--", "sleep", 1)
-    assert (done.returncode, done.stderr) == (DONE, "")

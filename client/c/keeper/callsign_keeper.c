@@ -437,23 +437,13 @@ static void tend_names(struct callsign_keeper *k)
     }
 }
 
-static void notice_move(struct callsign_keeper *k)
-{
-    const unsigned before = k->asked_switches;
-
-    k->asked_switches = cluster_switch_count(&k->steady);
-    if (k->asked_switches != before && k->owner.on_switch != NULL) {
-        k->owner.on_switch(k->owner.data);
-    }
-}
-
 static void *run(void *data)
 {
     struct callsign_keeper *k = data;
 
     while (pause_keeper(k)) {
         tell_time(k);
-        notice_move(k);
+        k->asked_switches = cluster_switch_count(&k->steady);
         if (clock_now_ms() >= k->send_ms) {
             uint64_t wait_ms;
 

@@ -74,7 +74,7 @@ void keeper_add_origin(struct callsign_keeper *k)
     if (a.result == CALLSIGN_DONE || a.result == CALLSIGN_REFUSED) {
         k->node.attributes = node.attributes;
     }
-    if (callsign_outcome(a.result) == CALLSIGN_OUTCOME_DECIDED || lock_call_is_unsupported(&a)) {
+    if (callsign_outcome(a.result) == CALLSIGN_OUTCOME_DECIDED || call_is_unsupported(&a)) {
         atomic_store(&k->needs_origin, false);
     }
 }
@@ -157,39 +157,6 @@ bool keeper_end_crashed_run(struct callsign_keeper *k)
     return k->answer.result == CALLSIGN_DONE || k->answer.result == CALLSIGN_UNKNOWN;
 }
 
-static bool is_unanswered(const struct callsign_answer *a)
-{
-    if (lock_call_is_unsupported(a)) {
-        return false;
-    }
-    return a->result == CALLSIGN_UNAVAILABLE || a->result == CALLSIGN_FAILED;
-}
-
-/* For older replicas. Another run can take a lock between the list and the revocation. */
-static enum callsign_result list_and_revoke(struct callsign_keeper *k, uint64_t *ret_removed,
-                                            struct callsign_answer *a)
-{
-    struct callsign_node_info info = {.incarnation = callsign_keeper_incarnation(k)};
-
-    /* A request without an incarnation would also end the expiring locks of earlier ones. */
-    if (info.incarnation == 0) {
-        (void)callsign_node_get(&k->steady, k->node.node_id, &info, a);
-        if (is_unanswered(a)) {
-            return a->result;
-        }
-    }
-    (void)locker_find_foreign(k->locker, &k->steady, info.incarnation, a);
-    if (locker_has_foreign(k->locker)) {
-        return call_finish(
-            a, CALLSIGN_REFUSED, "locks_held",
-            "another program uses locks with this node, so the lease is not revoked");
-    }
-    if (is_unanswered(a)) {
-        return a->result;
-    }
-    return lease_drop(&k->steady, k->node.node_id, info.incarnation, ret_removed, a);
-}
-
 enum callsign_result keeper_revoke(struct callsign_keeper *k, uint64_t *ret_removed,
                                    struct callsign_answer *a)
 {
@@ -199,9 +166,6 @@ enum callsign_result keeper_revoke(struct callsign_keeper *k, uint64_t *ret_remo
         return lease_drop(&k->steady, k->node.node_id, incarnation, ret_removed, a);
     }
     (void)lease_drop_unlocked(&k->steady, k->node.node_id, incarnation, ret_removed, a);
-    if (lease_lacks_condition(a)) {
-        return list_and_revoke(k, ret_removed, a);
-    }
     /* The ticket may be its own, after a failed release or a late copy of an acquire. */
     if (strcmp(a->code, "locks_held") == 0 && locker_sweep(k->locker, &k->steady, incarnation)) {
         (void)lease_drop_unlocked(&k->steady, k->node.node_id, incarnation, ret_removed, a);

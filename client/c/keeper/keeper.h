@@ -33,7 +33,6 @@ enum keeper_phase {
 /* Callbacks and settings from the code that starts a keeper. */
 struct keeper_owner {
     callsign_node_cb on_event;
-    void (*on_switch)(void *data); /* the handle has moved to another cluster; may be NULL */
     /* Called after each heartbeat that was answered, with a handle for short requests. The
      * heartbeat counts only if it returns true. NULL: each one counts. */
     bool (*on_heartbeat)(void *data, struct callsign *c);

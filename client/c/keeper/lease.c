@@ -186,12 +186,6 @@ enum callsign_result lease_take(struct callsign *c, const struct callsign_node *
     put_body(call.body, node);
     /* Always with a key: a late copy must not revive a node that was removed meanwhile. */
     (void)call_send(&call, "PUT", TRANSPORT_KEYED, take_lease, &node->incarnation);
-    /* The duration is valid, so only a replica that does not know long_ttl_ms misses it. */
-    if (node->ttl_ms > CALLSIGN_TTL_MAX_MS && ret_answer->result == CALLSIGN_INVALID &&
-        strstr(ret_answer->message, "the body takes ttl_ms") != NULL) {
-        (void)call_finish(ret_answer, CALLSIGN_UNAVAILABLE, "upgrade_in_progress",
-                          "a lease of more than 10 min needs release 0.6.0 on all replicas");
-    }
     return call_end(&call);
 }
 
@@ -203,7 +197,6 @@ enum callsign_result lease_replace(struct callsign *c, const struct callsign_nod
     if (!check(c, node, ret_answer) || !call_begin(&call, c, node->timeout_ms, ret_answer)) {
         return ret_answer->result;
     }
-    call.request.http.is_optional = true;
     call_put_number(call.target, "/api/nodes/", node->node_id);
     call_if_match(&call, revision);
     put_body(call.body, node);
@@ -315,12 +308,6 @@ enum callsign_result lease_drop_unlocked(struct callsign *c, uint64_t node_id, u
     call_put_number(call.target, "/api/nodes/", node_id);
     text_put_string(call.target, "?if_unlocked=true");
     call_put_incarnation(call.target, incarnation);
-    call.request.http.is_optional = true;
     (void)call_send(&call, "DELETE", TRANSPORT_KEYED, take_removed, &ret_removed);
     return call_end(&call);
-}
-
-bool lease_lacks_condition(const struct callsign_answer *a)
-{
-    return strcmp(a->code, "bad_query") == 0 || strcmp(a->code, "upgrade_in_progress") == 0;
 }

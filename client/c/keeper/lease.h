@@ -70,8 +70,8 @@ bool lease_saw_restore(const struct callsign_answer *a, uint64_t *revision);
  * the same key begin an incarnation only once. If `key` is NULL, a new one is made. */
 enum callsign_result lease_take(struct callsign *c, const struct callsign_node *node,
                                 const char *key, struct callsign_answer *ret_answer);
-/* Replaces the lease only while the one with that revision runs; otherwise REFUSED. Older replicas
- * give INVALID or "upgrade_in_progress". Not in local mode. */
+/* Replaces the lease only while the one with that revision runs; otherwise REFUSED. Not in local
+ * mode. */
 enum callsign_result lease_replace(struct callsign *c, const struct callsign_node *node,
                                    uint64_t revision, struct callsign_answer *ret_answer);
 
@@ -90,11 +90,9 @@ enum callsign_result lease_prove(struct callsign *c, uint64_t node_id, uint64_t 
 enum callsign_result lease_drop(struct callsign *c, uint64_t node_id, uint64_t incarnation,
                                 uint64_t *ret_removed, struct callsign_answer *ret_answer);
 
-/* Ends the lease like lease_drop(), but returns REFUSED "locks_held" if it has a ticket. Older
- * replicas cannot check that: see lease_lacks_condition(). Not for local mode. */
+/* Ends the lease like lease_drop(), but returns REFUSED "locks_held" if it has a ticket. Not for
+ * local mode. */
 enum callsign_result lease_drop_unlocked(struct callsign *c, uint64_t node_id, uint64_t incarnation,
                                          uint64_t *ret_removed, struct callsign_answer *ret_answer);
-/* Whether the response says that the cluster does not support lease_drop_unlocked(). */
-bool lease_lacks_condition(const struct callsign_answer *a);
 
 #endif

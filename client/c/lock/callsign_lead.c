@@ -1,7 +1,7 @@
 /*
  * Leaders: a node with one lock (candidate.h, locker.h). Removing the node releases the lock.
  *
- * If the cluster has no locks, the rest of the call does without them (lockless.h).
+ * Local mode has no locks, and does without them (lockless.h).
  */
 #include "client/c/lock/lead.h"
 
@@ -131,7 +131,7 @@ static void on_lock_answer(void *data, const struct callsign_answer *a)
     struct callsign_leadership *l = data;
     struct candidate *k = l->candidate;
 
-    if (callsign_lead_token(l) != 0 || lock_call_is_unsupported(a)) {
+    if (callsign_lead_token(l) != 0 || call_is_unsupported(a)) {
         return;
     }
     candidate_note(k, a);
@@ -260,11 +260,10 @@ enum callsign_result lead_run(struct callsign *c, const struct callsign_lead *le
     }
     trouble_init(&k.trouble, c->troubles, CALLSIGN_TROUBLE_LEAD, "the candidate for '%.80s'",
                  lead->name);
-    if (c->local == NULL) {
-        candidate_repeat(&k, try_with_lock, NULL, ret_answer);
-    }
-    if (c->local != NULL || lock_call_is_unsupported(ret_answer)) {
+    if (c->local != NULL) {
         lockless_lead(&k, ret_answer);
+    } else {
+        candidate_repeat(&k, try_with_lock, NULL, ret_answer);
     }
     task->past = k.past;
     task->unanswered_node_id = k.unanswered_node_id;

@@ -15,7 +15,7 @@
 bool candidate_may_retry(const struct candidate *k, const struct callsign_answer *a)
 {
     if (strcmp(a->code, "unauthorized") == 0) {
-        return k->was_admitted && k->c.waits_for_tokens && transport_follows_token(k->c.transport);
+        return k->was_admitted && transport_follows_token(k->c.transport);
     }
     return a->result != CALLSIGN_INVALID && a->result != CALLSIGN_FAILED;
 }
@@ -36,19 +36,17 @@ void candidate_note(struct candidate *k, const struct callsign_answer *a)
     }
 }
 
-bool candidate_history_changed(struct candidate *k, const struct callsign_answer *a)
+/* Records the revision of `a`, and keeps quiet for a lease if the cluster was restored or rebuilt
+ * since the previous write. */
+static void note_history(struct candidate *k, const struct callsign_answer *a)
 {
-    const uint64_t before = k->past.revision;
-
     if (!a->has_revision) {
-        return false;
+        return;
+    }
+    if (lease_is_break(k->past.revision, a->revision)) {
+        k->past.quiet_ms = clock_now_ms() + k->lead.ttl_ms;
     }
     k->past.revision = a->revision;
-    if (!lease_is_break(before, a->revision)) {
-        return false;
-    }
-    k->past.quiet_ms = clock_now_ms() + k->lead.ttl_ms;
-    return true;
 }
 
 bool candidate_may_wait(struct candidate *k)
@@ -82,7 +80,7 @@ void candidate_repeat(struct candidate *k, candidate_try_cb try_node, void *data
         } else {
             pause_ms = transport_pause_ms(failures++);
         }
-        if (a->result == CALLSIGN_DONE || (lock_call_is_unsupported(a) && !k->is_lockless)) {
+        if (a->result == CALLSIGN_DONE || call_is_unsupported(a)) {
             return;
         }
     } while (candidate_may_retry(k, a) && candidate_pause(k, pause_ms));
@@ -170,7 +168,7 @@ bool candidate_take_node(struct candidate *k, const struct keeper_owner *owner,
         cancel_fini(&l->ending);
         return false;
     }
-    (void)candidate_history_changed(k, a);
+    note_history(k, a);
     (void)leftovers_flush(k->c.leftovers, &k->c); /* they must not refuse a single attempt */
     return true;
 }
@@ -197,7 +195,7 @@ static struct leftover describe_node(const struct callsign_leadership *l)
     (void)snprintf(node.entry.name, sizeof(node.entry.name), "%s", lead->name);
     if (l->candidate->ending != NULL) {
         node.ending = *l->candidate->ending;
-    } else if (!l->candidate->is_lockless) {
+    } else {
         node.ending = l->candidate->own_ending;
     }
     return node;

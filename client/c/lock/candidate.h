@@ -2,7 +2,7 @@
  * candidate.h - one call of callsign_lead(): its wait, and the nodes with which it tries to lead.
  *
  * A node, whose id is random, holds the name at most once. If it may have held it without leading,
- * it is removed and the candidate begins again with another one. So candidates of earlier releases
+ * it is removed and the candidate begins again with another one. So a candidate in local mode
  * can wait for the end of a holder's lease.
  *
  * A restored backup or a rebuilt cluster may free the name although its leader, if it is cut off,
@@ -53,7 +53,6 @@ struct candidate {
     struct tickets_past past;
     struct trouble trouble;           /* reports failures while the candidate waits */
     char cause[CALLSIGN_MESSAGE_MAX]; /* the error of the last request, or "" */
-    bool is_lockless;                 /* the cluster has no locks */
     bool was_drained;                 /* a drain has kept it from the free lock */
     bool was_admitted;                /* a replica has accepted a token of this candidate */
 };
@@ -85,9 +84,6 @@ void candidate_repeat(struct candidate *k, candidate_try_cb try_node, void *data
 bool candidate_may_retry(const struct candidate *k, const struct callsign_answer *a);
 /* Reports the first failure of a wait that continues, and the recovery. */
 void candidate_note(struct candidate *k, const struct callsign_answer *a);
-/* Records the revision of `a`. Returns whether the cluster was restored or rebuilt since the
- * previous write. */
-bool candidate_history_changed(struct candidate *k, const struct callsign_answer *a);
 
 /* Whether the candidate may continue to wait. From now on, its requests end with its wait. */
 bool candidate_may_wait(struct candidate *k);

@@ -15,7 +15,6 @@ static bool send_report(struct callsign *c, const struct callsign_leadership *l)
     if (!call_begin(&call, c, 0, &answer)) {
         return false;
     }
-    call.request.http.is_optional = true;
     text_put_string(call.target, "/api/singletons/report");
     text_put_string(call.body, "{\"name\":");
     text_put_json(call.body, lead->name);
@@ -24,7 +23,7 @@ static bool send_report(struct callsign *c, const struct callsign_leadership *l)
     call_put_number(call.body, ",\"token\":", callsign_lead_token(l));
     text_put_string(call.body, "}");
     (void)call_send(&call, "POST", TRANSPORT_IDEMPOTENT, NULL, NULL);
-    return call_end(&call) == CALLSIGN_DONE || lock_call_is_unsupported(&answer);
+    return call_end(&call) == CALLSIGN_DONE || call_is_unsupported(&answer);
 }
 
 static void *run_errand(void *data)

@@ -51,7 +51,7 @@ static bool remove_node(struct callsign *c, const struct leftover *node, struct 
     if (callsign_outcome(a->result) != CALLSIGN_OUTCOME_DECIDED) {
         return false;
     }
-    /* Older replicas keep a ticket that has outlasted its lease when the node is removed. */
+    /* A ticket that has outlasted its lease, as after a restore, needs a release of its own. */
     if (node->had_lock && removed == 0) {
         leftovers_release_ticket(c, node);
     }

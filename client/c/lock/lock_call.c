@@ -23,11 +23,6 @@ static const struct {
     {"too_many_names", CALLSIGN_INVALID, "the environment has as many names as the token allows"},
 };
 
-bool lock_call_is_unsupported(const struct callsign_answer *a)
-{
-    return strcmp(a->code, "upgrade_in_progress") == 0;
-}
-
 bool lock_call_lacks_lease(const struct callsign_answer *a)
 {
     return strcmp(a->code, "node_not_found") == 0 || strcmp(a->code, "node_down") == 0 ||
@@ -189,7 +184,6 @@ enum callsign_result lock_call_send(struct callsign *c, const struct lock_call_b
     put_items(call.body, ",\"release\":[", &b->releases);
     put_items(call.body, ",\"acquire\":[", &b->acquires);
     text_put_string(call.body, "}");
-    call.request.http.is_optional = true;
     /* The replica ignores the key, but TRANSPORT_KEYED also tries the next replica if one is
      * silent. If a late copy creates a ticket, that ticket is released when a list shows it. */
     if (call_send(&call, "POST", TRANSPORT_KEYED, take_results, b) == CALLSIGN_DONE) {
@@ -275,7 +269,6 @@ enum callsign_result lock_call_list(struct callsign *c, struct lock_call_page *p
     if (page->wait_ms != 0) {
         call_wait(&call, page->wait_ms);
     }
-    call.request.http.is_optional = true;
     if (call_send(&call, "GET", TRANSPORT_READ, take_page, page) == CALLSIGN_DONE) {
         report_page(&call.from->doc, page, report, data);
     }

@@ -1,8 +1,6 @@
 /*
  * lock_call.h - the requests about locks (docs/api/locks.md).
  *
- * A cluster without locks is UNAVAILABLE "upgrade_in_progress", without retries.
- *
  * Threads: any number may share the handle. Memory: a batch has its items as JSON.
  */
 #ifndef CALLSIGN_CLIENT_LOCK_CALL_H
@@ -82,7 +80,7 @@ struct lock_call_page {
     bool has_after;
     uint64_t after;
     bool more;      /* after the call: there is another page */
-    bool has_tally; /* after the call; only a last page has one, and not from older replicas */
+    bool has_tally; /* after the call; only a last page has one */
     struct lease_tally tally;
 };
 
@@ -91,9 +89,6 @@ struct lock_call_page {
 enum callsign_result lock_call_list(struct callsign *c, struct lock_call_page *page,
                                     lock_call_report_cb report, void *data,
                                     struct callsign_answer *ret_answer);
-
-/* Whether the response says that the cluster has no locks. */
-bool lock_call_is_unsupported(const struct callsign_answer *a);
 
 /* Whether the response says that the node has no lease, or not in this incarnation. */
 bool lock_call_lacks_lease(const struct callsign_answer *a);

@@ -116,10 +116,6 @@ bool locker_minds_foreign(struct locker *l);
 /* Lists the tickets of the node with `c`, and releases one batch of its own. The locker must be
  * stopped, and have no work left. Returns whether it has released any. */
 bool locker_sweep(struct locker *l, struct callsign *c, uint64_t incarnation);
-/* Lists the tickets of the node with `c`, to update locker_has_foreign(). The locker must be
- * stopped. The results are those of lock_call_list(). */
-enum callsign_result locker_find_foreign(struct locker *l, struct callsign *c, uint64_t incarnation,
-                                         struct callsign_answer *a);
 /* Delays all grants to the program until `until_ms`. */
 void locker_keep_quiet(struct locker *l, uint64_t until_ms);
 

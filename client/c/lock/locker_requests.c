@@ -53,7 +53,7 @@ static void note_attempt(struct lock_retry *r, bool has_succeeded)
 static bool is_retryable(const struct locker *l, const struct callsign_answer *a)
 {
     if (strcmp(a->code, "unauthorized") == 0) {
-        return l->c.waits_for_tokens && transport_follows_token(l->c.transport);
+        return transport_follows_token(l->c.transport);
     }
     return a->result != CALLSIGN_INVALID && a->result != CALLSIGN_FAILED;
 }
@@ -170,28 +170,6 @@ static void list_tickets(struct lock_sender *sender)
         tickets_end_changes(&l->tickets, NULL, r.deadline_ms, clock_now_ms());
     }
     tickets_advance(&l->tickets, page.after, histories);
-}
-
-static void note_foreign(void *data, const struct lock_call_report *report)
-{
-    struct locker *l = data;
-
-    (void)pthread_mutex_lock(&l->mutex);
-    l->tickets.has_foreign |= !tickets_is_own(&l->tickets, report->process_id);
-    (void)pthread_mutex_unlock(&l->mutex);
-}
-
-enum callsign_result locker_find_foreign(struct locker *l, struct callsign *c, uint64_t incarnation,
-                                         struct callsign_answer *a)
-{
-    struct lock_call_page page = {.node_id = l->node_id, .incarnation = incarnation};
-
-    (void)pthread_mutex_lock(&l->mutex);
-    l->tickets.has_foreign = false;
-    (void)pthread_mutex_unlock(&l->mutex);
-    while (lock_call_list(c, &page, note_foreign, l, a) == CALLSIGN_DONE && page.more) {
-    }
-    return a->result;
 }
 
 struct lock_sweep {
@@ -318,7 +296,7 @@ static bool settle_batch(struct lock_sender *sender, const struct lock_call_batc
         finish_releases(&l->releasing, a);
         return true;
     }
-    if (is_retryable(l, a) && !lock_call_is_unsupported(a)) {
+    if (is_retryable(l, a) && !call_is_unsupported(a)) {
         repeat_batch(l, b, a);
         return false;
     }

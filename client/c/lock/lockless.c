@@ -16,7 +16,7 @@
  *
  *   - its node is down: its lease was released or has expired; or
  *   - one lease of it has passed, if its node was not made by callsign_lead() and may live on, or
- *     if the cluster has forgotten its node.
+ *     if the registry has forgotten its node.
  *
  * A holder without a lease is not waited for.
  */
@@ -26,7 +26,6 @@
 #include <sys/param.h>
 
 #include "base/clock.h"
-#include "client/c/cluster_switch.h"
 #include "client/c/keeper/lease.h"
 #include "client/c/lock/candidate.h"
 
@@ -85,8 +84,7 @@ static void forget_rival(struct rivals *r, size_t i)
     memmove(&r->at[i], &r->at[i + 1], (r->count - i) * sizeof(r->at[0]));
 }
 
-/* Whether all rivals have stopped working. Returns false if the cluster does not respond. `won_ms`
- * is when this candidate won the name. */
+/* Whether all rivals have stopped working. `won_ms` is when this candidate won the name. */
 static bool rivals_have_ended(struct rivals *r, struct callsign *c, uint64_t won_ms)
 {
     const uint64_t gone_ms = clock_now_ms() - won_ms;
@@ -159,11 +157,6 @@ static void on_node(void *data, enum callsign_node_event event)
     }
 }
 
-static void on_node_switch(void *data)
-{
-    candidate_lose(data, CALLSIGN_LOSS_NO_PROOF);
-}
-
 /* The lease of a lost leadership is renewed until `work` has returned: successors wait for it. */
 static bool on_heartbeat(void *data, struct callsign *c)
 {
@@ -185,10 +178,7 @@ static bool on_heartbeat(void *data, struct callsign *c)
 /* --- The name ------------------------------------------------------------------------ */
 
 /* Waits until the name may be free, and notes who has it meanwhile, also in *holder. False: it
- * cannot be read, or the wait is over.
- *
- * Behind a load balancer, a replica that never answers is not noticed by a probe. So requests are
- * short, and another replica is asked soon after the lease of the holder has ended. */
+ * cannot be read, or the wait is over. */
 static bool await_free(struct candidate *k, struct rivals *rivals, struct callsign_entry *holder)
 {
     struct callsign_get get = {.env_id = k->lead.env_id, .name = k->lead.name, .has_after = true};
@@ -228,16 +218,8 @@ static bool compete(struct callsign_leadership *l, struct callsign_answer *a)
     for (size_t failures = 0;; failures++) {
         (void)callsign_put(&k->c, &put, a);
         candidate_note(k, a);
-        if (callsign_outcome(a->result) == CALLSIGN_OUTCOME_DECIDED &&
-            candidate_history_changed(k, a)) {
-            return candidate_give_up(a, "the cluster was restored or rebuilt");
-        }
-        if (a->result == CALLSIGN_DONE || a->result == CALLSIGN_UNKNOWN ||
-            !candidate_may_retry(k, a)) {
+        if (a->result == CALLSIGN_DONE || !candidate_may_retry(k, a)) {
             return a->result == CALLSIGN_DONE;
-        }
-        if (a->has_entry && is_ours(l, &a->entry)) {
-            return candidate_give_up(a, "the response to the registration was lost");
         }
         if (a->has_entry && await_free(k, node_of(l)->rivals, &a->entry)) {
             failures = 0;
@@ -248,8 +230,8 @@ static bool compete(struct callsign_leadership *l, struct callsign_answer *a)
 }
 
 /* Called after the name is won. Waits until it is confirmed, no earlier holder works, and at least
- * half of the lease is left, which may not be so after an outage. Returns false if this node cannot
- * lead, and writes the reason to `a`. */
+ * half of the lease is left, which may not be so after a suspension. Returns false if this node
+ * cannot lead, and writes the reason to `a`. */
 static bool await_begin(struct callsign_leadership *l, struct callsign_answer *a)
 {
     struct candidate *k = l->candidate;
@@ -259,7 +241,6 @@ static bool await_begin(struct callsign_leadership *l, struct callsign_answer *a
 
     /* Heartbeats that do not see the token were sent before this confirmation. */
     atomic_store(&l->token, a->entry.revision);
-    k->past.quiet_ms = MAX(k->past.quiet_ms, cluster_switch_quiet_ms(&k->c, k->lead.ttl_ms));
     do {
         if (!confirmed) {
             confirmed = confirm_name(l, &k->c, &read);
@@ -269,7 +250,6 @@ static bool await_begin(struct callsign_leadership *l, struct callsign_answer *a
             return candidate_give_up(a, "the name or the lease was lost before the work began");
         }
         if (confirmed && rivals_have_ended(node_of(l)->rivals, &k->c, won_ms) &&
-            clock_now_ms() >= k->past.quiet_ms &&
             callsign_lead_left_ms(l) >= keeper_ttl_ms(l->keeper) / 2) {
             node_of(l)->mark = read.mark;
             return true;
@@ -342,10 +322,8 @@ static struct callsign_watcher *guard(struct callsign_leadership *l)
 
 static bool try_without_lock(struct candidate *k, void *data, struct callsign_answer *a)
 {
-    const struct keeper_owner owner = {.on_event = on_node,
-                                       .on_switch = on_node_switch,
-                                       .on_heartbeat = on_heartbeat,
-                                       .expires_early = true};
+    const struct keeper_owner owner = {
+        .on_event = on_node, .on_heartbeat = on_heartbeat, .expires_early = true};
     struct lockless_node node = {.rivals = data};
     struct callsign_leadership *l = &node.leadership;
 
@@ -367,6 +345,5 @@ void lockless_lead(struct candidate *k, struct callsign_answer *a)
 {
     struct rivals rivals = {.count = 0};
 
-    k->is_lockless = true;
     candidate_repeat(k, try_without_lock, &rivals, a);
 }

@@ -1,6 +1,5 @@
 /*
- * lockless.h - leads without locks: in a cluster with replicas of 0.3.0 or older, and in local
- * mode.
+ * lockless.h - leads in local mode, which has no locks.
  *
  * Threads: as for a candidate, and a watcher. Memory: on the stack.
  */

@@ -38,7 +38,6 @@ enum {
     PAUSE_MIN_MS = 2,
     LATE_MS = 100,      /* lookups do not wait for a stream that is this late */
     LATE_MAX_MS = 3000, /* a stream that is this late is replaced */
-    PLAIN_N = 5,        /* number of probes without after= that follow a failed probe */
 };
 
 struct callsign_mirror {
@@ -66,12 +65,12 @@ struct callsign_mirror {
     pthread_cond_t moved;     /* the copy has reached another revision, or is fresh */
     unsigned waiting;         /* threads that wait for `moved` */
     bool stopping;
-    bool hurried;        /* a thread waits for the next probe */
-    unsigned plain_left; /* how many more probes are sent without after= */
-    uint64_t sent_ms;    /* when the last probe was sent */
-    uint64_t pause_ms;   /* grows while probes do not show that the copy is fresh */
-    uint64_t soon_ms;    /* the earliest time for the next probe */
-    uint64_t late_ms;    /* since when the stream is late; 0: it is not */
+    bool hurried;      /* a thread waits for the next probe */
+    bool has_failed;   /* the last probe got no response */
+    uint64_t sent_ms;  /* when the last probe was sent */
+    uint64_t pause_ms; /* grows while probes do not show that the copy is fresh */
+    uint64_t soon_ms;  /* the earliest time for the next probe */
+    uint64_t late_ms;  /* since when the stream is late; 0: it is not */
 };
 
 static void tell_waiting(struct callsign_mirror *m)
@@ -253,11 +252,7 @@ static bool take_answer(struct callsign_mirror *m, const struct mirror_probe *p,
         is_usable = mirror_end_probe(&m->mirror, p);
     }
     (void)pthread_mutex_lock(&m->lock);
-    if (m->plain_left > 0) {
-        m->plain_left--;
-    } else if (!is_answered) {
-        m->plain_left = PLAIN_N;
-    }
+    m->has_failed = !is_answered;
     set_pause(m, p);
     note_delay(m, p, is_answered);
     tell_waiting(m);
@@ -273,7 +268,7 @@ static bool take_answer(struct callsign_mirror *m, const struct mirror_probe *p,
 }
 
 /* Called without a lock. */
-static void probe(struct callsign_mirror *m, bool is_plain)
+static void probe(struct callsign_mirror *m)
 {
     struct mirror_probe p;
     bool is_answered;
@@ -281,7 +276,7 @@ static void probe(struct callsign_mirror *m, bool is_plain)
     (void)pthread_mutex_lock(&m->changing);
     mirror_begin_probe(&m->mirror, clock_now_ms(), &p);
     (void)pthread_mutex_unlock(&m->changing);
-    is_answered = mirror_probe_ask(&m->inner, &m->watch, is_plain, &p);
+    is_answered = mirror_probe_ask(&m->inner, &m->watch, &p);
     if (!take_answer(m, &p, is_answered)) {
         restart_watch(m);
     }
@@ -293,10 +288,8 @@ static void *run(void *data)
 
     (void)pthread_mutex_lock(&m->lock);
     while (await_probe_due(m)) {
-        const bool is_plain = m->plain_left > 0;
-
         (void)pthread_mutex_unlock(&m->lock);
-        probe(m, is_plain);
+        probe(m);
         (void)pthread_mutex_lock(&m->lock);
     }
     (void)pthread_mutex_unlock(&m->lock);
@@ -463,7 +456,7 @@ enum callsign_result callsign_mirror_wait(struct callsign_mirror *m, uint64_t re
 static bool can_catch_up(const struct callsign_mirror *m)
 {
     return mirror_store_is_shown(&m->mirror.store) && !mirror_is_filling(&m->mirror) &&
-           m->plain_left == 0 && delay_ms(m) < LATE_MS;
+           !m->has_failed && delay_ms(m) < LATE_MS;
 }
 
 /* Waits for a moment until the copy has that revision. If that cannot be expected, returns

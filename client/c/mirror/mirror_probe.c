@@ -5,13 +5,13 @@
 #include "client/c/mirror/mirror.h"
 
 static void put_target(struct text_buf *target, const struct callsign_watch *watch,
-                       const struct mirror_probe *p, bool compares)
+                       const struct mirror_probe *p)
 {
     call_put_number(target, "/api/registry?limit=1&env_id=", watch->env_id);
     if (watch->prefix != NULL && watch->prefix[0] != '\0') {
         call_put_text(target, "&prefix=", watch->prefix);
     }
-    if (compares) {
+    if (p->has_copy) {
         if (watch->has_node) {
             call_put_number(target, "&node_id=", watch->node_id);
         }
@@ -19,10 +19,9 @@ static void put_target(struct text_buf *target, const struct callsign_watch *wat
     }
 }
 
-bool mirror_probe_ask(struct callsign *c, const struct callsign_watch *watch, bool is_plain,
+bool mirror_probe_ask(struct callsign *c, const struct callsign_watch *watch,
                       struct mirror_probe *p)
 {
-    const bool compares = p->has_copy && !is_plain;
     struct callsign_answer a;
     struct call call;
 
@@ -34,11 +33,11 @@ bool mirror_probe_ask(struct callsign *c, const struct callsign_watch *watch, bo
     if (!call_begin(&call, c, 0, &a)) {
         return false;
     }
-    put_target(call.target, watch, p, compares);
-    if (compares) {
+    put_target(call.target, watch, p);
+    if (p->has_copy) {
         call_put_mark(&call, p->after_mark);
     }
-    call.may_wait = compares;
+    call.may_wait = p->has_copy;
     (void)call_send(&call, "GET", TRANSPORT_READ, NULL, NULL);
     p->unchanged = a.result == CALLSIGN_UNCHANGED;
     p->revision = a.revision;

@@ -2,7 +2,7 @@
  * mirror_probe.h - asks the cluster how fresh a mirror is.
  *
  * The request lists one name, with after=: a replica answers 304 if none of the names has changed
- * since that revision. Release 0.1.0 refuses after=. Then a plain list shows only the revision.
+ * since that revision.
  *
  * Threads: any number. Memory: a channel of the handle.
  */
@@ -15,9 +15,9 @@ struct callsign;
 struct callsign_watch;
 struct mirror_probe;
 
-/* Sends the probe and sets its response. `watch` is that of the mirror. With `is_plain`, after= is
- * omitted. Returns false if there is no response. */
-bool mirror_probe_ask(struct callsign *c, const struct callsign_watch *watch, bool is_plain,
+/* Sends the probe and sets its response. `watch` is that of the mirror. Returns false if
+ * there is no response. */
+bool mirror_probe_ask(struct callsign *c, const struct callsign_watch *watch,
                       struct mirror_probe *p);
 
 #endif

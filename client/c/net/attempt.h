@@ -66,7 +66,7 @@ struct channel_alarm {
     void *data;
 };
 
-/* How the work under a lock ended. A release sends it in headers, which older replicas ignore. */
+/* How the work under a lock ended. A release sends it in headers. */
 struct channel_ending {
     const char *outcome;                 /* a static string; NULL: nothing is sent */
     char reason[CHANNEL_REASON_MAX + 1]; /* without control characters */
@@ -91,7 +91,6 @@ struct channel_request {
     /* If set, the request is sent once, on a new connection. Otherwise it is sent again if a kept
      * connection turns out to be closed. */
     bool fresh;
-    bool is_optional; /* the cluster may lack the route: 503 upgrade_in_progress is final */
     /* Receives the body of a response with status 200, in pieces, and returns false to end the
      * transfer. Each attempt begins with a call with NULL, 0. Without a sink, the body is stored in
      * the response. */

@@ -407,12 +407,8 @@ static bool is_temporary(long status)
 
 /* Classifies a status. A 5xx of a load balancer counts as lost, because the load balancer may have
  * forwarded the request. */
-static enum channel_attempt judge_status(const struct channel_request *request,
-                                         const struct channel_answer *a)
+static enum channel_attempt judge_status(const struct channel_answer *a)
 {
-    if (request->is_optional && strcmp(a->code, "upgrade_in_progress") == 0) {
-        return CHANNEL_ANSWERED;
-    }
     if (a->status == STATUS_GATEWAY_TIMEOUT || (a->status >= 500 && !is_own(a))) {
         return CHANNEL_LOST;
     }
@@ -514,11 +510,10 @@ static bool send_request(struct channel *ch, struct roundtrip *x, const char *en
     return answered;
 }
 
-static enum channel_attempt judge(const struct channel_request *request,
-                                  const struct channel_answer *a, const char *endpoint,
+static enum channel_attempt judge(const struct channel_answer *a, const char *endpoint,
                                   char *ret_why)
 {
-    enum channel_attempt attempt = judge_status(request, a);
+    enum channel_attempt attempt = judge_status(a);
 
     if (attempt != CHANNEL_ANSWERED) {
         channel_explain(ret_why, endpoint, a->code[0] != '\0' ? a->code : "not a callsign response",
@@ -578,7 +573,7 @@ enum channel_attempt channel_try(struct channel *ch, const char *endpoint,
         return CHANNEL_UNREACHABLE;
     }
     read_answer(&ch->answer);
-    attempt = judge(request, &ch->answer, endpoint, ret_why);
+    attempt = judge(&ch->answer, endpoint, ret_why);
     if (attempt != CHANNEL_ANSWERED || ch->answer.denied) {
         connection_avoid(ch->connection);
     }

@@ -108,9 +108,10 @@ struct transport_result {
     char endpoint[TRANSPORT_URL_MAX]; /* the last endpoint tried, or "" */
     bool strange;                     /* the last response was not from callsign */
     bool guarded;                     /* the token may not be sent to any endpoint (channel.h) */
-    bool has_lost_attempt;            /* an attempt without a response may still arrive */
-    unsigned switches;                /* transport_switches() before the last attempt */
-    char why[CHANNEL_WHY_MAX];        /* why the attempts failed; "" with ANSWERED */
+    bool awaits_upgrade;       /* the last error code of a response was upgrade_in_progress */
+    bool has_lost_attempt;     /* an attempt without a response may still arrive */
+    unsigned switches;         /* transport_switches() before the last attempt */
+    char why[CHANNEL_WHY_MAX]; /* why the attempts failed; "" with ANSWERED */
 };
 
 struct transport;

@@ -246,6 +246,9 @@ static void note_answer(struct attempts *j, const struct hedge_result *r,
     const bool has_succeeded = attempt == CHANNEL_ANSWERED && !a->denied;
 
     j->limited_ms = MIN(j->limited_ms, a->retry_after_ms);
+    if (a->code[0] != '\0') {
+        j->result->awaits_upgrade = strcmp(a->code, "upgrade_in_progress") == 0;
+    }
     if (a->served_by != 0) {
         atomic_store_explicit(&e->replica, a->served_by, memory_order_relaxed);
         j->admitted |= !a->denied;
@@ -680,6 +683,7 @@ static void make_attempts(struct transport *t, struct channel *ch,
     ret_result->endpoint[0] = '\0';
     ret_result->strange = false;
     ret_result->guarded = false;
+    ret_result->awaits_upgrade = false;
     ret_result->why[0] = '\0';
     channel_forget_answer(ch); /* there may be no attempt */
     j.request.fresh = request->kind == TRANSPORT_ONCE;

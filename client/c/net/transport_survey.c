@@ -103,7 +103,7 @@ static bool ask_learned(struct survey_run *run)
     struct fanout q = plan_fanout(run->transport);
     bool is_complete;
 
-    /* A replica of release 0.7.0 that is cut off confirms its cluster only for the parameter. */
+    /* Only a replica of our own cluster answers this request, even if it is cut off. */
     q.request.condition = NULL;
     q.request.cluster = set->learning.own.cluster;
     is_complete = fanout_run(&q, set, set->learning.given_count, set->count);

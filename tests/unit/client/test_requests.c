@@ -156,29 +156,51 @@ static void sends_operations_on_prefixes(void **state)
     pair_close(&p);
 }
 
-static void prefixes_report_an_upgrade_without_retries(void **state)
+static void assert_needs_upgrade(enum callsign_result result)
 {
-    static const char *const responses[][2] = {
-        {"400 Bad Request", "{\"code\":\"bad_json\"}"},
-        {"503 Service Unavailable", "{\"code\":\"upgrade_in_progress\"}"},
-    };
+    assert_int_equal(result, CALLSIGN_UNAVAILABLE);
+    assert_string_equal(answer.code, "upgrade_in_progress");
+    assert_string_equal(answer.message, "all replicas need release 0.11.0 or later");
+}
+
+static void a_missing_route_asks_for_an_upgrade_without_retries(void **state)
+{
+    static struct callsign_value value;
+    const struct callsign_value_get get = {.env_id = 1, .key = "k"};
+    uint64_t removed;
     struct pair p;
 
     (void)state;
-    for (unsigned i = 0; i < 2; i++) {
-        pair_open(&p, responses[i][0], responses[i][1]);
-        assert_int_equal(send_prefixes(p.client, 0), CALLSIGN_UNAVAILABLE);
-        assert_string_equal(answer.code, "upgrade_in_progress");
-        assert_int_equal(scripted_server_requests(p.server), 1);
-        pair_close(&p);
-    }
+    pair_open(&p, "404 Not Found", "{\"code\":\"route_not_found\"}");
+    assert_needs_upgrade(send_prefixes(p.client, 0));
+    assert_needs_upgrade(callsign_value_get(p.client, &get, &value, &answer));
+    assert_needs_upgrade(callsign_node_remove(p.client, 3, &removed, &answer));
+    assert_int_equal(scripted_server_requests(p.server), 3);
+    pair_close(&p);
+}
+
+/* A new cluster raises its feature level shortly after its first election. */
+static void an_upgrade_in_progress_is_retried_until_the_deadline(void **state)
+{
+    static struct callsign_value value;
+    const struct callsign_value_get get = {.env_id = 1, .key = "k", .timeout_ms = SHORT_MS};
+    struct pair p;
+
+    (void)state;
+    pair_open(&p, "503 Service Unavailable", "{\"code\":\"upgrade_in_progress\"}");
+    assert_int_equal(callsign_value_get(p.client, &get, &value, &answer), CALLSIGN_UNAVAILABLE);
+    assert_string_equal(answer.code, "upgrade_in_progress");
+    assert_non_null(strstr(answer.message, "upgrade them"));
+    assert_true(scripted_server_requests(p.server) > 1);
+    pair_close(&p);
 }
 
 static void a_lost_attempt_before_an_upgrade_is_unknown(void **state)
 {
     static const struct step steps[] = {
         {STEP_CLOSE, NULL},
-        {STEP_ANSWER, "HTTP/1.1 400 Bad\r\nContent-Length: 19\r\n\r\n{\"code\":\"bad_json\"}"},
+        {STEP_ANSWER,
+         "HTTP/1.1 404 No\r\nContent-Length: 26\r\n\r\n{\"code\":\"route_not_found\"}"},
     };
     struct pair p = {.server = scripted_server_start(steps, 2)};
     const char *url = scripted_server_url(p.server);
@@ -836,7 +858,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(sends_a_batch),
         cmocka_unit_test(sends_operations_on_prefixes),
-        cmocka_unit_test(prefixes_report_an_upgrade_without_retries),
+        cmocka_unit_test(a_missing_route_asks_for_an_upgrade_without_retries),
+        cmocka_unit_test(an_upgrade_in_progress_is_retried_until_the_deadline),
         cmocka_unit_test(a_lost_attempt_before_an_upgrade_is_unknown),
         cmocka_unit_test(refuses_batches_itself),
         cmocka_unit_test(claims),

@@ -354,7 +354,7 @@ static void ends_on_a_refusal(void **state)
          "yo\"}",
          CALLSIGN_INVALID},
         {"HTTP/1.1 404 No\r\nContent-Length: 26\r\n\r\n{\"code\":\"route_not_found\"}",
-         CALLSIGN_FAILED},
+         CALLSIGN_UNAVAILABLE},
         {"HTTP/1.1 404 No\r\nContent-Length: 4\r\n\r\nnope", CALLSIGN_FAILED},
         {STREAM "event: put\ndata: {\"no\":\"entry\"}\n\n", CALLSIGN_FAILED},
         {STREAM "event: put\ndata: no json\n\n", CALLSIGN_FAILED},

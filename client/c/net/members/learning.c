@@ -382,7 +382,7 @@ void learning_save(const struct learning *l, struct text_buf *out)
     text_put_string(out, "]}\n");
 }
 
-/* Release 0.7.0 has saved none. */
+/* A file that release 0.7.0 has saved has none. */
 static void parse_familiar(const struct json_doc *doc, unsigned given, struct host_ips *ips)
 {
     const unsigned all = json_doc_member(doc, given, "familiar");

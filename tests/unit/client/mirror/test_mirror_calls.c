@@ -445,7 +445,7 @@ static void shows_what_the_handle_returned(void **state)
     "Callsign-Revision: 1042\r\nCallsign-Mark: 9f86d081884c7d65\r\nConnection: close\r\n"
 
 /* Sends one probe. `text` is the answer, and `sent` a part of the request. */
-static bool probe(const char *text, bool is_plain, const char *sent, struct mirror_probe *ret_probe)
+static bool probe(const char *text, const char *sent, struct mirror_probe *ret_probe)
 {
     const struct callsign_watch watch = {
         .env_id = 7, .prefix = "a&", .has_node = true, .node_id = 3};
@@ -455,7 +455,7 @@ static bool probe(const char *text, bool is_plain, const char *sent, struct mirr
     bool is_answered;
 
     *ret_probe = (struct mirror_probe){.has_copy = true, .after = 12, .after_mark = 11};
-    is_answered = mirror_probe_ask(c, &watch, is_plain, ret_probe);
+    is_answered = mirror_probe_ask(c, &watch, ret_probe);
     assert_non_null(strstr(scripted_server_last(s), sent));
     callsign_free(c);
     scripted_server_stop(s);
@@ -469,25 +469,17 @@ static void asks_what_has_changed(void **state)
     struct mirror_probe p;
 
     (void)state;
-    assert_true(probe("HTTP/1.1 304 Not Modified\r\n" HEADERS "\r\n", false, with_after, &p));
+    assert_true(probe("HTTP/1.1 304 Not Modified\r\n" HEADERS "\r\n", with_after, &p));
     assert_true(p.unchanged);
     assert_int_equal(p.revision, 1042);
     assert_int_equal(p.mark, 0x9f86d081884c7d65u);
-    assert_true(probe("HTTP/1.1 304 Not Modified\r\n" HEADERS "\r\n", false,
+    assert_true(probe("HTTP/1.1 304 Not Modified\r\n" HEADERS "\r\n",
                       "\r\nCallsign-Mark: 000000000000000b\r\n", &p));
-    assert_true(
-        probe("HTTP/1.1 200 OK\r\n" HEADERS "Content-Length: 2\r\n\r\n{}", false, with_after, &p));
+    assert_true(probe("HTTP/1.1 200 OK\r\n" HEADERS "Content-Length: 2\r\n\r\n{}", with_after, &p));
     assert_false(p.unchanged);
     assert_int_equal(p.revision, 1042);
-    /* Release 0.1.0. */
-    assert_false(probe("HTTP/1.1 400 Bad Request\r\n" HEADERS
-                       "Content-Length: 20\r\n\r\n{\"code\":\"bad_query\"}",
-                       false, with_after, &p));
-    assert_true(probe("HTTP/1.1 200 OK\r\n" HEADERS "Content-Length: 2\r\n\r\n{}", true,
-                      "GET /api/registry?limit=1&env_id=7&prefix=a%26 HTTP/1.1\r\n", &p));
-    assert_false(p.unchanged);
     /* Without a revision it proves nothing. */
-    assert_false(probe("HTTP/1.1 200 OK\r\nContent-Length: 2\r\nConnection: close\r\n\r\n{}", true,
+    assert_false(probe("HTTP/1.1 200 OK\r\nContent-Length: 2\r\nConnection: close\r\n\r\n{}",
                        "GET /api/registry", &p));
 }
 

@@ -87,12 +87,12 @@ static struct doctor_link read_link(const char *json)
     return link;
 }
 
-/* A link as release 0.5.0 reports it. */
-static struct doctor_link old_link(const char *why)
+static struct doctor_link broken_link(enum link_fault fault)
 {
     char json[256];
 
-    (void)snprintf(json, sizeof(json), "{\"why\":\"%s\"}", why);
+    (void)snprintf(json, sizeof(json), "{\"why\":\"a message\",\"code\":\"%s\"}",
+                   link_fault_code(fault));
     return read_link(json);
 }
 
@@ -127,21 +127,6 @@ static void prefers_codes_to_messages(void **state)
     t = read_trouble("member add 4 a:1 a:2",
                      ",\"code\":\"not_a_member\",\"details\":{\"peer_address\":\"b:1\"}");
     assert_string_equal(t.peer_address, "b:1");
-}
-
-static void reads_messages_of_older_replicas(void **state)
-{
-    struct doctor_trouble t;
-
-    (void)state;
-    assert_int_equal(old_link("another cluster").fault, LINK_FAULT_OTHER_CLUSTER_ID);
-    assert_int_equal(old_link("data of another cluster, or too old").fault,
-                     LINK_FAULT_FOREIGN_DATA);
-    t = read_trouble("callsignd recover on replica 2 continues", ",\"code\":\"data_lost\"");
-    assert_int_equal(t.recover_on, 2);
-    t = read_trouble("callsign member add 4 a:1 a:2", "");
-    assert_string_equal(t.code, "not_a_member");
-    assert_string_equal(t.http_address, "a:2");
 }
 
 static void the_healthy_have_nothing(void **state)
@@ -541,9 +526,9 @@ static void names_the_replica_with_the_id_of_another(void **state)
         s->cluster.commit_index = 1;
         s->cluster.members[1].connected = false;
         (void)snprintf(s->cluster.members[1].peer_address, CALLSIGN_ADDRESS_MAX, "10.0.0.2:7101");
-        s->links[1] = old_link("this replica has another id than you dialled");
+        s->links[1] = broken_link(LINK_FAULT_OTHER_ID);
         s->cluster.members[2].connected = i == 2;
-        s->links[2] = old_link("another process with your id is connected");
+        s->links[2] = broken_link(LINK_FAULT_ID_IN_USE);
     }
     d.looks[1].id = d.looks[1].first.cluster.replica_id = 1;
     for (unsigned i = 0; i < 3; i++) {
@@ -655,9 +640,10 @@ static void finds_keys_of_former_members(void **state)
 
 static void advises_a_managed_cluster(void **state)
 {
-    static const char *const reasons[] = {
-        "another cluster",   "founded apart", "another id",   "claim the id",
-        "another replica's", "not a member",  "a TLS packet", "the certificate is not signed by"};
+    static const enum link_fault reasons[] = {
+        LINK_FAULT_OTHER_CLUSTER_ID, LINK_FAULT_OTHER_IDENTITY,     LINK_FAULT_OTHER_ID,
+        LINK_FAULT_SAME_ID,          LINK_FAULT_CERTIFICATE_ID,     LINK_FAULT_NOT_A_MEMBER,
+        LINK_FAULT_TLS_MISMATCH,     LINK_FAULT_CERTIFICATE_REFUSED};
     const struct doctor_rejoin rejoin = {"10.0.0.3:7101", "https://10.0.0.3:9000", NULL, 3};
     char command[DOCTOR_TEXT_MAX] = "";
 
@@ -668,7 +654,7 @@ static void advises_a_managed_cluster(void **state)
 
         d.looks[1].managed = true;
         leader->first.cluster.members[2].connected = false;
-        leader->first.links[2] = old_link(reasons[i]);
+        leader->first.links[2] = broken_link(reasons[i]);
         leader->last = leader->first;
         expect("link_down", DOCTOR_WARNING, "callsign member invite --replace 3 ");
     }
@@ -772,7 +758,8 @@ static void lose_two_volumes(bool is_chart)
         c->leader_id = 0;
         if (i > 0) {
             (void)snprintf(c->why, sizeof(c->why), "callsignd recover on replica 1 continues");
-            d.looks[i].first.trouble = read_trouble(c->why, ",\"code\":\"data_lost\"");
+            d.looks[i].first.trouble =
+                read_trouble(c->why, ",\"code\":\"data_lost\",\"details\":{\"recover_on\":1}");
         }
     }
 }
@@ -788,13 +775,13 @@ static void advises_pods_that_lost_their_volumes(void **state)
 }
 
 /* The leader has no connection to the third pod. */
-static void cut_third_pod(const char *why)
+static void cut_third_pod(enum link_fault fault)
 {
     struct doctor_state *s = &d.looks[0].first;
 
     make_pods(true);
     s->cluster.members[2].connected = false;
-    s->links[2] = old_link(why);
+    s->links[2] = broken_link(fault);
     d.looks[0].last = *s;
 }
 
@@ -810,9 +797,9 @@ static void hide_third_replica(enum doctor_reach reach, const char *why)
 static void distinguishes_dns_from_the_firewall(void **state)
 {
     (void)state;
-    cut_third_pod("Name or service not known");
+    cut_third_pod(LINK_FAULT_UNRESOLVED);
     expect("link_down", DOCTOR_WARNING, "headless Service");
-    cut_third_pod("connection timed out");
+    cut_third_pod(LINK_FAULT_OTHER);
     expect("link_down", DOCTOR_WARNING, "cache of DNS");
     make_pods(true);
     hide_third_replica(DOCTOR_SILENT, "the host name is not resolved: Try again");
@@ -829,9 +816,9 @@ static void distinguishes_dns_from_the_firewall(void **state)
 static void keeps_volumes_that_may_be_the_only_copy(void **state)
 {
     (void)state;
-    cut_third_pod("data of another cluster");
+    cut_third_pod(LINK_FAULT_FOREIGN_DATA);
     expect("link_down", DOCTOR_WARNING, "keep its data");
-    cut_third_pod("connection refused");
+    cut_third_pod(LINK_FAULT_OTHER);
     hide_third_replica(DOCTOR_WAITING, "");
     assert_non_null(judge("pod_waits"));
     assert_null(judge("link_down"));
@@ -879,7 +866,6 @@ int main(void)
         cmocka_unit_test(keeps_volumes_that_may_be_the_only_copy),
         cmocka_unit_test(ties_a_restore_to_the_cluster),
         cmocka_unit_test(prefers_codes_to_messages),
-        cmocka_unit_test(reads_messages_of_older_replicas),
         cmocka_unit_test(reads_a_page_of_metrics),
         cmocka_unit_test(finds_the_address_of_a_member),
     };

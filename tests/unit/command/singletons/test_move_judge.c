@@ -41,8 +41,7 @@ static void read_item(const char *members, struct move_item *ret_item)
     char text[TEXT_BYTES];
     struct json_doc doc = {.count = 0};
 
-    (void)snprintf(text, sizeof(text), "{'reports':true,'now':" AT("10.000") ",'item':{%s}}",
-                   members);
+    (void)snprintf(text, sizeof(text), "{'now':" AT("10.000") ",'item':{%s}}", members);
     parse(&doc, text);
     move_facts_read_item(&doc, json_doc_member(&doc, 0, "item"), ret_item);
     json_doc_fini(&doc);
@@ -148,9 +147,6 @@ static void a_reporting_successor_has_started_when_it_says_so(void **state)
         {MOVE_WORKED, SERVICE, REPORTED ",'cause':'moved'", OF_SERVICE},
         {MOVE_FAILED, "", CHECKED ",'work':'none'" RELEASED("stopped"), FRESH},
         {MOVE_FAILED, "", REPORTED ",'bad':true", FRESH},
-        /* Replicas of 0.10.0 send no verdict. */
-        {MOVE_AWAITS_REPORT, "", CHECKED, FRESH},
-        {MOVE_WORKED, "", CHECKED ",'working_since':" AT("09.900"), OF_SERVICE},
         /* An actor, whose lease is shared, also needs a heartbeat after a second. */
         {MOVE_AWAITS_HEARTBEAT, SERVICE, REPORTED_AT("09.001"), FRESH},
         {MOVE_AWAITS_HEARTBEAT, SERVICE, REPORTED_AT("08.000"), LEASE(9000, 8000)},
