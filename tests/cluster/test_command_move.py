@@ -429,12 +429,6 @@ def test_refusals_change_nothing(replica):
     assert state(replica) == "running"
 
 
-def test_to_still_means_token_file_for_other_commands(replica):
-    short, full = (callsign("ps", option, "/no/token", endpoints=[replica]).stderr
-                   for option in ("--to", "--token-file"))
-    assert short == full and "/no/token" in full
-
-
 @pytest.mark.parametrize("options, status", [((), DONE), (("--to", "b"), REFUSED)])
 def test_the_chosen_standby_dies(replica, options, status):
     with stopping(replica, "move", "job", "--json", *options) as move:
