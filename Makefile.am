@@ -49,6 +49,7 @@ EXTRA_DIST += \
 	.clang-format \
 	.clang-tidy \
 	.dockerignore \
+	.python-version \
 	CHANGELOG.md \
 	CONTRIBUTING.md \
 	LICENSE \

@@ -13,6 +13,23 @@ get_tool() { # NAME
     step "$1-get" "installing $1, if the cache lacks it" "tools/get-$1"
 }
 
+use_go() {
+    local directory
+    step toolchain-go-get "installing Go, if it is missing or too old" tools/get-toolchain go &&
+        directory=$(tools/get-toolchain go) || return
+    if [ ! "$directory/go" -ef "$(command -v go)" ]; then
+        PATH=$directory:$PATH
+        unset GOROOT
+    fi
+}
+
+use_python() {
+    local directory
+    step toolchain-python-get "installing pytest, and Python if it is missing or too old" \
+        tools/get-toolchain python && directory=$(tools/get-toolchain python) || return
+    PATH=$directory:$PATH
+}
+
 # Not at the low priority of lint: on a busy machine, the downloads would time out.
 get_linters() {
     get_tool linters
@@ -104,7 +121,7 @@ build_cluster_tests() {
     local files
     mapfile -t files < <(files_with_mark smoke && files_with_mark essential)
     step cluster-tests-build "compiling the tests on real daemons" env CALLSIGN_BUILDDIR="$plain" \
-        "$("$find_python")" -m pytest -p no:cacheprovider --collect-only -qq "${files[@]}"
+        python3 -m pytest -p no:cacheprovider --collect-only -qq "${files[@]}"
 }
 
 # With cached objects, most of these builds is linking, which lld does faster than ld.
@@ -159,7 +176,7 @@ build_debs() {
 
 get_engine() {
     step engine-get "making the systems with Docker and with services, unless they are cached" \
-        "$("$find_python")" tests/lib/engine.py
+        python3 tests/lib/engine.py
 }
 
 build_archives() {
@@ -168,7 +185,7 @@ build_archives() {
 
 # ./check prepare. A failure leaves out only what depends on it.
 fill_caches() {
-    install_deps release || return
+    install_deps release && use_go && use_python || return
     get_linters
     get_tool prometheus
     get_tool servers

@@ -46,7 +46,8 @@ needs_of() { # PATH
     tests/lib/release.py) echo all compatibility ;;
     mkdocs.yml | tools/build-site | tools/site/*) echo site ;;
     tools/check-dist | tools/check-musl) echo dist ;;
-    tools/dependencies | tools/install-deps | tools/get-libraft | tools/unpack-deb)
+    tools/dependencies | tools/install-deps | tools/get-libraft | tools/unpack-deb | \
+        tools/get-toolchain | tools/toolchains | tests/requirements.txt | .python-version)
         echo all conda-forge debian13
         ;;
     Makefile.am | */local.am | configure.ac | m4/*) echo all dist ;;

@@ -3,20 +3,28 @@
 
 mapfile -t without_long < <(sed -n 's/^tests/--deselect=&/p' tests/long-tests)
 
+# Runs before all stages, so that ./check stops at once without a current Go or Python.
+set_up_languages() {
+    local stage needed=smoke
+    for stage in "${stages[@]}"; do
+        is_among "$stage" unit smoke essentials sim || needed=fast
+    done
+    once install_deps "$needed" || return
+    if [ "$needed" = fast ]; then
+        use_go || return
+    fi
+    use_python
+}
+
 # Each stage installs only what it needs, so that the first tests run early.
 set_up_stage() { # STAGE
     local needed=release
-    if is_chosen lint || is_chosen go || is_chosen python; then # their work starts early
-        once install_deps fast || return
-    fi
-    if is_among "$1" unit smoke essentials sim; then
-        needed=smoke
-    elif is_among "$1" "${default[@]}" site; then
-        needed=fast
+    if is_among "$1" "${default[@]}" site; then
+        needed= # set_up_languages has installed it
     elif is_among "$1" "${thorough[@]}" compatibility files; then
         needed="test"
     fi
-    once install_deps "$needed" || return
+    [ -z "$needed" ] || once install_deps "$needed" || return
     # autogen.sh and configure use only one core.
     start_background_work go python
     if is_chosen lint; then
@@ -67,7 +75,7 @@ stage_unit() {
     step_make unit "running the unit tests" "$plain" check
 }
 
-# Other files import what only later stages install.
+# pytest then need not import all other files.
 files_with_mark() { # MARK
     grep -lF "mark.$1" tests/cluster/test_*.py
 }
@@ -274,7 +282,7 @@ stage_python() {
     local -x TMPDIR=$memory_tmp
     once build_plain && once build_python || return
     step_test python "checking and testing the client for Python" ' passed' \
-        client/python/check "$plain" -n "$waiting" -m "not released"
+        client/python/check "$plain" -n "$waiting"
 }
 
 check_services() {
@@ -295,8 +303,6 @@ stage_clients() {
     once build_release && step released-drivers "building the drivers of the last release" \
         tests/conformance/build-released "$plain"
     concurrently check_go_with_releases
-    step_test python-released "testing the client for Python with release 0.3.0" ' passed' \
-        client/python/check "$plain" -n "$waiting" -m released
     once check_go_with_releases
     once build_services && concurrently check_services
     # Without loadgroup, one worker gets dozens of consecutive slow tests, and the others end early.

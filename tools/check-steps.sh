@@ -6,7 +6,6 @@
 
 step_limit_s=5400 # ends a step that hangs; no step needs half of it on a busy machine
 log_tail_lines=40
-find_python=${BASH_SOURCE[0]%/*}/find-python
 # Linux may divide the CPU among sessions first (autogroups), so the session needs a priority too.
 low_priority=(nice -n 19 sh -c 'echo 15 2>/dev/null >/proc/self/autogroup; exec "$@"' sh)
 
@@ -254,7 +253,7 @@ step_pytest() { # NAME WHAT BUILD-DIRECTORY ARGUMENT...
     local name=$1 what=$2 builddir=$3 log=$logs/$1.log status
     shift 3
     step "$name" "$what" env CALLSIGN_BUILDDIR="$builddir" \
-        "$("$find_python")" -m pytest -p no:cacheprovider -rfEs --tb=short --durations=50 \
+        python3 -m pytest -p no:cacheprovider -rfEs --tb=short --durations=50 \
         --timeout=900 "$@"
     status=$?
     report_skips "$name" < <(grep -E '^SKIPPED ' "$log")

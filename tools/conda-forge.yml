@@ -22,7 +22,6 @@ dependencies:
   - jansson
   - openssl
   - procps-ng
-  - pytest
-  - pytest-timeout
-  - pytest-xdist
-  - pyyaml
+  - python=3.15
+  - unzip
+  - zstd

@@ -20,7 +20,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: ${{ inputs.minutes }}
     container:
-      image: golang:1.27-bookworm  # Debian 12 with git, and a newer Go than its own
+      image: golang:1.27-bookworm  # Debian 12 with git and Go; ./check installs Python
       # Tests create namespaces and mounts, and leave orphans. Overlays need a /tmp that is none.
       # ./check keeps the data of clusters in /dev/shm if 8 GiB are free and programs can run there.
       options: --privileged --init --volume /tmp --shm-size=10g

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """callsign next to what a user would pick instead; ./bench runs this.
 
     suite.py [--quick] [--runs N] [--seconds S] [OPTION...] [MODE...]

@@ -23,6 +23,7 @@ QUICK_STAGES = """
 needing_root=()
 machine_lock=$top/../lock
 SECONDS=${BEGINS_AT:-0}
+set_up_languages() { true; }
 set_up_stage() { true; }
 quick() {
     case $1 in

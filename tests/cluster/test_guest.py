@@ -64,7 +64,7 @@ def hosts(tmp_path_factory):
     sources = [folder / "guest_wasm.c", GUEST / "engine_wasm2c.c", *RUNTIME.glob("wasm-rt*-impl.c")]
     engine = [compiled("gcc", source, version) for source in sources]
     build("gcc", *sanitized, *engine, *objects, LIBRARY, *libraries, "-lm", "-o", "host-wasm2c")
-    engine = [compiled("g++", GUEST / "engine_wabt.cc", "-std=c++17")]
+    engine = [compiled("g++", GUEST / "engine_wabt.cc", "-std=c++23")]
     build("g++", *sanitized, *engine, *objects, LIBRARY, *libraries, "-lwabt", "-lcrypto",
           "-o", "host-wabt")
     return {"wasm2c": folder / "host-wasm2c", "wabt": folder / "host-wabt", "guest": wasm}

@@ -2,6 +2,7 @@
 changes."""
 
 import os
+import sys
 
 import pytest
 
@@ -52,7 +53,7 @@ def judge(released, folder, daemon, command, modules):
            "CALLSIGN_HAMMER_SECONDS": "7", "LD_LIBRARY_PATH": str(libraries)}
     # Variables of the test run that started this test.
     env = {k: v for k, v in env.items() if not k.startswith(("PYTEST_", "CALLSIGN_RELEASE"))}
-    done = clusters.run("/usr/bin/python3", "-m", "pytest", "-p", "no:cacheprovider", "-q",
+    done = clusters.run(sys.executable, "-m", "pytest", "-p", "no:cacheprovider", "-q",
                         "-m", "not alone and not released",
                         "-n", os.cpu_count() * 2, "--dist", "loadscope",
                         *skipped, *(f"tests/cluster/test_{m}.py" for m in modules),

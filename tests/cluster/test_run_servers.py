@@ -5,6 +5,7 @@ import os
 import shutil
 import signal
 import socket
+import sys
 
 import pytest
 
@@ -69,7 +70,7 @@ def test_gunicorn_finishes_its_request(shared, name, folder, event):
     (folder / "shop.py").write_text(APPLICATION)
     log, address = folder / "log", f"{folder}/s"
     log.touch()
-    server = ("--kill-mode", "mixed", "--stop-timeout", "1m", "--", "/usr/bin/python3", "-m",
+    server = ("--kill-mode", "mixed", "--stop-timeout", "1m", "--", sys.executable, "-m",
               "gunicorn", "--chdir", folder, "--bind", "unix:s", "--log-file", log, "shop:app")
     with candidate(url(shared[1]), name, *server) as holder, socket.socket(socket.AF_UNIX) as link:
         eventually("it listens", lambda: "Listening" in log.read_text())

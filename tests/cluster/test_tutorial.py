@@ -122,8 +122,6 @@ class Reader:
     def type(self, line):
         if line.startswith("export "):
             self.exports += line + "\n"
-        elif line.startswith("sudo apt install "):  # tests do not change the system
-            assert line.split()[-1] in (clusters.TOP / "tools/dependencies").read_text().split()
         elif line.startswith("python3 -m venv "):
             self.link_python_environment(line.split()[3])
         elif line == "wait":

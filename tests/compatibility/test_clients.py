@@ -8,6 +8,7 @@ import re
 import shlex
 import shutil
 import subprocess
+import sys
 from collections.abc import Iterable
 from pathlib import Path
 from types import ModuleType
@@ -19,7 +20,6 @@ from differences import Differences
 import cluster as clusters
 
 BUILD = clusters.BUILD.resolve()
-SYSTEM_PYTHON = "/usr/bin/python3"
 JOBS = os.environ.get("CALLSIGN_JOBS", str(4 * os.cpu_count()))  # the tests mostly wait
 # This module always runs, and uses the old drivers for C, Go and Python.
 DRIVER_TESTS = "tests/conformance/test_sessions.py"
@@ -128,8 +128,9 @@ def test_go(tree: Tree, differences: Differences) -> None:
 def test_python(tree: Tree, differences: Differences, python: str) -> None:
     helpers = "client/python/example.py", "deploy/make-certificates"
     modules = differences.modules("client/python/tests", helpers, common=[])
+    modules -= {f"client/python/tests/{name}" for name in left_out.PYTHON}
     if not modules:
-        print("The stages python and clients run the same tests.")
+        print("The stage python runs the same tests.")
         return
     paths = sorted(name.removeprefix("client/python/") for name in modules)
     shutil.rmtree(tree.top / "client/python/src")
@@ -161,7 +162,7 @@ def test_c(tree: Tree) -> None:
         tree.compile_c(name, f"tests/client/{name}")
     modules = [f"tests/cluster/test_{name}.py"
                for name in ("keeper", "keeper_locks", "library", "mirror")]
-    tree.run_pytest(SYSTEM_PYTHON, "--dist", "loadgroup", *modules,
+    tree.run_pytest(sys.executable, "--dist", "loadgroup", *modules,
                     *deselect("tests/cluster", left_out.C))
 
 
@@ -179,5 +180,5 @@ def test_conformance(tree: Tree, differences: Differences, python: str) -> None:
     driver.chmod(0o755)
     # Without loadgroup, one worker gets all of the slowest tests. These tests wait for leases, so
     # the usual number of workers leaves most of the CPU idle.
-    tree.run_pytest(SYSTEM_PYTHON, *sorted(modules), "--dist=loadgroup", f"-n{2 * int(JOBS)}",
+    tree.run_pytest(sys.executable, *sorted(modules), "--dist=loadgroup", f"-n{2 * int(JOBS)}",
                     *deselect("tests/conformance", left_out.CONFORMANCE_TESTS))

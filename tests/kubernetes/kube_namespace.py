@@ -9,20 +9,18 @@ import subprocess
 import time
 from collections.abc import Callable
 from pathlib import Path
-from typing import TypeVar
 
 from cluster import BUILD, TOP
 from kube_api import Object
 from kube_network import DOMAIN
 
-T = TypeVar("T")
 WAIT_S = 300  # several pods in sequence, each of which may wait for the cache of DNS
 NOT_RUNNING = 125
 LOG_LINES = 60
 NODE_SELECTOR = "scheduler.alpha.kubernetes.io/node-selector"
 
 
-def wait_for(what: str, condition: Callable[[], T], pause_s: float = 1) -> T:
+def wait_for[T](what: str, condition: Callable[[], T], pause_s: float = 1) -> T:
     """Like cluster.eventually, for conditions that start programs."""
     deadline = time.monotonic() + WAIT_S
     while not (value := condition()):

@@ -54,7 +54,7 @@ def timestamp() -> str:
 class Probe:
     """A probe that is absent has passed. One that has not passed is retried every second."""
 
-    def __init__(self, container: "Container", kind: str) -> None:
+    def __init__(self, container: Container, kind: str) -> None:
         self.container = container
         self.spec = container.spec.get(kind, {})
         self.passed = not self.spec
@@ -77,7 +77,7 @@ class Probe:
 
 
 class Container:
-    def __init__(self, pod: "Pod", spec: Object, restart_policy: str) -> None:
+    def __init__(self, pod: Pod, spec: Object, restart_policy: str) -> None:
         self.pod = pod
         self.spec = spec
         self.restart_policy = restart_policy
