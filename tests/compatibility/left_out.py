@@ -12,7 +12,20 @@ GO = {
 GO_TESTS = {}
 
 # In client/python/tests.
-PYTHON = {}
+PYTHON = {
+    "test_election.py::test_competes_with_the_command[0.3.0]": "builds release 0.3.0",
+    "test_election.py::test_released_command_waits_for_a_leader_whose_name_was_removed":
+        "builds release 0.3.0",
+    "test_election.py::test_waits_for_a_released_command_whose_name_was_removed":
+        "builds release 0.3.0",
+    "test_old_election.py": "tests the election without locks, which is withdrawn",
+    "test_transport.py::test_addresses_from_an_older_replica":
+        "expects the fallback for a list with addresses, which is withdrawn",
+    "test_transport.py::test_lookups_outlast_the_failure_of_a_shared_request[response0]":
+        "expects the fallback for a replica without /api/lookup, which is withdrawn",
+    "test_watch.py::test_addresses_need_one_newer_replica":
+        "expects a watch to pass over a replica before 0.4.0, which is withdrawn",
+}
 
 # Modules of client/erlang/test, and functions of the other modules.
 ERLANG_MODULES = {

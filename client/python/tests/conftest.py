@@ -2,10 +2,7 @@
 
 import itertools
 import os
-import subprocess
-import sys
 import threading
-from pathlib import Path
 
 import pytest
 from support import LIMIT, by_name, until
@@ -14,14 +11,6 @@ from callsign import Client, _threads
 from callsign.testing import Sandbox
 
 ENV_IDS = itertools.count(2)
-RELEASE = Path(__file__).parents[3] / "tests" / "lib" / "release.py"
-
-
-@pytest.hookimpl(tryfirst=True)  # before -m selects
-def pytest_collection_modifyitems(items):
-    for item in items:
-        if "released" in item.fixturenames:
-            item.add_marker(pytest.mark.released)
 
 
 @pytest.fixture(autouse=True)
@@ -41,17 +30,6 @@ def isolation(monkeypatch, tmp_path):
 def shared():
     with Sandbox(1) as sandbox:
         yield sandbox
-
-
-@pytest.fixture(scope="session")
-def released():
-    """The directory with the programs of the last release that has no locks."""
-    done = subprocess.run([sys.executable, RELEASE], env=os.environ | {"CALLSIGN_RELEASE": "0.3.0"},
-                          capture_output=True, text=True)
-    if done.returncode == 77:
-        pytest.skip(done.stdout + done.stderr)
-    assert done.returncode == 0, done.stderr
-    return Path(done.stdout.strip())
 
 
 @pytest.fixture

@@ -10,8 +10,6 @@ from support import LIMIT, by_name, run_python, until
 
 from callsign import AsyncClient, Client, Unavailable
 
-pytestmark = pytest.mark.each_aiohttp
-
 
 def records(*hosts):
     return [(socket.AF_INET, socket.SOCK_STREAM, 6, "", (host, 0)) for host in hosts]
@@ -81,7 +79,7 @@ def test_failed_address_is_tried_last(shared, env_id, monkeypatch, fault, first_
     port, requests = int(shared.endpoints[0].rpartition(":")[2]), []
 
     async def respond(request):
-        """Keeps the connection open, like a replica of release 0.5.0."""
+        """Keeps the connection open."""
         requests.append(request)
         if fault == "frozen":
             await asyncio.Event().wait()

@@ -30,7 +30,6 @@ def token_file(sandbox, tmp_path):
     return path
 
 
-@pytest.mark.each_aiohttp
 @pytest.mark.callsign_sandbox(replicas=1, secure=True)
 def test_concurrent_requests_get_a_replaced_token(sandbox, token_file):
     async def main():
@@ -100,7 +99,6 @@ def test_session_and_watch_outlast_a_rotation_of_the_ca(tmp_path):
                 watch.next(LIMIT)
 
 
-@pytest.mark.each_aiohttp
 def test_ca_and_client_certificate_follow_their_files(tmp_path, monkeypatch):
     def make(name):
         directory = tmp_path / name

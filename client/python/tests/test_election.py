@@ -16,7 +16,6 @@ from support import (
     DRIVER,
     LIMIT,
     command,
-    has_locks,
     holder,
     http_json,
     spawn,
@@ -177,22 +176,19 @@ def test_lost_response_to_the_registration(sandbox, own_client, monkeypatch):
     send = Transport.send
 
     async def lose_puts(transport, request, timeout):
-        if request.method == "POST" and request.path == path and not lost:
+        if request.method == "POST" and request.path == "/api/locks" and not lost:
             lost.append(await asyncio.to_thread(sandbox.lose_response))
         return await send(transport, request, timeout)
 
-    lost, path = [], "/api/locks" if has_locks(sandbox) else "/api/registry"
+    lost = []
     monkeypatch.setattr(Transport, "send", lose_puts)
     with own_client.lead("job", ttl=600, wait=LIMIT) as leader:
         assert lost and own_client.get("job").revision == leader.token
 
 
 @pytest.mark.callsign_sandbox(replicas=1)
-@pytest.mark.parametrize("release", ["this", pytest.param("0.3.0", marks=pytest.mark.released)])
-def test_competes_with_the_command(sandbox, own_client, release, request):
+def test_competes_with_the_command(sandbox, own_client):
     arguments = command("run", "job", "--", "sh", "-c", "echo $CALLSIGN_REVISION; exec cat")
-    if release != "this":
-        arguments[0] = request.getfixturevalue("released") / "callsign"
     with contextlib.ExitStack() as stack:
         with own_client.lead("job", ttl=600) as first:
             run = stack.enter_context(spawn(*arguments, stdin=subprocess.PIPE))
@@ -201,36 +197,6 @@ def test_competes_with_the_command(sandbox, own_client, release, request):
             pass
         run.stdin.close()
         assert first.token < token < lead_once(own_client)
-
-
-@pytest.mark.callsign_sandbox(replicas=1)
-def test_released_command_waits_for_a_leader_whose_name_was_removed(sandbox, own_client, released):
-    arguments = [released / "callsign", "run", "job", "--", "sh", "-c", "echo $CALLSIGN_REVISION"]
-    with contextlib.ExitStack() as stack:
-        with own_client.lead("job", ttl=600) as first:
-            run = stack.enter_context(spawn(*arguments))
-            own_client.remove("job")
-            assert first.wait_lost(LIMIT)
-            with pytest.raises(subprocess.TimeoutExpired):
-                run.wait(1)
-        assert int(run.stdout.readline()) > first.token
-
-
-@pytest.mark.callsign_sandbox(replicas=1)
-def test_waits_for_a_released_command_whose_name_was_removed(sandbox, own_client, released):
-    script = "trap '' TERM; echo $CALLSIGN_REVISION; exec cat"
-    arguments = [released / "callsign", "run", "job", "--ttl", "600", "--", "sh", "-c", script]
-    with ThreadPoolExecutor() as pool, spawn(*arguments, stdin=subprocess.PIPE) as run:
-        token = int(run.stdout.readline())
-        second = pool.submit(lead_once, own_client)
-        until(lambda: states(sandbox) == ["registered", "waiting"])
-        # Otherwise it may notice the removal, kill its job and leave before the next request.
-        run.send_signal(signal.SIGSTOP)
-        own_client.remove("job")
-        assert states(sandbox) == ["lost", "waiting"]
-        run.send_signal(signal.SIGCONT)
-        run.stdin.close()
-        assert second.result(LIMIT) > token
 
 
 def test_no_overlap_under_faults(sandbox, own_client, tmp_path):

@@ -13,8 +13,6 @@ from support import LIMIT, by_name, end_lease, run_python, spawn, tickets_on, un
 
 from callsign import AsyncClient, Client, Conflict, Error, NotFound
 
-pytestmark = pytest.mark.each_aiohttp
-
 GEVENT = "from gevent import monkey; monkey.patch_all(); import gevent\n"
 
 

@@ -74,7 +74,6 @@ def test_child_knows_the_members(direct):
     """) == "7\n"
 
 
-@pytest.mark.each_aiohttp
 def test_pools_of_a_removed_member_are_closed(sandbox, direct):
     def has_pool():
         client.list()

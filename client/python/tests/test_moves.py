@@ -94,7 +94,6 @@ def scene(request, monkeypatch):
         yield scene
 
 
-@pytest.mark.each_aiohttp
 @pytest.mark.parametrize("is_restored", [False, True])
 def test_holder_stops_and_session_follows(scene, tmp_path, is_restored):
     async def check():
@@ -141,7 +140,6 @@ def test_no_work_begins_for_one_ttl(scene):
     scene.run(check)
 
 
-@pytest.mark.each_aiohttp
 def test_running_read_follows_and_lost_write_stays_unknown(scene):
     async def check():
         async with (scene.client() as client, client.watch() as watch,
@@ -202,7 +200,6 @@ def test_error_names_another_cluster(scene):
     scene.run(check)
 
 
-@pytest.mark.each_aiohttp
 @pytest.mark.parametrize("scene", ["secure"], indirect=True)
 def test_client_stays_until_it_has_the_credentials(scene, tmp_path, caplog):
     old, new = scene.old.settings, scene.new.settings
@@ -226,7 +223,6 @@ def test_client_stays_until_it_has_the_credentials(scene, tmp_path, caplog):
     scene.run(check)
 
 
-@pytest.mark.each_aiohttp
 def test_survey_is_repeated_after_a_cancellation_and_ends_with_the_client(scene, monkeypatch):
     async def check():
         async with scene.client() as client, client.watch() as watch:

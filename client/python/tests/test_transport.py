@@ -131,16 +131,6 @@ def test_proxy_variables_are_ignored(shared, env_id, monkeypatch):
         assert proxy.requests == []
 
 
-def test_addresses_from_an_older_replica():
-    page = {"entries": [ENTRY, {**ENTRY, "name": "b"}], "revision": 3}
-    node = {"node_id": 1, "state": "up", "ttl_ms": 1000, "address": "host:1"}
-    with scripted(problem(400, "bad_query"), (200, page), (200, node)) as server:
-        with Client(server.url, timeout=LIMIT) as client:
-            assert [entry.address for entry in client.list(addresses=True)] == ["host:1"] * 2
-        assert len(server.requests) == 3
-
-
-@pytest.mark.each_aiohttp
 def test_server_that_closes_new_connections_is_unavailable():
     async def main():
         asyncio.get_running_loop().add_reader(server, lambda: server.accept()[0].close())
@@ -152,7 +142,6 @@ def test_server_that_closes_new_connections_is_unavailable():
         asyncio.run(main())
 
 
-@pytest.mark.each_aiohttp
 def test_silent_address_of_a_host_is_passed_over(shared, env_id, monkeypatch):
     port = int(shared.endpoints[0].rpartition(":")[2])
     addresses = [socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)[0]
@@ -163,7 +152,6 @@ def test_silent_address_of_a_host_is_passed_over(shared, env_id, monkeypatch):
             assert client.put("a", 1, 2).process_id == 2
 
 
-@pytest.mark.each_aiohttp
 def test_concurrent_lookups_have_their_own_results(shared, env_id):
     async def main():
         async with (shared.async_client(env_id=env_id, timeout=LIMIT) as client,
@@ -184,7 +172,6 @@ def test_concurrent_lookups_have_their_own_results(shared, env_id):
 
 
 @pytest.mark.parametrize("response", [
-    problem(404, "route_not_found"),
     problem(404, "process_not_found"),
     problem(403, "forbidden"),
     (200, {"revision": 3, "entries": [None]}),

@@ -5,9 +5,9 @@ import os
 import subprocess
 
 import pytest
-from support import LIMIT, command, problem, scripted, take, until, warnings_of
+from support import LIMIT, command, scripted, take, until, warnings_of
 
-from callsign import Client, Put, Refused, Remove, Unavailable
+from callsign import Client, Put, Remove, Unavailable
 from callsign._stream import Stream
 
 SYNCED = ("synced", "")
@@ -186,16 +186,6 @@ def test_holder_that_takes_a_lease_gets_an_address(shared, client, env_id):
         subprocess.run(command("node", "up", node_id, "--address", "host:2"), check=True,
                        env=os.environ | shared.environ)
         assert watch.next(LIMIT).entry.address == "host:2"
-
-
-def test_addresses_need_one_newer_replica(shared, env_id):
-    with scripted(problem(400, "bad_query")) as old:
-        with Client([old.url, *shared.endpoints], env_id=env_id) as client:
-            with client.watch(addresses=True) as watch:
-                assert take(watch, 1) == [SYNCED]
-        with Client(old.url) as client, client.watch(addresses=True) as watch:
-            with pytest.raises(Refused, match="release 0.4.0"):
-                watch.next(LIMIT)
 
 
 def test_watch_returns_to_its_home(sandbox, own_client, tried, monkeypatch):

@@ -6,7 +6,7 @@ import inspect
 import logging
 from collections.abc import AsyncIterator, Callable, Collection, Coroutine
 from dataclasses import dataclass, field
-from typing import Any, TypeVar
+from typing import Any
 
 from . import _system
 from ._errors import Closed, Error
@@ -14,8 +14,6 @@ from ._lookups import Lookups
 from ._tasks import Cleanup, cancel_all
 from ._threads import log
 from ._transport import Request, Transport
-
-T = TypeVar("T")
 
 # Timers stop while the machine is suspended, so the lease clock is read at this interval.
 CLOCK_POLL_INTERVAL = 0.5
@@ -32,7 +30,7 @@ class Scope:
     env_id: int
     timeout: float
     post_log: Callable[..., None] | None = None  # calls a function where it may block
-    activities: set["Activity"] = field(default_factory=set)
+    activities: set[Activity] = field(default_factory=set)
     closing: bool = False
     _asking: int = 0  # waiting calls without a connection of their own
     _lookups: dict[tuple[bool, bool], Lookups] = field(default_factory=dict)
@@ -72,12 +70,12 @@ class Scope:
             self._lookups[stale, addresses] = Lookups(self.transport, self.env_id, stale, addresses)
         return self._lookups[stale, addresses]
 
-    async def send(self, request: Request[T], timeout: float | None = None) -> T:
+    async def send[T](self, request: Request[T], timeout: float | None = None) -> T:
         if timeout is None:
             timeout = self.timeout
         return await self.transport.send(request, timeout)
 
-    async def send_waiting(self, make: Callable[[float], Request[T]], wait: float) -> T:
+    async def send_waiting[T](self, make: Callable[[float], Request[T]], wait: float) -> T:
         """Sends `make(wait)`. While too many requests are held, it asks at intervals instead."""
         request, end = make(wait), _system.now() + wait
         while request.wait and not self.transport.can_hold:
@@ -193,11 +191,8 @@ async def stop_all(activities: Collection[Activity]) -> None:
         await activity._stop()
 
 
-A = TypeVar("A", bound=Activity)
-
-
 @contextlib.asynccontextmanager
-async def running(activity: A) -> AsyncIterator[A]:
+async def running[A: Activity](activity: A) -> AsyncIterator[A]:
     try:
         await activity._start()
         yield activity

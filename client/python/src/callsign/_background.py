@@ -144,9 +144,9 @@ class Election(_Election):
     """A candidate that campaigns until it resigns. `with` resigns and waits at the end."""
 
     def __init__(
-        self, name: str, lead: Callable[[OnCandidate], AbstractContextManager["Leadership"]],
-        on_elected: Callable[["Leadership"], object] | None,
-        on_ended: Callable[["Leadership"], object] | None,
+        self, name: str, lead: Callable[[OnCandidate], AbstractContextManager[Leadership]],
+        on_elected: Callable[[Leadership], object] | None,
+        on_ended: Callable[[Leadership], object] | None,
     ) -> None:
         super().__init__(name)
         self._lead, self._on_elected, self._on_ended = lead, on_elected, on_ended
@@ -209,7 +209,7 @@ class Election(_Election):
         return True
 
 
-def _call(callback: Callable[..., object] | None, leadership: "Leadership") -> bool:
+def _call(callback: Callable[..., object] | None, leadership: Leadership) -> bool:
     """Returns whether the callback has succeeded."""
     try:
         if callback is not None:

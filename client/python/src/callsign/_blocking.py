@@ -4,7 +4,7 @@ import contextlib
 import functools
 import weakref
 from collections.abc import Callable, Coroutine, Iterable, Iterator, Mapping, Sequence
-from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar
+from typing import Any, Concatenate, Self
 
 from . import _system, _threads
 from ._activity import Activity, Scope
@@ -13,28 +13,22 @@ from ._client import AsyncClient
 from ._election import AsyncLeadership, check_options
 from ._errors import Cause, Closed, Error
 from ._health import OnError
-from ._lock import AsyncLock, AsyncLockSet, G
+from ._lock import AsyncGuard, AsyncLock, AsyncLockSet
 from ._model import Entry, Event, Guard, Value
 from ._runner import Runner, run_once
 from ._session import AsyncSession, OnLost
 from ._settings import Settings
 from ._watch import AsyncWatch
 
-A = TypeVar("A", bound=Activity)
-C = TypeVar("C", covariant=True)
-T = TypeVar("T")
-L = TypeVar("L", bound="_Guard[Any]")
-P = ParamSpec("P")
 
-
-class _Facade(Generic[C]):
+class _Facade[C]:
     _core: C
 
     def _runner(self) -> Runner:
         raise NotImplementedError
 
 
-def _blocking(
+def _blocking[C, **P, T](
     method: Callable[Concatenate[C, P], Coroutine[Any, Any, T]],
 ) -> Callable[Concatenate[_Facade[C], P], T]:
     """Makes a blocking method with the signature and documentation of an asynchronous one."""
@@ -46,7 +40,7 @@ def _blocking(
     return call
 
 
-class _Handle(_Facade[C]):
+class _Handle[C](_Facade[C]):
     """An object that stays with the process that has started it."""
 
     def __init__(self, runner: Runner, core: C) -> None:
@@ -56,7 +50,7 @@ class _Handle(_Facade[C]):
         return self._own_runner
 
 
-class _Guard(_Handle[G]):
+class _Guard[G: AsyncGuard](_Handle[G]):
     """The blocking form of `AsyncGuard`.
 
     A signal handler can raise at any point, so each way out requests the release again.
@@ -204,7 +198,7 @@ class Session(_Handle[AsyncSession]):
         core = self._core._new_lock(AsyncLockSet, names, margin)
         return self._acquire(LockSet, core, lambda: self._core._lock(core, wait))
 
-    def _acquire(
+    def _acquire[L: _Guard[Any], G: AsyncGuard](
         self, kind: type[L], core: G, call: Callable[[], Coroutine[Any, Any, G]]
     ) -> L:
         lock = kind(self._runner(), core, self._core)
@@ -494,7 +488,7 @@ class Client(_Facade[AsyncClient]):
         return self._runners[process]
 
     @contextlib.contextmanager
-    def _running(self, make: Callable[[Scope], A]) -> Iterator[A]:
+    def _running[A: Activity](self, make: Callable[[Scope], A]) -> Iterator[A]:
         async def create() -> A:
             return make(self._core._open())
 

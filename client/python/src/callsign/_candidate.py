@@ -3,20 +3,17 @@
 import asyncio
 import itertools
 from dataclasses import dataclass, field
-from typing import TypeVar
 
 from . import _requests
 from ._activity import Scope
 from ._errors import Error
 from ._health import Health
-from ._lock_requests import NO_LOCKS, Summary, report_start
+from ._lock_requests import Summary, report_start
 from ._system import backoff, now, random_id
 from ._tenure import HEARTBEATS, History, Tenure, with_identity
 from ._transport import Request, Urgency
 
-T = TypeVar("T")
-
-ATTRIBUTE = "callsign.lead"  # of a node whose lease ends with its leadership
+_LEAD_ATTRIBUTE = "callsign.lead"  # of a node whose lease ends with its leadership
 _START_ATTRIBUTE = "callsign.start"
 _RETRY = 0.5
 
@@ -43,7 +40,7 @@ class Candidate:
     def __post_init__(self) -> None:
         self.lease_ttl = self.ttl
         self.history = History(self.scope, self.ttl)
-        self.new_term()
+        self.term = Tenure(self.scope, self.margin)
 
     @property
     def heartbeat_timeout(self) -> float:
@@ -53,14 +50,10 @@ class Candidate:
     def heartbeat_retry(self) -> float:
         return min(_RETRY, self.lease_ttl / HEARTBEATS) / 2
 
-    def new_term(self) -> Tenure:
-        self.term = Tenure(self.scope, self.margin)
-        return self.term
-
     async def take_lease(self) -> tuple[float, Request[int]]:
         """Begins a new node. Returns when its request was sent, and that request."""
         self.node_id, sent = random_id(), now()
-        marks = {ATTRIBUTE: "1"}
+        marks = {_LEAD_ATTRIBUTE: "1"}
         if self.reports_start:
             marks[_START_ATTRIBUTE] = "checked"
         request = _requests.take_lease(
@@ -72,7 +65,7 @@ class Candidate:
         return sent, request
 
     async def heartbeat(
-        self, urgency: Urgency | None = None
+        self, urgency: Urgency | None
     ) -> tuple[Summary, Request[_requests.Renewal]]:
         request = _requests.heartbeat(self.node_id, None, urgency)
         ttl, summary = await self.send("lease", request, self.heartbeat_timeout)
@@ -85,18 +78,16 @@ class Candidate:
         self.elected.set_result(None)
 
     async def send_start_report(self) -> None:
-        """Retries until the cluster has the report, or turns out to take none."""
+        """Retries until the cluster has the report."""
         for failures in itertools.count(1):
             request = report_start(self.scope.env_id, self.name, self.node_id, self.term.token)
             try:
                 await self.scope.send(request)
                 return
-            except Error as error:
-                if error.code in NO_LOCKS:
-                    return
-            await asyncio.sleep(backoff(failures))
+            except Error:
+                await asyncio.sleep(backoff(failures))
 
-    async def send(self, part: str, request: Request[T], timeout: float | None = None) -> T:
+    async def send[T](self, part: str, request: Request[T], timeout: float | None = None) -> T:
         """Sends a request, and notes whether a replica has decided it."""
         request.vital = True
         try:

@@ -10,20 +10,18 @@ import contextlib
 import weakref
 from collections.abc import AsyncIterator, Callable
 from dataclasses import dataclass, field
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from ._activity import Scope
 from ._errors import Error, OutcomeUnknown, Unavailable
 from ._system import now
 from ._transport import REPEAT_MAX, Request
 
-T = TypeVar("T")
-
 SEND_MIN = 0.1  # a shorter attempt would only turn "unavailable" into "unknown"
 
 
 @dataclass
-class Change(Generic[T]):
+class Change[T]:
     """`on_refusal` gets the error of an open change, which has no caller any more.
 
     That is `OutcomeUnknown` if the cluster may have forgotten the key. Without `on_refusal`, the
@@ -68,7 +66,7 @@ class Changes:
         finally:
             lock.release()
 
-    async def send(self, name: str, change: Change[T], deadline: float) -> T:
+    async def send[T](self, name: str, change: Change[T], deadline: float) -> T:
         """Sends a change, within the turn of its name."""
         try:
             result = await change.send(self._scope, deadline)

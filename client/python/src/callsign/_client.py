@@ -11,7 +11,7 @@ from . import _requests, _system, _values
 from ._activity import Scope, running, stop_all
 from ._background import AsyncElection, OnCandidate
 from ._election import AsyncLeadership, check_options
-from ._errors import Closed, ConfigError, Conflict, Refused
+from ._errors import Closed, ConfigError, Conflict
 from ._health import OnError
 from ._lock import AsyncGuard
 from ._model import (
@@ -155,26 +155,15 @@ class AsyncClient:
     ) -> builtins.list[Entry]:
         """Returns the names with a prefix, in byte order. Each 1000 are read at one revision.
 
-        `attributes` adds those of the nodes, and their addresses. It needs replicas of 0.5.0.
+        `attributes` adds those of the nodes, and their addresses.
         """
-        if attributes:
-            return await self._read_pages(prefix, stale, addresses=True, attributes=True)
-        try:
-            entries = await self._read_pages(prefix, stale, addresses)
-        except Refused as error:
-            if not addresses or error.code != "bad_query":
-                raise
-            entries = await self._read_pages(prefix, stale, False)  # from an older replica
-        if not addresses:
+        entries = await self._read_pages(prefix, stale, addresses or attributes, attributes)
+        if attributes or not addresses:
             return entries
-        known = {entry.node_id: entry.address for entry in entries}
-        for node_id in [node_id for node_id, address in known.items() if address is None]:
-            node = await self.node(node_id, stale=stale)
-            known[node_id] = node.address if node else ""
-        return [dataclasses.replace(entry, address=known[entry.node_id]) for entry in entries]
+        return [dataclasses.replace(entry, address=entry.address or "") for entry in entries]
 
     async def _read_pages(
-        self, prefix: str, stale: bool, addresses: bool, attributes: bool = False
+        self, prefix: str, stale: bool, addresses: bool, attributes: bool
     ) -> builtins.list[Entry]:
         entries: builtins.list[Entry] = []
         cursor = None

@@ -1,8 +1,8 @@
 """An election: one lock, for a node of its own.
 
 The lease is renewed until the work has ended, even if the lock is lost. Then the node is removed,
-which releases the lock. Candidates of release 0.3.0 wait for the end of this node. If its lease
-ends during the campaign, the candidate begins again with another one.
+which releases the lock. If its lease ends during the campaign, the candidate begins again with
+another one.
 """
 
 import asyncio
@@ -18,19 +18,20 @@ from ._ending import Ending
 from ._errors import Cause, Conflict, Error, LeadershipLost, OutcomeUnknown, Refused, Unavailable
 from ._health import Health, OnError
 from ._model import Guard
-from ._old_election import OldElection
 from ._system import backoff, now
 from ._tenure import CAUSES, check_margin, during, send_last, send_last_late
 from ._tickets import Ticket, Tickets
-from ._transport import Request
+from ._transport import LACKS_FEATURE, Request
 from ._values import GuardedWrites
 
 _WITHDRAW = 1.0  # to remove a node that has not led; otherwise that continues in the background
-_RETRYABLE = (Conflict, Unavailable, OutcomeUnknown)
 
 
-class _NoLocks(Exception):
-    """The cluster does not support locks yet."""
+def _is_refusal(error: Error) -> bool:
+    """Whether another attempt would fail in the same way, until someone removes the cause."""
+    if isinstance(error, Refused):
+        return not isinstance(error, Conflict)
+    return error.code == LACKS_FEATURE
 
 
 def check_options(name: str, ttl: float, margin: float | None) -> float:
@@ -194,21 +195,18 @@ class AsyncLeadership(Activity, GuardedWrites):
             raise TimeoutError(f"not elected for {self.name!r} in time: {why}") from None
 
     async def _run(self) -> None:
-        candidate, try_node, failures = self._candidate, self._try_node, 0
+        candidate, failures = self._candidate, 0
         while True:
             self._tickets = None
             try:
-                await try_node()
-            except _NoLocks:
-                try_node = OldElection(candidate).try_node
-                await self._release()
-                continue
-            except _RETRYABLE as error:
-                candidate.obstacle = error
-            except Refused as error:
-                if not candidate.persistent:
+                await self._try_node()
+            except (Refused, Unavailable, OutcomeUnknown) as error:
+                if not _is_refusal(error):
+                    candidate.obstacle = error
+                elif candidate.persistent:
+                    candidate.health.fail("refusal", error)
+                else:
                     raise
-                candidate.health.fail("refusal", error)
             if self._started.done():
                 candidate.term.lose("lease_ended")
                 return
@@ -237,8 +235,6 @@ class AsyncLeadership(Activity, GuardedWrites):
             await ticket.decided.wait()
             if ticket.error is None:
                 break
-            if ticket.error.code == "upgrade_in_progress":
-                raise _NoLocks
             if ticket.error.code != "too_many_locks":
                 raise ticket.error
             candidate.obstacle = ticket.error

@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Callable
-from typing import Generic, Protocol, TypeVar
+from typing import Protocol
 
 from ._errors import Conflict, Error, Refused
 from ._system import now
@@ -22,11 +22,7 @@ class Group(Protocol):
         """Sends the request. None: the callers send their own."""
 
 
-G = TypeVar("G", bound=Group)
-T = TypeVar("T")
-
-
-class Gathering(Generic[G]):
+class Gathering[G: Group]:
     """`new_group` gets the deadline of the first caller."""
 
     def __init__(self, transport: Transport, new_group: Callable[[float], G]) -> None:
@@ -50,7 +46,7 @@ class Gathering(Generic[G]):
         self._size += size
         return self._next[0]
 
-    async def send_alone(self, request: Request[T], timeout: float) -> T:
+    async def send_alone[T](self, request: Request[T], timeout: float) -> T:
         self._in_flight += 1
         try:
             return await self._transport.send(request, timeout)

@@ -204,7 +204,7 @@ class _EventletHub:
             self._greenlet = self._eventlet.spawn_n(self._serve, weakref.ref(self), self._reader)
 
     @staticmethod
-    def _serve(reference: "weakref.ref[_EventletHub]", reader: int) -> None:
+    def _serve(reference: weakref.ref[_EventletHub], reader: int) -> None:
         """Keeps no reference while it waits, so that the end of the thread closes the pipe."""
         while (hub := reference()) and hub.is_current():
             with contextlib.suppress(BlockingIOError):

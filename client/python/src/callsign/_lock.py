@@ -4,7 +4,7 @@ import asyncio
 import contextlib
 from collections.abc import Callable, Coroutine, Generator, Iterable
 from types import TracebackType
-from typing import Any, Self, TypeVar
+from typing import Any, Self
 
 from . import _requests
 from ._activity import Scope
@@ -222,10 +222,7 @@ class AsyncLockSet(AsyncGuard):
         del self._tickets[count:]
 
 
-G = TypeVar("G", bound=AsyncGuard)
-
-
-class Acquisition(Coroutine[Any, Any, G]):
+class Acquisition[G: AsyncGuard](Coroutine[Any, Any, G]):
     """A coroutine that returns a lock. `async with` accepts it without `await`."""
 
     def __init__(self, coroutine: Coroutine[Any, Any, G]) -> None:

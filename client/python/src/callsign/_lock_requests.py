@@ -7,11 +7,10 @@ from typing import Any, NamedTuple
 
 from ._errors import Conflict, Error, Refused
 from ._model import member, parse_entry
-from ._transport import Request, Response
+from ._transport import LACKS_FEATURE, Request, Response
 
 ITEMS_MAX = 128  # in one request
 _TOKENS_MODULUS = 1 << 53
-NO_LOCKS = ("upgrade_in_progress", "route_not_found")
 NO_LEASE = ("node_down", "node_not_found", "incarnation_ended")
 _CONFLICTS = {"name_taken": "the name is registered",
               "name_claimed": "the name is claimed, or waits for its former holder"}
@@ -45,7 +44,7 @@ class Page(NamedTuple):
     tickets: dict[Key, State]
     after: int
     more: bool
-    summary: Summary | None  # on the last page, except from older replicas
+    summary: Summary | None  # on the last page
 
 
 def summarize(states: Sequence[State]) -> Summary:
@@ -74,7 +73,7 @@ def change(
         "release": [key._asdict() for key in releases] or None,
         "acquire": [{**key._asdict(), "try": once} for key, once in acquires] or None,
     }
-    return Request("POST", "/api/locks", parse, body=body, vital=True, refusals=NO_LOCKS,
+    return Request("POST", "/api/locks", parse, body=body, vital=True, refusals=(LACKS_FEATURE,),
                    frees=True)  # even without releases, because later ones wait for it
 
 
@@ -127,4 +126,4 @@ def report_start(env_id: int, name: str, node_id: int, token: int) -> Request[bo
     """The result is whether the report was new."""
     body = {"env_id": env_id, "name": name, "node_id": node_id, "token": token}
     return Request("POST", "/api/singletons/report", lambda r: member(r.body, "changed", bool),
-                   body=body, refusals=NO_LOCKS)
+                   body=body)

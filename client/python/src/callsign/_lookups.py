@@ -13,7 +13,7 @@ from ._errors import Error, NotFound, Unavailable
 from ._gathering import GATHER_MAX, Gathering
 from ._model import Entry
 from ._system import now
-from ._transport import Request, Transport
+from ._transport import LACKS_FEATURE, Request, Transport
 
 
 @dataclass
@@ -60,8 +60,10 @@ class Lookups:
                 return entry
             if name in group.entries:
                 raise NotFound("process_not_found", "the name is not registered")
-            if isinstance(group.error, Unavailable) and now() + GATHER_MAX >= deadline:
-                raise Unavailable(group.error.code, group.error.message)
+            if isinstance(group.error, Unavailable):
+                is_late = now() + GATHER_MAX >= deadline
+                if is_late or group.error.code == LACKS_FEATURE:
+                    raise Unavailable(group.error.code, group.error.message)
         request = _requests.get(self._env_id, name, 0, self._stale, self._addresses)
         return await self._gathering.send_alone(request, deadline - now())
 

@@ -3,12 +3,10 @@
 import base64
 from collections.abc import Mapping
 from dataclasses import KW_ONLY, dataclass, field, replace
-from typing import TYPE_CHECKING, Any, Literal, TypeVar
+from typing import TYPE_CHECKING, Any, Literal
 
 if TYPE_CHECKING:
     from ._errors import Error
-
-T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,7 +87,7 @@ class Event:
     kind: Literal["put", "remove", "synced", "disconnected", "reconnected", "set", "unset"]
     revision: int
     entry: Entry | None = None
-    error: "Error | None" = None
+    error: "Error | None" = None  # noqa: UP037 (inspect.signature would evaluate it)
     value: Value | None = None
     more: bool = False
 
@@ -188,7 +186,7 @@ class BatchResult:
     """That of each entry or value that was written, removed or read; None if there was none."""
 
 
-def member(document: Any, key: str, kind: type[T]) -> T:
+def member[T](document: Any, key: str, kind: type[T]) -> T:
     """Returns a member of a JSON object. Raises ValueError unless it exists and has this type."""
     value = document.get(key) if isinstance(document, dict) else None
     if not isinstance(value, kind) or (isinstance(value, bool) and kind is not bool):

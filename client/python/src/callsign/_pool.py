@@ -8,7 +8,6 @@ connector of its own, a line, and this module chooses the line for a request.
 import asyncio
 import contextlib
 import errno
-import inspect
 import math
 import socket
 import ssl
@@ -47,17 +46,14 @@ def _new_socket(address_info: tuple[Any, ...]) -> socket.socket:
     return unpatched(family, kind, protocol)
 
 
-_LINE_OPTIONS: dict[str, Any] = {}
-if "socket_factory" in inspect.signature(aiohttp.TCPConnector).parameters:  # from aiohttp 3.12
-    _LINE_OPTIONS["socket_factory"] = _new_socket
-
-
 class _Line(aiohttp.TCPConnector):
     """Has at most one connection."""
 
     def __init__(self, host: Host | None) -> None:
         self.resolver = Resolver(host)
-        super().__init__(limit=0, resolver=self.resolver, use_dns_cache=False, **_LINE_OPTIONS)
+        super().__init__(
+            limit=0, resolver=self.resolver, use_dns_cache=False, socket_factory=_new_socket
+        )
         self.dialed = 0.0
         self.used = 0.0  # infinite during a request
         self._own_protocol: ResponseHandler | None = None
@@ -120,7 +116,7 @@ class _Pool(aiohttp.BaseConnector):
         connection.add_callback(lambda: self._put_back(line))
         if line.dialed < self.disconnected:
             line.abort()
-        if not line.is_open:  # closed right after the handshake; older aiohttp asserts otherwise
+        if not line.is_open:  # closed right after the handshake
             connection.close()
             raise aiohttp.ServerDisconnectedError()
         return connection

@@ -125,21 +125,7 @@ def lookup(
         return {name: None if entry is None else parse_entry(entry, name) for name, entry in pairs}
 
     query = {"env_id": env_id, **read_options(stale, address)}
-    return Request("POST", "/api/lookup", parse, query, {"names": names}, optional=True,
-                   refusals=("route_not_found",))
-
-
-def poll(env_id: int, holder: Entry, mark: str | None, wait: float) -> Request[Entry | None]:
-    """Waits until the entry changes. The result is None if it has not."""
-
-    def parse(response: Response) -> Entry | None:
-        if response.status == 304:
-            return None
-        return parse_entry(response.body, holder.name)
-
-    query = {"env_id": env_id, "name": holder.name, "after": holder.revision}
-    return Request("GET", "/api/registry", parse, query,
-                   headers={"Callsign-Mark": mark} if mark else {}, wait=_check_wait(wait))
+    return Request("POST", "/api/lookup", parse, query, {"names": names}, optional=True)
 
 
 def remove(env_id: int, op: Remove) -> Request[Entry]:

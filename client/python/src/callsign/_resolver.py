@@ -24,8 +24,8 @@ if TYPE_CHECKING:
 
 _FRESH = 1.0  # for this long after a lookup, a new connection begins no other
 
-_hosts: dict[tuple[str, int], "Host"] = {}
-_lookups: dict["Host", set[asyncio.Future[None]]] = {}  # the running ones, with their waiters
+_hosts: dict[tuple[str, int], Host] = {}
+_lookups: dict[Host, set[asyncio.Future[None]]] = {}  # the running ones, with their waiters
 os.register_at_fork(after_in_child=_lookups.clear)  # their threads stay with the parent
 
 
@@ -45,7 +45,7 @@ class Host:
         """The result of the last successful lookup."""
         return list(self._addresses)
 
-    def split(self) -> dict[str, "Host"]:
+    def split(self) -> dict[str, Host]:
         """Returns a copy for each address, which has only that one and never looks up another."""
         copies = {}
         for address, result in self._addresses.items():
@@ -70,7 +70,7 @@ class Host:
         """Waits until the running lookup has ended, or has taken `limit`."""
         await self._await_lookup(self._begun + limit - now())
 
-    async def resolve(self) -> "list[ResolveResult]":
+    async def resolve(self) -> list[ResolveResult]:
         self.refresh()
         if not self._addresses:
             await self._await_lookup()
@@ -113,7 +113,7 @@ class Host:
             failure = str(error)
         self._on_result(addresses, failure)
 
-    def _on_result(self, addresses: "dict[str, ResolveResult]", failure: str) -> None:
+    def _on_result(self, addresses: dict[str, ResolveResult], failure: str) -> None:
         if addresses:
             if self._addresses and addresses != self._addresses:
                 self._changed = now()
@@ -154,8 +154,8 @@ class Resolver(AbstractResolver):
 
     async def resolve(
         self, host: str, port: int = 0, family: socket.AddressFamily = socket.AF_UNSPEC
-    ) -> "list[ResolveResult]":
-        known = self._host or Host(host, port)  # older aiohttp looks up an address with a scope
+    ) -> list[ResolveResult]:
+        known = self._host or Host(host, port)  # in case aiohttp looks up an IP address
         addresses = await known.resolve()
         self.address = addresses[0]["host"]
         return addresses

@@ -8,17 +8,16 @@ import atexit
 import contextlib
 import sys
 from collections.abc import Callable, Coroutine
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from . import _green, _system, _threads
 from ._errors import Closed, Unavailable
 
-T = TypeVar("T")
 
-_running: set["Runner"] = set()
+_running: set[Runner] = set()
 
 
-class _Call(Generic[T]):
+class _Call[T]:
     """A coroutine for the event loop. Its caller creates it; the methods run in the loop."""
 
     def __init__(self, function: Callable[[], Coroutine[Any, Any, T]]) -> None:
@@ -63,7 +62,7 @@ class Runner:
             raise Unavailable("no_resources", f"cannot start the client: {error}") from error
         _system.protect_in_children(self)
 
-    def call(self, function: Callable[[], Coroutine[Any, Any, T]]) -> T:
+    def call[T](self, function: Callable[[], Coroutine[Any, Any, T]]) -> T:
         if self._process != _system.process():
             raise Closed("forked", "this object belongs to the parent process")
         if sys.is_finalizing():  # other threads no longer run

@@ -10,14 +10,13 @@ import contextlib
 import logging
 import os
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
-from typing import TypeVar
 
 from . import _requests
 from ._activity import Activity, Scope, race, sleep_until
 from ._changes import Change, Changes
 from ._errors import Closed, Conflict, Error, NotFound, OutcomeUnknown, Refused, Unavailable
 from ._health import Health, OnError
-from ._lock import Acquisition, AsyncLock, AsyncLockSet, G
+from ._lock import Acquisition, AsyncGuard, AsyncLock, AsyncLockSet
 from ._lock_requests import NO_LEASE
 from ._model import Claim, Entry, Put, Remove
 from ._registrations import Registration, gather_batches
@@ -27,7 +26,6 @@ from ._tenure import History, check_margin, send_last, send_last_late, with_iden
 from ._tickets import Ticket, Tickets
 from ._transport import Request
 
-T = TypeVar("T")
 OnLost = Callable[[str, Error], object]
 
 _HEARTBEATS = 3  # per lease TTL, before the first lock
@@ -177,14 +175,16 @@ class AsyncSession(Activity):
         """
         return Acquisition(self._lock(self._new_lock(AsyncLockSet, names, margin), wait))
 
-    def _new_lock(self, kind: type[G], names: Iterable[str], margin: float | None) -> G:
+    def _new_lock[G: AsyncGuard](
+        self, kind: type[G], names: Iterable[str], margin: float | None
+    ) -> G:
         """Any thread may call this."""
         if isinstance(names, str):
             raise TypeError("the names must be a collection, not one string")
         margin = check_margin(margin, self._ttl)
         return kind(self._scope, names, margin, self._request_lock, self._release_lock)
 
-    async def _lock(self, lock: G, wait: float | None) -> G:
+    async def _lock[G: AsyncGuard](self, lock: G, wait: float | None) -> G:
         try:
             if wait == 0:
                 return await self._try_lock(lock)
@@ -196,7 +196,7 @@ class AsyncSession(Activity):
             message = f"the lock {lock._awaited_name()!r} was not granted in time: {why}"
             raise TimeoutError(message) from None
 
-    async def _try_lock(self, lock: G) -> G:
+    async def _try_lock[G: AsyncGuard](self, lock: G) -> G:
         try:
             return await self._acquire(lock, self._scope.timeout, once=True)
         except TimeoutError:
@@ -204,7 +204,7 @@ class AsyncSession(Activity):
             message = f"the lock {lock._awaited_name()!r} was not decided in time: {why}"
             raise Unavailable("undecided", message) from None
 
-    async def _acquire(self, lock: G, wait: float | None, once: bool) -> G:
+    async def _acquire[G: AsyncGuard](self, lock: G, wait: float | None, once: bool) -> G:
         self._check_open()
         try:
             async with asyncio.timeout(wait):
@@ -240,7 +240,7 @@ class AsyncSession(Activity):
     async def _drop_late(self) -> None:
         await send_last_late(self._scope, self._tickets.last_requests())
 
-    async def _change(self, name: str, send: Callable[[float], Awaitable[T]]) -> T:
+    async def _change[T](self, name: str, send: Callable[[float], Awaitable[T]]) -> T:
         """Makes a change of the program. If the lease is lost, it waits for the next one."""
         self._check_open()
         deadline, failures = now() + self._scope.timeout, 0

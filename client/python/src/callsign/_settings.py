@@ -62,7 +62,7 @@ class Settings:
     @classmethod
     def load(
         cls, endpoints: str | Sequence[str] | None = None, *, profile: str | None = None
-    ) -> "Settings":
+    ) -> Settings:
         """Reads the CALLSIGN_* variables or a profile, by the rules of the `callsign` command."""
         values = {key: os.environ[name] for key, name in _VARIABLES.items() if os.environ.get(name)}
         if profile is None and endpoints is None and _follows_lock():
@@ -102,7 +102,7 @@ def _config_path() -> Path:
 
 
 def _has_other_config() -> bool:
-    """Whether a job has another file than `callsign run`. Release 0.6.0 does not name its file."""
+    """Whether a job has another file than `callsign run`."""
     outer = os.environ.get("CALLSIGN_OUTER_CONFIG")
     # Without these variables, Python finds a home directory that the job has not chosen.
     has_home = os.environ.get("XDG_CONFIG_HOME") or os.environ.get("HOME")

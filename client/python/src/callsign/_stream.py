@@ -16,14 +16,14 @@ from typing import Any, NamedTuple
 import aiohttp
 
 from ._activity import Scope
-from ._errors import Closed, Error, Refused, Unavailable
+from ._errors import Closed, Error, Unavailable
 from ._members import Endpoint, Rank
 from ._model import Entry, Event, Value, member, parse_entry, parse_value, with_node
 from ._pool import NETWORK_ERRORS
 from ._system import backoff, between, now
 from ._transport import Request, Response, Scout, Transport
 
-_SILENCE = 3.0  # of a replica that has promised a ping every second
+_SILENCE = 3.0  # replicas send a ping every second
 _IDLE = 15.0  # without an event; replicas send a bookmark every 5 to 10 s
 _BEGIN_MAX = 4.0  # a replica begins or refuses a stream within 3 s
 _AFTER_FAILURE = (0.1, 0.5)  # the pause in which heartbeats reconnect first
@@ -170,7 +170,7 @@ class Stream:
     def __init__(
         self, scope: Scope, query: Mapping[str, str],
         deliver: Callable[[list[Event]], Awaitable[None]],
-        on_outage: Callable[[Error | None], None] = lambda _: None,
+        on_outage: Callable[[Error | None], None],
     ) -> None:
         self.connected = False
         self._transport = scope.transport
@@ -284,12 +284,8 @@ class Stream:
         if response.is_denial:
             self._transport.target.reload_token()
             return response.to_error()
-        if "values" in self._query and response.code == "bad_query":
-            why = f"a watch with values needs replicas of release 0.5.0: {response.to_error()}"
-            return Refused("bad_query", why)
-        if self._with_nodes and response.code == "bad_query":
-            why = f"a watch with addresses needs replicas of release 0.4.0: {response.to_error()}"
-            return Refused("bad_query", why)
+        if response.code == "route_not_found":
+            return response.to_error()
         if response.is_refusal and response.status != 404:
             raise response.to_error()
         if response.status < 400:
@@ -332,13 +328,12 @@ class Stream:
     async def _read(
         self, endpoint: Endpoint, response: aiohttp.ClientResponse, home_is_back: asyncio.Task[None]
     ) -> None:
-        silence = _SILENCE if "Callsign-Ping" in response.headers else _IDLE
         fields: dict[str, str] = {}
         rest, heard = b"", now()
         while now() - heard < _IDLE and len(rest) + len(fields.get("data", "")) < _EVENT_BYTES_MAX:
             if home_is_back.done() and self._advanced:
                 raise _HomeIsBack
-            async with asyncio.timeout(silence):
+            async with asyncio.timeout(_SILENCE):
                 chunk = await response.content.readany()
             if not chunk or endpoint not in self._transport.sync_roster().endpoints:
                 return

@@ -194,7 +194,7 @@ class Surveyor:
         if token:
             headers["Authorization"] = f"Bearer {token}"
         url = URL(f"{endpoint.url}/api/registry?limit=1", encoded=True)
-        if endpoint.cluster:  # a replica of release 0.7.0 that is cut off confirms only this
+        if endpoint.cluster:  # as in all requests to a learned address
             url = url.update_query(cluster=endpoint.cluster)
         else:
             headers["Callsign-Cluster"] = "*"

@@ -6,9 +6,6 @@ import secrets
 import time
 import weakref
 from collections.abc import Iterable
-from typing import TypeVar
-
-T = TypeVar("T")
 
 _CLOCK = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
 _ID_BITS = 53  # JavaScript misreads more
@@ -35,7 +32,7 @@ def between(low: float, high: float) -> float:
     return _random.uniform(low, high)
 
 
-def shuffled(items: Iterable[T]) -> list[T]:
+def shuffled[T](items: Iterable[T]) -> list[T]:
     result = list(items)
     _random.shuffle(result)
     return result

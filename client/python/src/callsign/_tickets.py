@@ -24,11 +24,11 @@ from . import _lock_requests, _requests
 from ._activity import CLOCK_POLL_INTERVAL, Scope, race, sleep_until
 from ._errors import Cause, Error, Refused, Unavailable
 from ._health import Health
-from ._lock_requests import ITEMS_MAX, NO_LEASE, NO_LOCKS, Key, Page, State, Summary, summarize
+from ._lock_requests import ITEMS_MAX, NO_LEASE, Key, Page, State, Summary, summarize
 from ._system import backoff, now, random_id
 from ._tasks import wait_at_most
 from ._tenure import HEARTBEATS, History, Jumps, Tenure
-from ._transport import Request, Urgency
+from ._transport import LACKS_FEATURE, Request, Urgency
 
 _CLAIMED_PAUSE = 0.25
 _POLL_WAIT_MAX = 5  # a frozen replica is noticed only when its poll is overdue
@@ -413,11 +413,12 @@ class Tickets:
         try:
             outcomes = await self._scope.send(request)
             self._supported.set()
+        except Unavailable as error:
+            if error.code != LACKS_FEATURE:
+                raise
+            outcomes = [error] * len(items)
         except Refused as error:
-            if error.code in NO_LOCKS:
-                why = "locks need release 0.4.0 or later on all replicas"
-                outcomes = [Unavailable("upgrade_in_progress", why) for _ in items]
-            elif len(releases) + len(items) > 1:  # one item must not fail the others
+            if len(releases) + len(items) > 1:  # one item must not fail the others
                 await self._send_halves(incarnation, releases, list(tickets))
                 return
             else:  # if a ticket remains, the next heartbeat shows it

@@ -29,7 +29,7 @@ import json
 import resource
 from collections.abc import Callable, Collection, Coroutine, Mapping
 from dataclasses import dataclass, field
-from typing import Any, Generic, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 from urllib.parse import quote, urlencode
 
 import aiohttp
@@ -55,7 +55,6 @@ from ._surveyor import Surveyor
 from ._target import Target
 from ._tasks import Cleanup, cancel_all
 
-T = TypeVar("T")
 Probe = asyncio.Task[str | None]  # its result is the reason of a failure
 
 _TRANSIENT = (TimeoutError, aiohttp.ServerDisconnectedError)
@@ -73,6 +72,11 @@ _BODY_BYTES_MAX = 8 << 20
 _BUSY_CODES = ("no_leader", "overloaded", "shutting_down", "not_caught_up", "disk_low")
 _NO_CLUSTER_CODES = ("no_leader", "shutting_down", "not_caught_up")
 _ABSENT_CODES = ("process_not_found", "node_not_found", "claim_not_found", "value_not_found")
+LACKS_FEATURE = "upgrade_in_progress"  # the code of the error for each of these responses:
+_LACK_MESSAGES = {
+    "route_not_found": "the cluster lacks a feature: all replicas need release 0.11.0 or later",
+    "upgrade_in_progress": "the cluster lacks a feature until all replicas have been upgraded",
+}
 
 
 @dataclass
@@ -85,7 +89,7 @@ class Response:
     data: bytes = field(default=b"", repr=False)
 
     @classmethod
-    async def read(cls, response: aiohttp.ClientResponse) -> "Response":
+    async def read(cls, response: aiohttp.ClientResponse) -> Response:
         data = bytearray()
         while len(data) <= _BODY_BYTES_MAX:
             chunk = await response.content.readany()
@@ -146,6 +150,8 @@ class Response:
         return None
 
     def to_error(self) -> Error:
+        if self.code in _LACK_MESSAGES:
+            return Unavailable(LACKS_FEATURE, _LACK_MESSAGES[self.code])
         message = str(self.body.get("message") or f"status {self.status}")
         if self.status == 404 and self.code in ("process_not_found", "value_not_found"):
             return NotFound(self.code, message)
@@ -169,7 +175,7 @@ class Urgency(NamedTuple):
 
 
 @dataclass
-class Request(Generic[T]):
+class Request[T]:
     """`parse` gets a successful response, and raises ValueError if it is not one of callsign."""
 
     method: str
@@ -187,7 +193,6 @@ class Request(Generic[T]):
     optional: bool = False  # it fails as soon as each endpoint has failed once
     refusals: tuple[str, ...] = ()  # further codes that are a result, so they are not retried
     data: bytes | None = None  # sent instead of `body`
-    needs_upgrade: bool = False  # older replicas lack the route
     guards: Collection[Guard] = ()  # with any, it gets a sequence number
     response: Response | None = None  # the one that decided; set by the transport
     copies: int = 0  # attempts of a write that may take effect; counted by the transport
@@ -312,7 +317,7 @@ class Transport:
             await self.surveyor.close()
             await asyncio.wait([Cleanup(self.pools.close())])
 
-    def spawn(self, coroutine: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
+    def spawn[T](self, coroutine: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
         """Starts a task that `close` cancels."""
         task = asyncio.create_task(coroutine)
         self._tasks.add(task)
@@ -375,7 +380,7 @@ class Transport:
             response.close()
             self.reject(endpoint)
             raise _WrongCluster(response.status, objection)
-        # Older replicas do not repeat the header, and any cluster serves a probe.
+        # A response has the header only if its request named a cluster. Any cluster serves a probe.
         is_served = response.status == 200 and request.path.startswith("/api/")
         if is_served or "Callsign-Cluster" in response.headers:
             self.surveyor.note_response()
@@ -430,7 +435,7 @@ class Transport:
                     raise
         return await self.pools.http(endpoint, vital=False).request(request.method, url, **options)
 
-    async def send(self, request: Request[T], timeout: float) -> T:
+    async def send[T](self, request: Request[T], timeout: float) -> T:
         """Returns the result, or raises an `Error`, within `timeout` plus the request's wait."""
         self._check_open()
         wait = request.wait + _WAIT_LATE if request.wait else 0
@@ -454,7 +459,7 @@ class Transport:
         finally:
             places.release()
 
-    async def _send_ordered(self, request: Request[T], call: "_Call[T]") -> T:
+    async def _send_ordered[T](self, request: Request[T], call: _Call[T]) -> T:
         """Sends a guarded change again while a later one overtakes it."""
         least = 0
         while True:
@@ -525,7 +530,7 @@ class _Attempt(NamedTuple):
     overdue: float  # when another attempt at this endpoint may begin
 
 
-class _Call(Generic[T]):
+class _Call[T]:
     """The attempts of one request. A silent one continues, because it may only be slow."""
 
     def __init__(self, transport: Transport, request: Request[T], timeout: float) -> None:
@@ -556,7 +561,7 @@ class _Call(Generic[T]):
     def _has_moved(self) -> bool:
         return self._leaving is not self._transport.leaving
 
-    def repeat(self) -> "_Call[T]":
+    def repeat(self) -> _Call[T]:
         """Returns a new call for the rest of the time. A bound request keeps its cluster."""
         call = _Call(self._transport, self._request, self.time_left)
         call._begun = self._begun
@@ -586,6 +591,8 @@ class _Call(Generic[T]):
             return await self._follow_move()
         if self._denial and not self._admitted:
             raise self._denial.to_error()
+        if self._code in _LACK_MESSAGES:
+            raise Unavailable(LACKS_FEATURE, f"{_LACK_MESSAGES[self._code]}: {why}")
         raise Unavailable(self._code, f"no replica could serve the request: {why}")
 
     async def _follow_move(self) -> T:
@@ -831,8 +838,8 @@ class _Call(Generic[T]):
         if response.is_refusal or response.code in self._request.refusals:
             self._decide(endpoint, response, lambda: _raise(response.to_error()))
             return True
-        if self._request.needs_upgrade and response.code == "route_not_found":
-            self._code = "upgrade_in_progress"
+        if response.code == "route_not_found":  # another replica may have the route
+            self._code = response.code
             return True
         if response.lacks_cluster:
             self._transport.pools.distrust(endpoint, _system.now())

@@ -24,7 +24,7 @@ def get(env_id: int, key: str, stale: bool) -> Request[Value]:
         return Value(key, response.data, int(tag[1]))
 
     query = {"env_id": env_id, "key": check_name(key), **read_options(stale, False)}
-    return Request("GET", _PATH, parse, query, needs_upgrade=True)
+    return Request("GET", _PATH, parse, query)
 
 
 def change(env_id: int, op: SetValue | RemoveValue, guard: Guard | None = None) -> Request[int]:
@@ -45,7 +45,7 @@ def change(env_id: int, op: SetValue | RemoveValue, guard: Guard | None = None) 
         if op.if_absent:
             headers["If-None-Match"] = "*"
     return Request(method, _PATH, parse, query, headers=headers, key=new_key(), data=data,
-                   needs_upgrade=True, guards=[guard] if guard else [])
+                   guards=[guard] if guard else [])
 
 
 def page(
@@ -65,7 +65,7 @@ def page(
     query = {"env_id": env_id, "prefix": check_name(prefix) if prefix else None,
              "limit": limit, "cursor": cursor, "keys_only": "true" if keys_only else None,
              **read_options(stale, False)}
-    return Request("GET", _PATH, parse, query, needs_upgrade=True)
+    return Request("GET", _PATH, parse, query)
 
 
 class GuardedWrites:

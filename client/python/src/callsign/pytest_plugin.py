@@ -18,7 +18,7 @@ def pytest_configure(config: pytest.Config) -> None:
 @pytest.fixture
 def callsign_sandbox(
     request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch
-) -> Iterator["Sandbox"]:
+) -> Iterator["Sandbox"]:  # noqa: UP037 (pytest may evaluate it)
     """A new callsign cluster with methods for faults. The CALLSIGN_* variables lead to it."""
     from .testing import Sandbox  # only now, because it imports aiohttp and ssl
 
