@@ -62,7 +62,7 @@ def one_thread_for_files(monkeypatch):
 
 
 @faults.needs_strace
-@pytest.mark.parametrize("calls,when", points())
+@pytest.mark.parametrize("calls,when", list(points()))
 def test_alone(new_cluster, calls, when):
     """No other replica has the writes that it acknowledged."""
     cluster = new_cluster(count=1, flags=FLAGS).start().wait_ready()

@@ -29,7 +29,9 @@ def run(folder):
     tools.mkdir()
     for name in TOOLS:
         (tools / name).symlink_to(shutil.which(name))
-    (tools / "python3").symlink_to(sys.executable)
+    # A link would leave the virtual environment.
+    (tools / "python3").write_text(f'#!/bin/sh\nexec "{sys.executable}" "$@"\n')
+    (tools / "python3").chmod(0o755)
 
     def in_folder(*words):
         return subprocess.run([clusters.TOP / words[0], *words[1:]], cwd=folder, text=True,
@@ -40,7 +42,7 @@ def run(folder):
     assert {path.name for path in folder.iterdir()} <= {"tools", "certs"}
 
 
-@pytest.mark.parametrize("script", scripts())
+@pytest.mark.parametrize("script", list(scripts()))
 def test_help(run, script):
     shown = run(script, "--help")
     assert (shown.returncode, shown.stderr) == (0, "")
