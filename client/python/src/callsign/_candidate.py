@@ -11,7 +11,7 @@ from ._health import Health
 from ._lock_requests import Summary, report_start
 from ._system import backoff, now, random_id
 from ._tenure import HEARTBEATS, History, Tenure, with_identity
-from ._transport import Request, Urgency
+from ._transport import LACKS_FEATURE, Request, Urgency
 
 _LEAD_ATTRIBUTE = "callsign.lead"  # of a node whose lease ends with its leadership
 _START_ATTRIBUTE = "callsign.start"
@@ -78,14 +78,16 @@ class Candidate:
         self.elected.set_result(None)
 
     async def send_start_report(self) -> None:
-        """Retries until the cluster has the report."""
+        """Retries until the cluster has the report, or turns out to take none."""
         for failures in itertools.count(1):
             request = report_start(self.scope.env_id, self.name, self.node_id, self.term.token)
             try:
                 await self.scope.send(request)
                 return
-            except Error:
-                await asyncio.sleep(backoff(failures))
+            except Error as error:
+                if error.code == LACKS_FEATURE:
+                    return
+            await asyncio.sleep(backoff(failures))
 
     async def send[T](self, part: str, request: Request[T], timeout: float | None = None) -> T:
         """Sends a request, and notes whether a replica has decided it."""

@@ -126,4 +126,4 @@ def report_start(env_id: int, name: str, node_id: int, token: int) -> Request[bo
     """The result is whether the report was new."""
     body = {"env_id": env_id, "name": name, "node_id": node_id, "token": token}
     return Request("POST", "/api/singletons/report", lambda r: member(r.body, "changed", bool),
-                   body=body)
+                   body=body, refusals=(LACKS_FEATURE,))
