@@ -272,10 +272,7 @@ stage_go() {
 
 # The tests that -short leaves out.
 check_go_with_releases() {
-    local tests
-    tests=$(grep -lE '(released|startReleased)\(t' client/go/*_test.go |
-        xargs sed -n 's/^func \(Test\w*\).*/\1/p' | paste -sd '|')
-    check_go go-released "testing the client for Go with old releases" -run "$tests"
+    check_go go-released "testing the client for Go with the last release" -run '^TestLastRelease'
 }
 
 stage_python() {

@@ -166,18 +166,6 @@ func TestCancelledSharedPutReplacesNoLockOrClaim(t *testing.T) {
 	}
 }
 
-func TestLaterChangeWithAnOldReplica(t *testing.T) {
-	t.Parallel()
-	c, ctx := newLateBatch(t, startReleased(t)), testContext(t)
-	c.abandon(putCall(c.Client, "a"), putCall(c.Client, "b"))
-	c.refusesFences.Store(false)
-	later := ok(c.Put(ctx, "b", 2, 2))(t)
-	c.deliver()
-	if e := ok(c.Get(ctx, "b"))(t); e != later {
-		t.Fatal(e, later)
-	}
-}
-
 func TestLaterChangeFollowsAnAppliedBatch(t *testing.T) {
 	t.Parallel()
 	c, ctx := newLateBatch(t, callsigntest.Start(t, callsigntest.Replicas(1))), testContext(t)

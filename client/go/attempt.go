@@ -225,8 +225,6 @@ func (a *attempt) revision() (uint64, bool) {
 	return n, err == nil
 }
 
-func (a *attempt) mark() string { return a.header.Get("Callsign-Mark") }
-
 // retryAfter returns the pause that a gateway demands. That of a replica is ignored: it is always
 // a second, and most elections are shorter.
 func (a *attempt) retryAfter() time.Duration {

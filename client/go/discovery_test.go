@@ -3,9 +3,7 @@ package callsign_test
 import (
 	"context"
 	"fmt"
-	"net/http"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -131,35 +129,4 @@ func TestWatchWithNode(t *testing.T) {
 	expect("put w/2 x:3")
 	command(t, box, "snapshot", "restore", backup, "--replace")
 	expect("put w/2 x:2", "synced")
-}
-
-func TestWatchWithNodeOnOlderReplicas(t *testing.T) {
-	t.Parallel()
-	older, opts := problem(400, "bad_query"), callsign.WatchOptions{WithNode: true}
-	err := fake(t, older, older).WatchWith(testContext(t), "", opts, nil)
-	if result(nil, err)(t, "refused bad_query"); !strings.Contains(err.Error(), "newer than release 0.3.0") {
-		t.Fatal(err)
-	}
-
-	box := callsigntest.Start(t, callsigntest.Replicas(1))
-	watchWith(t, fake(t, older, newProxy(t, box).ServeHTTP), "", opts)("synced")
-
-	// The only newer replica ends its stream, is away for a while, and then continues.
-	var refusals atomic.Int32
-	counted := func(w http.ResponseWriter, r *http.Request) {
-		refusals.Add(1)
-		older(w, r)
-	}
-	newer := func(w http.ResponseWriter, r *http.Request) {
-		w.Header().Set("Content-Type", "text/event-stream")
-		switch {
-		case r.Header.Get("Last-Event-ID") == "":
-			reply(200, "event: synced\ndata: {\"revision\":2}\nid: 2\n\n")(w, r)
-		case refusals.Load() < 3:
-			hangUp(w, r)
-		default:
-			reply(200, "event: put\ndata: "+entryJSON+"\nid: 3\n\n")(w, r)
-		}
-	}
-	watchWith(t, fake(t, newer, counted), "", opts)("synced", "put a")
 }

@@ -59,7 +59,7 @@ func (t *transport) era() *era {
 // naming is how a request names its cluster.
 type naming struct {
 	cluster     string // empty if it names none
-	isParameter bool   // then the response must repeat it; older replicas ignore the header
+	isParameter bool   // then the response must repeat it; otherwise it is a header
 }
 
 // checkOrigin returns an error if a response does not count. Otherwise it processes its list.

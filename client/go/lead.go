@@ -8,8 +8,7 @@ import (
 )
 
 const (
-	// leadAttribute marks a node whose lease ends with its leadership. Candidates of release 0.3.0
-	// wait for that lease.
+	// leadAttribute marks a node whose lease ends with its leadership.
 	leadAttribute = "callsign.lead"
 	withdrawMax   = time.Second // to remove a node that has not led
 )
@@ -65,13 +64,8 @@ func (c *Client) Lead(ctx context.Context, name string, opts LeadOptions, work f
 	k.health = c.t.newHealth(fmt.Sprintf("the candidate for %q", name), opts.OnError)
 	defer k.health.close()
 	lead := c.withLeadership(name, k.withStart(work))
-	tryNode := k.tryNode
 	for failures := 0; ; failures++ {
-		worked, err := tryNode(ctx, lead)
-		if !worked && refusal(err).Code == "upgrade_in_progress" {
-			tryNode = newFallback(k).tryNode
-			worked, err = tryNode(ctx, lead)
-		}
+		worked, err := k.tryNode(ctx, lead)
 		if worked || permanent(err) {
 			return err
 		}
@@ -156,7 +150,7 @@ func (k *candidate) awaitLock(ctx context.Context, locker *locker) (*Lock, error
 		switch {
 		case err == nil, errors.Is(err, errTicketGone), refusal(err).Code == "name_claimed":
 			k.health.set(dutyNames, nil)
-		case ctx.Err() != nil, leaseEnded(err), refusal(err).Code == "upgrade_in_progress":
+		case ctx.Err() != nil, leaseEnded(err):
 			return nil, err
 		default:
 			k.health.set(dutyNames, err)

@@ -15,8 +15,8 @@ type startKey struct{}
 // It never waits: the report is sent in the background, and retried until the work returns. Any
 // goroutine may call it, also repeatedly.
 //
-// It has no effect without that option, with replicas before release 0.10.0, or if ctx is not derived
-// from the context that [Client.Lead] has passed to the work.
+// It has no effect without that option, or if ctx is not derived from the context that [Client.Lead]
+// has passed to the work.
 func ReportStart(ctx context.Context) {
 	started, ok := ctx.Value(startKey{}).(chan struct{})
 	if !ok {
@@ -58,7 +58,7 @@ func (k *candidate) newStartReport(nodeID, token uint64) *request {
 		Changed *bool `json:"changed"`
 	}
 	body := object{"env_id": k.c.env, "name": k.name, "node_id": nodeID, "token": token}
-	r := &request{method: http.MethodPost, path: "/api/singletons/report", needsUpgrade: true}
+	r := &request{method: http.MethodPost, path: "/api/singletons/report"}
 	r.body, _ = json.Marshal(body) // strings and numbers cannot fail
 	r.accept = into(&response, func() bool { return response.Changed != nil })
 	return r

@@ -161,34 +161,24 @@ func TestLeadNeedsProof(t *testing.T) {
 
 func TestLeadRespectsShorterTTL(t *testing.T) {
 	t.Parallel()
-	for _, hasLocks := range []bool{true, false} {
-		hasLocks := hasLocks
-		t.Run("locks="+strconv.FormatBool(hasLocks), func(t *testing.T) {
-			t.Parallel()
-			proxy := newProxy(t, callsigntest.Start(t, callsigntest.Replicas(1)))
-			var isCutOff atomic.Bool
-			c := fake(t, func(w http.ResponseWriter, r *http.Request) {
-				if r.Method == http.MethodPut && strings.HasPrefix(r.URL.Path, "/api/nodes/") {
-					const lease = `{"ttl_ms":2000}`
-					r.Body, r.ContentLength = io.NopCloser(strings.NewReader(lease)), int64(len(lease))
-				}
-				isNews := isTicketList(r) || r.URL.Path == "/api/watch"
-				switch {
-				case isNews, isCutOff.Load():
-					w.WriteHeader(http.StatusBadGateway)
-				case isLockRequest(r) && !hasLocks:
-					problem(http.StatusNotFound, "route_not_found")(w, r)
-				default:
-					proxy.ServeHTTP(w, r)
-				}
-			})
-			terms, _ := campaign(t, c, long.TTL)
-			leader := receive(t, "the leader", terms)
-			isCutOff.Store(true)
-			awaitLoss(t, leader.ctx, callsign.ErrNoProof)
-			isCutOff.Store(false)
-		})
-	}
+	proxy := newProxy(t, callsigntest.Start(t, callsigntest.Replicas(1)))
+	var isCutOff atomic.Bool
+	c := fake(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodPut && strings.HasPrefix(r.URL.Path, "/api/nodes/") {
+			const lease = `{"ttl_ms":2000}`
+			r.Body, r.ContentLength = io.NopCloser(strings.NewReader(lease)), int64(len(lease))
+		}
+		if isTicketList(r) || isCutOff.Load() {
+			w.WriteHeader(http.StatusBadGateway)
+		} else {
+			proxy.ServeHTTP(w, r)
+		}
+	})
+	terms, _ := campaign(t, c, long.TTL)
+	leader := receive(t, "the leader", terms)
+	isCutOff.Store(true)
+	awaitLoss(t, leader.ctx, callsign.ErrNoProof)
+	isCutOff.Store(false)
 }
 
 func TestLeadReleasesAfterOutage(t *testing.T) {

@@ -22,7 +22,7 @@ type Lock struct {
 // for that. All locks of a session share its lease, its heartbeats and a few connections.
 //
 // The error is that of ctx, [ErrSessionEnded] or a [*RefusedError], for example with the code
-// "too_many_locks", or "upgrade_in_progress" if a replica is too old for locks. If the deadline of
+// "too_many_locks", or "upgrade_in_progress" if a replica is too old. If the deadline of
 // ctx passes during an outage, the error also names the cause; test for it with [errors.Is]. After
 // an error, the session releases the name if it was granted meanwhile.
 func (s *Session) Lock(ctx context.Context, name string) (*Lock, error) {

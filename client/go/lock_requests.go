@@ -63,7 +63,7 @@ type ticketPage struct {
 	Locks   []listedTicket `json:"locks"`
 	After   *uint64        `json:"after"`
 	More    bool           `json:"more"`
-	Summary *lockSummary   `json:"summary"` // on the last page, unless the replica is older
+	Summary *lockSummary   `json:"summary"` // on the last page
 }
 
 // send sends a batch, and stores its results in it. Releases are valid after the lease has ended.
@@ -84,7 +84,7 @@ func (k *locker) send(b *lockBatch) error {
 		Release []struct{}      `json:"release"`
 		Acquire []acquireResult `json:"acquire"`
 	}
-	r := &request{method: http.MethodPost, path: "/api/locks", header: b.ending, lane: laneLock, needsUpgrade: true}
+	r := &request{method: http.MethodPost, path: "/api/locks", header: b.ending, lane: laneLock}
 	r.body, _ = json.Marshal(&body) // strings, numbers and booleans cannot fail
 	r.accept = into(&response, func() bool {
 		for _, result := range response.Acquire {
@@ -149,6 +149,11 @@ func (k *locker) list(after uint64, proof renewal) (*ticketPage, error) {
 	page := &ticketPage{}
 	r := k.newList(after, page)
 	r.lease = proof
-	_, err := k.c.t.do(ctx, r)
-	return page, err
+	if _, err := k.c.t.do(ctx, r); err != nil {
+		return nil, err
+	}
+	if !page.More && page.Summary == nil {
+		return nil, replicaTooOld()
+	}
+	return page, nil
 }

@@ -331,7 +331,7 @@ func (k *locker) runSender(client context.Context) {
 		k.clockOnce.Do(func() { go k.watchClock() })
 		err := k.send(&b)
 		k.mu.Lock()
-		if !k.isPolling && !permanent(err) { // a cluster without locks gets no polls
+		if !k.isPolling && !permanent(err) { // polls would be refused too
 			k.isPolling = true
 			notify(k.pollNow)
 		}

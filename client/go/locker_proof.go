@@ -13,18 +13,18 @@ func (k *locker) audit(onRenewal func(renewal)) error {
 		return err
 	}
 
-	// Batches in flight may explain the difference. If a list would be long, or the replica is too old
-	// to summarize it, another heartbeat is the quicker way to find out.
+	// Batches in flight may explain the difference. If a list would be long, another heartbeat is the
+	// quicker way to find out.
 	k.pauseSenders()
 	defer k.resumeSenders()
-	if page.Summary == nil {
+	if page.More {
 		isProven, err = k.beat(onRenewal)
 		if err != nil || isProven {
 			return err
 		}
 	}
 	const comparisonsMax = 2
-	for comparisons := 0; comparisons < comparisonsMax && (page.More || page.Summary != nil); {
+	for comparisons := 0; comparisons < comparisonsMax; {
 		if comparisons > 0 && !page.More {
 			k.resumeSenders()
 			sleep(k.ctx, backoff(0)) // for the releases that the lists have caused
@@ -75,7 +75,7 @@ func (k *locker) proveChanges(r renewal) (page *ticketPage, isProven bool, err e
 	k.update(func() {
 		k.proveListed(page.Locks, r)
 		k.cursor = *page.After
-		if page.More || page.Summary == nil || k.forgotten != forgotten {
+		if page.More || k.forgotten != forgotten {
 			return
 		}
 		isProven = *page.Summary == k.expect()

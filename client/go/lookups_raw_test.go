@@ -1,14 +1,10 @@
 package callsign_test
 
 import (
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -19,9 +15,8 @@ import (
 )
 
 const (
-	rawType     = "application/vnd.callsign.values"
-	jsonType    = "application/json"
-	jsonRelease = "0.10.0" // the last one whose lookups have only JSON
+	rawType  = "application/vnd.callsign.values"
+	jsonType = "application/json"
 )
 
 // samples are stored under their indexes.
@@ -92,54 +87,4 @@ func TestSharedLookupsOfValuesKeepTheirBytes(t *testing.T) {
 	storeSamples(t, box)
 	newSampleProxy(t, box.Endpoints[0], rawType, "").readSamples(t)
 	newSampleProxy(t, box.Endpoints[0], jsonType, "Accept").readSamples(t)
-}
-
-func TestSharedLookupsOfValuesDuringAnUpgrade(t *testing.T) {
-	// Not parallel: a concurrent fork would inherit the open script, which then cannot be executed.
-	daemon := filepath.Join(t.TempDir(), "callsignd")
-	install := func(program string) {
-		replaceFile(t, daemon, "#!/bin/sh\nexec '"+program+"' \"$@\"\n")
-		if err := os.Chmod(daemon, 0o700); err != nil {
-			t.Fatal(err)
-		}
-	}
-	install(released(t, jsonRelease, "callsignd"))
-	box := callsigntest.Start(t, callsigntest.Daemon(daemon))
-	storeSamples(t, box)
-	newSampleProxy(t, box.Endpoints[0], jsonType, "").readSamples(t)
-
-	command := ok(filepath.Abs(ok(exec.LookPath(callsigntest.Command()))(t)))(t)
-	install(filepath.Join(filepath.Dir(command), "callsignd"))
-	box.Restart(1)
-	newSampleProxy(t, box.Endpoints[0], rawType, "").readSamples(t)
-	newSampleProxy(t, box.Endpoints[1], jsonType, "").readSamples(t)
-}
-
-func TestReleasedClientGetsItsValuesInJSON(t *testing.T) {
-	t.Parallel()
-	module := filepath.Join(filepath.Dir(released(t, jsonRelease, "callsignd")), "../../client/go")
-	readers := filepath.Join(t.TempDir(), "readers")
-	compile := exec.Command("go", "build", "-buildvcs=false", "-o", readers, ok(filepath.Abs("internal/readers/main.go"))(t))
-	compile.Dir = module
-	output(t, compile)
-
-	box := callsigntest.Start(t, callsigntest.Replicas(1))
-	storeSamples(t, box)
-	proxy := newSampleProxy(t, box.Endpoints[0], jsonType, "")
-	const copies = 60
-	var keys []string
-	for i := 0; i < copies*len(samples); i++ {
-		keys = append(keys, strconv.Itoa(i%len(samples)))
-	}
-	eventually(t, "lookups have shared a request", func() bool {
-		cmd := exec.Command(readers, keys...)
-		cmd.Env = []string{"CALLSIGN_ENDPOINTS=" + proxy.url, "CALLSIGN_FIXED_ENDPOINTS=1"}
-		lines := output(t, cmd)
-		for i, data := range samples {
-			if strings.Count(lines, fmt.Sprintf("%d %x", i, sha256.Sum256([]byte(data)))) != copies {
-				t.Fatalf("key %d has other bytes:\n%s", i, lines)
-			}
-		}
-		return proxy.shared.Load() > 0
-	})
 }

@@ -59,16 +59,16 @@ func (c *Client) Get(ctx context.Context, name string, opts ...ReadOption) (Entr
 	return c.lookUp(ctx, name, opts)
 }
 
-func (c *Client) get(ctx context.Context, l lane, name string, opts ...ReadOption) (Entry, attempt, error) {
+func (c *Client) get(ctx context.Context, name string, opts []ReadOption) (Entry, error) {
 	var w wireEntry
-	a, err := c.t.do(ctx, &request{
+	_, err := c.t.do(ctx, &request{
 		method: http.MethodGet, path: "/api/registry", query: withOptions(c.query("name", name), opts),
-		lane: l, accept: into(&w, func() bool { return w.Name == name && w.Revision != 0 }),
+		accept: into(&w, func() bool { return w.Name == name && w.Revision != 0 }),
 	})
 	if err != nil {
-		return Entry{}, a, err
+		return Entry{}, err
 	}
-	return w.entry(), a, nil
+	return w.entry(), nil
 }
 
 // Put registers a name for a process, and returns the new entry. Without a condition, it replaces
@@ -81,7 +81,7 @@ func (c *Client) get(ctx context.Context, l lane, name string, opts ...ReadOptio
 func (c *Client) Put(ctx context.Context, name string, nodeID, processID uint64, conds ...Condition) (Entry, error) {
 	op := PutOp(name, nodeID, processID, conds...)
 	alone := func(ctx context.Context) (uint64, error) {
-		e, _, err := c.apply(ctx, op)
+		e, err := c.apply(ctx, op)
 		return e.Revision, err
 	}
 	revision, err := c.newSharable(op, alone).do(ctx)
@@ -94,21 +94,19 @@ func (c *Client) Put(ctx context.Context, name string, nodeID, processID uint64,
 // Remove removes a name and returns its last entry, or [ErrNotFound]. It accepts [IfRevision] and
 // [IfOwner].
 func (c *Client) Remove(ctx context.Context, name string, conds ...Condition) (Entry, error) {
-	e, _, err := c.apply(ctx, RemoveOp(name, conds...))
-	return e, err
+	return c.apply(ctx, RemoveOp(name, conds...))
 }
 
-func (c *Client) apply(ctx context.Context, op Op) (Entry, attempt, error) {
+func (c *Client) apply(ctx context.Context, op Op) (Entry, error) {
 	var e Entry
 	r, err := c.newChange(op, 0, &e)
 	if err != nil {
-		return Entry{}, attempt{}, err
+		return Entry{}, err
 	}
-	a, err := c.t.do(ctx, r)
-	if err != nil {
-		return Entry{}, a, err
+	if _, err := c.t.do(ctx, r); err != nil {
+		return Entry{}, err
 	}
-	return e, a, nil
+	return e, nil
 }
 
 // newChange returns the request for a single put or remove, which stores its result in *e.
@@ -147,19 +145,7 @@ func (c *Client) List(ctx context.Context, prefix string, opts ...ReadOption) ([
 	if prefix != "" {
 		q.Set("prefix", prefix)
 	}
-	entries, err := c.list(ctx, q)
-	if refusal(err).Code == "bad_query" && q.Has("node") { // an older replica
-		q.Del("node")
-		q.Del("cursor")
-		entries, err = c.list(ctx, q)
-		if err == nil {
-			err = c.addAddresses(ctx, entries, q.Get("consistency"))
-		}
-	}
-	if err != nil {
-		return nil, err
-	}
-	return entries, nil
+	return readPages(ctx, c, q, (*wireEntry).entry)
 }
 
 // NodeEntry is an entry with the address and the attributes of its node.
@@ -168,18 +154,13 @@ type NodeEntry struct {
 	Attributes map[string]string
 }
 
-// ListWithNodes is [Client.List] with addresses and attributes. A replica older than release 0.5.0
-// refuses it with "bad_query".
+// ListWithNodes is [Client.List] with addresses and attributes.
 func (c *Client) ListWithNodes(ctx context.Context, prefix string, opts ...ReadOption) ([]NodeEntry, error) {
 	q := c.query("prefix", prefix, "limit", "1000", "node", "true", "attributes", "true")
 	return readPages(ctx, c, withOptions(q, opts), func(w *wireEntry) NodeEntry {
 		h := w.holding()
 		return NodeEntry{Entry: h.Entry, Attributes: h.attributes}
 	})
-}
-
-func (c *Client) list(ctx context.Context, q url.Values) ([]Entry, error) {
-	return readPages(ctx, c, q, (*wireEntry).entry)
 }
 
 // entryPage is one response to a list.
@@ -231,19 +212,4 @@ func readPages[T any](ctx context.Context, c *Client, q url.Values, convert func
 		}
 		q.Set("cursor", page.Next)
 	}
-}
-
-func (c *Client) addAddresses(ctx context.Context, entries []Entry, consistency string) error {
-	addresses := map[uint64]string{}
-	for i, e := range entries {
-		if _, ok := addresses[e.NodeID]; !ok {
-			node, _, err := c.getNode(ctx, e.NodeID, consistency)
-			if err != nil {
-				return err
-			}
-			addresses[e.NodeID] = node.Address
-		}
-		entries[i].Address = addresses[e.NodeID]
-	}
-	return nil
 }

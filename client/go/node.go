@@ -37,7 +37,7 @@ type Node struct {
 // [ErrNotFound].
 func (c *Client) Node(ctx context.Context, id uint64, opts ...ReadOption) (Node, error) {
 	consistency := withOptions(url.Values{}, opts).Get("consistency")
-	info, _, err := c.getNode(ctx, id, consistency)
+	info, err := c.getNode(ctx, id, consistency)
 	if err != nil {
 		return Node{}, err
 	}
@@ -210,15 +210,15 @@ func (c *Client) removeNodeLater(id, incarnation uint64, e ending) {
 }
 
 // getNode reads a node. One that the cluster does not know has an empty state.
-func (c *Client) getNode(ctx context.Context, id uint64, consistency string) (nodeInfo, attempt, error) {
+func (c *Client) getNode(ctx context.Context, id uint64, consistency string) (nodeInfo, error) {
 	var node nodeInfo
 	r := &request{method: http.MethodGet, path: nodePath(id), accept: into(&node, func() bool { return node.State != "" })}
 	if consistency != "" {
 		r.query = url.Values{"consistency": {consistency}}
 	}
-	a, err := c.t.do(ctx, r)
+	_, err := c.t.do(ctx, r)
 	if refusal(err).Code == "node_not_found" {
-		return nodeInfo{}, a, nil
+		return nodeInfo{}, nil
 	}
-	return node, a, err
+	return node, err
 }

@@ -107,8 +107,7 @@ func hasOwnProfile() bool {
 	return len(own.Endpoints) > 0 || own.TokenFile != "" || own.CAFile != "" || own.CertFile != ""
 }
 
-// isOtherConfig reports whether path exists, and is not the file of "callsign run". Release 0.6.0
-// does not name its file.
+// isOtherConfig reports whether path exists, and is not the file of "callsign run".
 func isOtherConfig(path string) bool {
 	outerPath := os.Getenv("CALLSIGN_OUTER_CONFIG")
 	if _, err := os.Lstat(path); err != nil || outerPath == "" || outerPath == path {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"net/http"
 	"net/url"
 	"strings"
 	"sync"
@@ -41,9 +40,6 @@ type request struct {
 	beganIn      *era                // set by do
 	hold         time.Duration       // how long a replica may wait before it responds
 	accept       func(*attempt) bool // decodes a success; false if it is not one of callsign
-	// needsUpgrade marks a route that older clusters lack. If a replica says so, and no other one
-	// decides the request in the same round, it is refused with errNeedsUpgrade.
-	needsUpgrade bool
 	// lease is the last renewal of the lease that depends on this request, or empty. It sets the pace of
 	// the attempts.
 	lease       renewal
@@ -54,11 +50,6 @@ type request struct {
 	brake      *brake           // of a shared write; nil otherwise
 	after      []abandonedWrite // are finished before it is sent
 	obsolete   <-chan struct{}  // of a fence: closed once its batch is decided; nil otherwise
-}
-
-var errNeedsUpgrade = RefusedError{
-	Status: http.StatusServiceUnavailable, Code: "upgrade_in_progress",
-	Message: "this request requires that all replicas run a newer release",
 }
 
 // object is a JSON object in a request.
@@ -134,9 +125,9 @@ type call struct {
 	shared   schedule  // of the given members
 	isTrial  bool      // the first endpoint is only being measured
 
-	lost     bool // an attempt may have had an effect
-	admitted bool // a replica has accepted the token
-	tooOld   bool // a replica lacks the route
+	lost     bool  // an attempt may have had an effect
+	admitted bool  // a replica has accepted the token
+	tooOld   error // the refusal, if a replica lacks a feature
 	decision *attempt
 }
 
@@ -417,7 +408,7 @@ func (c *call) run(ctx context.Context) {
 				c.visit(ctx, &c.stations[i])
 			}
 		}
-		if c.decision != nil || c.tooOld {
+		if c.decision != nil || c.tooOld != nil {
 			return
 		}
 		pause := c.pause(round)
@@ -574,8 +565,8 @@ func (c *call) record(a *attempt) {
 		c.lost = c.lost || a.verdict >= lost
 		return
 	}
-	if c.r.needsUpgrade && (a.code == "upgrade_in_progress" || a.code == "route_not_found") {
-		c.tooOld = true
+	if err := missingFeature(c.r.path, a.code); err != nil {
+		c.tooOld = err
 	}
 	if a.err == nil && !c.r.accept(a) {
 		a.verdict, a.err = lost, invalidResponse(a.status)
@@ -651,9 +642,8 @@ func (c *call) pause(round int) time.Duration {
 // failure returns the error of a request that no replica has decided.
 func (c *call) failure(cause error) error {
 	mayHaveEffect := c.lost && c.r.key != ""
-	if c.tooOld && !mayHaveEffect {
-		refused := errNeedsUpgrade
-		return &refused
+	if c.tooOld != nil && !mayHaveEffect {
+		return c.tooOld
 	}
 	kind := ErrUnavailable
 	if mayHaveEffect {

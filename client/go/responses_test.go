@@ -61,7 +61,7 @@ func TestOutcomes(t *testing.T) {
 		read, write string
 	}{
 		"foreign 404":     {reply(404, `{"code":"NotFound"}`), "unavailable", "unavailable"},
-		"route not found": {problem(404, "route_not_found"), "unavailable", "unavailable"},
+		"route not found": {problem(404, "route_not_found"), "refused upgrade_in_progress", "refused upgrade_in_progress"},
 		"foreign 200":     {reply(200, `{}`), "unavailable", "unknown"},
 		"another name":    {reply(200, `{"name":"b","revision":1}`), "unavailable", "unknown"},
 		"redirect":        {reply(302, ""), "unavailable", "unknown"},
@@ -124,15 +124,6 @@ func TestCancelledBeforeSending(t *testing.T) {
 	_, err := fake(t, hangUp).Put(timeout(t, 0), "a", 1, 2)
 	if result(nil, err)(t, "unavailable"); !errors.Is(err, context.DeadlineExceeded) {
 		t.Fatal(err)
-	}
-}
-
-func TestAddressesFromOlderReplica(t *testing.T) {
-	t.Parallel()
-	c := fake(t, sequence(problem(400, "bad_query"), reply(200, `{"revision":3,"entries":[`+entryJSON+`]}`),
-		reply(200, `{"state":"up","address":"worker:1"}`)))
-	if list := ok(c.List(testContext(t), "", callsign.WithAddress()))(t); len(list) != 1 || list[0].Address != "worker:1" {
-		t.Fatal(list)
 	}
 }
 

@@ -37,7 +37,6 @@ func (t *transport) conduct(ctx context.Context, s *survey) {
 	t.inspectAll(ctx, s.given, naming{cluster: "*"})
 	s.discountRetired()
 	if !hasOwn(s.given) {
-		// A replica of release 0.7.0 that is cut off confirms its cluster only for the parameter.
 		t.inspectAll(ctx, s.learned, naming{cluster: t.era().identity(), isParameter: true})
 	}
 }

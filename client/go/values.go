@@ -30,9 +30,6 @@ type Value struct {
 
 // GetValue returns the value of a key, or [ErrNotFound]. It accepts [Stale]. Concurrent calls share
 // requests.
-//
-// Values need release 0.5.0 on all replicas. Otherwise calls may return the refusal
-// "upgrade_in_progress".
 func (c *Client) GetValue(ctx context.Context, key string, opts ...ReadOption) (Value, error) {
 	if err := checkName(key); err != nil {
 		return Value{}, err
@@ -71,7 +68,7 @@ func (c *Client) getValue(ctx context.Context, key string, opts []ReadOption) (V
 	}
 	a, err := c.t.do(ctx, &request{
 		method: http.MethodGet, path: "/api/values", query: withOptions(c.query("key", key), opts),
-		accept: accept, needsUpgrade: true,
+		accept: accept,
 	})
 	if err != nil {
 		return Value{}, err
@@ -104,7 +101,6 @@ func (c *Client) changeValue(ctx context.Context, op, guard Op) (uint64, error) 
 	accept := into(&v, func() bool { return v.Key == op.name && v.Revision != 0 })
 	r := newWrite(http.MethodDelete, "/api/values", c.query(), nil, accept)
 	r.query.Set("key", op.name)
-	r.needsUpgrade = true
 	if op.kind == "set" {
 		r.method, r.body, r.isRaw = http.MethodPut, op.data, true
 	}
@@ -191,7 +187,7 @@ func (c *Client) ListValuesPage(ctx context.Context, prefix string, at PageOptio
 	}
 	var page ValuePage
 	accept := func(a *attempt) bool { return page.read(a) && (page.Next == "" || page.Next != at.Cursor) }
-	r := &request{method: http.MethodGet, path: "/api/values", query: q, accept: accept, needsUpgrade: true}
+	r := &request{method: http.MethodGet, path: "/api/values", query: q, accept: accept}
 	r.header = map[string]string{"Accept": rawOrJSON}
 	a, err := c.t.do(ctx, r)
 	if err != nil {
@@ -201,7 +197,7 @@ func (c *Client) ListValuesPage(ctx context.Context, prefix string, at PageOptio
 	return page, nil
 }
 
-// read decodes a response in either format. Replicas before release 0.10.0 send only JSON.
+// read decodes a response in either format. It is JSON if a proxy has removed the Accept header.
 func (p *ValuePage) read(a *attempt) bool {
 	if a.status/100 != 2 {
 		return false

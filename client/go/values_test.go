@@ -175,7 +175,7 @@ func TestPagesOfValuesInBothFormats(t *testing.T) {
 		}
 		c := clientOf(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if wantedType == "application/json" {
-				r.Header.Del("Accept") // as an older replica ignores it
+				r.Header.Del("Accept") // as a proxy may
 			}
 			proxy.ServeHTTP(w, r)
 		}))

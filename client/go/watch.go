@@ -57,11 +57,8 @@ type WatchOptions struct {
 	Exact bool
 	// WithNode fills in the Address and Attributes of each holder that has a lease. When they
 	// change, each watched name of that node gets an [EventPut] whose Revision is unchanged.
-	//
-	// Replicas of release 0.3.0 and older cannot serve this. If the watch finds no newer one at its
-	// start, it returns a [*RefusedError] with the code "bad_query".
 	WithNode bool
-	// WithValues adds the values whose keys match. It needs replicas of release 0.5.0, as above.
+	// WithValues adds the values whose keys match.
 	WithValues bool
 }
 
@@ -79,7 +76,6 @@ func (c *Client) Watch(ctx context.Context, prefix string, handle func(Event)) e
 
 // WatchWith is [Client.Watch] with options. name is a prefix unless opts.Exact is set.
 func (c *Client) WatchWith(ctx context.Context, name string, opts WatchOptions, handle func(NodeEvent)) error {
-	// After this check, only an older replica refuses the query.
 	if opts.Exact || ((opts.WithNode || opts.WithValues) && name != "") {
 		if err := checkName(name); err != nil {
 			return err
@@ -109,7 +105,7 @@ type watcher struct {
 	t      *transport
 	query  url.Values
 	handle func(NodeEvent)
-	health *health // nil if the owner reports outages
+	health *health
 
 	names     *holdings // as reported to handle
 	values    values    // as reported to handle

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// idleMax applies to replicas that send no pings. They send a bookmark at least every 10 s.
+	// idleMax applies if a proxy has removed Callsign-Ping. A bookmark arrives at least every 10 s.
 	idleMax = 15 * time.Second
 	// beginMax is the time in which a replica begins or refuses a stream.
 	beginMax = 4 * time.Second
@@ -54,7 +54,7 @@ func (w *watcher) run(ctx context.Context) error {
 			denial, denials, w.failures = nil, 0, 0
 			continue
 		case a.verdict == decided:
-			w.setProblem(a.err)
+			w.health.set(dutyNames, a.err)
 			return a.err
 		case a.verdict == denied:
 			denial = a.err
@@ -64,7 +64,7 @@ func (w *watcher) run(ctx context.Context) error {
 		if denial != nil {
 			denials++
 			if denials >= w.endpointCount() && !w.awaitsFirstResult() {
-				w.setProblem(denial)
+				w.health.set(dutyNames, denial)
 				return denial
 			}
 		}
@@ -195,7 +195,7 @@ func (w *watcher) noteFailure(ctx context.Context, e *endpoint, err error) {
 
 func (w *watcher) reportOutage(ctx context.Context) {
 	outage := w.outage()
-	w.setProblem(outage)
+	w.health.set(dutyNames, outage)
 	if !w.offline {
 		w.offline = true
 		w.report(ctx, Event{Kind: EventDisconnected, Err: outage})
@@ -207,7 +207,7 @@ func (w *watcher) noteStream(ctx context.Context) {
 	w.served, w.reasons = true, map[*endpoint]error{}
 	if w.offline {
 		w.offline = false
-		w.setProblem(nil)
+		w.health.set(dutyNames, nil)
 		w.report(ctx, Event{Kind: EventReconnected})
 	}
 }
@@ -223,12 +223,6 @@ func (w *watcher) outage() error {
 		return nil
 	}
 	return &undecidedError{kind: ErrUnavailable, detail: strings.Join(reasons, "; ") + w.t.credentials.explain()}
-}
-
-func (w *watcher) setProblem(err error) {
-	if w.health != nil {
-		w.health.set(dutyNames, err)
-	}
 }
 
 // beginLimit returns how long an endpoint may take to begin its stream. It doubles after each pass
@@ -265,7 +259,10 @@ func (w *watcher) follow(ctx context.Context) attempt {
 	o := w.search.next(ctx, r, w.beginLimit()+w.t.home.spread())
 	defer o.close()
 	if o.stream == nil {
-		return w.judgeRefusal(o.attempt)
+		if err := missingFeature(r.path, o.code); err != nil {
+			o.verdict, o.err = denied, err // another replica may have it
+		}
+		return o.attempt
 	}
 	w.noteStream(ctx)
 	o.err = w.readStream(ctx, o)
@@ -304,25 +301,6 @@ func (w *watcher) readStream(ctx context.Context, o *opening) error {
 		w.t.distrust(ctx, e, body.limit)
 	}
 	return err
-}
-
-// judgeRefusal lets other replicas decide if this one is too old for the query. A watch that has been
-// served waits for a newer replica, which may only be restarting.
-func (w *watcher) judgeRefusal(a attempt) attempt {
-	r := refusal(a.err)
-	switch {
-	case r.Code == "bad_query" && w.query.Has("values"):
-		r.Message = "a watch with WithValues needs replicas of release 0.5.0: " + r.Message
-	case r.Code == "bad_query" && w.query.Has("node"):
-		r.Message = "a watch with WithNode needs replicas that are newer than release 0.3.0: " + r.Message
-	default:
-		return a
-	}
-	a.verdict = denied
-	if w.served {
-		a.verdict = unreachable
-	}
-	return a
 }
 
 // readEvents parses a text/event-stream. An event counts only when its empty line has arrived.

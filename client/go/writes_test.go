@@ -304,20 +304,6 @@ func TestCancelledWriteLeavesItsSharedRequest(t *testing.T) {
 	abandonAppliedBatch(t, box)
 }
 
-func TestSharedWritesWithAnOldReplica(t *testing.T) {
-	t.Parallel()
-	box := startReleased(t)
-	abandonBatchOnItsWay(t, box)
-	abandonAppliedBatch(t, box)
-	c := box.Client()
-	set := func(key string) writeCall {
-		return func(ctx context.Context) (uint64, error) { return c.SetValue(ctx, key, nil) }
-	}
-	for _, w := range share(t, c, set("a"), set("b")) {
-		w.expect("refused upgrade_in_progress")
-	}
-}
-
 func TestSharedWriteKeepsItsDeadline(t *testing.T) {
 	t.Parallel()
 	box := callsigntest.Start(t, callsigntest.Replicas(1))

@@ -9,7 +9,19 @@ GO = {
     "survey_test.go": "is part of the package, and calls private functions",
     "transport_test.go": "is part of the package, and calls private functions",
 }
-GO_TESTS = {}
+GO_TESTS = {
+    "TestAddressesFromOlderReplica": "expects the fallback of List for replicas of 0.3.0",
+    "TestFallback": "the four tests of the election without locks",
+    "TestLaterChangeWithAnOldReplica": "needs a replica of 0.3.0",
+    "TestLeadRespectsShorterTTL/locks=false": "expects the election without locks",
+    "TestLeadWithReleasedCallsignRun": "needs the command of 0.3.0",
+    "TestLocksNeedAnUpgrade": "needs a replica of 0.3.0, and expects the election without locks",
+    "TestOutcomes/route_not_found": "expects ErrUnavailable instead of upgrade_in_progress",
+    "TestReleasedClientGetsItsValuesInJSON": "needs the client of 0.10.0",
+    "TestSharedLookupsOfValuesDuringAnUpgrade": "needs replicas of 0.10.0",
+    "TestSharedWritesWithAnOldReplica": "needs a replica of 0.3.0",
+    "TestWatchWithNodeOnOlderReplicas": "expects a watch to avoid replicas of 0.3.0",
+}
 
 # In client/python/tests.
 PYTHON = {

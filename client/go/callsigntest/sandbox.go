@@ -49,7 +49,7 @@ func Replicas(n int) Option { return Option{sandbox: []string{"--replicas", strc
 // Secure enables TLS and tokens.
 func Secure() Option { return Option{sandbox: []string{"--secure"}} }
 
-// Daemon selects the callsignd to run, for example that of an earlier release.
+// Daemon selects the callsignd to run, for example that of the last release.
 func Daemon(path string) Option { return Option{sandbox: []string{"--daemon", path}} }
 
 // DaemonOptions passes options to each callsignd.

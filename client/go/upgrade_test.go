@@ -1,0 +1,125 @@
+package callsign_test
+
+// These tests concern clusters that lack a feature, and the programs of the last release.
+
+import (
+	"context"
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"callsign.example/callsign"
+	"callsign.example/callsign/callsigntest"
+)
+
+const (
+	tooOldMessage    = "all replicas need release 0.11.0 or later"
+	upgradingMessage = "all replicas run a newer release"
+)
+
+func expectUpgrade(t *testing.T, call string, err error, message string) {
+	t.Helper()
+	if outcome(err) != "refused upgrade_in_progress" || !strings.Contains(err.Error(), message) {
+		t.Errorf("%s: got %q (%v)", call, outcome(err), err)
+	}
+}
+
+func errorOf(_ any, err error) error { return err }
+
+func TestMissingRouteNamesTheRelease(t *testing.T) {
+	t.Parallel()
+	old := problem(http.StatusNotFound, "route_not_found")
+	c, ctx := fake(t, old, old), testContext(t)
+	for call, err := range map[string]error{
+		"Get":        errorOf(c.Get(ctx, "a")),
+		"Put":        errorOf(c.Put(ctx, "a", 1, 2)),
+		"List":       errorOf(c.List(ctx, "")),
+		"Node":       errorOf(c.Node(ctx, 1)),
+		"NewSession": errorOf(c.NewSession(ctx, long)),
+		"GetValue":   errorOf(c.GetValue(ctx, "a")),
+		"SetValue":   errorOf(c.SetValue(ctx, "a", nil)),
+		"Watch":      c.Watch(ctx, "", func(callsign.Event) {}),
+	} {
+		expectUpgrade(t, call, err, tooOldMessage)
+	}
+}
+
+func TestNoLeaderWithoutLocks(t *testing.T) {
+	t.Parallel()
+	proxy := newProxy(t, callsigntest.Start(t, callsigntest.Replicas(1)))
+	silent := func(_ http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body)
+		<-r.Context().Done()
+	}
+	for message, refuse := range map[string]http.HandlerFunc{
+		tooOldMessage:    problem(http.StatusNotFound, "route_not_found"),
+		upgradingMessage: problem(http.StatusServiceUnavailable, "upgrade_in_progress"),
+	} {
+		withoutLocks := func(w http.ResponseWriter, r *http.Request) {
+			if isLockRequest(r) {
+				refuse(w, r)
+			} else {
+				proxy.ServeHTTP(w, r)
+			}
+		}
+		c, ctx := fake(t, withoutLocks, silent), testContext(t)
+		s := newSession(t, c, long)
+		expectUpgrade(t, "Lock", errorOf(s.Lock(ctx, "a")), message)
+		expectUpgrade(t, "TryLock", errorOf(s.TryLock(ctx, "a")), message)
+		err := c.Lead(ctx, "a", callsign.LeadOptions{TTL: long.TTL}, func(context.Context, uint64) error {
+			t.Error("the work has begun without a lock")
+			return nil
+		})
+		expectUpgrade(t, "Lead", err, message)
+		result(c.Get(ctx, "a"))(t, "not_found")
+	}
+}
+
+// A replica that has just started does not know the level of its cluster yet.
+func TestPutOutlastsAnEarlyRefusalOfTheLevel(t *testing.T) {
+	t.Parallel()
+	early := problem(http.StatusServiceUnavailable, "upgrade_in_progress")
+	c := fake(t, sequence(early, early, reply(http.StatusCreated, entryJSON)))
+	result(c.Put(testContext(t), "a", 1, 2))(t, "ok")
+}
+
+// released returns a program of the last release, which tests/lib/release.py builds.
+func released(t *testing.T, program string) string {
+	t.Helper()
+	const version = "0.11.0"
+	if testing.Short() {
+		t.Skip("needs release " + version)
+	}
+	pattern := filepath.Join(ok(os.UserCacheDir())(t), "callsign/release-"+version+"-*/build/work", program)
+	for _, path := range ok(filepath.Glob(pattern))(t) {
+		if exec.Command(path, "--version").Run() == nil { // it may be built for another system
+			return path
+		}
+	}
+	t.Skip("release " + version + " is not built")
+	return ""
+}
+
+func TestLastReleaseCompetesWithLead(t *testing.T) {
+	t.Parallel()
+	competeWithRun(t, released(t, "callsign"))
+}
+
+func TestLastReleaseServesLocksAndValues(t *testing.T) {
+	t.Parallel()
+	box := callsigntest.Start(t, callsigntest.Replicas(1), callsigntest.Daemon(released(t, "callsignd")))
+	c, ctx := box.Client(), testContext(t)
+	lock := ok(newSession(t, c, long).Lock(ctx, "shard"))(t)
+	ok(lock.SetValue(ctx, "shard", []byte("7")))(t)
+	result(nil, lock.Release(ctx))(t, "ok")
+	result(lock.SetValue(ctx, "shard", []byte("8")))(t, "refused lock_not_held")
+	if saved := ok(c.GetValue(ctx, "shard"))(t); string(saved.Data) != "7" {
+		t.Fatal(saved)
+	}
+	abandonBatchOnItsWay(t, box)
+	abandonAppliedBatch(t, box)
+}
