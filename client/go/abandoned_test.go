@@ -483,7 +483,7 @@ func TestRefusalEndsASharedRequestWhileAnotherAttemptRuns(t *testing.T) {
 	t.Parallel()
 	box := callsigntest.Start(t, callsigntest.Replicas(1))
 	for i, refuse := range []http.HandlerFunc{problem(403, "forbidden"), problem(503, "overloaded"), reply(413, "")} {
-		refuse, proxy := refuse, newProxy(t, box)
+		proxy := newProxy(t, box)
 		c, _ := twoEndpoints(t, proxy, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if isSharedWrite(r) {
 				refuse(w, r)

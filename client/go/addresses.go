@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 )
@@ -54,7 +55,7 @@ func (b *addressBook) refresh(ctx context.Context) *resolution {
 	defer b.mu.Unlock()
 	if b.running == nil {
 		b.running = &resolution{began: time.Now(), done: make(chan struct{})}
-		go b.resolve(detached{hiddenDeadline{ctx}}, b.running)
+		go b.resolve(context.WithoutCancel(ctx), b.running)
 	}
 	return b.running
 }
@@ -127,12 +128,5 @@ func (b *addressBook) expect(ctx context.Context, address string, d time.Duratio
 }
 
 func isOneOf[T comparable](items ...T) func(T) bool {
-	return func(item T) bool {
-		for _, other := range items {
-			if other == item {
-				return true
-			}
-		}
-		return false
-	}
+	return func(item T) bool { return slices.Contains(items, item) }
 }

@@ -76,7 +76,6 @@ func TestFailedAddressIsTriedLast(t *testing.T) {
 		"frozen":  func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() },
 		"cut off": problem(503, "no_leader"),
 	} {
-		fault := fault
 		var requests atomic.Int32
 		port, _ := serveAt(t, firstIP, "0", func(w http.ResponseWriter, r *http.Request) {
 			requests.Add(1)
@@ -87,7 +86,7 @@ func TestFailedAddressIsTriedLast(t *testing.T) {
 		// On a busy machine, the good address can be slow too, and the client rightly tries both.
 		eventually(t, "three requests in a row avoid the address that is "+name, func() bool {
 			before := requests.Load()
-			for i := 0; i < 3; i++ {
+			for range 3 {
 				ok(c.Get(testContext(t), "a"))(t)
 				c.Close() // the next request needs a new connection
 			}

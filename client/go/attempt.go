@@ -72,7 +72,7 @@ func (t *transport) try(ctx context.Context, e *endpoint, r *request, hold time.
 		var cancel context.CancelFunc
 		limited, cancel = context.WithCancel(limited)
 		defer cancel()
-		stop := afterDone(t.era().replaced, cancel)
+		stop := context.AfterFunc(t.era().replaced, cancel)
 		defer stop()
 	}
 	isPoll := r.lane == laneSession                                               // it ends before the next heartbeat

@@ -27,17 +27,15 @@ func measure(b *testing.B, goroutines int, call func(name string) error) {
 	var workers sync.WaitGroup
 	b.ReportAllocs()
 	before := cpuTime(b)
-	for i := 0; i < goroutines; i++ {
-		workers.Add(1)
-		go func() {
-			defer workers.Done()
+	for range goroutines {
+		workers.Go(func() {
 			for n := calls.Add(1); n <= int64(b.N); n = calls.Add(1) {
 				if err := call(strconv.FormatInt(n, 10)); err != nil {
 					b.Error(err)
 					return
 				}
 			}
-		}()
+		})
 	}
 	workers.Wait()
 	b.ReportMetric(float64(cpuTime(b)-before)/float64(b.N), "cpu-ns/op")

@@ -54,12 +54,6 @@ type hiddenDeadline struct{ context.Context }
 
 func (hiddenDeadline) Deadline() (time.Time, bool) { return time.Time{}, false }
 
-// detached has the values of its context, but never ends.
-type detached struct{ hiddenDeadline }
-
-func (detached) Done() <-chan struct{} { return nil }
-func (detached) Err() error            { return nil }
-
 // backoff returns a random pause that grows with the number of failures, up to a second.
 func backoff(failures int) time.Duration {
 	d := time.Second
@@ -74,37 +68,17 @@ func between(low, high time.Duration) time.Duration {
 	return low + time.Duration(random()%uint64(high-low+1))
 }
 
-func longer(a, b time.Duration) time.Duration {
-	if a > b {
-		return a
-	}
-	return b
-}
-
-func shorter(a, b time.Duration) time.Duration {
-	if a < b {
-		return a
-	}
-	return b
-}
-
 func random() uint64 {
 	var b [8]byte
-	fillRandom(b[:])
+	rand.Read(b[:]) // it never fails
 	return binary.LittleEndian.Uint64(b[:])
 }
 
 // randomKey returns an Idempotency-Key.
 func randomKey() string {
 	var b [16]byte
-	fillRandom(b[:])
+	rand.Read(b[:]) // it never fails
 	return hex.EncodeToString(b[:])
-}
-
-func fillRandom(b []byte) {
-	if _, err := rand.Read(b); err != nil {
-		panic("callsign: no random numbers: " + err.Error())
-	}
 }
 
 // randomID returns an id from 1 to 2^53-1. JavaScript misreads larger ones.

@@ -34,12 +34,12 @@ func gated(t *testing.T, box *callsigntest.Sandbox, holds func(*http.Request) bo
 // together runs f n times concurrently. The result waits for the calls, and checks them.
 func together(t *testing.T, n int, f func(i int) error) (wait func()) {
 	errs := make(chan error, n)
-	for i := 0; i < n; i++ {
+	for i := range n {
 		go func(i int) { errs <- f(i) }(i)
 	}
 	return func() {
 		t.Helper()
-		for i := 0; i < n; i++ {
+		for range n {
 			result(nil, receive(t, "the end of a call", errs))(t, "ok")
 		}
 	}

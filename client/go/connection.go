@@ -74,9 +74,9 @@ func (c *connection) reset() {
 // abortWith interrupts r when ctx ends, unless stop is called first.
 func (c *connection) abortWith(ctx context.Context, r *request) (stop func() bool) {
 	if r.brake != nil {
-		return afterDone(ctx, c.reset)
+		return context.AfterFunc(ctx, c.reset)
 	}
-	return afterDone(ctx, c.abort)
+	return context.AfterFunc(ctx, c.abort)
 }
 
 func (c *connection) close() { c.stream.Close() }

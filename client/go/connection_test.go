@@ -61,7 +61,7 @@ func TestConnectionsAreReusedOnlyAfterCompleteResponses(t *testing.T) {
 		"surplus response":  {sized + strings.Replace(sized, "200", "500", 1), false, 3},
 	} {
 		c, connections := serveBytes(t, test.response, test.closes)
-		for i := 0; i < 3; i++ {
+		for range 3 {
 			ok(c.Get(testContext(t), "a"))(t)
 		}
 		if connections.Load() != test.connections {

@@ -39,7 +39,7 @@ var portsTried atomic.Int32
 // while the replica does not run.
 func freePort(t *testing.T) string {
 	const first, count = 10000, 5000
-	for i := 0; i < count; i++ {
+	for range count {
 		offset := os.Getpid() + int(portsTried.Add(1))
 		port := fmt.Sprint(first + offset%count)
 		listener, err := net.Listen("tcp", "127.0.0.1:"+port)
@@ -147,7 +147,7 @@ func TestTokenRotationWithRequestsInFlight(t *testing.T) {
 	c := newClient(t, callsign.Config{Endpoints: []string{g.url}, TokenFile: m.cfg.TokenFile, Timeout: limit})
 
 	errs := make(chan error, 10)
-	for i := 0; i < 5; i++ {
+	for i := range 5 {
 		name := fmt.Sprint(i)
 		go func() { _, err := c.Get(ctx, "a"); errs <- err }()
 		go func() { _, err := c.Put(ctx, name, 1, 1, callsign.IfAbsent()); errs <- err }()
@@ -156,7 +156,7 @@ func TestTokenRotationWithRequestsInFlight(t *testing.T) {
 	replaceFile(t, m.cfg.TokenFile, m.run("token", "create", "next", "write"))
 	m.run("token", "revoke", "app")
 	g.open()
-	for i := 0; i < 10; i++ {
+	for range 10 {
 		result(nil, receive(t, "a response", errs))(t, "ok")
 	}
 

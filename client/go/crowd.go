@@ -20,7 +20,7 @@ type crowd struct {
 }
 
 func (c *crowd) setSpread(millis uint32) {
-	spread := shorter(time.Duration(millis)*time.Millisecond, spreadMax)
+	spread := min(time.Duration(millis)*time.Millisecond, spreadMax)
 	c.spreadNanos.Store(int64(spread))
 }
 
@@ -35,7 +35,7 @@ func (c *crowd) congestionLeft() time.Duration {
 	if c.spread() == 0 {
 		return 0
 	}
-	return longer(time.Duration(c.calmAt.Load())-leaseClock(), 0)
+	return max(time.Duration(c.calmAt.Load())-leaseClock(), 0)
 }
 
 func (c *crowd) isCongested() bool { return c.congestionLeft() > 0 }

@@ -47,7 +47,7 @@ func (d *dialer) dial(ctx context.Context) (*connection, error) {
 	}
 }
 
-// isRefusedHandshake reads the text, because crypto/tls has no types for these errors in Go 1.19.
+// isRefusedHandshake reads the text, because crypto/tls has no type for the alerts of a peer.
 func isRefusedHandshake(err error) bool {
 	if err == nil {
 		return false

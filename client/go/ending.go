@@ -22,7 +22,7 @@ func newEnding(outcome, reason string, duration time.Duration) ending {
 	return ending{
 		"Callsign-Outcome":     outcome,
 		"Callsign-Reason":      reason,
-		"Callsign-Duration-Ms": decimal(uint64(longer(duration, 0).Milliseconds())),
+		"Callsign-Duration-Ms": decimal(uint64(max(duration, 0).Milliseconds())),
 	}
 }
 
@@ -32,7 +32,7 @@ func endingOf(work *lockContext, err error, began, ttl time.Duration) ending {
 	hasLapsed := work.isLost(ended) && !work.removed.Load()
 	if hasLapsed { // the process may have been suspended since its last proof
 		proven := time.Duration(work.stopAt.Load()) - renewal{ttl: ttl}.stopAt()
-		ended = shorter(ended, proven)
+		ended = min(ended, proven)
 	}
 	switch {
 	case err == errPanicked:

@@ -1,8 +1,10 @@
 package callsign
 
 import (
+	"math/rand/v2"
 	"net"
 	"net/url"
+	"slices"
 	"sync/atomic"
 	"time"
 )
@@ -157,10 +159,7 @@ func reshuffled(order, wanted []*endpoint) []*endpoint {
 	result, _ := partition(order, isOneOf(wanted...))
 	_, added := partition(wanted, isOneOf(order...))
 	for _, e := range added {
-		result = append(result, nil)
-		at := random() % uint64(len(result))
-		copy(result[at+1:], result[at:])
-		result[at] = e
+		result = slices.Insert(result, rand.IntN(len(result)+1), e)
 	}
 	return result
 }

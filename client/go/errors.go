@@ -121,9 +121,10 @@ func refusal(err error) *RefusedError {
 	if err == nil {
 		return &noRefusal
 	}
-	r := &RefusedError{}
-	errors.As(err, &r)
-	return r
+	if refused, ok := errors.AsType[*RefusedError](err); ok {
+		return refused
+	}
+	return &RefusedError{}
 }
 
 func undecided(err error) bool {

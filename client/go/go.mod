@@ -1,3 +1,3 @@
 module callsign.example/callsign
 
-go 1.19
+go 1.27

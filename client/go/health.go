@@ -39,7 +39,7 @@ type health struct {
 }
 
 func (t *transport) newHealth(subject string, onError func(error)) *health {
-	return &health{subject: subject, logger: t.logger, onError: onError, wait: shorter(callbackWaitMax, t.timeout/2)}
+	return &health{subject: subject, logger: t.logger, onError: onError, wait: min(callbackWaitMax, t.timeout/2)}
 }
 
 // note records the result of a duty. A call that its context cut short counts only if an endpoint
@@ -86,7 +86,7 @@ func lastingCause(err error) string {
 		return refusal(err).Code
 	case errors.Is(err, ErrSessionEnded):
 		return "ended"
-	case strings.Contains(err.Error(), "certificate"): // crypto/tls has no type for alerts in Go 1.19
+	case strings.Contains(err.Error(), "certificate"): // crypto/tls has no type for a peer's alerts
 		return "certificate"
 	}
 	return ""

@@ -81,7 +81,6 @@ func TestWrongCAIsReportedUntilItIsReplaced(t *testing.T) {
 			})
 		},
 	} {
-		name, run := name, run
 		t.Run(name, func(t *testing.T) {
 			cfg := box.Config()
 			cfg.CAFile = t.TempDir() + "/ca"
@@ -191,7 +190,7 @@ func TestBlockedCallbacksDelayNothing(t *testing.T) {
 	for _, name := range []string{"taken/1", "taken/2", "kept"} {
 		ok(s.Put(ctx, name, 1))(t)
 	}
-	for round := 0; round < 2; round++ {
+	for range 2 {
 		revoke(t, box, s.NodeID())
 		ok(c.Batch(ctx, callsign.PutOp("taken/1", 9, 9), callsign.PutOp("taken/2", 9, 9)))(t)
 		ok(s.Put(ctx, "new", 1))(t)

@@ -1,6 +1,10 @@
 package callsign
 
-import "sort"
+import (
+	"cmp"
+	"maps"
+	"slices"
+)
 
 // holding is a watched entry with the attributes of its node.
 type holding struct {
@@ -9,15 +13,7 @@ type holding struct {
 }
 
 func (h holding) equal(other holding) bool {
-	if h.Entry != other.Entry || len(h.attributes) != len(other.attributes) {
-		return false
-	}
-	for name, value := range h.attributes {
-		if otherValue, ok := other.attributes[name]; !ok || otherValue != value {
-			return false
-		}
-	}
-	return true
+	return h.Entry == other.Entry && maps.Equal(h.attributes, other.attributes)
 }
 
 // holdings has the entries of a watch, indexed by name and by node.
@@ -92,7 +88,7 @@ type sortedHolding struct {
 type byRevision []sortedHolding
 
 func (list byRevision) sorted() []*holding {
-	sort.Sort(list)
+	slices.SortFunc(list, compareHoldings)
 	result := make([]*holding, len(list))
 	for i, item := range list {
 		result[i] = item.holding
@@ -100,14 +96,9 @@ func (list byRevision) sorted() []*holding {
 	return result
 }
 
-func (list byRevision) Len() int { return len(list) }
-
-func (list byRevision) Swap(i, j int) { list[i], list[j] = list[j], list[i] }
-
-func (list byRevision) Less(i, j int) bool {
-	a, b := list[i], list[j]
+func compareHoldings(a, b sortedHolding) int {
 	if a.revision != b.revision {
-		return a.revision < b.revision
+		return cmp.Compare(a.revision, b.revision)
 	}
-	return a.Name < b.Name
+	return cmp.Compare(a.Name, b.Name)
 }

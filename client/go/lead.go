@@ -116,7 +116,7 @@ func (k *candidate) tryNode(ctx context.Context, work leaderWork) (worked bool, 
 			k.health.set(dutyLease, err)
 		}
 	})
-	limit := shorter(withdrawMax, k.c.t.timeout)
+	limit := min(withdrawMax, k.c.t.timeout)
 	defer func() {
 		heartbeats.stop()
 		ctx, cancel := context.WithTimeout(context.Background(), limit)

@@ -136,7 +136,6 @@ func TestLeadNeedsProof(t *testing.T) {
 	for _, list := range []http.HandlerFunc{
 		reply(http.StatusOK, `{"locks":[],"after":0,"more":false}`), reply(http.StatusBadGateway, ""),
 	} {
-		list := list
 		var forgotten atomic.Bool
 		c := fake(t, func(w http.ResponseWriter, r *http.Request) {
 			switch {

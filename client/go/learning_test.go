@@ -85,7 +85,7 @@ func TestLocksAndWatchesWhileMembersChange(t *testing.T) {
 	var watches []watch
 	var results []<-chan error
 	const rounds = 10
-	for i := 0; i < 8; i++ {
+	for i := range 8 {
 		name := fmt.Sprint(i)
 		watches = append(watches, startWatch(t, c, name))
 		watches[i].expect("synced")
@@ -94,14 +94,14 @@ func TestLocksAndWatchesWhileMembersChange(t *testing.T) {
 	}
 	for i, w := range watches {
 		result(nil, receive(t, "the last release", results[i]))(t, "ok")
-		for round := 0; round < rounds; round++ {
+		for range rounds {
 			w.expect(fmt.Sprint("put ", i), fmt.Sprint("remove ", i))
 		}
 	}
 }
 
 func lockRepeatedly(ctx context.Context, s *callsign.Session, name string, rounds int) error {
-	for i := 0; i < rounds; i++ {
+	for range rounds {
 		lock, err := s.Lock(ctx, name)
 		if err != nil {
 			return err

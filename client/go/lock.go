@@ -83,12 +83,12 @@ func (l *Lock) Context() context.Context { return l.ticket.work }
 // loss, the error matches [ErrNameRemoved], [ErrLeaseEnded] or [ErrNoProof], and after [Session.Close]
 // it matches [ErrSessionEnded]. All of these causes also match [context.Canceled].
 //
-// With Go 1.20 or later, context.Cause returns the same.
+// [context.Cause] returns the same.
 func Cause(ctx context.Context) error {
 	if ctx.Err() == nil {
 		return nil
 	}
-	return contextCause(ctx)
+	return context.Cause(ctx)
 }
 
 // Release states that the work has stopped, and passes the name to the next waiter. It also succeeds
@@ -110,7 +110,7 @@ func (l *Lock) Release(ctx context.Context) error {
 // lockContext is the context of work that may run until a deadline. Once lost, it stays lost.
 type lockContext struct {
 	context.Context
-	cancel func(cause error)
+	cancel context.CancelCauseFunc
 	token  uint64
 	era    *era         // in which the work has begun
 	stopAt atomic.Int64 // on leaseClock: when the work must begin to stop
@@ -121,7 +121,7 @@ type lockContext struct {
 
 func newLockContext(parent context.Context) *lockContext {
 	c := &lockContext{}
-	c.Context, c.cancel = withCancelCause(parent)
+	c.Context, c.cancel = context.WithCancelCause(parent)
 	return c
 }
 

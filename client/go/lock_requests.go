@@ -143,8 +143,8 @@ func (k *locker) newList(after uint64, page *ticketPage) *request {
 // list returns one page for the proof of a renewal. It leaves enough of the lease for the next
 // heartbeat.
 func (k *locker) list(after uint64, proof renewal) (*ticketPage, error) {
-	limit := shorter(proof.ttl/3, proof.end()-proof.ttl/3-leaseClock())
-	ctx, cancel := context.WithTimeout(k.ctx, shorter(limit, k.c.t.timeout))
+	limit := min(proof.ttl/3, proof.end()-proof.ttl/3-leaseClock())
+	ctx, cancel := context.WithTimeout(k.ctx, min(limit, k.c.t.timeout))
 	defer cancel()
 	page := &ticketPage{}
 	r := k.newList(after, page)

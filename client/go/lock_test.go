@@ -150,7 +150,7 @@ func TestLocksAreGrantedInOrder(t *testing.T) {
 		t.Fatal("SetAttributes has removed host and pid")
 	}
 	full := map[string]string{}
-	for i := 0; i < 15; i++ {
+	for i := range 15 {
 		full[fmt.Sprint(i)] = "x"
 	}
 	result(nil, s.SetAttributes(ctx, full))(t, "ok")

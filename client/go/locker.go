@@ -47,7 +47,7 @@ type locker struct {
 }
 
 func (c *Client) newLocker(nodeID uint64, ttl time.Duration, h *health, history *historyTracker) *locker {
-	k := &locker{c: c, leaseID: leaseID{nodeID: nodeID, ttl: ttl}, health: h, tickets: newTickets(history)}
+	k := &locker{c: c, nodeID: nodeID, ttl: ttl, health: h, tickets: newTickets(history)}
 	k.pollNow, k.senderEnded = make(chan struct{}, 1), make(chan struct{}, 1)
 	k.ctx, k.cancel = context.WithCancel(context.Background())
 	return k
@@ -80,7 +80,7 @@ func (k *locker) finishWrites(ctx context.Context, name string) error {
 	}
 	limited, cancel := context.WithCancel(ctx)
 	defer cancel()
-	stop := afterDone(k.ctx, cancel)
+	stop := context.AfterFunc(k.ctx, cancel)
 	defer stop()
 	for failures := 0; ; failures++ {
 		if err := finishAll(limited, earlier); !undecided(err) {
@@ -101,7 +101,7 @@ func (k *locker) lock(ctx, parent context.Context, name string, try bool) (*Lock
 	if err := k.finishWrites(ctx, name); err != nil {
 		return nil, err
 	}
-	t := &ticket{ticketID: ticketID{EnvID: k.c.env, Name: name}, try: try, decided: make(chan struct{})}
+	t := &ticket{EnvID: k.c.env, Name: name, try: try, decided: make(chan struct{})}
 	k.update(func() {
 		err = k.ended
 		if err == nil {
@@ -120,7 +120,7 @@ func (k *locker) lock(ctx, parent context.Context, name string, try bool) (*Lock
 	if t.refusal != nil {
 		return nil, t.refusal
 	}
-	return &Lock{Guard: Guard{c: k.c, name: name, token: t.work.token, era: t.work.era}, locker: k, ticket: t}, nil
+	return &Lock{c: k.c, name: name, token: t.work.token, era: t.work.era, locker: k, ticket: t}, nil
 }
 
 func (k *locker) setEnding(e ending) {
@@ -219,11 +219,11 @@ func (k *locker) noteFailure(err error) {
 // keepLease sends heartbeats until the lease or ctx ends, and returns the reason. It continues during
 // an outage, because only the cluster knows whether the lease has ended.
 func (k *locker) keepLease(ctx context.Context, onRenewal func(renewal)) error {
-	stop := afterDone(ctx, k.stop)
+	stop := context.AfterFunc(ctx, k.stop)
 	defer stop()
 	k.awaitHeartbeat()
 	for failures := 0; k.ctx.Err() == nil; {
-		retryAt := leaseClock() + shorter(backoff(failures), k.renewal.interval())
+		retryAt := leaseClock() + min(backoff(failures), k.renewal.interval())
 		err := k.renew(onRenewal)
 		if err == nil {
 			failures = 0
@@ -289,7 +289,7 @@ func (k *locker) beat(onRenewal func(renewal)) (isProven bool, _ error) {
 
 // watchClock is the one timer for all locks.
 func (k *locker) watchClock() {
-	for pause := time.Duration(0); sleepOrWake(k.ctx, shorter(pause, clockPollInterval), k.stopSooner); {
+	for pause := time.Duration(0); sleepOrWake(k.ctx, min(pause, clockPollInterval), k.stopSooner); {
 		k.mu.Lock()
 		k.noticeJump()
 		pause = k.stopUnproven(leaseClock())

@@ -44,9 +44,9 @@ func (k *locker) awaitHeartbeat() {
 				return
 			}
 			if k.isWaiting() {
-				hold = shorter(hold, waiterHoldMax)
+				hold = min(hold, waiterHoldMax)
 			}
-			k.startPoll(longer(hold, time.Second))
+			k.startPoll(max(hold, time.Second))
 		}
 		if isDue := k.awaitPoll(); isDue {
 			return
@@ -71,7 +71,7 @@ func (k *locker) awaitPoll() (isDue bool) {
 	due := k.heartbeatDue()
 	wakeAt := due
 	if p.isWanted && p.result == nil {
-		wakeAt = shorter(due, p.retryAt)
+		wakeAt = min(due, p.retryAt)
 	}
 	timer := time.NewTimer(wakeAt - leaseClock())
 	defer timer.Stop()
@@ -82,7 +82,7 @@ func (k *locker) awaitPoll() (isDue bool) {
 		return true
 	case <-k.paceChanged:
 		if k.isWaiting() { // the running poll may be a long one
-			p.overdueAt = shorter(p.overdueAt, k.pollOverdueAt(waiterHoldMax))
+			p.overdueAt = min(p.overdueAt, k.pollOverdueAt(waiterHoldMax))
 		}
 	case <-k.pollNow:
 		p.isWanted, p.retryAt = true, 0
@@ -115,11 +115,11 @@ func (k *locker) awaitPoll() (isDue bool) {
 func (k *locker) awaitTurn() {
 	home := k.c.t.home
 	home.noteTrouble()
-	spare := longer(k.renewal.sent+k.renewal.ttl/2-leaseClock(), 0)
+	spare := max(k.renewal.sent+k.renewal.ttl/2-leaseClock(), 0)
 	if k.c.t.mayBeBalanced() {
 		spare /= 2
 	}
-	sleepOrWake(k.ctx, between(0, shorter(home.spread(), spare)), k.beatNow)
+	sleepOrWake(k.ctx, between(0, min(home.spread(), spare)), k.beatNow)
 }
 
 // heartbeatDue returns the latest time for the next heartbeat. A lease that never had a ticket skips
@@ -127,7 +127,7 @@ func (k *locker) awaitTurn() {
 func (k *locker) heartbeatDue() time.Duration {
 	r := k.renewal
 	if k.poller.result != nil && r.ttl >= alternatingTTLMin {
-		return shorter(k.poller.overdueAt, r.sent+r.ttl/4+k.pollGrace())
+		return min(k.poller.overdueAt, r.sent+r.ttl/4+k.pollGrace())
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -191,7 +191,7 @@ func (r renewal) pollHold() time.Duration {
 	}
 	const tolerance = 100 * time.Millisecond // so that a short round trip does not cost a second
 	left := r.sent + r.ttl/4 + tolerance - r.took - leaseClock()
-	return shorter(left.Truncate(time.Second), holdMax)
+	return min(left.Truncate(time.Second), holdMax)
 }
 
 func (k *locker) isWaiting() bool {
@@ -206,9 +206,9 @@ func (k *locker) pollOverdueAt(hold time.Duration) time.Duration {
 
 // pollGrace returns how long a heartbeat waits for the connection of a late poll.
 func (k *locker) pollGrace() time.Duration {
-	ttl := longer(k.renewal.ttl, alternatingTTLMin)
+	ttl := max(k.renewal.ttl, alternatingTTLMin)
 	if k.isWaiting() {
-		ttl = shorter(ttl, waiterTTLMax)
+		ttl = min(ttl, waiterTTLMax)
 	}
-	return shorter(ttl/16, 2*time.Second) + shorter(k.c.t.extraPatience(), ttl/10)
+	return min(ttl/16, 2*time.Second) + min(k.c.t.extraPatience(), ttl/10)
 }

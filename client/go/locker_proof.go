@@ -48,7 +48,7 @@ func (k *locker) resumeSenders() {
 
 // pauseSenders holds further batches back, and waits for those in flight.
 func (k *locker) pauseSenders() {
-	limit := shorter(k.renewal.ttl/10, time.Second)
+	limit := min(k.renewal.ttl/10, time.Second)
 	ctx, cancel := context.WithTimeout(k.ctx, limit)
 	defer cancel()
 	k.mu.Lock()

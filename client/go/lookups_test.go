@@ -74,7 +74,7 @@ func TestLookupsTravelAloneAfterAFailedSharedRequest(t *testing.T) {
 		problem(404, "route_not_found"), problem(404, "process_not_found"), problem(403, "forbidden"),
 		reply(502, ""), reply(200, "{}"), reply(200, `{"revision":1,"entries":[null]}`), hangUp,
 	} {
-		failure, ctx := failure, testContext(t)
+		ctx := testContext(t)
 		var shared atomic.Int32
 		c := crowded(t, func(w http.ResponseWriter, r *http.Request) {
 			if isSharedLookup(r) {

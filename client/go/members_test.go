@@ -212,7 +212,7 @@ func TestFixedEndpoints(t *testing.T) {
 
 func TestCrowdSpreadsOverLearnedMembers(t *testing.T) {
 	substitutes := map[string]int{}
-	for i := 0; i < 200; i++ {
+	for range 200 {
 		l := newLearner(t, Config{}, member1)
 		l.home.setSpread(4000)
 		l.learn(l.given[0], listOf("aa", member1, member1, member2, member3))

@@ -76,9 +76,9 @@ func TestNames(t *testing.T) {
 
 	t.Run("list with pages and addresses", func(t *testing.T) {
 		s := newSession(t, c, callsign.SessionOptions{Address: "worker:1", TTL: time.Minute})
-		for i := 0; i < 11; i++ {
+		for i := range 11 {
 			var ops []callsign.Op
-			for j := 0; j < 100; j++ {
+			for j := range 100 {
 				ops = append(ops, callsign.PutOp(fmt.Sprintf("l/%04d", 100*i+j), s.NodeID(), 1))
 			}
 			ok(c.Batch(ctx, ops...))(t)

@@ -2,6 +2,7 @@ package callsign
 
 import (
 	"context"
+	"maps"
 	"net/http"
 	"net/url"
 	"os"
@@ -72,9 +73,7 @@ func ttlOrDefault(ttl time.Duration) time.Duration {
 
 func copyAttributes(attributes map[string]string) map[string]string {
 	result := make(map[string]string, len(attributes))
-	for name, value := range attributes {
-		result[name] = value
-	}
+	maps.Copy(result, attributes)
 	return result
 }
 
@@ -95,9 +94,7 @@ func withIdentity(attributes map[string]string) map[string]string {
 	if host, err := holderHost(); err == nil && checkName(host) == nil {
 		result["callsign.host"] = host
 	}
-	for name, value := range attributes {
-		result[name] = value
-	}
+	maps.Copy(result, attributes)
 	bytes := 0
 	for name, value := range result {
 		bytes += len(name) + len(value) + attributeOverhead
@@ -148,7 +145,7 @@ type renewal struct {
 
 func newRenewal(sent, requested time.Duration, grantedMillis int64, a attempt) renewal {
 	revision, _ := a.revision()
-	return renewal{sent, shorter(requested, time.Duration(grantedMillis)*time.Millisecond), revision, leaseClock() - a.sent, a.era}
+	return renewal{sent, min(requested, time.Duration(grantedMillis)*time.Millisecond), revision, leaseClock() - a.sent, a.era}
 }
 
 func (r renewal) end() time.Duration { return r.sent + r.ttl }
@@ -164,8 +161,8 @@ func (r renewal) interval() time.Duration { return r.ttl / 6 }
 func (c *Client) heartbeat(ctx context.Context, of leaseID, l lane, last renewal) (renewal, lockSummary, error) {
 	c.t.home.heartbeats.Add(1)
 	defer c.t.home.heartbeats.Add(-1)
-	limit := longer(last.ttl/3+c.t.extraPatience(), last.stopAt()-leaseClock())
-	ctx, cancel := context.WithTimeout(ctx, shorter(limit, c.t.timeout))
+	limit := max(last.ttl/3+c.t.extraPatience(), last.stopAt()-leaseClock())
+	ctx, cancel := context.WithTimeout(ctx, min(limit, c.t.timeout))
 	defer cancel()
 	var body struct {
 		TTLMillis    int64       `json:"ttl_ms"`

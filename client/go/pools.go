@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -77,7 +78,7 @@ func (ps *pools) of(e *endpoint) *pool {
 }
 
 func (ps *pools) newDialer(e *endpoint) *dialer {
-	d := &dialer{endpoint: e, tcp: net.Dialer{Timeout: longer(ps.timeout, dialTimeMin)}}
+	d := &dialer{endpoint: e, tcp: net.Dialer{Timeout: max(ps.timeout, dialTimeMin)}}
 	if e.isSecure {
 		d.tls = ps.tls.Clone()
 		d.tls.ServerName = e.serverName
@@ -238,12 +239,12 @@ func (p *pool) connect(ctx context.Context, l lane) (*connection, error) {
 // findDial returns a dial without a waiter, and starts one if necessary. The caller holds the mutex.
 func (p *pool) findDial(ctx context.Context, l lane) *dial {
 	isFull := len(p.dials) >= dialsMax && l != laneSession
-	for i := len(p.dials) - 1; i >= 0; i-- {
-		if d := p.dials[i]; d.waiter == nil && (isFull || time.Since(d.began) < adoptionAgeMax) {
+	for _, d := range slices.Backward(p.dials) {
+		if d.waiter == nil && (isFull || time.Since(d.began) < adoptionAgeMax) {
 			return d
 		}
 	}
-	ctx, cancel := context.WithCancel(detached{hiddenDeadline{ctx}})
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	d := &dial{began: time.Now(), cancel: cancel}
 	p.dials = append(p.dials, d)
 	go p.runDial(ctx, d)
@@ -322,7 +323,7 @@ func (p *pool) keep(c *connection) {
 // startSweep closes idle connections when their time is over. The caller holds the mutex.
 func (p *pool) startSweep() {
 	if p.sweep == nil && len(p.idle) > 0 {
-		pause := longer(idleTimeMax-time.Since(p.idle[0].idleSince), time.Second)
+		pause := max(idleTimeMax-time.Since(p.idle[0].idleSince), time.Second)
 		p.sweep = time.AfterFunc(pause, func() { p.closeMatching(p.owner.hasExpired) })
 	}
 }

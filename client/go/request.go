@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net/url"
 	"strings"
 	"sync"
@@ -73,9 +74,7 @@ func (r *request) withWait(hold time.Duration) *request {
 	held := *r
 	held.hold = hold
 	held.query = url.Values{"wait": {decimal(uint64(hold / time.Second))}}
-	for name, values := range r.query {
-		held.query[name] = values
-	}
+	maps.Copy(held.query, r.query)
 	return &held
 }
 
@@ -286,7 +285,7 @@ func (c *call) begin(ctx context.Context) (cause error) {
 	wait := c.patience(ctx, first)
 	var rest time.Duration
 	if first.isDoubtful() {
-		rest = longer(wait-c.t.headStart(), 0)
+		rest = max(wait-c.t.headStart(), 0)
 	}
 	var finished sync.WaitGroup
 	finished.Add(1)
@@ -316,7 +315,7 @@ func (c *call) patience(ctx context.Context, s *station) time.Duration {
 	}
 	deadline, _ := ctx.Deadline()
 	if c.r.hold == 0 && c.t.home.isCongested() {
-		return longer(patience, shorter(c.t.home.spread(), time.Until(deadline)/2))
+		return max(patience, min(c.t.home.spread(), time.Until(deadline)/2))
 	}
 	if c.r.hold == 0 {
 		return patience
@@ -328,7 +327,7 @@ func (c *call) isPaced() bool { return c.r.lease.ttl != 0 }
 
 // headStart returns how long an attempt runs alone at an endpoint that may be unreachable.
 func (t *transport) headStart() time.Duration {
-	return t.roster().share(longer(headStartsTotal, t.home.spread()/4))
+	return t.roster().share(max(headStartsTotal, t.home.spread()/4))
 }
 
 // isWorthWaitingFor reports whether an endpoint gets as much time as a given one after its head start.
@@ -367,13 +366,13 @@ func (c *call) interval(s *schedule) time.Duration {
 	}
 	if !c.isPaced() {
 		// A program with a long time limit expects slow responses.
-		d := growth * shorter(longer(c.t.timeout/5, responseMax), 5*responseMax)
+		d := growth * min(max(c.t.timeout/5, responseMax), 5*responseMax)
 		return between(d, d*3/2)
 	}
 	lease := c.r.lease
-	d := shorter(lease.ttl/10, responseMax)
-	d = shorter(d, c.t.timeout/4)
-	d = growth * longer(d, shorter(2*lease.took, 2*d))
+	d := min(lease.ttl/10, responseMax)
+	d = min(d, c.t.timeout/4)
+	d = growth * max(d, min(2*lease.took, 2*d))
 	d += c.t.extraPatience()
 	left := lease.stopAt() - leaseClock()
 	if left < 0 {
@@ -384,9 +383,9 @@ func (c *call) interval(s *schedule) time.Duration {
 		share = left / 4 // each new connection may reach the same frozen replica
 	}
 	if left > 0 {
-		d = shorter(d, longer(share, lease.ttl/50))
+		d = min(d, max(share, lease.ttl/50))
 	}
-	d = longer(d, shorter(c.t.extraPatience(), lease.ttl/5))
+	d = max(d, min(c.t.extraPatience(), lease.ttl/5))
 	return between(d*3/4, d*5/4)
 }
 
@@ -474,7 +473,7 @@ func (c *call) await(ctx context.Context, s *station) {
 	wait := c.patience(ctx, s)
 	var rest time.Duration
 	if s.rank() != rankGiven {
-		rest = longer(wait-c.t.headStart(), 0)
+		rest = max(wait-c.t.headStart(), 0)
 	}
 	c.collect(ctx, wait-rest, func() bool { return s.running == 0 })
 	c.awaitRest(ctx, s, rest)
@@ -527,7 +526,7 @@ func (c *call) holdLeft() time.Duration {
 	if c.r.hold == 0 {
 		return 0
 	}
-	return longer(c.r.hold-(leaseClock()-c.began).Truncate(time.Second), time.Second)
+	return max(c.r.hold-(leaseClock()-c.began).Truncate(time.Second), time.Second)
 }
 
 func (c *call) start(ctx context.Context, s *station) {
@@ -622,12 +621,12 @@ func (c *call) isExhausted() bool {
 func (c *call) pause(round int) time.Duration {
 	pause, demanded := backoff(round), time.Duration(-1)
 	if c.isPaced() {
-		pause = shorter(pause, c.interval(&c.shared))
+		pause = min(pause, c.interval(&c.shared))
 	}
 	for i := range c.stations {
 		s := &c.stations[i]
 		if c.mayRepeat(s) {
-			pause = shorter(pause, s.schedule.repeatAt-leaseClock())
+			pause = min(pause, s.schedule.repeatAt-leaseClock())
 		}
 		if d := s.last.retryAfter(); s.last.verdict > denied && (demanded < 0 || d < demanded) {
 			demanded = d

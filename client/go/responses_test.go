@@ -71,7 +71,6 @@ func TestOutcomes(t *testing.T) {
 		"507":             {problem(507, "registry_full"), "refused registry_full", "refused registry_full"},
 		"403":             {problem(403, "forbidden"), "refused forbidden", "refused forbidden"},
 	} {
-		test := test
 		t.Run(name, func(t *testing.T) {
 			// The third request shows that two responses were judged. Then the call is cancelled.
 			client := func() (*callsign.Client, context.Context) {

@@ -248,9 +248,9 @@ func (s *sharedWrite) beginFence(caller context.Context) *fence {
 	isLasting := s.hasLastingFence.CompareAndSwap(false, true)
 	if isLasting {
 		parent = context.Background()
-		left = longer(left, t.timeout)
+		left = max(left, t.timeout)
 	}
-	ctx, cancel := context.WithTimeout(parent, shorter(left, s.keyLeft()))
+	ctx, cancel := context.WithTimeout(parent, min(left, s.keyLeft()))
 	f := &fence{of: s, ended: make(chan struct{})}
 	if isLasting {
 		go f.cancelWhenUseless(t.background.context(), caller, cancel)

@@ -46,11 +46,7 @@ func (t *transport) inspectAll(ctx context.Context, findings []finding, named na
 	defer cancel()
 	var running sync.WaitGroup
 	for i := range findings {
-		running.Add(1)
-		go func(f *finding) {
-			defer running.Done()
-			t.inspect(ctx, f, named)
-		}(&findings[i])
+		running.Go(func() { t.inspect(ctx, &findings[i], named) })
 	}
 	running.Wait()
 }
@@ -88,7 +84,7 @@ func (t *transport) askIdentity(ctx context.Context, e *endpoint, named naming) 
 		return nil, err
 	}
 	defer c.close()
-	stop := afterDone(ctx, c.abort)
+	stop := context.AfterFunc(ctx, c.abort)
 	defer stop()
 	resp, err := c.exchange(r.method, message)
 	if err != nil {

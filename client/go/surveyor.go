@@ -54,7 +54,7 @@ func (s *surveyor) begin() {
 	s.beginOnce.Do(func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.schedule(shorter(s.due(), s.nextLookup()))
+		s.schedule(min(s.due(), s.nextLookup()))
 	})
 }
 
@@ -102,8 +102,8 @@ func (s *surveyor) suspect(from *endpoint) {
 	}
 	s.mu.Lock()
 	s.isSurveyDue = true
-	at := longer(leaseClock()+between(0, s.t.home.spread()), s.restUntil)
-	s.schedule(shorter(s.due(), at))
+	at := max(leaseClock()+between(0, s.t.home.spread()), s.restUntil)
+	s.schedule(min(s.due(), at))
 	s.mu.Unlock()
 	s.startIfDue()
 }

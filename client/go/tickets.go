@@ -193,7 +193,7 @@ func (ts *tickets) prove(t *ticket, proof renewal) {
 	if begins || continues {
 		stopAt := t.proof.stopAt()
 		if precedesJump {
-			stopAt = shorter(stopAt, t.stopAt())
+			stopAt = min(stopAt, t.stopAt())
 		}
 		ts.setStop(t, stopAt)
 	}
@@ -224,7 +224,7 @@ func (ts *tickets) noticeJump() {
 	earliest := ts.jumps.jumpedAt + jumpGrace
 	for _, t := range ts.withUse(useWorking) {
 		if t.stopAt() > earliest {
-			ts.setStop(t, longer(t.stopAt()-jump, earliest))
+			ts.setStop(t, max(t.stopAt()-jump, earliest))
 		}
 	}
 	notify(ts.beatNow)
@@ -295,7 +295,7 @@ func (ts *tickets) stopUnproven(now time.Duration) time.Duration {
 		ts.nextStop = now + time.Hour
 		for _, t := range ts.byID {
 			if t.use == useWorking && !t.work.isLost(now) {
-				ts.nextStop = shorter(ts.nextStop, t.stopAt())
+				ts.nextStop = min(ts.nextStop, t.stopAt())
 			}
 		}
 	}

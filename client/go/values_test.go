@@ -53,7 +53,7 @@ func TestValuesWithConditions(t *testing.T) {
 	result(nil, c.RemoveValue(ctx, key))(t, "not_found")
 
 	var last uint64
-	for i := 0; i < 40; i++ { // two pages
+	for i := range 40 { // two pages
 		last = ok(c.SetValue(ctx, fmt.Sprint("page/", i), full))(t)
 	}
 	values, revision, err := c.ListValues(ctx, "page/")
@@ -136,11 +136,11 @@ func TestConcurrentReadsGetTheirOwnValues(t *testing.T) {
 	c, ctx := callsigntest.Start(t, callsigntest.Replicas(1)).Client(), testContext(t)
 	const stored = 32 // they do not fit into one response
 	data := func(i int) []byte { return bytes.Repeat([]byte{byte(i)}, i<<10) }
-	for i := 0; i < stored; i++ {
+	for i := range stored {
 		ok(c.SetValue(ctx, fmt.Sprint(i), data(i)))(t)
 	}
 	var readers sync.WaitGroup
-	for n := 0; n < 10*stored; n++ {
+	for n := range 10 * stored {
 		readers.Add(1)
 		go func(i int) {
 			defer readers.Done()
@@ -166,7 +166,7 @@ func TestPagesOfValuesInBothFormats(t *testing.T) {
 		want = append(want, callsign.Value{Key: key, Data: []byte(data), Revision: revision})
 	}
 	for _, wantedType := range []string{"application/vnd.callsign.values", "application/json"} {
-		wantedType, proxy := wantedType, proxyTo(t, box.Endpoints[0])
+		proxy := proxyTo(t, box.Endpoints[0])
 		proxy.ModifyResponse = func(resp *http.Response) error {
 			if got := resp.Header.Get("Content-Type"); got != wantedType {
 				t.Error(got)
@@ -189,7 +189,6 @@ func TestDamagedRawPageIsNoResult(t *testing.T) {
 	t.Parallel()
 	const line = `{"values":[{"key":"a","revision":1,"size":2}],"revision":1}`
 	for _, body := range []string{"", line, line + "\na", line + "\nabc", strings.Replace(line, "2", "-1", 1) + "\n"} {
-		body := body
 		c := clientOf(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("Content-Type", "application/vnd.callsign.values")
 			reply(200, body)(w, r)

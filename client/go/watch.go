@@ -180,7 +180,7 @@ func (w *watcher) beginListing() {
 }
 
 func (w *watcher) reportName(ctx context.Context, kind EventKind, h holding) {
-	e := NodeEvent{Event: Event{Kind: kind, Entry: h.Entry}}
+	e := NodeEvent{Kind: kind, Entry: h.Entry}
 	if h.attributes != nil {
 		e.Attributes = copyAttributes(h.attributes)
 	}
@@ -313,7 +313,7 @@ func (w *watcher) reconcile(ctx context.Context, synced streamEvent) {
 	w.reconcileValues(ctx, synced.Revision)
 	w.names, w.listing = w.listing, nil
 	w.resumable, w.revision, w.mark, w.failures = true, synced.Revision, synced.Mark, 0
-	w.report(ctx, Event{Kind: EventSynced, Entry: Entry{Revision: synced.Revision}})
+	w.report(ctx, Event{Kind: EventSynced, Revision: synced.Revision})
 }
 
 func (w *watcher) put(ctx context.Context, h holding) {

@@ -99,7 +99,7 @@ func (s *search) start(ctx context.Context, r *request, limit time.Duration) {
 	if !isTrusted {
 		wait := s.t.headStart()
 		if s.needsHistory { // otherwise that replica might win again, and the changes would be merged
-			wait = longer(wait, s.roster.share(2*patience))
+			wait = max(wait, s.roster.share(2*patience))
 		}
 		s.headStart = time.After(wait)
 	}

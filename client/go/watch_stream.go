@@ -8,7 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"sort"
+	"slices"
 	"strings"
 	"time"
 )
@@ -145,7 +145,7 @@ func (w *watcher) yieldToSessions(ctx context.Context) {
 	began := leaseClock()
 	limit := spreadsMax * home.spread()
 	if w.failures == 1 {
-		limit = longer(limit, silenceMax/2)
+		limit = max(limit, silenceMax/2)
 	}
 	pause := between(home.spread(), 2*home.spread())
 	for round := 0; ; round++ {
@@ -158,7 +158,7 @@ func (w *watcher) yieldToSessions(ctx context.Context) {
 		if !home.isCongested() && home.heartbeats.Load() == 0 {
 			return
 		}
-		pause = longer(backoff(round), between(0, home.spread()))
+		pause = max(backoff(round), between(0, home.spread()))
 	}
 }
 
@@ -218,7 +218,7 @@ func (w *watcher) outage() error {
 	for e, err := range w.reasons {
 		reasons = append(reasons, e.name+": "+err.Error())
 	}
-	sort.Strings(reasons)
+	slices.Sort(reasons)
 	if len(reasons) == 0 {
 		return nil
 	}
@@ -275,7 +275,7 @@ func (w *watcher) readStream(ctx context.Context, o *opening) error {
 	e, resp := o.endpoint, o.stream
 	silence := time.AfterFunc(idleMax, o.cancel)
 	defer silence.Stop()
-	stop := afterDone(w.era.replaced, o.cancel)
+	stop := context.AfterFunc(w.era.replaced, o.cancel)
 	defer stop()
 	body := &timedReader{r: resp.Body, timer: silence, limit: idleMax}
 	if resp.Header.Get("Callsign-Ping") != "" {

@@ -49,7 +49,6 @@ func TestWatchMissesNoChange(t *testing.T) {
 	for name, fault := range map[string]func(*callsigntest.Sandbox, callsigntest.Replica) callsigntest.Replica{
 		"kill": (*callsigntest.Sandbox).Kill, "pause": (*callsigntest.Sandbox).Pause, "isolate": (*callsigntest.Sandbox).Isolate,
 	} {
-		fault := fault
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			box, ctx := callsigntest.Start(t), testContext(t)
@@ -58,11 +57,11 @@ func TestWatchMissesNoChange(t *testing.T) {
 			w := startWatch(t, box.Client(leader, leader%3+1, (leader+1)%3+1), "")
 			w.expect("put first", "synced")
 			fault(box, leader)
-			for i := 0; i < 5; i++ {
+			for i := range 5 {
 				ok(c.Put(ctx, fmt.Sprint(i), 1, 1))(t)
 				ok(c.Remove(ctx, fmt.Sprint(i)))(t)
 			}
-			for i := 0; i < 5; i++ {
+			for i := range 5 {
 				w.expect(fmt.Sprint("put ", i), fmt.Sprint("remove ", i))
 			}
 		})

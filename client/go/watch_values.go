@@ -2,7 +2,8 @@ package callsign
 
 import (
 	"context"
-	"sort"
+	"maps"
+	"slices"
 )
 
 // values is what a watch knows of the values, by their keys.
@@ -16,20 +17,13 @@ func (v values) apply(e streamEvent) {
 	}
 }
 
-func (v values) sortedKeys() []string {
-	keys := make([]string, 0, len(v))
-	for key := range v {
-		keys = append(keys, key)
-	}
-	sort.Strings(keys)
-	return keys
-}
+func (v values) sortedKeys() []string { return slices.Sorted(maps.Keys(v)) }
 
 func (e *streamEvent) value() Value { return Value{Key: e.Key, Data: e.Data, Revision: e.Revision} }
 
 func (w *watcher) reportValue(ctx context.Context, kind EventKind, v Value) {
 	v.Data = append([]byte(nil), v.Data...)
-	w.deliver(ctx, NodeEvent{Event: Event{Kind: kind, Entry: Entry{Revision: v.Revision}}, Value: v})
+	w.deliver(ctx, NodeEvent{Kind: kind, Revision: v.Revision, Value: v})
 }
 
 // reconcileValues reports the differences to a complete listing. It compares the contents too,

@@ -103,7 +103,7 @@ func (w *runningWrite) expect(want string) error {
 func gather(t *testing.T, c *callsign.Client, calls ...writeCall) (writes []*runningWrite) {
 	callsign.GatherWrites(c)
 	for _, call := range calls {
-		call, w := call, &runningWrite{t: t}
+		w := &runningWrite{t: t}
 		w.cancel, w.errs = background(t, func(ctx context.Context) (err error) {
 			w.revision, err = call(ctx)
 			return err
@@ -331,7 +331,7 @@ func TestWriteWithoutTimeForARecoveryTravelsAlone(t *testing.T) {
 		time.Sleep(trip)
 		proxy.ServeHTTP(w, r)
 	}))
-	for round := 0; round < 2; round++ { // the second one knows the round trip
+	for range 2 { // the second one knows the round trip
 		together(t, 20, func(i int) error {
 			_, err := c.Put(timeout(t, 10*trip), fmt.Sprint(i), 1, 1)
 			if errors.Is(err, context.DeadlineExceeded) {

@@ -120,16 +120,14 @@ func (w *workers) assign(isMine func(shard int) bool) {
 func (w *workers) start(shard int) {
 	ctx, cancel := context.WithCancel(context.Background())
 	w.cancel[shard] = cancel
-	w.running.Add(1)
-	go func() {
-		defer w.running.Done()
+	w.running.Go(func() {
 		for ctx.Err() == nil {
 			if err := w.own(ctx, shard); err != nil && ctx.Err() == nil {
 				log.Printf("shard %d: %v", shard, err)
 				time.Sleep(time.Second)
 			}
 		}
-	}()
+	})
 }
 
 func (w *workers) stop() {
