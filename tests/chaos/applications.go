@@ -45,24 +45,22 @@ type stamp struct {
 
 // applications is what these programs did.
 type applications struct {
-	Turns     []*turn   `json:"turns"`
-	Deeds     []*deed   `json:"deeds"`    // of the operator
-	Scripts   []*script `json:"scripts"`  // those that have ended
-	Drains    []*drain  `json:"drains"`   // those that have ended
-	Lookups   []lookup  `json:"lookups"`  // of the operator
-	Ticks     []stamp   `json:"ticks"`    // acknowledged changes of a name
-	Seen      [][]stamp `json:"seen"`     // by watcher: what it printed
-	Expiries  []int64   `json:"expiries"` // of the keeper
-	Writes    uint64    `json:"writes"`   // that this program sent
-	Replicas  int       `json:"replicas"`
-	MayBeLate bool      `json:"may_be_late"` // released replicas keep stale streams open
+	Turns    []*turn   `json:"turns"`
+	Deeds    []*deed   `json:"deeds"`    // of the operator
+	Scripts  []*script `json:"scripts"`  // those that have ended
+	Drains   []*drain  `json:"drains"`   // those that have ended
+	Lookups  []lookup  `json:"lookups"`  // of the operator
+	Ticks    []stamp   `json:"ticks"`    // acknowledged changes of a name
+	Seen     [][]stamp `json:"seen"`     // by watcher: what it printed
+	Expiries []int64   `json:"expiries"` // of the keeper
+	Writes   uint64    `json:"writes"`   // that this program sent
+	Replicas int       `json:"replicas"`
 	records
 
 	mu         sync.Mutex
 	run        *run
 	candidates []*candidate
 	reporting  []*candidate // for reportedName
-	makeRoom   func()       // ends the candidates that use locks
 	healed     int64        // when the cluster was ready after all faults, or forever
 	origin     int64        // the beginning of the history, in nanoseconds of CLOCK_MONOTONIC
 }
@@ -74,7 +72,7 @@ func monotonic() int64 {
 }
 
 func (r *run) newApplications() *applications {
-	a := &applications{Replicas: r.o.replicas, MayBeLate: r.o.released != "", run: r,
+	a := &applications{Replicas: r.o.replicas, run: r,
 		healed: forever, origin: monotonic() - r.history.now()}
 	a.records = records{Accounts: map[string]*account{}, Epoch: dayAtBoot + a.origin}
 	if a.hasReportedName() {
@@ -122,16 +120,7 @@ func (a *applications) runAll(ctx context.Context) {
 		i := i
 		jobs = append(jobs, func() { a.runScripts(ctx, i) })
 	}
-	queueing, makeRoom := context.WithCancel(ctx)
-	defer makeRoom()
-	a.mu.Lock()
-	a.makeRoom = makeRoom
-	a.mu.Unlock()
 	for _, p := range a.services() {
-		p, ctx := p, ctx
-		if p.usesLocks {
-			ctx = queueing
-		}
 		jobs = append(jobs, func() { a.repeat(ctx, p) })
 	}
 	var all sync.WaitGroup
@@ -152,7 +141,6 @@ type service struct {
 	rest  time.Duration // at most, before a start
 	// Its status after an outage, if that is not one of callsign's.
 	outageStatus int
-	usesLocks    bool
 	host         string // the one that it reports, if not that of the machine
 }
 
@@ -169,7 +157,7 @@ func (a *applications) services() []service {
 	for _, c := range append(append([]*candidate{}, a.candidates...), a.reporting...) {
 		c := c
 		take := func(from *process, line string) { a.takeWork(c, from, line) }
-		all = append(all, service{c.words, take, c.rest, c.outageStatus, !c.lockless, c.host})
+		all = append(all, service{c.words, take, c.rest, c.outageStatus, c.host})
 	}
 	if a.hasLunatic() {
 		all = append(all, a.lunaticProxy())

@@ -16,15 +16,13 @@ const (
 // gracePeriods say how long `callsign run` lets a command work after it has learned of a removal.
 var gracePeriods = map[string]time.Duration{"run": leadTTL * 7 / 30, "slow-run": leadTTL * 3 / 2}
 
-// lockNames are few enough for queues, and enough for gaps in which lockless candidates can win.
+// lockNames are few enough for queues to form.
 var lockNames = []string{appName, "lock/1", "lock/2"}
 
 // candidate is a program that competes for names, and prints when it works.
 type candidate struct {
-	kind string
-	host string // see service
-	// Its client is of a release without locks, or the replicas begin with such a release.
-	lockless     bool
+	kind         string
+	host         string // see service
 	words        func() []string
 	rest         time.Duration
 	outageStatus int // see service
@@ -32,12 +30,11 @@ type candidate struct {
 
 // turn is the work of one process with one fencing token.
 type turn struct {
-	Name     string `json:"name"`
-	Token    uint64 `json:"token"`
-	Node     uint64 `json:"node,omitempty"` // only of a session, which has further turns
-	Kind     string `json:"kind"`
-	Host     string `json:"host,omitempty"` // only for drainedName
-	Lockless bool   `json:"lockless,omitempty"`
+	Name  string `json:"name"`
+	Token uint64 `json:"token"`
+	Node  uint64 `json:"node,omitempty"` // only of a session, which has further turns
+	Kind  string `json:"kind"`
+	Host  string `json:"host,omitempty"` // only for drainedName
 	span
 
 	process *process
@@ -69,12 +66,12 @@ func (a *applications) candidatesInC() []*candidate {
 		lead = "stubborn"
 	}
 	var all []*candidate
-	own, lockless := a.built(ownProgram), a.run.o.lockless
+	own := a.built(ownProgram)
 	for i := 0; i < candidatesOfKind; i++ {
 		byCommand := append(a.runWords(a.built("callsign"), appName, i), own, "work")
 		byLibrary := append([]string{own, lead}, a.endpoints(i+1)...)
-		all = append(all, &candidate{kind: "run", lockless: lockless, words: fixed(byCommand...)},
-			&candidate{kind: "c-lead", lockless: lockless, words: fixed(byLibrary...)})
+		all = append(all, &candidate{kind: "run", words: fixed(byCommand...)},
+			&candidate{kind: "c-lead", words: fixed(byLibrary...)})
 	}
 	return all
 }
@@ -85,8 +82,7 @@ func (a *applications) allCandidates() []*candidate {
 	path := func(name string) string { return filepath.Join(a.run.o.candidates, name) }
 	var all []*candidate
 	add := func(kind string, words func() []string, rest time.Duration) {
-		lockless := strings.HasPrefix(kind, "lockless-")
-		all = append(all, &candidate{kind: kind, lockless: lockless, words: words, rest: rest})
+		all = append(all, &candidate{kind: kind, words: words, rest: rest})
 	}
 	addLoopFor := func(program, mode string, names ...string) {
 		add(program+"-"+mode, a.loopWords(path(program), len(all), mode, names...), 0)
@@ -118,10 +114,6 @@ func (a *applications) allCandidates() []*candidate {
 		addRun("slow-run", a.built("callsign"), "--stop-timeout", gracePeriods["slow-run"].String())
 		addRun("released-run", path("released-callsign"))
 		addLoop("released-go", "lock")
-		addRun("lockless-run", path("lockless-callsign"))
-		addLibrary("lockless-c-lead", path("lockless-application"), "lead")
-		addLoop("lockless-go", "lead")
-		addLoop("lockless-python", "lead")
 	}
 	if a.hasSteeredName() {
 		for _, program := range []string{"go", "released-go", "python"} {
@@ -147,7 +139,7 @@ func (a *applications) takeWork(c *candidate, from *process, line string) {
 	if isGuest && strings.HasPrefix(line, "node ") {
 		return
 	}
-	t := &turn{Name: appName, Kind: c.kind, Host: c.host, Lockless: c.lockless, process: from}
+	t := &turn{Name: appName, Kind: c.kind, Host: c.host, process: from}
 	var event string
 	n, err := fmt.Sscanf(line, "%s %d %d %s %d", &event, &t.Token, &t.To, &t.Name, &t.Node)
 	if n != 3 && err != nil {

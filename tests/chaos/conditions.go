@@ -46,15 +46,9 @@ type scrape struct {
 	span
 }
 
-// Released replicas have no verdict on a start or a stop.
-func (a *applications) hasConditions() bool { return a.hasScripts() && !a.MayBeLate }
-
 func (p *performance) now() int64 { return monotonic() - p.o.origin }
 
 func (p *performance) probeHealth(ctx context.Context, endpoints []string) {
-	if !p.o.hasConditions() {
-		return
-	}
 	ctx, cancel := context.WithTimeout(ctx, healthMax)
 	defer cancel()
 	done := p.execute(ctx, endpoints, "health", "--lock", p.Name)
@@ -68,9 +62,6 @@ func (p *performance) probeHealth(ctx context.Context, endpoints []string) {
 }
 
 func (p *performance) scrapeMetrics(replica int) {
-	if !p.o.hasConditions() {
-		return
-	}
 	l := &link{address: p.o.run.lab.httpAddress(replica), timeout: clientTimeout}
 	defer l.close()
 	target := "/metrics/locks?env_id=" + p.o.env() + "&name=" + p.Name

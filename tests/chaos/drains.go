@@ -39,7 +39,7 @@ type drainer struct {
 	term     uint64
 }
 
-func (a *applications) hasDrains() bool { return a.hasSteeredName() && a.run.o.released == "" }
+func (a *applications) hasDrains() bool { return a.hasSteeredName() }
 
 // drainedCandidates are a standby of each release, a leader of a library, and a cron job.
 func (a *applications) drainedCandidates(path func(string) string) []*candidate {

@@ -14,8 +14,8 @@ import (
 	"time"
 )
 
-// With --gateways, clients use Consul's keys through three gateways, of which the first is of
-// release 0.6.0. The gateways have their own plan of faults, in addition to that of the replicas.
+// With --gateways, clients use Consul's keys through three gateways, of which the first can be of
+// the last release. The gateways have their own plan of faults, in addition to that of the replicas.
 
 const (
 	gatewayCount = 3
@@ -31,13 +31,12 @@ var gatewayFaults = []*fault{
 
 // gateway is one `callsign gateway` with its processes, one after the other.
 type gateway struct {
-	run      *run
-	name     string
-	program  string
-	address  string
-	hasTrees bool        // clients send it transactions with trees
-	busy     atomic.Bool // a fault has reserved it, and owns cmd
-	cmd      *exec.Cmd   // nil: it does not run
+	run     *run
+	name    string
+	program string
+	address string
+	busy    atomic.Bool // a fault has reserved it, and owns cmd
+	cmd     *exec.Cmd   // nil: it does not run
 }
 
 func (r *run) newGateway(i int) *gateway {
@@ -45,11 +44,11 @@ func (r *run) newGateway(i int) *gateway {
 	if r.lab.netns {
 		host = "127.0.0.1"
 	}
-	g := &gateway{run: r, name: fmt.Sprintf("gateway-%d", i+1), hasTrees: i > 0,
+	g := &gateway{run: r, name: fmt.Sprintf("gateway-%d", i+1),
 		program: filepath.Join(r.o.applications, "callsign"),
 		address: fmt.Sprintf("%s:%d", host, gatewayPort+i)}
-	if i == 0 || r.plant.has(oldTrees) {
-		g.program = r.o.oldGateway
+	if i == 0 && r.o.releasedGateway != "" {
+		g.program = r.o.releasedGateway
 	}
 	return g
 }

@@ -28,9 +28,6 @@ func judgeApplications(v *verdict, ops []*op, a *applications) {
 	a.judgeScripts(v)
 	a.judgeConditions(v)
 	a.judgeDrains(v)
-	if a.MayBeLate {
-		return
-	}
 	health := a.healthOf(ops)
 	for _, tick := range a.judgedTicks(health) {
 		for watcher, seen := range a.Seen {

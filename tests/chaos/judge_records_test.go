@@ -114,7 +114,7 @@ func TestWrongEndIsFound(t *testing.T) {
 		{"run", "", "moved", "failed", "killed before it had finished its stop", "nothing"},
 		{"run", "", "released", "succeeded", "", "1 end"},
 		{checkedKind, hangs, "released", "stopped", "", "1 end"},
-		{"lockless-run", "", "node_deleted", "", "", "nothing"},
+		{"released-run", "", "node_deleted", "", "", "nothing"},
 		{"", "", "replaced", "", "", "1 end"},
 	} {
 		h := held(c.kind, c.how, 1, 10).recorded(c.cause, c.outcome, c.reason)

@@ -91,8 +91,7 @@ func (a *applications) mayBeResumed(pause *deed, before int64) bool {
 }
 
 // judgeOrder checks that the holder with the lower token had stopped when the other one began. The
-// holder of a lock may work for one more lease only if its node was deleted; a leader without a
-// lock also if its name or lease was taken away in any other way.
+// holder of a lock may work for one more lease only if its node was deleted.
 func (a *applications) judgeOrder(v *verdict, first, next *turn) {
 	allowed, deeds := int64(0), ""
 	for _, d := range a.Deeds {
@@ -100,7 +99,7 @@ func (a *applications) judgeOrder(v *verdict, first, next *turn) {
 			continue
 		}
 		deeds += fmt.Sprintf("; before: %v", d)
-		if (first.Lockless && !d.keepsEntry()) || d.Action == revokeLease {
+		if d.Action == revokeLease {
 			allowed = int64(leadTTL)
 		}
 	}

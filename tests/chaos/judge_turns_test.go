@@ -17,11 +17,6 @@ func inSession(node uint64, t *turn) *turn {
 	return t
 }
 
-func withoutLock(t *turn) *turn {
-	t.Lockless = true
-	return t
-}
-
 // did is aimed at token 1 of node 7, and acknowledged immediately with revision 5.
 func did(what action, at int64) *deed {
 	return &deed{what, "n", 1, 7, at * tenth, at * tenth, 5}
@@ -31,7 +26,6 @@ func tried(what action, at int64) *deed { return &deed{what, "n", 1, 7, at * ten
 
 func TestTurns(t *testing.T) {
 	first, early := locked(1, 0, 20), locked(9, 15, 30)
-	old := withoutLock(locked(1, 0, 20))
 	for _, c := range []struct {
 		name        string
 		first, next *turn
@@ -58,11 +52,8 @@ func TestTurns(t *testing.T) {
 			"1 overlap"},
 		{"nor those of another", inSession(8, locked(2, 0, 20)), early, did(revokeLease, 10),
 			"1 overlap"},
-		{"a lockless leader is protected", old, early, nil, "1 overlap"},
-		{"also while it is paused", old, early, did(pauseHolder, 10), "1 overlap"},
-		{"but not after a removal", old, early, did(removeName, 10), "nothing"},
-		{"an overlap lasts one lease at most", withoutLock(locked(1, 0, 46)), early,
-			tried(removeName, 10), "1 overlap"},
+		{"an overlap lasts one lease at most", locked(1, 0, 46), early, tried(revokeLease, 10),
+			"1 overlap"},
 		{"a loss is noticed in time", locked(1, 0, 40), nil, did(replaceName, 10), "nothing"},
 		{"a loss is noticed late", locked(1, 0, 41), nil, did(replaceName, 10), "1 loss"},
 		{"a restore is a loss for all", locked(2, 0, 41), nil, did(restoreBackup, 10), "1 loss"},

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -188,11 +189,7 @@ func (l *keyLoad) missing() []string {
 	defer l.mu.Unlock()
 	var missing []string
 	for _, g := range l.run.gateways {
-		features := append([]string{}, keyFeatures...)
-		if g.hasTrees {
-			features = append(features, treeFeatures...)
-		}
-		for _, feature := range features {
+		for _, feature := range slices.Concat(keyFeatures, treeFeatures) {
 			if n := l.successes[[2]string{g.name, feature}]; n < successesMin {
 				missing = append(missing, fmt.Sprintf("%d %s through %s", n, feature, g.name))
 			}
@@ -267,12 +264,12 @@ func (k *keyClient) newCall() *keyCall {
 		return c
 	}
 	count := 2 + k.rng.Intn(3)
-	if k.gateway.hasTrees && k.rng.Intn(3) == 0 {
+	if k.rng.Intn(3) == 0 {
 		count = 1
 	}
 	for len(c.Ops) < count {
 		verbs := txnVerbs
-		if k.gateway.hasTrees && k.rng.Intn(count) == 0 {
+		if k.rng.Intn(count) == 0 {
 			verbs = treeVerbs
 		}
 		c.Ops = append(c.Ops, k.newOp(c.Folder, k.choose(verbs)))
@@ -287,10 +284,9 @@ func newKeyRead(folder, key string) *keyCall {
 func (k *keyClient) send(c *keyCall, timeout time.Duration) {
 	r := k.load.run
 	c.Client, c.Gateway, c.Outcome = k.number, k.gateway.name, unknown
-	what := c.request()
 	k.link.timeout = timeout
 	c.From = r.history.now()
-	a, err := k.link.do(what)
+	a, err := k.exchange(c)
 	c.To = r.history.now()
 	if err != nil {
 		c.Failure = err.Error()
@@ -307,6 +303,22 @@ func (k *keyClient) send(c *keyCall, timeout time.Duration) {
 	k.load.record(c)
 }
 
+// exchange sends the request of a call. With splitTrees, a tree that is deleted before a set goes in
+// a transaction of its own. That has no results, so the response to the set stands for both.
+func (k *keyClient) exchange(c *keyCall) (*answer, error) {
+	isSplit := k.load.run.plant.has(splitTrees) && len(c.Ops) == 2 &&
+		c.Ops[0].Verb == "delete-tree" && c.Ops[1].Verb == "set"
+	if !isSplit {
+		return k.link.do(c.request())
+	}
+	tree, set := *c, *c
+	tree.Ops, set.Ops = c.Ops[:1], c.Ops[1:]
+	if a, err := k.link.do(tree.request()); err != nil || a.status != http.StatusOK {
+		return a, err
+	}
+	return k.link.do(set.request())
+}
+
 // followUp reads large values and releases some locks. Random requests rarely achieve either.
 func (k *keyClient) followUp(c *keyCall) {
 	for _, o := range c.Ops {
@@ -321,16 +333,13 @@ func (k *keyClient) followUp(c *keyCall) {
 	}
 }
 
-// publish is a race between the clients of all gateways with trees. Each reads or deletes a new
+// publish is a race between the clients of all gateways. Each reads or deletes a new
 // folder, and adds a key. Random requests rarely show that a tree has missed a new key.
 func (l *keyLoad) publish(round int) {
 	folder := fmt.Sprintf("race/%d/", round)
 	var racing sync.WaitGroup
 	for i := 0; i < gatewayCount; i++ {
 		k := l.newClient(keyClients + i)
-		if !k.gateway.hasTrees {
-			continue
-		}
 		set := keyOp{Verb: "set", Key: folderKeys[i], Value: keyValue{nextProcess(), smallValueSize}}
 		racing.Add(1)
 		go func() {

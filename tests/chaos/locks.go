@@ -45,13 +45,7 @@ func (a *applications) awaitProgress(ctx context.Context) {
 	a.healed = a.run.history.now()
 	a.mu.Unlock()
 	for wait(ctx, appPause) {
-		missing, lockless := a.missing()
-		if len(missing) == 0 {
-			// Lockless candidates do not queue, so they may never win while others wait.
-			a.makeRoom()
-		}
-		missing = append(missing, lockless...)
-		missing = append(missing, a.missingStatuses()...)
+		missing := append(a.missing(), a.missingStatuses()...)
 		if len(missing) == 0 {
 			a.run.note("all candidates have led")
 			return
@@ -64,15 +58,14 @@ func (a *applications) awaitProgress(ctx context.Context) {
 	}
 }
 
-// missing returns the turns and deeds that the run still needs. Candidates with locks are served in
-// order, so each has to lead after the faults. For a lockless one, any turn is enough; those
-// are in the second list.
-func (a *applications) missing() (missing, lockless []string) {
+// missing returns the turns and deeds that the run still needs. Candidates are served in order, so
+// each has to lead after the faults.
+func (a *applications) missing() (missing []string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	led := map[string]bool{}
 	for _, t := range a.Turns {
-		if isLockName(t.Name) && (t.Lockless || t.From > a.healed) {
+		if isLockName(t.Name) && t.From > a.healed {
 			led[t.Kind] = true
 		}
 	}
@@ -85,11 +78,7 @@ func (a *applications) missing() (missing, lockless []string) {
 		missing = append(missing, "new holder of "+steeredName)
 	}
 	for _, c := range a.candidates {
-		switch {
-		case led[c.kind]:
-		case c.lockless:
-			lockless = append(lockless, "turn of "+c.kind)
-		default:
+		if !led[c.kind] {
 			missing = append(missing, "turn of "+c.kind)
 		}
 	}
@@ -99,7 +88,7 @@ func (a *applications) missing() (missing, lockless []string) {
 	if a.hasReportedName() && len(missing) == 0 {
 		missing = a.judgeRecords(&verdict{}).missing(a.reporting)
 	}
-	return missing, lockless
+	return missing
 }
 
 func (a *applications) missingStatuses() []string {
@@ -112,10 +101,7 @@ func (a *applications) missingStatuses() []string {
 	if a.hasDrains() {
 		missing = append(missing, a.missingOfDrains()...)
 	}
-	if a.hasConditions() {
-		missing = append(missing, a.judgeConditions(&verdict{}).missing()...)
-	}
-	return missing
+	return append(missing, a.judgeConditions(&verdict{}).missing()...)
 }
 
 func isLockName(name string) bool {

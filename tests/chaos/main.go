@@ -67,32 +67,31 @@ const (
 )
 
 type options struct {
-	bin          string
-	released     string
-	lockless     bool
-	mirror       string
-	applications string
-	candidates   string
-	locks        bool
-	lunatic      bool
-	values       bool
-	gateways     bool
-	oldGateway   string
-	replicas     int
-	seconds      int
-	seed         int64
-	faults       string
-	dir          string
-	netns        string
-	selfTest     bool
-	judge        string
-	verbose      bool
-	inside       bool
-	probe        bool
-	plant        plant
-	links        bool
-	scenario     *linkScenario // with --links: the one that runs now
-	cutFor       time.Duration
+	bin             string
+	released        string
+	mirror          string
+	applications    string
+	candidates      string
+	locks           bool
+	lunatic         bool
+	values          bool
+	gateways        bool
+	releasedGateway string
+	replicas        int
+	seconds         int
+	seed            int64
+	faults          string
+	dir             string
+	netns           string
+	selfTest        bool
+	judge           string
+	verbose         bool
+	inside          bool
+	probe           bool
+	plant           plant
+	links           bool
+	scenario        *linkScenario // with --links: the one that runs now
+	cutFor          time.Duration
 }
 
 func usage(format string, a ...interface{}) {
@@ -107,7 +106,6 @@ func parse() *options {
 		"a daemon of the last release: all replicas start with it, and are upgraded and "+
 			"downgraded during the run")
 	flag.BoolVar(&o.lunatic, "lunatic", false, "with --locks, a real lunatic node competes too")
-	flag.BoolVar(&o.lockless, "lockless", false, "the daemon of --released has no locks")
 	flag.StringVar(&o.mirror, "mirror", "",
 		"the program tests/client/lookups: some names are looked up with it, in the memory of a client")
 	flag.StringVar(&o.applications, "applications", "",
@@ -118,8 +116,8 @@ func parse() *options {
 		"only run candidates of all clients, and an operator who also restores backups")
 	flag.BoolVar(&o.values, "values", false, "only run holders that write guarded checkpoints")
 	flag.BoolVar(&o.gateways, "gateways", false, "only run three gateways, and clients of their keys")
-	flag.StringVar(&o.oldGateway, "old-gateway", "",
-		"the absolute path of the command of release 0.6.0, for --gateways and --self-test")
+	flag.StringVar(&o.releasedGateway, "released-gateway", "",
+		"the absolute path of the command of the last release: with --gateways, it runs the first one")
 	flag.IntVar(&o.replicas, "replicas", 3, "3 or 5")
 	flag.IntVar(&o.seconds, "seconds", 25, "how long faults happen")
 	flag.Int64Var(&o.seed, "seed", 0,
@@ -153,8 +151,8 @@ func parse() *options {
 		usage("--netns must be auto, yes or no")
 	case (o.locks || o.selfTest) && (o.applications == "" || o.candidates == ""):
 		usage("--locks and --self-test need --applications and --candidates")
-	case (o.gateways || o.selfTest) && (o.applications == "" || o.oldGateway == ""):
-		usage("--gateways and --self-test need --applications and --old-gateway")
+	case o.gateways && o.applications == "":
+		usage("--gateways needs --applications")
 	case o.locks && o.released != "":
 		usage("--locks needs replicas of this version")
 	case !o.plant.known():
@@ -249,9 +247,9 @@ func runNamespaced(o *options, extra ...string) (int, error) {
 	args := []string{"--inside", "--netns=yes", "--bin", o.bin, "--dir", o.dir,
 		"--released=" + o.released, "--mirror=" + o.mirror, "--applications=" + o.applications,
 		"--candidates=" + o.candidates, "--locks=" + strconv.FormatBool(o.locks),
-		"--lockless=" + strconv.FormatBool(o.lockless), "--values=" + strconv.FormatBool(o.values),
+		"--values=" + strconv.FormatBool(o.values),
 		"--lunatic=" + strconv.FormatBool(o.lunatic),
-		"--gateways=" + strconv.FormatBool(o.gateways), "--old-gateway=" + o.oldGateway,
+		"--gateways=" + strconv.FormatBool(o.gateways), "--released-gateway=" + o.releasedGateway,
 		"--replicas", strconv.Itoa(o.replicas), "--seconds", strconv.Itoa(o.seconds),
 		"--seed", strconv.FormatInt(o.seed, 10), "--faults", o.faults,
 		"--self-test=" + strconv.FormatBool(o.selfTest), "--links=" + strconv.FormatBool(o.links),

@@ -88,7 +88,6 @@ type script struct {
 
 func (s *script) holderHost() string { return s.Name + "-a" }
 
-// standbyHost is not known to the cluster if the standby is of 0.9.0, which sends its real host.
 func (s *script) standbyHost() string { return s.Name + "-b" }
 
 // successor returns what `move` has printed. The token is 0 if it names none.
@@ -145,7 +144,7 @@ func (a *applications) hasEnoughScripts(kind standby) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	missing := a.judgeScripts(&verdict{}).missingWith(kind)
-	if a.hasConditions() && kind.Checked && kind.canWork() {
+	if kind.Checked && kind.canWork() {
 		missing = append(missing, a.judgeConditions(&verdict{}).missing()...)
 	}
 	return a.healed != forever && len(missing) == 0

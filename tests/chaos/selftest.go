@@ -33,7 +33,7 @@ const (
 	earlyGrant       plant = "early-grant"        // a lock whose name is removed passes on without a release
 	missingGuard     plant = "missing-guard"      // the guard of a write is ignored
 	missingOrder     plant = "missing-order"      // its sequence number is ignored
-	oldTrees         plant = "old-trees"          // trees go through gateways of 0.6.0, where they are not atomic
+	splitTrees       plant = "split-trees"        // a tree is not atomic with the rest of its transaction
 )
 
 // plants has all simulated bugs, with the kinds of findings that the judge has to
@@ -46,7 +46,7 @@ var plants = map[plant][]string{
 	earlyExpiry: {"linearizability"},
 	lateExpiry:  {"lease"}, lostEvents: {"watch"}, staleMirrors: {"real-time"},
 	deafLeaders: {"loss"}, loyalWatchers: {"behind"}, earlyGrant: {"overlap"},
-	missingGuard: {"checkpoint"}, missingOrder: {"checkpoint"}, oldTrees: {"keys"},
+	missingGuard: {"checkpoint"}, missingOrder: {"checkpoint"}, splitTrees: {"keys"},
 }
 
 const (
@@ -201,7 +201,7 @@ func selfTest(ctx context.Context, o *options) int {
 		{earlyGrant, "none", 6},
 		{missingGuard, "none", 4},
 		{missingOrder, "none", 4},
-		{oldTrees, "none", 4},
+		{splitTrees, "none", 4},
 	}
 	status := exitPass
 	for i, s := range runs {
@@ -226,7 +226,7 @@ func tryPlantedRun(ctx context.Context, o *options, number int, s plantedRun) (b
 		mine.plant, mine.faults, mine.seconds = s.plant, s.faults, s.seconds
 		mine.locks = s.plant.has(earlyGrant)
 		mine.values = s.plant.has(missingGuard) || s.plant.has(missingOrder)
-		mine.gateways = s.plant.has(oldTrees)
+		mine.gateways = s.plant.has(splitTrees)
 		mine.seed = o.seed + int64(try)
 		mine.dir = filepath.Join(o.dir, fmt.Sprintf("self-test-%d-%d", number, try))
 		if err := os.MkdirAll(mine.dir, 0o755); err != nil {

@@ -76,11 +76,7 @@ func (o *operator) steeringRequest(verb, name, members string, headers [][2]stri
 	return &request{"POST", "/api/singletons/" + verb, headers, []byte(body)}
 }
 
-// prepareSteering returns nil if the holder has no lock.
 func (o *operator) prepareSteering(what action, t *target, headers [][2]string) *request {
-	if strings.HasPrefix(t.kind, "lockless-") {
-		return nil
-	}
 	if what == moveName {
 		return o.steeringRequest("move", t.name, `,"token":`+decimal(t.entry.Revision), headers)
 	}

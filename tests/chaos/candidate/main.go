@@ -1,7 +1,7 @@
 // Candidate competes for names in environment 1 until it is killed, and prints when it works.
 //
 //	candidate lead NAME...   with Client.Lead
-//	candidate lock NAME...   with Session.Lock, two at a time; not with the build tag "lockless"
+//	candidate lock NAME...   with Session.Lock, two at a time
 //	candidate http NAME...   with plain HTTP, as docs/locks.md describes
 //	candidate work NAME      one turn, as the command of `callsign run`
 //	candidate serve|hang|idle NAME FILE   the same with a health check; see checked.go
@@ -60,7 +60,7 @@ type plannedError struct{}
 func (plannedError) Error() string { return "secret" }
 
 var modes = map[string]func(names []string) error{
-	"lead": leadForever, "http": competeOverHTTP, "work": workAsCommand,
+	"lead": leadForever, "lock": lockForever, "http": competeOverHTTP, "work": workAsCommand,
 	"serve": serve, "hang": hang, "idle": idle, "service": serveUntilStopped, "stall": stall,
 }
 

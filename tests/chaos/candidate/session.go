@@ -1,5 +1,3 @@
-//go:build !lockless
-
 package main
 
 import (
@@ -13,8 +11,6 @@ import (
 )
 
 const locksAtOnce = 2
-
-func init() { modes["lock"] = lockForever }
 
 // lockForever exits if there is no session at the start, or the operator has ended it.
 func lockForever(names []string) error {

@@ -29,7 +29,7 @@ const (
 var (
 	seed    = flag.Int64("seed", 1, "selects the calls and the faults")
 	seconds = flag.Int("seconds", 25, "the time after which no round begins")
-	daemon  = flag.String("daemon", "", "another callsignd, of release 0.5.0 or later")
+	daemon  = flag.String("daemon", "", "another callsignd, such as that of the last release")
 )
 
 // round has a new client, because one that has met trouble shares nothing for a while.
