@@ -1,4 +1,5 @@
-"""The tests of release 0.11.0 that depend on internals or expect a corrected bug, with reasons."""
+"""The tests of release 0.11.0 that depend on internals, or expect a corrected bug or withdrawn
+behaviour, with reasons."""
 
 # Files of client/go, and tests in the other files.
 GO = {
@@ -41,6 +42,7 @@ PYTHON = {
 
 # Modules of client/erlang/test, and functions of the other modules.
 ERLANG_MODULES = {
+    "callsign_codec_tests": "calls private functions, and expects a holder of 0.9.0 to be found",
     "callsign_evidence_tests": "calls the private rules for a move",
     "callsign_roster_tests": "calls the private list of members",
 }

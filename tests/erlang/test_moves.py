@@ -23,24 +23,6 @@ ELIXIR = """
     children = [{:callsign, {:tally, Tally}}]
     {:ok, _} = Supervisor.start_link(children, strategy: :one_for_one, max_restarts: 0)
     :callsign_load_node.main(&Tally.next/0)"""
-# Release 0.4.0 has no values.
-WITHOUT_VALUES = """
--module(tally).
--export([child_spec/0, next/0, init/1, handle_call/3]).
--define(NAME, {via, callsign, tally}).
-
-child_spec() ->
-    Start = {gen_server, start_link, [?NAME, ?MODULE, [], []]},
-    callsign:singleton(tally, #{id => tally, start => Start}).
-
-next() -> gen_server:call(?NAME, next).
-
-init([]) ->
-    process_flag(trap_exit, true),
-    {ok, none}.
-
-handle_call(next, _From, none) -> {reply, os:system_time(microsecond), none}.
-"""
 
 
 def prepare(language, folder):
@@ -48,9 +30,7 @@ def prepare(language, folder):
     if language == "elixir":
         (folder / "tally.ex").write_text(erlang_nodes.readme_block(language, "defmodule Tally"))
         return ["elixir", "-pa", EBIN, "-r", "tally.ex", "-e", ELIXIR]
-    source = WITHOUT_VALUES
-    if language == "erlang":
-        source = erlang_nodes.readme_block(language, "-module(tally)")
+    source = erlang_nodes.readme_block(language, "-module(tally)")
     (folder / "tally.erl").write_text(source)
     subprocess.run(["erlc", "-Werror", "tally.erl"], cwd=folder, check=True)
     return ["erl", "-noshell", "-pa", EBIN, "-eval", ERLANG]
@@ -124,7 +104,7 @@ def test_a_removal_in_a_released_replica_ends_the_turn(folder, released, release
         locks = released_replica.ask("GET", "/api/locks?name=:tally").json()["locks"]
         return {ticket["state"]: ticket["node_id"] for ticket in locks}
 
-    with two_nodes(folder, "erlang without values", [endpoint]) as nodes:
+    with two_nodes(folder, "erlang", [endpoint]) as nodes:
         standby = eventually("one node waits", lambda: states().get("waiting"), LONG_WAIT_S)
         swapped = {"held": standby, "waiting": states()["held"]}
         subprocess.run([released.COMMAND, "remove", ":tally"], env=env, check=True)

@@ -25,9 +25,8 @@ only_the_system_host_identifies_a_process_test() ->
         OsPid = list_to_integer(os:getpid()),
         ?assertEqual(OsPid, os_process(Own)),
         ?assertEqual(elsewhere, os_process(Own#{<<"erlang.host">> := <<"another-pod">>})),
-        {System, Released} = maps:take(<<"erlang.host">>, Own),
-        ?assertEqual(elsewhere, os_process(Released)),
-        ?assertEqual(OsPid, os_process(Released#{<<"callsign.host">> := System}))
+        {System, Others} = maps:take(<<"erlang.host">>, Own),
+        ?assertEqual(elsewhere, os_process(Others#{<<"callsign.host">> := System}))
     after
         os:unsetenv("CALLSIGN_HOLDER_HOST")
     end.

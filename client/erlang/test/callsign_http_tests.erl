@@ -18,6 +18,7 @@ http_test_() ->
         fun unusual_responses_are_read/0,
         fun a_closed_connection_is_replaced/0,
         fun malformed_responses_are_refused/0,
+        fun a_missing_route_names_the_release/0,
         fun any_certificate_of_the_chain_can_be_trusted/0,
         fun trust_does_not_replace_the_other_checks/0,
         fun tls_has_the_priority_of_its_user/0,
@@ -105,6 +106,16 @@ malformed_responses_are_refused() ->
         lists:duplicate(200, "HTTP/1.1 100 Continue\r\n\r\n")
     ],
     [?assertEqual({Text, malformed}, {Text, get_twice(plain(Text, keep))}) || Text <- Responses].
+
+a_missing_route_names_the_release() ->
+    Problem = "{\"type\":\"urn:callsign:problem:route_not_found\"}",
+    Head = io_lib:format("HTTP/1.1 404 No\r\nContent-Length: ~b\r\n\r\n", [length(Problem)]),
+    Client = callsign_request:new([plain([Head, Problem], keep)]),
+    %% With this pause, the request ends after its first attempt.
+    Get = #{target => "/api/values?key=a", expect => bytes, pause_ms => 4 * ?WAIT_MS},
+    {{error, {unavailable, Cause}}, _} = callsign_request:send(Client, Get, deadline()),
+    ?assertNotEqual(nomatch, string:find(Cause, "all replicas need release 0.11.0 or later")),
+    ?assertEqual(nomatch, string:find(Cause, "not_found")).
 
 any_certificate_of_the_chain_can_be_trusted() ->
     {[Own, Issuer, Root], Key} = chain([named(1)]),

@@ -66,7 +66,7 @@ change_at(Head) ->
     start(#{}, serve("503 No"), [serve(Head)]),
     send((change())#{pause_ms => 30000}).
 
-%% A replica of 0.7.0 ignores the header, and carries the request out.
+%% If a proxy removes the header, the other cluster carries the request out.
 another_cluster_at_a_given_endpoint_decides_nothing() ->
     List = binary_to_list(other_list(<<"127.0.0.1:1">>)),
     [

@@ -119,12 +119,10 @@ system_host() ->
     unicode:characters_to_binary(net_adm:localhost()).
 
 %% The id of the holder's virtual machine in the operating system, if that has this host's name.
-%% Containers may share callsign.host without sharing their processes. So that attribute counts only
-%% for a holder of release 0.9.0 or older, which has no erlang.host.
+%% Containers may share callsign.host without sharing their processes. So only erlang.host counts.
 -spec os_process(map()) -> integer() | elsewhere | not_erlang.
 os_process(#{<<"node">> := #{<<"attributes">> := #{<<"erlang.vm">> := _} = Attributes}}) ->
-    Reported = maps:get(<<"callsign.host">>, Attributes, none),
-    IsHere = maps:get(<<"erlang.host">>, Attributes, Reported) =:= system_host(),
+    IsHere = maps:get(<<"erlang.host">>, Attributes, none) =:= system_host(),
     case string:to_integer(maps:get(<<"callsign.pid">>, Attributes, <<>>)) of
         {OsPid, <<>>} when IsHere -> OsPid;
         _ -> elsewhere

@@ -300,14 +300,13 @@ note_sharing(#state{node_id = NodeId, tickets = Tickets} = State) ->
     end,
     State.
 
-%% Lists all tickets only if the changes do not explain the summary. Replicas of 0.4.0 send none.
+%% Lists all tickets only if the changes do not explain the summary.
 audit(After, #state{tickets = Tickets} = State0) ->
     {Items, LastPage, State} = list(After, [], State0#state{cursor = After}),
     Audited =
-        case LastPage of
-            _ when After =:= 0 -> callsign_tickets:audit(Items, Tickets);
-            #{<<"summary">> := Summary} -> callsign_tickets:audit_changes(Items, Summary, Tickets);
-            #{} -> unexplained
+        case After of
+            0 -> callsign_tickets:audit(Items, Tickets);
+            _ -> callsign_tickets:audit_changes(Items, map_get(<<"summary">>, LastPage), Tickets)
         end,
     case Audited of
         unexplained -> audit(0, State);
@@ -319,17 +318,17 @@ advance(#{<<"summary">> := Summary, <<"after">> := After}, State) ->
     case callsign_tickets:is_proven(Summary, State#state.tickets) of
         true -> State#state{cursor = After};
         false -> State
-    end;
-advance(_LastPage, State) ->
-    State.
+    end.
 
 list(After, Items, #state{node_id = NodeId} = State0) ->
     {#{body := Page}, State} = request(heartbeat, listing(NodeId, After, 0), State0),
     case Page of
         #{<<"locks">> := More, <<"more">> := true, <<"after">> := Next} ->
             list(Next, Items ++ More, State);
-        #{<<"locks">> := Last} ->
-            {Items ++ Last, Page, State}
+        #{<<"locks">> := Last, <<"summary">> := _, <<"after">> := _} ->
+            {Items ++ Last, Page, State};
+        #{} ->
+            throw({heartbeat, callsign_request:too_old(), State})
     end.
 
 flush(#state{tickets = Tickets} = State) ->

@@ -11,6 +11,7 @@
 
 -export([new/0, new/1, shuffled/0, refresh/1, send/3, start/2, finish/3, cancel/1, read_stream/2]).
 -export([endpoint/1, prefer/2, abandon/1, leave/2, disconnect/1, unanswered/1, back_off/2]).
+-export([too_old/0]).
 -export_type([client/0, request/0, response/0, result/0, pending/0]).
 
 %% Limits of the silence after which the next attempt begins.
@@ -24,6 +25,7 @@
 %% How late the response to start/2 may be, in addition to the patience.
 -define(OVERDUE_MS, 1500).
 -define(TYPE, <<"content-type">>).
+-define(TOO_OLD, <<"all replicas need release 0.11.0 or later">>).
 
 -record(client, {
     route :: callsign_route:route(),
@@ -529,6 +531,11 @@ back_off(#client{failed_at = none}, Ms) ->
 back_off(#client{failed_at = Time}, Ms) ->
     timer:sleep(callsign_clock:left(Time + Ms)).
 
+%% The failure for a response that lacks something which release 0.11.0 sends.
+-spec too_old() -> callsign:reason().
+too_old() ->
+    {unavailable, ?TOO_OLD}.
+
 take_connection(Endpoint, #client{idle = Idle} = Client) ->
     case partition(Endpoint, Idle) of
         {[Connection | Here], Elsewhere} ->
@@ -579,7 +586,7 @@ job(Endpoint, Request, TimeoutMs, #client{members = {_, Roster}}) ->
         end
     end.
 
-%% Replicas before 0.7.0 ignore this header, whereas they refuse the parameter.
+%% A request that requires the cluster has it as a parameter instead.
 cluster_header(none, Own) when Own =/= none -> ["Callsign-Cluster: ", Own, "\r\n"];
 cluster_header(_Required, _Own) -> [].
 
@@ -612,7 +619,7 @@ reject(Http, Failure) ->
     callsign_http:demote(Http),
     throw(Failure).
 
-%% Replicas before 0.8.0 do not repeat the header.
+%% A proxy may remove the header.
 note_if_own(_Status, #{<<"callsign-cluster">> := Own}, Own) -> callsign_members:note_response();
 note_if_own(200, #{<<"callsign-revision">> := _}, _Own) -> callsign_members:note_response();
 note_if_own(_Status, _Headers, _Own) -> ok.
@@ -684,9 +691,8 @@ judge(#{status := Status, body := Body, revision := Revision} = Response, Header
 judge_problem(Status, Refusal) when Status =:= 401; Status =:= 403 -> {failed, {denied, Refusal}};
 judge_problem(Status, Refusal) when Status =:= 503; Status =:= 504 -> {failed, Refusal};
 judge_problem(Status, Refusal) when Status =:= 408; Status =:= 429 -> {failed, Refusal};
-%% A replica of 0.3.0 or older lacks routes and parameters.
+%% Another replica may have the route.
 judge_problem(_Status, {_, <<"route_not_found">>, _} = Refusal) -> {failed, Refusal};
-judge_problem(_Status, {_, <<"bad_query">>, _} = Refusal) -> {failed, Refusal};
 judge_problem(_Status, Refusal) -> {decided, {error, Refusal}}.
 
 conclude({denied, Refusal}, _Failures) ->
@@ -696,6 +702,7 @@ conclude(_Last, Failures) ->
     {unavailable, unicode:characters_to_binary(lists:join("; ", Causes))}.
 
 cause({denied, Refusal}) -> cause(Refusal);
+cause({refused, <<"route_not_found">>, _}) -> ?TOO_OLD;
 cause({refused, Code, Detail}) -> [Code, " (", Detail, ")"];
 cause({gateway, Status, _}) -> ["status ", integer_to_list(Status), ", not from callsign"];
 cause({foreign, 421}) -> "it belongs to another cluster";

@@ -156,7 +156,7 @@ scout(Name) ->
 watch_pause(Key, DelayMs) ->
     timer:sleep(DelayMs),
     case callsign_config:get(mode) =:= cluster andalso read_singleton(Key) of
-        %% The replica is older than 0.9.0, or refuses the token.
+        %% A refusal, for example of the token, would be repeated.
         {ok, #{status := Status}} when Status >= 400, Status =< 404 ->
             ok;
         Result ->
