@@ -76,6 +76,7 @@ class Tree:
             shutil.copy(path, target)
         # It has no tests, and gives the others access to private fields.
         shutil.copy(clusters.TOP / "client/go/export_test.go", self.top / "client/go")
+        shutil.copy(clusters.TOP / "client/go/go.mod", self.top / "client/go")
 
     def compile_c(self, name: str, output: str) -> None:
         """With the header of the release, so a change of the ABI shows."""
