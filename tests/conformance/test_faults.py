@@ -28,14 +28,18 @@ def sandbox(folder):
         yield one
 
 
-@pytest.mark.parametrize("client", drivers.ALL)
-def test_names_arrive_unchanged(sandbox, client):
+def check_names_arrive_unchanged(sandbox, client):
     for name in NAMES:
         assert drivers.call(client, sandbox.env, "get", name) == "not_found"
         assert drivers.call(client, sandbox.env, "put", name, 2**64 - 1, 0).startswith("ok ")
         assert sandbox.callsign("get", name).stdout.startswith(f"{2**64 - 1}\t0\t")
         assert drivers.call(client, sandbox.env, "remove", name) == "ok"
         assert sandbox.callsign("get", name).returncode == 1
+
+
+@pytest.mark.parametrize("client", drivers.ALL)
+def test_names_arrive_unchanged(sandbox, client):
+    check_names_arrive_unchanged(sandbox, client)
 
 
 @pytest.mark.parametrize("client", drivers.COMPLETE)
@@ -68,8 +72,7 @@ def test_tls_and_tokens(folder, client):
         assert drivers.call(client, sandbox.env, "get", "a") == "refused unauthorized"
 
 
-@pytest.mark.parametrize("client", drivers.COMPLETE)
-def test_a_watcher_forgets_the_names_of_a_dead_node(sandbox, folder, client):
+def check_that_a_watcher_forgets_a_dead_node(sandbox, folder, client):
     with drivers.Running(client, sandbox.env, folder / "watch", "watch", "w/") as watcher:
         sandbox.callsign("node", "up", 5, "--ttl", 600)
         sandbox.callsign("put", "w/a", 5, 1)
@@ -78,6 +81,11 @@ def test_a_watcher_forgets_the_names_of_a_dead_node(sandbox, folder, client):
         sandbox("pause", 1)
         sandbox.callsign("node", "down", 5)
         clusters.eventually("it has one", lambda: watcher.names() == {"w/b": (6, 1)})
+
+
+@pytest.mark.parametrize("client", drivers.COMPLETE)
+def test_a_watcher_forgets_the_names_of_a_dead_node(sandbox, folder, client):
+    check_that_a_watcher_forgets_a_dead_node(sandbox, folder, client)
 
 
 def erlang_session(env, path):
@@ -210,8 +218,7 @@ class Changes:
         return seen
 
 
-@pytest.mark.parametrize("seed", fixtures.seeds(ROUNDS))
-def test_no_overlap_and_no_missed_change(folder, seed):
+def check_no_overlap_and_no_missed_change(folder, seed):
     with scheduled_faults(folder, seed) as env, contextlib.ExitStack() as stack:
         watchers = [stack.enter_context(drivers.Running(c, env, folder / c, "watch", "w/"))
                     for c in drivers.COMPLETE]
@@ -230,3 +237,8 @@ def test_no_overlap_and_no_missed_change(folder, seed):
         clusters.eventually("the watchers have all changes", have_seen_all, clusters.LONG_WAIT_S)
     tokens = election.tokens()
     assert tokens == sorted(tokens)
+
+
+@pytest.mark.parametrize("seed", fixtures.seeds(ROUNDS))
+def test_no_overlap_and_no_missed_change(folder, seed):
+    check_no_overlap_and_no_missed_change(folder, seed)

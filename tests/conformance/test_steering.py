@@ -50,8 +50,7 @@ def finish_work(scene, client, holder):
     return stopped
 
 
-@pytest.mark.parametrize("client", [*drivers.WITH_LOCKS, *drivers.LEADERS])
-def test_a_holder_is_moved_paused_and_resumed(scene, client):
+def check_move_pause_and_resume(scene, client):
     first, second = start_pair(scene, client)
     move(scene)
     stopped = finish_work(scene, client, first)
@@ -73,6 +72,11 @@ def test_a_holder_is_moved_paused_and_resumed(scene, client):
     grant = first.expect_grant("a")
     assert grant.time > resumed and grant.token > moved.token
     assert scene.states("a") == ["held", "waiting"]
+
+
+@pytest.mark.parametrize("client", [*drivers.WITH_LOCKS, *drivers.LEADERS])
+def test_a_holder_is_moved_paused_and_resumed(scene, client):
+    check_move_pause_and_resume(scene, client)
 
 
 @pytest.mark.parametrize("client", drivers.COMPLETE)
