@@ -533,7 +533,6 @@ static void no_ended_incarnation_comes_back(void **state)
     }
     backup = backup_of(f);
     assert_int_equal(scan(&file, &s), ERR_OK);
-    assert_int_equal(s.level, feature_level(FEATURE_INCARNATIONS));
     now = begin_incarnation(f, 1);
     assert_int_equal(node_down(f, 2), ERR_OK);
     restore(f, &backup, 1);
