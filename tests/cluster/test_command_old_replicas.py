@@ -138,11 +138,10 @@ def test_members_can_be_changed(old: OldReplica) -> None:
     assert old.writes() == ["POST /api/cluster/members", "DELETE /api/cluster/members/2"]
 
 
-def test_doctor_examines_the_cluster(old: OldReplica) -> None:
+def test_doctor_asks_for_an_upgrade(old: OldReplica) -> None:
     done = old.run("doctor")
-    assert done.returncode in (0, 1)  # the cluster works, with or without a problem
+    assert "replica 1 runs a release before 0.11.0" in done.stdout
     assert done.stderr == ""
-    assert "GET /api/cluster" in old.requests
 
 
 def test_a_backup_is_saved(old: OldReplica, tmp_path: pathlib.Path) -> None:

@@ -1,4 +1,4 @@
-"""The Debian packages: built, checked by lintian, installed over each release, used, purged."""
+"""The Debian packages: built, checked by lintian, installed over the last release, used, purged."""
 
 import re
 import subprocess
