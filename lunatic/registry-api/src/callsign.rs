@@ -4,6 +4,7 @@
 //!    an entry is an error, because a caller that is told "not registered" starts a second process.
 //! 2. A request is repeated until its deadline if the replica did not decide it. A write keeps its
 //!    Idempotency-Key, so it takes effect once.
+//! 3. A replica that lacks a route is too old. That is an error, for which there is no fallback.
 
 use std::{
     fmt,
@@ -275,10 +276,10 @@ impl Callsign {
         self.follow_entry(env, name, process, |revision| self.is_lock(env, name, revision)).await
     }
 
-    /// Whether the entry with this revision is a lock. False in a cluster without locks.
+    /// Whether the entry with this revision is a lock.
     async fn is_lock(&self, env: u64, name: &str, revision: u64) -> Result<bool> {
         let request = Request::new(Method::GET, "locks", about(env, name));
-        let answer = self.ask_if_supported(&request, self.patience).await?;
+        let answer = self.ask_repeatable(&request, self.patience).await?.supported()?;
         let Some(tickets) = answer.body["locks"].as_array() else { return Ok(false) };
         let was_granted = |ticket: &&Value| ticket["state"] == "held" || ticket["state"] == "lost";
         Ok(tickets.iter().filter(was_granted).any(|ticket| ticket["token"] == revision))
@@ -363,8 +364,7 @@ impl Callsign {
     ) -> Result<Option<Claimed>> {
         let began = Instant::now();
         let limit = CLAIM_PATIENCE.max(self.patience);
-        let mut is_paused = Some(false);
-        let mut has_logged = false;
+        let mut is_paused = false;
         let wait = CLAIM_WAIT.as_secs().to_string();
         let request = Request {
             body: Some(json!({"name": name, "node_id": node, "ttl_ms": CLAIM.as_millis() as u64})),
@@ -379,14 +379,13 @@ impl Callsign {
             let answer = self.ask_for_guest(&request).await?;
             let may_wait = began.elapsed() < limit;
             if answer.is(StatusCode::CONFLICT, "name_claimed") && may_wait {
-                if is_paused == Some(false) {
-                    is_paused = self.is_paused(env, name).await;
-                }
-                if is_paused == Some(true) && on_pause == OnPause::Return {
-                    return Ok(None);
-                }
-                if !has_logged {
-                    has_logged = log_pause(name, is_paused, began.elapsed());
+                if !is_paused && self.is_paused(env, name).await? {
+                    if on_pause == OnPause::Return {
+                        return Ok(None);
+                    }
+                    is_paused = true;
+                    let name = as_written(name);
+                    log::warn!("'{name}' is paused: its start waits for callsign resume");
                 }
                 let is_late = began.elapsed() > CLAIM_PATIENCE;
                 sleep(if is_late { CLAIM_PAUSE_LATE } else { CLAIM_PAUSE }).await;
@@ -479,9 +478,9 @@ impl Callsign {
         Ok(answer)
     }
 
-    /// As `ask`, but `upgrade_in_progress` is a decision too, and status 500 is none. The request
-    /// must be safe to repeat without an Idempotency-Key.
-    pub(crate) async fn ask_if_supported(
+    /// As `ask`, but status 500 is no decision. The request must be safe to repeat without an
+    /// Idempotency-Key.
+    pub(crate) async fn ask_repeatable(
         &self,
         request: &Request<'_>,
         patience: Duration,
@@ -490,13 +489,10 @@ impl Callsign {
             let builder = self.request(&route, request);
             async move {
                 let response = route.send(builder).await?;
-                if !matches!(response.status().as_u16(), 500 | 503) {
+                if response.status() != StatusCode::INTERNAL_SERVER_ERROR {
                     return Outcome::of(response, Answer::read).await;
                 }
                 let answer = Answer::read(response).await?;
-                if answer.is_unsupported() {
-                    return Ok(Outcome::Decided(answer));
-                }
                 Ok(Outcome::Undecided(answer.error(), Duration::ZERO))
             }
         };
@@ -595,19 +591,6 @@ impl<'a> Request<'a> {
     }
 }
 
-/// Says why a claim waits. False: there is nothing to say yet.
-fn log_pause(name: &str, is_paused: Option<bool>, waited: Duration) -> bool {
-    let name = as_written(name);
-    match is_paused {
-        Some(true) => log::warn!("'{name}' is paused: its start waits for callsign resume"),
-        None if waited > CLAIM_WAIT => {
-            log::warn!("the start of '{name}' waits for another holder, or the end of a pause");
-        }
-        _ => return false,
-    }
-    true
-}
-
 /// The name is in the query and not in the path, where proxies and URL libraries change `..`, `//`
 /// and `%2F`, which names of Rust types contain.
 pub(crate) fn about(env: u64, name: &str) -> Vec<(&'static str, String)> {
@@ -632,10 +615,17 @@ impl Answer {
         self.is(StatusCode::NOT_FOUND, "process_not_found")
     }
 
-    /// Whether some replica is too old for the request.
-    pub fn is_unsupported(&self) -> bool {
-        self.is(StatusCode::SERVICE_UNAVAILABLE, "upgrade_in_progress")
-            || self.is(StatusCode::NOT_FOUND, "route_not_found")
+    /// Whether the replica is too old for the request.
+    pub fn lacks_route(&self) -> bool {
+        self.is(StatusCode::NOT_FOUND, "route_not_found")
+    }
+
+    /// For a caller that tolerates other refusals.
+    pub fn supported(self) -> Result<Self> {
+        if self.lacks_route() {
+            return Err(self.error());
+        }
+        Ok(self)
     }
 
     pub fn success(self) -> Result<Self> {
@@ -652,6 +642,9 @@ impl Answer {
     }
 
     pub fn error(&self) -> anyhow::Error {
+        if self.lacks_route() {
+            return anyhow!("a replica lacks a feature: all replicas need release 0.11.0 or later");
+        }
         match (self.body["code"].as_str(), self.body["detail"].as_str()) {
             (Some(code), Some(detail)) => anyhow!("{detail} ({} {code})", self.status.as_u16()),
             _ => anyhow!("the answer is {}, without a code of callsign", self.status),

@@ -8,7 +8,7 @@ use tokio::time::timeout;
 
 use crate::{
     attempts::Outcome,
-    callsign::{Callsign, Request, PATIENCE},
+    callsign::{Answer, Callsign, Request, PATIENCE},
     members::{Endpoint, Members},
     moves::Era,
     route::Route,
@@ -18,8 +18,6 @@ use crate::{
 const ENV_WITHOUT_NAMES: u64 = u64::MAX;
 /// After this long without a byte, the replica hangs. With `PING` it sends something every second.
 const SILENCE: Duration = Duration::from_secs(3);
-/// After this long without a byte, a replica before 0.3.0 hangs. It sends something every 5 s.
-const SILENCE_WITHOUT_PINGS: Duration = Duration::from_secs(15);
 const PING: &str = "Callsign-Ping";
 const MOVED: &str = "this node has moved to another cluster";
 
@@ -27,7 +25,6 @@ pub struct Events {
     response: Response,
     endpoint: Arc<Endpoint>,
     members: Arc<Members>,
-    silence: Duration,
     /// Received text. What is before `read` was returned.
     text: Vec<u8>,
     read: usize,
@@ -111,20 +108,13 @@ impl Callsign {
         };
         let decision = self.moves().during(era, self.decide(&request, PATIENCE, attempt)).await;
         let (response, endpoint) = decision.context(MOVED)??;
-        ensure!(response.status().is_success(), "the stream is refused: {}", response.status());
-        let has_pings = response.headers().contains_key(PING);
-        let silence = if has_pings { SILENCE } else { SILENCE_WITHOUT_PINGS };
+        if !response.status().is_success() {
+            let answer = timeout(SILENCE, Answer::read(response)).await;
+            let answer = answer.context("the stream is refused")??;
+            return Err(answer.error().context("the stream is refused"));
+        }
         let members = self.attempts.members.clone();
-        Ok(Events {
-            response,
-            endpoint,
-            members,
-            silence,
-            text: Vec::new(),
-            read: 0,
-            era,
-            last_id: None,
-        })
+        Ok(Events { response, endpoint, members, text: Vec::new(), read: 0, era, last_id: None })
     }
 }
 
@@ -168,7 +158,7 @@ impl Events {
             }
             self.text.drain(..self.read);
             self.read = 0;
-            let chunk = timeout(self.silence, self.response.chunk());
+            let chunk = timeout(SILENCE, self.response.chunk());
             let chunk = self.members.moves.during(self.era, chunk).await.context(MOVED)?;
             let chunk = chunk.context("no events")??;
             self.text.extend(chunk.context("the replica has ended the stream")?);

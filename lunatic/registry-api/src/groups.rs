@@ -38,7 +38,7 @@ impl Callsign {
         Ok(())
     }
 
-    pub(crate) async fn list(
+    async fn list(
         &self,
         env: u64,
         only: (&'static str, String),

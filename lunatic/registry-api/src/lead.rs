@@ -59,13 +59,11 @@ pub struct Entrant {
     told: watch::Receiver<Option<Turn>>,
 }
 
-/// From the last page of a list. It is empty if the lease has ended.
-#[derive(Default)]
+/// From the last page of a list.
 struct ListEnd {
     /// Where the next changes begin.
-    after: Option<u64>,
-    /// Replicas of 0.4.0 send none.
-    summary: Option<Summary>,
+    after: u64,
+    summary: Summary,
 }
 
 enum Polled {
@@ -242,7 +240,7 @@ impl Locks {
             if cursor.is_none() {
                 return Ok(()); // the list was complete
             }
-            if end.summary.is_some_and(|summary| self.tickets().on_summary(summary, lease)) {
+            if end.is_some_and(|end| self.tickets().on_summary(end.summary, lease)) {
                 return Ok(());
             }
         }
@@ -290,7 +288,7 @@ impl Locks {
         let mut request = list_request(&path, after);
         request.wait = tenure.begin_poll();
         request.query.push(("wait", request.wait.as_secs().to_string()));
-        let Ok(answer) = callsign.ask_if_supported(&request, request.wait + PATIENCE).await else {
+        let Ok(answer) = callsign.ask_repeatable(&request, request.wait + PATIENCE).await else {
             return Polled::NothingUntil(after);
         };
         match answer.body["locks"].as_array() {
@@ -310,7 +308,7 @@ impl Locks {
     /// Returns where the next news begins.
     async fn read_news(&self, callsign: &Callsign, after: Option<u64>) -> Option<u64> {
         match self.list(callsign, after, None).await {
-            Ok(end) => end.after,
+            Ok(end) => end.map(|end| end.after),
             Err(error) => {
                 log::warn!("processes that want to lead have to wait: {error:#}");
                 self.tickets().repeat_acquires();
@@ -320,32 +318,33 @@ impl Locks {
         }
     }
 
-    /// Reads all tickets, or those that have changed.
+    /// Reads all tickets, or those that have changed. `None`: the lease has ended.
     async fn list(
         &self,
         callsign: &Callsign,
         mut after: Option<u64>,
         proof: Option<Lease>,
-    ) -> Result<ListEnd> {
+    ) -> Result<Option<ListEnd>> {
         let path = self.list_path();
         let patience = proof.map_or(PATIENCE, |lease| (lease.ttl / 2).min(ATTEMPT));
         let is_complete = after.is_none();
         let mut list = List { requested: now(), is_complete, states: HashMap::new() };
         loop {
-            let answer = callsign.ask_if_supported(&list_request(&path, after), patience).await?;
+            let answer = callsign.ask_repeatable(&list_request(&path, after), patience).await?;
             if is_lease_over(&answer) || is_node_gone(&answer) {
                 self.tickets().on_lease_over(list.requested);
-                return Ok(ListEnd::default());
+                return Ok(None);
             }
             let page = answer.success()?.body;
             for ticket in page["locks"].as_array().context("the answer has no locks")? {
                 list.states.insert(candidate_of(ticket)?, state_of(ticket)?);
             }
-            after = Some(number(&page, "after")?);
+            let next = number(&page, "after")?;
             if page["more"] != true {
                 self.tickets().on_list(&list, proof);
-                return Ok(ListEnd { after, summary: page.get("summary").map(Summary::of) });
+                return Ok(Some(ListEnd { after: next, summary: Summary::of(&page["summary"]) }));
             }
+            after = Some(next);
         }
     }
 
@@ -372,7 +371,7 @@ impl Locks {
                 marks: marks_of(part),
                 ..Request::new(Method::POST, "locks", vec![])
             };
-            let answer = match callsign.ask_if_supported(&request, PATIENCE).await {
+            let answer = match callsign.ask_repeatable(&request, PATIENCE).await {
                 Ok(answer) => answer,
                 Err(error) => {
                     log::warn!("processes that want to lead have to wait: {error:#}");
@@ -380,7 +379,7 @@ impl Locks {
                     return;
                 }
             };
-            let is_refused = !answer.status.is_success() && !answer.is_unsupported();
+            let is_refused = !answer.status.is_success() && !answer.lacks_route();
             if is_refused && count > 1 {
                 count = 1;
                 continue;
@@ -404,7 +403,7 @@ impl Locks {
         }
         for (index, candidate) in acquires.enumerate() {
             let result = result_of(answer, index)
-                .unwrap_or_else(|error| Acquired::Never(Turn::Refused(format!("{error:#}"))));
+                .unwrap_or_else(|error| Acquired::Refused(format!("{error:#}")));
             tickets.on_acquired(candidate, result);
         }
     }
@@ -449,9 +448,6 @@ fn request_body(node: u64, items: &[Item]) -> Value {
 
 /// Of the acquire with this index. An error is a refusal that lasts.
 fn result_of(answer: &Answer, index: usize) -> Result<Acquired> {
-    if answer.is_unsupported() {
-        return Ok(Acquired::Never(Turn::NoLocks));
-    }
     if is_lease_over(answer) {
         return Ok(Acquired::Later);
     }

@@ -317,7 +317,7 @@ impl Callsign {
         Ok(Some(Beat::new(lease, &beat, *tenure.last_beat.borrow(), era)))
     }
 
-    pub(crate) async fn beat(
+    async fn beat(
         &self,
         node: u64,
         patience: Duration,

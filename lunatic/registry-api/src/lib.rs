@@ -13,7 +13,6 @@ pub mod events;
 pub mod groups;
 mod hosts;
 pub mod lead;
-pub mod lead_without_locks;
 pub mod lease;
 pub mod marks;
 mod member_list;

@@ -2,7 +2,7 @@
 
 use reqwest::RequestBuilder;
 
-/// They apply to all acquires of their request. Replicas up to 0.10.0 ignore them.
+/// They apply to all acquires of their request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Marks {
     None,

@@ -5,11 +5,11 @@ use std::{future::ready, time::Duration};
 
 use anyhow::{Context, Result};
 use hyper::body::Bytes;
-use reqwest::{Method, Response, Url};
+use reqwest::{Method, Response, StatusCode, Url};
 
 use crate::{
     attempts::Outcome,
-    callsign::{Callsign, Request, PATIENCE},
+    callsign::{Answer, Callsign, Request, PATIENCE},
     route::Route,
 };
 
@@ -47,6 +47,10 @@ impl Callsign {
         self.start_surveyor();
         let response = self.attempts.decide(&request, request.wait + PATIENCE, attempt).await;
         let response = response.with_context(|| format!("callsign does not respond to {url}"))?;
-        Ok(response.error_for_status()?)
+        let Err(refusal) = response.error_for_status_ref() else { return Ok(response) };
+        if response.status() == StatusCode::NOT_FOUND {
+            Answer::read(response).await?.supported()?;
+        }
+        Err(refusal.into())
     }
 }

@@ -19,7 +19,7 @@ pub(crate) struct Route {
     pub endpoint: Arc<Endpoint>,
     /// `None`: the node has no own cluster.
     cluster: Option<String>,
-    /// The response must repeat `cluster`. The given endpoint may be too old for that.
+    /// The response must repeat `cluster`. The given endpoint may be a proxy, which need not.
     must_confirm: bool,
     members: Arc<Members>,
     /// Counts the attempts of the request that may have had an effect.

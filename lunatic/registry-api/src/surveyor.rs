@@ -165,7 +165,7 @@ impl Surveyor {
     fn request(&self, endpoint: &Endpoint) -> RequestBuilder {
         let builder = self.client.get().get(endpoint.url("registry")).query(&[("limit", "1")]);
         let builder = self.credentials.add_to(builder).header(MEMBERS, "0").timeout(ATTEMPT);
-        // A replica of release 0.7.0 that is cut off confirms its cluster only for the parameter.
+        // A learned member only has to confirm its cluster. The given endpoint may be of any.
         match &endpoint.cluster {
             Some(cluster) => builder.query(&[("cluster", cluster)]),
             None => builder.header(CLUSTER, "*"),

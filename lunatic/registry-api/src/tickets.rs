@@ -45,8 +45,6 @@ pub enum Turn {
     /// The process has led, and has to end immediately.
     Lost(Loss),
     Refused(String),
-    /// The cluster has no locks.
-    NoLocks,
 }
 
 /// Why a leader has to end.
@@ -88,7 +86,7 @@ pub(crate) enum State {
 pub(crate) enum Acquired {
     Ticket(State),
     Later,
-    Never(Turn),
+    Refused(String),
 }
 
 pub(crate) struct List {
@@ -114,8 +112,7 @@ enum Stage {
     Granted(u64),
     Leading(u64),
     Lost(u64),
-    /// Also by a cluster without locks. If an attempt has made a ticket in spite of that, the
-    /// process may lead with its entry.
+    /// An earlier attempt may have made a ticket in spite of that.
     Refused,
 }
 
@@ -412,7 +409,7 @@ impl Tickets {
                 self.pause(candidate);
             }
             Acquired::Later => self.pause(candidate),
-            Acquired::Never(turn) => ticket.tell(Stage::Refused, turn),
+            Acquired::Refused(why) => ticket.tell(Stage::Refused, Turn::Refused(why)),
         }
     }
 

@@ -11,7 +11,7 @@ use tokio::{sync::oneshot, time::sleep};
 use wasmtime::{Caller, Linker};
 
 use super::{
-    ends::{ended, observe, runs},
+    ends::{ended, observe},
     functions::{read_text, reply, write_bytes, write_holder, Reply, State},
     local::{Local, LOCAL_PAUSE},
     names::Names,
@@ -186,10 +186,6 @@ async fn lead_shared(
         Turn::Lost(loss) => kill(loss).await,
         Turn::Refused(why) => {
             let _ = begins.send(Err(anyhow!(why)));
-        }
-        Turn::NoLocks => {
-            let is_running = || runs(&environment, process);
-            node.callsign.lead_without_locks(&candidate, begins, is_running, kill).await;
         }
     }
     ended(&environment, process).await;

@@ -94,7 +94,7 @@ fn exists<T: State<E>, E: Environment>(caller: Caller<'_, T>, process: u64) -> R
             return Ok(environment.get_process(process).is_some().into());
         };
         match peers::insist(node, environment.id(), Request::Exists { process }).await {
-            Response::Unsupported => bail!(ties::too_old(node)),
+            Response::Unsupported => bail!(ties::lacks_signals(node)),
             response => Ok((response == Response::Done).into()),
         }
     })

@@ -78,11 +78,7 @@ async fn hold_lock(
         _ => None,
     };
     let may_begin = match turn {
-        Turn::Leads(token) => Ok(set_guard(node, &key, &kept, Guard::Locked, token).await),
-        Turn::NoLocks => {
-            log::warn!("'{}' is not a lock, because a replica is too old", written(node, &key));
-            Ok(set_guard(node, &key, &kept, Guard::Watched, kept.revision).await)
-        }
+        Turn::Leads(token) => Ok(set_locked(node, &key, &kept, token).await),
         Turn::Lost(_) => Ok(false),
         Turn::Refused(why) => Err(anyhow!(why)),
     };
@@ -134,7 +130,10 @@ async fn report_start(
     if let Some(token) = token {
         init.succeeded().await;
         // On the heap, because there may be very many singletons, and each reports only once.
-        Box::pin(node.callsign.report_start(holder, token)).await;
+        if let Err(error) = Box::pin(node.callsign.report_start(holder, token)).await {
+            let name = as_written(node.scope.unqualify(&holder.name));
+            log::error!("the start of '{name}' cannot be reported: {error:#}");
+        }
     }
     pending().await
 }
@@ -168,19 +167,13 @@ pub(crate) async fn release(node: &'static Node, key: &Key, kept: &Kept, outcome
 }
 
 /// False: the process has lost the name.
-async fn set_guard(
-    node: &'static Node,
-    key: &Key,
-    kept: &Kept,
-    guard: Guard,
-    revision: u64,
-) -> bool {
+async fn set_locked(node: &'static Node, key: &Key, kept: &Kept, token: u64) -> bool {
     let turn = node.keeper.turns.take(key).await;
     if node.keeper.get(key).is_none_or(|current| current.process != kept.process) {
         return false;
     }
-    node.keeper.renew(&turn, revision, kept.confirmed);
-    node.keeper.set_guard(&turn, guard);
+    node.keeper.renew(&turn, token, kept.confirmed);
+    node.keeper.set_guard(&turn, Guard::Locked);
     true
 }
 

@@ -203,7 +203,7 @@ impl Standby {
     async fn wait_behind(&self, obstacle: Obstacle, may_queue: bool) -> Result<bool> {
         let (callsign, (env, name)) = (&self.names.node.callsign, &self.key);
         let Obstacle::Holder(holder) = obstacle else {
-            while !may_queue && callsign.is_paused(*env, name).await == Some(true) {
+            while !may_queue && callsign.is_paused(*env, name).await? {
                 sleep(PAUSE_MAX).await;
             }
             return Ok(may_queue);
@@ -237,7 +237,6 @@ impl Standby {
                 log::warn!("the standby for '{}' cannot queue: {why}", as_written(&self.key.1));
                 Ok(None)
             }
-            Turn::NoLocks => Ok(None),
         }
     }
 

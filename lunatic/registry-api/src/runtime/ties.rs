@@ -169,7 +169,7 @@ impl Peer {
         }
     }
 
-    /// The node is too old for ties. A waiting request still ends when it leaves.
+    /// The node runs the published lunatic, without ties. A waiting request still ends when it leaves.
     fn refuse_tie(&mut self, key: Key) {
         if key.role == Role::Caller {
             return;
@@ -390,10 +390,10 @@ pub(crate) fn nodes() -> Vec<u64> {
 
 /// Kills a process that has sent a signal to a node that does not know signals.
 pub(crate) fn refuse_caller(environment: &Arc<dyn Environment>, process: u64, node: u64) {
-    log::error!("process {process} is killed: {}", too_old(node));
+    log::error!("process {process} is killed: {}", lacks_signals(node));
     environment.send(process, Signal::Kill);
 }
 
-pub(crate) fn too_old(node: u64) -> String {
-    format!("links, monitors, kill and exists need the lunatic of callsign 0.4.0 on node {node}")
+pub(crate) fn lacks_signals(node: u64) -> String {
+    format!("links, monitors, kill and exists need the lunatic of callsign on node {node}")
 }

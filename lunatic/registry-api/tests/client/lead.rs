@@ -202,7 +202,7 @@ async fn acquires_share_a_request_only_if_their_marks_are_equal() {
         let found = singleton(&replica, &candidate.name).await;
         assert_eq!(found["kind"] == "service", *marks != Marks::None);
         assert_eq!(found["condition"] == "starting", *marks == Marks::CheckedService);
-        soon(node.callsign.report_start(candidate, leads(entrant).await)).await;
+        soon(node.callsign.report_start(candidate, leads(entrant).await)).await.unwrap();
         assert_eq!(singleton(&replica, &candidate.name).await["condition"], "running");
     }
 }
@@ -435,49 +435,4 @@ async fn idle_leaders_and_candidates_share_their_requests() {
     for entrant in &mut entrants[700..] {
         leads(entrant).await;
     }
-}
-
-/// It waits only for entries of leaders, which a holder of a lock does not have.
-async fn a_released_candidate_waits(test: &str, operator: impl AsyncFn(&Callsign, Holder)) {
-    let replica = Replica::start(test);
-    let (new, old) = (Node::start(&replica, 3).await, Node::start(&replica, 4).await);
-    let mut leader = new.enter(1);
-    leads(&mut leader).await;
-    let candidate = old.candidate(NAME, 2);
-    let process = candidate.process;
-    let winner = tokio::spawn(async move { old.callsign.win(&candidate, || true).await });
-    eventually(async || old.count("&after=") > 0).await;
-    let bids = old.count("POST /api/registry");
-    operator(&replica.client(), process).await;
-    soon(leader.lost()).await;
-    eventually(async || winner.is_finished() || old.count("POST /api/registry") > bids + 2).await;
-    assert!(!winner.is_finished());
-    new.release(1);
-    assert!(soon(winner).await.unwrap().unwrap().is_some());
-}
-
-#[tokio::test]
-async fn a_released_candidate_waits_for_a_removed_leader() {
-    let remove = async |callsign: &Callsign, _| callsign.remove(1, NAME).await.unwrap();
-    a_released_candidate_waits("old-removed", remove).await;
-}
-
-#[tokio::test]
-async fn a_released_candidate_waits_although_it_was_given_the_name() {
-    let give = async |callsign: &Callsign, process| {
-        callsign.put(1, NAME, process).await.unwrap();
-    };
-    a_released_candidate_waits("old-given", give).await;
-}
-
-#[tokio::test]
-async fn a_candidate_waits_for_the_time_of_a_released_leader() {
-    let replica = Replica::start("old-leader");
-    let (new, old) = (Node::start(&replica, 3).await, Node::start(&replica, 4).await);
-    old.callsign.win(&old.candidate(NAME, 1), || true).await.unwrap().unwrap();
-    let mut second = new.queue(&replica, 2).await;
-    let removed = Instant::now();
-    replica.client().remove(1, NAME).await.unwrap();
-    leads(&mut second).await;
-    assert!(removed.elapsed() >= LEASE, "{:?}", removed.elapsed());
 }

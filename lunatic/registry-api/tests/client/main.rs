@@ -4,9 +4,9 @@
 mod blocks;
 mod callsign;
 mod lead;
-mod lead_without_locks;
 mod members;
 mod mirror;
+mod missing_features;
 mod moves;
 mod replica;
 mod scope;

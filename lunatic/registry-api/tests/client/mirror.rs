@@ -183,7 +183,7 @@ fn streaming(
 
 const ENTRY: &str = r#"{"node_id":3,"process_id":42,"name":"name","revision":1}"#;
 
-/// A replica of 0.2.0 that has lost the others keeps its streams open, and sends bookmarks.
+/// The scripted replica has lost the others, but keeps its streams open and sends bookmarks.
 #[tokio::test]
 async fn an_open_stream_does_not_show_that_the_copy_is_fresh() {
     let first = format!(

@@ -8,17 +8,14 @@ use std::{
 };
 
 use lunatic_registry_api::{
-    bid::Candidate,
     callsign::{Callsign, Claim, Claimed, Holder},
     events::Events,
-    lead::Loss,
     lease::Tenure,
 };
-use tokio::time::timeout;
 
 use crate::{
     lead::{eventually, soon},
-    replica::{client, http, read_request, take_lease, Replica, LEASE, SURVEY},
+    replica::{client, http, read_request, Replica, SURVEY},
 };
 
 const HOLDER: Holder = Holder { node: 3, process: 42 };
@@ -71,24 +68,6 @@ async fn a_claim_ends_with_the_move() {
     let rival = claim(&new.client()).await;
     assert_eq!(soon(callsign.confirm(&former, 1)).await.unwrap(), None);
     assert!(new.client().confirm(&rival, 2).await.unwrap().is_some());
-}
-
-#[tokio::test]
-async fn a_leader_without_a_lock_ends_and_the_next_waits_for_one_lease() {
-    let old = Replica::start("leader-before");
-    let callsign = old.client().patient();
-    let candidate = Candidate { env: 1, name: "leader".into(), process: HOLDER };
-    take_lease(&old, HOLDER.node).await;
-    let leadership = callsign.win(&candidate, || true).await.unwrap().unwrap();
-
-    let new = old.rebuild("leader-after");
-    let rebuilt = Instant::now();
-    assert_eq!(soon(callsign.get(1, "leader")).await.unwrap(), None);
-    let loss = timeout(Duration::ZERO, callsign.hold(&candidate, leadership, || true)).await;
-    assert_eq!(loss, Ok(Some(Loss::NoProof)));
-    take_lease(&new, HOLDER.node).await;
-    soon(callsign.win(&candidate, || true)).await.unwrap().unwrap();
-    assert!(rebuilt.elapsed() >= LEASE, "{:?}", rebuilt.elapsed());
 }
 
 /// Otherwise its singletons would work beside those of the new cluster for ever.
