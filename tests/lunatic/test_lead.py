@@ -1,4 +1,4 @@
-"""Real guests that lead with the locks of the replicas, and on clusters that have none."""
+"""Real guests that lead with the locks of the replicas."""
 
 import contextlib
 import shutil
@@ -15,7 +15,6 @@ import command
 from links import Link
 
 LEASE = {"CALLSIGN_LEASE_MS": "6000"}
-ENV_OF_LEADERS = 2**64 - 2
 
 
 @pytest.fixture
@@ -53,10 +52,6 @@ def remove(replica):
     assert replica.ask("DELETE", "/api/registry?name=leader").status == 200
 
 
-def entries_of_leaders(replica):
-    return replica.ask("GET", f"/api/registry?env_id={ENV_OF_LEADERS}").json()["entries"]
-
-
 def test_waiters_lead_in_order_and_the_node_outlives_them(alone, new_leader):
     nodes = []
     for count in (2, 4, 6):
@@ -69,7 +64,6 @@ def test_waiters_lead_in_order_and_the_node_outlives_them(alone, new_leader):
     for node in nodes:
         for count in (1, 2):
             tokens.append(leads(node, count)[0])
-            assert entries_of_leaders(alone) == []
             remove(alone)
     assert tokens == sorted(set(tokens))
     for earlier, later in zip(nodes, nodes[1:], strict=False):

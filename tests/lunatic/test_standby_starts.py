@@ -205,17 +205,12 @@ def test_another_start_says_why_it_waits(cluster, new_puppet):
     assert node.log.count("is paused") == 1
 
 
-def join_during_pause(cluster, join_token, new_node):
-    assert cluster[1].ask("POST", "/api/singletons/pause", {"name": NAME}).status == 200
-    url = f"https://join:{join_token}@{api.HOST}:{cluster[1].http_port}/"
-    node = new_node("puppet", url, {**LOCKS, "SSL_CERT_FILE": str(cluster.certs / "ca.crt")})
-    assert node.id
-    return node
-
-
 def test_the_token_of_a_node_reads_a_pause_and_reports(secure_cluster, new_node, puppet):
     cluster = secure_cluster
-    node = join_during_pause(cluster, cluster.join_token, new_node)
+    assert cluster[1].ask("POST", "/api/singletons/pause", {"name": NAME}).status == 200
+    url = f"https://join:{cluster.join_token}@{api.HOST}:{cluster[1].http_port}/"
+    node = new_node("puppet", url, {**LOCKS, "SSL_CERT_FILE": str(cluster.certs / "ca.crt")})
+    assert node.id
     place(node("supervise job"))
     wait_for_queue(cluster, node)
     assert cluster[1].ask("POST", "/api/singletons/resume", {"name": NAME}).status == 200
