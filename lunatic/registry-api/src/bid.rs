@@ -1,7 +1,5 @@
 //! Registers a process under a name if that is free.
 
-use std::time::Duration;
-
 use anyhow::Result;
 use reqwest::StatusCode;
 
@@ -16,7 +14,8 @@ pub struct Candidate {
 }
 
 /// With the revision of the entry.
-pub(crate) enum Bid {
+#[derive(Debug, PartialEq, Eq)]
+pub enum Bid {
     Won(u64),
     Taken(Holder, u64),
     /// The node has no lease, or another one may spawn the process.
@@ -24,15 +23,16 @@ pub(crate) enum Bid {
 }
 
 impl Callsign {
-    /// Registers the process if the name is free: `Bid::new` has the outcome.
-    pub(crate) async fn bid(&self, candidate: &Candidate, patience: Duration) -> Result<Answer> {
+    /// Registers the process if the name is free.
+    pub async fn bid(&self, candidate: &Candidate) -> Result<Bid> {
         let Candidate { env, name, process } = candidate;
-        self.ask(&Request::put(*env, name, *process).only("if_absent", true.into()), patience).await
+        let request = Request::put(*env, name, *process).only("if_absent", true.into());
+        Bid::new(self.ask(&request, self.patience).await?, *process)
     }
 }
 
 impl Bid {
-    pub fn new(answer: Answer, process: Holder) -> Result<Self> {
+    fn new(answer: Answer, process: Holder) -> Result<Self> {
         if answer.is(StatusCode::PRECONDITION_FAILED, "name_taken") {
             let entry = &answer.body["current"];
             let revision = number(entry, "revision")?;

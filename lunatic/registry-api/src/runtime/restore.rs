@@ -142,7 +142,7 @@ pub(crate) async fn restore(
     }
     let candidate = Candidate { env: key.0, name: key.1.clone(), process };
     let (name, sent) = (as_written(&key.1), now());
-    let mut bid = Bid::new(callsign.bid(&candidate, callsign.patience).await?, process)?;
+    let mut bid = callsign.bid(&candidate).await?;
     if let Bid::Taken(other, revision) = bid {
         let may_be_restored = !is_same_history(kept.revision, revision);
         if may_be_restored && is_predecessor(node, &kept, other, silent).await {

@@ -84,7 +84,7 @@ impl Shared {
         let Node { id, callsign, keeper, .. } = self.node;
         if process.node == *id && keeper.get(key).is_none() {
             let candidate = Candidate { env: key.0, name: key.1.clone(), process };
-            match Bid::new(callsign.bid(&candidate, callsign.patience).await?, process)? {
+            match callsign.bid(&candidate).await? {
                 Bid::Won(revision) => return Ok(revision),
                 Bid::Taken(other, _) => self.node.note_collision(name, other),
                 Bid::Open => {}

@@ -7,7 +7,10 @@ use std::{
     time::{Duration, Instant, SystemTime},
 };
 
-use lunatic_registry_api::callsign::{Callsign, Claim, Claimed, Holder};
+use lunatic_registry_api::{
+    bid::{Bid, Candidate},
+    callsign::{Callsign, Claim, Claimed, Holder},
+};
 
 use crate::replica::{answering, client, free_port, hasty_client, http, read_request, Replica};
 
@@ -127,6 +130,18 @@ async fn only_the_known_entry_is_replaced() {
     callsign.remove(1, "name").await.unwrap();
     assert_eq!(callsign.replace(1, "name", second, FIRST).await.unwrap(), None);
     assert_eq!(callsign.get(1, "name").await.unwrap(), None);
+}
+
+#[tokio::test]
+async fn only_the_first_bid_wins_also_when_it_is_repeated() {
+    let replica = Replica::start("bids");
+    let callsign = replica.client();
+    let candidate = |process| Candidate { env: 1, name: "name".into(), process };
+    let Bid::Won(revision) = callsign.bid(&candidate(FIRST)).await.unwrap() else {
+        panic!("the name was free");
+    };
+    assert_eq!(callsign.bid(&candidate(SECOND)).await.unwrap(), Bid::Taken(FIRST, revision));
+    assert_eq!(callsign.bid(&candidate(FIRST)).await.unwrap(), Bid::Won(revision));
 }
 
 #[tokio::test]
