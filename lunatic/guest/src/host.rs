@@ -21,7 +21,7 @@ mod registry {
     use super::Ids;
 
     #[link(wasm_import_module = "lunatic::registry")]
-    extern "C" {
+    unsafe extern "C" {
         pub fn lead(name: *const u8, len: usize) -> u64;
         pub fn wait(name: *const u8, len: usize, node: &mut u64, id: &mut u64, ms: u64) -> u32;
         pub fn join(group: *const u8, len: usize, node: u64, process: u64);

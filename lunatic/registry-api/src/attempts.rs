@@ -6,7 +6,6 @@
 
 use std::{
     env, fs,
-    future::Future,
     net::SocketAddr,
     sync::{
         atomic::{AtomicU32, Ordering},

@@ -8,7 +8,7 @@
 
 use std::{
     fmt,
-    future::{ready, Future},
+    future::ready,
     sync::{Arc, OnceLock},
     time::{Duration, Instant},
 };

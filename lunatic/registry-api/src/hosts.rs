@@ -3,7 +3,6 @@
 
 use std::{
     collections::BTreeMap,
-    future::Future,
     io,
     net::{SocketAddr, ToSocketAddrs},
     sync::{Arc, Mutex},

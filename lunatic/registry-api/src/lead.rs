@@ -240,7 +240,9 @@ impl Locks {
             if cursor.is_none() {
                 return Ok(()); // the list was complete
             }
-            if end.is_some_and(|end| self.tickets().on_summary(end.summary, lease)) {
+            if let Some(end) = end
+                && self.tickets().on_summary(end.summary, lease)
+            {
                 return Ok(());
             }
         }

@@ -1,7 +1,7 @@
 //! Tells the parts of a node that it has moved to another cluster. Revisions, proofs and claims are
 //! valid only in the era in which the node got them.
 
-use std::{future::Future, time::Duration};
+use std::time::Duration;
 
 use tokio::sync::watch;
 

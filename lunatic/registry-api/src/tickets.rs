@@ -250,7 +250,9 @@ impl Tickets {
     /// Changes the outcome of a leader that has stopped, and keeps its duration.
     pub fn revise_stop(&mut self, candidate: &Candidate, outcome: Outcome) {
         let ending = self.all.get_mut(candidate).and_then(|ticket| ticket.ending.as_mut());
-        if let Some(ending) = ending.filter(|ending| ending.outcome == Outcome::Stopped) {
+        if let Some(ending) = ending
+            && ending.outcome == Outcome::Stopped
+        {
             ending.outcome = outcome;
         }
     }

@@ -1,11 +1,8 @@
 //! Waits for the end of a process of this node.
 
-use std::{
-    future::Future,
-    sync::{
-        atomic::{AtomicU64, Ordering},
-        Arc, Mutex,
-    },
+use std::sync::{
+    atomic::{AtomicU64, Ordering},
+    Arc, Mutex,
 };
 
 use lunatic_process::{env::Environment, DeathReason, Process, Signal};
@@ -77,7 +74,7 @@ pub(crate) async fn ended(environment: &Arc<dyn Environment>, process: u64) {
 pub(crate) fn observe(
     environment: &Arc<dyn Environment>,
     process: u64,
-) -> impl Future<Output = End> {
+) -> impl Future<Output = End> + use<> {
     /// Downwards, far from the ids of processes.
     static NEXT_ID: AtomicU64 = AtomicU64::new(u64::MAX);
 

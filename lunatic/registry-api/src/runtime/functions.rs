@@ -4,7 +4,7 @@
 //! A function that cannot know the state of a name waits until it can, because a guest would take
 //! any result for an answer. If callsign refuses a request, the guest's process ends with a trap.
 
-use std::{future::Future, time::Duration};
+use std::time::Duration;
 
 use anyhow::{Context, Result};
 use lunatic_common_api::get_memory;

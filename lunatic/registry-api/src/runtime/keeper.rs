@@ -176,7 +176,9 @@ impl Keeper {
         if let Some(supervisor) = kept.supervisor() {
             self.supervisors.note_loss(&kept.environment, supervisor, &turn.key);
         }
-        if let Some(node) = Node::get().filter(|_| kept.is_singleton()) {
+        if let Some(node) = Node::get()
+            && kept.is_singleton()
+        {
             singleton::stop(node, &turn.key, &kept, loss);
         }
         self.records.lock().unwrap().remove(&turn.key);

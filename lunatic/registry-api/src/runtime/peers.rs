@@ -5,7 +5,7 @@
 //! the messages that were on their way are never acknowledged.
 
 use std::{
-    future::{ready, Future},
+    future::ready,
     pin::Pin,
     sync::OnceLock,
     task::{Context, Poll, Waker},

@@ -5,7 +5,7 @@
 
 use std::{
     collections::BTreeSet,
-    future::{pending, Future},
+    future::pending,
     sync::{Arc, Mutex},
     time::Duration,
 };

@@ -72,7 +72,9 @@ async fn follow_stream(node: &'static Node, progress: &mut Progress) -> Result<(
             progress.has_old_entries = false;
         }
         let event = events.next().await?;
-        if let Some(revision) = event.id.filter(|&id| id > 0) {
+        if let Some(revision) = event.id
+            && revision > 0
+        {
             progress.has_old_entries = !is_same_history(progress.revision, revision);
             progress.revision = revision;
         }

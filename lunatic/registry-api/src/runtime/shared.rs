@@ -1,6 +1,6 @@
 //! The names of all nodes, as one process of this node sees them.
 
-use std::{future::Future, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use anyhow::Result;
 use lunatic_process::env::Environment;
@@ -237,12 +237,13 @@ impl Shared {
     pub async fn remove(self, name: &str) -> Result<()> {
         let Self { node: Node { id, callsign, keeper, tenure, .. }, caller, .. } = self;
         let key = self.key(name);
-        if let Some(child) = keeper.get(&key).filter(|kept| kept.supervisor() == Some(caller)) {
-            if timeout(SHUTDOWN, ended(&self.environment, child.process)).await.is_ok() {
-                // The keeper removes the entry, unless a restart replaces it first.
-                keeper.supervisors.note_cleanup(&self.environment, caller, &key);
-                return Ok(());
-            }
+        if let Some(child) = keeper.get(&key)
+            && child.supervisor() == Some(caller)
+            && timeout(SHUTDOWN, ended(&self.environment, child.process)).await.is_ok()
+        {
+            // The keeper removes the entry, unless a restart replaces it first.
+            keeper.supervisors.note_cleanup(&self.environment, caller, &key);
+            return Ok(());
         }
         to_the_end(async move {
             let turn = keeper.turns.take(&key).await;

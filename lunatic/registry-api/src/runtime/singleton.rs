@@ -8,11 +8,7 @@
 //! The ticket of a supervised singleton says that it is a service, unless only a wildcard matches
 //! its name. If the node sees its `init`, it is starting until that has succeeded.
 
-use std::{
-    collections::HashSet,
-    convert::Infallible,
-    future::{pending, Future},
-};
+use std::{collections::HashSet, convert::Infallible, future::pending};
 
 use anyhow::{anyhow, Result};
 use lunatic_process::Signal;
@@ -145,10 +141,10 @@ async fn blame_supervisor(
     child: &Candidate,
     supervisor_end: Option<impl Future<Output = End>>,
 ) -> Infallible {
-    if let Some(end) = supervisor_end {
-        if end.await == End::Failure {
-            node.locks().revise_stop(child, Outcome::SupervisorFailed);
-        }
+    if let Some(end) = supervisor_end
+        && end.await == End::Failure
+    {
+        node.locks().revise_stop(child, Outcome::SupervisorFailed);
     }
     pending().await
 }

@@ -11,7 +11,7 @@
 use std::{
     collections::HashMap,
     convert::Infallible,
-    future::{pending, Future},
+    future::pending,
     sync::{Arc, Mutex},
 };
 
@@ -127,7 +127,7 @@ pub(crate) fn start(names: &Shared, key: Key, child: Child, kind: Kind, obstacle
 }
 
 /// Never returns if the process ends normally, because its linked children continue then.
-fn failure(environment: &Arc<dyn Environment>, process: u64) -> impl Future<Output = ()> {
+fn failure(environment: &Arc<dyn Environment>, process: u64) -> impl Future<Output = ()> + use<> {
     let end = observe(environment, process);
     async {
         if end.await == End::Normal {

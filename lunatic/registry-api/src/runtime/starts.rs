@@ -9,7 +9,7 @@
 //! its parent dies, as the caller of a request does.
 
 use std::{
-    future::{pending, Future},
+    future::pending,
     pin::Pin,
     sync::{atomic::Ordering, Arc, Mutex},
     time::Duration,

@@ -365,7 +365,9 @@ pub(crate) fn receive(
 /// Breaks the ties with a node that has left, or has lost what was sent at `time`.
 pub(crate) fn note_failure(node: u64, failure: Response, time: Duration) {
     let mut peers = PEERS.lock().unwrap();
-    if let Some(peer) = peers.get_mut(&node).filter(|peer| !peer.ties.is_empty()) {
+    if let Some(peer) = peers.get_mut(&node)
+        && !peer.ties.is_empty()
+    {
         peer.note_response(failure, time);
     }
 }

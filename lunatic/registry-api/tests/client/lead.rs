@@ -1,7 +1,6 @@
 //! Leaders with the locks of a real replica.
 
 use std::{
-    future::Future,
     sync::{Arc, Mutex},
     time::{Duration, Instant},
 };
