@@ -3,7 +3,7 @@
 //! in lunatic itself.
 //!
 //! The patches in `lunatic/patches` call `node` and `register_last`. The crate itself needs none of
-//! them, so it also compiles with the published lunatic.
+//! them, but Rust 1.100 compiles lunatic only with `11-never-type.patch`.
 
 mod attempts;
 pub mod bid;

@@ -188,16 +188,16 @@ fn inherit_output<T: LunaticWasiCtx>(parent: &T, child: &mut T) {
 
 /// Each parameter has 17 bytes: its WebAssembly type, then its value.
 fn parse_params(bytes: &[u8]) -> Result<Vec<Val>> {
-    let params = bytes.chunks_exact(17);
-    ensure!(params.remainder().is_empty(), "the parameters are not in pieces of 17 bytes");
-    let parse = |param: &[u8]| {
-        let value = u128::from_le_bytes(param[1..].try_into()?);
-        Ok(match param[0] {
+    let (params, rest) = bytes.as_chunks::<17>();
+    ensure!(rest.is_empty(), "the parameters are not in pieces of 17 bytes");
+    let parse = |&[kind, value @ ..]: &[u8; 17]| {
+        let value = u128::from_le_bytes(value);
+        Ok(match kind {
             0x7f => Val::I32(value as i32),
             0x7e => Val::I64(value as i64),
             0x7b => Val::V128(value),
             other => bail!("a parameter has the unknown type {other:#x}"),
         })
     };
-    params.map(parse).collect()
+    params.iter().map(parse).collect()
 }

@@ -172,7 +172,8 @@ fn read_tags<T>(caller: &mut Caller<T>, at: u32, count: u32) -> Result<Vec<i64>>
         return Ok(Vec::new());
     }
     let bytes = read_bytes(caller, at, count.checked_mul(8).context("there are too many tags")?)?;
-    bytes.chunks_exact(8).map(|tag| Ok(i64::from_le_bytes(tag.try_into()?))).collect()
+    let (tags, _) = bytes.as_chunks();
+    Ok(tags.iter().copied().map(i64::from_le_bytes).collect())
 }
 
 /// Skips the failures of children that the process has shut down.
