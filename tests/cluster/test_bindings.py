@@ -9,8 +9,8 @@ import pytest
 
 import api
 import cluster as clusters
-from test_tokens import DOCUMENT, OPERATIONS, bearer, new_token
-from test_upgrade import wait_switched
+from helpers.tokens import DOCUMENT, OPERATIONS, bearer, new_token
+from helpers.upgrades import wait_switched
 
 ENV, NODE = 7, 3  # the environment and the node of all requests
 TOKENS = {"env": ["write", f"env=1,{ENV}"], "node": ["write", f"node={NODE}"],

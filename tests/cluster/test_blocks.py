@@ -11,7 +11,7 @@ import pytest
 
 import cluster as clusters
 from command import url
-from test_library import is_sanitized
+from helpers.c_programs import is_sanitized
 
 
 def read_page(name: str) -> str:

@@ -15,8 +15,8 @@ import api
 import cluster as clusters
 from cluster import LONG_WAIT_S, Cluster, Replica, eventually
 from command import DONE, REFUSED, UNAVAILABLE, USAGE, callsign
-from test_locks import Node
-from test_stale import hanging_disk
+from helpers.data_directories import hanging_disk
+from helpers.locks import Node
 
 FLAGS = ["--disk-low-mib", "1"]
 BLOCK = "x" * 30000

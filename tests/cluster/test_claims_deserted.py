@@ -12,7 +12,7 @@ import pytest
 
 import api
 from cluster import eventually
-from test_claims import open_claims
+from helpers.claims import open_claims
 
 TTL_MS = 60000  # a claim blocks its name for this long unless the next client gets it
 SOON_S = 15  # much sooner than that; on an idle machine it takes milliseconds

@@ -4,7 +4,6 @@ import contextlib
 import json
 import re
 import signal
-import subprocess
 import time
 from datetime import datetime
 
@@ -13,12 +12,12 @@ import pytest
 import clocks
 import cluster as clusters
 from cluster import eventually
-from command import DONE, NOT_FOUND, REFUSED, UNKNOWN, USAGE, callsign, url
-from test_command_holders import Runner, acquire, lease, shown
-from test_command_singletons import SERVICE, piped
-from test_run import run, start
-from test_tokens import new_token
-from test_upgrade import wait_switched
+from command import DONE, NOT_FOUND, REFUSED, UNKNOWN, USAGE, callsign
+from helpers.holders import SERVICE, Runner, acquire, lease, piped, shown
+from helpers.moves import await_notice, finish, started
+from helpers.run import run, start
+from helpers.tokens import new_token
+from helpers.upgrades import wait_switched
 
 
 @pytest.fixture
@@ -42,35 +41,11 @@ def state(replica, name="job"):
 
 
 @contextlib.contextmanager
-def started(replica, *words):
-    with subprocess.Popen([clusters.COMMAND, *words, "--endpoint", url(replica)], text=True,
-                          stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
-        try:
-            yield process
-        finally:
-            process.kill()
-
-
-@contextlib.contextmanager
 def stopping(replica, *words):
     """Starts the command, and waits until it has asked the holder of "job" to stop."""
     with started(replica, *words) as process:
         eventually("the request", lambda: state(replica) == "stopping")
         yield process
-
-
-def finish(process, status, replica=None):
-    """With a replica, its nodes send heartbeats until the command exits."""
-    def has_exited():
-        for node in replica.ask("GET", "/api/nodes?state=up").json()["nodes"]:
-            replica.ask("POST", f"/api/nodes/{node['node_id']}/heartbeat")
-        return process.poll() is not None
-
-    if replica:
-        eventually("the command exits", has_exited)
-    out, err = process.communicate(timeout=clusters.WAIT_S)
-    assert process.returncode == status, (out, err)
-    return out, err
 
 
 def end(replica, *nodes):
@@ -93,10 +68,6 @@ def test_a_move_waits_through_an_outage_and_happens_once(cluster, replica):
                         out)
     assert piped(replica, "move", "job", "--to", "c") == ["job already runs on c"]
     assert sum(" move " in line for line in shown(replica, "history", "job")) == 1
-
-
-def await_notice(process, words):
-    assert any(words in line for line in process.stderr)
 
 
 @pytest.mark.parametrize("words", [("job",), ("--from", "a")])

@@ -9,8 +9,8 @@ import pytest
 
 import cluster as clusters
 from command import DONE, NOT_FOUND, REFUSED, USAGE, callsign, on_terminal, url
-from test_run import stuck_reader
-from test_upgrade import wait_switched
+from helpers.run import stuck_reader
+from helpers.upgrades import wait_switched
 
 
 @pytest.fixture

@@ -10,12 +10,10 @@ import pytest
 import cluster as clusters
 from cluster import eventually
 from command import DONE, NOT_FOUND, USAGE, callsign, wait_renewed
-from test_command_holders import FAILED, SUCCEEDED, Runner, acquire, lease, shown
-from test_lock_metrics import verdict
-from test_run import run, start
-from test_upgrade import wait_switched
-
-SERVICE = "echo started; exec cat"
+from helpers.holders import FAILED, SERVICE, SUCCEEDED, Runner, acquire, lease, piped, shown
+from helpers.lock_metrics import verdict
+from helpers.run import run, start
+from helpers.upgrades import wait_switched
 
 
 @pytest.fixture
@@ -23,12 +21,6 @@ def replica(new_cluster):
     cluster = new_cluster(1).start().wait_ready()
     wait_switched(cluster)
     return cluster[1]
-
-
-def piped(replica, *words):
-    done = callsign(*words, endpoints=[replica])
-    assert done.returncode == DONE, done.stderr
-    return done.stdout.splitlines()
 
 
 def test_six_incidents_are_explained_after_a_restart(new_cluster):

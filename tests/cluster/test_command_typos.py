@@ -6,9 +6,9 @@ import pytest
 
 from cluster import eventually
 from command import DONE, REFUSED, callsign, url
-from test_command_holders import SUCCEEDED, Runner
-from test_tokens import bearer, new_token
-from test_upgrade import wait_switched
+from helpers.holders import SUCCEEDED, Runner
+from helpers.tokens import bearer, new_token
+from helpers.upgrades import wait_switched
 
 TYPES = "app::Counter/lunatic::serializer::Bincode"
 

@@ -1,44 +1,30 @@
 """The console page in a real browser: what it shows, that it updates itself, and that names with
 HTML are shown as text."""
 
-import base64
-import os
-import pathlib
 import re
-import shutil
 
 import pytest
 
 import api
 import certs
 import cluster as clusters
-from test_command_holders import acquire, lease
-from test_upgrade import wait_switched
+from helpers.browser import (
+    CHROMIUM,
+    DRIVER,
+    HOSTILE,
+    look_at,
+    open_view,
+    rows,
+    screenshot,
+    shown_names,
+    text,
+)
+from helpers.holders import acquire, lease
+from helpers.upgrades import wait_switched
 
-CHROMIUM = shutil.which("chromium")
-DRIVER = shutil.which("chromedriver")
 if CHROMIUM is None or DRIVER is None:
     pytest.skip("chromium and chromium-driver are not installed: tools/install-deps test",
                 allow_module_level=True)
-webdriver = pytest.importorskip("selenium.webdriver")
-
-
-@pytest.fixture(scope="module")
-def browser():
-    options = webdriver.ChromeOptions()
-    options.binary_location = CHROMIUM
-    options.accept_insecure_certs = True  # it does not know the authority of the tests
-    for argument in ("--headless=new", "--disable-gpu", "--disable-dev-shm-usage",
-                     "--window-size=1300,1000",
-                     f"--host-resolver-rules=MAP replica.example {api.HOST}"):
-        options.add_argument(argument)
-    if os.geteuid() == 0:
-        options.add_argument("--no-sandbox")  # its sandbox refuses root
-    options.set_capability("goog:loggingPrefs", {"browser": "ALL"})
-    service = webdriver.chrome.service.Service(DRIVER, log_path=os.devnull)
-    driver = webdriver.Chrome(service=service, options=options)
-    yield driver
-    driver.quit()
 
 
 @pytest.fixture
@@ -55,17 +41,6 @@ def page(browser, shared):
     assert complaints == [], "errors or violations of the policy in the browser"
 
 
-def text(page, identifier):
-    return page.find_element("id", identifier).text
-
-
-def rows(page, identifier):
-    """Reads the whole table at once, because it changes all the time."""
-    return page.execute_script(
-        "return [...document.getElementById(arguments[0]).rows]"
-        ".map(r => [...r.cells].map(c => c.textContent))", identifier)
-
-
 def owners(page):
     """Returns the names with their node and process from the table of the registry."""
     return [[row[0], *row[2:4]] for row in rows(page, "entries")]
@@ -77,18 +52,6 @@ def marked(page):
                                ".map(cell => cell.textContent)")
 
 
-def look_at(browser, replica, address="#view=names"):
-    browser.get("about:blank")  # another fragment alone would not load the page again
-    browser.get(f"http://{api.HOST}:{replica.http_port}/{address}")
-    return browser
-
-
-def open_view(page, view):
-    link = page.find_element("id", f"to-{view}")
-    link.click()
-    clusters.eventually("the view is open", lambda: link.get_attribute("aria-current") == "page")
-
-
 def search(page, env, prefix):
     for identifier, value in (("env", env), ("prefix", prefix)):
         field = page.find_element("id", identifier)
@@ -96,16 +59,6 @@ def search(page, env, prefix):
         field.send_keys(str(value))
     page.find_element("css selector", "#search button").click()
     clusters.eventually("the page watches", lambda: text(page, "stream") == "watching")
-
-
-def screenshot(page, name):
-    """Saves a picture to the folder in CALLSIGN_SCREENSHOTS, if it is set."""
-    folder = os.environ.get("CALLSIGN_SCREENSHOTS")
-    if folder:
-        size = page.execute_cdp_cmd("Page.getLayoutMetrics", {})["cssContentSize"]
-        shot = page.execute_cdp_cmd("Page.captureScreenshot", {
-            "captureBeyondViewport": True, "clip": {**size, "scale": 1}})
-        pathlib.Path(folder, name).write_bytes(base64.b64decode(shot["data"]))
 
 
 def fill_env(replica, env, count):
@@ -117,10 +70,6 @@ def fill_env(replica, env, count):
                    for name in names[i:i + 100]]
             assert a.request("POST", "/api/batch", {"ops": ops}).status == 200
     return names
-
-
-def shown_names(page):
-    return [row[0] for row in rows(page, "entries")]
 
 
 def test_the_replicas(page, shared):
@@ -300,10 +249,6 @@ def test_a_node_goes_with_its_names(page, shared):
         row[1:3] for row in rows(page, "nodes")])
     assert "node 77 down: 1 name removed" in text(page, "changes")
     assert not page.find_element("id", "token-form").is_displayed()
-
-
-HOSTILE = ['<img src=x onerror="document.title=\'owned\'">', "</script><script>alert(1)</script>",
-           "a\u202eb\n\tc", "&amp;\"'`${7*7}"]
 
 
 def test_hostile_names_stay_text(page, shared):

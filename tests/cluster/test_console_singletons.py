@@ -7,16 +7,12 @@ import pytest
 
 import certs
 import cluster as clusters
-import test_catchup
-import test_console
 from cluster import eventually
-from test_command_holders import FAILED, SUCCEEDED, Runner
-from test_console import HOSTILE, look_at, open_view, rows, screenshot, shown_names, text
-from test_drains_shown import drain, serve
-from test_upgrade import wait_switched
-
-browser = test_console.browser
-new_scene = test_catchup.new_scene
+from helpers.browser import HOSTILE, look_at, open_view, rows, screenshot, shown_names, text
+from helpers.catchup import FREQUENT_SNAPSHOTS
+from helpers.holders import FAILED, SUCCEEDED, Runner
+from helpers.singletons import drain, serve
+from helpers.upgrades import wait_switched
 
 
 @pytest.fixture
@@ -341,7 +337,7 @@ def test_links_without_a_view_show_names(page, replica):
 
 
 def test_a_replica_that_catches_up(page, new_scene):
-    scene = new_scene(test_catchup.FREQUENT_SNAPSHOTS)
+    scene = new_scene(FREQUENT_SNAPSHOTS)
     look_at(page, scene.leader, "#view=replicas")
     scene.replace_behind_slow_link()
     progress = rf"{scene.away.id} snapshot \S+ MB of 16\.\d MB"

@@ -14,8 +14,9 @@ import cluster as clusters
 import managed
 from cluster import eventually
 from command import UNAVAILABLE, callsign, url, wait_renewed
-from test_keeper import compile_program
-from test_run import stuck_reader
+from helpers.c_programs import compile_program
+from helpers.run import stuck_reader
+from helpers.tokens import create_token, token_file
 
 # A keeper, a watcher, a mirror, a leader and a candidate. Each line of the input is a name, which
 # eight threads register at the same time. Arguments: URL CA TOKEN MODE [CERT KEY].
@@ -189,16 +190,6 @@ def start(folder):
         one.process.communicate()
 
 
-def new_token(cluster, name):
-    return cluster.output("token", "create", name, "write") + "\n"
-
-
-def token_file(cluster, name):
-    path = cluster.folder / "app.token"
-    path.write_text(new_token(cluster, name))
-    return path
-
-
 def revoke(cluster, name, token):
     cluster.output("token", "revoke", name)
     eventually("it is refused", lambda: cluster.status_with(token.strip(), cluster[1]) == 401)
@@ -257,7 +248,7 @@ def test_a_program_continues_through_rotations(cluster, program, start):
 def test_calls_wait_for_a_half_written_token(cluster, program, start):
     token = token_file(cluster, "old")
     running = begin(start(program, url(cluster[1]), cluster.ca_file, token, "callback"))
-    new = new_token(cluster, "new")
+    new = create_token(cluster, "new")
     revoke(cluster, "old", token.read_text())
     token.write_text(new[:20])
     before = denials(cluster)
@@ -337,7 +328,7 @@ def test_a_revoked_token_is_reported_once_and_can_be_replaced(cluster, program, 
     token = token_file(cluster, "old")
     keep, watch, run = start_commands(cluster, start, "--token-file", token)
     running = begin(start(program, url(cluster[1]), cluster.ca_file, token, "callback"))
-    new = new_token(cluster, "new")
+    new = create_token(cluster, "new")
     cluster.output("token", "revoke", "old")
     for command in keep, watch, run:
         command.expect_message("token")
@@ -385,7 +376,7 @@ def test_a_stuck_report_delays_no_heartbeat(cluster, program, start, mode):
     token = token_file(cluster, "old")
     with stuck_reader() as full:
         running = begin(start(program, url(cluster[1]), cluster.ca_file, token, mode, stderr=full))
-        new = new_token(cluster, "new")
+        new = create_token(cluster, "new")
         cluster.output("token", "revoke", "old")
         eventually("the lease expires", lambda: state_of_node(cluster) == "down")
         token.write_text(new)

@@ -22,16 +22,10 @@ import yaml
 import api
 import cluster as clusters
 import lunatic
+from helpers.monitoring import DEPLOY, names_exposed, names_in, needs, read_all_metrics
 
-DEPLOY = clusters.TOP / "deploy"
 TESTS = sorted((DEPLOY / "prometheus").glob("*.test.yaml"))
 SO_TIMESTAMP = 29
-
-
-def needs(program):
-    """Returns the path of a program that tools/install-deps installs, or skips the test."""
-    path = shutil.which(program, path=f"{os.environ['PATH']}:/usr/sbin:{clusters.TOP}/build/tools")
-    return path or pytest.skip(f"{program} is not installed: tools/install-deps test")
 
 
 def flags_of_the_daemon():
@@ -299,24 +293,6 @@ def exposed(shared):
     with shared[1].api() as a:
         assert a.put("metrics", 1, 1).status in (200, 201)
         return read_all_metrics(a)
-
-
-def read_all_metrics(connection):
-    """Those of the replica, and those of a lock that is held."""
-    assert connection.request("PUT", "/api/nodes/4711", {"ttl_ms": 600_000}).status == 200
-    acquire = {"node_id": 4711, "acquire": [{"name": "watched", "process_id": 1}]}
-    assert connection.request("POST", "/api/locks", acquire).status == 200
-    return "".join(connection.request("GET", path).body.decode()
-                   for path in ("/metrics", "/metrics/locks?name=watched"))
-
-
-def names_in(text):
-    return set(re.findall(r"\b(?:callsign|process)_[a-z_]+", text))
-
-
-def names_exposed(page):
-    """Includes metrics that have samples only at times."""
-    return set(re.findall(r"^(?:# TYPE )?((?:callsign|process)_[a-z_]+)", page, re.M))
 
 
 def test_the_metrics_are_as_promtool_wants_them(exposed):

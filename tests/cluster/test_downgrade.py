@@ -9,7 +9,7 @@ import pytest
 import cluster as clusters
 from command import DONE, callsign
 from contents import Contents
-from test_upgrade import upgrade, wait_switched
+from helpers.upgrades import upgrade, wait_switched
 
 TOO_OLD = "a program that is too old for this cluster: start a newer one"
 

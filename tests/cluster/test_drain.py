@@ -14,11 +14,10 @@ import pytest
 import cluster as clusters
 from cluster import eventually
 from command import DONE, REFUSED, UNAVAILABLE, UNKNOWN, USAGE, callsign, url
-from test_command_holders import Runner, acquire, lease
-from test_command_move import await_notice, finish, started
-from test_command_singletons import piped
-from test_tokens import new_token
-from test_upgrade import wait_switched
+from helpers.holders import Runner, acquire, lease, piped
+from helpers.moves import await_notice, finish, started
+from helpers.tokens import new_token
+from helpers.upgrades import wait_switched
 
 FAILED = {"Callsign-Outcome": "failed"}
 SUCCEEDED = {"Callsign-Outcome": "succeeded"}

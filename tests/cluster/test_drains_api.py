@@ -11,8 +11,8 @@ import pytest
 import api
 from cluster import eventually
 from command import DONE, callsign, url
-from test_tokens import bearer, new_token
-from test_upgrade import wait_switched
+from helpers.tokens import bearer, new_token
+from helpers.upgrades import wait_switched
 
 HOUR_MS = 3600 * 1000
 SERVICE = {"Callsign-Role": "service"}

@@ -11,8 +11,9 @@ import pytest
 import cluster as clusters
 from cluster import eventually
 from command import DONE, NOT_FOUND, REFUSED, callsign, url
-from test_command_holders import Runner, shown
-from test_upgrade import wait_switched
+from helpers.holders import Runner, shown
+from helpers.singletons import drain, serve
+from helpers.upgrades import wait_switched
 
 DRAIN_LINE = r"host-b is drained by an operator until \d{4}-\d\d-\d\d \d\d:\d\d:\d\d UTC: kernel"
 NOTICE = "callsign: the lock 'report' is free, but this host is drained"
@@ -25,21 +26,8 @@ def replica(new_cluster):
     return cluster[1]
 
 
-def drain(replica, host, reason="kernel"):
-    answer = replica.ask("POST", "/api/drains", {"host": host, "reason": reason, "ttl_ms": 3600000})
-    assert answer.status == 200, answer
-
-
 def undrain(replica, host):
     assert replica.ask("DELETE", f"/api/drains?host={host}&reason=kernel").json()["ended"]
-
-
-def serve(replica, name="mailer"):
-    """host-a holds the lock, and host-b waits for it."""
-    runners = [Runner(replica, i, f"host-{x}", role="service") for i, x in enumerate("ab", 1)]
-    for runner in runners:
-        runner.send("acquire", name)
-    return runners
 
 
 def run(replica, *options, host="host-b"):

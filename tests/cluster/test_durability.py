@@ -10,8 +10,8 @@ import cluster as clusters
 import durability
 import faults
 import managed
-import test_modules
-from test_upgrade import wait_switched
+from helpers.modules import add, content
+from helpers.upgrades import wait_switched
 
 pytestmark = pytest.mark.essential
 
@@ -49,7 +49,7 @@ def test_a_replica_that_is_alone(new_cluster, folder, trace, aio):
     register(replica)
     faults.outgrow_first_segment(replica)
     register(replica)
-    test_modules.add(replica, test_modules.content())
+    add(replica, content())
     stop(replica)
 
     cluster.start().wait_ready()

@@ -3,8 +3,8 @@ nodes that never had a lease, which stay when the node dies: how they are found 
 
 import api
 import cluster as clusters
-from test_nodes import put_names, put_node
-from test_tokens import bearer, new_token
+from helpers.leases import put_names, put_node
+from helpers.tokens import bearer, new_token
 
 
 def environments(replica):

@@ -1,6 +1,5 @@
 """Keys, transactions and blocking reads of `callsign gateway`."""
 
-import base64
 import concurrent.futures
 import contextlib
 
@@ -8,6 +7,7 @@ import pytest
 
 import api
 from cluster import eventually
+from helpers.gateway_keys import op, stored
 
 LARGEST = 512 << 10
 
@@ -15,17 +15,6 @@ LARGEST = 512 << 10
 @pytest.fixture
 def gateway(shared, new_gateway):
     return new_gateway(shared)
-
-
-def op(verb, key, data=b"", **more):
-    return {"KV": {"Verb": verb, "Key": key, "Value": base64.b64encode(data).decode(), **more}}
-
-
-def stored(cluster, prefix=""):
-    """The stored keys, without the entries of the gateways' nodes."""
-    page = cluster[1].ask("GET", "/api/values?keys_only=true&limit=1000").json()
-    keys = [value["key"] for value in page["values"] if "service-node/" not in value["key"]]
-    return [key for key in keys if key.startswith(prefix)]
 
 
 @pytest.mark.essential

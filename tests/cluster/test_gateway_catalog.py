@@ -6,10 +6,11 @@ import json
 import time
 import urllib.parse
 
-import cluster as clusters
 import pytest
-from test_gateway_leftovers import fill_quota
-from test_gateway_services import succeed
+
+import cluster as clusters
+from helpers.gateway_keys import fill_quota
+from helpers.gateway_services import succeed
 
 PASSING = {"TTL": "1h", "Status": "passing"}
 HOUR_MS = 3600 * 1000

@@ -1,13 +1,10 @@
 """What the gateway does about ended sessions, a full quota, and changes by other clients."""
 
-import itertools
 
 import pytest
 
-import api
 from cluster import eventually
-from test_gateway import stored
-from test_gateway_sessions import nodes
+from helpers.gateway_keys import fill_quota, nodes, stored, value
 
 SWEPT_S = 120  # twice the promise, for a loaded machine
 
@@ -20,32 +17,6 @@ def small(new_cluster):
 @pytest.fixture
 def gateway(small, new_gateway):
     return new_gateway(small)
-
-
-def value(cluster, method, key, data=None):
-    return cluster[1].ask(method, "/api/values?key=" + api.quote(key), data)
-
-
-def grow(cluster, key):
-    """Makes a value as large as possible, and returns its size."""
-    size = len(value(cluster, "GET", key).body)
-    for bit in reversed(range(16)):
-        larger = size + (1 << bit)
-        if larger <= 32768 and value(cluster, "PUT", key, bytes(larger)).status == 200:
-            size = larger
-    return size
-
-
-def fill_quota(cluster, prefix):
-    """Leaves not a single byte, not even in the reserve for values that exist."""
-    growing = [f"rest/{number}" for number in range(40)]
-    for key in set(growing) - set(stored(cluster, "rest/")):
-        assert value(cluster, "PUT", key, b"").status == 201
-    numbers = itertools.count()
-    for size in 32768, 1024, 0:
-        while value(cluster, "PUT", f"{prefix}{next(numbers)}", bytes(size)).status == 201:
-            pass
-    assert any(grow(cluster, key) < 32768 for key in growing)
 
 
 def test_leftovers_are_removed_without_a_reader(small, gateway, new_gateway):

@@ -12,7 +12,7 @@ import api
 import certs
 import cluster as clusters
 from gateways import Gateway
-from test_gateway_monitoring import logged, wait_logged
+from helpers.gateway_keys import logged, wait_logged
 
 
 @pytest.fixture

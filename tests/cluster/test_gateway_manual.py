@@ -10,8 +10,8 @@ import time
 import pytest
 
 import cluster as clusters
-from test_deploy import needs
-from test_tutorial import BLOCK, COMMAND, Reader, Terminal
+from helpers.monitoring import needs
+from helpers.tutorial import BLOCK, COMMAND, Reader, Terminal
 
 DOCS = clusters.TOP / "docs"
 PAGES = [page for page in sorted(DOCS.glob("consul/*.md"))

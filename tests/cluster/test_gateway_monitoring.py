@@ -9,17 +9,9 @@ import api
 import cluster as clusters
 from cluster import eventually
 from gateways import Gateway
-from test_credentials_follow import token_file
-from test_deploy import DEPLOY, names_exposed, names_in, needs
-from test_gateway_leftovers import fill_quota
-
-
-def logged(gateway: Gateway, event: str) -> list[str]:
-    return re.findall(rf"^ts=\S+ level=\w+ event={event} (.*)", gateway.log, re.M)
-
-
-def wait_logged(gateway: Gateway, event: str) -> list[str]:
-    return eventually(f"the gateway logs {event}", lambda: logged(gateway, event))
+from helpers.gateway_keys import fill_quota, logged, wait_logged
+from helpers.monitoring import DEPLOY, names_exposed, names_in, needs
+from helpers.tokens import token_file
 
 
 def metric(gateway: Gateway, series: str) -> float:

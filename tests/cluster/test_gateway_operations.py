@@ -7,9 +7,9 @@ import pytest
 
 import managed
 from cluster import eventually
-from test_credentials_follow import token_file
-from test_locks import Node
-from test_recover import recover
+from helpers.data_directories import recover
+from helpers.locks import Node
+from helpers.tokens import token_file
 
 SPARE_MAX = 32768
 

@@ -8,9 +8,11 @@ import json
 import threading
 import time
 
+import pytest
+
 import cluster as clusters
 import command
-import pytest
+from helpers.gateway_services import put, register, succeed
 
 CLONE_NEWNET = 0x40000000
 PASSING = {"TTL": "1h", "Status": "passing"}
@@ -84,16 +86,6 @@ def private_network():
             assert libc.setns(original.fileno(), CLONE_NEWNET) == 0
 
 
-def put(gateway, path, body=None, status=200):
-    response = gateway.ask("PUT", f"agent/{path}", body)
-    assert response.status == status, (body, response.body)
-    return response.body.decode()
-
-
-def register(gateway, service_id="web", status=200, **fields):
-    return put(gateway, "service/register", {"Name": "web", "ID": service_id, **fields}, status)
-
-
 def instances(gateway, query=""):
     entries = gateway.call("GET", f"health/service/web?{query}")
     return [entry["Service"]["ID"] for entry in entries]
@@ -115,11 +107,6 @@ def wait_statuses(gateway, expected):
 def wait_instances(gateway, expected, query=""):
     clusters.eventually(f"the instances are {expected}",
                         lambda: instances(gateway, query) == expected, clusters.LONG_WAIT_S)
-
-
-def succeed(cluster, *arguments):
-    done = command.callsign(*arguments, endpoints=cluster)
-    assert done.returncode == 0, done.stderr
 
 
 def failed_start(cluster, *options):

@@ -7,15 +7,12 @@ import pytest
 
 import command
 from cluster import eventually
+from helpers.gateway_keys import nodes
 
 
 @pytest.fixture
 def gateway(shared, new_gateway):
     return new_gateway(shared)
-
-
-def nodes(session):
-    return divmod(uuid.UUID(session).int, 2**64)
 
 
 @pytest.mark.essential

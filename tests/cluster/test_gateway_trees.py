@@ -11,7 +11,7 @@ import pytest
 import api
 import links
 from cluster import eventually
-from test_gateway import op, stored
+from helpers.gateway_keys import op, stored
 
 PREFIX_MAX = 10000
 

@@ -12,10 +12,11 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 
-import cluster as clusters
 import pytest
+
+import cluster as clusters
 from gateways import Gateway
-from test_gateway_services import put, register
+from helpers.gateway_services import put, register
 
 SESSION_S = 20
 POLL_S = 0.05

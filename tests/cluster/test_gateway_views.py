@@ -4,17 +4,15 @@ import base64
 import json
 import re
 
+import pytest
+
 import api
 import certs
 import cluster as clusters
-import pytest
 import stored
-import test_console
 from command import UNAVAILABLE, callsign
-from test_command_holders import acquire, lease, shown
-from test_console import HOSTILE, look_at, rows, screenshot, text
-
-browser = test_console.browser
+from helpers.browser import HOSTILE, look_at, rows, screenshot, text
+from helpers.holders import acquire, lease, shown
 
 RECORD = re.compile(r"[\x00-\x08\x0b-\x1f]|\\(x|u00)1[EF]|\b\d{19}\b")
 

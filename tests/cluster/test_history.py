@@ -6,13 +6,13 @@ import signal
 
 import pytest
 
-import api
 import cluster as clusters
 import watch
 from command import DONE, callsign
+from helpers.changes import history, lines
+from helpers.incarnations import begin, put
+from helpers.upgrades import wait_switched
 from managed import now
-from test_incarnations import begin, put
-from test_upgrade import wait_switched
 
 
 @pytest.fixture(scope="module")
@@ -20,12 +20,6 @@ def secured(tmp_path_factory):
     with clusters.Cluster(tmp_path_factory.mktemp("history")).secure() as cluster:
         wait_switched(cluster.start().wait_ready())
         yield cluster
-
-
-def history(replica, name, query=""):
-    answer = replica.ask("GET", f"/api/history?name={api.quote(name)}{query}")
-    assert answer.status == 200, answer
-    return answer.json()
 
 
 def story(cluster, name, query=""):
@@ -111,11 +105,6 @@ def test_the_end_of_a_node_whose_name_is_older_than_the_history(new_cluster):
 
 
 # --- The audit log ---
-
-
-def lines(path):
-    text = path.read_text() if path.exists() else ""
-    return [json.loads(line) for line in text.split("\n")[:-1]]
 
 
 def write(replica, first, last):

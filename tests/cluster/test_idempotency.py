@@ -9,8 +9,8 @@ import pytest
 
 import api
 from cluster import eventually
-from test_tokens import bearer, new_token
-from test_upgrade import upgrade, wait_switched
+from helpers.tokens import bearer, new_token
+from helpers.upgrades import upgrade, wait_switched
 
 
 def key(text=None):

@@ -9,7 +9,7 @@ import pytest
 import api
 import cluster as clusters
 from contents import Contents
-from test_doctor import ask
+from helpers.doctor import ask
 
 APART = "they belong to different clusters, which were founded apart"
 TOO_OLD = "a program that is too old for this cluster: start a newer one"

@@ -14,21 +14,10 @@ import certs
 import cluster as clusters
 from clocks import shifted
 from command import REFUSED, callsign
+from helpers.data_directories import files, killed_at
 from links import BEHIND, Link
 from managed import now
 from writers import Writers
-
-
-def files(directory):
-    return {path: path.read_bytes() for path in directory.rglob("*") if path.is_file()}
-
-
-def killed_at(call, count, folder):
-    """A wrapper that kills the program when it makes that system call for the count-th time."""
-    if shutil.which("strace") is None:
-        pytest.skip("strace is not installed")
-    return ["strace", "-qq", "-o", folder / "trace", "-e", f"trace={call}", "-e",
-            f"inject={call}:signal=KILL:when={count}"]
 
 
 def recover(cluster, survivor):

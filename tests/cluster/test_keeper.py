@@ -7,11 +7,11 @@ import pytest
 
 import api
 import cluster as clusters
-from test_upgrade import wait_switched
+from helpers.c_programs import compile_program
+from helpers.upgrades import wait_switched
 
 NODE, RIVAL = 7, 9
 TTL_MS = 9000  # the keeper finds a restored backup with a heartbeat, after a third of this
-LIBRARY = clusters.BUILD / ".libs"
 
 # Prints events, and carries out the lines that it reads: put NAME PROCESS, remove NAME PROCESS, or
 # end - PROCESS. Each is answered with its result.
@@ -83,17 +83,6 @@ class Keeper:
 
     def event(self):
         return self.process.stderr.readline().strip()
-
-
-def compile_program(folder, source):
-    (folder / "keeper.c").write_text(source)
-    flags = ["-fsanitize=address,undefined"] if "-fsanitize" in (
-        clusters.BUILD / "config.log").read_text(errors="replace") else []
-    built = clusters.run("cc", "-Wall", "-I", clusters.TOP / "client", folder / "keeper.c",
-                         "-o", folder / "keeper", "-L", LIBRARY, f"-Wl,-rpath,{LIBRARY}",
-                         "-lcallsign", "-pthread", *flags)
-    assert built.returncode == 0, built.stderr
-    return folder / "keeper"
 
 
 @pytest.fixture(scope="module")

@@ -16,8 +16,8 @@ import api
 import cluster as clusters
 from cluster import eventually
 from command import url, wait_renewed
+from helpers.run_candidates import proxy
 from links import Link
-from test_run_leadership import proxy
 
 NODES = itertools.count(1)
 NO_INCARNATION = {"NO_INCARNATION": "1"}

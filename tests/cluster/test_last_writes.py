@@ -7,8 +7,8 @@ import pytest
 import cluster as clusters
 import operations
 from command import script, url
-from test_run_restart import service
-from test_upgrade import wait_switched
+from helpers.run_services import service
+from helpers.upgrades import wait_switched
 
 # It prints its checkpoint at each start. Its last write is late, and has no guard.
 SERVICE = f"""

@@ -9,13 +9,11 @@ import time
 
 import pytest
 
-import api
 import cluster as clusters
 import sandboxes
 from command import UNAVAILABLE
+from helpers.c_programs import ANSWERS, HAMMER, is_sanitized, needs_check, urls
 
-HAMMER = clusters.BUILD / "tests" / "client" / "hammer"
-ANSWERS = clusters.BUILD / "tests" / "client" / "answers"
 EXAMPLES = clusters.BUILD / "client" / "examples"
 # The release was tested for two minutes, with a leader killed every five seconds.
 SECONDS = int(os.environ.get("CALLSIGN_HAMMER_SECONDS", "14"))
@@ -48,21 +46,6 @@ with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as server:
     assert b"nowhere" in server.recv(512)
 print(status, took)
 """
-
-
-def urls(replicas):
-    return [f"http://{api.HOST}:{r.http_port}" for r in replicas]
-
-
-def is_sanitized():
-    return "-fsanitize" in (clusters.BUILD / "config.log").read_text(errors="replace")
-
-
-def is_built():
-    return HAMMER.exists() and ANSWERS.exists()
-
-
-needs_check = pytest.mark.skipif(not is_built(), reason="make check has not built the programs")
 
 
 @pytest.fixture(scope="module")

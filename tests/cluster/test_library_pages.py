@@ -4,7 +4,7 @@ import base64
 
 import cluster as clusters
 from command import url
-from test_keeper import compile_program
+from helpers.c_programs import compile_program
 
 COUNT = 250
 

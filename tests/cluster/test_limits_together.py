@@ -8,8 +8,8 @@ import pytest
 
 import cluster as clusters
 import teams
-import test_modules
-import test_names_limit
+from helpers.filling import fill
+from helpers.modules import content
 
 KEY = {"Idempotency-Key": "the same"}
 NODE = 5
@@ -73,7 +73,7 @@ def leave_another_name(admin):
 
 def fill_names(admin):
     admin.ask("DELETE", "/api/registry/a")
-    test_names_limit.fill(admin.replica)
+    fill(admin.replica)
 
 
 def fill_values(admin):
@@ -209,10 +209,10 @@ def test_modules_still_count_after_a_restore(new_cluster):
     """A backup has no modules."""
     admin, *_ = teams.start(new_cluster(1, ["--modules-max-mib=1"]))
     backup = back_up(admin)
-    module = test_modules.content(700_000, seed=1)
+    module = content(700_000, seed=1)
     first = succeed(admin, "POST", "/module", module, KEY)
     restore(admin, backup)
-    assert admin.ask("POST", "/module", test_modules.content(700_000, 2)).code == "modules_full"
+    assert admin.ask("POST", "/module", content(700_000, 2)).code == "modules_full"
     assert succeed(admin, "POST", "/module", module, KEY).body == first.body
 
 

@@ -9,6 +9,7 @@ import pytest
 import api
 import cluster as clusters
 import writers
+from helpers.replicas import peak_mib
 
 NAMES = 12000  # more than the replica examines for one page
 ENV = 77
@@ -119,11 +120,6 @@ def test_without_a_quorum(new_cluster):
     for target in ("/api/registry", "/api/watch"):
         answer = leader.ask("GET", f"{target}?consistency=stale")
         assert 0 < int(answer.headers["Callsign-Staleness-Ms"]) < 60000, target
-
-
-def peak_mib(replica):
-    with open(f"/proc/{replica.process.pid}/status", encoding="utf-8") as status:
-        return int(next(line.split()[1] for line in status if line.startswith("VmHWM"))) / 1024
 
 
 def test_many_pages_at_once_stay_within_the_memory_limit(folder):

@@ -19,9 +19,8 @@ import certs
 import cluster as clusters
 from cluster import eventually
 from command import callsign, url
-from test_deploy import needs
-from test_locks import Node
-from test_metrics import ALERTS, RULES, blocks
+from helpers.locks import Node
+from helpers.monitoring import ALERTS, RULES, blocks, needs
 
 MINUTE_S = int(os.environ.get("CALLSIGN_ALERT_MINUTE_S", "2"))
 WAIT_S = 15 * MINUTE_S + clusters.LONG_WAIT_S

@@ -2,40 +2,18 @@
 
 import json
 import re
-import urllib.parse
 
 import pytest
 
 import cluster as clusters
 from cluster import eventually
-from command import DONE, NOT_FOUND, REFUSED, UNAVAILABLE, USAGE, callsign, url
+from command import UNAVAILABLE, USAGE, callsign, url
 from gateways import Gateway
-from test_deploy import needs
-from test_locks import Node, entry
-from test_run_leadership import WORK, candidate
-from test_tokens import bearer, new_token
-
-STATUSES = {"ok": DONE, "no_holder": NOT_FOUND, "no_standby": REFUSED, "unstable": REFUSED,
-            "starting": REFUSED, "stopping": REFUSED}
-
-
-def scrape(replica, *names, headers=None, **more):
-    query = urllib.parse.urlencode({"name": names, **more}, doseq=True)
-    return replica.ask("GET", f"/metrics/locks?{query}", None, headers)
-
-
-def gauges(replica, name, **more):
-    response = scrape(replica, name, **more)
-    assert response.status == 200, response
-    samples = re.findall(r"(?m)^callsign_lock_(\w+){.*} (\d+)$", response.body.decode())
-    return {gauge: int(value) for gauge, value in samples}
-
-
-def verdict(replica, name, *options):
-    done = callsign("health", "--lock", name, *options, endpoints=[replica])
-    word = done.stdout.strip().partition(":")[0]
-    assert (done.returncode, done.stderr) == (STATUSES.get(word), "")
-    return word
+from helpers.lock_metrics import gauges, scrape, verdict
+from helpers.locks import Node, entry
+from helpers.monitoring import needs
+from helpers.run_candidates import WORK, candidate
+from helpers.tokens import bearer, new_token
 
 
 def test_the_life_of_a_lock(shared, name):

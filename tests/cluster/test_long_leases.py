@@ -4,8 +4,8 @@ import pytest
 
 import cluster as clusters
 from command import callsign, url
-from test_locks import Node, entry
-from test_upgrade import wait_switched
+from helpers.locks import Node, entry
+from helpers.upgrades import wait_switched
 
 LONGEST = {"long_ttl_ms": 172_860_000}
 SHOWN = {"ttl_ms": 600_000, **LONGEST}

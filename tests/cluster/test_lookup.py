@@ -3,7 +3,7 @@
 import pytest
 
 import api
-from test_locks import Node, entry
+from helpers.locks import Node, entry
 
 
 @pytest.mark.parametrize("query", ["", "?node=true", "?ids=string"])

@@ -20,8 +20,8 @@ import pytest
 import cluster as clusters
 from cluster import eventually
 from command import DONE, callsign, url
-from test_deploy import needs
-from test_upgrade import wait_switched
+from helpers.monitoring import needs
+from helpers.upgrades import wait_switched
 
 PAGE = (clusters.TOP / "docs/operations/maintenance.md").read_text(encoding="utf-8")
 SERVICES = ["mailer", "indexer", "billing", "search", "scheduler", "importer"]

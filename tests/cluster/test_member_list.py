@@ -1,6 +1,5 @@
 """Replicas tell clients the addresses of the members."""
 
-import json
 import socket
 
 import pytest
@@ -11,25 +10,13 @@ import cluster as clusters
 import members
 import watch
 from cluster import eventually
+from helpers.replicas import ASK, ask_list, await_list, list_in
 
-ASK = {"Callsign-Members": "0"}
 OWNER = {"node_id": 1, "process_id": 1}
 
 
 def address(replica):
     return f"{api.HOST}:{replica.http_port}"
-
-
-def list_in(response):
-    return json.loads(response.headers.get("callsign-members", "null"))
-
-
-def ask_list(replica, target="/api/registry/absent"):
-    return list_in(replica.ask("GET", target, headers=ASK))
-
-
-def await_list(replica):
-    return eventually("the replica has a list", lambda: ask_list(replica))
 
 
 def add_member(replica):

@@ -12,8 +12,8 @@ import api
 import certs
 import cluster as clusters
 from cluster import eventually
+from helpers.replicas import held_off
 from members import Grown, join, members, put_member, remove_member, voters
-
 
 LOAD_PER_S = 1000
 
@@ -366,13 +366,6 @@ def test_rolling_replacement(three):
           f"{load.longest_gap() * 1000:.0f} ms")
     assert voters(three[11]) == [11, 12, 13]
     load.check()
-
-
-def held_off(replica):
-    """Returns why the replica serves no requests until an operator decides."""
-    state = replica.state()
-    return (state.get("state") == "held_off" and state["code"] == "second_cluster"
-            and state["why"])
 
 
 @pytest.mark.parametrize("beyond_loopback", [False, True])

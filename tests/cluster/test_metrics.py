@@ -11,9 +11,17 @@ import api
 import cluster as clusters
 import lunatic
 import replica_alerts
+from helpers.monitoring import (
+    ALERTS,
+    RULES,
+    blocks,
+    names_exposed,
+    names_in,
+    needs,
+    read_all_metrics,
+)
+from helpers.upgrades import wait_switched
 from members import Grown, join, put_member, remove_member
-from test_deploy import DEPLOY, names_exposed, names_in, needs, read_all_metrics
-from test_upgrade import wait_switched
 
 # The metrics for finding the cause of a slow request, in the order of its way.
 PARTS = {
@@ -193,13 +201,7 @@ def test_the_documents_list_the_events_of_the_log():
     assert told == listed
 
 
-ALERTS = (clusters.TOP / "docs/operations/alerts.md").read_text(encoding="utf-8")
 MONITORING = (clusters.TOP / "docs/operations/monitoring.md").read_text(encoding="utf-8")
-RULES = DEPLOY / "prometheus/callsign.rules.yaml"
-
-
-def blocks(language: str, page: str) -> list[str]:
-    return re.findall(rf"^```{language}\n(.*?)^```$", page, re.M | re.S)
 
 
 def actions(path: pathlib.Path) -> dict[str, str]:

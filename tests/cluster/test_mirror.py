@@ -6,7 +6,7 @@ import subprocess
 import time
 
 import cluster as clusters
-from test_library import needs_check, urls
+from helpers.c_programs import needs_check, urls
 
 MIRRORED = clusters.BUILD / "tests" / "client" / "mirrored"
 SECONDS = int(os.environ.get("CALLSIGN_MIRROR_SECONDS", "12"))

@@ -6,8 +6,8 @@ import pytest
 
 import cluster as clusters
 from contents import Contents
+from helpers.upgrades import check_not_switched, upgrade, wait_switched
 from members import Grown, join, members, remove_member
-from test_upgrade import check_not_switched, upgrade, wait_switched
 from writers import Writers
 
 # So that a replica that was down needs a snapshot.

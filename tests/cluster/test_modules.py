@@ -4,7 +4,6 @@ import contextlib
 import hashlib
 import json
 import os
-import random
 import socket
 
 import pytest
@@ -13,11 +12,10 @@ import api
 import cluster as clusters
 import faults
 import lunatic
-from test_upgrade import wait_switched
+from helpers.modules import ANSWER_S, add, content, post
+from helpers.upgrades import wait_switched
 
-HEADER = b"\0asm\1\0\0\0"
 SIZE_MAX = 50 << 20
-ANSWER_S = 60
 
 
 @pytest.fixture
@@ -25,22 +23,6 @@ def cluster(cluster):
     """Three replicas that use all features. This takes a moment after the start."""
     wait_switched(cluster)
     return cluster
-
-
-def content(size=100_000, seed=1):
-    return HEADER + random.Random(seed).randbytes(size - len(HEADER))
-
-
-def post(replica, module):
-    with replica.api(timeout=ANSWER_S) as one:
-        return one.request("POST", "/module", module)
-
-
-def add(replica, module):
-    """Adds a module and returns its id."""
-    answer = post(replica, module)
-    assert answer.status == 200, answer
-    return answer.json()["module_id"]
 
 
 def get(replica, module_id):

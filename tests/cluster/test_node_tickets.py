@@ -2,7 +2,7 @@
 
 
 import api
-from test_locks import TTL_MS, Node, entry, queue
+from helpers.locks import TTL_MS, Node, entry, queue
 
 
 def delete_unlocked(node: Node) -> api.Answer:

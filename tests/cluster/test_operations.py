@@ -10,8 +10,8 @@ import cluster as clusters
 import operations
 import rehearsal
 import release
+from helpers.monitoring import needs
 from operations import BOOTSTRAP, READY
-from test_deploy import needs
 
 RUN_ELSEWHERE = (operations.LUNATIC_PAGE, operations.SERVICES_PAGE, operations.SHARING_PAGE,
                  operations.MAINTENANCE_PAGE)

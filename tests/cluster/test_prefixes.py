@@ -12,8 +12,8 @@ import pytest
 import certs
 import cluster as clusters
 import watch
-from test_upgrade import wait_switched
-from test_values import FULL, batch, set_op, start, write
+from helpers.upgrades import wait_switched
+from helpers.values import FULL, batch, set_op, start, write
 
 pytestmark = pytest.mark.essential
 

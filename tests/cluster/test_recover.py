@@ -6,15 +6,10 @@ import pytest
 
 import clocks
 import cluster as clusters
-from test_locks import Node, entry, queue
+from helpers.data_directories import JUMP, recover
+from helpers.locks import Node, entry, queue
 
-JUMP = 500_000_000  # by which clients notice a restore
 OWNER = {"node_id": 1_000_000, "process_id": 1}
-
-
-def recover(replica: clusters.Replica) -> None:
-    done = clusters.run(replica.daemon, "recover", *replica.command()[1:])
-    assert done.returncode == 0, done.stderr
 
 
 def start(replica: clusters.Replica) -> int:

@@ -8,9 +8,9 @@ import signal
 import pytest
 
 import cluster as clusters
+from helpers.data_directories import killed_at
+from helpers.replicas import await_list
 from members import Grown, join
-from test_init_join import killed_at
-from test_member_list import await_list
 
 OWNER = {"node_id": 1, "process_id": 1}
 SEPARATE = "this is a separate cluster"

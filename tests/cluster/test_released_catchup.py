@@ -6,7 +6,7 @@ import shutil
 import pytest
 
 import cluster as clusters
-from test_values import FULL, read, write
+from helpers.values import FULL, read, write
 from writers import Writers
 
 VALUES = (6 << 20) // len(FULL)

@@ -8,14 +8,14 @@ import time
 import pytest
 
 import api
-import cluster as clusters
 import certs
+import cluster as clusters
 import contents
 import lunatic
 import watch
 from clocks import shifted
 from command import DONE, FAILED, REFUSED, callsign
-from test_upgrade import wait_switched
+from helpers.upgrades import wait_switched
 
 BATCH = 128
 BILLION = 10**9

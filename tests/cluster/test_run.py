@@ -13,32 +13,12 @@ import pytest
 import api
 import cluster as clusters
 from command import DONE, NOT_FOUND, REFUSED, UNAVAILABLE, callsign, url
+from helpers.run import STARTED, run, start, stuck_reader
 from links import Link, interposed
 
 # The release was tested with 200.
 ROUNDS = int(os.environ.get("CALLSIGN_RUN_ROUNDS", "6"))
 TTL_S = 2
-STARTED = 'echo "$CALLSIGN_REVISION"; '
-
-
-def run(replica, name, *command):
-    """Runs callsign and waits for its end. The command that it starts uses the same replica."""
-    return callsign("run", name, *command, env={"CALLSIGN_ENDPOINTS": url(replica)})
-
-
-class Run(subprocess.Popen):
-    """A failed test does not wait for its command, whose grace period may last an hour."""
-
-    def __exit__(self, kind, error, traceback):
-        if error is not None:
-            self.kill()
-        super().__exit__(kind, error, traceback)
-
-
-def start(replica, name, script, *options):
-    return Run([clusters.COMMAND, "run", name, "--endpoint", url(replica), *options,
-                "--", "sh", "-c", script], text=True, stdin=subprocess.PIPE,
-               stdout=subprocess.PIPE, stderr=subprocess.PIPE)
 
 
 def test_the_command_holds_the_name(shared, name):
@@ -191,20 +171,6 @@ def test_a_name_that_is_taken_away(shared, name):
         assert running.wait(clusters.WAIT_S) == UNAVAILABLE
         assert "removed or replaced" in running.stderr.read()
     assert callsign("remove", name, "--if-owner", "1:1", endpoints=[shared[3]]).returncode == DONE
-
-
-@contextlib.contextmanager
-def stuck_reader():
-    """Returns a pipe that is full, and that nobody reads."""
-    reader, full = os.pipe()
-    os.set_blocking(full, False)
-    with contextlib.suppress(BlockingIOError):
-        while True:
-            os.write(full, bytes(4096))
-    os.set_blocking(full, True)
-    yield full
-    os.close(reader)
-    os.close(full)
 
 
 def test_a_reader_of_messages_that_is_stuck(shared, name):

@@ -10,11 +10,10 @@ import pytest
 
 import cluster as clusters
 from command import DONE, REFUSED, UNAVAILABLE, url
-from test_run import run
-from test_run_descendants import children
-from test_run_endings import endings
-from test_run_restart import await_message, remove
-from test_run_stop import linked
+from helpers.run import run
+from helpers.run_processes import children
+from helpers.run_records import endings
+from helpers.run_services import await_message, linked, remove
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="only root can change its user")
 

@@ -10,9 +10,9 @@ import pytest
 
 import cluster as clusters
 from command import DONE, NOT_FOUND, callsign, url
-from test_run import start
-from test_run_descendants import children, started, words
-from test_run_restart import remove
+from helpers.run import start
+from helpers.run_processes import children, started, words
+from helpers.run_services import remove
 
 
 @pytest.fixture

@@ -1,7 +1,6 @@
 """callsign run for cron: --hold, --skip-status, and standard output."""
 
 import json
-import re
 import select
 import shlex
 import signal
@@ -11,18 +10,12 @@ import pytest
 
 import cluster as clusters
 from command import DONE, NOT_FOUND, REFUSED, UNAVAILABLE, USAGE, callsign
-from test_run import STARTED, run, start
-from test_run_endings import endings
-from test_run_leadership import await_waiters
+from helpers.run import STARTED, run, start
+from helpers.run_candidates import await_waiters
+from helpers.run_records import endings
+from helpers.tutorial import manual_line
 
 OVERRUN = 124
-
-
-def manual_line(program):
-    """Returns the options and the command of the line in run.md that starts this program."""
-    page = (clusters.TOP / "docs/run.md").read_text()
-    line = re.search(rf"callsign run \w+ (.*) -- ({program}.*)", page)
-    return shlex.split(line[1]), shlex.split(line[2])
 
 
 def test_the_crontab_line_outlasts_an_outage(new_cluster):

@@ -1,46 +1,16 @@
 """callsign run as a supervisor: no descendant of its command works after it, or after its lease."""
 
-import contextlib
 import os
-import pathlib
 import signal
-import subprocess
 
 import pytest
 
 import cluster as clusters
 from cluster import eventually
 from command import DONE, UNAVAILABLE, callsign, url
+from helpers.run_processes import AS_PROCESS_1, STUBBORN, children, started, words
 
-# It prints its id, and only SIGKILL ends it.
-STUBBORN = "sh -c 'trap \"\" TERM HUP; echo $$; exec sleep 600'"
 DESCENDANTS = [f"setsid {STUBBORN} &", f"timeout 600 {STUBBORN} &", f"({STUBBORN} &);"]
-AS_PROCESS_1 = ["unshare", "--user", "--map-root-user", "--pid", "--fork", "--kill-child",
-                "--mount", "--mount-proc"]
-
-
-@contextlib.contextmanager
-def started(*command):
-    with subprocess.Popen(command, text=True, stdin=subprocess.PIPE,
-                          stdout=subprocess.PIPE) as process:
-        try:
-            yield process
-        finally:
-            process.kill()
-
-
-def words(replica, name, script, ttl=10):
-    return [clusters.COMMAND, "run", name, "--endpoint", url(replica), "--ttl", str(ttl), "--",
-            "sh", "-c", script]
-
-
-def children(pid):
-    found = []
-    for stat in pathlib.Path("/proc").glob("[0-9]*/stat"):
-        with contextlib.suppress(OSError):
-            if int(stat.read_text().rpartition(")")[2].split()[1]) == pid:
-                found.append(int(stat.parent.name))
-    return found
 
 
 @pytest.mark.parametrize("end", [pytest.param("exit", marks=pytest.mark.essential),

@@ -10,25 +10,16 @@ import time
 
 import pytest
 
-import api
 import cluster as clusters
 from command import DONE, NOT_FOUND, callsign, url
-from test_run import STARTED, run, start
-from test_run_restart import SERVICE, await_message, remove, service
+from helpers.run import run, start
+from helpers.run_records import LOOP, endings, holders
+from helpers.run_services import SERVICE, await_message, remove, service
 
-LOOP = STARTED + "while :; do sleep 0.05; done"
 FAILING_CHECK = ("--health-cmd", r"printf 'a\033[1m\377\tb" + "€" * 40 + "'; exit 1",
                  "--health-interval", "0.1", "--health-timeout", "60", "--health-retries", "1")
 LOG = (r"callsign: got the lock '.+' with token \d+: starting the command\s+"
        r"callsign: the command failed after \d+\.\d s: exit status 9\s+")
-
-
-def holders(replica, name):
-    return replica.ask("GET", f"/api/history?name={api.quote(name)}").json()["holders"]
-
-
-def endings(replica, name):
-    return [(holder.get("outcome"), holder.get("reason")) for holder in holders(replica, name)]
 
 
 @pytest.mark.parametrize(("script", "outcome", "reason"), [

@@ -15,12 +15,11 @@ import api
 import cluster as clusters
 from cluster import eventually
 from command import DONE, NOT_FOUND, UNAVAILABLE, UNHEALTHY, USAGE, callsign, url, wait_renewed
-from test_run import run
-from test_run_descendants import AS_PROCESS_1, STUBBORN
-from test_run_leadership import await_waiters, candidate, tickets
-from test_run_restart import SERVICE, await_message, remove, service
-from test_run_signals import await_paused, checker_of
-from test_run_status import Manager
+from helpers.run import run
+from helpers.run_candidates import await_waiters, candidate, tickets
+from helpers.run_processes import AS_PROCESS_1, STUBBORN, exists
+from helpers.run_services import SERVICE, Manager, await_message, remove, service
+from helpers.run_signals import await_paused, checker_of
 
 OFTEN = ("--health-interval", "0.1", "--health-timeout", "10m")
 ONCE = (*OFTEN, "--health-retries", "1")
@@ -37,10 +36,6 @@ def fail(replica, name, *options):
 def await_lines(path, count):
     eventually(f"{count} lines", lambda: path.exists() and path.read_text().count("\n") >= count)
     return path.read_text().split()
-
-
-def exists(pid):
-    return os.path.exists(f"/proc/{pid}")
 
 
 def test_the_standby_begins_after_the_last_descendant(shared, name, folder):

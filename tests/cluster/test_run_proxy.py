@@ -10,10 +10,10 @@ from collections.abc import Iterator
 
 import cluster as clusters
 from command import callsign, url
-from test_deploy import needs
-from test_run_cron import manual_line
-from test_run_leadership import await_waiters, candidate
-from test_run_steering import steer
+from helpers.monitoring import needs
+from helpers.run_candidates import await_waiters, candidate
+from helpers.run_services import steer
+from helpers.tutorial import manual_line
 
 HOST = "127.0.0.1"
 UNAVAILABLE = "status 503"

@@ -9,11 +9,11 @@ import pytest
 import cluster as clusters
 from cluster import eventually
 from command import DONE, UNHEALTHY, url, wait_renewed
-from test_run import run, start
-from test_run_endings import holders
-from test_run_leadership import WORK, await_waiters, candidate, proxy, tickets
-from test_singletons import keys, singleton
-from test_upgrade import wait_switched
+from helpers.run import run, start
+from helpers.run_candidates import WORK, await_waiters, candidate, proxy, tickets
+from helpers.run_records import holders
+from helpers.singletons import keys, singleton
+from helpers.upgrades import wait_switched
 
 
 @pytest.fixture

@@ -7,9 +7,9 @@ import pytest
 
 import cluster as clusters
 from command import DONE, REFUSED, callsign
-from test_run import run, start
-from test_run_endings import endings
-from test_run_restart import remove
+from helpers.run import run, start
+from helpers.run_records import endings
+from helpers.run_services import remove
 
 SUCCESS = [("succeeded", "exit status 0")]
 LONG_GRACE = ("--stop-timeout", "1h")

@@ -1,6 +1,5 @@
 """callsign run --restart, for services."""
 
-import contextlib
 import os
 import signal
 import time
@@ -8,28 +7,10 @@ import time
 import pytest
 
 import cluster as clusters
-from command import DONE, NOT_FOUND, UNAVAILABLE, USAGE, callsign, url
-from test_run import STARTED, run, start
-from test_run_leadership import WORK, await_waiters, candidate, tickets
-
-SERVICE = STARTED + "exec cat"
-
-
-@contextlib.contextmanager
-def service(replica, name, script, *options):
-    with start(replica, name, script, "--restart", *options) as process:
-        try:
-            yield process
-        finally:
-            process.kill()
-
-
-def remove(replica, name):
-    assert callsign("remove", name, endpoints=[replica]).returncode == DONE
-
-
-def await_message(process, text):
-    assert any(text in line for line in process.stderr)
+from command import NOT_FOUND, UNAVAILABLE, USAGE, callsign, url
+from helpers.run import STARTED, run
+from helpers.run_candidates import WORK, await_waiters, candidate, tickets
+from helpers.run_services import SERVICE, await_message, remove, service
 
 
 def test_each_start_has_a_new_token_and_nothing_of_the_last(shared, name):

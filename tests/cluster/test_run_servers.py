@@ -12,12 +12,11 @@ import pytest
 import cluster as clusters
 from cluster import eventually
 from command import DONE, callsign, url
-from test_run_cron import manual_line
-from test_run_descendants import started
-from test_run_endings import endings
-from test_run_leadership import await_waiters, candidate
-from test_run_restart import remove
-from test_run_steering import steer
+from helpers.run_candidates import await_waiters, candidate
+from helpers.run_processes import started
+from helpers.run_records import endings
+from helpers.run_services import remove, steer
+from helpers.tutorial import manual_line
 
 # A request lasts until its client sends the body.
 APPLICATION = """

@@ -1,7 +1,6 @@
 """What callsign run tells a service manager."""
 
 import socket
-import uuid
 from collections.abc import Callable, Iterator
 
 import pytest
@@ -9,26 +8,9 @@ import pytest
 import cluster as clusters
 from cluster import Cluster
 from command import DONE, callsign, url
-from test_run_leadership import WORK, await_waiters, candidate, proxy
-from test_run_signals import Run, occupy
-
-
-class Manager(socket.socket):
-    def __init__(self) -> None:
-        super().__init__(socket.AF_UNIX, socket.SOCK_DGRAM)
-        self.address = f"@callsign-test-{uuid.uuid4()}"
-        # This watchdog is for another process.
-        self.wrapper = ["env", f"NOTIFY_SOCKET={self.address}", "WATCHDOG_USEC=3000",
-                        "WATCHDOG_PID=1"]
-        self.bind("\0" + self.address[1:])
-        self.settimeout(clusters.WAIT_S)
-
-    def await_status(self, start: str) -> str:
-        while True:
-            message = self.recv(4096).decode()
-            assert message.startswith("STATUS=") and "\n" not in message
-            if message.startswith(f"STATUS={start}"):
-                return message
+from helpers.run_candidates import WORK, await_waiters, candidate, proxy
+from helpers.run_services import Manager
+from helpers.run_signals import Run, occupy
 
 
 @pytest.fixture

@@ -11,19 +11,11 @@ import pytest
 
 import cluster as clusters
 from command import DONE, REFUSED, UNAVAILABLE, url
-from test_run import STARTED, run, start
-from test_run_endings import holders
-from test_run_leadership import await_waiters, candidate, tickets
-from test_run_restart import SERVICE, await_message, remove, service
-from test_run_signals import Run
-from test_run_status import Manager
-from test_run_stop import SLOW
-
-
-def steer(replica, verb, name, **members):
-    """A move is refused until the standby counts as connected."""
-    request = ("POST", f"/api/singletons/{verb}", {"name": name, **members})
-    clusters.eventually(verb, lambda: replica.ask(*request).status == 200)
+from helpers.run import STARTED, run, start
+from helpers.run_candidates import await_waiters, candidate, tickets
+from helpers.run_records import holders
+from helpers.run_services import SERVICE, SLOW, Manager, await_message, remove, service, steer
+from helpers.run_signals import Run
 
 
 @pytest.mark.parametrize(("verb", "cause"), [("move", "moved"), ("pause", "paused")])

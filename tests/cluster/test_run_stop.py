@@ -1,46 +1,24 @@
 """Each stop that callsign run begins is SIGTERM, a grace period, SIGKILL and the release."""
 
 import concurrent.futures
-import contextlib
 import os
 import pathlib
 import shutil
 import signal
-import sys
 import tempfile
 import time
 
 import pytest
 
-import api
 import cluster as clusters
 from cluster import eventually
 from command import DONE, UNAVAILABLE, USAGE, callsign, url
-from links import Link
-from test_run import run
-from test_run_descendants import AS_PROCESS_1, children, started
-from test_run_health import exists
-from test_run_leadership import after, await_waiters, candidate, tickets
-from test_run_restart import await_message, remove, service
+from helpers.run import run
+from helpers.run_candidates import after, await_waiters, candidate, tickets
+from helpers.run_processes import AS_PROCESS_1, children, exists, started
+from helpers.run_services import SLOW, await_message, linked, remove, service
 
-# It prints its id, reports SIGTERM, and exits only at SIGUSR1.
-SLOW = ["--", sys.executable, "-Suc", """
-import os, signal
-signals = signal.SIGTERM, signal.SIGUSR1
-signal.pthread_sigmask(signal.SIG_BLOCK, signals)
-print(os.getpid())
-while signal.sigwait(signals) == signal.SIGTERM:
-    print("stopping")
-print("saved")
-"""]
 PATIENT = ("--stop-timeout", "1h")
-
-
-@contextlib.contextmanager
-def linked(replica):
-    with contextlib.closing(Link((api.HOST, 0), (api.HOST, replica.http_port))) as link:
-        link.url = f"http://{api.HOST}:{link.port}"
-        yield link
 
 
 @pytest.mark.parametrize("cause", ["remove", "put"])

@@ -6,13 +6,12 @@ import pytest
 
 import cluster as clusters
 from command import DONE, url
+from helpers.run_candidates import await_waiters
+from helpers.run_processes import children, started
+from helpers.run_records import LOOP, endings
+from helpers.run_services import linked, remove
+from helpers.run_signals import Run, checker_of, health_options, occupy, own_tickets
 from signal_job import ROLES
-from test_run_descendants import children, started
-from test_run_endings import LOOP, endings
-from test_run_leadership import await_waiters
-from test_run_restart import remove
-from test_run_signals import Run, checker_of, health_options, occupy, own_tickets
-from test_run_stop import linked
 
 SPELLINGS = {"QUIT": signal.SIGQUIT, "SIGWINCH": signal.SIGWINCH, "hup": signal.SIGHUP,
              "2": signal.SIGINT, "SIGRTMIN+0": signal.SIGRTMIN}

@@ -12,8 +12,8 @@ import pytest
 
 import cluster as clusters
 from command import DONE, UNHEALTHY, url
-from test_run_signals import Run, occupy
-from test_run_status import Manager
+from helpers.run_services import Manager
+from helpers.run_signals import Run, occupy
 
 PING = "WATCHDOG=1"
 NOBODY = 65534

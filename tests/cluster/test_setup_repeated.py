@@ -7,10 +7,10 @@ from collections.abc import Callable
 from pathlib import Path
 
 import pytest
-from test_init_join import files
 
 import api
 import cluster as clusters
+from helpers.data_directories import files
 from managed import Host, Managed
 
 NewManaged = Callable[..., Managed]

@@ -1,84 +1,21 @@
 """The records of singletons over HTTP: their list, history, metrics and audit log."""
 
-import urllib.parse
 from datetime import datetime, timedelta
 
 import pytest
 
 import cluster as clusters
 from cluster import eventually
-from test_history import history, lines
-from test_lock_metrics import gauges
-from test_locks import TTL_MS, Node, entry
-from test_openapi import check_answer
-from test_tokens import bearer, new_token
-from test_upgrade import wait_switched
+from helpers.changes import history, lines
+from helpers.lock_metrics import gauges
+from helpers.locks import TTL_MS, entry
+from helpers.openapi import check_answer
+from helpers.singletons import SUCCESS, Job, ask, keys, listed, singleton, start
+from helpers.tokens import bearer, new_token
+from helpers.upgrades import wait_switched
 
 FAILURE = {"Callsign-Outcome": "failed", "Callsign-Reason": "exit status 9",
            "Callsign-Duration-Ms": "41000"}
-SUCCESS = {"Callsign-Outcome": "succeeded"}
-
-
-class Job(Node):
-    """A node that declares its locks to be singletons, as `callsign run` does."""
-
-    def __init__(self, replica, host="host-a", ttl_ms=TTL_MS):
-        self.attributes = {"callsign.lead": "job", "callsign.host": host, "callsign.pid": "77"}
-        super().__init__(replica, ttl_ms, attributes=self.attributes)
-
-    def finish(self, name, headers):
-        body = {"node_id": self.id, "release": [{"name": name, "process_id": 1}]}
-        response = self.ask("POST", "/api/locks", body, headers)
-        assert response.status == 200, response
-
-    def run(self, name, headers):
-        assert self.acquire(name)["state"] == "held"
-        self.finish(name, headers)
-
-    def acquire_all(self, names, env_id):
-        for first in range(0, len(names), 100):
-            items = [{"name": name, "process_id": 1} for name in names[first:first + 100]]
-            self.change(f"?env_id={env_id}", acquire=items)
-
-
-def ask(replica, method="GET", headers=None, **query):
-    return replica.ask(method, "/api/singletons?" + urllib.parse.urlencode(query), None, headers)
-
-
-def listed(replica, **query):
-    found = []
-    while True:
-        response = ask(replica, **query)
-        assert response.status == 200, response
-        page = response.json()
-        assert len(page["singletons"]) <= query.get("limit", 100)
-        found += page["singletons"]
-        if "next" not in page:
-            return found
-        query["cursor"] = page["next"]
-
-
-def keys(replica, **query):
-    return [(item["env_id"], item["name"]) for item in listed(replica, **query)]
-
-
-def singleton(replica, name):
-    response = ask(replica, name=name)
-    check_answer("listSingletons", "", response)
-    (item,) = response.json()["singletons"]
-    return item
-
-
-def start(new_cluster, count=1, *flags):
-    cluster = new_cluster(count, list(map(str, flags))).start().wait_ready()
-    wait_switched(cluster)
-    return cluster
-
-
-@pytest.fixture
-def follower(shared):
-    wait_switched(shared)
-    return shared.followers()[0]
 
 
 def test_the_life_of_a_service(follower, name):

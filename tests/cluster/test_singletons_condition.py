@@ -7,13 +7,12 @@ import pytest
 
 from cluster import eventually
 from command import DONE, callsign
-from test_command_holders import shown
-from test_history import history
-from test_lock_metrics import gauges, scrape, verdict
-from test_locks import TTL_MS, Node
-from test_singletons import SUCCESS, Job, ask, keys, singleton, start
-from test_singletons_steering import steer
-from test_upgrade import wait_switched
+from helpers.changes import history
+from helpers.holders import shown
+from helpers.lock_metrics import gauges, scrape, verdict
+from helpers.locks import TTL_MS, Node
+from helpers.singletons import SUCCESS, Job, ask, keys, singleton, start, steer
+from helpers.upgrades import wait_switched
 
 SERVICE = {"callsign.role": "service", "callsign.start": "checked"}
 JOB = {"callsign.role": "job"}

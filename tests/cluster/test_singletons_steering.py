@@ -3,24 +3,14 @@
 import pytest
 
 import cluster as clusters
-import test_singletons
 from cluster import eventually
-from test_history import history, lines
-from test_lock_metrics import gauges
-from test_locks import entry, queue
-from test_openapi import check_answer
-from test_singletons import SUCCESS, Job, ask, keys, listed, singleton, start
-from test_tokens import bearer, new_token
-from test_upgrade import wait_switched
-
-follower = test_singletons.follower
-
-
-def steer(replica, verb, name, headers=None, **more):
-    response = replica.ask("POST", f"/api/singletons/{verb}", {"name": name, **more}, headers)
-    if response.status != 403:
-        check_answer(f"{verb}Singleton", "", response)
-    return response
+from helpers.changes import history, lines
+from helpers.lock_metrics import gauges
+from helpers.locks import entry, queue
+from helpers.openapi import check_answer
+from helpers.singletons import SUCCESS, Job, ask, keys, listed, singleton, start, steer
+from helpers.tokens import bearer, new_token
+from helpers.upgrades import wait_switched
 
 
 def line_up(replica, name, hosts):

@@ -10,7 +10,7 @@ import pytest
 
 import api
 import cluster as clusters
-from test_command import DONE, FAILED, UNAVAILABLE, callsign
+from command import DONE, FAILED, UNAVAILABLE, callsign
 
 
 def put(replica, name, process_id):

@@ -8,12 +8,12 @@ import subprocess
 import pytest
 
 import cluster as clusters
-import faults
 import links
 import lunatic
 import watch
 from cluster import eventually
 from command import DONE, callsign, url
+from helpers.data_directories import hanging_disk
 
 CLAIM = {"name": "claimed", "node_id": 1, "ttl_ms": 600000}
 
@@ -104,25 +104,6 @@ def test_no_bookmark_and_no_304_without_proof(linked, later):
         linked.links[deaf.id].cut()
         assert poll.result().status == 503
         assert [event.kind for event in stream] == ["unavailable"]
-
-
-@contextlib.contextmanager
-def hanging_disk(replica):
-    """Gives a context in which the disk of the replica does not answer: the file system that has
-    its image is frozen."""
-    outer = clusters.Replica(replica.folder, 9)
-    with faults.disks([outer], mib=1024):
-        replica.folder = outer.data_dir
-
-        @contextlib.contextmanager
-        def hang():
-            assert clusters.run("fsfreeze", "--freeze", outer.data_dir).returncode == 0
-            try:
-                yield
-            finally:
-                clusters.run("fsfreeze", "--unfreeze", outer.data_dir)
-        with faults.disks([replica], mib=768):
-            yield hang
 
 
 def test_a_follower_whose_disk_hangs(new_cluster):

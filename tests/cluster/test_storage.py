@@ -12,9 +12,9 @@ import cluster as clusters
 import faults
 import writers
 from faults import EXIT_BROKEN, refuses
-from test_library import is_sanitized
-from test_list import peak_mib
-from test_recover import JUMP
+from helpers.c_programs import is_sanitized
+from helpers.data_directories import JUMP
+from helpers.replicas import peak_mib
 
 ADVICE = "docs/operations/recovery.md"
 # Small segments and frequent snapshots, so that every kind of file exists.

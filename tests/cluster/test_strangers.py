@@ -10,9 +10,9 @@ import certs
 import cluster as clusters
 import watch
 from cluster import eventually
+from helpers.replicas import held_off
 from members import Grown, join, put_member, remove_member, voters
 from stranger import REFUSED, Link, Refuser
-from test_members import held_off
 
 LATER = 10 ** 6  # the entry of a configuration that no replica has
 

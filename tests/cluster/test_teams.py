@@ -13,9 +13,9 @@ import cluster as clusters
 import command
 import operations
 import teams
+from helpers.locks import queue
+from helpers.upgrades import wait_switched
 from teams import request_bytes
-from test_locks import queue
-from test_upgrade import wait_switched
 
 TERMS = {"ttl_ms": teams.TTL_MS}
 

@@ -6,9 +6,9 @@ import pytest
 
 import api
 import cluster as clusters
-from test_locks import TTL_MS, Node, entry
-from test_tokens import bearer, new_token
-from test_upgrade import wait_switched
+from helpers.locks import TTL_MS, Node, entry
+from helpers.tokens import bearer, new_token
+from helpers.upgrades import wait_switched
 
 
 @pytest.fixture(scope="module")

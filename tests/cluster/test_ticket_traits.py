@@ -8,8 +8,8 @@ import pytest
 
 from cluster import eventually
 from command import DONE, callsign
-from test_command_holders import FAILED, SUCCEEDED, lease, shown
-from test_upgrade import wait_switched
+from helpers.holders import FAILED, SUCCEEDED, lease, shown
+from helpers.upgrades import wait_switched
 
 ROLE = {"Callsign-Role": "service"}
 CHECKED = {"Callsign-Start": "checked"}

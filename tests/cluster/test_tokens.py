@@ -1,7 +1,6 @@
 """Bearer tokens on real daemons: creating, requiring and replacing them, and how they appear in the
 log."""
 
-import json
 import os
 import re
 import signal
@@ -10,21 +9,9 @@ import pytest
 
 import api
 import cluster as clusters
+from helpers.tokens import OPERATIONS, bearer, new_token
 
-DOCUMENT = json.loads((clusters.TOP / "http" / "openapi.json").read_text(encoding="utf-8"))
 ROLES = ["metrics", "read", "write", "admin"]  # each role includes the ones before it
-OPERATIONS = [(method.upper(), path, o) for path, item in DOCUMENT["paths"].items()
-              for method, o in item.items() if method in ("get", "put", "post", "delete", "patch")]
-
-
-def new_token(path, *words):
-    made = clusters.run(clusters.DAEMON, "token", "new", path, *words)
-    assert made.returncode == 0, made.stderr
-    return made.stdout.strip()
-
-
-def bearer(token):
-    return {"Authorization": f"Bearer {token}"} if token else {}
 
 
 @pytest.fixture(scope="module")

@@ -71,6 +71,18 @@ def test_only_new_files_are_linted(folder, name, text, linter):
     assert clusters.run(TOP / "tools/lint-new", folder).returncode == 0
 
 
+@pytest.mark.parametrize("line, status", [
+    ("from test_a import b", 1), ("import test_a", 1), ("    from tests.test_a import b", 1),
+    ("from helpers.locks import test_a", 0)])
+def test_no_test_may_be_imported(folder, line, status):
+    write(folder / "tools/lint-exceptions", "")
+    write(folder / "tests/test_new.py", f"{line}\n")
+    shutil.copy(TOP / "tools/lint", folder / "tools")
+    done = clusters.run(folder / "tools/lint", "imports")
+    assert done.returncode == status
+    assert done.stdout.startswith("tests/test_new.py:1: imports test_a") == (status == 1)
+
+
 def test_the_linters_of_the_system_are_not_used(folder):
     for name in ("clang-format", "shellcheck", "node"):
         write(folder / "bin" / name, "#!/bin/sh\nexit 0\n")

@@ -5,12 +5,12 @@ import select
 import subprocess
 
 import pytest
-from test_locks import TTL_MS, Node, entry, queue
-from test_upgrade import check_not_switched, upgrade, wait_switched
 
 import cluster as clusters
 from cluster import eventually
 from command import DONE, callsign, url, wait_renewed
+from helpers.locks import TTL_MS, Node, entry, queue
+from helpers.upgrades import check_not_switched, upgrade, wait_switched
 
 # Works until its input ends, also after SIGTERM. While it works, it has the lock on a file, so a
 # second worker would print no token.

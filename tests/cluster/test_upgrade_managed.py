@@ -3,15 +3,14 @@
 import ssl
 
 import pytest
-from test_upgrade import WITHOUT_SNAPSHOTS, Load, check_not_switched, upgrade, wait_switched
 
 import api
 import cluster as clusters
 import release
 from command import DONE, callsign
 from contents import Contents
+from helpers.upgrades import WITHOUT_SNAPSHOTS, Load, check_not_switched, upgrade, wait_switched
 from managed import Managed
-
 
 
 class Released(Managed):

@@ -16,35 +16,13 @@ import certs
 import cluster as clusters
 import watch
 from command import DONE, NOT_FOUND, REFUSED, USAGE, callsign, url
-from test_command_holders import acquire, lease
-from test_upgrade import wait_switched
+from helpers.holders import acquire, lease
+from helpers.upgrades import wait_switched
+from helpers.values import FULL, batch, guarded, read, set_op, start, write
 
 pytestmark = pytest.mark.essential
 
-FULL = bytes(range(256)) * 128
 OVERWRITES = int(os.environ.get("CALLSIGN_OVERWRITES", "10000"))
-
-
-def write(replica, key, data, headers=None):
-    return replica.ask("PUT", f"/api/values/{key}", data, headers)
-
-
-def read(replica, key):
-    return replica.ask("GET", f"/api/values/{key}")
-
-
-def set_op(key, data):
-    return {"op": "set", "key": key, "value": base64.b64encode(data).decode()}
-
-
-def batch(replica, *ops):
-    return replica.ask("POST", "/api/batch", {"ops": ops})
-
-
-def guarded(replica, name):
-    """Returns the key `name` with the guard of that lock's present holder."""
-    token = replica.ask("GET", f"/api/registry/{name}").json()["revision"]
-    return f"{name}?lock={name}&token={token}"
 
 
 @contextlib.contextmanager
@@ -56,12 +34,6 @@ def watching(replica, *options):
             yield map(json.loads, process.stdout)
         finally:
             process.kill()
-
-
-def start(new_cluster, count=1, flags=(), name="cluster"):
-    cluster = new_cluster(count, flags, name).start().wait_ready()
-    wait_switched(cluster)
-    return cluster
 
 
 @pytest.mark.parametrize("data", [b"", b"\0", b'{"node_id":1}', FULL], ids=len)

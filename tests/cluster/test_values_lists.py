@@ -12,7 +12,7 @@ import pytest
 import cluster as clusters
 import watch
 from command import url
-from test_values import FULL, batch, set_op, start, write
+from helpers.values import FULL, batch, set_op, start, write
 
 pytestmark = pytest.mark.essential
 

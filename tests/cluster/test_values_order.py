@@ -10,22 +10,11 @@ import pytest
 import api
 import cluster as clusters
 from command import DONE, callsign, url
-from test_locks import Node
-from test_upgrade import upgrade, wait_switched
-from test_values import guarded, read, set_op, start, write
+from helpers.locks import Node
+from helpers.upgrades import upgrade, wait_switched
+from helpers.values import guarded, hold, numbered, read, set_op, start, write
 
 pytestmark = pytest.mark.essential
-
-
-def numbered(number, key=None):
-    headers = {"Callsign-Sequence": str(number)}
-    return headers | {"Idempotency-Key": key} if key else headers
-
-
-def hold(replica, name):
-    """Takes the lock, and returns the key `name` with its guard."""
-    Node(replica).acquire(name)
-    return guarded(replica, name)
 
 
 def test_a_lower_number_changes_nothing(shared):

@@ -8,8 +8,7 @@ import uuid
 from collections.abc import Iterator
 
 import cluster as clusters
-from test_values import read, start, write
-from test_values_order import hold, numbered
+from helpers.values import hold, numbered, read, start, write
 
 DISTANCE_S = 0.2
 ATTEMPTS_MAX = 10  # three suffice on an idle machine

@@ -1,6 +1,5 @@
 """Event streams on real daemons: applying all events gives the content of the registry."""
 
-import json
 import random
 import socket
 import threading
@@ -11,6 +10,7 @@ import pytest
 import api
 import cluster as clusters
 import watch
+from helpers.changes import batches
 
 # Snapshots are frequent and keep few entries, so a replica that was away needs a snapshot.
 FLAGS = ["--snapshot-threshold", "50", "--snapshot-trailing", "10"]
@@ -187,16 +187,6 @@ def test_events_of_all_sizes(new_cluster):
     replica = new_cluster(count=1).start().wait_ready()[1]
     with watch.Stream(replica.http_port) as stream, replica.api() as a:
         watch.check_sizes(stream, a)
-
-
-def batches(groups, name, **more):
-    """Returns the bytes of the requests."""
-    for i in range(groups):
-        ops = [{"op": "put", "name": name.format(i, k), "node_id": 1, "process_id": i, **more}
-               for k in range(128)]
-        body = json.dumps({"ops": ops}).encode()
-        yield b"POST /api/batch HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n%s" % (
-            len(body), body)
 
 
 def test_a_slow_client_begins_again(new_cluster):

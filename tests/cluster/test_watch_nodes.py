@@ -7,9 +7,9 @@ import api
 import cluster as clusters
 import lunatic
 import watch
-from test_tokens import new_token
-from test_upgrade import wait_switched
-from test_watch import batches
+from helpers.changes import batches
+from helpers.tokens import new_token
+from helpers.upgrades import wait_switched
 
 
 def texts(version):

@@ -8,7 +8,7 @@ import pytest
 
 import api
 import cluster as clusters
-from test_tokens import new_token
+from helpers.tokens import new_token
 
 NAME = "Registry.Example"
 

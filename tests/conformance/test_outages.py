@@ -7,7 +7,7 @@ import socket
 
 import drivers
 import pytest
-import test_responses
+from scripted import GET, NO_LEADER, SILENCE, Script
 
 import api
 import cluster as clusters
@@ -154,8 +154,8 @@ def test_an_outage_is_one_warning_with_its_cause_and_one_line_of_recovery(progra
 @pytest.mark.parametrize("client", drivers.WITH_LEASES)
 def test_a_timeout_names_the_last_cause(folder, client):
     """The deadline passes during a request that follows the failure."""
-    script = test_responses.Script([test_responses.NO_LEADER, test_responses.SILENCE])
-    done = script.run(client, folder, test_responses.GET, timeout_ms=2000)
+    script = Script([NO_LEADER, SILENCE])
+    done = script.run(client, folder, GET, timeout_ms=2000)
     assert done.stdout == "unavailable\n" and "no_leader" in done.stderr
 
 

@@ -3,9 +3,13 @@ makes their drivers."""
 
 import drivers
 import pytest
-import test_faults
-import test_steering
+from fault_checks import (
+    check_names_arrive_unchanged,
+    check_no_overlap_and_no_missed_change,
+    check_that_a_watcher_forgets_a_dead_node,
+)
 from lock_scene import LockScene
+from steering_checks import check_move_pause_and_resume
 
 import cluster as clusters
 import release
@@ -25,8 +29,8 @@ def released():
 @pytest.mark.parametrize("client", RELEASED)
 def test_calls_and_watches(folder, client):
     with sandboxes.Sandbox(folder, "--secure") as sandbox:
-        test_faults.check_names_arrive_unchanged(sandbox, client)
-        test_faults.check_that_a_watcher_forgets_a_dead_node(sandbox, folder, client)
+        check_names_arrive_unchanged(sandbox, client)
+        check_that_a_watcher_forgets_a_dead_node(sandbox, folder, client)
 
 
 @pytest.mark.parametrize("client", RELEASED)
@@ -45,10 +49,10 @@ def test_watchers_see_only_the_names_of_mixed_batches(folder, client):
 
 @pytest.mark.parametrize("client", [*RELEASED, f"{release.VERSION}-erlang"])
 def test_a_holder_is_moved_paused_and_resumed(stack, folder, client):
-    test_steering.check_move_pause_and_resume(LockScene(stack, folder), client)
+    check_move_pause_and_resume(LockScene(stack, folder), client)
 
 
 def test_clients_of_both_versions_elect_and_watch_under_faults(folder, monkeypatch):
     monkeypatch.setattr(drivers, "COMPLETE", (*RELEASED, "c"))
     monkeypatch.setattr(drivers, "WITH_LEASES", drivers.COMPLETE)
-    test_faults.check_no_overlap_and_no_missed_change(folder, seed=1)
+    check_no_overlap_and_no_missed_change(folder, seed=1)

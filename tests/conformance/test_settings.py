@@ -18,8 +18,8 @@ import threading
 import urllib.parse
 
 import pytest
+import scripted
 import settings_vectors as vectors
-import test_responses
 from settings_vectors import Distrust, Refusal, Request, Saved, Settings
 
 import certs
@@ -50,12 +50,12 @@ class Server(http.server.ThreadingHTTPServer):
         """A client may refuse the certificate."""
 
 
-class Handler(test_responses.Handler):
+class Handler(scripted.Handler):
     def do_GET(self):
         token = self.headers.get("Authorization", "").removeprefix("Bearer ") or None
         has_certificate = self.server.name == "tls" and bool(self.connection.getpeercert())
         self.server.requests.append(Request(self.server.name, token, has_certificate))
-        self.send(*test_responses.entry())
+        self.send(*scripted.entry())
 
 
 class World:

@@ -20,6 +20,8 @@ import release
 from gateways import Gateway
 from managed import Managed
 
+pytest.register_assert_rewrite("helpers", "fault_checks", "steering_checks")
+
 # ./check soak draws other seeds. It is in the environment for the programs that tests start.
 SEED = os.environ.setdefault("CALLSIGN_SEED", "1")
 

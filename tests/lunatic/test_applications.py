@@ -1,58 +1,32 @@
 """What programs in ordinary lunatic-rs can rely on when they run on several nodes."""
 
 import concurrent.futures
-import contextlib
 import signal
 import socket
 import subprocess
 import threading
 
 import pytest
+from applications import (
+    PREFIX,
+    SHORT_LEASE,
+    outage,
+    place,
+    process,
+    wait_for_other,
+    wait_until_free,
+)
 
 import api
 import cluster as clusters
 
-SHORT_LEASE = {"CALLSIGN_LEASE_MS": "3000"}
-FIXED = {"CALLSIGN_FIXED_ENDPOINTS": "1"}  # the node depends on the replica in its URL
 LOG_OF_LUNATIC = {"RUST_LOG": "warn,lunatic::mode=info"}
 LUNATIC_STOPS = "Shutting down node"  # logged by its own handler of SIGINT
-PREFIX = "puppet::Sum/lunatic::serializer::Bincode/ProcessRef/"
-
-
-def place(answer):
-    verb, _, found = answer.partition(" ")
-    assert verb == "started", answer
-    return found
-
-
-def process(found):
-    return found.partition("/")[2]
-
-
-def wait_until_free(puppet, name):
-    clusters.eventually(f"{name} is free", lambda: puppet(f"lookup {name}") == "none")
-
-
-def wait_for_other(puppet, name, last):
-    """The next holder of the name."""
-    return clusters.eventually(f"{name} has another process", lambda: (
-        found := puppet(f"lookup {name}")) not in ("none", last) and found)
 
 
 def names(cluster):
     entries = cluster[1].ask("GET", "/api/registry?limit=1000").json()["entries"]
     return {entry["name"].replace(PREFIX, "") for entry in entries}
-
-
-@contextlib.contextmanager
-def outage(cluster):
-    for replica in cluster:
-        replica.pause()
-    try:
-        yield
-    finally:
-        for replica in cluster:
-            replica.resume()
 
 
 def test_a_trap_in_init_ends_only_its_process(new_puppet):

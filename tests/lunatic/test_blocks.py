@@ -2,10 +2,11 @@
 
 import subprocess
 
+from applications import FIXED
+
 import api
 import cluster as clusters
 import lunatic_node
-from test_applications import FIXED
 
 ASKED = r"((?:wait|locate|members) \d+)"  # lines of the guest with the role probe
 

@@ -14,12 +14,12 @@ import urllib.parse
 from random import Random
 
 import pytest
+from chat_users import LEASE_S, SETTINGS, User
 
 import api
 import cluster as clusters
 import links
 from lunatic_node import Node
-from test_chat import LEASE_S, SETTINGS, User
 
 ROUNDS = int(os.environ.get("CALLSIGN_LUNATIC_ROUNDS", "2"))
 FAULTS = ("kill", "pause", "partition", "remove", "restore")

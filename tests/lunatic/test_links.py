@@ -4,30 +4,11 @@ import concurrent.futures
 import time
 
 import pytest
+from applications import FIXED, PREFIX, SHORT_LEASE, outage, place, process, wait_until_free
+from linking import TOLD, begin_waits, results
 
 import api
 import cluster as clusters
-from test_applications import FIXED, PREFIX, SHORT_LEASE, outage, place, process, wait_until_free
-
-# What each waiting command returns when it is told that its process has failed. Unless the
-# node of that process is lost, "call" first waits for the length of its own node's lease.
-TOLD = {"link": "died", "trap": "done", "watch": "done", "call": "died"}
-
-
-def begin_waits(node, name, verbs=TOLD):
-    """Starts the commands, and returns their futures when all of them wait."""
-    pool = concurrent.futures.ThreadPoolExecutor(len(verbs))
-    before = {verb: len(node.printed(f"{verb} waits")) for verb in verbs}
-    waits = {verb: pool.submit(node, f"{verb} {name}") for verb in verbs}
-    pool.shutdown(wait=False)
-    for verb in verbs:
-        node.wait_for(f"{verb} waits", before[verb] + 1)
-    return waits
-
-
-def results(waits):
-    # Shorter than the time after which lunatic itself gives up on a node.
-    return {verb: future.result(20) for verb, future in waits.items()}
 
 
 def test_a_crash_reaches_the_other_end_of_a_link(new_puppet):

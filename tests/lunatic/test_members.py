@@ -6,6 +6,7 @@ import time
 from collections.abc import Callable
 
 import pytest
+from visits import record, revisions, visit_each_other, wait_for_poll
 
 import api
 import cluster as clusters
@@ -14,7 +15,6 @@ import lunatic_node
 import managed
 from links import Link
 from lunatic_node import Node
-from test_nodes import record, revisions, visit_each_other, wait_for_poll
 
 LEASE_S = 10
 LEASE = {"CALLSIGN_LEASE_MS": str(LEASE_S * 1000)}

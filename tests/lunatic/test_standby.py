@@ -2,44 +2,15 @@
 
 import contextlib
 import time
-import urllib.parse
 
 import pytest
+from applications import PREFIX, SHORT_LEASE, place, process, wait_for_other, wait_until_free
+from linking import TOLD, begin_waits, results
+from standbys import BOTH_WAYS, JOB, LOCKS, STANDBY, lock_holders, registered, restore, runs, save
 
 import api
 import cluster as clusters
 import links
-from test_applications import PREFIX, SHORT_LEASE, place, process, wait_for_other, wait_until_free
-from test_links import TOLD, begin_waits, results
-
-STANDBY = {"CALLSIGN_STANDBY": "job*", "CALLSIGN_LOCAL": "parent"}
-LOCKS = {**STANDBY, "CALLSIGN_SINGLETONS": "locks"}
-BOTH_WAYS = pytest.mark.parametrize("settings", [STANDBY, LOCKS], ids=["names", "locks"])
-JOB = urllib.parse.urlencode({"name": PREFIX + "job"})
-
-
-def runs(node, found):
-    return node(f"id-runs {process(found)}") == "true"
-
-
-def registered(cluster, name):
-    """The entry as the cluster has it, or None."""
-    entries = cluster[1].ask("GET", "/api/registry").json()["entries"]
-    return {one["name"]: f"{one['node_id']}/{one['process_id']}" for one in entries}.get(
-        PREFIX + name)
-
-
-def lock_holders(cluster):
-    tickets = cluster[1].ask("GET", f"/api/locks?{JOB}").json()["locks"]
-    return [f"{one['node_id']}/{one['process_id']}" for one in tickets if one["state"] == "held"]
-
-
-def save(cluster):
-    return cluster[1].ask("GET", "/api/snapshot").body
-
-
-def restore(cluster, backup):
-    assert cluster[1].ask("PUT", "/api/snapshot?replace=true", backup).status == 200
 
 
 @pytest.mark.parametrize("settings", [{**STANDBY, **SHORT_LEASE},

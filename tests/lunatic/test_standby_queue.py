@@ -5,44 +5,28 @@ import contextlib
 import threading
 
 import pytest
+from applications import FIXED, outage, place, process, wait_for_other
+from standbys import (
+    ENDLESS_LEASE,
+    JOB,
+    LOCKS,
+    NAME,
+    STANDBY,
+    lock_holders,
+    operate,
+    registered,
+    restore,
+    runs,
+    save,
+    wait_for_holder,
+    wait_for_queue,
+)
 
 import api
 import cluster as clusters
 import links
-from command import DONE, callsign
-from test_applications import FIXED, PREFIX, outage, place, process, wait_for_other
-from test_standby import JOB, LOCKS, STANDBY, lock_holders, registered, restore, runs, save
 
-NAME = PREFIX + "job"
 BRIEF_LEASE = {"CALLSIGN_LEASE_MS": "6000"}
-ENDLESS_LEASE = {"CALLSIGN_LEASE_MS": "600000"}  # a test fails if it has to wait for one
-
-
-def operate(cluster, *arguments):
-    """A move is refused until the standby counts as connected."""
-    def attempt():
-        done = callsign(*arguments, endpoints=[cluster[1]])
-        return "connected standby" not in done.stdout + done.stderr and done
-    done = clusters.eventually("a standby is connected", attempt)
-    assert done.returncode == DONE, (done.stdout, done.stderr)
-    return done.stdout
-
-
-def wait_for_queue(cluster, *nodes):
-    def waiters():
-        tickets = cluster[1].ask("GET", f"/api/locks?{JOB}").json()["locks"]
-        return sorted(one["node_id"] for one in tickets
-                      if one["state"] == "waiting" and one.get("connected", True))
-    clusters.eventually("the standbys queue", lambda: waiters() == sorted(n.id for n in nodes),
-                        clusters.LONG_WAIT_S)
-
-
-def wait_for_holder(cluster, *nodes):
-    """Waits until one of these nodes has the lock, and returns it."""
-    def find():
-        ids = [int(holder.partition("/")[0]) for holder in lock_holders(cluster)]
-        return [node for node in nodes if node.id in ids]
-    return clusters.eventually("the lock is granted", find, clusters.LONG_WAIT_S)[0]
 
 
 def wait_for_start(cluster, node):

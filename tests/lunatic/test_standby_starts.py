@@ -3,13 +3,23 @@
 import concurrent.futures
 
 import pytest
+from applications import PREFIX, outage, place, wait_for_other
+from standbys import (
+    BOTH_WAYS,
+    ENDLESS_LEASE,
+    JOB,
+    LOCKS,
+    NAME,
+    operate,
+    registered,
+    runs,
+    wait_for_holder,
+    wait_for_queue,
+)
 
 import api
 import cluster as clusters
 from command import REFUSED, callsign
-from test_applications import PREFIX, outage, place, wait_for_other
-from test_standby import BOTH_WAYS, JOB, LOCKS, registered, runs
-from test_standby_queue import ENDLESS_LEASE, NAME, operate, wait_for_holder, wait_for_queue
 
 # The `init` of these nodes obeys the local names `hold`, `panic` and `error`.
 STEERED = {**LOCKS, **ENDLESS_LEASE, "STEER_INIT": "1", "CALLSIGN_STANDBY": "job",

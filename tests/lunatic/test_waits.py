@@ -2,9 +2,10 @@
 
 import concurrent.futures
 
+from applications import SHORT_LEASE, place, process, wait_for_other
+from linking import TOLD, begin_waits, results
+
 import cluster as clusters
-from test_applications import SHORT_LEASE, place, process, wait_for_other
-from test_links import TOLD, begin_waits, results
 
 # What each kind of start returns if its child is killed during `init`.
 FAILED = {"plain": "InitPanicked", "named": "InitPanicked", "json": "InitPanicked",

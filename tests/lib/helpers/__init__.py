@@ -1,0 +1,1 @@
+"""What several files of tests/cluster share, by subject."""
