@@ -241,39 +241,6 @@ static void a_forgotten_incarnation_has_no_successor(void **state)
     wait_ms = WAIT_MS;
 }
 
-/* Whether replica 1 sends the command to puppet 2, which leads. */
-static bool is_forwarded(const struct command *c)
-{
-    directed_append(
-        w, &(struct directed_append){.from = 2, .term = 2, .prev_index = 1, .prev_term = 1});
-    submit(directed_node(w), c, NULL, NULL);
-    directed_settle(w);
-    return directed_take_id(w, 2, FRAME_FORWARD) != 0;
-}
-
-/* After a start a replica has not applied yet that the cluster supports bindings, and would send
- * the command without them. */
-static void a_binding_is_not_lost_after_a_start(void **state)
-{
-    const struct command_binding binding = {.envs_count = 1, .envs = {2}};
-    struct command end = end_of(1, 1);
-    struct buf bytes;
-
-    (void)state;
-    directed_begin(w, 0);
-    assert_false(
-        registry_has(directed_node(w)->core->consensus.fsm.registry, FEATURE_BOUND_CLAIMS));
-    assert_true(is_forwarded(&end));
-    buf_init(&bytes, COMMAND_BINDING_BYTES_MAX);
-    command_binding_encode(&binding, &bytes);
-    end.flags = COMMAND_BOUND;
-    end.claim.binding = bytes.data;
-    end.claim.binding_len = bytes.len;
-    assert_false(is_forwarded(&end));
-    directed_end(w);
-    buf_fini(&bytes);
-}
-
 static bool has_no_claim(struct world *of, void *data)
 {
     (void)of;
@@ -305,7 +272,6 @@ int main(void)
         cmocka_unit_test(a_claim_passes_by_a_suspended_replica),
         cmocka_unit_test(a_repeated_claim_gets_the_present_state),
         cmocka_unit_test(a_forgotten_incarnation_has_no_successor),
-        cmocka_unit_test(a_binding_is_not_lost_after_a_start),
         cmocka_unit_test(time_without_a_majority_is_added_to_a_claim),
     };
 

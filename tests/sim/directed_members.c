@@ -218,7 +218,7 @@ static void a_standby_is_asked_too(void **state)
 /* preamble.h, rule 2. Replica 4 has an older program, and stays a member if its removal is lost. */
 static void the_level_waits_for_the_commit_of_a_removal(void **state)
 {
-    const struct greeting newest = {.level = FEATURE_LEVEL_MAX};
+    const struct greeting newest = {.level = FEATURE_LEVEL_MAX, .founded = true, .identity = {1}};
     struct core *leader;
     enum err change;
 
@@ -229,15 +229,16 @@ static void the_level_waits_for_the_commit_of_a_removal(void **state)
     directed_acknowledge(w, 2);
     directed_acknowledge(w, 3);
     leader = directed_node(w)->core;
-    core_on_greeting(leader, 2, &newest);
-    core_on_greeting(leader, 3, &newest);
+    for (uint64_t id = 1; id <= 3; id++) {
+        core_on_greeting(leader, id, &newest);
+    }
     node_run(directed_node(w), remove_4, &change);
     assert_int_equal(change, ERR_OK);
     directed_settle(w);
     assert_int_equal(consensus_members(&leader->consensus), 3);
-    assert_int_equal(preamble_level(&leader->preamble), FEATURE_LEVEL_RELEASED);
+    assert_int_equal(preamble_level(&leader->preamble), FEATURE_LEVEL_OLDEST);
     directed_acknowledge(w, 2);
-    assert_true(preamble_level(&leader->preamble) > FEATURE_LEVEL_RELEASED);
+    assert_int_equal(preamble_level(&leader->preamble), FEATURE_LEVEL_MAX);
     directed_end_checked(w);
 }
 

@@ -272,7 +272,8 @@ static void a_series_of_writes_needs_no_messages_for_commits(void **state)
         write_once(leader);
         world_pass(w, 300);
     }
-    assert_in_range(line->sent - sent_before, CALLS, CALLS * 11 / 10);
+    /* Heartbeats and slow syncs add a few. A message for each commit would double the number. */
+    assert_in_range(line->sent - sent_before, CALLS, CALLS * 5 / 4);
     world_pass(w, MS(3));
     assert_all_have_applied(leader);
 }

@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "model.h"
 #include "node.h"
 #include "peer/greeting.h"
 #include "raft_fsm/feature.h"
@@ -38,6 +39,27 @@ void identity_start(struct node *n)
     }
 }
 
+void identity_preset(struct node *n)
+{
+    const struct command preamble[] = {
+        {.op = COMMAND_LEVEL, .origin.level = FEATURE_LEVEL_OLDEST},
+        {.op = COMMAND_FOUND, .origin.identity = {1}},
+    };
+
+    if (n->world->options.puppets == 0) {
+        return;
+    }
+    for (size_t i = 0; i < sizeof preamble / sizeof preamble[0]; i++) {
+        struct verdict verdict;
+
+        registry_apply(n->core->consensus.fsm.registry, &preamble[i], 0, &verdict);
+        verdict_clear(&verdict);
+        if (!n->world->history.drains.enabled) {
+            model_originate(&n->world->history, &preamble[i]);
+        }
+    }
+}
+
 /* Some runs begin with the previous release, so that the level rises under load. */
 static unsigned offered_level(const struct node *n)
 {
@@ -58,6 +80,9 @@ static void learn(struct node *n, struct greeting *ret_own)
     struct greeting *kept = &n->disk.identity;
 
     *ret_own = (struct greeting){.level = offered_level(n), .has_data = core_has_data(n->core)};
+    if (n->world->options.puppets != 0) {
+        return; /* a stored identity would end the pristine state: see identity_preset() */
+    }
     if (!kept->founded && origin(n)->founded) {
         kept->founded = true;
         memcpy(kept->identity, origin(n)->identity, sizeof kept->identity);

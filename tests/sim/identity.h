@@ -14,6 +14,9 @@ struct node;
 
 /* Call it when the process of `n` starts. */
 void identity_start(struct node *n);
+/* Call it before the core of `n` starts. Among puppets, the cluster has its identity and its level
+ * from the beginning, so that the test knows each entry of the log. */
+void identity_preset(struct node *n);
 /* Call it after each step of `n`: stores what it has learnt, and tells the other replicas. */
 void identity_step(struct node *n);
 /* `from` dials `to`. True: they have exchanged greetings, and accept each other. */

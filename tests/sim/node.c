@@ -463,6 +463,7 @@ static void start(struct node *n, void *arg)
     n->core->consensus.raftio.guard.off = n->world->options.off;
     fsm_apply = n->core->consensus.fsm.raft_fsm.apply;
     n->core->consensus.fsm.raft_fsm.apply = on_apply;
+    identity_preset(n);
     if (core_start(n->core, &config, why, sizeof why) != ERR_OK) {
         refuse_start(n, why);
     }
