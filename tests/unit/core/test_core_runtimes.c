@@ -56,8 +56,7 @@ static uint64_t apply(struct fixture *f, const struct command *c)
 
 static int set_up(void **state)
 {
-    const struct command level = {.op = COMMAND_LEVEL,
-                                  .origin.level = feature_level(FEATURE_CONTROL)};
+    const struct command level = {.op = COMMAND_LEVEL, .origin.level = FEATURE_LEVEL_OLDEST};
     const struct command authority = {
         .op = COMMAND_AUTHORITY_SET,
         .control.authority = {.kind = AUTHORITY_KEY, .secret = {1}, .key = "key", .key_len = 3}};

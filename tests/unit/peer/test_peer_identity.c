@@ -213,6 +213,7 @@ static void test_a_change_during_the_handshake_is_announced(void **state)
 /* What a program of release 0.1.0 does is what a plain socket does here. */
 static void test_an_older_program(void **state)
 {
+    const struct hello hello = raw_hello(2, 1);
     struct hello_refusal refusal;
     struct frame f;
     struct raw w;
@@ -224,7 +225,7 @@ static void test_an_older_program(void **state)
     introduce(&r, 0, NULL, true);
     name(&r, 0, 1);
     raw_dial(&w, &r, rig_address(1));
-    raw_send_hello(&w, &(struct hello){.version_min = 1, .version_max = 1, .from = 2, .to = 1});
+    raw_send_hello(&w, &hello);
     assert_true(raw_receive(&w, &f));
     assert_int_equal(f.type, FRAME_REFUSED);
     assert_int_equal(hello_get_refused(&f, &refusal), ERR_OK);

@@ -256,7 +256,7 @@ static void test_silence(void **state)
     raw_expect_end(&peer); /* it got pings, but sent none */
     RIG_WAIT(&r, !r.ends[0].inbound[3]);
     assert_true(rig_now_ms() - began_ms >= PEER_DEAD_MS - 100);
-    assert_int_equal(refused(&r.ends[0]), 3);
+    RIG_WAIT(&r, refused(&r.ends[0]) == 3);
     raw_close(&mute);
     raw_close(&half);
     raw_close(&peer);

@@ -292,7 +292,8 @@ static void tells_an_older_cluster_how_to_upgrade(void **state)
     expect("release_too_old", DOCTOR_WARNING, "replicas 1, 2, 3 run a release before 0.11.0");
     set_levels((uint64_t[]){18, 18, 17}, 17);
     expect("release_too_old", DOCTOR_WARNING, "replica 3 runs a release before 0.11.0");
-    assert_non_null(strstr(d.findings[0].advice, "one replica at a time to 0.11.0"));
+    set_levels((uint64_t[]){17, 17, 17}, 17);
+    expect("release_too_old", DOCTOR_WARNING, "one replica at a time to 0.11.0");
     set_levels((uint64_t[]){18, 18, 18}, 18);
     assert_null(judge(""));
     make_healthy();

@@ -61,7 +61,7 @@ static void it_is_answered_without_the_level(void **state)
 
     rawhttp_once(f->port, NODES, &answer);
     assert_int_equal(answer.status, 503);
-    assert_non_null(strstr(answer.body, "\"code\":\"upgrade_in_progress\""));
+    assert_non_null(strstr(answer.body, "\"code\":\"not_caught_up\""));
 }
 
 static void its_client_may_go(void **state)

@@ -10,6 +10,7 @@
 #include <jansson.h>
 #include <microhttpd.h>
 
+#include "raft_fsm/feature.h"
 #include "service.h"
 #include "tests/lib/httpfixture.h"
 
@@ -121,7 +122,7 @@ static void cluster_describes_the_members(void **state)
     assert_string_equal(string(json, "state"), "leader");
     assert_int_equal(strlen(string(json, "cluster_id")), 32);
     assert_string_equal(string(json, "identity"), "00112233445566778899aabbccddeeff");
-    assert_int_equal(number(json, "level"), 2);
+    assert_int_equal(number(json, "level"), FEATURE_LEVEL_OLDEST);
     assert_int_equal(strlen(string(json, "digest")), 16);
     assert_int_equal(json_array_size(json_object_get(json, "members")), 2);
     member = json_array_get(json_object_get(json, "members"), 0);
@@ -129,7 +130,7 @@ static void cluster_describes_the_members(void **state)
     assert_string_equal(string(member, "peer_address"), "127.0.0.1:7107");
     assert_true(json_is_true(json_object_get(member, "leader")));
     assert_int_equal(number(member, "lag"), 0);
-    assert_int_equal(number(member, "level"), 3);
+    assert_int_equal(number(member, "level"), FEATURE_LEVEL_MAX);
     assert_int_equal(number(member, "last_contact_ms"), 0);
     member = json_array_get(json_object_get(json, "members"), 1);
     assert_int_equal(number(member, "id"), 8);
