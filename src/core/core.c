@@ -184,7 +184,7 @@ static bool add_limits(struct core *c, struct service_request *r)
     return registry_quota_mark_crowded(registry(c), &r->command, r->names_max);
 }
 
-/* After a start, this replica does not know yet how many names there are, or the cluster's level. */
+/* After a start, this replica knows neither the number of names nor the cluster's level. */
 static bool must_catch_up(const struct core *c, const struct service_request *r)
 {
     if (!registry_may_serve(registry(c)) || !registry_permits(registry(c), &r->command)) {

@@ -5,15 +5,15 @@
  *
  * The leader proposes level n only if all of these hold:
  *   1. Every member of the newest configuration, voter or not, has sent this process a greeting
- *      with level n or more (greeting.h). A member without a greeting counts as FEATURE_LEVEL_OLDEST,
- *      because it is refused with an older program.
+ *      with level n or more (greeting.h). A member without a greeting counts as
+ *      FEATURE_LEVEL_OLDEST, because it is refused with an older program.
  *   2. No change of the members is under way. A member that is added later sends its greeting
  *      before it receives the log, and is refused if it does not understand n.
  *   3. If n includes SEALED, every member, including this one, has the identity on its disk.
  * Levels never decrease. Older programs are refused as soon as the level is proposed, not only when
  * it is applied, because a leader may send them the entry at any moment.
  *
- * A new cluster begins at level 1 too, and the requests of clients wait until it may serve (core.h).
+ * A new cluster begins at level 1 too, and requests of clients wait until it may serve (core.h).
  *
  * Threads: the core thread. Memory: about 2 KiB.
  */

@@ -6,13 +6,12 @@ import os
 import re
 import shutil
 
-import test_doctor as doctor
-
 import api
 import cluster as clusters
 import faults
 import links
 from cluster import LONG_WAIT_S, eventually
+from helpers import doctor
 from helpers.catchup import FREQUENT_SNAPSHOTS, LARGE, SLOW, VALUE_BYTES, transfer, write_values
 from helpers.openapi import validate
 

@@ -13,7 +13,7 @@ import subprocess
 import sys
 
 VERSION = "0.11.0"
-COMMIT = "4964173076f9f26be6cde312613ae56955215a7b"
+COMMIT = "cd2793409330ede84c38e29c9fa879831b681cbe"
 LEVEL = 18  # its highest feature level
 TOP = pathlib.Path(__file__).resolve().parents[2]
 CACHE = pathlib.Path(os.environ.get("XDG_CACHE_HOME") or pathlib.Path.home() / ".cache", "callsign")
