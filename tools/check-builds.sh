@@ -45,9 +45,10 @@ get_mkdocs() {
 }
 
 get_crates() {
-    step crates-get "downloading the crates of lunatic, unless they are cached" \
-        cargo fetch --locked --target "$(cargo -vV | sed -n 's/^host: //p')" \
-        --manifest-path lunatic/runtime/Cargo.toml
+    step rust-version "checking the version of Rust" lunatic/runtime/check-rust &&
+        step crates-get "downloading the crates of lunatic, unless they are cached" \
+            cargo fetch --locked --target "$(cargo -vV | sed -n 's/^host: //p')" \
+            --manifest-path lunatic/runtime/Cargo.toml
 }
 
 get_porcupine() {
