@@ -564,7 +564,7 @@ func (c *call) record(a *attempt) {
 		c.lost = c.lost || a.verdict >= lost
 		return
 	}
-	if err := missingFeature(c.r.path, a.code); err != nil {
+	if err := missingFeature(a.code); err != nil {
 		c.tooOld = err
 	}
 	if a.err == nil && !c.r.accept(a) {

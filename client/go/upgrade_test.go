@@ -10,20 +10,18 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"callsign.example/callsign"
 	"callsign.example/callsign/callsigntest"
 )
 
-const (
-	tooOldMessage    = "all replicas need release 0.11.0 or later"
-	upgradingMessage = "all replicas run a newer release"
-)
+const tooOldMessage = "all replicas need release 0.11.0 or later"
 
-func expectUpgrade(t *testing.T, call string, err error, message string) {
+func expectUpgrade(t *testing.T, call string, err error) {
 	t.Helper()
-	if outcome(err) != "refused upgrade_in_progress" || !strings.Contains(err.Error(), message) {
+	if outcome(err) != "refused upgrade_in_progress" || !strings.Contains(err.Error(), tooOldMessage) {
 		t.Errorf("%s: got %q (%v)", call, outcome(err), err)
 	}
 }
@@ -44,7 +42,7 @@ func TestMissingRouteNamesTheRelease(t *testing.T) {
 		"SetValue":   errorOf(c.SetValue(ctx, "a", nil)),
 		"Watch":      c.Watch(ctx, "", func(callsign.Event) {}),
 	} {
-		expectUpgrade(t, call, err, tooOldMessage)
+		expectUpgrade(t, call, err)
 	}
 }
 
@@ -55,28 +53,38 @@ func TestNoLeaderWithoutLocks(t *testing.T) {
 		_, _ = io.Copy(io.Discard, r.Body)
 		<-r.Context().Done()
 	}
-	for message, refuse := range map[string]http.HandlerFunc{
-		tooOldMessage:    problem(http.StatusNotFound, "route_not_found"),
-		upgradingMessage: problem(http.StatusServiceUnavailable, "upgrade_in_progress"),
-	} {
-		withoutLocks := func(w http.ResponseWriter, r *http.Request) {
-			if isLockRequest(r) {
-				refuse(w, r)
-			} else {
-				proxy.ServeHTTP(w, r)
-			}
+	withoutLocks := func(w http.ResponseWriter, r *http.Request) {
+		if isLockRequest(r) {
+			problem(http.StatusNotFound, "route_not_found")(w, r)
+		} else {
+			proxy.ServeHTTP(w, r)
 		}
-		c, ctx := fake(t, withoutLocks, silent), testContext(t)
-		s := newSession(t, c, long)
-		expectUpgrade(t, "Lock", errorOf(s.Lock(ctx, "a")), message)
-		expectUpgrade(t, "TryLock", errorOf(s.TryLock(ctx, "a")), message)
-		err := c.Lead(ctx, "a", callsign.LeadOptions{TTL: long.TTL}, func(context.Context, uint64) error {
-			t.Error("the work has begun without a lock")
-			return nil
-		})
-		expectUpgrade(t, "Lead", err, message)
-		result(c.Get(ctx, "a"))(t, "not_found")
 	}
+	c, ctx := fake(t, withoutLocks, silent), testContext(t)
+	s := newSession(t, c, long)
+	expectUpgrade(t, "Lock", errorOf(s.Lock(ctx, "a")))
+	expectUpgrade(t, "TryLock", errorOf(s.TryLock(ctx, "a")))
+	err := c.Lead(ctx, "a", callsign.LeadOptions{TTL: long.TTL}, func(context.Context, uint64) error {
+		t.Error("the work has begun without a lock")
+		return nil
+	})
+	expectUpgrade(t, "Lead", err)
+	result(c.Get(ctx, "a"))(t, "not_found")
+}
+
+// A new cluster of release 0.11.0 raises its level only after its first election.
+func TestLockOutlastsAnEarlyRefusalOfTheLevel(t *testing.T) {
+	t.Parallel()
+	proxy := newProxy(t, callsigntest.Start(t, callsigntest.Replicas(1)))
+	var requests atomic.Int32
+	c := fake(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/api/locks" && requests.Add(1) <= 3 {
+			problem(http.StatusServiceUnavailable, "upgrade_in_progress")(w, r)
+		} else {
+			proxy.ServeHTTP(w, r)
+		}
+	})
+	ok(newSession(t, c, long).Lock(testContext(t), "a"))(t)
 }
 
 // A replica that has just started does not know the level of its cluster yet.

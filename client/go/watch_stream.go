@@ -259,7 +259,7 @@ func (w *watcher) follow(ctx context.Context) attempt {
 	o := w.search.next(ctx, r, w.beginLimit()+w.t.home.spread())
 	defer o.close()
 	if o.stream == nil {
-		if err := missingFeature(r.path, o.code); err != nil {
+		if err := missingFeature(o.code); err != nil {
 			o.verdict, o.err = denied, err // another replica may have it
 		}
 		return o.attempt

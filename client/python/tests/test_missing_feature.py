@@ -64,9 +64,11 @@ def test_missing_route_names_the_release(call):
 ], ids=["route", "level"])
 def test_no_holder_without_locks(call, response, message):
     with scripted(NODE, by_path={"/api/locks": response}) as server:
-        with Client(server.url, timeout=LIMIT) as client, lacks_feature(message):
+        with Client(server.url, timeout=3) as client, lacks_feature(message):
             call(client)
         assert "/api/registry" not in paths(server)
+        # A new cluster raises its level within moments, so only a missing route is final.
+        assert response is NO_ROUTE or paths(server).count("/api/locks") > 2
 
 
 def test_election_in_the_background_reports_the_error_and_keeps_trying():

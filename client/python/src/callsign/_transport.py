@@ -191,7 +191,6 @@ class Request[T]:
     frees: bool = False  # others may wait for it, so its attempts stay frequent in a long outage
     probed: bool = True  # during the wait; otherwise only an overdue response counts as silence
     optional: bool = False  # it fails as soon as each endpoint has failed once
-    refusals: tuple[str, ...] = ()  # further codes that are a result, so they are not retried
     data: bytes | None = None  # sent instead of `body`
     guards: Collection[Guard] = ()  # with any, it gets a sequence number
     response: Response | None = None  # the one that decided; set by the transport
@@ -835,7 +834,7 @@ class _Call[T]:
             self._denial = response
             return True
         self._admitted |= response.from_replica
-        if response.is_refusal or response.code in self._request.refusals:
+        if response.is_refusal:
             self._decide(endpoint, response, lambda: _raise(response.to_error()))
             return True
         if response.code == "route_not_found":  # another replica may have the route
