@@ -282,6 +282,9 @@ void doctor_judge_outsider(struct doctor *d, const struct doctor_look *l, bool l
 /* Like doctor_judge_outsider(), for a replica whose state is unknown because it never received the
  * tokens of the cluster. Returns false if the replica does not report that it waits to be added. */
 bool doctor_judge_mute_outsider(struct doctor *d, const struct doctor_look *l);
+/* Finds members that are too old for this release. Returns true if others refuse them, which
+ * explains all missing links. */
+bool doctor_judge_releases(struct doctor *d, const struct doctor_look *source, bool has_leader);
 /* Finds members that prevent a higher feature level, or can be confused with another cluster.
  * `source` is the leader, if there is one. */
 void doctor_judge_levels(struct doctor *d, const struct doctor_look *source);

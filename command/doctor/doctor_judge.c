@@ -396,6 +396,9 @@ static void judge_cluster(struct doctor *d, const struct doctor_look *first)
     unsigned links;
 
     doctor_fill_view(d, first, &v);
+    if (doctor_judge_releases(d, v.source, v.led)) {
+        return;
+    }
     links = doctor_judge_links(d, &v);
     for (unsigned i = 0; i < v.cluster->members_count; i++) {
         const struct callsign_member *m = &v.cluster->members[i];

@@ -107,25 +107,64 @@ static void judge_standing(struct doctor *d, const struct standing *s,
     }
 }
 
+/* Whether `source` has refused member `at` for being below FEATURE_LEVEL_OLDEST. */
+static bool is_refused(const struct doctor_look *source, unsigned at)
+{
+    const struct doctor_state *s = state_of(source);
+
+    return !s->cluster.members[at].connected && s->links[at].fault == LINK_FAULT_TOO_OLD &&
+           own_level(source) > FEATURE_LEVEL_OLDEST && s->levels.cluster <= FEATURE_LEVEL_OLDEST;
+}
+
 static bool is_too_old(const struct standing *s)
 {
     return level_of(s) != 0 && level_of(s) < FEATURE_LEVEL_OLDEST;
 }
 
-static void judge_too_old(struct doctor *d, const struct doctor_look *source, const char *ids,
-                          bool many)
+static void advise_upgrade(struct doctor_finding *f, bool is_split)
 {
-    struct doctor_finding *f = doctor_find(d, DOCTOR_WARNING, "release_too_old");
+    if (is_split) {
+        doctor_say(f->why, "other replicas run a release after 0.11.0, and refuse older ones");
+        doctor_say(f->advice, "install this release on all replicas, and restart them");
+    } else {
+        doctor_say(f->why, "the clients and replicas of this release need 0.11.0 or later");
+        doctor_say(f->advice,
+                   "upgrade one replica at a time to 0.11.0, and continue when the cluster has "
+                   "feature level %d. Or accept a short outage, and replace all replicas together",
+                   FEATURE_LEVEL_OLDEST);
+    }
+    doctor_add(f->advice, "; the levels are shown by");
+}
 
-    doctor_say(f->what, "replica%s %s run%s a release before 0.11.0", many ? "s" : "", ids,
-               many ? "" : "s");
-    doctor_say(f->why, "the clients and replicas of this release need 0.11.0 or later");
-    doctor_say(f->advice,
-               "upgrade one replica at a time to 0.11.0, and continue when the cluster has feature "
-               "level %d. Or accept a short outage, and replace all replicas together; the levels "
-               "are shown by",
-               FEATURE_LEVEL_OLDEST);
+bool doctor_judge_releases(struct doctor *d, const struct doctor_look *source, bool has_leader)
+{
+    char ids[LIST_MAX] = "";
+    unsigned too_old = 0;
+    bool has_newer = false;
+    struct doctor_finding *f;
+
+    for (unsigned i = 0; i < state_of(source)->cluster.members_count; i++) {
+        struct standing s;
+        size_t len = strlen(ids);
+
+        fill_standing(d, source, i, &s);
+        has_newer |= level_of(&s) > FEATURE_LEVEL_OLDEST;
+        if (is_too_old(&s) || (s.own == 0 && is_refused(source, i))) {
+            (void)snprintf(ids + len, sizeof(ids) - len, "%s%" PRIu64, too_old > 0 ? ", " : "",
+                           s.member->id);
+            too_old++;
+        }
+    }
+    if (too_old == 0) {
+        return false;
+    }
+    f = doctor_find(d, has_newer && !has_leader ? DOCTOR_BROKEN : DOCTOR_WARNING,
+                    "release_too_old");
+    doctor_say(f->what, "replica%s %s run%s a release before 0.11.0", too_old > 1 ? "s" : "", ids,
+               too_old > 1 ? "" : "s");
+    advise_upgrade(f, has_newer);
     doctor_add_call(d, f->command, "member list", source->url);
+    return has_newer;
 }
 
 void doctor_judge_levels(struct doctor *d, const struct doctor_look *source)
@@ -133,20 +172,12 @@ void doctor_judge_levels(struct doctor *d, const struct doctor_look *source)
     const struct callsign_cluster *c = &state_of(source)->cluster;
     uint64_t level = cluster_level(d, source);
     uint64_t highest = 0;
-    char ids[LIST_MAX] = "";
-    unsigned too_old = 0;
 
     for (unsigned i = 0; i < c->members_count; i++) {
         struct standing s;
-        size_t len = strlen(ids);
 
         fill_standing(d, source, i, &s);
         highest = MAX(highest, level_of(&s));
-        if (is_too_old(&s)) {
-            (void)snprintf(ids + len, sizeof(ids) - len, "%s%" PRIu64, too_old > 0 ? ", " : "",
-                           s.member->id);
-            too_old++;
-        }
     }
     /* Only a leader raises the level. Other findings report a missing leader. */
     for (unsigned i = 0; level < highest && c->leader_id == c->replica_id && i < c->members_count;
@@ -157,8 +188,5 @@ void doctor_judge_levels(struct doctor *d, const struct doctor_look *source)
         if (!is_too_old(&s)) {
             judge_standing(d, &s, source, level);
         }
-    }
-    if (too_old > 0) {
-        judge_too_old(d, source, ids, too_old > 1);
     }
 }

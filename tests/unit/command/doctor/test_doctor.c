@@ -299,6 +299,25 @@ static void tells_an_older_cluster_how_to_upgrade(void **state)
     make_healthy();
 }
 
+static void a_refused_release_explains_the_missing_links(void **state)
+{
+    (void)state;
+    make_healthy();
+    set_levels((uint64_t[]){17, 17, 19}, 17);
+    d.looks[0].first.cluster.members[2].connected = false;
+    d.looks[0].first.links[2].fault = LINK_FAULT_TOO_OLD;
+    d.looks[0].last = d.looks[0].first;
+    expect("release_too_old", DOCTOR_WARNING, "install this release on all replicas");
+
+    /* Only the refusal shows the release of a replica that doctor cannot reach. */
+    set_levels((uint64_t[]){19, 19, 0}, 18);
+    d.looks[0].first.cluster.members[2].connected = false;
+    d.looks[0].first.links[2].fault = LINK_FAULT_TOO_OLD;
+    d.looks[0].last = d.looks[0].first;
+    d.looks_count = 2;
+    expect("release_too_old", DOCTOR_WARNING, "replica 3 runs a release before 0.11.0");
+}
+
 static void tells_clusters_apart(void **state)
 {
     struct call_levels *levels = &d.looks[2].first.levels;
@@ -851,6 +870,7 @@ int main(void)
         cmocka_unit_test(knows_what_is_open),
         cmocka_unit_test(finds_who_holds_the_level),
         cmocka_unit_test(tells_an_older_cluster_how_to_upgrade),
+        cmocka_unit_test(a_refused_release_explains_the_missing_links),
         cmocka_unit_test(tells_clusters_apart),
         cmocka_unit_test(writes_commands_for_other_machines),
         cmocka_unit_test(writes_commands_for_this_machine),
