@@ -175,7 +175,8 @@ void handover_await(struct cli_state *r, struct handover *h, uint64_t until_ms,
         }
         describe_delay(r, &body.doc, item, why);
         cli_free_body(&body);
-        if (r->answer.result == CALLSIGN_INVALID || clock_now_ms() >= until_ms) {
+        if (r->answer.result == CALLSIGN_INVALID || call_is_unsupported(&r->answer) ||
+            clock_now_ms() >= until_ms) {
             (void)call_finish(&r->answer, CALLSIGN_UNKNOWN, "not_finished", why);
             return;
         }

@@ -93,6 +93,8 @@ static void judge_health(const struct replica *r, struct service_cluster *k)
     if (k->leader_id == 0) {
         k->health = SERVICE_NO_QUORUM;
         explain_no_leader(r, k);
+    } else if (k->trouble == SERVICE_LEVEL_TOO_LOW) {
+        k->health = SERVICE_NO_QUORUM; /* no write succeeds until further members take part */
     }
 }
 

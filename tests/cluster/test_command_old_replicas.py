@@ -12,7 +12,7 @@ from collections.abc import Iterator
 import pytest
 
 import api
-from command import DONE, UNAVAILABLE, callsign
+from command import DONE, UNAVAILABLE, UNKNOWN, callsign
 
 MESSAGE = "all replicas need release 0.11.0 or later"
 NO_ROUTE = {"status": 404, "code": "route_not_found", "message": "no such route"}
@@ -123,6 +123,22 @@ def test_singletons_without_verdicts_are_refused(old: OldReplica, release: str, 
     old.routes["GET /metrics/locks"] = b'\ncallsign_lock_held{name="job"} 1\n'
     assert_needs_upgrade(old.run(line))
     assert old.writes() == []
+
+
+def test_a_pause_does_not_wait_for_a_verdict_that_cannot_come(old: OldReplica) -> None:
+    class Pages(dict):
+        """An empty page of release 0.10.0 looks like a current one."""
+
+        def __getitem__(self, start: str) -> object:
+            if start == "GET /api/singletons" and old.writes():
+                return PAGES["0.10.0"]
+            return super().__getitem__(start)
+
+    old.routes = Pages(old.routes)
+    old.routes["GET /api/singletons"] = {"singletons": [], "reports": True, "revision": 1}
+    old.routes["POST /api/singletons/pause"] = {"changed": True, "revision": 2}
+    done = old.run("pause job")
+    assert done.returncode == UNKNOWN and MESSAGE in done.stderr
 
 
 @pytest.mark.parametrize("line", ["status", "member list"])

@@ -12,7 +12,7 @@ import cluster as clusters
 import release
 import stored
 import stranger
-from command import DONE, callsign
+from command import DONE, UNAVAILABLE, callsign
 
 TOO_OLD = "a program that is too old for this cluster: start a newer one"
 IMPATIENT = ["--request-timeout-ms", "1500"]
@@ -78,6 +78,7 @@ def test_a_cluster_without_an_identity_waits_for_all_members(remedy, folder, new
                         ("GET", "/api/registry/none?consistency=stale")):
             response = replica.ask(*request)
             assert (response.status, response.code) == (503, "not_caught_up")
+    assert callsign("health", endpoints=cluster.running()).returncode == UNAVAILABLE
     found = findings(cluster)
     assert found["level_too_low"]["severity"] == "broken"
     assert "callsign member remove 3" in json.dumps(found["level_held"])
