@@ -9,7 +9,7 @@ import cluster as clusters
 from command import DONE, REFUSED, callsign
 from helpers.run import run, start
 from helpers.run_records import endings
-from helpers.run_services import remove
+from helpers.run_services import Manager, remove
 
 SUCCESS = [("succeeded", "exit status 0")]
 LONG_GRACE = ("--stop-timeout", "1h")
@@ -39,8 +39,11 @@ ASKED = [("succeeded", "exit status 0, then sleep was asked to stop")]
 @contextlib.contextmanager
 def waiting(replica, name, script, *options):
     """Yields a run whose command has exited, and has left STAGE."""
-    with start(replica, name, bash(STAGE + script), *LONG_GRACE, *options) as process:
+    with (Manager() as manager,
+          start(replica, name, bash(STAGE + script), *LONG_GRACE, *options,
+                wrapper=manager.wrapper) as process):
         assert process.stdout.readline() == "alone\n"
+        manager.await_status("Stopping")  # run learns of the exit after STAGE does
         yield process
 
 

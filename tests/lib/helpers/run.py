@@ -24,8 +24,8 @@ class Run(subprocess.Popen):
         super().__exit__(kind, error, traceback)
 
 
-def start(replica, name, script, *options):
-    return Run([clusters.COMMAND, "run", name, "--endpoint", url(replica), *options,
+def start(replica, name, script, *options, wrapper=()):
+    return Run([*wrapper, clusters.COMMAND, "run", name, "--endpoint", url(replica), *options,
                 "--", "sh", "-c", script], text=True, stdin=subprocess.PIPE,
                stdout=subprocess.PIPE, stderr=subprocess.PIPE)
 
