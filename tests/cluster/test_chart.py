@@ -61,14 +61,9 @@ def test_templates_are_deterministic_and_have_no_secret() -> None:
 
 
 @pytest.mark.parametrize(("line", "reason"), [
-    ("prepare callsign -", "must run in a pod"),
-    ("prepare callsign - renew=a", "new=ID or restore=ID"),
-    ("prepare callsign - new=a new=b", "new=ID or restore=ID"),
-    ("publish callsign volume https://callsign:8101", "needs an admin token"),
-    ("shrink callsign 3", "must run in a pod"),
-    ("shrink callsign 0", "positive integer"),
-    ("restore callsign backups a", "must run in a pod"),
-    (f"restore callsign backups {'a' * 64}", "1 to 63 bytes"),
+    ("restore callsign backups a", "upgrade the Helm chart"),
+    ("restore callsign backups a --with-config-map", "must run in a pod"),
+    (f"restore callsign backups {'a' * 64} --with-config-map", "1 to 63 bytes"),
 ])
 def test_commands_say_what_they_need(line: str, reason: str) -> None:
     done = callsign("kubernetes", *line.split())

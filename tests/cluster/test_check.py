@@ -223,7 +223,6 @@ def test_wrong_arguments_are_refused(checkout, words):
 
 def test_stages_outside_of_the_levels_have_names(checkout):
     assert checkout.listed("tidy-all") == {"tidy"}
-    assert checkout.listed("upgrade-0.5.0") == {"upgrade-0.5.0"}
 
 
 def test_full_and_soak_have_every_stage(checkout):

@@ -81,9 +81,8 @@ static void *put(void *data)
 
 int main(int argc, char **argv)
 {
-    const bool is_old = strcmp(argv[4], "old") == 0;
     const struct callsign_config config = {
-        .size = is_old ? offsetof(struct callsign_config, on_trouble) : sizeof(config),
+        .size = sizeof(config),
         .endpoints = (const char *const *)argv + 1, .endpoints_count = 1,
         .ca_file = argv[2], .token_file = argv[3], .cert_file = argv[5],
         .key_file = argc > 6 ? argv[6] : NULL, .trouble_data = argv[4],
@@ -346,14 +345,6 @@ def test_a_revoked_token_is_reported_once_and_can_be_replaced(cluster, program, 
     running.expect_put("second")
     cluster.output("remove", "taken")
     eventually("a candidate leads", lambda: run.output() or "leads taken" in running.output())
-
-
-def test_a_program_of_an_older_version_gets_the_refusal(cluster, program, start):
-    """It has no on_trouble, so it would wait without a word."""
-    running = begin(start(program, url(cluster[1]), cluster.ca_file, token_file(cluster, "old"),
-                          "old"))
-    cluster.output("token", "revoke", "old")
-    running.expect("the candidate ends: unauthorized\n")
 
 
 def test_an_outage_is_logged_by_default(cluster, program, start):

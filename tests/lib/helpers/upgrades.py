@@ -80,7 +80,8 @@ class Load:
         self.register.wait_progress(20)
         self.writers.wait_progress(20)
         clusters.eventually("keyed writes", lambda: all(
-            k.error or k.repeated > before + keyed for k, before in zip(self.keyed, repeated)))
+            k.error or k.repeated > before + keyed
+            for k, before in zip(self.keyed, repeated, strict=True)))
         for writer in self.keyed:
             writer.pace.hurry()
 
