@@ -273,7 +273,14 @@ func (p *performance) serviceWords(kind standby) []string {
 		words = append(words, "--health-cmd", fmt.Sprintf("test -e %q$CALLSIGN_REVISION", healthy),
 			"--health-interval", "0.2", "--health-start-period", startPeriod)
 	}
-	return append(words, "--", filepath.Join(p.o.run.o.candidates, "go"), mode, p.Name, healthy)
+	stopLength := "200ms"
+	if p.Standby.Checked && p.Standby.canWork() && p.o.isHealed() {
+		// The judge needs a probe within a stop. On a busy machine, none fits into a short one.
+		stopLength = healthMax.String()
+		words = append(words, "--stop-timeout", (2 * healthMax).String())
+	}
+	program := filepath.Join(p.o.run.o.candidates, "go")
+	return append(words, "--", program, mode, p.Name, healthy, stopLength)
 }
 
 // start runs the service on a host until the context ends.

@@ -9,9 +9,13 @@ import (
 )
 
 // serveUntilStopped starts and stops slowly, so that a `move` or `pause` that returns early is seen.
-// The arguments are the name and a path. After the first step, it creates the file with that path
-// and its token, for a health check.
+// The arguments are the name, a path, and the length of a stop. After the first step, it creates the
+// file with that path and its token, for a health check.
 func serveUntilStopped(args []string) error {
+	stopLength, err := time.ParseDuration(args[2])
+	if err != nil {
+		return err
+	}
 	stop := make(chan os.Signal, 1)
 	signal.Notify(stop, syscall.SIGTERM)
 	token := commandToken()
@@ -20,9 +24,9 @@ func serveUntilStopped(args []string) error {
 	if err := os.WriteFile(fmt.Sprint(args[1], token), nil, 0o644); err != nil {
 		return err
 	}
-	for end := monotonic() + windDown; len(stop) == 0 || monotonic() < end; time.Sleep(step) {
+	for end := monotonic() + stopLength; len(stop) == 0 || monotonic() < end; time.Sleep(step) {
 		if len(stop) == 0 {
-			end = monotonic() + windDown
+			end = monotonic() + stopLength
 		}
 		announce("works", args[0], token)
 	}
