@@ -31,6 +31,8 @@ PYTHON = {
         "builds release 0.3.0",
     "test_election.py::test_waits_for_a_released_command_whose_name_was_removed":
         "builds release 0.3.0",
+    "test_locks.py::test_cluster_in_an_upgrade_refuses_without_retries":
+        "expects no retry of upgrade_in_progress, which a new cluster sends for a moment",
     "test_old_election.py": "tests the election without locks, which is withdrawn",
     "test_transport.py::test_addresses_from_an_older_replica":
         "expects the fallback for a list with addresses, which is withdrawn",

@@ -19,13 +19,11 @@ from support import (
     has_locks,
     holder,
     http_json,
-    problem,
-    scripted,
     tickets_on,
     until,
 )
 
-from callsign import AsyncClient, Client, Closed, Conflict, LockLost, Refused, Unavailable
+from callsign import Client, Closed, Conflict, LockLost, Refused, Unavailable
 from callsign._tickets import Tickets
 from callsign._transport import Transport
 
@@ -510,18 +508,6 @@ def test_locks_and_waiters_outlast_a_change_of_leader(sandbox, own_client, pool)
             sandbox.kill("leader")
             assert lock_once(session, "b") and lock.held
         assert waiter.result(LIMIT) > lock.token
-
-
-def test_cluster_in_an_upgrade_refuses_without_retries():
-    lease = 200, {"incarnation": 1, "revision": 1}
-    with scripted(lease, lease, problem(503, "upgrade_in_progress"), (200, {"removed": 0})) as old:
-        async def main():
-            async with AsyncClient(old.url, timeout=LIMIT) as client, client.session() as session:
-                with pytest.raises(Unavailable, match="upgrade_in_progress"):
-                    await session.lock("a")
-
-        asyncio.run(main())
-        assert [path for path, _ in old.requests].count("/api/locks") == 1
 
 
 def test_only_a_session_that_waits_has_short_polls(client, pool, monkeypatch):
