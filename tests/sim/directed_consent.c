@@ -110,11 +110,12 @@ static void an_entry_of_a_later_term_ends_the_consent(void **state)
     directed_end_checked(w);
 }
 
-/* Before FEATURE_TWO_VOTERS, which puppets do not announce, nothing is asked or noted. */
+/* Before FEATURE_TWO_VOTERS, nothing is asked or noted. */
 static void an_older_cluster_has_no_witness(void **state)
 {
     (void)state;
-    directed_begin_with(w, &(struct world_options){.seed = 1, .replicas = 2, .puppets = 2});
+    directed_begin_with(
+        w, &(struct world_options){.seed = 1, .replicas = 2, .puppets = 2, .lacks_level = true});
     directed_elect(w);
     directed_acknowledge(w, 2);
     assert_true(consent_given(&directed_node(w)->core->consent, 2));

@@ -46,7 +46,7 @@ void identity_preset(struct node *n)
         {.op = COMMAND_FOUND, .origin.identity = {1}},
     };
 
-    if (n->world->options.puppets == 0) {
+    if (n->world->options.puppets == 0 || n->world->options.lacks_level) {
         return;
     }
     for (size_t i = 0; i < sizeof preamble / sizeof preamble[0]; i++) {

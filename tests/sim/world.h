@@ -60,6 +60,7 @@ struct world_options {
     uint32_t faults;   /* bits of enum fault */
     unsigned verbose;  /* 1: print events; 2: also each frame */
     uint32_t puppets;  /* bit i: the test plays the i-th replica */
+    bool lacks_level;  /* with puppets: the cluster stays at its first level */
 };
 
 /* The parameters of a world. They are drawn from the seed, or set by a directed test. */
