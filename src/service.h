@@ -206,6 +206,7 @@ struct lease_ask {
     lease_ask_cb done;
     uint64_t ttl_ms, left_ms; /* the response */
     struct lock_proof locks;  /* summary of the node's locks, in the response to a heartbeat */
+    uint64_t names_changed;   /* there too: registry_nodes_names_changed() */
     uint64_t revision;        /* the leader's revision at the response; 0: none */
 
     /* For leases.c. */
@@ -709,6 +710,7 @@ struct service_request {
     /* WRITE: earliest time (clock.h) at which the command can have been applied; 0: unknown. */
     uint64_t proposed_ms;
     struct owner found; /* READ, HISTORY: the owner of the name, if err is ERR_OK */
+    bool is_ordered;    /* WRITE: the command was proposed with its writer */
     uint32_t spread_ms; /* HEARTBEAT: core_spread_ms(); the rest of its result is in `ask` */
 
     /* The caller frees these results with service_request_drop_results(). */

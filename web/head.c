@@ -138,6 +138,36 @@ static void add_sequence(struct head *h, const char *value)
     }
 }
 
+static bool parse_writer(const char *value, struct head_writer *ret_writer)
+{
+    const char *end = value + head_value_len(value);
+    const char *number = memchr(value, ' ', (size_t)(end - value));
+    const char *floor = memrchr(value, ' ', (size_t)(end - value));
+    struct head_writer w;
+
+    if (number == floor || !hex_parse_u64(value, (size_t)(number - value), &w.id)) {
+        return false;
+    }
+    if (!decimal_parse(number + 1, (size_t)(floor - number - 1), &w.number) ||
+        !decimal_parse(floor + 1, (size_t)(end - floor - 1), &w.floor)) {
+        return false;
+    }
+    if (w.id == 0 || w.number == 0 || w.number < w.floor || w.number > HEAD_SEQUENCE_MAX) {
+        return false;
+    }
+    *ret_writer = w;
+    return true;
+}
+
+static void add_writer(struct head *h, const char *value)
+{
+    if (h->writer.id != 0 || !parse_writer(value, &h->writer)) {
+        refuse(h, ERR_BAD_HEADER,
+               "Callsign-Writer must be an id of 16 hex digits, a number from 1 to 2^53 - 1, and a "
+               "floor that is not above the number, with one space between them");
+    }
+}
+
 #define OWN_PREFIX "Callsign-"
 
 static void add_own(struct head *h, const char *name, const char *value)
@@ -149,6 +179,8 @@ static void add_own(struct head *h, const char *name, const char *value)
         }
     } else if (strcasecmp(name, "Callsign-Sequence") == 0) {
         add_sequence(h, value);
+    } else if (strcasecmp(name, "Callsign-Writer") == 0) {
+        add_writer(h, value);
     } else if (strcasecmp(name, "Callsign-Checkpoints") == 0) {
         h->has_checkpoints = true;
     } else if (strcasecmp(name, "Callsign-Members") == 0) {

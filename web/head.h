@@ -31,6 +31,13 @@ enum {
     HEAD_MORE_TAGS_MAX = 7,    /* lines of If-None-Match after the first */
 };
 
+/* Callsign-Writer. */
+struct head_writer {
+    uint64_t id; /* 0 if the header is absent */
+    uint64_t number;
+    uint64_t floor;
+};
+
 struct head {
     enum err err;       /* the first error in the headers, or ERR_OK */
     const char *detail; /* details of `err`; static text */
@@ -72,7 +79,8 @@ struct head {
     const char *start;           /* Callsign-Start, not checked; NULL if absent */
     uint64_t mark;               /* Callsign-Mark (position.h); 0 if absent */
     uint64_t sequence;           /* Callsign-Sequence; 0 if absent */
-    uint64_t members_version;    /* Callsign-Members; 0 if it is no version */
+    struct head_writer writer;
+    uint64_t members_version; /* Callsign-Members; 0 if it is no version */
     /* Names of the other headers that look like conditions; NULL if absent. */
     const char *if_modified_since;
     const char *if_unmodified_since;

@@ -210,6 +210,9 @@ void api_nodes_beat_answer(struct exchange *x)
         buf_put_string(&x->out, ",\"locks\":");
         api_nodes_put_proof(&x->out, &r->ask.locks);
     }
+    if (r->ask.names_changed != 0) {
+        json_put_number(&x->out, ",\"names_changed\":", r->ask.names_changed);
+    }
     if (r->spread_ms > 0) {
         buf_put_string(&x->out, ",\"spread_ms\":");
         buf_put_decimal(&x->out, r->spread_ms);

@@ -213,6 +213,12 @@ void exchange_prepare(struct exchange *x, enum service_op op)
         x->request.command.flags |= COMMAND_AUTHORED;
         x->request.command.context = exchange_context(x);
     }
+    if (op == SERVICE_WRITE && x->head.writer.id != 0) {
+        const struct head_writer *w = &x->head.writer;
+
+        command_ensure_context(&x->request.command)->writer =
+            (struct command_writer){.id = w->id, .number = w->number, .floor = w->floor};
+    }
     x->request.op = op;
     x->request.mark = x->query.mark != 0 ? x->query.mark : x->head.mark;
     x->prepared = true;

@@ -194,6 +194,9 @@ static void add_headers(struct exchange *x, struct MHD_Response *r)
     if (sends_backup(x)) {
         add(r, "Content-Disposition", "attachment; filename=\"callsign.snapshot\"");
     }
+    if (x->request.is_ordered) {
+        add(r, "Callsign-Ordered", "true");
+    }
     if (x->replayed) {
         add(r, "Idempotent-Replayed", "true");
     }

@@ -6,7 +6,8 @@
  *   u8 flags (AUTHOR_*), with AUTHOR_BYTES u64 values_bytes_max,
  *   with AUTHOR_REPORT the report (command_singleton.c), with AUTHOR_SILENCE u32 silence_ms,
  *   with AUTHOR_REFUSAL u8 reason and u8 at, with AUTHOR_TRAITS u8 traits,
- *   u8 has_time, with it u64 time_ms, u8 name_len, name
+ *   u8 flags (EXTRA_*), with EXTRA_TIME u64 time_ms,
+ *   with EXTRA_WRITER u64 id, u64 number and u64 floor, u8 name_len, name
  *                                only with AUTHORED
  *   u64 incarnation                only with INCARNATION
  *   then, of a put, a remove, a get, a set, an unset, a check, a guard and a locks forget:
@@ -65,7 +66,9 @@ enum {
     AUTHOR_TRAITS = 1 << 7,
 };
 
-_Static_assert(3 + 1 + COMMAND_KEY_MAX + 37 + SINGLETON_REASON_MAX + COMMAND_AUTHOR_MAX + 8 + 8 +
+enum { EXTRA_TIME = 1 << 0, EXTRA_WRITER = 1 << 1 };
+
+_Static_assert(3 + 1 + COMMAND_KEY_MAX + 61 + SINGLETON_REASON_MAX + COMMAND_AUTHOR_MAX + 8 + 8 +
                        8 + 1 + sizeof(struct command_limits) + COMMAND_OPS_BYTES_MAX <=
                    COMMAND_ENCODED_MAX,
                "the largest batch fits");
@@ -386,6 +389,11 @@ static bool are_traits_valid(const struct command *c)
     return c->op == COMMAND_LOCKS && c->context.traits.role < SINGLETON_KINDS;
 }
 
+static bool is_writer_valid(const struct command_writer *w)
+{
+    return w->id == 0 || (w->number != 0 && w->number >= w->floor);
+}
+
 static bool is_author_valid(const struct command *c)
 {
     if ((c->flags & COMMAND_AUTHORED) == 0) {
@@ -394,7 +402,7 @@ static bool is_author_valid(const struct command *c)
     if (command_is_refused(c) && !is_refusal_valid(c)) {
         return false;
     }
-    if (!are_traits_valid(c)) {
+    if (!are_traits_valid(c) || !is_writer_valid(&c->context.writer)) {
         return false;
     }
     return command_author_valid(c->context.name, c->context.name_len) &&
@@ -462,16 +470,41 @@ static void code_context_flags(struct codec x, struct command_context *a)
     }
 }
 
+static unsigned extras_of_context(const struct command_context *a)
+{
+    unsigned extras = 0;
+
+    if (a->time_ms != 0) {
+        extras |= EXTRA_TIME;
+    }
+    if (a->writer.id != 0) {
+        extras |= EXTRA_WRITER;
+    }
+    return extras;
+}
+
+static void code_context_extras(struct codec x, struct command_context *a)
+{
+    const unsigned extras = codec_u8(x, extras_of_context(a));
+
+    if ((extras & EXTRA_TIME) != 0) {
+        a->time_ms = codec_u64(x, a->time_ms);
+    }
+    if ((extras & EXTRA_WRITER) != 0) {
+        a->writer.id = codec_u64(x, a->writer.id);
+        a->writer.number = codec_u64(x, a->writer.number);
+        a->writer.floor = codec_u64(x, a->writer.floor);
+    }
+    if (x.in != NULL && extras != extras_of_context(a)) {
+        x.in->bad = true;
+    }
+}
+
 static void code_author(struct codec x, struct command *c)
 {
     if ((c->flags & COMMAND_AUTHORED) != 0) {
         code_context_flags(x, &c->context);
-        if (codec_bool(x, c->context.time_ms != 0)) {
-            c->context.time_ms = codec_u64(x, c->context.time_ms);
-            if (c->context.time_ms == 0 && x.in != NULL) {
-                x.in->bad = true;
-            }
-        }
+        code_context_extras(x, &c->context);
         c->context.name_len = codec_u8(x, c->context.name_len);
         c->context.name = codec_bytes(x, c->context.name, c->context.name_len);
     }

@@ -141,6 +141,13 @@ struct command_refusal {
     uint8_t at;     /* the operation of a batch, else 0 */
 };
 
+/* The place of a command among those of its client (writers.h). */
+struct command_writer {
+    uint64_t id;     /* 0: the command has no writer, and the other members are 0 too */
+    uint64_t number; /* not 0, and not below `floor` */
+    uint64_t floor;  /* the client has given up or renumbered each call with a lower number */
+};
+
 struct command_context {
     const char *name;         /* name of the token: printable bytes, not NUL-terminated; borrowed */
     uint8_t name_len;         /* 0 to COMMAND_AUTHOR_MAX */
@@ -153,12 +160,12 @@ struct command_context {
     bool is_address;           /* the cluster has no tokens, and `name` is the client's address */
     bool own_leases;           /* only leases that were begun under `name` may be changed */
     uint64_t values_bytes_max; /* limit on the values of each environment; 0: none */
-    /* The next members need FEATURE_SINGLETONS. Without it, registry_writable() removes them. */
+    /* The next members need FEATURE_SINGLETONS. */
     struct singleton_report report; /* for the holders that a LOCKS or NODE_DOWN ends */
     uint32_t silence_ms;            /* an expiry: time since the leader saw a sign of life, or 0 */
     struct command_refusal refusal; /* needs FEATURE_KEPT_REFUSALS */
-    /* For the acquires of a LOCKS. registry_writable() removes them below their level. */
-    struct ticket_traits traits;
+    struct ticket_traits traits;    /* for the acquires of a LOCKS */
+    struct command_writer writer;   /* needs FEATURE_WRITERS */
 };
 
 struct command {
@@ -314,6 +321,11 @@ static inline bool command_has_bound_author(const struct command *c)
 {
     return (c->flags & COMMAND_AUTHORED) != 0 &&
            (c->context.own_leases || c->context.values_bytes_max != 0);
+}
+
+static inline bool command_has_writer(const struct command *c)
+{
+    return (c->flags & COMMAND_AUTHORED) != 0 && c->context.writer.id != 0;
 }
 
 static inline bool command_is_refused(const struct command *c)

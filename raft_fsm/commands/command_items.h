@@ -38,6 +38,7 @@ enum snapshot_kind {
     SNAPSHOT_SINGLETONS = 44, /* with FEATURE_SINGLETONS */
     SNAPSHOT_PAUSES = 45,     /* with FEATURE_STEERING */
     SNAPSHOT_DRAINS = 46,     /* with FEATURE_DRAINS; not in backups */
+    SNAPSHOT_WRITERS = 47,    /* with FEATURE_WRITERS; not in backups */
     /* The next three kinds need FEATURE_CONTROL. Each has at most one section. */
     SNAPSHOT_AUTHORITY = 48,
     SNAPSHOT_RUNTIMES = 49,

@@ -98,6 +98,7 @@ static const struct {
     {83, ERR_NOT_A_LOCK},
     {84, ERR_DRAIN_NOT_FOUND},
     {85, ERR_TOO_MANY_DRAINS},
+    {86, ERR_WRITE_SUPERSEDED},
 };
 
 enum { OUTCOMES = sizeof outcomes / sizeof outcomes[0] };

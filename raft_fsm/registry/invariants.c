@@ -307,6 +307,7 @@ const char *invariants_find_broken(const struct registry *r)
     nodes_verify_leases(&r->nodes, &f);
     values_verify(&r->values, &f);
     keys_verify(&r->keys, &f);
+    writers_verify(r->writers, &f);
     claims_verify(&r->claims, &f);
     locks_verify(r->locks, &f);
     singletons_verify(&r->singletons, &f);

@@ -56,6 +56,7 @@ struct registry *registry_new(const uint8_t hash_key[16])
     r->kept = mem_zalloc(1, sizeof *r->kept);
     registry_heap_init(r->kept);
     keys_init(&r->keys, r->kept, hash_key);
+    r->writers = writers_new(hash_key);
     claims_init(&r->claims, r->kept, hash_key);
     r->locks = locks_new(r->kept, hash_key);
     buf_init(&r->locking.due, REGISTRY_LOCKS_NAMES_BYTES_MAX);
@@ -77,6 +78,7 @@ void registry_free(struct registry *r)
     registry_hash_fini(&r->hash);
     values_fini(&r->values);
     keys_fini(&r->keys);
+    writers_free(r->writers);
     claims_fini(&r->claims);
     locks_free(r->locks);
     buf_fini(&r->locking.due);
@@ -245,7 +247,7 @@ uint64_t registry_digest(const struct registry *r)
            origin_digest(&r->origin) + marks_digest(&r->marks, r->revision) +
            control_digest(&r->control) + r->vault.digest + locks_digest(r->locks) +
            r->values.digest + r->singletons.digest + r->pauses.digest + r->drains.digest +
-           mix_revision(r->revision);
+           writers_digest(r->writers) + mix_revision(r->revision);
 }
 
 bool registry_has(const struct registry *r, enum feature f)
@@ -380,7 +382,8 @@ struct registry_view *registry_view_new(struct registry *r)
     const size_t locks_bytes = locks_view_bytes(r->locks);
     const size_t drains_at = keys_bytes + nodes_bytes + locks_bytes;
     const size_t drains_bytes = r->drains.count * sizeof r->drains.at[0];
-    const size_t control_at = drains_at + drains_bytes;
+    const size_t writers_at = drains_at + drains_bytes;
+    const size_t control_at = writers_at + writers_count(r->writers) * sizeof(struct writers_row);
     const size_t bytes = control_at + control_view_bytes(&r->control);
     struct registry_view *v = mem_zalloc(1, sizeof *v + bytes + r->vault.len);
     char *memory = (char *)(v + 1);
@@ -402,6 +405,7 @@ struct registry_view *registry_view_new(struct registry *r)
         v->drains = r->drains;
         v->drains.at = memcpy(memory + drains_at, r->drains.at, drains_bytes);
     }
+    writers_view_init(r->writers, &v->writers, memory + writers_at);
     v->origin = r->origin;
     marks_keep(&r->marks, r->revision, &v->marks);
     control_view_init(&r->control, &v->control, memory + control_at);
@@ -604,13 +608,16 @@ void registry_keep(struct registry *r, struct registry *old)
 {
     struct registry_heap *kept = r->kept;
     const struct keys keys = r->keys;
+    struct writers *writers = r->writers;
     struct locks *locks = r->locks;
 
     r->kept = old->kept;
     r->keys = old->keys;
+    r->writers = old->writers;
     r->locks = old->locks;
     old->kept = kept;
     old->keys = keys;
+    old->writers = writers;
     old->locks = locks;
     r->recording = old->recording;
     singletons_merge(&r->singletons, &old->singletons);
@@ -620,4 +627,5 @@ void registry_keep(struct registry *r, struct registry *old)
     claims_swap(&r->claims, &old->claims);
     r->claims.changes++;
     end_claims_on_names(r, old->revision);
+    nodes_note_all_names_changed(&r->nodes, r->revision);
 }

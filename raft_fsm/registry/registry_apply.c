@@ -15,6 +15,7 @@
  */
 #include "base/check.h"
 #include "raft_fsm/commands/command.h"
+#include "raft_fsm/commands/command_scope.h"
 #include "raft_fsm/feature.h"
 #include "raft_fsm/registry/registry_claims.h"
 #include "raft_fsm/registry/registry_control.h"
@@ -346,10 +347,25 @@ void registry_change_entry(struct registry *r, const struct registry_change *cha
     }
 }
 
+/* Whether the node that has the name changes it, under its incarnation. */
+static bool is_own_change(const struct registry *r, const struct registry_change *change)
+{
+    const struct command *c = change->command;
+    const bool names_node = c->op == COMMAND_PUT || (c->flags & COMMAND_IF_OWNER) != 0;
+
+    if ((r->recording.command->flags & COMMAND_INCARNATION) == 0) {
+        return false;
+    }
+    return names_node && c->node_id == change->held->node_id;
+}
+
 void registry_carry_out(struct registry *r, const struct registry_change *change, uint64_t revision)
 {
     const struct singleton_loss loss = registry_recording_loss_by(r, change->command, revision);
 
+    if (change->held != NULL && !is_own_change(r, change)) {
+        nodes_find(&r->nodes, change->held->node_id)->names_changed = revision;
+    }
     registry_locks_note_change(r, &change->key, &loss);
     registry_change_entry(r, change, revision);
 }
@@ -536,10 +552,27 @@ bool registry_key_decides(const struct registry *r, const struct keys_use *use, 
     return false;
 }
 
+/* Keeps the floor of the command's writer. Returns true if the command is below that floor. */
+static bool advance_writer(struct registry *r, const struct command *c)
+{
+    const struct command_writer *w = &c->context.writer;
+
+    if (!command_has_writer(c)) {
+        return false;
+    }
+    if (w->floor != 0) {
+        const struct writers_row row = {w->id, w->floor, command_scope(c), r->log_time_ms};
+
+        writers_raise(r->writers, &row);
+    }
+    return w->number < writers_floor(r->writers, w->id);
+}
+
 /* Applies a command, unless it was applied before or a later one has overtaken it. */
 static void apply_once(struct registry *r, const struct command *c, struct verdict *v)
 {
     const bool is_keyed = (c->flags & COMMAND_KEYED) != 0;
+    const bool is_below_floor = advance_writer(r, c);
     const uint64_t needed = registry_sequence_advance(r, c);
     struct keys_use use = {.command = c};
 
@@ -549,7 +582,11 @@ static void apply_once(struct registry *r, const struct command *c, struct verdi
             return;
         }
     }
-    /* The key does not keep this refusal, so that a retry with a higher number is applied. */
+    /* The key does not keep these refusals, so that a retry with a higher number is applied. */
+    if (is_keyed && is_below_floor) {
+        *v = (struct verdict){.err = ERR_WRITE_SUPERSEDED, .revision = r->revision};
+        return;
+    }
     if (needed != 0) {
         *v = (struct verdict){
             .err = ERR_SEQUENCE_TOO_LOW, .sequence = needed, .revision = r->revision};
@@ -573,6 +610,7 @@ void registry_begin(struct registry *r, const struct command *c, uint64_t now_ms
     r->keys.fair = registry_has(r, FEATURE_FAIR_SHARES);
     r->keys.bounded = registry_has(r, FEATURE_BOUNDED_KEYS);
     keys_expire(&r->keys, r->log_time_ms);
+    writers_expire(r->writers, r->log_time_ms);
     r->claims.offers = registry_has(r, FEATURE_CLAIM_OFFERS);
     registry_recording_begin(r, c);
 }

@@ -20,6 +20,7 @@
 #include "raft_fsm/state/marks.h"
 #include "raft_fsm/state/nodes.h"
 #include "raft_fsm/state/origin.h"
+#include "raft_fsm/state/writers.h"
 #include "raft_fsm/table/record.h"
 #include "raft_fsm/table/registry_hash.h"
 #include "raft_fsm/table/registry_heap.h"
@@ -53,6 +54,7 @@ struct registry {
     struct values values;
     struct nodes nodes;
     struct keys keys;
+    struct writers *writers; /* owned */
     struct claims claims;
     struct locks *locks; /* owned */
     struct registry_locking locking;
@@ -95,6 +97,7 @@ struct registry_view {
     const struct registry_node *singletons_root;
     const struct registry_node *pauses_root;
     struct keys_view keys;
+    struct writers_view writers;
     struct claims_view claims;
     struct locks_view locks;
     struct drains drains; /* its array is in the memory of the view */
@@ -141,7 +144,7 @@ struct record *registry_make_record(struct registry *r, const struct record_key 
 uint64_t registry_mix_entry(const struct entry *e);
 uint64_t registry_mix_record(const struct record *r);
 
-/* Moves the keys, claims, locks, singletons, pauses and drains of `old` to `r`, which was loaded
+/* Moves the keys, writers, claims, locks, singletons, pauses and drains of `old` to `r`, which was loaded
  * and replaces it. Claims on names that are registered in `r` end. */
 void registry_keep(struct registry *r, struct registry *old);
 

@@ -47,6 +47,13 @@ enum err registry_nodes_judge(const struct registry *r, uint64_t node_id, uint64
     return ERR_OK;
 }
 
+uint64_t registry_nodes_names_changed(const struct registry *r, uint64_t node_id)
+{
+    const struct node *node = nodes_find(&r->nodes, node_id);
+
+    return node != NULL ? node->names_changed : 0;
+}
+
 /* Removes all names of the node, at `revision`. */
 static void end_names(struct registry *r, struct node *node, uint64_t revision)
 {

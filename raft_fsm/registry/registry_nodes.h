@@ -38,6 +38,11 @@ void registry_nodes_add_to_history(struct registry *r, const struct node *node);
  * know the incarnation, because its lease was forgotten or an older backup was restored. */
 enum err registry_nodes_judge(const struct registry *r, uint64_t node_id, uint64_t incarnation);
 
+/* Returns the revision at which a name of the node was last replaced or removed, other than by the
+ * node itself under its incarnation, or 0. After a snapshot was loaded, it may be too high, so it
+ * differs between replicas. */
+uint64_t registry_nodes_names_changed(const struct registry *r, uint64_t node_id);
+
 /* Whether one more lease can be stored, if necessary in place of one that has ended. */
 bool registry_nodes_have_room(const struct registry *r);
 

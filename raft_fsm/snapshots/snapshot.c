@@ -37,6 +37,8 @@
  *   VALUES       rising by (env_id, key)
  *   SINGLETONS   their records, rising by (env_id, name) (command_singleton.c)
  *   PAUSES       rising by (env_id, name) (command_singleton.c)
+ *   DRAINS       (drains.c). Backups have none
+ *   WRITERS      their floors, the oldest first (writers.c). Backups have none
  *   AUTHORITY    the secrets by which lunatic nodes are recognised, one item (authority.c)
  *   RUNTIMES     lunatic nodes, rising by id (runtimes.c)
  *   MODULES      their modules, rising by id (modules.c)
@@ -306,6 +308,13 @@ static void write_drains(struct snapshot_writer *w, const struct drains *t)
     }
 }
 
+static void write_writers(struct snapshot_writer *w, const struct writers_view *v)
+{
+    for (size_t i = 0; i < v->count && begin_item(w, SNAPSHOT_WRITERS, WRITERS_ROW_BYTES); i++) {
+        writers_write(&v->rows[i], &w->section);
+    }
+}
+
 static void write_secrets(struct snapshot_writer *w, const struct control_view *k)
 {
     if (k->authority.kind != AUTHORITY_NONE &&
@@ -342,7 +351,7 @@ static void write_vault(struct snapshot_writer *w, const struct vault *vault)
 /* Selects the parts of a view that are written. */
 struct selection {
     bool with_secrets;
-    bool with_locks;           /* and drains */
+    bool with_locks;           /* and drains and writers */
     const struct vault *vault; /* written instead of the vault of the view */
 };
 
@@ -376,7 +385,7 @@ static struct snapshot_head make_head(const struct registry_view *v, const struc
         head.digest -= v->control.secret_digest;
     }
     if (!s->with_locks) {
-        head.digest -= v->locks.digest + v->drains.digest;
+        head.digest -= v->locks.digest + v->drains.digest + v->writers.digest;
     }
     if (!s->with_locks && v->locks.sessions_count > 0) {
         registry_view_walk(v, on_omitted, &omission);
@@ -427,6 +436,7 @@ static enum err write_view(const struct registry_view *v, const struct selection
     }
     if (w.err == ERR_OK && s->with_locks) {
         write_drains(&w, &v->drains);
+        write_writers(&w, &v->writers);
     }
     if (w.err == ERR_OK && s->with_secrets) {
         write_secrets(&w, &v->control);

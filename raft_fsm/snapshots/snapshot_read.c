@@ -247,6 +247,8 @@ static enum err read_item(struct snapshot_reader *r, struct cursor *in)
         return pauses_read(&r->registry->pauses, in);
     case SNAPSHOT_DRAINS:
         return drains_read(&r->registry->drains, in, r->head.revision);
+    case SNAPSHOT_WRITERS:
+        return writers_read(r->registry->writers, in, r->head.log_time_ms);
     case SNAPSHOT_AUTHORITY:
         return read_authority(in, r->registry);
     case SNAPSHOT_RUNTIMES:
@@ -343,6 +345,7 @@ static enum err read_all(struct cursor *in, struct registry *r)
     }
     if (err == ERR_OK) {
         registry_recording_find_unrecorded(r);
+        nodes_note_all_names_changed(&r->nodes, head->revision);
         err = check_invariants(r);
     }
     return err;

@@ -93,6 +93,13 @@ struct node *nodes_find(const struct nodes *n, uint64_t id)
     return node;
 }
 
+void nodes_note_all_names_changed(struct nodes *n, uint64_t revision)
+{
+    for (unsigned i = 0; i < n->leases_count; i++) {
+        nodes_find(n, n->leases[i]->node_id)->names_changed = revision;
+    }
+}
+
 const struct node_lease *nodes_find_lease(const struct nodes *n, uint64_t id)
 {
     const struct node *node = nodes_find(n, id);

@@ -88,6 +88,7 @@ struct node {
     struct list gone;         /* records that ended with the node and are not freed yet */
     uint64_t gone_revision;   /* revision at which the last record in `gone` ended */
     struct list gone_link;    /* link in nodes.gone_nodes, unless `gone` is empty */
+    uint64_t names_changed;   /* see registry_nodes_names_changed(); not part of the state */
 };
 
 struct nodes_shard {
@@ -121,6 +122,9 @@ struct nodes {
 void nodes_init(struct nodes *n, struct registry_heap *heap, const uint8_t key[16]);
 /* Frees the indexes. The nodes themselves are freed with the heap. */
 void nodes_fini(struct nodes *n);
+
+/* Sets `names_changed` of each node with a lease, because the earlier changes are unknown. */
+void nodes_note_all_names_changed(struct nodes *n, uint64_t revision);
 
 /* Returns NULL if there is no such node. */
 struct node *nodes_find(const struct nodes *n, uint64_t id);

@@ -152,6 +152,10 @@ static void on_written(struct proposal *p, enum err err, const struct verdict *v
 
 void core_propose(struct core *c, struct service_request *r)
 {
+    if (!registry_has(registry(c), FEATURE_WRITERS)) {
+        r->command.context.writer = (struct command_writer){.id = 0};
+    }
+    r->is_ordered = command_has_writer(&r->command);
     r->proposal.command = &r->command;
     r->proposal.done = on_written;
     r->proposal.forwarded = false;
@@ -195,6 +199,9 @@ static bool must_catch_up(const struct core *c, const struct service_request *r)
     }
     if (r->tenant.is_guest) {
         return true; /* this replica may not know the last tickets of the node */
+    }
+    if (command_has_writer(&r->command) && !registry_has(registry(c), FEATURE_WRITERS)) {
+        return !c->was_caught_up; /* the writer is dropped only if the cluster lacks the level */
     }
     return !c->was_caught_up && r->names_max != 0;
 }

@@ -210,6 +210,9 @@ static void settle(struct leases *l, struct lease_ask *a)
         clock->heard_ms = MAX(clock->heard_ms, a->arrived_ms);
         restart_clock(l, clock, a);
         a->locks = registry_locks_proof(registry(l), a->node_id);
+        if (registry_has(registry(l), FEATURE_NAMES_CHANGED)) {
+            a->names_changed = registry_nodes_names_changed(registry(l), a->node_id);
+        }
         l->stats.renewed++;
         if (l->on_renewed != NULL) {
             l->on_renewed(l, a->node_id, a->revision);

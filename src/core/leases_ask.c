@@ -5,10 +5,10 @@
  *
  * LEASE_ASK       u32 count, u32 0, count times { u64 node_id, u32 age in ms, u32 flags,
  *                 with INCARNATION u64 incarnation }
- * LEASE_RESULT    u32 count, u32 0, count times { u8 outcome, u8 has_locks, u16 0, u64 ttl_ms,
+ * LEASE_RESULT    u32 count, u32 0, count times { u8 outcome, u8 parts, u16 0, u64 ttl_ms,
  *                 u64 ms left, u64 revision,
- *                 with has_locks u32 held, u32 waiting, u32 lost, u64 tokens }
- *
+ *                 with PART_LOCKS u32 held, u32 waiting, u32 lost, u64 tokens,
+ *                 with PART_NAMES u64 names_changed }
  */
 #include <sys/param.h>
 
@@ -17,6 +17,7 @@
 #include "base/codec.h"
 
 enum { FLAG_RENEW = 1 << 0, FLAG_INCARNATION = 1 << 1 };
+enum { PART_LOCKS = 1 << 0, PART_NAMES = 1 << 1 };
 
 static uint64_t now(const struct leases *l)
 {
@@ -79,16 +80,25 @@ static void begin(void *owner, struct relay_job *job)
 static void put_answer(void *owner, struct relay_job *job, struct buf *out)
 {
     struct lease_ask *a = ask_of(job);
-    const bool has_locks = lock_proof_any(&a->locks);
+    uint8_t parts = 0;
 
     (void)owner;
-    buf_put_u8(out, has_locks);
+    if (lock_proof_any(&a->locks)) {
+        parts |= PART_LOCKS;
+    }
+    if (a->names_changed != 0) {
+        parts |= PART_NAMES;
+    }
+    buf_put_u8(out, parts);
     buf_put_u16(out, 0);
     buf_put_u64(out, a->ttl_ms);
     buf_put_u64(out, a->left_ms);
     buf_put_u64(out, a->revision);
-    if (has_locks) {
+    if ((parts & PART_LOCKS) != 0) {
         code_proof(codec_writer(out), &a->locks);
+    }
+    if ((parts & PART_NAMES) != 0) {
+        buf_put_u64(out, a->names_changed);
     }
 }
 
@@ -118,19 +128,22 @@ static bool put(void *owner, const struct relay_item *i, unsigned pos, struct bu
 
 static bool answered(void *owner, struct relay_item *i, enum err e, struct cursor *in)
 {
-    uint64_t ttl_ms, left_ms, revision;
+    uint64_t ttl_ms, left_ms, revision, names_changed = 0;
     struct lock_proof locks = {.held = 0};
     struct lease_ask *a;
-    bool has_locks;
+    uint8_t parts;
 
     (void)owner;
-    has_locks = cursor_u8(in) != 0;
+    parts = cursor_u8(in);
     cursor_bytes(in, 2);
     ttl_ms = cursor_u64(in);
     left_ms = cursor_u64(in);
     revision = cursor_u64(in);
-    if (has_locks) {
+    if ((parts & PART_LOCKS) != 0) {
         code_proof(codec_reader(in), &locks);
+    }
+    if ((parts & PART_NAMES) != 0) {
+        names_changed = cursor_u64(in);
     }
     if (in->bad || i == NULL) {
         return !in->bad;
@@ -140,6 +153,7 @@ static bool answered(void *owner, struct relay_item *i, enum err e, struct curso
     a->left_ms = left_ms;
     a->revision = revision;
     a->locks = locks;
+    a->names_changed = names_changed;
     a->done(a, e);
     return true;
 }

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/check.h"
 #include "base/mem.h"
@@ -175,6 +176,32 @@ static void fill_author(struct world *w, struct client_call *c)
     }
 }
 
+static struct client_writer *writer_of(struct world *w, const struct command *k)
+{
+    return &w->clients.writers[k->context.writer.id - 1];
+}
+
+static void take_number(struct world *w, struct command *k)
+{
+    struct client_writer *writer = writer_of(w, k);
+
+    writer->last = MAX(writer->last + 1, writer->floor);
+    k->context.writer.number = writer->last;
+    k->context.writer.floor = writer->floor;
+}
+
+static void fill_writer(struct world *w, struct client_call *c)
+{
+    struct command *k = &c->request.command;
+    const bool is_plain =
+        k->op == COMMAND_PUT || k->op == COMMAND_REMOVE || command_is_batch(k->op);
+
+    if (is_plain && rng_chance(&w->rng, 500)) {
+        command_ensure_context(k)->writer.id = 1 + rng_below(&w->rng, MODEL_WRITERS);
+        take_number(w, k);
+    }
+}
+
 /* Gives some writes an idempotency key of their own, and a few the key of an earlier write. */
 static void fill_key(struct world *w, struct client_call *c)
 {
@@ -266,6 +293,12 @@ void clients_repeat(struct world *w, const struct client_call *of)
     }
     if (command_is_ordered(k) && rng_chance(&w->rng, 500)) {
         k->sequence = ++w->clients.last_sequence; /* its caller still waits */
+    }
+    if (command_has_writer(k) && rng_chance(&w->rng, 500)) {
+        take_number(w, k); /* its caller still waits */
+    } else if (command_has_writer(k)) {
+        /* Its caller has returned, and this is a late copy. */
+        writer_of(w, k)->floor = MAX(writer_of(w, k)->floor, k->context.writer.number + 1);
     }
     list_push_back(&w->clients.repeats, &c->link);
 }
@@ -391,6 +424,7 @@ static void submit_any(struct world *w)
     if (c->request.op == SERVICE_WRITE) {
         fill_key(w, c);
         fill_author(w, c);
+        fill_writer(w, c);
     }
     clients_submit(c);
 }
@@ -454,7 +488,8 @@ static void judge_write(struct world *w, struct client_call *c)
             w->seen[SEEN_CONFIRM] += r->command.claim.id != 0 && r->err == ERR_OK &&
                                      r->command.op == COMMAND_CLAIM_CONFIRM;
         }
-        if (r->err == ERR_SEQUENCE_TOO_LOW || rng_chance(&w->rng, 50)) {
+        if (r->err == ERR_SEQUENCE_TOO_LOW || r->err == ERR_WRITE_SUPERSEDED ||
+            rng_chance(&w->rng, 50)) {
             clients_repeat(w, c);
         }
         if (r->verdict.has_owner) {

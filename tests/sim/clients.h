@@ -16,6 +16,7 @@
 #include "base/buf.h"
 #include "base/list.h"
 #include "clients_locks.h"
+#include "model_writers.h"
 #include "service.h"
 
 struct node;
@@ -51,6 +52,12 @@ struct client_call {
     char name[CLIENTS_NAME_MAX];
 };
 
+/* What a client knows about the order of its writes. */
+struct client_writer {
+    uint64_t last;
+    uint64_t floor;
+};
+
 struct clients {
     struct list open;
     struct list repeats;                       /* calls that are sent again */
@@ -61,7 +68,8 @@ struct clients {
     struct client_session sessions[CLIENTS_SESSIONS];
     uint64_t last_poll;
     uint64_t last_sequence; /* of a guarded batch */
-    unsigned joins;         /* lunatic nodes that were submitted */
+    struct client_writer writers[MODEL_WRITERS];
+    unsigned joins; /* lunatic nodes that were submitted */
     unsigned submitted;
     uint64_t last_process;
     struct owner recent[CLIENTS_RECENT]; /* owners in recent answers */

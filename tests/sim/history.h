@@ -32,6 +32,7 @@
 #include "model_spare.h"
 #include "model_steering.h"
 #include "model_vault.h"
+#include "model_writers.h"
 #include "raft_fsm/commands/command.h"
 #include "raft_fsm/registry/registry.h"
 
@@ -98,6 +99,7 @@ struct history {
     struct history_name *names;
     size_t names_count, names_capacity;
     struct model_keys keys;
+    struct model_writers writers;
     struct model_claims claims;
     struct model_locks locks;
     struct model_drains drains;

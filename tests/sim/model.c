@@ -687,6 +687,7 @@ static uint64_t find_overtaker(struct history *h, const struct command *c)
 
 struct verdict model_apply(struct history *h, const struct command *c)
 {
+    const bool is_superseded = model_writers_supersede(&h->writers, c, h->keys.now_ms);
     const uint64_t overtaker = find_overtaker(h, c);
     struct verdict v;
 
@@ -698,6 +699,10 @@ struct verdict model_apply(struct history *h, const struct command *c)
         v.revision = v.replayed ? v.revision : h->revision;
         h->world->seen[v.replayed ? SEEN_REPLAYED : SEEN_MISMATCH]++;
         return v;
+    }
+    if (is_superseded) {
+        h->world->seen[SEEN_WRITE_SUPERSEDED]++;
+        return (struct verdict){.err = ERR_WRITE_SUPERSEDED, .revision = h->revision};
     }
     if (overtaker != 0) {
         h->world->seen[SEEN_VALUE_OVERTAKEN]++;
