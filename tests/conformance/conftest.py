@@ -17,6 +17,10 @@ driver for each, which reads the usual variables and DRIVER_TIMEOUT_MS:
             put NAME PROCESS [if-absent] | remove NAME PROCESS | zone ZONE (not C)
         it prints ok, or a failure as above. SIGUSR1 cancels the call, which prints cancelled (not
         C). Callbacks print lost NAME, and (not C) error MESSAGE
+    writes
+        prints ready. Each line is a call with that time limit, and prints ok or a failure as above:
+            put NAME PROCESS TIMEOUT_MS | remove NAME TIMEOUT_MS  (not Erlang)
+            set KEY TEXT TIMEOUT_MS  (not Rust)
     elect NAME TTL_MS
         campaigns until SIGTERM. While it leads, it prints work TOKEN NS every 20 ms, with the time
         of CLOCK_MONOTONIC from before it checked that it leads
@@ -52,9 +56,9 @@ driver for each, which reads the usual variables and DRIVER_TIMEOUT_MS:
 Standard error has what the client logs by default. The Go driver reads FAKETIME_TIMESTAMP_FILE
 itself, because libfaketime does not affect it.
 
-The Rust client is that of lunatic nodes: it has one endpoint and only put, get, remove, lookups and
-locks, and prints failed for all errors. Its locks have no try. It takes a plain lease, and again
-when that has ended, as the cluster does for a lunatic node.
+The Rust client is that of lunatic nodes: it has one endpoint and only put, get, remove, writes,
+lookups and locks, and prints failed for all errors. Its locks have no try. It takes a plain lease,
+and again when that has ended, as the cluster does for a lunatic node.
 
 The Erlang client registers processes, and has get, put, session, elect, locks and settings. put
 ignores the ids, never replaces a holder, and prints ok without them. A session prints no node and

@@ -121,6 +121,28 @@ class Session(Running):
         return [" ".join(line[1:]) for line in self.lines() if line[0] == kind]
 
 
+class Writer(Running):
+    """Makes one call at a time, each with its own time limit."""
+
+    def __init__(self, client, env, path):
+        super().__init__(client, env, path, "writes")
+        self.calls = 0
+
+    def begin(self, *words):
+        self.calls += 1
+        self.tell(*words)
+
+    def has_succeeded(self):
+        """Waits for the result of the last call."""
+        results = clusters.eventually("the call returns", lambda: self.lines()[self.calls:],
+                                      clusters.LONG_WAIT_S)
+        return results[0][0] == "ok"
+
+    def succeeds(self, *words):
+        self.begin(*words)
+        return self.has_succeeded()
+
+
 # The times are those of time.monotonic().
 Grant = collections.namedtuple("Grant", "token time")
 Loss = collections.namedtuple("Loss", "cause time")

@@ -6,6 +6,7 @@ import http.client
 import http.server
 import json
 import re
+import secrets
 import select
 import socket
 import struct
@@ -57,7 +58,7 @@ class Gateway(http.server.ThreadingHTTPServer):
         self.lock, self.released = threading.Lock(), threading.Event()
         self.faults = {}  # by pattern
         self.latency_s = 0  # of each response
-        self.evicts_keys = False  # a late request arrives without its idempotency key
+        self.evicts_keys = False  # a late request arrives with an unknown idempotency key
         self.members = None  # a list for all responses, instead of the replica's
         self.hidden_headers = set()  # of responses
         self.exchanges = []
@@ -137,7 +138,8 @@ class Gateway(http.server.ThreadingHTTPServer):
         self.released.wait()
         *parts, headers = request
         if self.evicts_keys:
-            headers = {name: text for name, text in headers.items() if name != "Idempotency-Key"}
+            headers = {name: secrets.token_hex(8) if name.lower() == "idempotency-key" else text
+                       for name, text in headers.items()}
         replica = self.send((*parts, headers))
         replica.getresponse().read()
         replica.close()
