@@ -144,8 +144,8 @@ struct record *registry_make_record(struct registry *r, const struct record_key 
 uint64_t registry_mix_entry(const struct entry *e);
 uint64_t registry_mix_record(const struct record *r);
 
-/* Moves the keys, writers, claims, locks, singletons, pauses and drains of `old` to `r`, which was loaded
- * and replaces it. Claims on names that are registered in `r` end. */
+/* Moves the keys, writers, claims, locks, singletons, pauses and drains of `old` to `r`, which was
+ * loaded and replaces it. Claims on names that are registered in `r` end. */
 void registry_keep(struct registry *r, struct registry *old);
 
 /* Looks up the name of the command. */

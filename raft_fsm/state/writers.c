@@ -16,7 +16,7 @@
 
 enum { EXPIRE_MAX = 8 }; /* rows that one command removes */
 
-struct writer {
+struct writers_entry {
     struct writers_row row;
     uint64_t use;     /* rises with each use of a row */
     struct list link; /* in writers.all */
@@ -41,9 +41,9 @@ static uint64_t mix_row(const struct writers_row *row)
     return siphash_1_3(digest_key, words, sizeof words / sizeof words[0], "", 0);
 }
 
-static struct writer *writer_of(const struct list *link)
+static struct writers_entry *writer_of(const struct list *link)
 {
-    return LIST_ENTRY(link, struct writer, link);
+    return LIST_ENTRY(link, struct writers_entry, link);
 }
 
 struct writers *writers_new(const uint8_t hash_key[16])
@@ -81,7 +81,7 @@ uint64_t writers_digest(const struct writers *t)
 
 uint64_t writers_floor(const struct writers *t, uint64_t id)
 {
-    const struct writer *w = shares_of(&t->by_id, id).first;
+    const struct writers_entry *w = shares_of(&t->by_id, id).first;
 
     return w != NULL ? w->row.floor : 0;
 }
@@ -89,7 +89,7 @@ uint64_t writers_floor(const struct writers *t, uint64_t id)
 /* --- Adding and removing ------------------------------------------------------ */
 
 /* Makes `w` the newest row. */
-static void link_writer(struct writers *t, struct writer *w)
+static void link_writer(struct writers *t, struct writers_entry *w)
 {
     struct share scope = shares_of(&t->scopes, w->row.scope);
 
@@ -99,7 +99,7 @@ static void link_writer(struct writers *t, struct writer *w)
         scope.first = w;
         scope.oldest = w->use;
     } else {
-        list_push_back(&((struct writer *)scope.first)->ring, &w->ring);
+        list_push_back(&((struct writers_entry *)scope.first)->ring, &w->ring);
     }
     scope.count++;
     shares_set(&t->scopes, &scope);
@@ -107,14 +107,14 @@ static void link_writer(struct writers *t, struct writer *w)
     t->digest += mix_row(&w->row);
 }
 
-static void unlink_writer(struct writers *t, struct writer *w)
+static void unlink_writer(struct writers *t, struct writers_entry *w)
 {
     struct share scope = shares_of(&t->scopes, w->row.scope);
 
     CHECK(scope.count > 0);
     scope.count--;
     if (scope.first == w) {
-        struct writer *next = LIST_ENTRY(w->ring.next, struct writer, ring);
+        struct writers_entry *next = LIST_ENTRY(w->ring.next, struct writers_entry, ring);
 
         scope.first = next;
         scope.oldest = next->use;
@@ -127,7 +127,7 @@ static void unlink_writer(struct writers *t, struct writer *w)
 
 static void add_writer(struct writers *t, const struct writers_row *row)
 {
-    struct writer *w = mem_zalloc(1, sizeof *w);
+    struct writers_entry *w = mem_zalloc(1, sizeof *w);
 
     w->row = *row;
     list_init(&w->link);
@@ -135,7 +135,7 @@ static void add_writer(struct writers *t, const struct writers_row *row)
     link_writer(t, w);
 }
 
-static void remove_writer(struct writers *t, struct writer *w)
+static void remove_writer(struct writers *t, struct writers_entry *w)
 {
     unlink_writer(t, w);
     shares_set(&t->by_id, &(struct share){.user = w->row.id, .count = 0});
@@ -144,7 +144,7 @@ static void remove_writer(struct writers *t, struct writer *w)
 
 void writers_raise(struct writers *t, const struct writers_row *row)
 {
-    struct writer *w = shares_of(&t->by_id, row->id).first;
+    struct writers_entry *w = shares_of(&t->by_id, row->id).first;
 
     CHECK(row->id != 0 && row->floor != 0);
     if (w != NULL) {
@@ -165,7 +165,7 @@ void writers_raise(struct writers *t, const struct writers_row *row)
 void writers_expire(struct writers *t, uint64_t now_ms)
 {
     for (unsigned i = 0; i < EXPIRE_MAX && !list_empty(&t->all); i++) {
-        struct writer *oldest = writer_of(t->all.next);
+        struct writers_entry *oldest = writer_of(t->all.next);
 
         if (now_ms - oldest->row.at_ms < WRITERS_TTL_MS) {
             return;
@@ -222,7 +222,7 @@ void writers_verify(const struct writers *t, struct findings *f)
 
     shares_init(&scopes, t->scopes.hash_key);
     for (const struct list *l = t->all.next; l != &t->all; l = l->next) {
-        const struct writer *w = writer_of(l);
+        const struct writers_entry *w = writer_of(l);
         const struct share scope = shares_of(&t->scopes, w->row.scope);
         const bool is_oldest = shares_of(&scopes, w->row.scope).count == 0;
 

@@ -19,7 +19,7 @@ struct model_writers {
     } rows[MODEL_WRITERS];
 };
 
-/* Takes note of the floor of `c`. Returns true if `c` has a key, and is below its writer's floor. */
+/* Notes the floor of `c`. Returns true if `c` has a key, and is below that of its writer. */
 bool model_writers_supersede(struct model_writers *m, const struct command *c, uint64_t now_ms);
 
 #endif
