@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <gnutls/gnutls.h>
 #include <gnutls/x509.h>
+#include <inttypes.h>
 #include <limits.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -199,24 +200,49 @@ static bool depends_on_env_option(const struct options *o)
     return false;
 }
 
-/* No variable stands for --env. A value that is no number belongs to a script, and one that names
- * the environment in use does no harm. */
-static void warn_of_env_variable(const struct options *o)
+/* Whether the variable is set, and has that number. */
+static bool has_number(const char *name, uint64_t number)
+{
+    const char *value = get_variable(name);
+    uint64_t found;
+
+    return value != NULL && decimal_parse(value, strlen(value), &found) && found == number;
+}
+
+/* No variable stands for --env, so a command that ignored this one could start a second copy of a
+ * singleton. A value that is no number belongs to a script, and one that names the environment in
+ * use does no harm. A job may have inherited it from a `run` that has the same --env. */
+static bool check_env_variable(const struct options *o, char *ret_why)
 {
     const char *value = get_variable("CALLSIGN_ENV");
     const bool covers_all = o->command == OPTIONS_MOVE && o->host != NULL;
     uint64_t env_id;
 
     if (value == NULL || o->has_env || !depends_on_env_option(o)) {
-        return;
+        return true;
     }
     if (!decimal_parse(value, strlen(value), &env_id)) {
-        return;
+        return true;
     }
-    if (env_id != o->env_id || covers_all) {
+    if (env_id == o->env_id && !covers_all) {
+        return true;
+    }
+    if (has_number("CALLSIGN_LOCK_ENV", env_id)) {
         (void)fprintf(
             stderr, "callsign: warning: CALLSIGN_ENV is ignored: did you mean --env %s?\n", value);
+        return true;
     }
+    if (covers_all) {
+        return fail(ret_why,
+                    "CALLSIGN_ENV does not choose the environment: give --env %" PRIu64
+                    ", or unset the variable to cover all environments",
+                    env_id);
+    }
+    return fail(ret_why,
+                "CALLSIGN_ENV does not choose the environment: give --env %" PRIu64
+                " to keep the present lock, names and values. Before a singleton changes to "
+                "--env %" PRIu64 ", stop it on all hosts, or it runs twice",
+                o->env_id, env_id);
 }
 
 /* --- The lock of callsign run ---------------------------------------------------------------- */
@@ -724,7 +750,9 @@ bool settings_complete(struct options *o, char *ret_why)
         o->endpoints[o->endpoints_count++] = OPTIONS_ENDPOINT_DEFAULT;
     }
     choose_environment(o);
-    warn_of_env_variable(o);
+    if (done && !check_env_variable(o, ret_why)) {
+        return false;
+    }
     o->is_cluster_by_default = done && !has_cluster_option && is_cluster_by_default(o);
     if (done && o->ca_file != NULL && uses_tls(o)) {
         return check_ca(o->ca_file, ret_why);

@@ -35,8 +35,8 @@
 #include "command/options/options.h"
 
 /* Completes the options of a command, and checks its CA file. On failure, returns false, and
- * `ret_why` (OPTIONS_WHY_MAX bytes) has the reason. Warns if CALLSIGN_ENV is set in place of
- * --env. */
+ * `ret_why` (OPTIONS_WHY_MAX bytes) has the reason. It also fails if CALLSIGN_ENV is set in place
+ * of --env. */
 bool settings_complete(struct options *o, char *ret_why);
 
 /* Enforces invariant 7, for which it may wait for the network. Returns false if the command must

@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from cluster import eventually
-from command import DONE, REFUSED, callsign, url
+from cluster import COMMAND, eventually
+from command import DONE, REFUSED, USAGE, callsign, url
 from helpers.holders import SUCCEEDED, Runner
 from helpers.tokens import bearer, new_token
 from helpers.upgrades import wait_switched
@@ -69,8 +69,8 @@ def test_a_later_pause_is_told_that_exclusive_does_not_protect_it(cluster):
     assert done.returncode == DONE and "even if the first one used --exclusive" in done.stderr
 
 
-def test_a_variable_for_the_environment_warns_only_if_it_misleads(cluster):
-    for value, words, warns in [
+def test_a_variable_for_the_environment_is_refused_only_if_it_misleads(cluster):
+    for value, words, is_refused in [
             ("2", "run job -- true", True), ("2", "list", True), ("2", "health --lock job", True),
             ("1", "move --from a", True), ("2", "list --env 2", False),
             ("2", "list --env 3", False),
@@ -78,7 +78,23 @@ def test_a_variable_for_the_environment_warns_only_if_it_misleads(cluster):
             ("2", "ps", False), ("2", "health", False), ("2", "node list", False)]:
         endpoints = {"CALLSIGN_ENDPOINTS": url(cluster[1])}
         done = callsign(*words.split(), env={"CALLSIGN_ENV": value, **endpoints})
-        assert (f"did you mean --env {value}?" in done.stderr) == warns, (value, words)
+        assert (done.returncode == USAGE) == is_refused, (value, words)
+        assert ("CALLSIGN_ENV" in done.stderr) == is_refused, (value, words)
+
+
+def test_a_variable_for_the_environment_starts_no_second_copy(cluster):
+    variables = {"CALLSIGN_ENV": "2", "CALLSIGN_ENDPOINTS": url(cluster[1])}
+    done = callsign("run", "job", "--", "echo", "ran", env=variables)
+    assert (done.returncode, done.stdout) == (USAGE, "")
+    assert "--env 1 to keep the present lock" in done.stderr
+    assert "--env 2, stop it on all hosts" in done.stderr
+
+
+def test_a_job_may_inherit_the_variable_for_the_environment_of_its_lock(cluster):
+    variables = {"CALLSIGN_ENV": "2", "CALLSIGN_ENDPOINTS": url(cluster[1])}
+    for lock_env, status in ("2", DONE), ("3", USAGE):
+        done = callsign("run", "job", "--env", lock_env, "--", COMMAND, "list", env=variables)
+        assert done.returncode == status and "CALLSIGN_ENV" in done.stderr
 
 
 def test_the_refusal_of_a_bound_token_names_its_environments(new_cluster, folder):
