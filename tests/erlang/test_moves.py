@@ -1,7 +1,9 @@
-"""The README's counter that saves its state is moved between two nodes, which both call it."""
+"""A singleton is moved between two nodes, which both call it. In most tests, it is the README's
+counter that saves its state."""
 
 import contextlib
 import functools
+import pathlib
 import subprocess
 
 import pytest
@@ -13,6 +15,7 @@ from sandboxes import Sandbox
 
 MOVES = 20
 EBIN = erlang_nodes.BUILD / "ebin"
+SLOW_STOP = pathlib.Path(__file__).with_name("slow_stop.exs")
 # The supervisors allow no restart, and end their nodes.
 ERLANG = """
     {ok, _} = application:ensure_all_started(callsign),
@@ -55,17 +58,22 @@ def two_nodes(folder, language, endpoints):
         yield [first, second]
 
 
-def move(ask):
+def begin_move(ask):
+    """Returns the id of the successor's node."""
     def is_moved():
         response = ask("POST", "/api/singletons/move", {"name": ":tally"})
         return response.json().get("moved") and response.json()
 
+    return eventually("a standby is chosen", is_moved, LONG_WAIT_S)["to"]["node_id"]
+
+
+def move(ask):
     def has_started():
         [singleton] = ask("GET", "/api/singletons?name=:tally").json()["singletons"]
         holder = singleton.get("holder", {}).get("node_id")
         return holder == successor and singleton.get("condition") != "starting"
 
-    successor = eventually("a standby is chosen", is_moved, LONG_WAIT_S)["to"]["node_id"]
+    successor = begin_move(ask)
     eventually("the standby has started", has_started, LONG_WAIT_S)
 
 
@@ -89,6 +97,39 @@ def test_a_counter_keeps_each_acknowledged_increment(folder, language):
     with (Sandbox(folder, "--replicas", "1") as sandbox,
           two_nodes(folder, language, sandbox.endpoints) as nodes):
         assert_moves_keep_the_count(nodes, functools.partial(sandbox.ask, 1))
+
+
+def test_only_the_calls_of_elixir_wait_for_the_successor(folder):
+    command = ["elixir", "-pa", EBIN, SLOW_STOP]
+    with Sandbox(folder, "--replicas", "1") as sandbox, contextlib.ExitStack() as stack:
+        env = {**erlang_nodes.environment(folder), "CALLSIGN_ENDPOINTS": sandbox.endpoints[0]}
+        old = stack.enter_context(erlang_nodes.Node(folder, command, env))
+        assert old.ask("call") == [old.name]
+        new = stack.enter_context(erlang_nodes.Node(folder, command, env))
+        assert new.ask("call") == [old.name]
+
+        begin_move(functools.partial(sandbox.ask, 1))
+        eventually("the stop begins", lambda: old.ask("is stopping") == ["true"], LONG_WAIT_S)
+        for node in old, new:
+            assert node.ask("others") == [old.name]
+            node.ask("begin call")
+            eventually("the call waits", lambda node=node: node.ask("is waiting") == ["true"])
+        old.ask("finish")
+        assert [node.ask("end call") for node in (old, new)] == [[new.name]] * 2
+
+
+def test_a_released_node_and_a_new_one_pass_the_counter_to_each_other(folder, released):
+    compiler = released.SOURCES / "client/erlang/compile"
+    subprocess.run([compiler, folder, "callsign_load_node"], check=True)
+    new_command = prepare("erlang", folder)
+    old_command = [folder / "erlang/ebin" if word == EBIN else word for word in new_command]
+    with Sandbox(folder, "--replicas", "1") as sandbox:
+        env = {**erlang_nodes.environment(folder), "CALLSIGN_ENDPOINTS": sandbox.endpoints[0]}
+        with (erlang_nodes.Node(folder, old_command, env) as old,
+              erlang_nodes.Node(folder, new_command, env) as new):
+            await_progress([old, new])
+            assert_moves_keep_the_count([old, new], functools.partial(sandbox.ask, 1))
+            assert "ERROR REPORT" not in old.log_path.read_text() + new.log_path.read_text()
 
 
 def test_a_released_replica_moves_the_counter_with_its_state(folder, released_replica):

@@ -42,9 +42,10 @@ unregister_name(Name) ->
     callsign_names:unregister(Name).
 
 %% @doc A pid of another node may be up to `max_age_ms' out of date. `undefined' never is.
+%% While a singleton moves, this waits for its successor if it is part of a call of a behaviour.
 -spec whereis_name(name()) -> pid() | undefined.
 whereis_name(Name) ->
-    callsign_names:find(Name).
+    callsign_names:find_for_caller(Name).
 
 %% @doc Returns the holder, or starts it as a temporary child of a supervisor on this node. The
 %% child must register itself. A `simple_one_for_one' supervisor takes a list of arguments.

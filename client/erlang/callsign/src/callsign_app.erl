@@ -56,7 +56,8 @@ registry(cluster) ->
     Session = group(session, [callsign_holders, callsign_lease]),
     Mirror = group(mirror, [callsign_liveness, callsign_mirror, callsign_stream]),
     Workers = callsign_lookup:child_specs() ++ callsign_starts:child_specs(),
-    Workers ++ [Session, Mirror, worker(callsign_survey)];
+    Moves = [worker(callsign_moves), worker(callsign_announcer)],
+    Workers ++ Moves ++ [Session, Mirror, worker(callsign_survey)];
 registry(local) ->
     [group(session, [callsign_holders, callsign_local])].
 

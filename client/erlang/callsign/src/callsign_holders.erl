@@ -316,14 +316,14 @@ handle_info(_Other, State) ->
 losses({Ref, {lost, Why}}, Names) when is_map_key(Ref, Names) ->
     [{Ref, Why}];
 losses({Ref, dismissed}, Names) when is_map_key(Ref, Names) ->
-    [{Ref, removed} || not may_stop_in_order(map_get(Ref, Names))];
+    [{Ref, removed} || not needs_inquiry(map_get(Ref, Names))];
 losses(_Event, _Names) ->
     [].
 
 %% A child that does not have the name yet cannot have been called by it.
-may_stop_in_order(#name{handover = {_, _}}) -> true;
-may_stop_in_order(#name{stage = held} = Name) -> stop_limit_ms(Name) > 0 andalso has_starter(Name);
-may_stop_in_order(#name{}) -> false.
+needs_inquiry(#name{handover = {_, _}}) -> true;
+needs_inquiry(#name{stage = held} = Name) -> has_starter(Name);
+needs_inquiry(#name{}) -> false.
 
 stop_limit_ms(#name{shutdown = brutal_kill}) -> 0;
 stop_limit_ms(#name{shutdown = infinity}) -> callsign_config:get(stop_timeout_ms);
@@ -336,7 +336,15 @@ has_starter(#name{term = Term}) ->
 inquire(Ref, #name{term = Term, key = Key, pid = Pid, guard = Token} = Name, State) ->
     Holders = self(),
     Tell = fun(News) -> Holders ! {handover, Ref, News} end,
-    Inquiry = callsign_inquiry:start(Key, Token, {callsign_tree:starter(Term), Pid}, Tell),
+    Turn = #{
+        name => Term,
+        key => Key,
+        token => Token,
+        starter => callsign_tree:starter(Term),
+        child => Pid,
+        stop_ms => stop_limit_ms(Name)
+    },
+    Inquiry = callsign_inquiry:start(Turn, Tell),
     send_at(callsign_clock:now() + ?INQUIRY_MS, {handover, Ref, unanswered}),
     store(Ref, Name#name{handover = {inquiring, Inquiry}}, State).
 

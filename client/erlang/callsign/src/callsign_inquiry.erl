@@ -2,29 +2,44 @@
 %% Finds out why the ticket of a singleton is lost. After a move or pause, the entry still has its
 %% token. A removal may follow without changing the ticket, so this process keeps asking.
 %%
-%% It also examines the tree, which may block, and so is no job for callsign_holders.
+%% It also examines the tree, and has the move announced before the child stops. Both may block, and
+%% so are no job for callsign_holders.
 -module(callsign_inquiry).
 
--export([start/4]).
+-export([start/2]).
+-export_type([turn/0]).
 
 -define(REPEAT_MS, 200).
 
+%% `stop_ms' is the time that the child gets to stop.
+-type turn() :: #{
+    name := callsign:name(),
+    key := callsign_codec:key(),
+    token := callsign:token(),
+    starter := pid(),
+    child := pid(),
+    stop_ms := non_neg_integer()
+}.
 %% `kept' is told once at most, and `removed' is the last news.
 -type news() :: {kept, Members :: [pid()]} | removed.
 -type tell() :: fun((news()) -> term()).
 
 %% The caller kills this process when it needs no more news.
--spec start(callsign_codec:key(), callsign:token(), {Starter :: pid(), Child :: pid()}, tell()) ->
-    pid().
-start(Key, Token, Tree, Tell) ->
-    spawn(fun() -> run(Key, Token, Tree, Tell) end).
+-spec start(turn(), tell()) -> pid().
+start(Turn, Tell) ->
+    spawn(fun() -> run(Turn, Tell) end).
 
-run(Key, Token, {Starter, Child}, Tell) ->
-    case traps_exits(Child) andalso read(Key, Token) =:= kept of
-        true ->
+run(#{key := Key, token := Token, starter := Starter, child := Child} = Turn, Tell) ->
+    Announcement = callsign_announcer:announce(Turn),
+    MayStop = map_get(stop_ms, Turn) > 0 andalso traps_exits(Child),
+    case MayStop andalso read(Key, Token) of
+        kept ->
+            callsign_announcer:await(Announcement),
             Tell({kept, callsign_tree:members([Starter])}),
             await_removal(Key, Token);
         false ->
+            callsign_announcer:await(Announcement);
+        _RemovedOrUnknown ->
             ok
     end,
     Tell(removed).

@@ -1,12 +1,12 @@
 %% @private
-%% Finds the holder of a name, and waits for names whose holder is dead or unreachable. This code
-%% runs in the caller, and exits with {callsign, Reason}.
+%% Finds the holder of a name, and waits for names whose holder is dead, unreachable or moving. This
+%% code runs in the caller, and exits with {callsign, Reason}.
 %%
 %% Only the lock decides who holds a name. What this module learns about a holder only decides
 %% whether a caller waits.
 -module(callsign_names).
 
--export([find/1, register/2, unregister/1, await_holder/1]).
+-export([find/1, find_for_caller/1, register/2, unregister/1, await_holder/1]).
 -export([init/0, presume_free/3]).
 
 %% The pause between two looks at a name doubles.
@@ -15,7 +15,7 @@
 %% In the dictionary of a process whose start has lost: {Name, Holder}.
 -define(WINNER, '$callsign_winner').
 
--record(wait, {until :: callsign_clock:time(), pause_ms = ?PAUSE_MS_MIN :: pos_integer()}).
+-record(wait, {until :: callsign_clock:time(), pause_ms = ?PAUSE_MS_MIN :: non_neg_integer()}).
 
 %% A name is `passing' while it is reserved, or its process is known to be dead.
 -type holder() :: free | passing | pid() | {foreign, NodeId :: integer(), callsign_liveness:run()}.
@@ -42,6 +42,53 @@ is_presumed_free(Name) ->
         ets:lookup(?MODULE, self()) =:= [{self(), Name}]
     catch
         error:badarg -> false
+    end.
+
+%% As find/1, but a call waits for the successor of a singleton that moves. The moves are read
+%% twice, because one may begin or end during a request.
+-spec find_for_caller(callsign:name()) -> pid() | undefined.
+find_for_caller(Name) ->
+    Earlier = callsign_moves:find(Name),
+    Found = find(Name),
+    case callsign_moves:find(Name) ++ Earlier of
+        [] ->
+            Found;
+        [{_Leaving, Until} | _] = Moves ->
+            case is_passing(Found, Moves) andalso may_await_successor(Name) of
+                true -> await_successor(Name, #wait{until = Until});
+                false -> Found
+            end
+    end.
+
+is_passing(undefined, Moves) -> Moves =/= [];
+is_passing(Pid, Moves) -> lists:keymember(Pid, 1, Moves).
+
+%% The singleton's own tree would wait for itself, both in the old and in the new place.
+may_await_successor(Name) ->
+    {current_stacktrace, Stack} = process_info(self(), current_stacktrace),
+    is_call([{Module, Function} || {Module, Function, _, _} <- Stack]) andalso
+        callsign_tree:starter_above(Name) =:= none.
+
+%% Stops, asynchronous requests and the module sys also use gen:do_for_proc. In OTP 25, gen_statem
+%% has two more functions for calls.
+is_call([{gen, do_for_proc}, {gen_server, call} | _]) ->
+    true;
+is_call([{gen, do_for_proc}, {gen_statem, Function} | _]) ->
+    lists:member(Function, [call, call_dirty, '-call_clean/4-fun-0-']);
+is_call([{'Elixir.GenServer', whereis}, {'Elixir.GenServer', call} | _]) ->
+    true;
+is_call([_Frame | Callers]) ->
+    is_call(Callers);
+is_call([]) ->
+    false.
+
+await_successor(Name, #wait{until = Until, pause_ms = Ms} = Wait0) ->
+    Wait = pause(Wait0#wait{pause_ms = min(Ms, callsign_clock:left(Until))}),
+    Earlier = callsign_moves:find(Name),
+    Found = find(Name),
+    case has_time(Wait) andalso is_passing(Found, callsign_moves:find(Name) ++ Earlier) of
+        true -> await_successor(Name, Wait);
+        false -> Found
     end.
 
 -spec find(callsign:name()) -> pid() | undefined.

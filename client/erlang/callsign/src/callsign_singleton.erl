@@ -10,7 +10,7 @@
 -module(callsign_singleton).
 -behaviour(gen_server).
 
--export([start_link/2]).
+-export([start_link/2, request/1]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 
 -define(RETRY_MS, 100).
@@ -176,13 +176,17 @@ is_withheld(_Result) ->
     false.
 
 read_singleton(Key) ->
-    Env = integer_to_binary(callsign_config:get(env_id)),
-    Target = ["/api/singletons?env_id=", Env, "&name=", callsign_codec:escape(Key)],
-    Get = #{target => Target, expect => any},
     Deadline = callsign_clock:now() + reach_ms(),
-    {Result, Client} = callsign_request:send(callsign_request:new(), Get, Deadline),
+    {Result, Client} = callsign_request:send(callsign_request:new(), request(Key), Deadline),
     _ = callsign_request:disconnect(Client),
     Result.
+
+%% Reads what the cluster knows about a singleton.
+-spec request(callsign_codec:key()) -> callsign_request:request().
+request(Key) ->
+    Env = integer_to_binary(callsign_config:get(env_id)),
+    Target = ["/api/singletons?env_id=", Env, "&name=", callsign_codec:escape(Key)],
+    #{target => Target, expect => any}.
 
 reach_ms() ->
     min(?REACH_MS, callsign_config:get(timeout_ms)).
