@@ -26,6 +26,7 @@
 -define(OVERDUE_MS, 1500).
 -define(TYPE, <<"content-type">>).
 -define(TOO_OLD, <<"all replicas need release 0.11.0 or later">>).
+-define(ENV_ADVICE, "choose one with the setting env_id of the application callsign").
 
 -record(client, {
     route :: callsign_route:route(),
@@ -688,12 +689,22 @@ judge(#{status := Status, body := Body, revision := Revision} = Response, Header
             {failed, {gateway, Status, number(<<"retry-after">>, Headers)}}
     end.
 
-judge_problem(Status, Refusal) when Status =:= 401; Status =:= 403 -> {failed, {denied, Refusal}};
+judge_problem(401, Refusal) -> {failed, {denied, Refusal}};
+judge_problem(403, Refusal) -> {failed, {denied, name_setting(Refusal)}};
 judge_problem(Status, Refusal) when Status =:= 503; Status =:= 504 -> {failed, Refusal};
 judge_problem(Status, Refusal) when Status =:= 408; Status =:= 429 -> {failed, Refusal};
 %% Another replica may have the route.
 judge_problem(_Status, {_, <<"route_not_found">>, _} = Refusal) -> {failed, Refusal};
 judge_problem(_Status, Refusal) -> {decided, {error, Refusal}}.
+
+%% The advice of a replica is for the command and for HTTP.
+name_setting({refused, Code, Detail}) when is_binary(Detail) ->
+    case binary:split(Detail, <<"choose one with --env">>) of
+        [Problem, _Advice] -> {refused, Code, <<Problem/binary, ?ENV_ADVICE>>};
+        [_] -> {refused, Code, Detail}
+    end;
+name_setting(Refusal) ->
+    Refusal.
 
 conclude({denied, Refusal}, _Failures) ->
     Refusal;
