@@ -212,6 +212,7 @@ static int run(const struct options *o)
         report_usage(o, result, why);
         return (int)result;
     }
+    c->env_setting = "--env";
     if (c->transport != NULL) {
         transport_set_ca_updater(c->transport, ca_file_follow_replica);
     }

@@ -330,6 +330,28 @@ static bool accept(void *data)
     }
 }
 
+/* A replica does not know the settings of its client, so its advice after the list of environments
+ * is replaced. Only the text distinguishes this refusal from others with the code "forbidden". */
+bool call_read_message(const struct callsign *c, const struct channel_answer *from,
+                       char *ret_message)
+{
+    char *list, *end;
+
+    if (!json_doc_string(&from->doc, 0, "message", ret_message, CALLSIGN_MESSAGE_MAX)) {
+        return false;
+    }
+    list = strstr(ret_message, "the environments that the token is bound to (");
+    if (!from->denied || list == NULL) {
+        return true;
+    }
+    end = strchr(list, ')');
+    if (end != NULL) {
+        (void)snprintf(end, CALLSIGN_MESSAGE_MAX - (size_t)(end - ret_message),
+                       "): choose one with %s", c->env_setting);
+    }
+    return true;
+}
+
 /* Fills in the response with the code and message of the replica. */
 static enum callsign_result refuse(struct call *call, enum callsign_result result)
 {
@@ -340,7 +362,7 @@ static enum callsign_result refuse(struct call *call, enum callsign_result resul
     if (result == CALLSIGN_UNCHANGED) {
         return call_finish(a, result, "unchanged", "nothing changed in that time");
     }
-    if (!json_doc_string(&from->doc, 0, "message", message, sizeof(message))) {
+    if (!call_read_message(call->c, from, message)) {
         (void)snprintf(message, sizeof(message), "%s answered with status %ld", a->endpoint,
                        from->status);
     }

@@ -40,6 +40,7 @@ struct callsign {
     const struct channel_ending *ending; /* set in a copy of the handle, for a release */
     struct leftovers *leftovers;         /* the nodes that callsign_lead() could not remove */
     unsigned forks;                      /* call_count_forks() when the handle was created */
+    const char *env_setting;             /* static: how its user chooses an environment */
 };
 
 /* Returns the number of forks between the process that first called this and the current one. */
@@ -114,6 +115,11 @@ enum callsign_result call_end(struct call *call);
 
 /* Maps an HTTP status and error code to a result. FAILED: the server is not callsign. */
 enum callsign_result call_result_of(long status, const char *code);
+
+/* Reads the message of a refusal into `ret_message` (CALLSIGN_MESSAGE_MAX bytes). If the token is
+ * bound to other environments, it names c->env_setting. Returns false if there is no message. */
+bool call_read_message(const struct callsign *c, const struct channel_answer *from,
+                       char *ret_message);
 
 /* Fills in a response without an entry. */
 enum callsign_result call_finish(struct callsign_answer *a, enum callsign_result result,

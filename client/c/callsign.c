@@ -232,7 +232,7 @@ enum callsign_result callsign_new(const struct callsign_config *config, char *re
     if (cfg.timeout_ms > CALLSIGN_TIMEOUT_MAX_MS) {
         return fail(ret_why, CALLSIGN_INVALID, "the timeout must be 1 ms to 3600000 ms");
     }
-    c = new_handle(&(struct callsign){.forks = call_count_forks()});
+    c = new_handle(&(struct callsign){.forks = call_count_forks(), .env_setting = "env_id"});
     if (c == NULL) {
         return fail(ret_why, CALLSIGN_FAILED, "out of memory");
     }

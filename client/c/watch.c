@@ -474,14 +474,15 @@ static bool is_refusal(const struct channel_answer *from)
     return from->status >= 400 && from->code[0] != '\0';
 }
 
-static enum callsign_result refuse(struct callsign_answer *a, const struct channel_answer *from)
+static enum callsign_result refuse(const struct watch *w, struct callsign_answer *a,
+                                   const struct channel_answer *from)
 {
     char message[CALLSIGN_MESSAGE_MAX] = "";
 
     if (call_lacks_route(from)) {
         return call_finish_unsupported(a);
     }
-    if (!json_doc_string(&from->doc, 0, "message", message, sizeof(message))) {
+    if (!call_read_message(w->c, from, message)) {
         (void)snprintf(message, sizeof(message), "the replica answered with status %ld",
                        from->status);
     }
@@ -603,9 +604,9 @@ static bool is_refused(struct event_stream *s, const struct channel *ch,
     const struct channel_answer *from = channel_answer(ch);
 
     if (from->denied) {
-        (void)refuse(&s->denial, from);
+        (void)refuse(s->watch, &s->denial, from);
     } else if (attempt == CHANNEL_ANSWERED && is_refusal(from)) {
-        (void)refuse(s->watch->answer, from);
+        (void)refuse(s->watch, s->watch->answer, from);
         return true;
     }
     if (from->denied || (s->denials > 0 && !s->connected && from->served_by == 0)) {
