@@ -914,6 +914,16 @@ enum callsign_result callsign_lock_release(struct callsign_lock *lock,
 
 struct callsign_leadership;
 
+/* What the cluster expects of a leader. */
+enum callsign_role {
+    /* The name keeps the role of its last leader, but a drain treats this one as a service. */
+    CALLSIGN_ROLE_UNSPECIFIED = 0,
+    /* The name should always have a leader, and counts as down without one. A drain moves it. */
+    CALLSIGN_ROLE_SERVICE = 1,
+    /* The work ends by itself, and the name is free between two runs. A drain waits for it. */
+    CALLSIGN_ROLE_JOB = 2,
+};
+
 /* The leader holds a lock for a new node, whose lease is revoked afterwards. The node has the
  * attributes callsign.host and callsign.pid. */
 struct callsign_lead {
@@ -932,7 +942,8 @@ struct callsign_lead {
     /* 1: the leader counts as starting until callsign_lead_report_start(), and a move waits for
      * that. Otherwise 0. */
     uint64_t reports_start;
-    uint64_t reserved[3];
+    uint64_t role; /* an enum callsign_role; it has no effect in local mode */
+    uint64_t reserved[2];
 };
 
 /* The leader's work. Must return within a tenth of the lease after the leadership is lost. */

@@ -7,7 +7,6 @@
 #include "client/c/call.h"
 #include "client/c/cancel.h"
 #include "client/c/keeper/lease.h"
-#include "client/c/lock/candidate.h"
 #include "client/c/lock/lead.h"
 #include "client/c/lock/leftovers.h"
 #include "command/cli.h"
@@ -25,7 +24,6 @@
 
 enum { STATUS_UNHEALTHY = 8 }; /* follows those of enum callsign_result */
 enum { STATUS_OVERRUN = 124 }; /* as with timeout(1) */
-enum { MARKS_MAX = 7 };        /* three keys with their values, and NULL */
 
 /* Below this CPU limit, the workers of a service can keep this program from running in time. */
 static const double CPUS_MIN = 0.5;
@@ -214,24 +212,16 @@ bool cli_lead_prepare(const struct options *o)
     return job_watchdog_start();
 }
 
-/* Tells the cluster what to expect of this holder. A plain run may be a service or a job. */
-static void describe_job(const struct options *o, const char *ret_marks[MARKS_MAX])
+/* A plain run may be a service or a job. */
+static enum callsign_role choose_role(const struct options *o)
 {
-    const bool is_job =
-        o->hold_ms > 0 || o->has_skip_status || o->max_time_ms > 0 || o->lets_finish;
-    size_t count = 0;
-
-    ret_marks[count++] = CANDIDATE_ATTRIBUTE;
-    ret_marks[count++] = "1";
-    if (o->restart || is_job) {
-        ret_marks[count++] = "callsign.role";
-        ret_marks[count++] = o->restart ? "service" : "job";
+    if (o->restart) {
+        return CALLSIGN_ROLE_SERVICE;
     }
-    if (health.is_used) {
-        ret_marks[count++] = CANDIDATE_START_ATTRIBUTE;
-        ret_marks[count++] = "checked";
+    if (o->hold_ms > 0 || o->has_skip_status || o->max_time_ms > 0 || o->lets_finish) {
+        return CALLSIGN_ROLE_JOB;
     }
-    ret_marks[count] = NULL;
+    return CALLSIGN_ROLE_UNSPECIFIED;
 }
 
 enum callsign_result cli_lead(struct cli_state *r)
@@ -244,17 +234,13 @@ enum callsign_result cli_lead(struct cli_state *r)
                                  .wait_ms = is_single_try(o) ? 1 : o->wait_ms,
                                  .address = o->address,
                                  .on_lost = on_lost,
-                                 .reports_start = health.is_used};
-    const char *marks[MARKS_MAX];
-    struct lead_task task = {.work = work_in_cluster,
-                             .data = &j,
-                             .ending = &j.ending.report,
-                             .marks = marks,
-                             .on_drained = on_drained};
+                                 .reports_start = health.is_used,
+                                 .role = choose_role(o)};
+    struct lead_task task = {
+        .work = work_in_cluster, .data = &j, .ending = &j.ending.report, .on_drained = on_drained};
     struct callsign candidate = call_detach(r->c, &withdrawal);
     enum callsign_result result;
 
-    describe_job(o, marks);
     cancel_init(&withdrawal, NULL);
     if (!run_signals_start(on_withdraw)) {
         perror("callsign: the command cannot be started");

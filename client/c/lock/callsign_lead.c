@@ -14,7 +14,7 @@
 #include "client/c/lock/locker.h"
 #include "client/c/lock/lockless.h"
 
-enum { RESERVED_N = 3 };
+enum { RESERVED_N = 2 };
 
 /* The report that the work has started. */
 struct lead_start {
@@ -236,7 +236,6 @@ enum callsign_result lead_run(struct callsign *c, const struct callsign_lead *le
         .work = task->work,
         .data = task->data,
         .ending = task->ending,
-        .marks = task->marks,
         .on_drained = task->on_drained,
         .own_ending = {.outcome = "stopped", .has_duration = true},
         .past = task->past,
@@ -254,6 +253,10 @@ enum callsign_result lead_run(struct callsign *c, const struct callsign_lead *le
     if (lead->reports_start > 1) {
         return call_finish(ret_answer, CALLSIGN_INVALID, "bad_request",
                            "reports_start must be 0 or 1");
+    }
+    if (lead->role > CALLSIGN_ROLE_JOB) {
+        return call_finish(ret_answer, CALLSIGN_INVALID, "bad_request",
+                           "role must be 0, CALLSIGN_ROLE_SERVICE or CALLSIGN_ROLE_JOB");
     }
     if (lead->timeout_ms != 0) {
         k.c.timeout_ms = lead->timeout_ms;

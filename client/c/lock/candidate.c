@@ -9,6 +9,8 @@
 #include "client/c/lock/leftovers.h"
 #include "client/c/lock/locker.h"
 
+enum { MARKS_MAX = 7 }; /* three attributes with their values, and NULL */
+
 /* --- The wait -------------------------------------------------------------------------- */
 
 /* A refused token is retried if it comes from a file, because the file may get a new token. */
@@ -124,19 +126,22 @@ static void on_health(void *data, const struct callsign_answer *failure)
     }
 }
 
-static const char *const *choose_marks(const struct candidate *k)
+/* Writes the attributes that tell the cluster what to expect of this leader. */
+static void describe_leader(const struct callsign_lead *lead, const char *ret_marks[MARKS_MAX])
 {
-    static const char *const plain[] = {CANDIDATE_ATTRIBUTE, "1", NULL};
-    static const char *const checked[] = {CANDIDATE_ATTRIBUTE, "1", CANDIDATE_START_ATTRIBUTE,
-                                          "checked", NULL};
+    size_t count = 0;
 
-    if (k->marks != NULL) {
-        return k->marks;
+    ret_marks[count++] = CANDIDATE_ATTRIBUTE;
+    ret_marks[count++] = "1";
+    if (lead->role != CALLSIGN_ROLE_UNSPECIFIED) {
+        ret_marks[count++] = "callsign.role";
+        ret_marks[count++] = lead->role == CALLSIGN_ROLE_JOB ? "job" : "service";
     }
-    if (k->lead.reports_start) {
-        return checked;
+    if (lead->reports_start) {
+        ret_marks[count++] = CANDIDATE_START_ATTRIBUTE;
+        ret_marks[count++] = "checked";
     }
-    return plain;
+    ret_marks[count] = NULL;
 }
 
 bool candidate_take_node(struct candidate *k, const struct keeper_owner *owner,
@@ -147,13 +152,15 @@ bool candidate_take_node(struct candidate *k, const struct keeper_owner *owner,
                                  .address = k->lead.address,
                                  .last_event = CALLSIGN_NODE_EXPIRED};
     struct keeper_owner own = *owner;
+    const char *marks[MARKS_MAX];
     struct lease_origin origin;
 
     *l = (struct callsign_leadership){.candidate = k, .node_id = node.node_id};
     trouble_init(&l->trouble, k->c.troubles, CALLSIGN_TROUBLE_LEAD, "the leader of '%.80s'",
                  k->lead.name);
     cancel_init(&l->ending, NULL);
-    node.attributes = lease_add_origin(&origin, choose_marks(k));
+    describe_leader(&k->lead, marks);
+    node.attributes = lease_add_origin(&origin, marks);
     own.on_health = on_health;
     own.data = l;
     own.heartbeats = LOCKER_HEARTBEATS_N;

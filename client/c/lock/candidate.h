@@ -45,7 +45,6 @@ struct candidate {
     callsign_work_cb work;
     void *data;
     const struct channel_ending *ending; /* see struct lead_task */
-    const char *const *marks;            /* see struct lead_task */
     void (*on_drained)(void *data);      /* see struct lead_task */
     struct channel_ending own_ending;    /* sent if `ending` is NULL */
     uint64_t until_ms;

@@ -17,9 +17,6 @@ struct lead_task {
     /* Sent with the release. It is zero before each call, and `work` fills it in. NULL: the ending
      * is that of callsign_lead(). */
     const struct channel_ending *ending;
-    /* The attributes of its nodes. They include CANDIDATE_ATTRIBUTE and, with `reports_start`,
-     * CANDIDATE_START_ATTRIBUTE. NULL: only those. */
-    const char *const *marks;
     /* Called by another thread if a drain keeps an acquire from the free lock. It must not block.
      * May be NULL. */
     void (*on_drained)(void *data);
