@@ -31,6 +31,9 @@
  *   4. A field that has a flag is used only if the flag is set: if_revision
  *      needs has_if_revision. In reads, at_least is used only with
  *      CALLSIGN_AT_LEAST, and wait_ms of a get only with has_after or until_registered.
+ *   5. A write of a name or value whose call has returned, even as UNKNOWN, never
+ *      replaces a later change by the same handle or its branches. Concurrent calls
+ *      have no order. This needs a cluster that is newer than release 0.11.0.
  *
  * Local mode: a handle without endpoints has its own registry in this process.
  * The calls for names, claims, nodes and watches work there too, and never return

@@ -92,6 +92,61 @@ static void run_lookups(struct callsign *c)
     }
 }
 
+/* The words are VERB NAME [PROCESS or TEXT] TIMEOUT_MS. */
+static void write_once(struct callsign *c, char *line, struct callsign_answer *a)
+{
+    const uint32_t timeout_ms = (uint32_t)strtoul(strrchr(line, ' '), NULL, 10);
+    const char *verb = strsep(&line, " ");
+    const char *name = strsep(&line, " ");
+    const char *argument = strsep(&line, " ");
+
+    if (strcmp(verb, "put") == 0) {
+        const struct callsign_put put = {.env_id = CALLSIGN_ENV_DEFAULT,
+                                         .name = name,
+                                         .node_id = 1,
+                                         .process_id = strtoull(argument, NULL, 10),
+                                         .timeout_ms = timeout_ms};
+
+        (void)callsign_put(c, &put, a);
+    } else if (strcmp(verb, "set") == 0) {
+        const struct callsign_value_change change = {.env_id = CALLSIGN_ENV_DEFAULT,
+                                                     .key = name,
+                                                     .bytes = argument,
+                                                     .size = strlen(argument),
+                                                     .timeout_ms = timeout_ms};
+
+        (void)callsign_value_set(c, &change, a);
+    } else {
+        const struct callsign_remove remove = {
+            .env_id = CALLSIGN_ENV_DEFAULT, .name = name, .timeout_ms = timeout_ms};
+
+        (void)callsign_remove(c, &remove, a);
+    }
+}
+
+/* Each call has a branch of its own, because the order must hold among those too. */
+static void run_writes(struct callsign *c)
+{
+    char line[LINE_BYTES_MAX];
+
+    (void)puts("ready");
+    while (fgets(line, sizeof(line), stdin) != NULL) {
+        struct callsign *branch;
+        struct callsign_answer a;
+
+        if (callsign_branch(c, &branch) != CALLSIGN_DONE) {
+            abort();
+        }
+        write_once(branch, line, &a);
+        callsign_free(branch);
+        if (a.result == CALLSIGN_DONE) {
+            (void)puts("ok");
+        } else {
+            print_failure(&a);
+        }
+    }
+}
+
 static void print_node(struct callsign *c, const char *id)
 {
     struct callsign_node_info node;
@@ -561,6 +616,8 @@ int main(int argc, char **argv)
     (void)setvbuf(stdout, NULL, _IOLBF, 0);
     if (strcmp(argv[1], "lookups") == 0) {
         run_lookups(c);
+    } else if (strcmp(argv[1], "writes") == 0) {
+        run_writes(c);
     } else if (argc < 3) {
         abort();
     } else if (strcmp(argv[1], "watch") == 0) {

@@ -31,6 +31,7 @@ enum { CHANNEL_STATUS_LIMITED = 429 }; /* a gateway limits the requests; nothing
 
 struct credentials;
 struct host;
+struct numbering_call;
 
 /* Shared by all channels of a client. Strings may be NULL. */
 struct channel_config {
@@ -87,6 +88,7 @@ struct channel_request {
     bool accepts_raw_page;               /* asks for a page of values without base64 */
     const char *key;                     /* Idempotency-Key, or NULL */
     uint64_t sequence;                   /* Callsign-Sequence, or 0 */
+    struct numbering_call *write;        /* for Callsign-Writer; NULL for a read */
     const struct channel_ending *ending; /* may be NULL */
     /* If set, the request is sent once, on a new connection. Otherwise it is sent again if a kept
      * connection turns out to be closed. */
@@ -144,6 +146,7 @@ struct channel_answer {
     bool denied;                    /* this replica does not accept the token; others may */
     bool unauthorized;              /* `denied`, because the token is not valid at all */
     bool leaderless;                /* the replica knows no leader, and may be cut off */
+    bool superseded;                /* the number of the write is too low (numbering.h) */
     bool resent;                    /* a copy on a connection that broke may have had an effect */
     bool pings;                     /* Callsign-Ping: the replica promises pings */
     bool unwanted;                  /* the sink ended the transfer */

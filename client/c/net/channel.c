@@ -12,6 +12,7 @@
 #include "base/resolver.h"
 #include "client/c/net/connection.h"
 #include "client/c/net/credentials.h"
+#include "client/c/net/numbering.h"
 #include "client/c/net/roundtrip.h"
 
 /* A page of values as a line of JSON, followed by their bytes. */
@@ -295,6 +296,9 @@ static bool set_out(struct channel *ch, const struct channel_request *request)
         text_put_u64(t, request->sequence);
         text_put(t, "\r\n", 2);
     }
+    if (request->write != NULL) {
+        numbering_put_header(request->write, t);
+    }
     put_ending(t, request->ending);
     if (request->keys_only) {
         put_header(t, "Callsign-Keys-Only: ", "1");
@@ -375,6 +379,7 @@ static void read_answer(struct channel_answer *a)
         (void)json_doc_u64(&a->doc, 0, "leader", &a->leader);
     }
     a->leaderless = strcmp(a->code, "no_leader") == 0;
+    a->superseded = strcmp(a->code, "write_superseded") == 0;
     a->unauthorized = strcmp(a->code, "unauthorized") == 0;
     a->denied = a->unauthorized || strcmp(a->code, "forbidden") == 0;
     if (a->status == CHANNEL_STATUS_LIMITED && a->code[0] == '\0') {

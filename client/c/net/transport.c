@@ -154,6 +154,7 @@ bool transport_new(const char *const *endpoints, size_t count, struct channel_co
     t->config = *config;
     *config = (struct channel_config){.token = NULL};
     (void)pthread_mutex_init(&t->lock, NULL);
+    numbering_init(&t->numbering);
     t->config.on_foreign = on_foreign;
     t->config.foreign_data = t;
     list_init(&t->listeners);
@@ -187,6 +188,7 @@ void transport_free(struct transport *t)
     free(t->cached);
     endpoints_release(t->set);
     free_config(&t->config);
+    numbering_fini(&t->numbering);
     (void)pthread_mutex_destroy(&t->lock);
     free(t);
 }

@@ -16,6 +16,7 @@
  *     504, or a 5xx not of callsign        next      next, lost  UNKNOWN
  *     another response not of callsign     next      next, lost  UNKNOWN
  *     401 or 403 of a replica              next      next        next
+ *     write_superseded (numbering.h)       -         again       -
  *     any other response                   ANSWERED  ANSWERED    ANSWERED
  *
  * "lost": the request may have taken effect, or may still. So the outcome is UNKNOWN unless
@@ -23,6 +24,8 @@
  * one, after a random pause that grows, until the deadline: an election takes about a
  * second. If no endpoint could be reached and no request was lost, there is no other round.
  * Attempts at an endpoint whose host name has several addresses go to one after the other.
+ *
+ * "again": the next round begins without a pause, at the same endpoint, and with a new number.
  *
  * Replicas may have different tokens, so 401 or 403 is the response only if no other replica
  * accepts the token. If an endpoint is silent, reads and writes with a key are sent to the next one
@@ -35,6 +38,7 @@
  *   2. A request ends at its deadline, or when it is cancelled.
  *   3. Only responses of the own cluster count, and only a survey changes that (survey.h). A write
  *      that a lock guards, or that may have taken effect, does not follow such a move.
+ *   4. A write with a key that has ended is not applied after a later write of this transport.
  *
  * Threads: any number. Each call uses its own channel; up to TRANSPORT_IDLE_MAX
  * channels are kept for later calls, but only two of them for more than 5 s without use.
@@ -91,7 +95,7 @@ struct transport_request {
     bool is_bound;     /* it depends on an earlier response, and follows no move either */
     unsigned switches; /* transport_switches() when the request was made up */
     struct transport_session session;
-    struct channel_request http; /* transport_do() sets `fresh` and, if it is NULL, `key` */
+    struct channel_request http; /* transport_do() sets `fresh`, `write` and a missing `key` */
     struct cancel *cancel;       /* may be NULL */
     uint64_t deadline_ms;        /* in the time of clock_now_ms() */
     uint64_t hold_ms; /* how long the replica may hold the request; part of deadline_ms */

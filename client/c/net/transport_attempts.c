@@ -40,6 +40,7 @@ struct attempts {
     size_t guarded;         /* endpoints of this round that may not receive the token */
     uint64_t limited_ms;    /* shortest Retry-After of this round */
     size_t rounds;          /* those before this one */
+    uint64_t number;        /* that of a write before this round (numbering.h) */
     uint64_t resume_ms;     /* when the next round begins; 0: not planned yet */
     struct tour tour;
     struct hedge hedge;
@@ -139,8 +140,9 @@ static void make_attempt(struct attempts *j, size_t index, char *why, struct hed
 
 /* The result of one round over all endpoints. */
 enum round {
-    ROUND_OVER,    /* result->outcome is set */
-    ROUND_REFUSED, /* a replica was reached: another round may succeed */
+    ROUND_OVER,       /* result->outcome is set */
+    ROUND_REFUSED,    /* a replica was reached: another round may succeed */
+    ROUND_SUPERSEDED, /* the write needs another round, with a new number */
     ROUND_NO_REPLICA,
 };
 
@@ -303,6 +305,10 @@ static enum round judge_attempt(struct attempts *j, const struct hedge_result *r
 
         return has_others || is_changing ? ROUND_REFUSED : ROUND_NO_REPLICA;
     }
+    if (attempt == CHANNEL_ANSWERED && a->superseded && j->request.write != NULL) {
+        channel_explain(why, j->result->endpoint, a->code, a->status);
+        return ROUND_SUPERSEDED;
+    }
     if (attempt == CHANNEL_ANSWERED) {
         j->result->outcome = TRANSPORT_ANSWERED;
         return ROUND_OVER;
@@ -331,6 +337,10 @@ static uint64_t plan_round_pause(const struct attempts *j, enum round round)
 {
     const uint64_t pause_ms = transport_pause_ms(j->rounds);
 
+    /* A faulty server that refuses a valid number must not cause a busy loop. */
+    if (round == ROUND_SUPERSEDED && numbering_has_passed(&j->transport->numbering, j->number)) {
+        return 0;
+    }
     if (is_last_round(j, round) && j->denial != NULL) {
         return j->tour.patience_ms;
     }
@@ -465,8 +475,11 @@ static enum round try_round(struct attempts *j)
     j->limited_ms = UINT64_MAX;
     why[0] = '\0'; /* clearing the whole buffer would slow down each call */
     j->resume_ms = 0;
+    if (j->request.write != NULL) {
+        j->number = numbering_current(j->request.write);
+    }
     hedge_begin_round(&j->hedge);
-    while (round != ROUND_OVER && next_attempt(j, round, why, &r)) {
+    while (round != ROUND_OVER && round != ROUND_SUPERSEDED && next_attempt(j, round, why, &r)) {
         const enum round of_attempt = judge_attempt(j, &r, why);
 
         round = of_attempt != ROUND_NO_REPLICA ? of_attempt : round;
@@ -562,7 +575,7 @@ static void try_rounds(struct attempts *j)
         if (is_final) {
             return;
         }
-        if (j->resume_ms != 0) {
+        if (j->resume_ms != 0 && round != ROUND_SUPERSEDED) {
             wait_ms = j->resume_ms - MIN(now_ms, j->resume_ms);
         } else {
             wait_ms = plan_round_pause(j, round);
@@ -656,6 +669,16 @@ static void plan_hedge(struct attempts *j)
     }
 }
 
+static void clear_result(struct transport_result *result)
+{
+    result->outcome = TRANSPORT_NOTHING_DONE;
+    result->endpoint[0] = '\0';
+    result->strange = false;
+    result->guarded = false;
+    result->awaits_upgrade = false;
+    result->why[0] = '\0';
+}
+
 static void make_attempts(struct transport *t, struct channel *ch,
                           const struct transport_request *request,
                           struct transport_result *ret_result)
@@ -676,20 +699,20 @@ static void make_attempts(struct transport *t, struct channel *ch,
                                    .patience_ms = transport_patience_ms(t),
                                    .deadline_ms = request->deadline_ms}};
     struct cancel_waiter waiter;
+    struct numbering_call write;
     char key[CHANNEL_KEY_MAX];
 
     text_init(&j.target, TARGET_BYTES_MAX);
-    ret_result->outcome = TRANSPORT_NOTHING_DONE;
-    ret_result->endpoint[0] = '\0';
-    ret_result->strange = false;
-    ret_result->guarded = false;
-    ret_result->awaits_upgrade = false;
-    ret_result->why[0] = '\0';
+    clear_result(ret_result);
     channel_forget_answer(ch); /* there may be no attempt */
     j.request.fresh = request->kind == TRANSPORT_ONCE;
     if (request->kind == TRANSPORT_KEYED && request->http.key == NULL) {
         transport_make_key(key);
         j.request.key = key;
+    }
+    if (request->kind != TRANSPORT_READ) {
+        numbering_begin(&t->numbering, &write);
+        j.request.write = &write;
     }
     plan_tour(&j);
     plan_hedge(&j);
@@ -701,6 +724,9 @@ static void make_attempts(struct transport *t, struct channel *ch,
         try_rounds(&j);
     }
     cancel_leave(&waiter);
+    if (request->kind == TRANSPORT_KEYED && j.lost_since_ms != 0) {
+        numbering_abandon(&write);
+    }
     if (ret_result->outcome != TRANSPORT_ANSWERED) {
         conclude(&j);
     }

@@ -10,6 +10,7 @@
 #include "client/c/cancel.h"
 #include "client/c/net/members/scouts.h"
 #include "client/c/net/members/survey.h"
+#include "client/c/net/numbering.h"
 #include "client/c/net/sequence.h"
 #include "client/c/net/transport.h"
 
@@ -33,6 +34,7 @@ struct transport_surveyor {
 struct transport {
     struct channel_config config;
     struct scouts scouts;
+    struct numbering numbering;
     _Atomic(uint64_t) round_trips_ms; /* SMOOTHING times the average; 0: not known */
     _Atomic(uint64_t) slowest_ms;     /* the slowest recent response; each later one halves it */
     atomic_bool has_session;

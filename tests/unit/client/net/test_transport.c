@@ -62,6 +62,9 @@ static const struct step moved[] = {
 static const struct step exhausted[] = {
     {STEP_ANSWER, PROBLEM("507 Insufficient Storage", "29", "revision_exhausted")}};
 
+static const struct step superseded[] = {
+    {STEP_ANSWER, PROBLEM("409 Conflict", "27", "write_superseded")}};
+
 static const struct channel_request read_request = {.method = "GET", .target = "/api/registry"};
 static const struct channel_request write_request = {
     .method = "POST", .target = "/api/registry", .body = "{}"};
@@ -838,6 +841,57 @@ static void a_timeout_has_the_last_cause(void **state)
     scripted_server_stop(server);
 }
 
+/* Whether the last request has that number and floor, as in "2 0". */
+static bool has_numbers(const struct scripted_server *s, const char *numbers)
+{
+    const char *header = strstr(scripted_server_last(s), "\r\nCallsign-Writer: ");
+    char found[64];
+
+    return header != NULL &&
+           sscanf(header, " Callsign-Writer: %*16[0-9a-f] %63[^\r]", found) == 1 &&
+           strcmp(found, numbers) == 0;
+}
+
+static void only_a_lost_write_with_a_key_raises_the_floor(void **state)
+{
+    const struct step steps[] = {ok[0], no_leader[0], ok[0], closes[0],
+                                 ok[0], closes[0],    ok[0], ok[0]};
+    struct scripted_server *s = scripted_server_start(steps, 8);
+    struct rig r;
+
+    (void)state;
+    rig_open(&r, scripted_server_url(s), NULL, TIMEOUT_MS);
+    assert_int_equal(rig_do(&r, &read_request, TRANSPORT_READ), TRANSPORT_ANSWERED);
+    assert_null(strstr(scripted_server_last(s), "Callsign-Writer"));
+    channel_disconnect(r.channel); /* a write on a connection that the server closes is lost */
+    assert_int_equal(rig_do(&r, &write_request, TRANSPORT_KEYED), TRANSPORT_ANSWERED);
+    assert_true(has_numbers(s, "1 0"));
+    channel_disconnect(r.channel);
+    assert_int_equal(rig_do(&r, &write_request, TRANSPORT_IDEMPOTENT), TRANSPORT_ANSWERED);
+    assert_true(has_numbers(s, "2 0"));
+    channel_disconnect(r.channel);
+    assert_int_equal(rig_do(&r, &write_request, TRANSPORT_KEYED), TRANSPORT_ANSWERED);
+    assert_true(has_numbers(s, "3 0"));
+    assert_int_equal(rig_do(&r, &write_request, TRANSPORT_ONCE), TRANSPORT_ANSWERED);
+    assert_true(has_numbers(s, "4 4"));
+    rig_close(&r);
+    scripted_server_stop(s);
+}
+
+/* No replica refuses a number that is not below the floor, so the attempts have pauses. */
+static void a_superseded_write_is_never_the_response(void **state)
+{
+    struct scripted_server *s = scripted_server_start(superseded, 1);
+    struct rig r;
+
+    (void)state;
+    rig_open(&r, scripted_server_url(s), NULL, 1000);
+    assert_int_not_equal(rig_do(&r, &write_request, TRANSPORT_KEYED), TRANSPORT_ANSWERED);
+    assert_in_range(scripted_server_requests(s), 0, 12);
+    rig_close(&r);
+    scripted_server_stop(s);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -869,6 +923,8 @@ int main(void)
         cmocka_unit_test(keeps_the_token_on_this_machine),
         cmocka_unit_test(prefers_https_where_there_is_a_file_for_it),
         cmocka_unit_test(checks_endpoints),
+        cmocka_unit_test(only_a_lost_write_with_a_key_raises_the_floor),
+        cmocka_unit_test(a_superseded_write_is_never_the_response),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
