@@ -725,10 +725,11 @@ enum callsign_node_event {
                                  * were removed: stop all processes, and exit. The keeper does
                                  * nothing more */
     /* Only after callsign_keeper_put(): */
-    CALLSIGN_NODE_NAME_TAKEN = 8, /* a name was not registered again after LOST or a restored
-                                   * backup, because another process has or claims it, or for the
-                                   * reason given by callsign_keeper_answer(), whose entry
-                                   * has the name. The keeper has forgotten it */
+    CALLSIGN_NODE_NAME_TAKEN = 8, /* the process has lost a name: another client has replaced or
+                                   * removed it, or it could not be registered again after LOST or
+                                   * a restored backup. callsign_keeper_answer() has the reason, and
+                                   * its entry has the name; with has_entry, also the new owner.
+                                   * The keeper has forgotten the name */
 };
 
 /* Called by the keeper's thread. It may use the handle, but must not stop the keeper. While it
@@ -762,8 +763,8 @@ enum callsign_result callsign_keeper_start(struct callsign *c, const struct call
                                            callsign_node_cb on_event, void *data,
                                            struct callsign_keeper **ret_keeper);
 
-/* For the callback: the response to the keeper's last request, which has the reason for SILENT,
- * REFUSED and NAME_TAKEN. */
+/* For the callback: the reason for SILENT, REFUSED and NAME_TAKEN. Otherwise it is the response to
+ * the keeper's last request. */
 void callsign_keeper_answer(const struct callsign_keeper *k, struct callsign_answer *ret_answer);
 
 /* Minimum time left on the lease, by this machine's clock; 0: it may have expired. Thread-safe. */
@@ -781,6 +782,12 @@ uint64_t callsign_keeper_incarnation(const struct callsign_keeper *k);
  * incarnation are not used. A name is remembered once the response shows that the process has it,
  * until it is removed. So a name that was registered by a claim is remembered after a put of the
  * same process. After UNKNOWN the name is not registered again.
+ *
+ * If a remembered name is replaced or removed by anything but the keeper's own functions, the
+ * keeper reports NAME_TAKEN within ttl_ms, and does not take it back. This needs a cluster that is
+ * newer than release 0.11.0, and does not apply in local mode. To find such names, the keeper looks
+ * up all of its own. It also does so after it has itself replaced or removed one, unless it has an
+ * incarnation and the removal has has_if_owner.
  */
 enum callsign_result callsign_keeper_put(struct callsign_keeper *k, const struct callsign_put *put,
                                          struct callsign_answer *ret_answer);

@@ -1,5 +1,6 @@
-"""The keeper of libcallsign after an operator has restored a backup, which does not end its lease;
-and how it finds out whether a request has begun an incarnation."""
+"""The keeper of libcallsign after an operator has restored a backup, which does not end its lease,
+or after another client has changed its names; and how it finds out whether a request has begun an
+incarnation."""
 
 import subprocess
 
@@ -125,6 +126,34 @@ def test_names_that_a_backup_does_not_have(cluster, program, incarnation):
         assert {e["revision"] for e in names if e["name"].startswith("old")} == {restored.revision}
         assert holder(two, "taken") == RIVAL
         keeper.do("put later 3")
+        process.stdin.close()
+        assert process.wait(clusters.WAIT_S) == 0
+        assert process.stderr.read() == ""
+
+
+@pytest.mark.parametrize("incarnation", ("none", "new"))
+def test_names_that_another_client_changes(new_cluster, program, incarnation):
+    """Each is reported once, and does not return with the next lease. The keeper's own changes are
+    not reported."""
+    cluster = new_cluster(1).start().wait_ready()
+    wait_switched(cluster)
+    one = cluster[1]
+    with subprocess.Popen([program, str(TTL_MS), incarnation, f"http://{api.HOST}:{one.http_port}"],
+                          text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+                          stderr=subprocess.PIPE) as process:
+        keeper = Keeper(process)
+        keeper.do(*(f"put name-{i} 1" for i in range(150)))
+        keeper.do("put ended 2", "remove name-1 1", "end - 2")
+        rival = {"node_id": RIVAL, "process_id": 1}
+        assert one.ask("PUT", "/api/registry/name-0", rival).status == 200
+        assert one.ask("DELETE", "/api/registry/name-149").status == 200
+        assert {keeper.event(), keeper.event()} == {"8 name-0", "8 name-149"}
+
+        assert one.ask("DELETE", "/api/registry/name-0").status == 200
+        assert one.ask("DELETE", f"/api/nodes/{NODE}").status == 200
+        assert [keeper.event(), keeper.event()] == ["1 -", "2 -"]
+        names = one.ask("GET", f"/api/registry?node_id={NODE}&limit=1000").json()["entries"]
+        assert {e["name"] for e in names} == {f"name-{i}" for i in range(2, 149)}
         process.stdin.close()
         assert process.wait(clusters.WAIT_S) == 0
         assert process.stderr.read() == ""

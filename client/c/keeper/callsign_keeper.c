@@ -17,7 +17,8 @@
  *
  * A restored backup does not end a lease that it contains, but removes the names that were
  * registered later. The keeper notices it from the revision in the responses to its heartbeats, and
- * then checks all its names (notice_restore).
+ * then checks all its names (notice_restore). Those responses also say when another program may
+ * have replaced or removed a name (notice_changed_names).
  */
 #include "client/c/keeper/keeper.h"
 
@@ -218,6 +219,17 @@ static void notice_restore(struct callsign_keeper *k, bool has_moved)
     }
 }
 
+/* Called after notice_restore(), so the lease has outlasted the lookups of the missing names. A new
+ * lease has the number 0. */
+static void notice_changed_names(struct callsign_keeper *k, uint64_t names_changed)
+{
+    holdings_confirm_missing(&k->holdings);
+    if (names_changed != k->names_changed) {
+        k->names_changed = names_changed;
+        holdings_doubt(&k->holdings);
+    }
+}
+
 /* Records a renewal. Like the functions below, returns the time until the next heartbeat. That is 0
  * if the request was retried for so long that the lease may have expired. */
 static uint64_t renew(struct callsign_keeper *k, struct lease_beat beat)
@@ -231,6 +243,7 @@ static uint64_t renew(struct callsign_keeper *k, struct lease_beat beat)
     k->silent = k->expired = k->refused = false;
     report_health(k, NULL);
     notice_restore(k, has_moved);
+    notice_changed_names(k, beat.names_changed);
     if (k->phase == KEEPER_LOST) {
         k->phase = KEEPER_RETURNING;
     }
@@ -409,11 +422,42 @@ static uint64_t take_again(struct callsign_keeper *k)
 
 /* --- The thread --------------------------------------------------------------------- */
 
-/* Sends the next request about lost or ended names. Reports RESTORED when none is lost. */
+/* Reports a name that another program has replaced or removed. Returns false if there is none.
+ * Afterwards k->answer is about the lease again, because it shows whether the keeper is healthy. */
+static bool tell_gone_name(struct callsign_keeper *k)
+{
+    const struct callsign_answer last = k->answer;
+
+    if (!keeper_forget_gone(k, &k->answer)) {
+        return false;
+    }
+    tell(k, CALLSIGN_NODE_NAME_TAKEN);
+    k->answer = last;
+    return true;
+}
+
+/* Sends the next lookup. After the last one, a heartbeat confirms the names that were missing. */
+static void check_names(struct callsign_keeper *k)
+{
+    const enum keeper_progress progress = keeper_check_doubted(k);
+
+    if (progress == KEEPER_MORE) {
+        return;
+    }
+    k->tend_ms = UINT64_MAX;
+    if (progress == KEEPER_NOTHING && holdings_have_missing(&k->holdings)) {
+        keeper_hurry(k);
+    }
+}
+
+/* Sends the next request about lost, ended or doubted names. Reports RESTORED when none is lost. */
 static void tend_names(struct callsign_keeper *k)
 {
     enum keeper_progress progress;
 
+    if (tell_gone_name(k)) {
+        return;
+    }
     k->hurried.timeout_ms = patience_ms(k, clock_now_ms());
     progress = keeper_register_lost(k);
     k->tend_ms = 0;
@@ -432,8 +476,8 @@ static void tend_names(struct callsign_keeper *k)
         tell(k, CALLSIGN_NODE_RESTORED);
     }
     if (keeper_remove_ended(k) != KEEPER_MORE) {
-        k->tend_ms = UINT64_MAX;
         keeper_add_origin(k);
+        check_names(k);
     }
 }
 

@@ -8,11 +8,19 @@
  * After a restore, most names that count as lost are still registered. So the keeper first reads
  * them in batches, until it finds a missing one. It returns to reading when a name that it tries
  * to register turns out to be registered already.
+ *
+ * When a heartbeat says that another program may have changed names, the keeper looks them all up.
+ * The end of the lease or a restore removes names too, and those are registered again. So a name is
+ * reported only after a later heartbeat has shown that neither has happened.
  */
 #include "client/c/keeper/keeper.h"
 
 #include <string.h>
 #include <sys/param.h>
+
+#include "base/clock.h"
+
+enum { CHECK_MIN_MS = 50 }; /* with less time left, a lookup waits until after the heartbeat */
 
 static uint64_t incarnation_of(const struct callsign_keeper *k)
 {
@@ -314,4 +322,63 @@ enum keeper_progress keeper_register_lost(struct callsign_keeper *k)
         return find_together(k, lost, count);
     }
     return register_together(k, lost, count);
+}
+
+/* --- Names that other programs change ----------------------------------------------------- */
+
+static bool on_entry(void *data, const struct callsign_entry *entry)
+{
+    struct callsign_keeper *k = data;
+
+    holdings_note_entry(&k->holdings, k->node.node_id, entry);
+    return true;
+}
+
+enum keeper_progress keeper_check_doubted(struct callsign_keeper *k)
+{
+    struct callsign_lookup lookup = {.consistency = CALLSIGN_LINEARIZABLE};
+    struct callsign c = k->hurried;
+    struct holdings_check check;
+    struct callsign_answer a;
+
+    if (clock_now_ms() + CHECK_MIN_MS > k->send_ms) {
+        return KEEPER_FAILED;
+    }
+    if (!holdings_begin_check(&k->holdings, &check)) {
+        return KEEPER_NOTHING;
+    }
+    lookup.env_id = check.env_id;
+    lookup.names = check.names;
+    lookup.names_count = check.count;
+    c.until_ms = k->send_ms;
+    if (callsign_lookup(&c, &lookup, on_entry, k, &a) != CALLSIGN_DONE) {
+        holdings_end_check(&k->holdings, HOLDING_DOUBTED);
+        return KEEPER_FAILED;
+    }
+    holdings_end_check(&k->holdings, HOLDING_MISSING);
+    return KEEPER_MORE;
+}
+
+bool keeper_forget_gone(struct callsign_keeper *k, struct callsign_answer *ret_answer)
+{
+    struct holding *i = holdings_take_next(&k->holdings, HOLDING_GONE);
+
+    if (i == NULL) {
+        return false;
+    }
+    *ret_answer = (struct callsign_answer){.has_entry = i->rival.revision != 0,
+                                           .entry = {.env_id = i->env_id,
+                                                     .node_id = i->rival.node_id,
+                                                     .process_id = i->rival.process_id,
+                                                     .revision = i->rival.revision}};
+    memcpy(ret_answer->entry.name, i->name, strlen(i->name) + 1);
+    if (ret_answer->has_entry) {
+        (void)call_finish(ret_answer, CALLSIGN_REFUSED, "name_taken",
+                          "another process has replaced the name");
+    } else {
+        (void)call_finish(ret_answer, CALLSIGN_NOT_FOUND, "process_not_found",
+                          "another client has removed the name");
+    }
+    holdings_give(&k->holdings, i, i->process_id, HOLDING_FORGOTTEN);
+    return true;
 }

@@ -3,7 +3,16 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { BUCKETS_N = 4096 };
+enum {
+    BUCKETS_N = 4096,
+    CHECK_SCAN_MAX = 4096, /* names among which a check looks for those of its environment */
+};
+
+/* The states of names that are lost with the lease. */
+static const enum holding_state leased_states[] = {HOLDING_KEPT, HOLDING_DOUBTED, HOLDING_CHECKING,
+                                                   HOLDING_MISSING};
+
+enum { LEASED_STATES_N = sizeof(leased_states) / sizeof(leased_states[0]) };
 
 void holdings_init(struct holdings *h)
 {
@@ -100,6 +109,7 @@ static void take(struct holdings *h, struct holding *i)
     i->next_id = i->process_id;
     i->ended = i->next_ended = false;
     i->losses = h->losses;
+    i->doubts = h->doubts;
 }
 
 struct holding *holdings_take(struct holdings *h, uint64_t env_id, const char *name)
@@ -165,6 +175,27 @@ static void set_state(struct holdings *h, struct holding *i, enum holding_state 
     }
 }
 
+/* With the lock held. Appends all names with one state to those with another. */
+static void move_all(struct holdings *h, enum holding_state from, enum holding_state to)
+{
+    struct list *names = &h->states[from];
+
+    for (struct list *at = names->next; at != names; at = at->next) {
+        LIST_ENTRY(at, struct holding, by_state)->state = to;
+    }
+    list_splice_back(&h->states[to], names);
+}
+
+static bool is_leased(enum holding_state state)
+{
+    for (unsigned i = 0; i < LEASED_STATES_N; i++) {
+        if (leased_states[i] == state) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void holdings_give(struct holdings *h, struct holding *i, uint64_t process_id,
                    enum holding_state state)
 {
@@ -174,8 +205,10 @@ void holdings_give(struct holdings *h, struct holding *i, uint64_t process_id,
     has_ended = process_id == i->next_id ? i->next_ended : i->ended;
     if (state != HOLDING_FORGOTTEN && has_ended) {
         state = HOLDING_ENDED;
-    } else if (state == HOLDING_KEPT && i->losses != h->losses) {
+    } else if (is_leased(state) && i->losses != h->losses) {
         state = HOLDING_LOST;
+    } else if (state == HOLDING_CHECKING || (state == HOLDING_KEPT && i->doubts != h->doubts)) {
+        state = HOLDING_DOUBTED;
     }
     i->taken = false;
     i->process_id = process_id;
@@ -188,14 +221,104 @@ void holdings_give(struct holdings *h, struct holding *i, uint64_t process_id,
 
 void holdings_lose(struct holdings *h)
 {
-    struct list *kept = &h->states[HOLDING_KEPT];
-
     (void)pthread_mutex_lock(&h->lock);
     h->losses++;
-    for (struct list *at = kept->next; at != kept; at = at->next) {
-        LIST_ENTRY(at, struct holding, by_state)->state = HOLDING_LOST;
+    for (unsigned i = 0; i < LEASED_STATES_N; i++) {
+        move_all(h, leased_states[i], HOLDING_LOST);
     }
-    list_splice_back(&h->states[HOLDING_LOST], kept);
+    (void)pthread_mutex_unlock(&h->lock);
+}
+
+/* --- Checks ---------------------------------------------------------------------------------- */
+
+void holdings_doubt(struct holdings *h)
+{
+    (void)pthread_mutex_lock(&h->lock);
+    h->doubts++;
+    move_all(h, HOLDING_KEPT, HOLDING_DOUBTED);
+    (void)pthread_mutex_unlock(&h->lock);
+}
+
+/* With the lock held. */
+static void fill_check(struct holdings *h, struct holdings_check *check)
+{
+    struct list *doubted = &h->states[HOLDING_DOUBTED];
+    struct list *at = doubted->next;
+    size_t used = 0;
+
+    check->env_id = LIST_ENTRY(at, struct holding, by_state)->env_id;
+    check->count = 0;
+    for (unsigned seen = 0; at != doubted && seen < CHECK_SCAN_MAX; seen++) {
+        struct holding *i = LIST_ENTRY(at, struct holding, by_state);
+        const size_t bytes = strlen(i->name) + 1;
+
+        at = at->next;
+        if (i->env_id != check->env_id) {
+            continue;
+        }
+        if (check->count == CALLSIGN_BATCH_MAX || used + bytes > sizeof(check->text)) {
+            return;
+        }
+        memcpy(check->text + used, i->name, bytes);
+        check->names[check->count++] = check->text + used;
+        used += bytes;
+        i->rival = (struct holding_rival){.revision = 0};
+        set_state(h, i, HOLDING_CHECKING);
+    }
+}
+
+bool holdings_begin_check(struct holdings *h, struct holdings_check *ret_check)
+{
+    bool has_doubted;
+
+    (void)pthread_mutex_lock(&h->lock);
+    has_doubted = !list_empty(&h->states[HOLDING_DOUBTED]);
+    if (has_doubted) {
+        fill_check(h, ret_check);
+    }
+    (void)pthread_mutex_unlock(&h->lock);
+    return has_doubted;
+}
+
+void holdings_note_entry(struct holdings *h, uint64_t node_id, const struct callsign_entry *entry)
+{
+    struct holding *i;
+
+    (void)pthread_mutex_lock(&h->lock);
+    i = find(h, entry->env_id, entry->name);
+    if (i != NULL && !i->taken && i->state == HOLDING_CHECKING) {
+        if (entry->node_id == node_id && entry->process_id == i->process_id) {
+            set_state(h, i, HOLDING_KEPT);
+        } else {
+            i->rival = (struct holding_rival){.node_id = entry->node_id,
+                                              .process_id = entry->process_id,
+                                              .revision = entry->revision};
+        }
+    }
+    (void)pthread_mutex_unlock(&h->lock);
+}
+
+void holdings_end_check(struct holdings *h, enum holding_state state)
+{
+    (void)pthread_mutex_lock(&h->lock);
+    move_all(h, HOLDING_CHECKING, state);
+    (void)pthread_mutex_unlock(&h->lock);
+}
+
+bool holdings_have_missing(struct holdings *h)
+{
+    bool has_missing;
+
+    (void)pthread_mutex_lock(&h->lock);
+    has_missing = !list_empty(&h->states[HOLDING_MISSING]);
+    (void)pthread_mutex_unlock(&h->lock);
+    return has_missing;
+}
+
+void holdings_confirm_missing(struct holdings *h)
+{
+    (void)pthread_mutex_lock(&h->lock);
+    move_all(h, HOLDING_MISSING, HOLDING_GONE);
     (void)pthread_mutex_unlock(&h->lock);
 }
 

@@ -67,10 +67,11 @@ struct callsign_keeper {
     uint64_t send_ms;  /* when the next heartbeat is due; UINT64_MAX: never */
     /* When the next request about names is due. UINT64_MAX means after the next heartbeat. */
     uint64_t tend_ms;
-    size_t together;    /* how many lost names the next request registers */
-    uint64_t revision;  /* the registry's revision in the last response about the lease */
-    bool rolled_back;   /* names were removed without LOST, and RESTORED is due */
-    bool expects_names; /* the next lost names are probably still registered */
+    size_t together;        /* how many lost names the next request registers */
+    uint64_t revision;      /* the registry's revision in the last response about the lease */
+    bool rolled_back;       /* names were removed without LOST, and RESTORED is due */
+    bool expects_names;     /* the next lost names are probably still registered */
+    uint64_t names_changed; /* as in the last response about the lease (struct lease_beat) */
 
     /* The request that begins an incarnation, until its outcome is known. */
     char key[CHANNEL_KEY_MAX]; /* its Idempotency-Key, or "" if there is no such request */
@@ -128,6 +129,14 @@ enum keeper_progress keeper_register_lost(struct callsign_keeper *k);
 
 /* Removes a name whose process has ended. */
 enum keeper_progress keeper_remove_ended(struct callsign_keeper *k);
+
+/* Looks up some of the names that another program may have changed. The request ends before the
+ * next heartbeat is due. */
+enum keeper_progress keeper_check_doubted(struct callsign_keeper *k);
+
+/* Forgets a name that another program has replaced or removed, and describes it in *ret_answer.
+ * Returns false if there is none. */
+bool keeper_forget_gone(struct callsign_keeper *k, struct callsign_answer *ret_answer);
 
 /* Makes the locker of a new keeper. Returns NULL if out of memory. */
 struct locker *keeper_new_locker(struct callsign_keeper *k);

@@ -232,6 +232,8 @@ static bool take_beat(struct call *call, const void *data)
     if (!json_doc_u64(doc, 0, "ttl_ms", &ttl_ms) || !read_tally(doc, &beat->tally)) {
         return false;
     }
+    beat->names_changed = 0;
+    (void)json_doc_u64(doc, 0, "names_changed", &beat->names_changed);
     /* No replica grants less, and a faulty server must not cause a busy loop. */
     ttl_ms = MAX(ttl_ms, CALLSIGN_TTL_MIN_MS);
     beat->ttl_ms = (uint32_t)MIN(ttl_ms, beat->ttl_ms);

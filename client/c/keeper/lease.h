@@ -33,6 +33,8 @@ struct lease_beat {
     uint64_t revision;    /* 0: not known */
     uint32_t ttl_ms;      /* how long the lease lasts from `sent_ms` */
     struct lease_tally tally;
+    /* Changes when another program may have replaced or removed a name of the node. */
+    uint64_t names_changed;
 };
 
 /* Memory for lease_add_origin(). */
@@ -80,8 +82,8 @@ enum callsign_result lease_replace(struct callsign *c, const struct callsign_nod
 enum callsign_result lease_renew(struct callsign *c, uint64_t node_id, uint64_t incarnation,
                                  struct callsign_answer *ret_answer);
 
-/* Like lease_renew(). With DONE, it also sets beat->tally, and lowers beat->ttl_ms if the lease
- * is shorter. */
+/* Like lease_renew(). With DONE, it also sets beat->tally and beat->names_changed, and lowers
+ * beat->ttl_ms if the lease is shorter. */
 enum callsign_result lease_prove(struct callsign *c, uint64_t node_id, uint64_t incarnation,
                                  struct lease_beat *beat, struct callsign_answer *ret_answer);
 

@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-enum { NAMES_N = 5000, ROUNDS_N = 2000 };
+enum { NODE = 7, NAMES_N = 5000, ROUNDS_N = 2000 };
 
 static struct holdings holdings;
 
@@ -215,6 +215,118 @@ static void keeps_the_order_of_lost_names(void **state)
     assert_null(holdings_take_next(&holdings, HOLDING_LOST));
 }
 
+static void note_entry(const char *name, uint64_t node_id, uint64_t process_id)
+{
+    struct callsign_entry entry = {
+        .env_id = 1, .node_id = node_id, .process_id = process_id, .revision = 5};
+
+    (void)snprintf(entry.name, sizeof(entry.name), "%s", name);
+    holdings_note_entry(&holdings, NODE, &entry);
+}
+
+/* Returns the number of names in the check. */
+static size_t begin_check(void)
+{
+    struct holdings_check check;
+
+    if (!holdings_begin_check(&holdings, &check)) {
+        return 0;
+    }
+    return check.count;
+}
+
+static void finds_replaced_and_removed_names(void **state)
+{
+    (void)state;
+    keep("kept", 1);
+    keep("removed", 1);
+    keep("other node", 1);
+    keep("other process", 1);
+    assert_int_equal(begin_check(), 0);
+    holdings_doubt(&holdings);
+    assert_int_equal(begin_check(), 4);
+    holdings_end_check(&holdings, HOLDING_DOUBTED);
+    assert_int_equal(begin_check(), 4);
+    note_entry("kept", NODE, 1);
+    note_entry("other node", NODE + 1, 1);
+    note_entry("other process", NODE, 2);
+    holdings_end_check(&holdings, HOLDING_MISSING);
+    assert_true(holdings_have_missing(&holdings));
+    assert_null(holdings_take_next(&holdings, HOLDING_GONE));
+    holdings_confirm_missing(&holdings);
+    holdings_lose(&holdings);
+    assert_int_equal(state_of("kept"), HOLDING_LOST);
+    assert_int_equal(state_of("removed"), HOLDING_GONE);
+    assert_int_equal(state_of("other node"), HOLDING_GONE);
+    assert_int_equal(state_of("other process"), HOLDING_GONE);
+}
+
+static void a_name_that_is_missing_with_its_lease_returns(void **state)
+{
+    struct holding *taken;
+
+    (void)state;
+    keep("missing", 1);
+    keep("taken", 1);
+    holdings_doubt(&holdings);
+    assert_int_equal(begin_check(), 2);
+    holdings_end_check(&holdings, HOLDING_MISSING);
+    keep("doubted", 1);
+    holdings_doubt(&holdings);
+    taken = holdings_take(&holdings, 1, "taken");
+    holdings_lose(&holdings);
+    holdings_give(&holdings, taken, 1, taken->state);
+    holdings_confirm_missing(&holdings);
+    assert_int_equal(state_of("missing"), HOLDING_LOST);
+    assert_int_equal(state_of("taken"), HOLDING_LOST);
+    assert_int_equal(state_of("doubted"), HOLDING_LOST);
+}
+
+static void a_check_skips_names_that_the_program_changes(void **state)
+{
+    struct holding *before, *during;
+
+    (void)state;
+    keep("before", 1);
+    keep("during", 1);
+    keep("replaced", 1);
+    before = holdings_take(&holdings, 1, "before");
+    holdings_doubt(&holdings);
+    assert_int_equal(begin_check(), 2);
+    holdings_give(&holdings, before, 1, HOLDING_KEPT);
+    during = holdings_take(&holdings, 1, "during");
+    keep("replaced", 2);
+    note_entry("replaced", NODE, 1);
+    holdings_end_check(&holdings, HOLDING_MISSING);
+    holdings_give(&holdings, during, 1, during->state);
+    assert_false(holdings_have_missing(&holdings));
+    assert_int_equal(state_of("before"), HOLDING_DOUBTED);
+    assert_int_equal(state_of("during"), HOLDING_DOUBTED);
+    assert_int_equal(state_of("replaced"), HOLDING_KEPT);
+}
+
+static void a_check_fits_into_one_lookup(void **state)
+{
+    static const size_t counts[] = {128, 128, 1, 1, 31, 9};
+    char name[CALLSIGN_NAME_MAX + 1];
+
+    (void)state;
+    for (unsigned i = 0; i < 2 * (CALLSIGN_BATCH_MAX + 1); i++) {
+        (void)snprintf(name, sizeof(name), "%u", i);
+        holdings_give(&holdings, holdings_take(&holdings, i % 2, name), 0, HOLDING_KEPT);
+    }
+    for (unsigned i = 0; i < 40; i++) {
+        (void)snprintf(name, sizeof(name), "%01024u", i);
+        holdings_give(&holdings, holdings_take(&holdings, 2, name), 0, HOLDING_KEPT);
+    }
+    holdings_doubt(&holdings);
+    for (size_t i = 0; i < sizeof(counts) / sizeof(counts[0]); i++) {
+        assert_int_equal(begin_check(), counts[i]);
+        holdings_end_check(&holdings, HOLDING_MISSING);
+    }
+    assert_int_equal(begin_check(), 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -228,6 +340,14 @@ int main(void)
                                         close_holdings),
         cmocka_unit_test_setup_teardown(gives_a_name_to_one_thread, open_holdings, close_holdings),
         cmocka_unit_test_setup_teardown(keeps_the_order_of_lost_names, open_holdings,
+                                        close_holdings),
+        cmocka_unit_test_setup_teardown(finds_replaced_and_removed_names, open_holdings,
+                                        close_holdings),
+        cmocka_unit_test_setup_teardown(a_name_that_is_missing_with_its_lease_returns,
+                                        open_holdings, close_holdings),
+        cmocka_unit_test_setup_teardown(a_check_skips_names_that_the_program_changes, open_holdings,
+                                        close_holdings),
+        cmocka_unit_test_setup_teardown(a_check_fits_into_one_lookup, open_holdings,
                                         close_holdings),
     };
 
