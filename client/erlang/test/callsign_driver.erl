@@ -39,6 +39,10 @@ run([<<"locks">>, Ttl | _Node]) ->
     each_line(fun(Line) -> callsign_lock_driver:call(string:lexemes(Line, " \n")) end),
     callsign_lock_driver:stop(),
     ok = application:stop(callsign);
+run([<<"writes">>]) ->
+    start(),
+    print("ready"),
+    each_line(fun(Line) -> print(write(string:lexemes(Line, " \n"))) end);
 run([<<"watch">>, Prefix]) ->
     callsign_watch_driver:start(Prefix),
     start(),
@@ -125,6 +129,12 @@ look_up(Name) ->
 
 uses_tls() ->
     lists:member(ssl, [Transport || #{transport := Transport} <- callsign_config:get(endpoints)]).
+
+%% The only time limit of a call is the setting.
+write([<<"set">>, Key, Text, TimeoutMs]) ->
+    ok = application:set_env(callsign, timeout_ms, binary_to_integer(TimeoutMs)),
+    ok = callsign_config:load(),
+    try_call([<<"set">>, Key, Text]).
 
 try_call(Words) ->
     try

@@ -18,7 +18,8 @@ members_test_() ->
         fun another_cluster_at_a_given_endpoint_decides_nothing/0,
         fun a_late_response_of_the_former_cluster_does_not_count/0,
         fun only_a_change_without_an_effect_follows_a_move/0,
-        fun a_move_kills_holders_and_drops_their_queued_changes/0
+        fun a_move_kills_holders_and_drops_their_queued_changes/0,
+        fun a_move_drops_the_queued_change_of_a_former_holder/0
     ]).
 
 members_outlive_the_processes() ->
@@ -113,6 +114,28 @@ move_during(Prefix, Head) ->
 
 %% The node moves to the same cluster, which would therefore still accept the token.
 a_move_kills_holders_and_drops_their_queued_changes() ->
+    {Worker, Holder} = queue_checkpoint(),
+    callsign_holders:stop_for(fun() ->
+        false = is_process_alive(Holder),
+        callsign_members:move([])
+    end),
+    ?assertEqual(no_proof, callsign:why_killed(Holder)),
+    ok = sys:resume(Worker),
+    _ = sys:get_state(Worker, infinity),
+    ?assertEqual(not_found, callsign:get_value(<<"a">>)).
+
+%% The release is held back, so the cluster would accept the token here too.
+a_move_drops_the_queued_change_of_a_former_holder() ->
+    {Worker, Holder} = queue_checkpoint(),
+    spawn(callsign_holders, unregister, [<<"a">>]),
+    callsign_fixture:eventually(fun() -> callsign:local_names() =:= [] end),
+    callsign_holders:stop_for(fun() -> callsign_members:move([]) end),
+    ok = sys:resume(Worker),
+    ?assertMatch({callsign, {unavailable, _}}, callsign_fixture:exit_reason(Holder)),
+    ?assertEqual(not_found, callsign:get_value(<<"a">>)).
+
+%% The worker and the lease stay suspended.
+queue_checkpoint() ->
     Number = 1 + erlang:phash2(<<"a">>, length(callsign_values:child_specs())),
     Worker = whereis(list_to_atom(lists:concat([callsign_values_, Number]))),
     ok = sys:suspend(Worker),
@@ -122,14 +145,7 @@ a_move_kills_holders_and_drops_their_queued_changes() ->
     end),
     callsign_fixture:eventually(fun() -> process_info(Worker, messages) =/= {messages, []} end),
     ok = sys:suspend(callsign_lease),
-    callsign_holders:stop_for(fun() ->
-        false = is_process_alive(Holder),
-        callsign_members:move([])
-    end),
-    ?assertEqual(no_proof, callsign:why_killed(Holder)),
-    ok = sys:resume(Worker),
-    _ = sys:get_state(Worker, infinity),
-    ?assertEqual(not_found, callsign:get_value(<<"a">>)).
+    {Worker, Holder}.
 
 change() ->
     maps:merge(?GET, #{idempotency_key => <<"k">>, headers => []}).

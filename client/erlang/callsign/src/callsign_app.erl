@@ -45,7 +45,7 @@ without_mirror(Fun) ->
 -spec init(top | [module()]) -> {ok, {supervisor:sup_flags(), [supervisor:child_spec()]}}.
 init(top) ->
     Registry = registry(callsign_config:get(mode)),
-    Values = callsign_values:child_specs(),
+    Values = [worker(callsign_writer) | callsign_values:child_specs()],
     Children = [worker(callsign_log)] ++ Values ++ Registry ++ [worker(callsign_demand)],
     {ok, {#{strategy => one_for_one, intensity => 10}, Children}};
 init(Modules) ->

@@ -3,7 +3,7 @@
 %% connections. In the local mode, a single worker stores the values itself.
 %%
 %% One worker sends all changes under a name, one at a time, and numbers them
-%% (docs/internals/clients.md, rule 24).
+%% (docs/internals/clients.md, rule 24). callsign_writer orders all changes of the node.
 -module(callsign_values).
 -behaviour(gen_server).
 
@@ -31,7 +31,8 @@
     guard = none :: {callsign_codec:key(), callsign:token()} | none,
     %% It is read before the token of the guard, so that no later cluster gets that token.
     era = callsign_members:era() :: callsign_roster:era(),
-    idempotency_key = none :: binary() | none
+    idempotency_key = none :: binary() | none,
+    caller = self() :: pid()
 }).
 
 %% A guarded change from the tree of a singleton.
@@ -187,7 +188,7 @@ note_progress(_Decided, Worker) -> Worker#worker{decided_at = callsign_clock:now
 %% A job without a guard follows a move, unless the former cluster may have applied it.
 send(#job{guard = none} = Job, Deadline, #worker{client = Client0} = Worker) ->
     Era = callsign_members:era(),
-    {Result, Client} = callsign_request:send(Client0, maps:put(era, Era, request(Job)), Deadline),
+    {Result, Client} = submit(Job, Client0, maps:put(era, Era, request(Job)), Deadline),
     HasMoved = Era =/= callsign_members:era(),
     case Result of
         {error, {unavailable, _}} when HasMoved ->
@@ -197,24 +198,30 @@ send(#job{guard = none} = Job, Deadline, #worker{client = Client0} = Worker) ->
     end;
 send(Job, Deadline, #worker{client = Client0, sequence = Least} = Worker) ->
     Request = maps:put(era, Job#job.era, request(Job)),
-    {Result, Client, Sequence} = send_ordered(Client0, Request, Least, Deadline),
+    {Result, Client, Sequence} = send_ordered(Job, Client0, Request, Least, Deadline),
     {Result, Worker#worker{client = Client, sequence = Sequence}}.
 
 %% Sends the request again while another one overtakes it. Also returns the least next number.
-send_ordered(Client0, #{headers := Lines} = Request, Least, Deadline) ->
+send_ordered(Job, Client0, #{headers := Lines} = Request, Least, Deadline) ->
     Number = max(Least, callsign_clock:machine_us()),
     Line = ["Callsign-Sequence: ", integer_to_binary(Number), "\r\n"],
-    {Result, Client} = callsign_request:send(Client0, Request#{headers := [Line, Lines]}, Deadline),
+    {Result, Client} = submit(Job, Client0, Request#{headers := [Line, Lines]}, Deadline),
     IsSettled = callsign_request:unanswered(Client) =:= callsign_request:unanswered(Client0),
     case Result of
         {ok, #{body := #{<<"sequence">> := Demanded}}} ->
-            {Last, Client1, Next} = send_ordered(Client, Request, catch_up(Demanded), Deadline),
+            Higher = catch_up(Demanded),
+            {Last, Client1, Next} = send_ordered(Job, Client, Request, Higher, Deadline),
             {explain_overtaking(Last), Client1, Next};
         {ok, _} when IsSettled ->
             {Result, Client, Number};
         _ ->
             {Result, Client, Number + 1}
     end.
+
+submit(#job{action = read}, Client, Request, Deadline) ->
+    callsign_request:send(Client, Request, Deadline);
+submit(#job{caller = Caller}, Client, Request, Deadline) ->
+    callsign_writer:send(Client, Request, Deadline, Caller).
 
 explain_overtaking({error, {Kind, Cause}}) when Kind =:= unavailable; Kind =:= unknown ->
     [Original | _] = binary:split(Cause, <<?OVERTAKEN>>),
