@@ -14,7 +14,7 @@ from ._election import AsyncLeadership, check_options
 from ._errors import Cause, Closed, Error
 from ._health import OnError
 from ._lock import AsyncGuard, AsyncLock, AsyncLockSet
-from ._model import Entry, Event, Guard, Value
+from ._model import Entry, Event, Guard, Role, Value
 from ._runner import Runner, run_once
 from ._session import AsyncSession, OnLost
 from ._settings import Settings
@@ -421,7 +421,7 @@ class Client(_Facade[AsyncClient]):
     def lead(
         self, name: str, *, ttl: float = 10.0, address: str | None = None,
         wait: float | None = None, margin: float | None = None, on_error: OnError | None = None,
-        reports_start: bool = False,
+        reports_start: bool = False, role: Role | None = None,
     ) -> Iterator[Leadership]:
         """Waits until this candidate is elected, and resigns at the end.
 
@@ -432,10 +432,13 @@ class Client(_Facade[AsyncClient]):
 
         With `reports_start`, the leader counts as starting until it calls `report_start()`, and
         `callsign move` waits for that.
+
+        With `role="job"`, `callsign drain` waits for the work instead of ending the leadership.
+        With `role="service"`, the name reads `down` in `callsign ps` while it has no leader.
         """
         [on_error] = _in_background(on_error)
         with self._leading(lambda scope: AsyncLeadership(
-            scope, name, ttl, address, wait, margin, on_error, reports_start
+            scope, name, ttl, address, wait, margin, on_error, reports_start, role
         )) as leadership:
             yield leadership
 
@@ -443,7 +446,7 @@ class Client(_Facade[AsyncClient]):
         self, name: str, *, on_elected: Callable[[Leadership], object] | None = None,
         on_ended: Callable[[Leadership], object] | None = None, ttl: float = 10.0,
         address: str | None = None, margin: float | None = None, on_error: OnError | None = None,
-        reports_start: bool = False,
+        reports_start: bool = False, role: Role | None = None,
     ) -> Election:
         """Campaigns in the background, also after each loss, until it resigns or the client closes.
 
@@ -452,15 +455,15 @@ class Client(_Facade[AsyncClient]):
         stop the work. Only then is the name freed. Both run in a thread or greenlet of the
         election. If `on_elected` raises, the candidate steps down. The rest is as for `lead`.
         """
-        check_options(name, ttl, margin)
+        check_options(name, ttl, margin, role)
         if self._core._closed:
             raise Closed("closed", "the client is closed")
         [on_error] = _in_background(on_error)
 
         def lead(on_candidate: OnCandidate) -> contextlib.AbstractContextManager[Leadership]:
-            return self._leading(lambda scope: on_candidate(
-                AsyncLeadership(scope, name, ttl, address, None, margin, on_error, reports_start)
-            ))
+            return self._leading(lambda scope: on_candidate(AsyncLeadership(
+                scope, name, ttl, address, None, margin, on_error, reports_start, role
+            )))
 
         return Election(name, lead, on_elected, on_ended)
 

@@ -9,11 +9,13 @@ from ._activity import Scope
 from ._errors import Error
 from ._health import Health
 from ._lock_requests import Summary, report_start
+from ._model import Role
 from ._system import backoff, now, random_id
 from ._tenure import HEARTBEATS, History, Tenure, with_identity
 from ._transport import LACKS_FEATURE, Request, Urgency
 
 _LEAD_ATTRIBUTE = "callsign.lead"  # of a node whose lease ends with its leadership
+_ROLE_ATTRIBUTE = "callsign.role"
 _START_ATTRIBUTE = "callsign.start"
 _RETRY = 0.5
 
@@ -29,6 +31,7 @@ class Candidate:
     address: str | None
     once: bool  # it does not wait for the name
     reports_start: bool
+    role: Role | None
     persistent: bool = False  # it keeps trying after a refusal
     node_id: int = 0
     leased: bool = False  # the node has to be removed
@@ -54,6 +57,8 @@ class Candidate:
         """Begins a new node. Returns when its request was sent, and that request."""
         self.node_id, sent = random_id(), now()
         marks = {_LEAD_ATTRIBUTE: "1"}
+        if self.role:
+            marks[_ROLE_ATTRIBUTE] = self.role
         if self.reports_start:
             marks[_START_ATTRIBUTE] = "checked"
         request = _requests.take_lease(

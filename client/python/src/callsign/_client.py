@@ -23,6 +23,7 @@ from ._model import (
     Put,
     Remove,
     RemoveValue,
+    Role,
     SetValue,
     Value,
     ValuePage,
@@ -282,7 +283,7 @@ class AsyncClient:
     async def lead(
         self, name: str, *, ttl: float = 10.0, address: str | None = None,
         wait: float | None = None, margin: float | None = None, on_error: OnError | None = None,
-        reports_start: bool = False,
+        reports_start: bool = False, role: Role | None = None,
     ) -> AsyncIterator[AsyncLeadership]:
         """Waits until this candidate is elected, and resigns at the end.
 
@@ -294,9 +295,12 @@ class AsyncClient:
 
         With `reports_start`, the leader counts as starting until it calls `report_start()`, and
         `callsign move` waits for that.
+
+        With `role="job"`, `callsign drain` waits for the work instead of ending the leadership.
+        With `role="service"`, the name reads `down` in `callsign ps` while it has no leader.
         """
         leadership = AsyncLeadership(
-            self._open(), name, ttl, address, wait, margin, on_error, reports_start
+            self._open(), name, ttl, address, wait, margin, on_error, reports_start, role
         )
         async with _leading(leadership), leadership._limit():
             yield leadership
@@ -305,7 +309,7 @@ class AsyncClient:
         self, name: str, *, on_elected: Callable[[AsyncLeadership], object] | None = None,
         on_ended: Callable[[AsyncLeadership], object] | None = None, ttl: float = 10.0,
         address: str | None = None, margin: float | None = None, on_error: OnError | None = None,
-        reports_start: bool = False,
+        reports_start: bool = False, role: Role | None = None,
     ) -> AsyncElection:
         """Campaigns in the background, also after each loss, until it resigns or the client closes.
 
@@ -315,14 +319,14 @@ class AsyncClient:
         Only then is the name freed. If `on_elected` raises, the candidate steps down. The rest is
         as for `lead`.
         """
-        check_options(name, ttl, margin)
+        check_options(name, ttl, margin, role)
         self._open()  # raises if the client is closed
 
         def lead(
             on_candidate: OnCandidate,
         ) -> contextlib.AbstractAsyncContextManager[AsyncLeadership]:
             leadership = AsyncLeadership(
-                self._open(), name, ttl, address, None, margin, on_error, reports_start
+                self._open(), name, ttl, address, None, margin, on_error, reports_start, role
             )
             return _leading(on_candidate(leadership))
 

@@ -9,7 +9,7 @@ import asyncio
 import contextlib
 import itertools
 from collections.abc import Callable, Iterator
-from typing import Any
+from typing import Any, get_args
 
 from . import _requests
 from ._activity import Activity, Scope, race
@@ -17,7 +17,7 @@ from ._candidate import Candidate
 from ._ending import Ending
 from ._errors import Cause, Conflict, Error, LeadershipLost, OutcomeUnknown, Refused, Unavailable
 from ._health import Health, OnError
-from ._model import Guard
+from ._model import Guard, Role
 from ._system import backoff, now
 from ._tenure import CAUSES, check_margin, during, send_last, send_last_late
 from ._tickets import Ticket, Tickets
@@ -34,10 +34,12 @@ def _is_refusal(error: Error) -> bool:
     return error.code == LACKS_FEATURE
 
 
-def check_options(name: str, ttl: float, margin: float | None) -> float:
+def check_options(name: str, ttl: float, margin: float | None, role: Role | None) -> float:
     """Validates the options of an election, and returns the margin."""
     _requests.check_name(name)
     _requests.check_ttl(ttl)
+    if role is not None and role not in get_args(Role):
+        raise ValueError('the role must be "job" or "service"')
     return check_margin(margin, ttl)
 
 
@@ -52,14 +54,14 @@ class AsyncLeadership(Activity, GuardedWrites):
 
     def __init__(
         self, scope: Scope, name: str, ttl: float, address: str | None, wait: float | None,
-        margin: float | None, on_error: OnError | None, reports_start: bool,
+        margin: float | None, on_error: OnError | None, reports_start: bool, role: Role | None,
     ) -> None:
         super().__init__(scope)
-        margin = check_options(name, ttl, margin)
+        margin = check_options(name, ttl, margin, role)
         self.name, self._wait = name, wait
         self._candidate = Candidate(
             scope, Health(scope, str(self), on_error), self._started, name, ttl, margin, address,
-            once=wait == 0, reports_start=reports_start,
+            once=wait == 0, reports_start=reports_start, role=role,
         )
         self._heartbeat_due = asyncio.Event()
         self._work_started = asyncio.Event()

@@ -8,6 +8,9 @@ from typing import TYPE_CHECKING, Any, Literal
 if TYPE_CHECKING:
     from ._errors import Error
 
+Role = Literal["job", "service"]
+"""The work of a leader: a job ends by itself, and a service should always run."""
+
 
 @dataclass(frozen=True, slots=True)
 class Entry:
