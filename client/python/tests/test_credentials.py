@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 from support import LIMIT, by_name, command, holder, scripted, spawn, take, until, warnings_of
 
-from callsign import AsyncClient, Client, Settings, Unavailable
+from callsign import AsyncClient, Client, Refused, Settings, Unavailable
 
 MAKE_CERTIFICATES = Path(__file__).parents[3] / "deploy" / "make-certificates"
 
@@ -58,6 +58,20 @@ def test_session_reports_a_refused_token_and_recovers(sandbox, own_client, token
     assert [error.code for error in errors].count("unauthorized") == 1
     failure, recovery = warnings_of(caplog, "the session")[-2:]
     assert "unauthorized" in failure and "works again" in recovery
+
+
+@pytest.mark.callsign_sandbox(replicas=1, secure=True)
+def test_a_refused_environment_names_the_argument(sandbox, token_file):
+    token_file.write_text(run("token", "create", "bound", "write", "env=7", "own-leases"))
+    settings = dataclasses.replace(sandbox.settings, token_file=token_file)
+    advice = r"\(7\): choose one with the argument env_id of Client or AsyncClient \(forbidden\)$"
+    with Client(settings, timeout=LIMIT) as client:
+        with pytest.raises(Refused, match=advice):
+            client.put("a", 1, 1)
+        with pytest.raises(Refused, match=advice), client.lead("a"):
+            pass
+        with client.watch() as watch, pytest.raises(Refused, match=advice):
+            watch.next(LIMIT)
 
 
 def free_ports():

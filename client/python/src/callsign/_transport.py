@@ -26,6 +26,7 @@ import contextlib
 import functools
 import itertools
 import json
+import re
 import resource
 from collections.abc import Callable, Collection, Coroutine, Mapping
 from dataclasses import dataclass, field
@@ -61,6 +62,7 @@ _TRANSIENT = (TimeoutError, aiohttp.ServerDisconnectedError)
 _OVERTAKEN = ("other changes under this lock have overtaken this one; let their writers pause, "
               "or give this writer its own lock")
 _FOREIGN_LOCK = "the lock was granted by another cluster than the client uses now"
+_ENV_ADVICE = re.compile(r"--env\b.*")  # ends the refusal of an environment, for the command
 _PATIENCE = 0.2  # of silence, until the next endpoint is asked as well
 _SILENCE = 1.0  # until the same endpoint is asked again
 REPEAT_MAX = 300.0  # half of the time for which the cluster remembers a key
@@ -153,6 +155,8 @@ class Response:
         if self.code in _LACK_MESSAGES:
             return Unavailable(LACKS_FEATURE, _LACK_MESSAGES[self.code])
         message = str(self.body.get("message") or f"status {self.status}")
+        if self.is_denial:
+            message = _ENV_ADVICE.sub("the argument env_id of Client or AsyncClient", message)
         if self.status == 404 and self.code in ("process_not_found", "value_not_found"):
             return NotFound(self.code, message)
         # This is no `Conflict`, so that a loop of compare-and-set ends.
