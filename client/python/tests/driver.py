@@ -3,7 +3,7 @@
 driver.py put NAME NODE PROCESS [if-absent] | get NAME | remove NAME | list PREFIX
 driver.py watch PREFIX [OPTION...] | node ID | session TTL_MS ADDRESS ZONE
 driver.py elect NAME TTL_MS | lock NAME TTL_MS | locks TTL_MS [NODE] | lead TTL_MS
-driver.py lookups | settings
+driver.py lookups | writes | settings
 driver.py many      reads lines of JSON: [DIRECTORY, VARIABLES, ARGUMENTS]
 """
 
@@ -18,6 +18,7 @@ import time
 import callsign
 
 WORK_PERIOD = 0.02
+WRITE_TIMEOUT = 300.0  # of the client, so that the limit of each line ends its call
 
 
 def describe(entry: callsign.Entry) -> str:
@@ -251,6 +252,33 @@ async def run_lookups(timeout: float) -> None:
             group.create_task(look_up(client, line.decode().strip()))
 
 
+async def write(client: callsign.AsyncClient, words: list[str]) -> None:
+    match words:
+        case ["put", name, process]:
+            await client.put(name, 1, int(process))
+        case ["remove", name]:
+            await client.remove(name)
+        case ["set", key, text]:
+            await client.set_value(key, text.encode())
+        case _:
+            sys.exit(__doc__)
+
+
+async def run_writes() -> None:
+    async with callsign.AsyncClient(timeout=WRITE_TIMEOUT) as client:
+        say("ready")
+        while line := await asyncio.to_thread(sys.stdin.readline):
+            *words, timeout_ms = line.split()
+            try:
+                async with asyncio.timeout(int(timeout_ms) / 1000):
+                    await write(client, words)
+                say("ok")
+            except TimeoutError:
+                say("unknown")
+            except callsign.Error as error:
+                say(describe_failure(error))
+
+
 def describe_settings() -> str:
     """Does not connect."""
     try:
@@ -273,6 +301,9 @@ def run(arguments: list[str]) -> str:
             sys.exit(0)
         if arguments == ["lookups"]:
             asyncio.run(run_lookups(timeout))
+            sys.exit(0)
+        if arguments == ["writes"]:
+            asyncio.run(run_writes())
             sys.exit(0)
         with callsign.Client(timeout=timeout) as client:
             return call(client, arguments)

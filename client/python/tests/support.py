@@ -2,10 +2,12 @@
 
 import contextlib
 import dataclasses
+import http.client
 import http.server
 import json
 import logging
 import os
+import queue
 import subprocess
 import sys
 import threading
@@ -143,3 +145,72 @@ def scripted(*responses, tls=None, by_path=None):
         finally:
             server.shutdown()
             thread.join()
+
+
+class Delayed:
+    """A request in a relay. It can reach the replica even after its client has disconnected."""
+
+    def __init__(self, replica, handler):
+        self.path, self.headers = handler.path, handler.headers
+        self.body = handler.rfile.read(int(self.headers.get("Content-Length", 0)))
+        self.response = None
+        self.finished = threading.Event()
+        self._replica, self._method = replica, handler.command
+
+    def forward(self):
+        """Sends the request to the replica, and returns the status. The client still waits."""
+        with contextlib.closing(http.client.HTTPConnection(self._replica, timeout=LIMIT)) as link:
+            link.request(self._method, self.path, self.body, dict(self.headers))
+            with link.getresponse() as response:
+                self.response = response.status, response.getheaders(), response.read()
+        return self.response[0]
+
+    def deliver(self):
+        """Forwards the request unless that has happened, and lets the client have the response."""
+        if self.response is None:
+            self.forward()
+        self.finished.set()
+        return self.response[0]
+
+
+@contextlib.contextmanager
+def relay(sandbox, delays):
+    """A proxy for the first replica. It keeps each request for which `delays(request)` is true.
+
+    The server has the attributes `url`, `requests`, and `delayed`, which is a queue of `Delayed`.
+    """
+
+    class Handler(http.server.BaseHTTPRequestHandler):
+        def respond(self):
+            request = Delayed(sandbox.endpoints[0].removeprefix("http://"), self)
+            server.requests.append(request)
+            if server.delays(request):
+                server.delayed.put(request)
+                request.finished.wait()
+            else:
+                request.forward()
+            if request.response is not None:
+                with contextlib.suppress(ConnectionError):
+                    self.pass_on(*request.response)
+
+        def pass_on(self, status, headers, body):
+            self.send_response_only(status)
+            for header in {**dict(headers), "Connection": "close"}.items():
+                self.send_header(*header)
+            self.end_headers()
+            self.wfile.write(body)
+
+        do_GET = do_POST = do_PUT = do_DELETE = respond
+
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
+        server.url, server.requests = f"http://127.0.0.1:{server.server_port}", []
+        server.delays, server.delayed = delays, queue.Queue()
+        thread = threading.Thread(target=server.serve_forever, args=[0.02])
+        thread.start()
+        try:
+            yield server
+        finally:
+            server.shutdown()
+            thread.join()
+            for request in server.requests:
+                request.finished.set()

@@ -43,7 +43,8 @@ class AsyncClient:
     `endpoints` replaces CALLSIGN_ENDPOINTS; a `Settings` replaces all variables except
     CALLSIGN_FIXED_ENDPOINTS. Each request tries all replicas for up to `timeout`, and may raise
     `Refused` or `Unavailable`. A write may also raise `OutcomeUnknown`, and its outcome is unknown
-    as well if it is cancelled.
+    as well if it is cancelled. It may then take effect late, but never after a change that this
+    client begins afterwards.
     """
 
     def __init__(

@@ -73,7 +73,7 @@ def change(
         "release": [key._asdict() for key in releases] or None,
         "acquire": [{**key._asdict(), "try": once} for key, once in acquires] or None,
     }
-    return Request("POST", "/api/locks", parse, body=body, vital=True,
+    return Request("POST", "/api/locks", parse, body=body, changes=True, vital=True,
                    frees=True)  # even without releases, because later ones wait for it
 
 
@@ -126,4 +126,4 @@ def report_start(env_id: int, name: str, node_id: int, token: int) -> Request[bo
     """The result is whether the report was new."""
     body = {"env_id": env_id, "name": name, "node_id": node_id, "token": token}
     return Request("POST", "/api/singletons/report", lambda r: member(r.body, "changed", bool),
-                   body=body)
+                   body=body, changes=True)

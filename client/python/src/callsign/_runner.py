@@ -74,7 +74,12 @@ class Runner:
             self.post(self._begin, call)
             self._wait(call.waiter)
         except BaseException:  # such as Ctrl-C
-            self.post(call.cancel)
+            # The loop gets this before the caller's next call, which then overtakes this one.
+            try:
+                self.post(call.cancel)
+            except BaseException:  # of a signal handler
+                self.post(call.cancel)
+                raise
             raise
         if call.task is None or not call.task.done():
             raise Closed("closed", "the client is closed")

@@ -19,8 +19,8 @@ def now() -> float:
     return time.clock_gettime(_CLOCK)
 
 
-def random_id() -> int:
-    return _random.randrange(1, 1 << _ID_BITS)
+def random_id(bits: int = _ID_BITS) -> int:
+    return _random.randrange(1, 1 << bits)
 
 
 def new_key() -> str:

@@ -8,6 +8,7 @@
     sent without a valid response; 504; foreign 5xx   the same, and a write is "lost"
     200 ms of silence (a heartbeat: about 1 s)        next endpoint as well
     about 1 s of silence, then twice as much          a new connection to the same one as well
+    409 write_superseded                              the same endpoint, with a new number
     any other response of a replica                   it is the result
 
 A learned endpoint or former member is *doubtful*, unless it is in use and responds. No attempt
@@ -15,7 +16,8 @@ waits for a doubtful one, so these are all asked together. A request that a repl
 only to one of them, which has responded to a probe.
 
 Every write has an Idempotency-Key, so all its attempts together take effect once. A lost write has
-an unknown outcome unless a later attempt gets a result.
+an unknown outcome unless a later attempt gets a result. Its number (see `Writer`) keeps it from
+taking effect after a later call.
 
 A move to another cluster ends all attempts. The request begins again there, unless it is a lost
 write, or refers to the former cluster.
@@ -28,7 +30,7 @@ import itertools
 import json
 import re
 import resource
-from collections.abc import Callable, Collection, Coroutine, Mapping
+from collections.abc import Callable, Collection, Coroutine, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 from urllib.parse import quote, urlencode
@@ -55,6 +57,7 @@ from ._sequence import Sequence
 from ._surveyor import Surveyor
 from ._target import Target
 from ._tasks import Cleanup, cancel_all
+from ._writer import Write, Writer
 
 Probe = asyncio.Task[str | None]  # its result is the reason of a failure
 
@@ -126,6 +129,11 @@ class Response:
         return self.status in (408, 425, 429) or (self.status == 503 and own)
 
     @property
+    def is_superseded(self) -> bool:
+        """Whether nothing was done, because the attempt's number is below the client's floor."""
+        return self.status == 409 and self.code == "write_superseded"
+
+    @property
     def lacks_cluster(self) -> bool:
         """Whether the replica cannot serve, although others at the same endpoint may."""
         return self.status == 503 and self.code in _NO_CLUSTER_CODES
@@ -189,6 +197,7 @@ class Request[T]:
     body: Mapping[str, object] | None = None
     headers: Mapping[str, str] = field(default_factory=dict)
     key: str | None = None  # the Idempotency-Key of a write
+    changes: bool = False  # it has no key, but changes the log, so it carries the client's floor
     wait: int = 0  # seconds for which a replica may hold the request
     vital: bool = False  # a lease depends on it: it goes to the home, and waits for no other
     urgency: Urgency | None = None  # of a heartbeat
@@ -227,6 +236,7 @@ class Transport:
         self.home = Home(roster)
         self.pools = Pools(roster.endpoints)
         self.surveyor = Surveyor(target, self.pools, self.sync_roster)
+        self.writer = Writer()
         self.last_round_trip = 0.0
         self._round_trip = 0.0
         self._sequence = Sequence()
@@ -548,6 +558,7 @@ class _Call[T]:
         self._scout = Scout(transport)
         self._probes: list[Probe] = []  # of the endpoints that this round has passed over
         self._result: asyncio.Future[Callable[[], T]] = transport.loop.create_future()
+        self._write: Write | None = None
         self._lost = False  # a write may have taken effect
         self._worth_a_round = False
         self._retry_after: list[int] = []
@@ -575,15 +586,12 @@ class _Call[T]:
     async def run(self) -> T:
         if any(map(self._transport.target.members.is_foreign, self._request.guards)):
             raise LockLost("lock_not_held", _FOREIGN_LOCK)
-        try:
-            if not self._has_moved:
-                await self._try_rounds()
-        finally:
-            running = self._running()
-            for attempt in running:
-                if _system.now() >= attempt.overdue:
-                    self._transport.pools.distrust(attempt.endpoint, attempt.begun, attempt.task)
-            await cancel_all(*(attempt.task for attempt in running))
+        with self._numbered():
+            try:
+                if not self._has_moved:
+                    await self._try_rounds()
+            finally:
+                await self._end_attempts()
         is_outdated = self._has_moved and not self._request.key
         if self._result.done() and not is_outdated:
             return self._result.result()()
@@ -597,6 +605,29 @@ class _Call[T]:
         if self._code in _LACK_MESSAGES:
             raise Unavailable(LACKS_FEATURE, f"{_LACK_MESSAGES[self._code]}: {why}")
         raise Unavailable(self._code, f"no replica could serve the request: {why}")
+
+    @contextlib.contextmanager
+    def _numbered(self) -> Iterator[None]:
+        """Numbers a write. At the end, it raises the floor if a copy may still arrive."""
+        request = self._request
+        if not request.key and not request.changes:
+            yield
+            return
+        # Only a claim has a key and waits. It replaces nothing, and thousands may be running.
+        may_replace = bool(request.key) and not request.wait
+        self._write = self._transport.writer.begin(may_replace)
+        try:
+            yield
+        finally:
+            has_succeeded = request.response is not None and not request.response.is_refusal
+            self._write.end(settled=request.copies <= int(has_succeeded))
+
+    async def _end_attempts(self) -> None:
+        running = self._running()
+        for attempt in running:
+            if _system.now() >= attempt.overdue:
+                self._transport.pools.distrust(attempt.endpoint, attempt.begun, attempt.task)
+        await cancel_all(*(attempt.task for attempt in running))
 
     async def _follow_move(self) -> T:
         self._request.response = None
@@ -758,8 +789,24 @@ class _Call[T]:
         return self._result.done() or has_left or _system.now() >= self._deadline
 
     async def _attempt(self, endpoint: Endpoint) -> None:
-        if self._has_moved:
+        """Asks one endpoint, and again without a pause while that finds the number too low."""
+        write, request = self._write, self._request
+        if write is None:
+            await self._exchange(endpoint)
             return
+        while not write.is_given_up and not self._result.done():
+            request.headers = {**request.headers, "Callsign-Writer": write.next_header()}
+            number = write.number
+            response = await self._exchange(endpoint)
+            if response is None or not response.is_superseded:
+                return
+            if number >= self._transport.writer.floor:  # the same number would be refused again
+                return
+
+    async def _exchange(self, endpoint: Endpoint) -> Response | None:
+        """Sends the request once, and judges the response. Returns that, if there is one."""
+        if self._has_moved:
+            return None
         request, target, begun = self._request, self._transport.target, _system.now()
         token, sent, harmless = target.token, False, False
         connected = begun
@@ -792,6 +839,7 @@ class _Call[T]:
                 self._transport.note_round_trip(_system.now() - begun)
                 if request.urgency and response.status == 200:
                     self._transport.home.note_response(endpoint, _system.now() - connected)
+            return response
         except NETWORK_ERRORS as error:
             if request.vital and not is_shortage(error):
                 self._transport.home.note_failure(endpoint)
@@ -815,6 +863,7 @@ class _Call[T]:
                     request.copies -= 1
                 else:
                     self._lost = True
+        return None
 
     def _note(self, endpoint: Endpoint, reason: str) -> None:
         self._reasons[endpoint] = reason
@@ -838,6 +887,9 @@ class _Call[T]:
             self._denial = response
             return True
         self._admitted |= response.from_replica
+        if response.is_superseded:
+            self._worth_a_round = True
+            return True
         if response.is_refusal:
             self._decide(endpoint, response, lambda: _raise(response.to_error()))
             return True
