@@ -73,10 +73,10 @@ class Candidate:
         self, urgency: Urgency | None
     ) -> tuple[Summary, Request[_requests.Renewal]]:
         request = _requests.heartbeat(self.node_id, None, urgency)
-        ttl, summary = await self.send("lease", request, self.heartbeat_timeout)
-        self.lease_ttl = min(ttl, self.ttl)
+        renewal = await self.send("lease", request, self.heartbeat_timeout)
+        self.lease_ttl = min(renewal.ttl, self.ttl)
         self.health.recover("refusal")  # a refused node does not last until a heartbeat
-        return summary, request
+        return renewal.summary, request
 
     def begin(self) -> None:
         self.health.recover("refusal")

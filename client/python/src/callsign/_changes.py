@@ -49,6 +49,15 @@ class Changes:
         self._scope, self._on_open = scope, on_open
         self._locks = weakref.WeakValueDictionary[str, asyncio.Lock]()
 
+    def names(self) -> set[str]:
+        """Returns the names that have an open change, or whose turn is taken."""
+        return {*self.open, *(name for name, lock in self._locks.items() if lock.locked())}
+
+    def is_running(self, name: str) -> bool:
+        """Whether the name is among `names`."""
+        lock = self._locks.get(name)
+        return name in self.open or (lock is not None and lock.locked())
+
     @contextlib.asynccontextmanager
     async def turn(self, name: str, deadline: float) -> AsyncIterator[None]:
         """Waits until all earlier changes of a name are decided, or raises an `Error`."""

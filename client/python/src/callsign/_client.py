@@ -255,8 +255,9 @@ class AsyncClient:
     ) -> AsyncIterator[AsyncSession]:
         """Takes a lease of `ttl` for a new node, and removes the node and its names at the end.
 
-        `on_lost(name, error)` is called if the session cannot register a name again, or complete a
-        put. `on_error(error)` is called when the session stops working, once for each cause.
+        `on_lost(name, error)` is called within `ttl` if another client has replaced or removed a
+        name, and if the session cannot register a name again, or complete a put. It then no longer
+        keeps that name. `on_error(error)` is called when it stops working, once for each cause.
         Both run in the event loop, and may be coroutine functions.
         """
         session = AsyncSession(self._open(), ttl, address, attributes, on_lost, on_error)

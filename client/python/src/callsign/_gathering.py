@@ -9,8 +9,8 @@ from ._system import now
 from ._transport import Request, Transport
 
 GATHER_MAX = 0.002  # a group waits this long for an earlier request to end
-_NAMES_MAX = 128
-_BYTES_MAX = 32 << 10
+NAMES_MAX = 128
+BYTES_MAX = 32 << 10
 _BUSY = 2  # with fewer requests in flight, a call is sent immediately
 _REFUSAL_LASTS = 30.0
 
@@ -37,7 +37,7 @@ class Gathering[G: Group]:
         if self._in_flight < _BUSY or now() < self._refused_until:
             return None
         size = len(name.encode())
-        if self._names == _NAMES_MAX or self._size + size > _BYTES_MAX:
+        if self._names == NAMES_MAX or self._size + size > BYTES_MAX:
             self._flush()
         if self._next is None:
             timer = self._transport.loop.call_later(GATHER_MAX, self._flush)

@@ -128,8 +128,9 @@ def lookup(
     return Request("POST", "/api/lookup", parse, query, {"names": names}, optional=True)
 
 
-def remove(env_id: int, op: Remove) -> Request[Entry]:
-    query = {"env_id": env_id, "name": check_name(op.name), **_owner(op.if_owner)}
+def remove(env_id: int, op: Remove, incarnation: int | None = None) -> Request[Entry]:
+    query = {"env_id": env_id, "name": check_name(op.name), **_owner(op.if_owner),
+             "incarnation": incarnation}
     headers = {} if op.if_revision is None else {"If-Match": f'"{op.if_revision}"'}
     return Request("DELETE", "/api/registry", lambda r: parse_entry(r.body, op.name), query,
                    headers=headers, key=new_key())
@@ -245,6 +246,7 @@ class Renewal(NamedTuple):
 
     ttl: float
     summary: Summary
+    names_changed: int  # it differs after another program has changed a name of the node
 
 
 def heartbeat(node_id: int, incarnation: int | None, urgency: Urgency | None) -> Request[Renewal]:
@@ -254,7 +256,10 @@ def heartbeat(node_id: int, incarnation: int | None, urgency: Urgency | None) ->
         ttl_ms = member(response.body, "ttl_ms", int)
         if ttl_ms <= 0:
             raise ValueError("the lease has no time")
-        return Renewal(ttl_ms / 1000, parse_summary(response.body))
+        names_changed = 0
+        if "names_changed" in response.body:
+            names_changed = member(response.body, "names_changed", int)
+        return Renewal(ttl_ms / 1000, parse_summary(response.body), names_changed)
 
     return Request("POST", f"/api/nodes/{node_id}/heartbeat", parse, {"incarnation": incarnation},
                    vital=True, urgency=urgency)

@@ -19,6 +19,7 @@ from ._health import Health, OnError
 from ._lock import Acquisition, AsyncGuard, AsyncLock, AsyncLockSet
 from ._lock_requests import NO_LEASE
 from ._model import Claim, Entry, Put, Remove
+from ._name_check import Kept, NameCheck
 from ._registrations import Registration, gather_batches
 from ._system import backoff, now, random_id
 from ._tasks import Cleanup
@@ -40,8 +41,8 @@ class AsyncSession(Activity):
 
     Its names are removed when the session is closed, or `ttl` after the process has died. If the
     lease is lost, the session begins a new incarnation and registers its names again, except
-    those that others have taken meanwhile. A name that another client removes or replaces during
-    the lease is not registered again before that.
+    those that others have taken meanwhile. If another client removes or replaces a name, the
+    session reports that to `on_lost` within `ttl`, and no longer keeps the name.
 
     Changes of different names proceed together. Those of one name are applied in order.
 
@@ -66,10 +67,12 @@ class AsyncSession(Activity):
         self._revision = 0
         self._generation = 0
         self._has_moved = False  # since a heartbeat has last had a result
-        self._kept: dict[str, tuple[int, int]] = {}  # name: process id, generation
+        self._kept: dict[str, Kept] = {}
         self._heartbeat_due = asyncio.Event()  # a request was refused because there is no lease
         self._repair_due = asyncio.Event()
         self._changes = Changes(scope, self._repair_due.set)
+        self._name_check = NameCheck(scope, self.node_id, self._kept, self._changes,
+                                     self._heartbeat_due.set, self._lose)
         self._batches = gather_batches(scope, self.incarnation)
         self._dropped = False  # the removal of the node has begun
         self._uses_locks = asyncio.Event()
@@ -123,7 +126,9 @@ class AsyncSession(Activity):
             with contextlib.suppress(NotFound, Conflict):
                 entry = await self._scope.send(lookup, deadline - now())
                 op = Remove(name, if_owner=(self.node_id, entry.process_id))
-                await self._changes.send(name, Change(_requests.remove(env_id, op)), deadline)
+                # With the incarnation, the removal causes no check of the other names.
+                request = _requests.remove(env_id, op, self.incarnation)
+                await self._changes.send(name, Change(request), deadline)
 
     async def set_attributes(self, attributes: Mapping[str, str]) -> None:
         """Replaces all attributes of the node, also for later leases. It keeps its names.
@@ -316,7 +321,7 @@ class AsyncSession(Activity):
         return (entry.node_id, entry.process_id) == (self.node_id, process_id)
 
     def _keep(self, name: str, process_id: int, generation: int) -> None:
-        self._kept[name] = process_id, generation
+        self._kept[name] = Kept(process_id, generation)
         self._repair_if_past(generation)
 
     def _repair_if_past(self, generation: int) -> None:
@@ -324,7 +329,7 @@ class AsyncSession(Activity):
             self._repair_due.set()
 
     def _lose(self, name: str, process_id: int, error: Error) -> None:
-        if name in self._kept and self._kept[name][0] == process_id:
+        if name in self._kept and self._kept[name].process_id == process_id:
             del self._kept[name]
         self._scope.log(logging.WARNING, f"{self} has lost the name {name!r}: {error}")
         if self._on_lost is not None:
@@ -333,7 +338,8 @@ class AsyncSession(Activity):
     async def _run(self) -> None:
         await self._take_lease()
         self._started.set_result(None)
-        await race(self._keep_lease(), self._keep_names(), self._keep_locks())
+        await race(self._keep_lease(), self._keep_names(), self._name_check.run(),
+                   self._keep_locks())
 
     async def _release(self) -> None:
         self._ended = True
@@ -393,6 +399,7 @@ class AsyncSession(Activity):
 
     def _begin_generation(self) -> None:
         self._generation += 1
+        self._name_check.begin_generation(self._generation)
         self._repair_due.set()
 
     async def _await_heartbeat(self, retry: float | None) -> None:
@@ -412,7 +419,7 @@ class AsyncSession(Activity):
             timeout = min(self._scope.timeout, urgency.ttl / 2)
             request = _requests.heartbeat(self.node_id, self.incarnation, urgency)
             try:
-                ttl, summary = await self._scope.send(request, timeout)
+                ttl, summary, names_changed = await self._scope.send(request, timeout)
             except (Refused, Unavailable) as error:
                 if error.code == "incarnation_ended":
                     raise  # another program uses the id, and must not be evicted
@@ -435,6 +442,7 @@ class AsyncSession(Activity):
             if self._has_moved or self._revision - before >= _requests.RESTORE_REVISIONS_MIN:
                 self._has_moved = False
                 self._begin_generation()
+            self._name_check.note_heartbeat(sent, names_changed)
 
     async def _keep_locks(self) -> None:
         await self._uses_locks.wait()
@@ -465,7 +473,7 @@ class AsyncSession(Activity):
     def _is_past(self, name: str) -> bool:
         if name == _NODE:
             return self._described not in (None, self._generation)
-        return name in self._kept and self._kept[name][1] != self._generation
+        return name in self._kept and self._kept[name].generation != self._generation
 
     async def _repair_each(self, names: Iterator[str], errors: list[Error]) -> None:
         for name in names:
@@ -485,7 +493,7 @@ class AsyncSession(Activity):
             if name == _NODE:
                 await self._describe(self._attributes, deadline)
                 return
-            process_id = self._kept[name][0]
+            process_id = self._kept[name].process_id
             try:
                 await self._register(Put(name, self.node_id, process_id, if_absent=True), deadline)
             except Conflict as error:
