@@ -39,8 +39,10 @@ def test_remove_leaves_the_name_of_another(client):
     with client.session() as session:
         session.put("a")
         session.put("b")
+        session.put("d", 1)
         other = client.put("b", 1, 1)
-        for name in "abc":
+        client.put("d", session.node_id, 2)
+        for name in "abcd":
             session.remove(name)
         assert client.list() == [other] and not session.names
 

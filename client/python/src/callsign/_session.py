@@ -119,16 +119,15 @@ class AsyncSession(Activity):
         After an exception or a cancellation, it may stay registered until the call is repeated.
         """
         self._check_open()
-        env_id, deadline = self._scope.env_id, now() + self._scope.timeout
-        lookup = _requests.get(env_id, name)
+        deadline = now() + self._scope.timeout
+        lookup = _requests.get(self._scope.env_id, name)
         async with self._changes.turn(name, deadline):
-            self._kept.pop(name, None)
-            with contextlib.suppress(NotFound, Conflict):
+            kept = self._kept.pop(name, None)
+            if kept is not None and await self._unregister(name, kept.process_id, deadline):
+                return
+            with contextlib.suppress(NotFound):  # the node may have it for another process
                 entry = await self._scope.send(lookup, deadline - now())
-                op = Remove(name, if_owner=(self.node_id, entry.process_id))
-                # With the incarnation, the removal causes no check of the other names.
-                request = _requests.remove(env_id, op, self.incarnation)
-                await self._changes.send(name, Change(request), deadline)
+                await self._unregister(name, entry.process_id, deadline)
 
     async def set_attributes(self, attributes: Mapping[str, str]) -> None:
         """Replaces all attributes of the node, also for later leases. It keeps its names.
@@ -278,6 +277,17 @@ class AsyncSession(Activity):
                 raise
             self._keep(op.name, op.process_id, generation)
             return error.current
+
+    async def _unregister(self, name: str, process_id: int, deadline: float) -> bool:
+        """Returns whether that process had the name."""
+        op = Remove(name, if_owner=(self.node_id, process_id))
+        # With the incarnation, the removal causes no check of the other names.
+        request = _requests.remove(self._scope.env_id, op, self.incarnation)
+        try:
+            await self._changes.send(name, Change(request), deadline)
+        except (NotFound, Conflict):
+            return False
+        return True
 
     def _registration(self, request: Request[Entry], name: str, process_id: int) -> Change[Entry]:
         generation = self._generation
