@@ -347,27 +347,47 @@ void registry_change_entry(struct registry *r, const struct registry_change *cha
     }
 }
 
-/* Whether the node that has the name changes it, under its incarnation. */
-static bool is_own_change(const struct registry *r, const struct registry_change *change)
+static uint64_t present_writer(const struct registry *r)
 {
-    const struct command *c = change->command;
+    const struct command *c = r->recording.command;
+
+    return command_has_writer(c) ? c->context.writer.id : 0;
+}
+
+/* Whether the client of `holder` makes the change of its name. */
+static bool is_own_change(const struct registry *r, const struct command *c,
+                          const struct node *holder)
+{
     const bool names_node = c->op == COMMAND_PUT || (c->flags & COMMAND_IF_OWNER) != 0;
 
-    if ((r->recording.command->flags & COMMAND_INCARNATION) == 0) {
+    if (!names_node || c->node_id != holder->id) {
         return false;
     }
-    return names_node && c->node_id == change->held->node_id;
+    if ((r->recording.command->flags & COMMAND_INCARNATION) != 0) {
+        return true;
+    }
+    return holder->writer != 0 && holder->writer == present_writer(r);
 }
 
 void registry_carry_out(struct registry *r, const struct registry_change *change, uint64_t revision)
 {
-    const struct singleton_loss loss = registry_recording_loss_by(r, change->command, revision);
+    const struct command *c = change->command;
+    const struct singleton_loss loss = registry_recording_loss_by(r, c, revision);
+    bool gains_name = c->op == COMMAND_PUT;
 
-    if (change->held != NULL && !is_own_change(r, change)) {
-        nodes_find(&r->nodes, change->held->node_id)->names_changed = revision;
+    if (change->held != NULL) {
+        struct node *holder = nodes_find(&r->nodes, change->held->node_id);
+
+        gains_name &= holder->id != c->node_id;
+        if (!is_own_change(r, c, holder)) {
+            holder->names_changed = revision;
+        }
     }
     registry_locks_note_change(r, &change->key, &loss);
     registry_change_entry(r, change, revision);
+    if (gains_name) {
+        nodes_find(&r->nodes, c->node_id)->writer = present_writer(r);
+    }
 }
 
 void registry_free_gone(struct registry *r, struct record *record, uint64_t revision)

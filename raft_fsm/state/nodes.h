@@ -88,7 +88,9 @@ struct node {
     struct list gone;         /* records that ended with the node and are not freed yet */
     uint64_t gone_revision;   /* revision at which the last record in `gone` ended */
     struct list gone_link;    /* link in nodes.gone_nodes, unless `gone` is empty */
-    uint64_t names_changed;   /* see registry_nodes_names_changed(); not part of the state */
+    /* The next two are for registry_nodes_names_changed(), and are not part of the state. */
+    uint64_t names_changed;
+    uint64_t writer; /* of the command that last gave it a name, or 0 */
 };
 
 struct nodes_shard {

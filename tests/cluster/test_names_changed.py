@@ -54,6 +54,17 @@ def test_own_changes_do_not_show(shared, name):
     assert session.changed(shared[2]) == 0
 
 
+def test_own_changes_need_no_incarnation_if_they_have_the_same_writer(shared, name):
+    session = Session(shared[1], f"{name}-first")
+    own, other = ({"Callsign-Writer": f"{digit * 16} 1 0"} for digit in "12")
+    target = f"/api/registry/{name}"
+    shared[1].ask("PUT", target, session.owner, own)
+    assert shared[1].ask("PUT", target, {**session.owner, "process_id": 2}, own).status == 200
+    assert session.changed(shared[2]) == 0
+    replaced = shared[1].ask("PUT", target, session.owner, other)
+    assert session.changed(shared[2]) == replaced.revision
+
+
 def test_a_change_still_shows_after_a_snapshot(new_cluster):
     replica = start(new_cluster, 1, ["--snapshot-threshold", "16", "--snapshot-trailing", "4"])[1]
     session = Session(replica, "a")
