@@ -70,3 +70,26 @@ func TestLeadReportsItsOutcome(t *testing.T) {
 		}
 	}
 }
+
+func TestRoleDecidesWhetherAFreeNameIsDown(t *testing.T) {
+	t.Parallel()
+	box, ctx := callsigntest.Start(t, callsigntest.Replicas(1)), testContext(t)
+	c := box.Client()
+	lead := func(role callsign.Role) error {
+		opts := callsign.LeadOptions{TTL: long.TTL, Role: role}
+		return c.Lead(ctx, "leader", opts, func(context.Context, uint64) error { return nil })
+	}
+	result(nil, lead("daemon"))(t, "refused bad_request")
+	for role, want := range map[callsign.Role]string{callsign.RoleJob: "free", callsign.RoleService: "down"} {
+		result(nil, lead(role))(t, "ok")
+		resp := ok(http.Get(box.Endpoints[0] + "/api/singletons"))(t)
+		var body struct {
+			Singletons []struct{ Kind, Condition string }
+		}
+		result(nil, json.NewDecoder(resp.Body).Decode(&body))(t, "ok")
+		resp.Body.Close()
+		if got := body.Singletons[0]; got.Kind != string(role) || got.Condition != want {
+			t.Errorf("a %s is listed as %v", role, got)
+		}
+	}
+}

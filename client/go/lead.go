@@ -10,7 +10,18 @@ import (
 const (
 	// leadAttribute marks a node whose lease ends with its leadership.
 	leadAttribute = "callsign.lead"
+	roleAttribute = "callsign.role"
 	withdrawMax   = time.Second // to remove a node that has not led
+)
+
+// Role tells the cluster what to expect of a leader.
+type Role string
+
+const (
+	// RoleJob is work that ends by itself. A drain waits for it, and the name may be free between two runs.
+	RoleJob Role = "job"
+	// RoleService is work that should always run. A drain moves it, and without a leader it reads "down".
+	RoleService Role = "service"
 )
 
 // LeadOptions are the options of [Client.Lead].
@@ -27,6 +38,9 @@ type LeadOptions struct {
 	// ReportsStart makes the leader count as starting until its work calls [ReportStart]. "callsign
 	// move" waits for that.
 	ReportsStart bool
+	// Role is [RoleJob] or [RoleService]. A leader without one keeps the role of its predecessor. If
+	// there is none, a drain moves it like a service.
+	Role Role
 }
 
 // Lead waits until this program is the leader for a name, calls work once, and then releases the
@@ -56,7 +70,10 @@ func (c *Client) Lead(ctx context.Context, name string, opts LeadOptions, work f
 	if err := checkName(name); err != nil {
 		return err
 	}
-	k := &candidate{c: c, name: name, ttl: ttlOrDefault(opts.TTL), address: opts.Address}
+	if opts.Role != "" && opts.Role != RoleJob && opts.Role != RoleService {
+		return invalid("bad_request", "the role must be %q or %q, not %q", RoleJob, RoleService, opts.Role)
+	}
+	k := &candidate{c: c, name: name, ttl: ttlOrDefault(opts.TTL), address: opts.Address, role: opts.Role}
 	if opts.ReportsStart {
 		k.started = make(chan struct{}, 1)
 	}
@@ -79,6 +96,7 @@ func (c *Client) Lead(ctx context.Context, name string, opts LeadOptions, work f
 type candidate struct {
 	c             *Client
 	name, address string
+	role          Role
 	ttl           time.Duration
 	health        *health
 	history       *historyTracker
@@ -89,6 +107,9 @@ func (k *candidate) takeLease(ctx context.Context, id uint64) (renewal, error) {
 	var node nodeInfo
 	sent := leaseClock()
 	marks := map[string]string{leadAttribute: "1"}
+	if k.role != "" {
+		marks[roleAttribute] = string(k.role)
+	}
 	if k.started != nil {
 		marks[startAttribute] = "checked"
 	}
