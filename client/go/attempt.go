@@ -203,6 +203,7 @@ func judge(e *endpoint, resp *http.Response) attempt {
 	case !own, problem.Code == "route_not_found":
 		a.verdict = unreachable
 	case a.status == http.StatusUnauthorized, a.status == http.StatusForbidden:
+		problem.Message = withOwnSetting(problem.Message)
 		a.verdict, a.err = denied, &problem.RefusedError
 	case a.status == http.StatusNotFound && problem.Code == "process_not_found":
 		a.verdict, a.err = decided, ErrNotFound
@@ -212,6 +213,15 @@ func judge(e *endpoint, resp *http.Response) attempt {
 		a.verdict, a.err = decided, &problem.RefusedError
 	}
 	return a
+}
+
+// withOwnSetting replaces a replica's advice for a refused environment, which is meant for the command.
+func withOwnSetting(message string) string {
+	const advice = "choose one with "
+	if refusal, _, found := strings.Cut(message, advice+"--env"); found {
+		return refusal + advice + "Client.InEnvironment"
+	}
+	return message
 }
 
 // concernsRequest reports whether a failure may be due to the request, and not only to its endpoint.

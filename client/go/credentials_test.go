@@ -230,3 +230,25 @@ func TestRenewedClientCertificate(t *testing.T) {
 	c.Close()
 	expect(2)
 }
+
+func TestRefusedEnvironmentNamesTheSettingOfGo(t *testing.T) {
+	t.Parallel()
+	box, ctx := callsigntest.Start(t, callsigntest.Replicas(1), callsigntest.Secure()), testContext(t)
+	cfg := box.Config()
+	cfg.TokenFile = t.TempDir() + "/token"
+	replaceFile(t, cfg.TokenFile, command(t, box, "token", "create", "seven", "write", "env=7", "own-leases"))
+	c := ok(callsign.New(cfg))(t)
+	t.Cleanup(c.Close)
+	for call, err := range map[string]error{
+		"Get":     errorOf(c.Get(ctx, "a")),
+		"Batch":   errorOf(c.Batch(ctx, callsign.PutOp("a", 1, 1))),
+		"Watch":   c.Watch(ctx, "", func(callsign.Event) {}),
+		"TryLock": errorOf(newSession(t, c, long).TryLock(ctx, "a")),
+	} {
+		result(nil, err)(t, "refused forbidden")
+		if !strings.HasSuffix(err.Error(), "(7): choose one with Client.InEnvironment") {
+			t.Errorf("%s: %v", call, err)
+		}
+	}
+	ok(c.InEnvironment(7).Put(ctx, "a", 1, 1))(t)
+}
