@@ -60,8 +60,9 @@ func (c *Client) InEnvironment(id uint64) *Client {
 	return &Client{t: c.t, env: id}
 }
 
-// Close closes idle connections, and stops retrying the releases of closed sessions, ended leases
-// and finished elections. It does not end sessions, elections or watches.
+// Close closes idle connections and those that are being opened. It stops retrying the releases of
+// closed sessions, ended leases and finished elections. It does not end calls, sessions, elections or
+// watches; a running call closes its connections when it returns.
 func (c *Client) Close() {
 	c.t.background.stop()
 	c.t.surveyor.rest()

@@ -180,7 +180,9 @@ func (p *pool) exchangeToEnd(ctx context.Context, c *connection, r *request, mes
 	case err := <-result:
 		return resp, err
 	case <-ctx.Done():
-		time.AfterFunc(silenceMax, abort)
+		wait, cancel := context.WithTimeout(p.owner.draining.context(), silenceMax)
+		context.AfterFunc(wait, abort)
+		context.AfterFunc(extended, cancel)
 		return nil, ctx.Err()
 	}
 }

@@ -4,11 +4,13 @@ import (
 	"bufio"
 	"context"
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -119,4 +121,27 @@ func TestNewConnectionOutlastsItsFirstRequest(t *testing.T) {
 		}
 		return err == nil
 	})
+}
+
+// Without Close, the handshake would continue for the client's timeout.
+func TestCloseEndsTheDialOfARunningCall(t *testing.T) {
+	t.Parallel()
+	silent := ok(net.Listen("tcp", "127.0.0.1:0"))(t)
+	defer silent.Close()
+	c := newClient(t, callsign.Config{Endpoints: []string{"https://" + silent.Addr().String()}, Timeout: 2 * limit})
+	for name, call := range map[string]func(context.Context) error{
+		"Get":   func(ctx context.Context) error { return errorOf(c.Get(ctx, "a")) },
+		"Watch": func(ctx context.Context) error { return c.Watch(ctx, "", func(callsign.Event) {}) },
+	} {
+		cancel, errs := background(t, call)
+		conn := ok(silent.Accept())(t)
+		defer conn.Close()
+		c.Close()
+		cancel()
+		receive(t, "the end of "+name, errs)
+		result(nil, conn.SetReadDeadline(time.Now().Add(limit)))(t, "ok")
+		if _, err := io.ReadAll(conn); errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Fatal("the handshake has outlasted", name)
+		}
+	}
 }

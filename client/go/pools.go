@@ -51,6 +51,7 @@ type pools struct {
 	guarded bool
 	// The connections that were last used for a lease and for anything else stay open for spareTimeMax.
 	ofLease, spare atomic.Pointer[connection]
+	draining       background // the connections that await a response for a request that has ended
 
 	mu         sync.Mutex
 	byEndpoint map[*endpoint]*pool
@@ -124,6 +125,7 @@ func (ps *pools) retire(match func(*endpoint) bool) {
 
 // closeIdle closes the connections that no request uses or waits for.
 func (ps *pools) closeIdle() {
+	ps.draining.stop()
 	for _, p := range ps.all() {
 		p.cancelUnwantedDials()
 		p.closeIdle(0)

@@ -136,6 +136,7 @@ func (t *transport) do(ctx context.Context, r *request) (attempt, error) {
 	r.hold = (r.hold + time.Second - 1).Truncate(time.Second) // replicas take whole seconds
 	ctx, cancel := t.limit(ctx, r.hold)
 	defer cancel()
+	defer t.finishClose(t.background.context())
 	if err := finishAll(ctx, r.after); err != nil {
 		return attempt{}, err
 	}
@@ -192,6 +193,7 @@ func (c *call) runInEra(ctx context.Context) (first *endpoint, cause error) {
 func (t *transport) doOnce(ctx context.Context, e *endpoint, r *request) error {
 	ctx, cancel := t.limit(ctx, r.hold)
 	defer cancel()
+	defer t.finishClose(t.background.context())
 	a := t.try(ctx, e, r, r.hold)
 	if a.err == nil && !r.accept(&a) {
 		return invalidResponse(a.status)

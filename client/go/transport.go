@@ -244,6 +244,14 @@ func (t *transport) distrust(ctx context.Context, e *endpoint, silence time.Dura
 	t.credentials.get(ctx).pools.of(e).closeIdle(silence)
 }
 
+// finishClose ends the dials and connections that a request leaves behind, if the client was closed
+// while it ran. client is the background context from before the request.
+func (t *transport) finishClose(client context.Context) {
+	if client.Err() != nil {
+		t.credentials.pools().closeIdle()
+	}
+}
+
 // limit applies the default time limit, plus extra, if ctx has no deadline.
 func (t *transport) limit(ctx context.Context, extra time.Duration) (context.Context, context.CancelFunc) {
 	if _, ok := ctx.Deadline(); ok {

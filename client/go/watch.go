@@ -96,6 +96,7 @@ func (c *Client) WatchWith(ctx context.Context, name string, opts WatchOptions, 
 	w := c.newWatcher(q, handle)
 	w.health = c.t.newHealth(fmt.Sprintf("the watch of %q", name), nil)
 	defer w.health.close()
+	defer c.t.finishClose(c.t.background.context())
 	return w.run(ctx)
 }
 
