@@ -174,7 +174,7 @@ func (c *Client) newBatch(ops []Op, key string, response *batchResponse) (*reque
 		body = appendOp(body, op.kind, fields)
 	}
 	accept := into(response, func() bool { return response.Results != nil && len(response.Results) == len(ops) })
-	r := &request{method: http.MethodPost, path: "/api/batch", query: c.query(), accept: accept, key: key}
+	r := &request{method: http.MethodPost, path: "/api/batch", query: c.query(), accept: accept, key: key, serial: &serial{}}
 	r.body = append(body, "]}"...)
 	return r, nil
 }
@@ -213,8 +213,8 @@ func (c *Client) Commit(ctx context.Context, ops ...Op) (BatchResult, error) {
 	if err != nil {
 		return BatchResult{}, err
 	}
-	r.after = c.abandonedBefore(ops...)
 	for _, op := range ops {
+		c.overtake(op)
 		if op.kind == "guard" && r.guardedIn == nil {
 			r.guardedIn = c.t.era()
 		}

@@ -20,6 +20,7 @@ type ClaimOptions struct {
 type Claim struct {
 	c        *Client
 	id, name string
+	nodeID   uint64
 }
 
 // Claim returns the entry of a name if it is registered; then the claim is nil. Otherwise, exactly
@@ -36,7 +37,7 @@ func (c *Client) Claim(ctx context.Context, name string, nodeID uint64, opts Cla
 	accept := into(&body, func() bool { return body.ID != "" || (body.Name == name && body.Revision != 0) })
 	fields := object{"name": name, "node_id": nodeID, "ttl_ms": ttlOrDefault(opts.TTL).Milliseconds()}
 	r := newWrite(http.MethodPost, "/api/claims", c.query(), fields, accept)
-	r.after = c.abandonedBefore(GetOp(name))
+	c.overtake(takingOp(name))
 	if opts.Wait > 0 {
 		r.hold, r.lane = opts.Wait, laneClaim
 	}
@@ -46,7 +47,7 @@ func (c *Client) Claim(ctx context.Context, name string, nodeID uint64, opts Cla
 	if body.ID == "" {
 		return body.Entry, nil, nil
 	}
-	return Entry{}, &Claim{c: c, id: body.ID, name: name}, nil
+	return Entry{}, &Claim{c: c, id: body.ID, name: name, nodeID: nodeID}, nil
 }
 
 // Confirm registers the name for the process. A refusal with the code "claim_not_found" means that
@@ -54,7 +55,7 @@ func (c *Client) Claim(ctx context.Context, name string, nodeID uint64, opts Cla
 func (cl *Claim) Confirm(ctx context.Context, processID uint64) (Entry, error) {
 	var e Entry
 	r := newWrite(http.MethodPost, cl.path("/confirm"), nil, object{"process_id": processID}, intoEntry(&e, cl.name))
-	r.after = cl.c.abandonedBefore(GetOp(cl.name))
+	cl.c.overtake(PutOp(cl.name, cl.nodeID, processID))
 	if _, err := cl.c.t.do(ctx, r); err != nil {
 		return Entry{}, err
 	}

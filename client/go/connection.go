@@ -63,22 +63,6 @@ func (c *connection) hasNewHandshake() bool {
 // abort closes the connection without blocking, and interrupts its request.
 func (c *connection) abort() { c.tcp.Close() }
 
-// reset is abort, but also discards what the kernel has not yet delivered.
-func (c *connection) reset() {
-	if tcp, ok := c.tcp.(*net.TCPConn); ok {
-		_ = tcp.SetLinger(0) // fails only if it is closed
-	}
-	c.abort()
-}
-
-// abortWith interrupts r when ctx ends, unless stop is called first.
-func (c *connection) abortWith(ctx context.Context, r *request) (stop func() bool) {
-	if r.brake != nil {
-		return context.AfterFunc(ctx, c.reset)
-	}
-	return context.AfterFunc(ctx, c.abort)
-}
-
 func (c *connection) close() { c.stream.Close() }
 
 // exchange sends a request, and returns the response without reading its body.
@@ -116,7 +100,7 @@ func (p *pool) roundTrip(ctx context.Context, r *request, message []byte) (_ *ht
 		}
 		copies++
 		exchange := p.exchange
-		if c.hasNewHandshake() && r.hold == 0 && r.lane != laneStream && r.brake == nil {
+		if c.hasNewHandshake() && r.hold == 0 && r.lane != laneStream {
 			exchange = p.exchangeToEnd
 		}
 		began := time.Now()
@@ -127,7 +111,7 @@ func (p *pool) roundTrip(ctx context.Context, r *request, message []byte) (_ *ht
 			return resp, copies, nil
 		}
 		if ctx.Err() != nil {
-			if silence := time.Since(began); silence >= r.hold+patience && !isClosed(r.obsolete) {
+			if silence := time.Since(began); silence >= r.hold+patience {
 				p.closeIdle(silence) // they may be dead too
 			}
 			return nil, copies, err
@@ -141,7 +125,7 @@ func (p *pool) roundTrip(ctx context.Context, r *request, message []byte) (_ *ht
 
 // exchange passes the connection to the body of the response, or closes it.
 func (p *pool) exchange(ctx context.Context, c *connection, r *request, message []byte) (*http.Response, error) {
-	stop := c.abortWith(ctx, r)
+	stop := context.AfterFunc(ctx, c.abort)
 	sent := leaseClock()
 	resp, err := c.exchange(r.method, message)
 	if err != nil {
@@ -239,7 +223,7 @@ func (r *request) message(to *endpoint, named naming, token string) ([]byte, err
 	if named.isParameter {
 		query = strings.TrimPrefix(query+"&cluster="+named.cluster, "&")
 	}
-	m := make([]byte, 0, 340+len(r.path)+len(query)+len(token)+len(r.body))
+	m := make([]byte, 0, 400+len(r.path)+len(query)+len(token)+len(r.body))
 	m = appendAll(m, r.method, " ", r.path)
 	if query != "" {
 		m = appendAll(m, "?", query)
@@ -267,6 +251,9 @@ func (r *request) message(to *endpoint, named naming, token string) ([]byte, err
 	}
 	if r.key != "" {
 		m = appendAll(m, "Idempotency-Key: ", r.key, "\r\n")
+	}
+	if r.stamp.number != 0 {
+		m = appendAll(m, "Callsign-Writer: ", r.stamp.id, " ", decimal(r.stamp.number), " ", decimal(r.stamp.floor), "\r\n")
 	}
 	if r.sequence != 0 {
 		m = appendAll(m, "Callsign-Sequence: ", decimal(r.sequence), "\r\n")

@@ -18,11 +18,12 @@ var (
 // era is the time for which a client works in one cluster. A move ends it, and with it all that the
 // client has got from that cluster.
 type era struct {
-	cluster  atomic.Pointer[string] // the identity; set once, by the first list
-	movedAt  time.Duration          // on leaseClock; 0 for the first era
-	isOver   atomic.Bool            // set before the holders are stopped
-	replaced context.Context        // ends when they are stopped, and the next era has begun
-	replace  context.CancelFunc
+	cluster   atomic.Pointer[string] // the identity; set once, by the first list
+	movedAt   time.Duration          // on leaseClock; 0 for the first era
+	isOver    atomic.Bool            // set before the holders are stopped
+	isOrdered atomic.Bool            // a response has shown that the cluster applies the floor of the writer
+	replaced  context.Context        // ends when they are stopped, and the next era has begun
+	replace   context.CancelFunc
 }
 
 func newEra(movedAt time.Duration) *era {

@@ -80,6 +80,7 @@ func (c *Client) Lead(ctx context.Context, name string, opts LeadOptions, work f
 	k.history = c.t.newHistoryTracker(k.ttl)
 	k.health = c.t.newHealth(fmt.Sprintf("the candidate for %q", name), opts.OnError)
 	defer k.health.close()
+	c.overtake(takingOp(name))
 	lead := c.withLeadership(name, k.withStart(work))
 	for failures := 0; ; failures++ {
 		worked, err := k.tryNode(ctx, lead)

@@ -58,7 +58,7 @@ func (k *candidate) newStartReport(nodeID, token uint64) *request {
 		Changed *bool `json:"changed"`
 	}
 	body := object{"env_id": k.c.env, "name": k.name, "node_id": nodeID, "token": token}
-	r := &request{method: http.MethodPost, path: "/api/singletons/report"}
+	r := &request{method: http.MethodPost, path: "/api/singletons/report", serial: &serial{}}
 	r.body, _ = json.Marshal(body) // strings and numbers cannot fail
 	r.accept = into(&response, func() bool { return response.Changed != nil })
 	return r

@@ -51,6 +51,7 @@ func (s *Session) lock(ctx context.Context, name string, try bool) (*Lock, error
 		return nil, err
 	}
 	s.identify()
+	s.c.overtake(takingOp(name))
 	for failures := 0; ; failures++ {
 		l, err := s.locker.Load().lock(ctx, context.Background(), name, try)
 		isClaimed := !try && refusal(err).Code == "name_claimed"

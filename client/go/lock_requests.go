@@ -84,7 +84,7 @@ func (k *locker) send(b *lockBatch) error {
 		Release []struct{}      `json:"release"`
 		Acquire []acquireResult `json:"acquire"`
 	}
-	r := &request{method: http.MethodPost, path: "/api/locks", header: b.ending, lane: laneLock}
+	r := &request{method: http.MethodPost, path: "/api/locks", header: b.ending, lane: laneLock, serial: &serial{}}
 	r.body, _ = json.Marshal(&body) // strings, numbers and booleans cannot fail
 	r.accept = into(&response, func() bool {
 		for _, result := range response.Acquire {

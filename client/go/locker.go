@@ -72,33 +72,10 @@ func (k *locker) begin(incarnation uint64, r renewal) {
 	})
 }
 
-// finishWrites keeps abandoned puts from replacing a lock. It waits through outages, until the locker ends.
-func (k *locker) finishWrites(ctx context.Context, name string) error {
-	earlier := k.c.abandonedBefore(GetOp(name))
-	if len(earlier) == 0 {
-		return nil
-	}
-	limited, cancel := context.WithCancel(ctx)
-	defer cancel()
-	stop := context.AfterFunc(k.ctx, cancel)
-	defer stop()
-	for failures := 0; ; failures++ {
-		if err := finishAll(limited, earlier); !undecided(err) {
-			return err
-		}
-		if !sleep(limited, backoff(failures)) {
-			return ctx.Err() // nil if the locker has ended, which then makes no ticket
-		}
-	}
-}
-
 // lock makes one ticket, and waits until the work may begin. Its context derives from parent.
 func (k *locker) lock(ctx, parent context.Context, name string, try bool) (*Lock, error) {
 	err := ctx.Err()
 	if err != nil {
-		return nil, err
-	}
-	if err := k.finishWrites(ctx, name); err != nil {
 		return nil, err
 	}
 	t := &ticket{EnvID: k.c.env, Name: name, try: try, decided: make(chan struct{})}

@@ -80,6 +80,7 @@ func (c *Client) get(ctx context.Context, name string, opts []ReadOption) (Entry
 // Concurrent calls share requests, so different names may get the same revision.
 func (c *Client) Put(ctx context.Context, name string, nodeID, processID uint64, conds ...Condition) (Entry, error) {
 	op := PutOp(name, nodeID, processID, conds...)
+	c.overtake(op)
 	alone := func(ctx context.Context) (uint64, error) {
 		e, err := c.apply(ctx, op)
 		return e.Revision, err
@@ -94,7 +95,9 @@ func (c *Client) Put(ctx context.Context, name string, nodeID, processID uint64,
 // Remove removes a name and returns its last entry, or [ErrNotFound]. It accepts [IfRevision] and
 // [IfOwner].
 func (c *Client) Remove(ctx context.Context, name string, conds ...Condition) (Entry, error) {
-	return c.apply(ctx, RemoveOp(name, conds...))
+	op := RemoveOp(name, conds...)
+	c.overtake(op)
+	return c.apply(ctx, op)
 }
 
 func (c *Client) apply(ctx context.Context, op Op) (Entry, error) {
@@ -120,9 +123,7 @@ func (c *Client) newChange(op Op, incarnation uint64, e *Entry) (*request, error
 		q.Set("incarnation", decimal(incarnation))
 	}
 	if op.kind == "put" {
-		r := newWrite(http.MethodPost, "/api/registry", q, fields, intoEntry(e, op.name))
-		r.after = c.abandonedBefore(op)
-		return r, nil
+		return newWrite(http.MethodPost, "/api/registry", q, fields, intoEntry(e, op.name)), nil
 	}
 	q.Set("name", op.name)
 	for _, name := range []string{"node_id", "process_id"} {
@@ -131,7 +132,6 @@ func (c *Client) newChange(op Op, incarnation uint64, e *Entry) (*request, error
 		}
 	}
 	r := newWrite(http.MethodDelete, "/api/registry", q, nil, intoEntry(e, op.name))
-	r.after = c.abandonedBefore(op)
 	if revision, ok := fields["if_revision"].(uint64); ok {
 		r.header = map[string]string{"If-Match": `"` + decimal(revision) + `"`}
 	}

@@ -27,7 +27,7 @@ type lane int
 
 const (
 	laneRequest lane = iota // lookups and changes
-	laneFence               // fences, of which one change can have many
+	laneFence               // fences, which must not wait for the shared writes that they decide
 	laneLease               // requests that take, renew or revoke a lease
 	laneSession             // heartbeats and polls of a lease with tickets, and repeated heartbeats
 	laneClaim               // claims that wait

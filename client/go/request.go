@@ -36,6 +36,8 @@ type request struct {
 	body         []byte
 	isRaw        bool                // the body is a value, not JSON
 	key          string              // Idempotency-Key; empty unless this is a write
+	serial       *serial             // nil unless it may change something
+	stamp        stamp               // of the attempt; set by call.try
 	sequence     uint64              // Callsign-Sequence; 0 unless this is a guarded change
 	guardedIn    *era                // of the lock of a guarded change, which is sent in no later one
 	beganIn      *era                // set by do
@@ -48,16 +50,14 @@ type request struct {
 	// isOptional ends the request with its first failed attempt, because the caller has another way.
 	// A write still waits for the attempts that run.
 	isOptional bool
-	brake      *brake           // of a shared write; nil otherwise
-	after      []abandonedWrite // are finished before it is sent
-	obsolete   <-chan struct{}  // of a fence: closed once its batch is decided; nil otherwise
+	brake      *brake // of a shared write; nil otherwise
 }
 
 // object is a JSON object in a request.
 type object = map[string]any
 
 func newWrite(method, path string, query url.Values, body object, accept func(*attempt) bool) *request {
-	r := &request{method: method, path: path, query: query, accept: accept, key: randomKey()}
+	r := &request{method: method, path: path, query: query, accept: accept, key: randomKey(), serial: &serial{}}
 	if body != nil {
 		r.body, _ = json.Marshal(body) // strings, numbers and booleans cannot fail
 	}
@@ -137,9 +137,6 @@ func (t *transport) do(ctx context.Context, r *request) (attempt, error) {
 	ctx, cancel := t.limit(ctx, r.hold)
 	defer cancel()
 	defer t.finishClose(t.background.context())
-	if err := finishAll(ctx, r.after); err != nil {
-		return attempt{}, err
-	}
 	c := &call{t: t, r: r, began: leaseClock(), results: make(chan *attempt, pendingMax)}
 	if !c.isPaced() {
 		t.surveyor.catchUp(ctx, c.began)
@@ -148,12 +145,15 @@ func (t *transport) do(ctx context.Context, r *request) (attempt, error) {
 		return attempt{}, err
 	}
 	defer t.leave(r.lane)
-	if isClosed(r.obsolete) {
-		return attempt{}, errStopped
+	if r.serial != nil {
+		t.writer.begin(r.serial)
 	}
 	first, cause := c.runInEra(ctx)
 	for r.isStranded() && c.decision == nil && !c.lost { // it has had no effect in the former cluster
 		first, cause = c.runInEra(ctx)
+	}
+	if r.key != "" && c.lost {
+		t.writer.pass(r.serial)
 	}
 	if c.decision != nil && c.decision.verdict != decided {
 		c.decision.uncertain = c.lost
@@ -299,7 +299,7 @@ func (c *call) begin(ctx context.Context) (cause error) {
 		finished.Done()
 	}
 	timer := time.AfterFunc(wait-rest, finish)
-	a := c.t.try(ctx, first.endpoint, c.r, c.holdLeft())
+	a := c.try(ctx, first.endpoint, c.r)
 	if timer.Stop() {
 		c.record(&a)
 		finish()
@@ -538,9 +538,30 @@ func (c *call) start(ctx context.Context, s *station) {
 	}
 	c.count(s, 1)
 	go func() {
-		a := c.t.try(ctx, s.endpoint, &r, c.holdLeft())
+		a := c.try(ctx, s.endpoint, &r)
 		c.results <- &a
 	}()
+}
+
+// try makes an attempt. If the floor has passed its number meanwhile, it continues with a new one.
+func (c *call) try(ctx context.Context, e *endpoint, r *request) attempt {
+	if r.serial == nil {
+		return c.t.try(ctx, e, r, c.holdLeft())
+	}
+	stamped, resent := *r, false
+	stamped.stamp, _ = c.t.writer.stamp(r.serial, 0)
+	for {
+		a := c.t.try(ctx, e, &stamped, c.holdLeft())
+		a.resent = a.resent || resent
+		if !isSuperseded(a.err) {
+			return a
+		}
+		next, hasNumber := c.t.writer.stamp(r.serial, stamped.stamp.number)
+		if !hasNumber {
+			return a
+		}
+		stamped.stamp, resent = next, a.resent
+	}
 }
 
 // collect records results for up to d, until the request is decided or enough returns true.
@@ -563,7 +584,7 @@ func (c *call) record(a *attempt) {
 	s := c.stationOf(a.endpoint)
 	c.count(s, -1)
 	if c.decision != nil {
-		c.lost = c.lost || a.verdict >= lost
+		c.lost = c.lost || a.verdict >= lost || a.resent
 		return
 	}
 	if err := missingFeature(a.code); err != nil {

@@ -42,13 +42,6 @@ func (s *sequence) raise(to uint64) {
 	}
 }
 
-// advance gives later requests a higher number than all that have begun.
-func (s *sequence) advance() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.number++
-}
-
 // end ends a request that has number. It is settled if no copy of it can arrive any more.
 // Requests that share a number raise it once, so that they rarely overtake each other.
 func (s *sequence) end(number uint64, isSettled bool) {

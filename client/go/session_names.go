@@ -28,8 +28,8 @@ type turn struct {
 
 // clear ends the repetition of the pending change, if there is one.
 func (t *turn) clear() {
-	if t.pending != nil && t.pending.put != nil {
-		t.pending.put.isCompleted.Store(true)
+	if t.pending != nil && t.pending.unlist != nil {
+		t.pending.unlist()
 	}
 	t.pending = nil
 }
@@ -44,6 +44,7 @@ type change struct {
 	identified bool // the attributes were sent after the first lock
 	r          *request
 	put        *write // of a put, which uses r unless it shares a request
+	unlist     func() // removes it from the repeats of the client; nil unless it is listed there
 	entry      Entry
 	epoch      int
 	sent       time.Duration
@@ -54,7 +55,7 @@ type change struct {
 // not taken back while the lease lasts. The conditions are those of [Client.Put].
 //
 // After [ErrUnknown], the session repeats the request until it is decided. Then it keeps the name,
-// or calls OnNameLost.
+// or calls OnNameLost. A repetition never replaces a later change of the name by the same client.
 func (s *Session) Put(ctx context.Context, name string, processID uint64, conds ...Condition) (Entry, error) {
 	if err := checkName(name); err != nil {
 		return Entry{}, err
@@ -69,7 +70,7 @@ func (s *Session) Remove(ctx context.Context, name string, processID uint64) (En
 		return Entry{}, err
 	}
 	op := RemoveOp(name, IfOwner(s.id, processID))
-	op.processID = processID
+	op.nodeID, op.processID = s.id, processID
 	return s.apply(ctx, change{op: op})
 }
 
@@ -115,6 +116,7 @@ func (s *Session) apply(ctx context.Context, wanted change) (Entry, error) {
 	if err := s.settle(ctx, t); err != nil {
 		return Entry{}, s.unavailable(ctx, "an earlier change is not decided", err)
 	}
+	s.c.overtake(wanted.op)
 	for failures := 0; s.ctx.Err() == nil; failures++ {
 		e, err := s.begin(ctx, t, wanted)
 		if !leaseEnded(err) {
@@ -188,16 +190,6 @@ func (s *Session) settle(ctx context.Context, t *turn) error {
 	return err
 }
 
-// complete settles the pending change of a name, for a later change that is not the session's.
-func (s *Session) complete(ctx context.Context, name string) error {
-	t, err := s.takeTurn(ctx, name)
-	if err != nil {
-		return err
-	}
-	defer s.endTurn(name, t)
-	return s.settle(ctx, t)
-}
-
 // begin sends a new change under the current lease.
 func (s *Session) begin(ctx context.Context, t *turn, ch change) (_ Entry, err error) {
 	l := s.currentLease()
@@ -218,7 +210,6 @@ func (s *Session) begin(ctx context.Context, t *turn, ch change) (_ Entry, err e
 			return ch.entry.Revision, err
 		})
 		ch.put.kind.incarnation = l.incarnation
-		ch.put.session = s
 	}
 	if err := s.send(ctx, t, &ch); err != nil {
 		return Entry{}, err
@@ -251,6 +242,9 @@ func (s *Session) send(ctx context.Context, t *turn, ch *change) error {
 		if t.pending == nil {
 			notify(s.tend)
 		}
+		if !ch.automatic && ch.op.name != attributesKey { // its call is about to return
+			ch.unlist = s.c.t.repeats.add(s, ch)
+		}
 		t.pending, ch.automatic = ch, true
 	case undecided(err), refusal(err).Status == http.StatusUnauthorized:
 		// This says nothing about an earlier copy, and the token may be valid again later.
@@ -280,6 +274,10 @@ func (s *Session) record(ch *change, err error) {
 		}
 	case err == nil, holder != nil && holder.NodeID == s.id && holder.ProcessID == processID:
 		s.keep(ch, ch.epoch)
+	case isSuperseded(err):
+		if !isKept {
+			s.reportLoss(name, errOvertaken)
+		}
 	case ch.automatic && leaseEnded(err):
 		s.keep(ch, 0)
 	case ch.automatic:

@@ -17,15 +17,18 @@ import (
 //
 //	to running   the gathering ends                          writes.dispatch
 //	to stopped   a caller leaves, or the batch has failed    leave, send, call.record
-//	to decided   the fence gets "idempotency_mismatch"       fence
+//	to decided   the fence gets "idempotency_mismatch"       sendFence
 //	to settled   the batch has a definite result             send
 //	             it ends before it was sent                  writes.dispatch, leave
-//	             the fence takes the key                     fence
+//	             the fence takes the key                     sendFence
 //	             the decided batch returns its results       replay
 //
 // A stopped batch begins no further attempt, but accepts a response until its last caller has left.
 // Meanwhile, the other callers send the fence: a harmless request with the same idempotency key.
 // Once the batch is decided or settled, no late copy of it has an effect.
+//
+// The number of the batch is frozen before any caller continues without its response. So the floor has
+// passed all copies of the batch, including the replay.
 
 var (
 	errNotApplied = errors.New("the shared request has had no effect")
@@ -48,12 +51,12 @@ type sharedWrite struct {
 	cancel  context.CancelFunc // nil if no request is sent
 
 	brake    brake         // applied in the state "stopped" and all later ones
+	serial   serial        // of all its copies
 	departed atomic.Int32  // callers that have left before it was settled
 	turn     chan struct{} // the remaining caller that holds it sends the fence or the replay
 
-	hasLastingFence atomic.Bool // see beginFence
-	fencing         sync.Once
-	fenced          chan struct{} // closed in the states "decided" and "settled"
+	fencing sync.Once
+	fenced  chan struct{} // closed in the states "decided" and "settled"
 
 	concluded sync.Once
 	settled   chan struct{}
@@ -97,7 +100,7 @@ func (s *sharedWrite) prepare() context.Context {
 	s.ops = make([]Op, 0, len(s.members)+1)
 	if s.kind.isGuarded() {
 		s.era = s.kind.guardedIn
-		s.ops = append(s.ops, s.kind.guard())
+		s.ops = append(s.ops, GuardOp(s.kind.lock, s.kind.token))
 	}
 	var deadline time.Time
 	for _, w := range s.members {
@@ -123,6 +126,7 @@ func (s *sharedWrite) newRequest(response *batchResponse) (*request, error) {
 	}
 	r.accept = into(response, func() bool { return s.matches(response.Results) })
 	r.guardedIn = s.era
+	r.serial = &s.serial
 	s.kind.mark(r)
 	return r, nil
 }
@@ -185,9 +189,6 @@ func (s *sharedWrite) conclude(results []opResult) {
 
 func (s *sharedWrite) isSettled() bool { return isClosed(s.settled) }
 
-// isFenced reports whether a late copy of the request would have no effect.
-func (s *sharedWrite) isFenced() bool { return isClosed(s.fenced) }
-
 func (s *sharedWrite) markFenced() { s.fencing.Do(func() { close(s.fenced) }) }
 
 // keyLeft returns for how long the cluster is sure to remember the key of the request.
@@ -207,94 +208,26 @@ func (s *sharedWrite) obstacle() error {
 // leave stops the request for a caller that no longer waits. It does not block.
 func (s *sharedWrite) leave() {
 	departed := s.departed.Add(1)
-	wasSent := s.brake.apply()
-	if !wasSent {
+	if wasSent := s.brake.apply(); wasSent {
+		s.c.t.writer.freeze(&s.serial)
+	} else {
 		s.conclude(nil)
 	}
 	if int(departed) == len(s.members) {
 		s.cancel()
 	}
-	if s.kind.isGuarded() { // the batch may still run, so the next change needs a higher number
-		s.c.t.sequence.advance()
-	}
 }
 
 // settle finds the outcome of a stopped request. After an error, that is still unknown.
 func (s *sharedWrite) settle(ctx context.Context) error {
+	if s.isSettled() {
+		return nil
+	}
+	s.c.t.writer.freeze(&s.serial)
 	if err := s.inTurn(ctx, s.fenced, s.sendFence); err != nil {
 		return err
 	}
 	return s.inTurn(ctx, s.settled, s.replay)
-}
-
-// fence is a request with which a later change makes sure that no copy of a batch has an effect.
-type fence struct {
-	of    *sharedWrite
-	ended chan struct{}
-	err   error // constant once ended is closed
-}
-
-// beginFence sends a fence for one change. That of another change may be on a silent connection, so
-// each has its own. None interrupts another, because that would cost its connection.
-//
-// One fence at a time outlasts its caller. So callers that each leave within one round trip still get
-// the request decided.
-func (s *sharedWrite) beginFence(caller context.Context) *fence {
-	t := s.c.t
-	parent, left := caller, t.timeout
-	if deadline, ok := caller.Deadline(); ok {
-		left = time.Until(deadline)
-	}
-	isLasting := s.hasLastingFence.CompareAndSwap(false, true)
-	if isLasting {
-		parent = context.Background()
-		left = max(left, t.timeout)
-	}
-	ctx, cancel := context.WithTimeout(parent, min(left, s.keyLeft()))
-	f := &fence{of: s, ended: make(chan struct{})}
-	if isLasting {
-		go f.cancelWhenUseless(t.background.context(), caller, cancel)
-	}
-	go func() {
-		defer close(f.ended)
-		defer cancel()
-		f.err = s.sendFence(ctx)
-		if isLasting {
-			s.hasLastingFence.Store(false)
-		}
-	}()
-	return f
-}
-
-// cancelWhenUseless ends a lasting fence. On a silent connection, it would keep its place in the lane.
-func (f *fence) cancelWhenUseless(client, caller context.Context, cancel context.CancelFunc) {
-	defer cancel()
-	select {
-	case <-f.ended:
-	case <-f.of.fenced:
-		sleepOrWake(client, silenceMax, f.ended) // a response keeps the connection
-	case <-client.Done(): // Close ends no call
-		select {
-		case <-f.ended:
-		case <-caller.Done():
-		}
-	}
-}
-
-// await returns nil as soon as this fence, another one, or a response has decided the batch.
-func (f *fence) await(ctx context.Context) error {
-	var err error
-	select {
-	case <-f.of.fenced:
-	case <-f.ended:
-		err = f.err
-	case <-ctx.Done():
-		err = f.of.c.t.interrupted(ctx, "after a request shared with other writes")
-	}
-	if f.of.isFenced() {
-		return nil
-	}
-	return unsettledBy(err)
 }
 
 // inTurn lets one goroutine at a time call step, until done is closed. That interrupts it.
@@ -336,7 +269,6 @@ func (s *sharedWrite) sendFence(ctx context.Context) error {
 	}
 	r.guardedIn = s.era
 	r.lane = laneFence
-	r.obsolete = s.fenced
 	s.kind.mark(r)
 	_, err = s.c.t.do(ctx, r)
 	if err == nil {
@@ -399,7 +331,6 @@ func (w *write) awaitShared(ctx context.Context) (uint64, error) {
 		s.leave()
 	}
 	if !s.isSettled() {
-		t.writes.abandoned.add(w)
 		return 0, s.failure(ctx, ErrUnknown)
 	}
 	revision, err := w.result()

@@ -29,6 +29,8 @@ type transport struct {
 	background  background
 	lookups     lookups
 	writes      *writes
+	writer      *writer
+	repeats     repeats
 	sequence    sequence
 	lastFailure atomic.Pointer[string] // of any attempt since the last decision
 }
@@ -49,7 +51,7 @@ func newTransport(cfg Config) (*transport, error) {
 	if err := cfg.applyFixedEndpoints(); err != nil {
 		return nil, err
 	}
-	t := &transport{timeout: cfg.Timeout, logger: cfg.Logger, writes: newWrites(cfg.SeparateWrites)}
+	t := &transport{timeout: cfg.Timeout, logger: cfg.Logger, writes: newWrites(cfg.SeparateWrites), writer: newWriter()}
 	for _, l := range []lane{laneRequest, laneFence, laneClaim} {
 		t.running[l] = make(chan struct{}, laneWidth[l])
 	}
@@ -232,6 +234,9 @@ func (t *transport) send(ctx context.Context, e *endpoint, r *request, with acce
 		return nil, copies, err
 	}
 	resp.Body.(*responseBody).era = present
+	if r.serial != nil && resp.Header.Get("Callsign-Ordered") == "true" {
+		present.isOrdered.Store(true)
+	}
 	isFromReplica := resp.StatusCode/100 == 2 || resp.Header.Get("Callsign-Served-By") != ""
 	if isFromReplica && r.lane != laneProbe { // any cluster responds to a probe
 		t.surveyor.noteOwn()

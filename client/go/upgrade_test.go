@@ -4,6 +4,7 @@ package callsign_test
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"net/http"
 	"os"
@@ -128,6 +129,16 @@ func TestLastReleaseServesLocksAndValues(t *testing.T) {
 	if saved := ok(c.GetValue(ctx, "shard"))(t); string(saved.Data) != "7" {
 		t.Fatal(saved)
 	}
-	abandonBatchOnItsWay(t, box)
-	abandonAppliedBatch(t, box)
+}
+
+func TestLastReleaseGetsNoSharedWrites(t *testing.T) {
+	t.Parallel()
+	box := callsigntest.Start(t, callsigntest.Replicas(1), callsigntest.Daemon(released(t, "callsignd")))
+	c, batches := countingBatches(t, box)
+	for range 3 {
+		together(t, 200, func(i int) error { return errorOf(c.Put(testContext(t), fmt.Sprint(i), 1, 1)) })()
+	}
+	if batches.Load() != 0 {
+		t.Fatal(batches.Load(), "batches")
+	}
 }

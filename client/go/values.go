@@ -116,7 +116,6 @@ func (c *Client) changeValue(ctx context.Context, op, guard Op) (uint64, error) 
 		r.query.Set("token", decimal(guard.token))
 		r.guardedIn = guard.guardedIn
 	}
-	r.after = c.abandonedBefore(op, guard)
 	if _, err := c.t.change(ctx, r); err != nil {
 		return 0, err
 	}

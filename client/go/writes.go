@@ -5,7 +5,6 @@ import (
 	"errors"
 	"runtime"
 	"sync"
-	"sync/atomic"
 	"time"
 )
 
@@ -45,14 +44,6 @@ type writeKind struct {
 
 func (k writeKind) isGuarded() bool { return k.lock != "" }
 
-// guard returns the operation that guards the writes, or an empty one.
-func (k writeKind) guard() Op {
-	if !k.isGuarded() {
-		return Op{}
-	}
-	return GuardOp(k.lock, k.token)
-}
-
 // mark lets a request about checkpoints overtake large writes, as each checkpoint would alone.
 func (k writeKind) mark(r *request) {
 	if k.isCheckpoint {
@@ -68,9 +59,6 @@ type write struct {
 	kind  writeKind
 	alone func(context.Context) (revision uint64, _ error) // sends it in a request of its own
 
-	session     *Session    // repeats the write after ErrUnknown; may be nil
-	isCompleted atomic.Bool // the session no longer repeats it
-
 	deadline time.Time
 	shared   *sharedWrite // the request that it has joined, until that is known to have had no effect
 	index    int          // of its result in that request
@@ -80,9 +68,8 @@ type write struct {
 type writes struct {
 	// running has a value for each write that may share. So no more of them overlap than without
 	// sharing, which bounds their backlog in the cluster, and their excess over a soft limit.
-	running   chan struct{}
-	isOff     bool
-	abandoned abandonedWrites
+	running chan struct{}
+	isOff   bool
 
 	mu        sync.Mutex
 	isHeld    bool          // by a test: writes gather until it sends them
@@ -161,11 +148,15 @@ func (w *write) mayShare(ctx context.Context) bool {
 	if len(w.op.data) > sharedValueMax {
 		return false
 	}
-	if len(w.c.abandonedBefore(w.op, w.kind.guard())) > 0 { // its own request finishes them
-		return false
-	}
 	_, err := w.op.fields()
 	return err == nil
+}
+
+// isSuspended reports whether writes travel alone at present. They do until the cluster has shown that it
+// applies the floor: without that, a caller's next write could overtake its cancelled batch even at the
+// same replica. The caller holds the mutex.
+func (ws *writes) isSuspended(t *transport, kind writeKind) bool {
+	return !t.members.era.Load().isOrdered.Load() || ws.successesOwed[kind.isConditional] > 0
 }
 
 // join adds w to a shared request. If it returns false, the caller sends its own, and then calls
@@ -182,7 +173,7 @@ func (ws *writes) join(w *write) bool {
 	// Two writes of one name need two revisions.
 	isRepeated := s != nil && s.has(w.op.name)
 	isUrgent := time.Until(w.deadline) < recoveryTrips*ws.trip+writeAgainMin
-	if mayBegin || isRepeated || isUrgent || ws.successesOwed[w.kind.isConditional] > 0 {
+	if mayBegin || isRepeated || isUrgent || ws.isSuspended(w.c.t, w.kind) {
 		ws.inFlight[w.kind]++
 		return false
 	}
@@ -239,7 +230,7 @@ func (ws *writes) withdraw(w *write) bool {
 func (ws *writes) dispatch(s *sharedWrite) {
 	delete(ws.gathering, s.kind)
 	s.timer.Stop()
-	if len(s.members) < 2 || ws.successesOwed[s.kind.isConditional] > 0 {
+	if len(s.members) < 2 || ws.isSuspended(s.c.t, s.kind) {
 		s.conclude(nil)
 		return
 	}

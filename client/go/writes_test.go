@@ -412,7 +412,7 @@ func TestSharedWritesOutlastARestart(t *testing.T) {
 	writes[1].expect("ok")
 }
 
-// The proxy lets nothing settle the batch, so only its sequence number keeps it from being applied.
+// The proxy lets nothing settle the batch, so only its numbers keep it from being applied.
 func TestAbandonedGuardedWritesAreNotAppliedLater(t *testing.T) {
 	t.Parallel()
 	box, ctx := callsigntest.Start(t, callsigntest.Replicas(1)), testContext(t)

@@ -3,6 +3,7 @@ behaviour, with reasons."""
 
 # Files of client/go, and tests in the other files.
 GO = {
+    "abandoned_test.go": "inspects the table of abandoned writes, and expects changes to wait",
     "address_order_test.go": "is part of the package, and calls private functions",
     "json_decode_test.go": "is part of the package, and calls private functions",
     "lookups_decode_test.go": "is part of the package, and calls private functions",

@@ -5,7 +5,7 @@
 //
 //	driver put NAME NODE PROCESS [if-absent] | get NAME | remove NAME | list PREFIX
 //	driver watch PREFIX [OPTION...] | node ID | session TTL_MS ADDRESS ZONE
-//	driver elect NAME TTL_MS | locks TTL_MS [NODE] | lead TTL_MS | lookups | settings
+//	driver elect NAME TTL_MS | locks TTL_MS [NODE] | lead TTL_MS | lookups | writes | settings
 //
 // It reads the CALLSIGN_* variables, and the time limit of a call from DRIVER_TIMEOUT_MS.
 package main
@@ -116,6 +116,8 @@ func run(ctx context.Context, c *callsign.Client, args []string) error {
 		return runLead(ctx, c, args[1])
 	case is("lookups", 0):
 		return runLookups(ctx, c)
+	case is("writes", 0):
+		return runWrites(ctx, c)
 	case is("elect", 2):
 		opts := callsign.LeadOptions{TTL: time.Duration(number(args[2])) * time.Millisecond}
 		for {
@@ -144,6 +146,35 @@ func runLookups(ctx context.Context, c *callsign.Client) error {
 		}(lines.Text())
 	}
 	return lines.Err()
+}
+
+func runWrites(ctx context.Context, c *callsign.Client) error {
+	fmt.Println("ready")
+	lines := bufio.NewScanner(os.Stdin)
+	for lines.Scan() {
+		if err := printOK(write(ctx, c, strings.Fields(lines.Text()))); err != nil {
+			printFailure(err)
+		}
+	}
+	return lines.Err()
+}
+
+func write(ctx context.Context, c *callsign.Client, words []string) error {
+	limit := time.Duration(number(words[len(words)-1])) * time.Millisecond
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	var err error
+	switch words[0] {
+	case "put":
+		_, err = c.Put(ctx, words[1], 1, number(words[2]))
+	case "remove":
+		_, err = c.Remove(ctx, words[1])
+	case "set":
+		_, err = c.SetValue(ctx, words[1], []byte(words[2]))
+	default:
+		err = fmt.Errorf("%q is not put, remove or set", words[0])
+	}
+	return err
 }
 
 func printOK(err error, values ...any) error {

@@ -2,15 +2,12 @@ package callsign_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
@@ -88,7 +85,6 @@ func TestCancelledSharedWriteReplacesNoLaterChange(t *testing.T) {
 		name string
 	)
 	later := []byte("later")
-	errorOf := func(_ any, err error) error { return err }
 	ofNames := map[string]func() error{
 		"put":         func() error { return errorOf(c.Put(ctx, name, 2, 2)) },
 		"removal":     func() error { return errorOf(c.Remove(ctx, name)) },
@@ -131,7 +127,7 @@ func TestCancelledSharedWriteReplacesNoLaterChange(t *testing.T) {
 			ok(c.SetValue(ctx, name, nil))(t)
 			c.abandon(kind.call("neighbour of "+name), kind.call(name))
 
-			c.refusesFences.Store(false)
+			c.refusesFences.Store(first != "session put") // a session settles its put
 			if err := change(); err != nil {
 				t.Fatal(name, err)
 			}
@@ -152,7 +148,6 @@ func TestCancelledSharedPutReplacesNoLockOrClaim(t *testing.T) {
 		c := newLateBatch(t, box)
 		s := newSession(t, c.Client, long)
 		c.abandon(putCall(c.Client, "other"), putCall(c.Client, name))
-		c.refusesFences.Store(false)
 		if name == "lock" {
 			defer ok(s.Lock(ctx, name))(t).Release(ctx)
 		} else {
@@ -171,201 +166,146 @@ func TestLaterChangeFollowsAnAppliedBatch(t *testing.T) {
 	c, ctx := newLateBatch(t, callsigntest.Start(t, callsigntest.Replicas(1))), testContext(t)
 	c.abandon(setCall(c.Client, "a"), setCall(c.Client, "b"))
 	c.deliver()
-	c.refusesFences.Store(false)
 	ok(c.SetValue(ctx, "a", []byte("later")))(t)
 	for key, want := range map[string]string{"a": "later", "b": "first"} {
 		if v := ok(c.GetValue(ctx, key))(t); string(v.Data) != want {
 			t.Fatal(v)
 		}
 	}
-	if n := callsign.CountAbandoned(c.Client); n != 0 {
-		t.Fatal(n, "writes are still kept")
+}
+
+// The program cancels a write while the network holds it, and then makes another change.
+func TestCancelledLoneWriteReplacesNoLaterChange(t *testing.T) {
+	t.Parallel()
+	box, ctx := callsigntest.Start(t, callsigntest.Replicas(1)), testContext(t)
+	changes := map[string]func(ctx context.Context, c *callsign.Client, name string, n uint64) error{
+		"put": func(ctx context.Context, c *callsign.Client, name string, n uint64) error {
+			return errorOf(c.Put(ctx, name, 1, n))
+		},
+		"removal": func(ctx context.Context, c *callsign.Client, name string, _ uint64) error {
+			return errorOf(c.Remove(ctx, name))
+		},
+		"set": func(ctx context.Context, c *callsign.Client, key string, n uint64) error {
+			return errorOf(c.SetValue(ctx, key, fmt.Append(nil, n)))
+		},
+		"batch": func(ctx context.Context, c *callsign.Client, name string, n uint64) error {
+			return errorOf(c.Commit(ctx, callsign.PutOp(name, 1, n), callsign.SetValueOp(name, fmt.Append(nil, n))))
+		},
+	}
+	for first, cancelled := range changes {
+		for second, later := range changes {
+			name := second + " after " + first
+			ok(box.Client().Put(ctx, name, 1, 1))(t)
+			c, g := gated(t, box, firstWrite())
+			cancel, errs := background(t, func(ctx context.Context) error { return cancelled(ctx, c, name, 2) })
+			g.await(1)
+			cancel()
+			result(nil, receive(t, "the cancelled write", errs))(t, "unknown")
+			result(nil, later(ctx, c, name, 3))(t, "ok")
+
+			acknowledged := stored(t, c, name)
+			g.open()
+			eventually(t, "the write has arrived", func() bool { return g.delivered.Load() == g.held.Load() })
+			if final := stored(t, c, name); final != acknowledged {
+				t.Errorf("%s: %s has replaced %s", name, final, acknowledged)
+			}
+		}
 	}
 }
 
-// abandonPairs cancels one batch for each two keys, and returns the gate that holds all fences.
-func abandonPairs(t *testing.T, keys ...string) (*callsign.Client, *gate) {
-	return abandonPairsHolding(t, isFence, keys...)
-}
-
-func abandonPairsHolding(t *testing.T, holds func(*http.Request) bool, keys ...string) (*callsign.Client, *gate) {
-	fences := newGate(t, newProxy(t, callsigntest.Start(t, callsigntest.Replicas(1))), holds)
-	var areAbandoned atomic.Bool
-	defer areAbandoned.Store(true)
-	batches := newGate(t, proxyTo(t, fences.url), func(r *http.Request) bool { return !areAbandoned.Load() && isSharedWrite(r) })
-	c := newClient(t, callsign.Config{Endpoints: []string{batches.url}, Timeout: limit, FixedEndpoints: true})
-	ctx, cancel := context.WithCancel(testContext(t))
-	call := func(key string) writeCall {
-		return func(context.Context) (uint64, error) { return setCall(c, key)(ctx) }
-	}
-	var writes []*runningWrite
-	for i := 0; i < len(keys); i += 2 {
-		writes = append(writes, share(t, c, call(keys[i]), call(keys[i+1]))...)
-	}
-	batches.await(int32(len(keys) / 2))
-	cancel()
-	for _, w := range writes {
-		w.expect("unknown")
-	}
-	return c, fences
-}
-
-func TestFencesOfOneChangeTravelTogether(t *testing.T) {
-	t.Parallel()
-	c, fences := abandonPairs(t, "a", "b", "c", "d", "e", "f")
-	_, committed := background(t, func(ctx context.Context) error {
-		_, err := c.Commit(ctx, callsign.SetValueOp("a", nil), callsign.SetValueOp("c", nil), callsign.SetValueOp("e", nil))
-		return err
-	})
-	fences.await(3)
-	fences.open()
-	result(nil, receive(t, "the commit", committed))(t, "ok")
-}
-
-func TestFenceOutlivesItsCaller(t *testing.T) {
-	t.Parallel()
-	c, fences := abandonPairs(t, "a", "b")
-	cancel, left := background(t, func(ctx context.Context) error { _, err := c.SetValue(ctx, "a", nil); return err })
-	fences.await(1)
-	cancel()
-	result(nil, receive(t, "the later write", left))(t, "unavailable")
-	fences.open()
-	eventually(t, "the batch is decided", func() bool { return callsign.CountAbandoned(c) == 0 })
-}
-
-func TestChangeOutlivesClose(t *testing.T) {
-	t.Parallel()
-	c, fences := abandonPairs(t, "a", "b")
-	_, written := background(t, func(ctx context.Context) error { _, err := c.SetValue(ctx, "a", nil); return err })
-	fences.await(1)
-	c.Close()
-	fences.open()
-	result(nil, receive(t, "the later write", written))(t, "ok")
-}
-
-func TestChangeDoesNotWaitForTheSilentFenceOfAnother(t *testing.T) {
-	t.Parallel()
-	var hasRecovered atomic.Bool
-	c, fences := abandonPairsHolding(t, func(r *http.Request) bool { return !hasRecovered.Load() && isFence(r) }, "a", "b")
-	_, patient := background(t, func(ctx context.Context) error { _, err := c.SetValue(ctx, "a", nil); return err })
-	fences.await(1)
-	hasRecovered.Store(true)
-	ok(c.SetValue(testContext(t), "b", nil))(t)
-	result(nil, receive(t, "the first change", patient))(t, "ok")
-}
-
-// Its response would keep the connection. Without one, it must free its place in the lane.
-func TestObsoleteFenceEndsOnlyAfterASilence(t *testing.T) {
-	t.Parallel()
-	var batches atomic.Int32
-	third := make(chan context.Context, 1)
-	g := newGate(t, newProxy(t, callsigntest.Start(t, callsigntest.Replicas(1))), func(r *http.Request) bool {
-		if !isBatch(r) {
+// firstWrite returns a function that is true only for the copies of the first write.
+func firstWrite() func(*http.Request) bool {
+	var first atomic.Pointer[string]
+	return func(r *http.Request) bool {
+		key := r.Header.Get("Idempotency-Key")
+		if key == "" {
 			return false
 		}
-		n := batches.Add(1)
-		if n == 3 {
-			third <- r.Context()
+		first.CompareAndSwap(nil, &key)
+		return *first.Load() == key
+	}
+}
+
+// raiseFloor cancels a write that a gate holds, and lets the next one carry the floor to the cluster.
+func raiseFloor(t *testing.T, c *callsign.Client, g *gate) {
+	t.Helper()
+	held := g.held.Load()
+	cancel, errs := background(t, func(ctx context.Context) error { return errorOf(c.Remove(ctx, "held")) })
+	g.await(held + 1)
+	cancel()
+	result(nil, receive(t, "the cancelled write", errs))(t, "unknown")
+	ok(c.Put(testContext(t), "passes", 1, 1))(t)
+}
+
+func TestWritesThatTheFloorOvertakesSucceed(t *testing.T) {
+	t.Parallel()
+	var batches atomic.Int32
+	c, g := gated(t, callsigntest.Start(t, callsigntest.Replicas(1)), func(r *http.Request) bool {
+		if isBatch(r) {
+			batches.Add(1)
 		}
-		return n != 4 // the fence of the second change
+		return !isPut(r)
 	})
-	c := newClient(t, callsign.Config{Endpoints: []string{g.url}, Timeout: 2 * limit, FixedEndpoints: true})
-	for i, w := range share(t, c, setCall(c, "a"), setCall(c, "b")) {
-		g.await(int32(1 + i)) // the batch, and then the fence of its remaining caller
-		w.cancel()
-		w.expect("unknown")
-	}
-	_, slow := background(t, func(ctx context.Context) error { _, err := c.SetValue(ctx, "a", nil); return err })
-	slowFence := receive(t, "the fence of the first change", third)
-	began := time.Now()
-	ok(c.SetValue(testContext(t), "b", nil))(t)
-	result(nil, receive(t, "the first change", slow))(t, "ok")
-	receive(t, "the end of the silent fence", slowFence.Done())
-	if waited := time.Since(began); waited < 3*time.Second {
-		t.Fatalf("the fence of the first change was cancelled after %v", waited)
-	}
-}
-
-func TestFencesLeaveRoomForReads(t *testing.T) {
-	t.Parallel()
-	c, fences := abandonPairs(t, "a", "b", "c", "d")
-	wait := together(t, 40, func(int) error {
-		_, err := c.Commit(testContext(t), callsign.SetValueOp("a", nil), callsign.SetValueOp("c", nil))
-		return err
+	writes := share(t, c, setCall(c, "a"), setCall(c, "b"))
+	_, lone := background(t, func(ctx context.Context) error {
+		return errorOf(c.SetValue(ctx, "large", make([]byte, callsign.ValueSizeMax)))
 	})
-	fences.await(64)
-	ctx, cancel := context.WithTimeout(testContext(t), limit/4)
-	defer cancel()
-	_, err := c.GetValue(ctx, "other", callsign.Stale())
-	fences.open()
-	wait()
-	if !errors.Is(err, callsign.ErrNotFound) {
-		t.Fatalf("the read returned %v", err)
+	g.await(2)
+	raiseFloor(t, c, g)
+
+	g.open()
+	result(nil, receive(t, "the lone write", lone))(t, "ok")
+	writes[0].expect("ok")
+	writes[1].expect("ok")
+	if batches.Load() < 2 || writes[0].revision != writes[1].revision {
+		t.Fatal(batches.Load(), "batches had the revisions", writes[0].revision, writes[1].revision)
 	}
 }
 
-func TestObsoleteFencesAreNotSent(t *testing.T) {
-	t.Parallel()
-	const changes = 30
-	c, fences := abandonPairs(t, "a", "b")
-	callsign.NarrowLane(c)
-	wait := together(t, changes, func(int) error { _, err := c.SetValue(testContext(t), "a", nil); return err })
-	fences.await(1)
-	fences.open()
-	wait()
-	// The next one can enter the lane before the first has marked its batch.
-	if sent := fences.held.Load(); sent > changes/3 {
-		t.Fatalf("%d fences were sent for one batch", sent)
-	}
-}
-
-func TestObsoleteFenceKeepsIdleConnections(t *testing.T) {
-	t.Parallel()
-	for _, isObsolete := range []bool{false, true} {
-		replica := newProxy(t, callsigntest.Start(t, callsigntest.Replicas(1)))
-		silent := newGate(t, replica, isBatch)
-		writes := newGate(t, proxyTo(t, silent.url), func(r *http.Request) bool { return !isBatch(r) })
-		c := newClient(t, callsign.Config{Endpoints: []string{writes.url}, Timeout: limit, FixedEndpoints: true, SeparateWrites: true})
-		wait := together(t, 3, func(i int) error { _, err := c.SetValue(testContext(t), fmt.Sprint(i), nil); return err })
-		writes.await(3)
-		writes.open()
-		wait()
-		if idle := callsign.CountIdleAfterSilence(c, isObsolete); (idle > 0) != isObsolete {
-			t.Errorf("%d connections are idle if obsolete is %v", idle, isObsolete)
-		}
-	}
-}
-
-func TestOnlyChangesOfItsNameWaitForTheFence(t *testing.T) {
+// The batch is refused for its number only after one caller has left, and has changed its key again.
+func TestBatchTakesNoNewNumberAfterACallerHasLeft(t *testing.T) {
 	t.Parallel()
 	c, ctx := newLateBatch(t, callsigntest.Start(t, callsigntest.Replicas(1))), testContext(t)
-	s, waiter := newSession(t, c.Client, long), newSession(t, c.Client, long)
-	lock := ok(s.Lock(ctx, "job"))(t)
-	c.abandon(putCall(c.Client, "a"), putCall(c.Client, "b"))
-	_, locked := background(t, func(ctx context.Context) error { _, err := waiter.Lock(ctx, "a"); return err })
+	c.refusesFences.Store(true)
+	writes := share(t, c.Client, setCall(c.Client, "a"), setCall(c.Client, "b"))
+	c.gate.await(1)
+	writes[0].cancel()
+	writes[0].expect("unknown")
+	later := ok(c.SetValue(ctx, "a", []byte("later")))(t)
 
-	result(c.Put(timeout(t, 300*time.Millisecond), "a", 2, 2))(t, "unavailable")
-	result(s.TryLock(timeout(t, 300*time.Millisecond), "a"))(t, "unavailable")
-	result(c.Get(ctx, "a"))(t, "not_found")
-	ok(c.Put(ctx, "c", 2, 2))(t)
-	ok(c.InEnvironment(2).Put(ctx, "a", 2, 2))(t)
-	ok(lock.SetValue(ctx, "a", nil))(t)
-	result(nil, lock.Release(ctx))(t, "ok")
-	result(nil, s.Close())(t, "ok")
-	result(nil, waiter.Close())(t, "ok")
-	if err := receive(t, "the end of Lock", locked); !errors.Is(err, callsign.ErrSessionEnded) {
-		t.Fatal(err)
-	}
-	c.Close()
-
-	callsign.AgeAbandonedWrites(c.Client)
-	ok(c.Put(ctx, "a", 2, 2))(t)
-	if n := callsign.CountAbandoned(c.Client); n != 0 {
-		t.Fatal(n, "writes are still kept")
+	c.deliver()
+	writes[1].expect("ok")
+	if v := ok(c.GetValue(ctx, "a"))(t); v.Revision != later {
+		t.Fatal(v, later)
 	}
 }
 
-func TestNoFenceIsNeededInAnotherCluster(t *testing.T) {
+// If the cluster has evicted the key since the fence, only the number keeps the replay from being applied.
+func TestReplayStaysBelowTheFloorOfItsFence(t *testing.T) {
+	t.Parallel()
+	proxy := newProxy(t, callsigntest.Start(t, callsigntest.Replicas(1)))
+	lossy := loseFirstBatch(proxy, problem(504, "outcome_unknown"))
+	var fenceFloor, replayNumber atomic.Uint64
+	c := clientOf(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		var id string
+		var number, floor uint64
+		ok(fmt.Sscan(r.Header.Get("Callsign-Writer"), &id, &number, &floor))(t)
+		if isFence(r) {
+			fenceFloor.Store(floor)
+		} else {
+			replayNumber.Store(number)
+		}
+		lossy(w, r)
+	}))
+	for _, w := range share(t, c, setCall(c, "a"), setCall(c, "b")) {
+		w.expect("ok")
+	}
+	if replayNumber.Load() >= fenceFloor.Load() {
+		t.Fatal(replayNumber.Load(), "is not below", fenceFloor.Load())
+	}
+}
+
+func TestCancelledBatchDelaysNoWriteInAnotherCluster(t *testing.T) {
 	t.Parallel()
 	c, ctx := startTwoClusters(t), testContext(t)
 	var arrived atomic.Bool
@@ -389,24 +329,62 @@ func TestNoFenceIsNeededInAnotherCluster(t *testing.T) {
 	}
 }
 
-func TestLaterChangeWaitsWhileASessionRepeatsItsPut(t *testing.T) {
-	t.Parallel()
-	box, ctx := callsigntest.Start(t, callsigntest.Replicas(1)), testContext(t)
-	c := &lateBatch{t: t}
-	isPut := func(r *http.Request) bool { return r.Method == http.MethodPost && r.URL.Path == "/api/registry" }
-	puts := newGate(t, newProxy(t, box), isPut)
-	c.gate = newGate(t, refusingFences(proxyTo(t, puts.url), &c.refusesFences), firstBatch())
-	c.Client = newClient(t, callsign.Config{Endpoints: []string{c.gate.url}, Timeout: limit})
-	s := newSession(t, c.Client, long)
-	c.abandon(sessionCall(s, "a"), sessionCall(s, "b"))
-	c.refusesFences.Store(false)
-	puts.await(1)
+// repeatingSession cancels a call of a session. The gate then holds its request and the repetition, and
+// the channel gets the lost names.
+func repeatingSession(t *testing.T, call func(context.Context, *callsign.Session) error) (*callsign.Client, *callsign.Session, *gate, <-chan string) {
+	var isHolding atomic.Bool
+	c, g := gated(t, callsigntest.Start(t, callsigntest.Replicas(1)), func(r *http.Request) bool {
+		return isHolding.Load() && r.URL.Path == "/api/registry" && r.URL.Query().Has("incarnation")
+	})
+	lost := make(chan string, 10)
+	s := newSession(t, c, callsign.SessionOptions{TTL: long.TTL, OnNameLost: func(name string, _ error) { lost <- name }})
+	ok(s.Put(testContext(t), "registered", 1))(t)
+	isHolding.Store(true)
+	cancel, errs := background(t, func(ctx context.Context) error { return call(ctx, s) })
+	g.await(1)
+	cancel()
+	result(nil, receive(t, "the cancelled call", errs))(t, "unknown")
+	g.await(2)
+	return c, s, g, lost
+}
 
-	result(c.Remove(timeout(t, 300*time.Millisecond), "a"))(t, "unavailable")
-	puts.open()
-	ok(c.Remove(ctx, "a"))(t)
-	c.deliver()
-	result(c.Get(ctx, "a"))(t, "not_found")
+func TestRepeatedPutOfASessionReplacesNoLaterChange(t *testing.T) {
+	t.Parallel()
+	c, _, g, lost := repeatingSession(t, func(ctx context.Context, s *callsign.Session) error { return errorOf(s.Put(ctx, "a", 1)) })
+	later := ok(c.Put(testContext(t), "a", 2, 2))(t)
+	g.open()
+	if name := receive(t, "the report", lost); name != "a" {
+		t.Fatal(name)
+	}
+	if e := ok(c.Get(testContext(t), "a"))(t); e != later {
+		t.Fatal(e, later)
+	}
+}
+
+func TestRepeatedPutOfASessionOutlastsChangesOfOtherNames(t *testing.T) {
+	t.Parallel()
+	c, _, g, _ := repeatingSession(t, func(ctx context.Context, s *callsign.Session) error { return errorOf(s.Put(ctx, "a", 1)) })
+	ok(c.Put(testContext(t), "b", 2, 2))(t)
+	ok(c.InEnvironment(2).Put(testContext(t), "a", 2, 2))(t)
+	ok(c.SetValue(testContext(t), "a", nil))(t)
+	g.open()
+	eventually(t, "the name is registered", registered(t, c, "a"))
+}
+
+func TestRepeatedRemovalOfASessionYieldsOnlyToItsOwner(t *testing.T) {
+	t.Parallel()
+	remove := func(ctx context.Context, s *callsign.Session) error { return errorOf(s.Remove(ctx, "registered", 1)) }
+	ctx := testContext(t)
+
+	c, _, g, _ := repeatingSession(t, remove)
+	result(c.Put(ctx, "registered", 2, 2, callsign.IfAbsent()))(t, "refused name_taken")
+	g.open()
+	eventually(t, "the name is free", func() bool { return !registered(t, c, "registered")() })
+
+	c, s, g, _ := repeatingSession(t, remove)
+	ok(c.Put(ctx, "registered", s.NodeID(), 1))(t)
+	g.open()
+	result(s.Put(ctx, "registered", 2, callsign.IfAbsent()))(t, "refused name_taken") // follows the repetition
 }
 
 // The neighbour keeps the batch running, and no fence gets through.
@@ -495,35 +473,6 @@ func TestRefusalEndsASharedRequestWhileAnotherAttemptRuns(t *testing.T) {
 		for _, w := range share(t, c, putCall(c, "a", callsign.IfAbsent()), putCall(c, "b", callsign.IfAbsent())) {
 			w.expect("ok")
 		}
-	}
-}
-
-func TestLastCallerResetsTheConnection(t *testing.T) {
-	t.Parallel()
-	ended, arrived := make(chan error, 1), make(chan struct{})
-	isFirst := firstBatch()
-	c := clientOf(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if !isFirst(r) {
-			problem(503, "no_leader")(w, r)
-			return
-		}
-		peekBody(r)
-		conn, _, err := w.(http.Hijacker).Hijack()
-		close(arrived)
-		if err == nil {
-			defer conn.Close()
-			_, err = io.ReadAll(conn)
-		}
-		ended <- err
-	}))
-	writes := share(t, c, putCall(c, "a"), putCall(c, "b"))
-	receive(t, "the batch", arrived)
-	for _, w := range writes {
-		w.cancel()
-		w.expect("unknown")
-	}
-	if err := receive(t, "the end of the connection", ended); !errors.Is(err, syscall.ECONNRESET) {
-		t.Fatal(err)
 	}
 }
 
