@@ -20,6 +20,7 @@ const (
 	dutyNames
 	dutyLocks // acquires and releases
 	dutyProof // lists of tickets
+	dutyCheck // lookups of the session's names
 	dutyCount
 )
 

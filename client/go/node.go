@@ -141,11 +141,14 @@ type renewal struct {
 	revision uint64        // of the registry; 0 if the response has none
 	took     time.Duration // the response time
 	era      *era
+	// namesChanged differs from that of an earlier heartbeat if another client has changed a name of the node.
+	namesChanged uint64
 }
 
 func newRenewal(sent, requested time.Duration, grantedMillis int64, a attempt) renewal {
 	revision, _ := a.revision()
-	return renewal{sent, min(requested, time.Duration(grantedMillis)*time.Millisecond), revision, leaseClock() - a.sent, a.era}
+	ttl := min(requested, time.Duration(grantedMillis)*time.Millisecond)
+	return renewal{sent: sent, ttl: ttl, revision: revision, took: leaseClock() - a.sent, era: a.era}
 }
 
 func (r renewal) end() time.Duration { return r.sent + r.ttl }
@@ -168,6 +171,7 @@ func (c *Client) heartbeat(ctx context.Context, of leaseID, l lane, last renewal
 		TTLMillis    int64       `json:"ttl_ms"`
 		Locks        lockSummary `json:"locks"`
 		SpreadMillis uint32      `json:"spread_ms"`
+		NamesChanged uint64      `json:"names_changed"`
 	}
 	began := leaseClock()
 	a, err := c.t.do(ctx, &request{
@@ -179,7 +183,9 @@ func (c *Client) heartbeat(ctx context.Context, of leaseID, l lane, last renewal
 		c.t.home.setSpread(body.SpreadMillis)
 	}
 	c.t.home.noteDelay(leaseClock() - began)
-	return newRenewal(a.sent, of.ttl, body.TTLMillis, a), body.Locks, err
+	r := newRenewal(a.sent, of.ttl, body.TTLMillis, a)
+	r.namesChanged = body.NamesChanged
+	return r, body.Locks, err
 }
 
 // removeNode ends a lease, removes the names of its node and releases its locks.

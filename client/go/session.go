@@ -17,9 +17,10 @@ type SessionOptions struct {
 	// Address and Attributes describe the node to other clients.
 	Address    string
 	Attributes map[string]string
-	// OnNameLost is called if a name cannot be registered again, usually because another process
-	// took it while the lease was lost. The session no longer keeps the name. Without this
-	// callback, the loss is logged.
+	// OnNameLost is called within one TTL if another client has replaced or removed a name. The reason
+	// is then the refusal "name_taken" with the new holder, or [ErrNotFound]. It is also called if a
+	// name cannot be registered again after the lease was lost. The session no longer keeps the name.
+	// Without this callback, the loss is logged.
 	OnNameLost func(name string, reason error)
 	// OnError is called with the cause when the session stops working: once for each outage, and
 	// again if a refusal or a certificate becomes the cause. See [Session.Problem].
@@ -39,15 +40,16 @@ type SessionOptions struct {
 // A Session is safe for concurrent use. Changes of different names run concurrently. Those of one
 // name take effect in order, also if a call was cancelled.
 type Session struct {
-	c      *Client
-	id     uint64
-	opts   SessionOptions
-	ctx    context.Context // ends with the session
-	cancel context.CancelFunc
-	tasks  [2]*task
-	tend   chan struct{} // asks for a check of the names
-	health *health
-	locker atomic.Pointer[locker] // of the present lease, or of the one that is being requested
+	c       *Client
+	id      uint64
+	opts    SessionOptions
+	ctx     context.Context // ends with the session
+	cancel  context.CancelFunc
+	tasks   [3]*task
+	tend    chan struct{} // asks to complete and restore the names
+	renewed chan struct{} // gets a value after each heartbeat
+	health  *health
+	locker  atomic.Pointer[locker] // of the present lease, or of the one that is being requested
 	// identified is set with the first lock. Then the attributes include host name and pid.
 	identified atomic.Bool
 
@@ -55,6 +57,7 @@ type Session struct {
 	lease      lease
 	attributes map[string]string // replaced, never modified
 	names      map[string]keptName
+	keeps      uint64           // counts the updates of names
 	turns      map[string]*turn // of the names that are being changed
 
 	closeOnce sync.Once
@@ -62,11 +65,12 @@ type Session struct {
 }
 
 type lease struct {
-	incarnation uint64
-	epoch       int           // rises whenever the names may have been removed
-	end         time.Duration // on leaseClock; 0 if the lease is lost
-	revision    uint64        // of the registry, in the last response
-	era         *era          // of the last response
+	incarnation  uint64
+	epoch        int           // rises whenever the names may have been removed
+	end          time.Duration // on leaseClock; 0 if the lease is lost
+	revision     uint64        // of the registry, in the last response
+	era          *era          // of the last response
+	namesChanged uint64        // in the last response
 }
 
 // NewSession takes a lease. ctx limits only this call; the session runs until [Session.Close].
@@ -75,7 +79,7 @@ func (c *Client) NewSession(ctx context.Context, opts SessionOptions) (*Session,
 	s := &Session{
 		c: c, id: randomID(), opts: opts, attributes: copyAttributes(opts.Attributes),
 		names: map[string]keptName{}, turns: map[string]*turn{},
-		tend: make(chan struct{}, 1),
+		tend: make(chan struct{}, 1), renewed: make(chan struct{}, 1),
 	}
 	s.health = c.t.newHealth(fmt.Sprint("the session of node ", s.id), opts.OnError)
 	s.locker.Store(c.newLocker(s.id, opts.TTL, s.health, c.t.newHistoryTracker(opts.TTL)))
@@ -84,7 +88,7 @@ func (c *Client) NewSession(ctx context.Context, opts SessionOptions) (*Session,
 		return nil, err
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
-	s.tasks = [2]*task{spawn(s.ctx, s.keepLease), spawn(s.ctx, s.keepNames)}
+	s.tasks = [3]*task{spawn(s.ctx, s.keepLease), spawn(s.ctx, s.keepNames), spawn(s.ctx, s.checkNames)}
 	return s, nil
 }
 
@@ -175,7 +179,7 @@ func (s *Session) newIncarnation() func(context.Context) error {
 		a, err := s.c.t.do(ctx, r)
 		if err == nil {
 			first := newRenewal(sent, s.opts.TTL, node.TTLMillis, a)
-			s.setLease(lease{node.Incarnation, s.currentLease().epoch + 1, first.end(), first.revision, first.era})
+			s.setLease(lease{node.Incarnation, s.currentLease().epoch + 1, first.end(), first.revision, first.era, 0})
 			s.locker.Load().begin(node.Incarnation, first)
 		}
 		return err
@@ -215,7 +219,9 @@ func (s *Session) noteRenewal(r renewal) {
 	}
 	l.end = r.end()
 	l.era = r.era
+	l.namesChanged = r.namesChanged
 	s.setLease(l)
+	notify(s.renewed)
 }
 
 func (s *Session) regainLease(ctx context.Context) {

@@ -16,6 +16,7 @@ const attributesKey = ""
 type keptName struct {
 	processID uint64
 	epoch     int
+	version   uint64 // differs after each change by the session
 }
 
 // turn orders the changes of one name. The session's mutex guards its fields, and only the holder
@@ -52,7 +53,7 @@ type change struct {
 
 // Put registers a name for a process of this node, and keeps it: the name is registered again after
 // the lease was lost or a backup was restored. A name that another client removes or replaces is
-// not taken back while the lease lasts. The conditions are those of [Client.Put].
+// reported to OnNameLost, and not taken back. The conditions are those of [Client.Put].
 //
 // After [ErrUnknown], the session repeats the request until it is decided. Then it keeps the name,
 // or calls OnNameLost. A repetition never replaces a later change of the name by the same client.
@@ -296,7 +297,8 @@ func (s *Session) keep(ch *change, epoch int) {
 			epoch = 0
 		}
 	}
-	s.names[ch.op.name] = keptName{ch.op.processID, epoch}
+	s.keeps++
+	s.names[ch.op.name] = keptName{ch.op.processID, epoch, s.keeps}
 	if epoch < s.lease.epoch {
 		notify(s.tend)
 	}
