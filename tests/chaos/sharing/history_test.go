@@ -42,10 +42,12 @@ var model = porcupine.Model{
 	},
 }
 
-// followsLaterWrite reports whether a guarded write was applied after one that began after its return.
+// followsLaterWrite reports whether a write was applied after one that began after its return. Both have
+// the same key, or the same guard.
 func followsLaterWrite(op operation, history []operation) bool {
 	for _, later := range history {
-		isLater := op.isGuarded && later.isGuarded && later.call > op.ret
+		isOrdered := later.key == op.key || (op.isGuarded && later.isGuarded)
+		isLater := isOrdered && later.id != 0 && later.call > op.ret
 		if isLater && later.err == nil && later.seen.revision <= op.seen.revision {
 			return true
 		}
@@ -67,7 +69,7 @@ func judge(history []operation) error {
 		if errors.Is(op.err, callsign.ErrUnknown) && revisions[op.id] != 0 {
 			op.seen = version{op.id, revisions[op.id]}
 			if followsLaterWrite(op, history) {
-				return fmt.Errorf("an abandoned guarded write was applied late: %+v", op)
+				return fmt.Errorf("a write was applied after a later one of its client: %+v", op)
 			}
 			op.ret = math.MaxInt64
 		} else if op.err != nil && !op.isRefused() {
@@ -88,15 +90,24 @@ func TestJudgeFindsFaults(t *testing.T) {
 	second := operation{id: 2, call: 3, ret: 4, seen: version{2, 2}, isGuarded: true}
 	read := operation{call: 5, ret: 6, seen: version{1, 3}}
 	abandoned := operation{id: 1, call: 1, ret: 2, err: callsign.ErrUnknown}
-	if err := judge([]operation{abandoned, second, read}); err != nil {
-		t.Error("an unguarded write may be applied late:", err)
+	concurrent := operation{id: 1, call: 1, ret: 4, err: callsign.ErrUnknown}
+	guarded := operation{id: 1, call: 1, ret: 2, err: callsign.ErrUnknown, isGuarded: true}
+	elsewhere := second
+	elsewhere.key = "other"
+	for name, history := range map[string][]operation{
+		"concurrent calls have no order": {concurrent, second, read},
+		"different keys have no order":   {abandoned, elsewhere, read},
+	} {
+		if err := judge(history); err != nil {
+			t.Error(name, err)
+		}
 	}
-	abandoned.isGuarded = true
 	unavailable := operation{id: 1, call: 1, ret: 2, err: callsign.ErrUnavailable}
 	refused := operation{id: 3, ifRevision: 2, call: 5, ret: 6, seen: version{2, 2}, err: callsign.ErrRefused}
 	for name, history := range map[string][]operation{
 		"applied twice":           {first, second, read},
-		"guarded, and late":       {abandoned, second, read},
+		"late":                    {abandoned, second, read},
+		"guarded, and late":       {guarded, elsewhere, read},
 		"unavailable but applied": {unavailable, second, read},
 		"wrongly refused":         {second, refused},
 	} {

@@ -24,11 +24,12 @@ const (
 // has left.
 type network struct {
 	replica http.Handler
+	late    *lateWrites
 	copies  sync.WaitGroup
 }
 
 // startNetwork returns the endpoint of a proxy for a replica.
-func startNetwork(t *testing.T, endpoint string) string {
+func startNetwork(t *testing.T, endpoint string, late *lateWrites) string {
 	target, err := url.Parse(endpoint)
 	if err != nil {
 		t.Fatal(err)
@@ -36,7 +37,7 @@ func startNetwork(t *testing.T, endpoint string) string {
 	proxy := httputil.NewSingleHostReverseProxy(target)
 	proxy.ErrorLog = log.New(io.Discard, "", 0)
 	proxy.Transport = &http.Transport{MaxIdleConnsPerHost: goroutines}
-	n := &network{replica: proxy}
+	n := &network{replica: proxy, late: late}
 	server := httptest.NewServer(n)
 	t.Cleanup(n.copies.Wait)
 	t.Cleanup(server.Close)
@@ -56,6 +57,10 @@ func (n *network) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		sent := request.Clone(ctx)
 		sent.Body = io.NopCloser(bytes.NewReader(body))
 		n.replica.ServeHTTP(to, sent)
+	}
+	if n.late.keep(r, body, deliver) {
+		<-r.Context().Done()
+		return
 	}
 	deliverLate := func() {
 		defer n.copies.Done()

@@ -1,5 +1,6 @@
 // Package sharing checks with porcupine the histories of many goroutines on one Go client, whose writes
-// share requests. tests/chaos/run sharing starts it.
+// share requests. It also checks that no write replaces a later one of that client, even if it arrives
+// after an election. tests/chaos/run sharing starts it.
 package sharing
 
 import (
@@ -23,13 +24,13 @@ const (
 	goroutines = 48
 	callsEach  = 12
 	keys       = 40 // of each kind, in each round
+	lateKeys   = 6  // further ones, whose first write arrives at the end of the round
 	limit      = 40 * time.Second
 )
 
 var (
 	seed    = flag.Int64("seed", 1, "selects the calls and the faults")
 	seconds = flag.Int("seconds", 25, "the time after which no round begins")
-	daemon  = flag.String("daemon", "", "another callsignd, such as that of the last release")
 )
 
 // round has a new client, because one that has met trouble shares nothing for a while.
@@ -39,8 +40,9 @@ type round struct {
 	lock    *callsign.Lock
 	prefix  string
 	began   time.Time
-	kinds   []string // of the calls
-	odds    int      // one call of this many is cancelled
+	kinds   []string    // of the calls
+	odds    int         // one call of this many is cancelled
+	late    *lateWrites // nil if no write of the round is kept back
 
 	mu      sync.Mutex
 	history []operation
@@ -114,9 +116,14 @@ func (r *round) read(ctx context.Context, kind, key string) (seen version, err e
 	return seen, err
 }
 
+// key needs no escaping in a URL, and is no part of another one.
+func (r *round) key(kind string, index int) string {
+	return fmt.Sprint(r.prefix, kind, "-", index, "-")
+}
+
 // perform makes a call, and records it. An id of 0 makes it a read.
 func (r *round) perform(ctx context.Context, kind string, index int, id uint64) {
-	op := operation{key: fmt.Sprint(r.prefix, kind, "/", index), id: id, isGuarded: kind == "guarded" && id != 0}
+	op := operation{key: r.key(kind, index), id: id, isGuarded: kind == "guarded" && id != 0}
 	if kind == "swap" {
 		r.mu.Lock()
 		op.ifRevision = r.latest[op.key]
@@ -152,18 +159,40 @@ func (r *round) work(random *rand.Rand, firstID uint64) {
 	}
 }
 
+// overwrite cancels a write that the network keeps back, and then writes its key again. Before that, it
+// makes some other writes, so that the cancellations of a round come at different times.
+func (r *round) overwrite(random *rand.Rand, index int, firstID uint64) {
+	kind, id := r.kinds[random.Intn(len(r.kinds))], firstID
+	for range 1 + random.Intn(callsEach/2) {
+		r.perform(context.Background(), kind, index, id)
+		id++
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	r.late.await(r.key(kind, index), cancel)
+	r.perform(ctx, kind, index, id)
+	r.perform(context.Background(), kind, index, id+1)
+}
+
 func (r *round) run(random *rand.Rand) {
 	var running sync.WaitGroup
 	for i := 0; i < goroutines; i++ {
 		running.Add(1)
 		go func(own *rand.Rand, firstID uint64) {
 			defer running.Done()
-			r.work(own, firstID)
+			if r.late != nil && i < lateKeys {
+				r.overwrite(own, keys+i, firstID)
+			} else {
+				r.work(own, firstID)
+			}
 		}(rand.New(rand.NewSource(random.Int63())), uint64(1+i*callsEach))
 	}
 	running.Wait()
+}
+
+func (r *round) readAll() {
 	for _, kind := range r.kinds {
-		for index := 0; index < keys; index++ {
+		for index := range keys + lateKeys {
 			r.perform(context.Background(), kind, index, 0)
 		}
 	}
@@ -212,23 +241,38 @@ func disturb(box *callsigntest.Sandbox, random *rand.Rand) {
 	}
 }
 
-func TestSharedWritesAreLinearizable(t *testing.T) {
-	var options []callsigntest.Option
-	if *daemon != "" {
-		options = append(options, callsigntest.Daemon(*daemon))
+// elect makes another replica the leader.
+func elect(box *callsigntest.Sandbox) {
+	former := box.Kill(callsigntest.Leader)
+	box.Leader() // waits for the successor
+	box.Restart(former)
+}
+
+// isComplete reports whether the run has met each situation that it checks.
+func isComplete(totals map[string]int) bool {
+	for _, situation := range []string{"shared", "refused", "unknown", "late-alone", "late-shared"} {
+		if totals[situation] == 0 {
+			return false
+		}
 	}
-	box := callsigntest.Start(t, options...)
+	return true
+}
+
+func TestSharedWritesAreLinearizable(t *testing.T) {
+	box, late := callsigntest.Start(t), &lateWrites{}
 	var endpoints []string
 	for _, endpoint := range box.Endpoints {
-		endpoints = append(endpoints, startNetwork(t, endpoint))
+		endpoints = append(endpoints, startNetwork(t, endpoint, late))
 	}
 	kinds := []string{"put", "swap", "session", "set", "guarded"}
 	random, totals := rand.New(rand.NewSource(*seed)), map[string]int{}
-	hasAll := func() bool { return totals["shared"] > 0 && totals["refused"] > 0 && totals["unknown"] > 0 }
 	end := time.Now().Add(time.Duration(*seconds) * time.Second)
-	for n := 0; time.Now().Before(end) || !hasAll(); n++ {
-		r := &round{prefix: fmt.Sprint(n, "/"), began: time.Now(), odds: 30 << random.Intn(6), latest: map[string]uint64{}}
+	for n := 0; time.Now().Before(end) || !isComplete(totals); n++ {
+		r := &round{prefix: fmt.Sprint("round", n, "-"), began: time.Now(), odds: 30 << random.Intn(6), latest: map[string]uint64{}}
 		r.kinds = []string{kinds[n%len(kinds)], kinds[random.Intn(len(kinds))]}
+		if n%4 == 1 {
+			r.late = late
+		}
 		if err := r.start(endpoints); err != nil {
 			t.Fatal(err)
 		}
@@ -241,6 +285,13 @@ func TestSharedWritesAreLinearizable(t *testing.T) {
 			disturb(box, random)
 		}
 		<-done
+		if r.late != nil {
+			elect(box)
+			alone, shared := late.deliver(t)
+			totals["late-alone"] += alone
+			totals["late-shared"] += shared
+		}
+		r.readAll()
 		r.stop()
 		if err := judge(r.history); err != nil {
 			t.Fatalf("seed %d, round %d: %v", *seed, n, err)
