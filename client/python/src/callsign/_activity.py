@@ -44,6 +44,16 @@ class Scope:
         for activity in self.activities:
             activity._on_move()
 
+    def overtake(
+        self, name: str, node_id: int | None = None, process_id: int | None = None
+    ) -> None:
+        """Keeps the repeats of the sessions from undoing a change of a name that begins now.
+
+        A change that registers the name gives its process, and its node if that is known.
+        """
+        for activity in self.activities:
+            activity._on_later_change(name, node_id, process_id)
+
     def log(self, level: int, message: str) -> None:
         if self.post_log is None:
             log.log(level, "%s", message)
@@ -121,6 +131,9 @@ class Activity:
 
     def _abandon(self) -> None:
         """Called before `_stop` if the client is closed while the object is still in use."""
+
+    def _on_later_change(self, name: str, node_id: int | None, process_id: int | None) -> None:
+        """Called by `Scope.overtake`."""
 
     def _on_move(self) -> None:
         """Called when the client moves to another cluster, before it sends anything there."""

@@ -3,6 +3,9 @@
 A change that may have been applied when its call fails or is cancelled stays open. It is sent
 again with its Idempotency-Key until a replica decides it, and no later change of that name is sent
 before. So a late copy cannot undo a later change. Different names do not wait for each other.
+
+The client's other changes of that name do not wait either. They freeze the open change, so that it
+takes effect before them or never.
 """
 
 import asyncio
@@ -16,6 +19,7 @@ from ._activity import Scope
 from ._errors import Error, OutcomeUnknown, Unavailable
 from ._system import now
 from ._transport import REPEAT_MAX, Request
+from ._writer import Caller, Writer
 
 SEND_MIN = 0.1  # a shorter attempt would only turn "unavailable" into "unknown"
 
@@ -25,17 +29,22 @@ class Change[T]:
     """`on_refusal` gets the error of an open change, which has no caller any more.
 
     That is `OutcomeUnknown` if the cluster may have forgotten the key. Without `on_refusal`, the
-    request must be harmless to repeat at any time.
+    request must be harmless to repeat at any time, unless it is frozen.
     """
 
     request: Request[T]
     on_result: Callable[[T], object] | None = None
     on_refusal: Callable[[Error], object] | None = None
+    removes: int | None = None  # a removal requires this process of the session's node
     begun: float = field(default_factory=now)
+    caller: Caller = field(default_factory=Caller)
 
     @property
     def may_take_effect(self) -> bool:
         return self.request.copies > 0
+
+    def freeze(self, writer: Writer) -> None:
+        writer.freeze(self.request.serial)
 
     async def send(self, scope: Scope, deadline: float) -> T:
         return await scope.send(self.request, max(deadline - now(), SEND_MIN))
@@ -47,6 +56,7 @@ class Changes:
     def __init__(self, scope: Scope, on_open: Callable[[], None]) -> None:
         self.open: dict[str, Change[Any]] = {}
         self._scope, self._on_open = scope, on_open
+        self._sending: dict[str, Change[Any]] = {}
         self._locks = weakref.WeakValueDictionary[str, asyncio.Lock]()
 
     def names(self) -> set[str]:
@@ -57,6 +67,13 @@ class Changes:
         """Whether the name is among `names`."""
         lock = self._locks.get(name)
         return name in self.open or (lock is not None and lock.locked())
+
+    def abandoned(self, name: str) -> Change[Any] | None:
+        """Returns the undecided change of a name, if its call has ended or was cancelled."""
+        change = self._sending.get(name)
+        if change is not None and change.caller.has_given_up:
+            return change
+        return self.open.get(name)
 
     @contextlib.asynccontextmanager
     async def turn(self, name: str, deadline: float) -> AsyncIterator[None]:
@@ -77,6 +94,7 @@ class Changes:
 
     async def send[T](self, name: str, change: Change[T], deadline: float) -> T:
         """Sends a change, within the turn of its name."""
+        self._sending[name] = change
         try:
             result = await change.send(self._scope, deadline)
         except (OutcomeUnknown, asyncio.CancelledError):
@@ -84,6 +102,8 @@ class Changes:
                 self.open[name] = change
                 self._on_open()
             raise
+        finally:
+            del self._sending[name]
         if change.on_result is not None:
             change.on_result(result)
         return result
@@ -92,7 +112,8 @@ class Changes:
         change = self.open[name]
         change.request.response = None
         refusal: Error | None = None
-        if change.on_refusal is not None and now() - change.begun > REPEAT_MAX:
+        expires = change.on_refusal is not None or change.request.serial.is_frozen
+        if expires and now() - change.begun > REPEAT_MAX:
             refusal = OutcomeUnknown("outcome_unknown", "the change was not decided in time")
         else:
             try:

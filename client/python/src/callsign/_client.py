@@ -33,7 +33,7 @@ from ._session import AsyncSession, OnLost
 from ._settings import Settings
 from ._target import Target
 from ._tasks import Cleanup
-from ._transport import Transport
+from ._transport import Request, Transport
 from ._watch import AsyncWatch
 
 
@@ -112,13 +112,22 @@ class AsyncClient:
             raise RuntimeError("the client is in use in another event loop")
         return self._scope
 
+    async def _change[T](self, request: Request[T], ops: Iterable[Op]) -> T:
+        scope = self._open()
+        for op in ops:
+            if isinstance(op, Put):
+                scope.overtake(op.name, op.node_id, op.process_id)
+            elif isinstance(op, Remove):
+                scope.overtake(op.name)
+        return await scope.send(request)
+
     async def put(
         self, name: str, node_id: int, process_id: int, *, if_absent: bool = False,
         if_revision: int | None = None,
     ) -> Entry:
         """Registers a name, or replaces its holder. Raises `Conflict` if a condition fails."""
         op = Put(name, node_id, process_id, if_absent=if_absent, if_revision=if_revision)
-        return await self._open().send(_requests.put(self._env_id, op))
+        return await self._change(_requests.put(self._env_id, op), [op])
 
     async def get(
         self, name: str, *, addresses: bool = False, address: bool = False, wait: float = 0,
@@ -149,7 +158,7 @@ class AsyncClient:
         `if_owner` is (node_id, process_id).
         """
         op = Remove(name, if_revision=if_revision, if_owner=if_owner)
-        return await self._open().send(_requests.remove(self._env_id, op))
+        return await self._change(_requests.remove(self._env_id, op), [op])
 
     async def list(
         self, prefix: str = "", *, addresses: bool = False, stale: bool = False,
@@ -217,7 +226,8 @@ class AsyncClient:
 
     async def batch(self, ops: Iterable[Op]) -> BatchResult:
         """Applies up to 128 operations at one revision, or none: then it raises `Conflict`."""
-        return await self._open().send(_requests.batch(self._env_id, tuple(ops)))
+        ops = tuple(ops)
+        return await self._change(_requests.batch(self._env_id, ops), ops)
 
     async def node(self, node_id: int, *, stale: bool = False) -> Node | None:
         """Looks up a node. Returns None if the cluster does not know it."""
@@ -235,12 +245,14 @@ class AsyncClient:
 
         Raises `Conflict` if another client still has the claim after `wait` (up to 30).
         """
+        self._open().overtake(_requests.check_name(name))
         return await self._open().send_waiting(
             lambda rest: _requests.claim(self._env_id, name, node_id, ttl, rest), wait
         )
 
     async def confirm(self, claim: Claim, process_id: int) -> Entry:
         """Registers the name of a claim. After `Conflict` the claim has ended: stop the process."""
+        self._open().overtake(claim.name, process_id=process_id)
         return await self._open().send(_requests.confirm(claim, process_id))
 
     async def abort(self, claim: Claim) -> None:

@@ -16,6 +16,7 @@ from ._model import BatchResult, Entry, Put
 from ._system import now
 from ._tasks import wait_at_most
 from ._transport import Request
+from ._writer import Writer
 
 
 class Batch:
@@ -39,6 +40,13 @@ class Batch:
         request.optional = True
         self._request = request
         return self._begin(request, self._deadline)
+
+    def freeze(self, writer: Writer, name: str) -> None:
+        """Keeps the put of a name from taking effect after a change that begins now."""
+        if self._request is None:
+            self.ops.pop(name, None)
+        else:
+            writer.freeze(self._request.serial)
 
     async def outcome(self, name: str, deadline: float) -> Entry | None:
         """Returns None if the batch will never register the name. May raise `OutcomeUnknown`."""
@@ -95,11 +103,17 @@ class Registration(Change[Entry]):
             return self._batch.may_take_effect
         return super().may_take_effect
 
+    def freeze(self, writer: Writer) -> None:
+        super().freeze(writer)
+        if self._batch is not None:
+            self._batch.freeze(writer, self._op.name)
+
     async def send(self, scope: Scope, deadline: float) -> Entry:
         name = self._op.name
         # A batch has one deadline, which must suit all of its callers.
         has_full_time = deadline - now() > scope.timeout - SEND_MIN
-        if self._batch is None and not self.request.copies and has_full_time:
+        must_go_alone = self.request.copies > 0 or self.request.serial.is_frozen
+        if self._batch is None and has_full_time and not must_go_alone:
             self._batch = self._batches.join(name, deadline)
             if self._batch is not None:
                 self._batch.ops[name] = self._op

@@ -106,12 +106,18 @@ class AsyncSession(Activity):
         """Registers a name and keeps it. `process_id` is by default that of this process.
 
         After `OutcomeUnknown` or a cancellation, the session completes a request that it has sent.
-        Then it keeps the name, or calls `on_lost`. `if_absent` also accepts a name that this
-        session has already registered for the same process.
+        Then it keeps the name, or calls `on_lost`, as when a later change by this client has
+        overtaken the request. `if_absent` also accepts a name that this session has already
+        registered for the same process.
         """
         op = Put(_requests.check_name(name), self.node_id, _process_id(process_id),
                  if_absent=if_absent, if_revision=if_revision)
-        return await self._change(name, lambda deadline: self._register(op, deadline))
+
+        async def send(deadline: float) -> Entry:
+            self._scope.overtake(name, op.node_id, op.process_id)
+            return await self._register(op, deadline)
+
+        return await self._change(name, send)
 
     async def remove(self, name: str) -> None:
         """Stops keeping a name, and removes it if this session has it.
@@ -140,6 +146,7 @@ class AsyncSession(Activity):
     async def claim(self, name: str, *, ttl: float = 10.0, wait: float = 0) -> Entry | Claim:
         """As the `claim` of the client, for the node of this session."""
         self._check_open()
+        self._scope.overtake(_requests.check_name(name))
         env_id, incarnation = self._scope.env_id, self.incarnation
         return await self._scope.send_waiting(
             lambda rest: _requests.claim(env_id, name, self.node_id, ttl, rest, incarnation), wait
@@ -150,6 +157,7 @@ class AsyncSession(Activity):
         self._check_open()
         deadline, process_id = now() + self._scope.timeout, _process_id(process_id)
         async with self._changes.turn(claim.name, deadline):
+            self._scope.overtake(claim.name, self.node_id, process_id)
             request = _requests.confirm(claim, process_id)
             change = self._registration(request, claim.name, process_id)
             return await self._changes.send(claim.name, change, deadline)
@@ -283,8 +291,9 @@ class AsyncSession(Activity):
         op = Remove(name, if_owner=(self.node_id, process_id))
         # With the incarnation, the removal causes no check of the other names.
         request = _requests.remove(self._scope.env_id, op, self.incarnation)
+        self._scope.overtake(name)
         try:
-            await self._changes.send(name, Change(request), deadline)
+            await self._changes.send(name, Change(request, removes=process_id), deadline)
         except (NotFound, Conflict):
             return False
         return True
@@ -294,11 +303,15 @@ class AsyncSession(Activity):
 
         def on_refusal(error: Error) -> None:
             holder = error.current if isinstance(error, Conflict) else None
+            is_inconclusive = (isinstance(error, OutcomeUnknown)
+                               or error.code in (*NO_LEASE, "write_superseded"))
             if holder and self._holds(holder, process_id):
                 self._keep(name, process_id, generation)
-            elif isinstance(error, OutcomeUnknown) or error.code in NO_LEASE:
+            elif not is_inconclusive:
+                self._lose(name, process_id, error)
+            elif not request.serial.is_frozen:
                 self._keep(name, process_id, _UNSENT)
-            else:
+            elif not self._keeps(name, process_id):  # else an earlier put may still hold
                 self._lose(name, process_id, error)
 
         return Change(request, lambda _: self._keep(name, process_id, generation), on_refusal)
@@ -330,6 +343,9 @@ class AsyncSession(Activity):
     def _holds(self, entry: Entry, process_id: int) -> bool:
         return (entry.node_id, entry.process_id) == (self.node_id, process_id)
 
+    def _keeps(self, name: str, process_id: int) -> bool:
+        return name in self._kept and self._kept[name].process_id == process_id
+
     def _keep(self, name: str, process_id: int, generation: int) -> None:
         self._kept[name] = Kept(process_id, generation)
         self._repair_if_past(generation)
@@ -339,7 +355,7 @@ class AsyncSession(Activity):
             self._repair_due.set()
 
     def _lose(self, name: str, process_id: int, error: Error) -> None:
-        if name in self._kept and self._kept[name].process_id == process_id:
+        if self._keeps(name, process_id):
             del self._kept[name]
         self._scope.log(logging.WARNING, f"{self} has lost the name {name!r}: {error}")
         if self._on_lost is not None:
@@ -368,6 +384,15 @@ class AsyncSession(Activity):
             self._dropped = True
             await send_last(self._scope, self._tickets.last_requests(), self._scope.timeout)
         self._tickets.drop_releases()
+
+    def _on_later_change(self, name: str, node_id: int | None, process_id: int | None) -> None:
+        change = self._changes.abandoned(name)
+        if change is None:
+            return
+        # A removal can only undo a registration for its own process.
+        is_same_owner = change.removes == process_id and node_id in (None, self.node_id)
+        if change.removes is None or is_same_owner:
+            change.freeze(self._scope.transport.writer)
 
     def _on_move(self) -> None:
         self._renewed, self._has_moved = -self._ttl, True

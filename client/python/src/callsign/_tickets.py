@@ -101,6 +101,7 @@ class Tickets:
 
     def acquire(self, ticket: Ticket) -> None:
         """The ticket needs a `release` in any case."""
+        self._scope.overtake(ticket.key.name)
         ticket.key = ticket.key._replace(process_id=self._next_id)
         self._next_id += 1
         self._tickets[ticket.key] = ticket

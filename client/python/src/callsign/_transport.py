@@ -9,6 +9,7 @@
     200 ms of silence (a heartbeat: about 1 s)        next endpoint as well
     about 1 s of silence, then twice as much          a new connection to the same one as well
     409 write_superseded                              the same endpoint, with a new number
+    the same, for a frozen request                    it is the result
     any other response of a replica                   it is the result
 
 A learned endpoint or former member is *doubtful*, unless it is in use and responds. No attempt
@@ -57,13 +58,14 @@ from ._sequence import Sequence
 from ._surveyor import Surveyor
 from ._target import Target
 from ._tasks import Cleanup, cancel_all
-from ._writer import Write, Writer
+from ._writer import Serial, Write, Writer
 
 Probe = asyncio.Task[str | None]  # its result is the reason of a failure
 
 _TRANSIENT = (TimeoutError, aiohttp.ServerDisconnectedError)
 _OVERTAKEN = ("other changes under this lock have overtaken this one; let their writers pause, "
               "or give this writer its own lock")
+_SUPERSEDED = "a later change by the same client has overtaken this one"
 _FOREIGN_LOCK = "the lock was granted by another cluster than the client uses now"
 _ENV_ADVICE = re.compile(r"--env\b.*")  # ends the refusal of an environment, for the command
 _PATIENCE = 0.2  # of silence, until the next endpoint is asked as well
@@ -208,6 +210,7 @@ class Request[T]:
     guards: Collection[Guard] = ()  # with any, it gets a sequence number
     response: Response | None = None  # the one that decided; set by the transport
     copies: int = 0  # attempts of a write that may take effect; counted by the transport
+    serial: Serial = field(default_factory=Serial)  # of a write
 
     @property
     def is_bound(self) -> bool:
@@ -615,7 +618,7 @@ class _Call[T]:
             return
         # Only a claim has a key and waits. It replaces nothing, and thousands may be running.
         may_replace = bool(request.key) and not request.wait
-        self._write = self._transport.writer.begin(may_replace)
+        self._write = self._transport.writer.begin(request.serial, may_replace)
         try:
             yield
         finally:
@@ -796,9 +799,13 @@ class _Call[T]:
             return
         while not write.is_given_up and not self._result.done():
             request.headers = {**request.headers, "Callsign-Writer": write.next_header()}
-            number = write.number
+            number = request.serial.number
             response = await self._exchange(endpoint)
             if response is None or not response.is_superseded:
+                return
+            if request.serial.is_frozen and number == request.serial.number:
+                error = Conflict(response.code, _SUPERSEDED)  # no copy can have an effect
+                self._decide(endpoint, response, functools.partial(_raise, error))
                 return
             if number >= self._transport.writer.floor:  # the same number would be refused again
                 return
