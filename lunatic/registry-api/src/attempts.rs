@@ -58,6 +58,8 @@ pub(crate) enum Outcome<T> {
     Denied(T),
     /// With the time that has to pass before the next attempt.
     Undecided(Error, Duration),
+    /// The attempt needs a new number. That is no failure of the endpoint.
+    Superseded,
 }
 
 impl<T> Outcome<T> {
@@ -269,6 +271,11 @@ impl Attempts {
                 Ok(Ok(Outcome::Undecided(why, pause))) => {
                     error = why;
                     schedule.hold_back(pause);
+                }
+                Ok(Ok(Outcome::Superseded)) => {
+                    error = anyhow!("no answer in time");
+                    schedule.repeat(&attempt);
+                    continue;
                 }
                 // That says more than the silence of the other endpoints.
                 Ok(Err(_)) | Err(_) if error.is::<OtherCluster>() => {}

@@ -3,7 +3,7 @@
 //! 1. "Not registered" is said only for a 404 with callsign's own code. Everything else that is not
 //!    an entry is an error, because a caller that is told "not registered" starts a second process.
 //! 2. A request is repeated until its deadline if the replica did not decide it. A write keeps its
-//!    Idempotency-Key, so it takes effect once.
+//!    Idempotency-Key, so it takes effect once. After its call, it replaces no later write.
 //! 3. A replica that lacks a route is too old. That is an error, for which there is no fallback.
 
 use std::{
@@ -33,6 +33,7 @@ use crate::{
     schedule::connections_max,
     scope::as_written,
     surveyor::Surveyor,
+    writer::Writer,
 };
 
 /// For all attempts together: several elections.
@@ -102,6 +103,7 @@ pub(crate) enum OnPause {
 pub struct Callsign {
     pub(crate) attempts: Attempts,
     credentials: Credentials,
+    pub(crate) writer: Arc<Writer>,
     /// Siblings share the task, which ends with the last of them.
     surveyor: Arc<OnceLock<JoinSet<()>>>,
     /// For what guests ask.
@@ -130,6 +132,8 @@ pub(crate) struct Request<'a> {
     pub path: &'a str,
     pub query: Vec<(&'a str, String)>,
     pub body: Option<Value>,
+    /// False for reads and heartbeats, which need neither a key nor an order.
+    pub is_change: bool,
     /// How long the replica may hold the request.
     pub wait: Duration,
     /// The request begins at the given endpoint if the node has left that for this long.
@@ -155,13 +159,14 @@ impl Callsign {
     /// A client with its own connections and the default settings. Both share what they learn.
     pub fn sibling(&self) -> Self {
         let sibling = Self::with_members(self.attempts.members.clone(), self.credentials.clone());
-        Self { surveyor: self.surveyor.clone(), ..sibling }
+        Self { writer: self.writer.clone(), surveyor: self.surveyor.clone(), ..sibling }
     }
 
     fn with_members(members: Arc<Members>, credentials: Credentials) -> Self {
         Self {
             attempts: Attempts::new(members),
             credentials,
+            writer: Arc::new(Writer::new()),
             surveyor: Arc::default(),
             patience: PATIENCE,
             ttl_max: FOREVER,
@@ -485,10 +490,12 @@ impl Callsign {
         request: &Request<'_>,
         patience: Duration,
     ) -> Result<Answer> {
+        let call = self.writer.begin(request);
         let attempt = |route: Route| {
             let builder = self.request(&route, request);
+            let response = call.send(route, builder);
             async move {
-                let response = route.send(builder).await?;
+                let response = response.await?;
                 if response.status() != StatusCode::INTERNAL_SERVER_ERROR {
                     return Outcome::of(response, Answer::read).await;
                 }
@@ -507,15 +514,17 @@ impl Callsign {
         request: &Request<'_>,
         patience: Duration,
     ) -> Result<Answer> {
-        let key = uuid::Uuid::new_v4().to_string();
+        let call = self.writer.begin_with_key(request);
         let is_plain_read = request.method == Method::GET && request.wait.is_zero();
         let attempt = |route: Route| {
-            let mut builder = self.request(&route, request);
-            if request.method != Method::GET {
-                builder = builder.header("Idempotency-Key", &key);
-            }
-            let outcome =
-                async move { Outcome::of(route.send(builder).await?, Answer::read).await };
+            let builder = self.request(&route, request);
+            let response = call.send(route, builder);
+            let outcome = async move {
+                match Outcome::of(response.await?, Answer::read).await? {
+                    Outcome::Decided(answer) if answer.is_superseded() => Ok(Outcome::Superseded),
+                    outcome => Ok(outcome),
+                }
+            };
             async move {
                 if is_plain_read {
                     return detached(outcome).await;
@@ -566,6 +575,7 @@ impl Credentials {
 impl<'a> Request<'a> {
     pub fn new(method: Method, path: &'a str, query: Vec<(&'a str, String)>) -> Self {
         Self {
+            is_change: method != Method::GET,
             method,
             path,
             query,
@@ -613,6 +623,11 @@ impl Answer {
     /// Whether the name is surely not registered.
     pub fn is_free(&self) -> bool {
         self.is(StatusCode::NOT_FOUND, "process_not_found")
+    }
+
+    /// Whether the write was refused because its number is below the floor of this node.
+    fn is_superseded(&self) -> bool {
+        self.is(StatusCode::CONFLICT, "write_superseded")
     }
 
     /// Whether the replica is too old for the request.

@@ -324,7 +324,8 @@ impl Callsign {
         return_after: Option<Duration>,
     ) -> Result<Answer> {
         let path = format!("nodes/{node}/heartbeat");
-        let request = Request { return_after, ..Request::new(Method::POST, &path, vec![]) };
+        let request =
+            Request { return_after, is_change: false, ..Request::new(Method::POST, &path, vec![]) };
         self.ask(&request, patience).await
     }
 }

@@ -27,6 +27,7 @@ mod singletons;
 mod survey;
 mod surveyor;
 mod tickets;
+mod writer;
 
 #[cfg(feature = "runtime")]
 mod runtime;

@@ -33,16 +33,15 @@ impl Callsign {
             request.wait = MODULE_WAIT;
             limit = MODULE_LIMIT;
         }
+        let call = self.writer.begin(&request);
         let attempt = |route: Route| {
             // This timeout also covers the body of the response, which lunatic reads.
             let mut builder = self.request(&route, &request).query(&query).timeout(limit);
             if let Some(body) = &body {
                 builder = builder.body(body.clone());
             }
-            async move {
-                let response = route.send(builder).await?;
-                Outcome::of(response, |response| ready(Ok(response))).await
-            }
+            let response = call.send(route, builder);
+            async move { Outcome::of(response.await?, |response| ready(Ok(response))).await }
         };
         self.start_surveyor();
         let response = self.attempts.decide(&request, request.wait + PATIENCE, attempt).await;

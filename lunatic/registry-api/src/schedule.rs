@@ -151,6 +151,15 @@ impl Schedule {
         self.not_before = self.not_before.max(Instant::now() + time);
     }
 
+    /// The endpoint of this attempt works, and gets the next one without a pause.
+    pub fn repeat(&mut self, attempt: &Attempt) {
+        if let Some(lane) = self.lanes.iter_mut().find(|lane| lane.endpoint == attempt.endpoint) {
+            lane.free += 1;
+            lane.next = Instant::now();
+            lane.has_begun = false;
+        }
+    }
+
     pub fn on_failure(&mut self, attempt: &Attempt) {
         if !self.is_wide() {
             self.widens = Some(Instant::now());

@@ -59,6 +59,23 @@ async fn look_up_lines(callsign: &Callsign, limit: Duration) -> Result<()> {
     Ok(())
 }
 
+async fn write_lines(callsign: &Callsign) -> Result<()> {
+    println!("ready");
+    while let Some(line) = spawn_blocking(|| stdin().lines().next()).await? {
+        let line = line?;
+        let (words, limit_ms) = match line.split_whitespace().collect::<Vec<_>>()[..] {
+            ["put", name, process, limit_ms] => (vec!["put", name, "1", process], limit_ms),
+            ["remove", name, limit_ms] => (vec!["remove", name], limit_ms),
+            _ => bail!("the crate has no such write"),
+        };
+        match timeout(Duration::from_millis(limit_ms.parse()?), call(callsign, &words)).await {
+            Ok(Ok(_)) => println!("ok"),
+            _ => println!("failed"),
+        }
+    }
+    Ok(())
+}
+
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<()> {
     log::set_logger(&Warnings).ok().context("a logger is set already")?;
@@ -70,6 +87,9 @@ async fn main() -> Result<()> {
     let words: Vec<&str> = arguments.iter().map(String::as_str).collect();
     if let ["locks", ttl_ms, ..] = words[..] {
         return locks::run(callsign, &api, ttl_ms.parse()?).await;
+    }
+    if words == ["writes"] {
+        return write_lines(&callsign).await;
     }
     let limit = Duration::from_millis(env::var("DRIVER_TIMEOUT_MS")?.parse()?);
     if words == ["lookups"] {

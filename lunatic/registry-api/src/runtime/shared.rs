@@ -47,11 +47,11 @@ impl Shared {
         let key = self.key(name);
         let runs_here = holder.node == *id && runs(&self.environment, holder.process);
         let name = name.to_owned();
+        if runs_here {
+            self.node.expect_names().await;
+        }
+        let turn = keeper.turns.take(&key).await;
         to_the_end(async move {
-            if runs_here {
-                self.node.expect_names().await;
-            }
-            let turn = keeper.turns.take(&key).await;
             let has_lock =
                 |kept: Kept| kept.guard == Guard::Locked && kept.process == holder.process;
             if runs_here && keeper.get(&key).is_some_and(has_lock) {
@@ -245,8 +245,8 @@ impl Shared {
             keeper.supervisors.note_cleanup(&self.environment, caller, &key);
             return Ok(());
         }
+        let turn = keeper.turns.take(&key).await;
         to_the_end(async move {
-            let turn = keeper.turns.take(&key).await;
             if keeper.supervisors.take_loss(caller, &key) {
                 keeper.supervisors.note_cleanup(&self.environment, caller, &key);
                 return Ok(());
@@ -316,7 +316,8 @@ pub(crate) async fn probe(
 }
 
 /// Runs a change in a task of its own. The guest may be killed while it waits, and the keeper still
-/// has to learn the outcome.
+/// has to learn the outcome. Take the turn first, so that the change of a killed guest precedes all
+/// later ones.
 pub(crate) async fn to_the_end<T: Send + 'static>(
     change: impl Future<Output = Result<T>> + Send + 'static,
 ) -> Result<T> {

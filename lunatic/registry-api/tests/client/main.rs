@@ -10,3 +10,4 @@ mod missing_features;
 mod moves;
 mod replica;
 mod scope;
+mod writer;
