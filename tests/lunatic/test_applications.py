@@ -86,6 +86,16 @@ def test_a_node_with_a_bad_setting_does_not_start(proxy, new_node, name, value):
     assert f'{name} is "{value}", but must be' in node.log
 
 
+def test_a_node_whose_port_is_taken_fails(cluster, proxy, new_node):
+    first = new_node("hold", proxy)
+    assert first.id
+    second = new_node("hold", proxy, port=first.port)
+    assert second.process.wait(clusters.WAIT_S) == 1
+    assert f"cannot listen on the UDP address {api.HOST}:{first.port}" in second.log
+    assert "has joined" not in second.log
+    assert len(cluster[1].ask("GET", "/api/nodes").json()["nodes"]) == 1
+
+
 @pytest.mark.parametrize(("given", "flags", "host"), [
     ("host-a", [], "host-a"),
     ("host a", [], socket.gethostname()),
