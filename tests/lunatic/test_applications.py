@@ -5,6 +5,7 @@ import signal
 import socket
 import subprocess
 import threading
+import urllib.parse
 
 import pytest
 from applications import (
@@ -22,6 +23,7 @@ import cluster as clusters
 
 LOG_OF_LUNATIC = {"RUST_LOG": "warn,lunatic::mode=info"}
 LUNATIC_STOPS = "Shutting down node"  # logged by its own handler of SIGINT
+LOST = r".*process \d+ has lost '(.*)': it was removed or replaced"
 
 
 def names(cluster):
@@ -260,6 +262,40 @@ def test_a_node_that_lost_its_names_leaves_the_successors_alone(new_puppet):
     assert other.interrupt() == 0
     assert wait_for_other(frozen, "job", successor).startswith(f"{frozen.id}/")
     assert frozen("ask job") == "0"
+
+
+def test_a_lost_name_is_logged_and_not_taken_back(cluster, new_puppet):
+    owner, other = new_puppet(CALLSIGN_LEASE_MS="8000"), new_puppet()
+    owner("register given-up")
+    owner("remove given-up")
+    for name in "renewed", "renewed", "replaced", "removed":
+        owner(f"register {name}")
+    other("register replaced")
+    other("remove removed")
+    assert other.terminate() == 0
+    owner.wait_for(LOST, 2)
+
+    owner.pause()
+    clusters.eventually("the lease expires", lambda: not names(cluster), clusters.LONG_WAIT_S)
+    owner.resume()
+    clusters.eventually("the remaining name returns", lambda: "renewed" in names(cluster))
+    assert [owner(f"lookup {name}") for name in ("replaced", "removed")] == ["none", "none"]
+    assert owner.printed(LOST) == ["replaced", "removed"]
+
+
+def test_a_loss_is_found_after_the_replicas_have_restarted(cluster, new_puppet):
+    """They can no longer send the removal as an event."""
+    owner = new_puppet(CALLSIGN_LEASE_MS="600000")
+    owner("register removed")
+    owner.pause()
+    query = urllib.parse.urlencode({"name": PREFIX + "removed"})
+    assert cluster[1].ask("DELETE", f"/api/registry?{query}").status == 200
+    for replica in cluster:
+        replica.terminate()
+    cluster.start().wait_ready()
+    owner.resume()
+    assert owner.wait_for(LOST) == "removed"
+    assert owner("lookup removed") == "none"
 
 
 def test_processes_outlive_an_outage(cluster, new_puppet):

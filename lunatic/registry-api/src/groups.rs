@@ -1,5 +1,5 @@
 //! Lists of names: the members of a group, which are the names that begin with `GROUP/`, and the
-//! names of one process.
+//! names of one node or process.
 
 use anyhow::{Context, Result};
 use reqwest::Method;
@@ -25,17 +25,20 @@ impl Callsign {
     /// Removes all names of a process that has ended. Nothing else may register it meanwhile. After
     /// an error some names may be left.
     pub async fn remove_process(&self, env: u64, process: Holder) -> Result<()> {
-        let mut names = Vec::new();
-        self.list(env, ("node_id", process.node.to_string()), |name, holder| {
+        for (name, holder) in self.names_of(env, process.node).await? {
             if holder == process {
-                names.push(name.to_owned());
+                self.remove_from(env, &name, process, self.patience).await?;
             }
-        })
-        .await?;
-        for name in names {
-            self.remove_from(env, &name, process, self.patience).await?;
         }
         Ok(())
+    }
+
+    /// The names of all processes of a node.
+    pub(crate) async fn names_of(&self, env: u64, node: u64) -> Result<Vec<(String, Holder)>> {
+        let mut names = Vec::new();
+        let only = ("node_id", node.to_string());
+        self.list(env, only, |name, holder| names.push((name.to_owned(), holder))).await?;
+        Ok(names)
     }
 
     async fn list(

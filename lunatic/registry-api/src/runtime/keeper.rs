@@ -5,7 +5,7 @@
 //! turn of their name.
 
 use std::{
-    collections::{HashMap, HashSet},
+    collections::HashMap,
     sync::{Arc, Mutex},
     time::Duration,
 };
@@ -15,7 +15,7 @@ use tokio::{sync::watch, time::sleep};
 
 use super::{
     ends::{observe, runs},
-    inits,
+    inits, losses,
     node::Node,
     singleton,
     supervisors::Supervisors,
@@ -33,10 +33,8 @@ pub(crate) struct Keeper {
     pub turns: Turns,
     pub supervisors: Supervisors,
     records: Mutex<HashMap<Key, Record>>,
-    /// Those in which a process has ever had a name, by their ids.
+    /// Those in which a process has ever had a name, by their ids. `losses::follow` runs for each.
     environments: Mutex<HashMap<u64, Arc<dyn Environment>>>,
-    /// The environments for which `singleton::follow` runs.
-    followed: Mutex<HashSet<u64>>,
 }
 
 struct Record {
@@ -127,12 +125,11 @@ impl Keeper {
     /// Call it when the name is registered, and `Node::expect_names` before the registration.
     pub fn keep(&'static self, node: &'static Node, turn: &Turn, mut kept: Kept) {
         let env = turn.key.0;
-        self.environments.lock().unwrap().insert(env, kept.environment.clone());
+        if self.environments.lock().unwrap().insert(env, kept.environment.clone()).is_none() {
+            tokio::spawn(losses::follow(node, env));
+        }
         if kept.origin != Origin::Put {
             kept.guard = node.guard_for(&turn.key);
-        }
-        if kept.guard != Guard::None && self.followed.lock().unwrap().insert(env) {
-            tokio::spawn(singleton::follow(node, env));
         }
         self.forget(turn);
         self.supervisors.take_loss(kept.registrar, &turn.key);

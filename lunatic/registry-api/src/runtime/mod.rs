@@ -10,6 +10,7 @@ mod handshake;
 mod inits;
 mod keeper;
 mod local;
+mod losses;
 mod names;
 pub mod node;
 mod peers;

@@ -82,27 +82,15 @@ async fn follow_stream(node: &'static Node, progress: &mut Progress) -> Result<(
             _ if progress.has_old_entries => true,
             "node_up" => true,
             // The lease may have ended before.
-            "synced" => has_lost_all(node).await? || has_lost_one(node).await?,
+            "synced" => has_lost_one(node).await?,
             _ => false,
         };
         progress.after = events.bookmark();
     }
 }
 
-/// With a lease all names end together, while clients remove single ones. A missing singleton
-/// alone is no sign of that: its removal must not be undone.
-async fn has_lost_all(node: &Node) -> Result<bool> {
-    let keys = node.keeper.keys();
-    for (env, name) in &keys {
-        if node.callsign.get(*env, name).await?.is_some_and(|holder| holder.node == node.id) {
-            return Ok(false);
-        }
-    }
-    Ok(keys.iter().filter_map(|key| node.keeper.get(key)).any(|kept| kept.guard == Guard::None))
-}
-
-/// Whether a name is gone that was last seen before a break in the lease. Names that were
-/// registered after the break hide such a loss from `has_lost_all`.
+/// Whether a name is gone that was last seen before a break in the lease. Without a break, a
+/// client has removed it, which must not be undone.
 async fn has_lost_one(node: &Node) -> Result<bool> {
     for key in node.keeper.keys() {
         if node.keeper.get(&key).is_some_and(|kept| !node.tenure.covers(kept.confirmed)) {

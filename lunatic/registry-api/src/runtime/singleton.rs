@@ -8,34 +8,26 @@
 //! The ticket of a supervised singleton says that it is a service, unless only a wildcard matches
 //! its name. If the node sees its `init`, it is starting until that has succeeded.
 
-use std::{collections::HashSet, convert::Infallible, future::pending};
+use std::{convert::Infallible, future::pending};
 
 use anyhow::{anyhow, Result};
 use lunatic_process::Signal;
-use serde_json::Value;
-use tokio::{
-    sync::{oneshot, watch},
-    time::sleep,
-};
+use tokio::sync::{oneshot, watch};
 
 use super::{
     ends::{ended, observe, End},
     inits::{self, Init},
     keeper::{Guard, Kept},
     node::Node,
-    restore::restore,
     shared::Shared,
     standby::expect_restart,
     turns::Key,
 };
 use crate::{
-    attempts::PAUSE_MAX,
     bid::Candidate,
-    callsign::{holder, number, Holder},
+    callsign::Holder,
     ending::Outcome,
-    events::Bookmark,
     lead::{Loss, Turn},
-    lease::{is_same_history, now},
     marks::Marks,
     scope::as_written,
 };
@@ -198,72 +190,4 @@ pub(crate) fn stop_all(node: &'static Node) {
 
 fn written<'a>(node: &Node, key: &'a Key) -> &'a str {
     as_written(node.scope.unqualify(&key.1))
-}
-
-/// Follows the names that this node loses in an environment. Never returns.
-pub(crate) async fn follow(node: &'static Node, env: u64) {
-    let mut after = None;
-    loop {
-        let began = now();
-        if let Err(error) = follow_stream(node, env, &mut after).await {
-            log::info!("the names of singletons are not followed: {error:#}");
-        }
-        sleep((began + PAUSE_MAX).saturating_sub(now())).await;
-    }
-}
-
-async fn follow_stream(node: &'static Node, env: u64, after: &mut Option<Bookmark>) -> Result<()> {
-    let mut events = node.callsign.holder_events(env, node.id, *after).await?;
-    loop {
-        let event = events.next().await?;
-        match event.kind.as_str() {
-            "put" | "remove" => on_change(node, env, &serde_json::from_str(&event.data)?).await?,
-            "synced" => {
-                for key in node.keeper.possible_keys() {
-                    if key.0 == env && node.guard_for(&key) != Guard::None {
-                        verify(node, &key, event.id.unwrap_or(0)).await?;
-                    }
-                }
-            }
-            _ => {}
-        }
-        *after = events.bookmark();
-    }
-}
-
-async fn on_change(node: &'static Node, env: u64, change: &Value) -> Result<()> {
-    let Ok(previous) = holder(&change["previous"]) else { return Ok(()) };
-    if holder(change).is_ok_and(|next| next == previous) {
-        return Ok(()); // as when the entry becomes a lock
-    }
-    let key = (env, change["name"].as_str().unwrap_or_default().to_owned());
-    if previous.node != node.id || node.guard_for(&key) == Guard::None {
-        return Ok(());
-    }
-    let revision = number(change, "revision")?;
-    let turn = node.keeper.turns.take(&key).await;
-    let Some(kept) = node.keeper.get(&key) else { return Ok(()) };
-    if kept.guard != Guard::None && kept.process == previous.process && kept.revision < revision {
-        node.keeper.forget(&turn);
-    }
-    Ok(())
-}
-
-/// Finds a loss from before the stream began at this revision.
-async fn verify(node: &'static Node, key: &Key, revision: u64) -> Result<()> {
-    let turn = node.keeper.turns.take(key).await;
-    let Some(kept) = node.keeper.get(key) else { return Ok(()) };
-    if kept.guard == Guard::None || kept.revision >= revision {
-        return Ok(());
-    }
-    let process = Holder { node: node.id, process: kept.process };
-    if node.callsign.get(key.0, &key.1).await? == Some(process) {
-        return Ok(());
-    }
-    let is_removed = node.tenure.covers(kept.confirmed) && is_same_history(kept.revision, revision);
-    if !is_removed {
-        return restore(node, &turn, &mut HashSet::new()).await;
-    }
-    node.keeper.forget(&turn);
-    Ok(())
 }
