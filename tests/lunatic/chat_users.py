@@ -9,7 +9,7 @@ import cluster as clusters
 
 LEASE_S = 4
 SETTINGS = {"CALLSIGN_LEASE_MS": str(LEASE_S * 1000), "CALLSIGN_STANDBY": "coordinator",
-            "CALLSIGN_ON_MAIN_FAILURE": "exit", "CALLSIGN_SINGLETONS": "locks"}
+            "CALLSIGN_ON_MAIN_FAILURE": "exit"}
 
 
 class User:

@@ -10,9 +10,9 @@ from command import DONE, callsign
 
 NAME = PREFIX + "job"
 ENDLESS_LEASE = {"CALLSIGN_LEASE_MS": "600000"}  # a test fails if it has to wait for one
-STANDBY = {"CALLSIGN_STANDBY": "job*", "CALLSIGN_LOCAL": "parent"}
-LOCKS = {**STANDBY, "CALLSIGN_SINGLETONS": "locks"}
-BOTH_WAYS = pytest.mark.parametrize("settings", [STANDBY, LOCKS], ids=["names", "locks"])
+LOCKS = {"CALLSIGN_STANDBY": "job*", "CALLSIGN_LOCAL": "parent"}  # locks are the default
+NAMES = {**LOCKS, "CALLSIGN_SINGLETONS": "names"}
+BOTH_WAYS = pytest.mark.parametrize("settings", [NAMES, LOCKS], ids=["names", "locks"])
 JOB = urllib.parse.urlencode({"name": PREFIX + "job"})
 
 

@@ -6,14 +6,14 @@ import time
 import pytest
 from applications import PREFIX, SHORT_LEASE, place, process, wait_for_other, wait_until_free
 from linking import TOLD, begin_waits, results
-from standbys import BOTH_WAYS, JOB, LOCKS, STANDBY, lock_holders, registered, restore, runs, save
+from standbys import BOTH_WAYS, JOB, LOCKS, NAMES, lock_holders, registered, restore, runs, save
 
 import api
 import cluster as clusters
 import links
 
 
-@pytest.mark.parametrize("settings", [{**STANDBY, **SHORT_LEASE},
+@pytest.mark.parametrize("settings", [{**NAMES, **SHORT_LEASE},
                                       {**LOCKS, "CALLSIGN_LEASE_MS": "6000"}],
                          ids=["names", "locks"])
 def test_standbys_take_over_one_after_the_other(new_puppet, settings):
@@ -37,7 +37,7 @@ def test_standbys_take_over_one_after_the_other(new_puppet, settings):
 
 
 def test_only_linked_starts_of_matching_names_wait(new_puppet):
-    owner, other = new_puppet(**STANDBY), new_puppet(**STANDBY)
+    owner, other = new_puppet(**NAMES), new_puppet(**NAMES)
     job, task = place(owner("start job")), place(owner("start task"))
     assert other("start job") == f"exists {job}"
     assert owner("start-linked job") == f"exists {job}"
@@ -111,7 +111,7 @@ def test_a_restart_keeps_the_name_from_standbys(new_puppet, settings):
 
 
 def test_a_frozen_holder_becomes_a_standby(new_puppet):
-    frozen, other = new_puppet(**STANDBY, **SHORT_LEASE), new_puppet(**STANDBY)
+    frozen, other = new_puppet(**NAMES, **SHORT_LEASE), new_puppet(**NAMES)
     for node in frozen, other:
         place(node("supervise job"))
     first = other("lookup job")
@@ -137,7 +137,7 @@ def test_a_failed_takeover_ends_the_supervisor(new_puppet, settings):
 
 
 def test_children_with_other_serializers(new_puppet):
-    owner, standby = new_puppet(), new_puppet(**STANDBY)
+    owner, standby = new_puppet(), new_puppet(**NAMES)
     place(owner("supervise-mixed job"))
     assert standby("supervise-mixed-and-stop job") == "done"
     supervisor = place(standby("supervise-mixed job"))
@@ -176,7 +176,6 @@ def test_supervisors_outlast_a_long_pause(cluster, new_puppet):
 @BOTH_WAYS
 def test_a_holder_is_killed_when_its_name_is_taken_away(cluster, new_puppet, settings):
     owner, other = new_puppet(**settings), new_puppet()
-    assert ("CALLSIGN_SINGLETONS=locks is recommended" in owner.log) == (settings is STANDBY)
     supervisor = place(owner("supervise job"))
     first = owner("lookup job")
     assert owner("also-register job job") == "done"
@@ -197,7 +196,7 @@ def test_a_holder_is_killed_when_its_name_is_taken_away(cluster, new_puppet, set
 
 
 def test_a_cut_off_holder_of_a_lock_stops_before_its_name_moves(cluster, new_puppet, new_node):
-    other = new_puppet(**STANDBY)
+    other = new_puppet(**NAMES)
     link = links.Link((api.HOST, 0), (api.HOST, cluster[1].http_port))
     with contextlib.closing(link):
         settings = {**LOCKS, "CALLSIGN_LEASE_MS": "6000"}
@@ -217,7 +216,7 @@ def test_a_cut_off_holder_of_a_lock_stops_before_its_name_moves(cluster, new_pup
 
 
 def test_a_holder_without_a_lock_outlives_its_lease(cluster, new_puppet):
-    node = new_puppet(**STANDBY, **SHORT_LEASE)
+    node = new_puppet(**NAMES, **SHORT_LEASE)
     place(node("supervise job"))
     holder = node("lookup job")
     node.pause()
@@ -227,7 +226,7 @@ def test_a_holder_without_a_lock_outlives_its_lease(cluster, new_puppet):
 
 
 def test_a_removed_node_stops_its_singletons_and_fails(cluster, new_puppet):
-    stays = new_puppet(**STANDBY, **SHORT_LEASE)
+    stays = new_puppet(**NAMES, **SHORT_LEASE)
     exits = new_puppet(**LOCKS, **SHORT_LEASE, CALLSIGN_ON_MAIN_FAILURE="exit")
     place(stays("supervise job"))
     place(exits("supervise job-2"))
@@ -250,7 +249,7 @@ def test_an_unknown_kind_of_singletons_is_refused(proxy, new_node):
 
 
 def test_a_restore_displaces_no_running_holder(cluster, new_puppet):
-    owner, other = new_puppet(**STANDBY), new_puppet(**STANDBY)
+    owner, other = new_puppet(**NAMES), new_puppet(**NAMES)
     gone = new_puppet(CALLSIGN_LEASE_MS="600000")
     place(owner("supervise job-restarted"))
     before = {"job-restarted": owner("lookup job-restarted"),

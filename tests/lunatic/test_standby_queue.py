@@ -11,7 +11,7 @@ from standbys import (
     JOB,
     LOCKS,
     NAME,
-    STANDBY,
+    NAMES,
     lock_holders,
     operate,
     registered,
@@ -195,7 +195,7 @@ def test_the_queue_outlasts_the_loss_of_the_lock(cluster, new_hosts, event):
 
 def test_nodes_with_and_without_the_setting_take_over_from_each_other(cluster, new_puppet):
     plain, first, last, second = [new_puppet(**settings, **ENDLESS_LEASE)
-                                  for settings in (STANDBY, LOCKS, STANDBY, LOCKS)]
+                                  for settings in (NAMES, LOCKS, NAMES, LOCKS)]
     holder = place(plain("start job"))
     place(first("supervise job"))
     plain("shutdown job")

@@ -133,12 +133,6 @@ pub fn start(control: &Client) -> Result<bool> {
     let Some(node) = Node::get() else { return Ok(false) };
     // By default, lunatic logs nothing below a warning.
     log::warn!("node {} has joined callsign with {}", node.id, node.scope);
-    if node.scope.has_standbys() && setting("CALLSIGN_SINGLETONS")?.is_empty() {
-        log::warn!(
-            "if this node is cut off, its singletons work beside their successors. \
-             CALLSIGN_SINGLETONS=locks is recommended: it stops them first"
-        );
-    }
     // lunatic's own requests renew the lease only every 5 s.
     if lease()?.is_some() {
         node.keep_names();
@@ -351,8 +345,8 @@ fn exits_with_main() -> Result<bool> {
 
 fn singleton_guard() -> Result<Guard> {
     match setting("CALLSIGN_SINGLETONS")?.as_str() {
-        "" | "names" => Ok(Guard::Watched),
-        "locks" => Ok(Guard::Locking),
+        "" | "locks" => Ok(Guard::Locking),
+        "names" => Ok(Guard::Watched),
         text => bail!("CALLSIGN_SINGLETONS is {text:?}, but must be names or locks"),
     }
 }

@@ -1,4 +1,4 @@
-//! The place of a standby in the queue of a lock, with `CALLSIGN_SINGLETONS=locks`.
+//! The place of a standby in the queue of a lock, unless `CALLSIGN_SINGLETONS` is `names`.
 //!
 //! A child queues once, and stays until it gets the lock or ends. If it left and queued again, a
 //! late copy of its release could end its lock.

@@ -1,8 +1,8 @@
 //! Stops a singleton that has lost its name. A singleton is a process that was spawned for a name
 //! in `CALLSIGN_STANDBY`.
 //!
-//! With `CALLSIGN_SINGLETONS=locks`, its entry is a lock before the process begins. A standby gets
-//! that lock from the queue. Any other singleton gets a plain entry first, and so precedes the
+//! Unless `CALLSIGN_SINGLETONS` is `names`, its entry is a lock before the process begins. A standby
+//! gets that lock from the queue. Any other singleton gets a plain entry first, and so precedes the
 //! queue: that keeps a restarted child on its node.
 //!
 //! The ticket of a supervised singleton says that it is a service, unless only a wildcard matches

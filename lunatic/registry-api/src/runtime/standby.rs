@@ -4,8 +4,8 @@
 //! forwards its messages to the holder of the name. When the child gets the name, it begins with the
 //! arguments of that start. It keeps its id, so the supervisor sees no restart.
 //!
-//! With `CALLSIGN_SINGLETONS=locks`, the child queues if the holder has a lock, or the name is
-//! paused. Otherwise it claims the name when that is free, because a grant after a plain entry
+//! Unless `CALLSIGN_SINGLETONS` is `names`, the child queues if the holder has a lock, or the name
+//! is paused. Otherwise it claims the name when that is free, because a grant after a plain entry
 //! would wait for one lease.
 
 use std::{

@@ -3,7 +3,6 @@
 //! Start each node with these settings:
 //!
 //!     CALLSIGN_STANDBY=coordinator    the other nodes wait for the name of the coordinator
-//!     CALLSIGN_SINGLETONS=locks       the old coordinator stops before the next one begins
 //!     CALLSIGN_ON_MAIN_FAILURE=exit   the node can be restarted if `main` fails
 //!
 //! Then connect to its `$ADDRESS` with nc:
