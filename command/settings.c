@@ -211,11 +211,13 @@ static bool has_number(const char *name, uint64_t number)
 
 /* No variable stands for --env, so a command that ignored this one could start a second copy of a
  * singleton. A value that is no number belongs to a script, and one that names the environment in
- * use does no harm. A job may have inherited it from a `run` that has the same --env. */
+ * use does no harm. A job inherits it from its `run`, which has had the choice already. */
 static bool check_env_variable(const struct options *o, char *ret_why)
 {
     const char *value = get_variable("CALLSIGN_ENV");
     const bool covers_all = o->command == OPTIONS_MOVE && o->host != NULL;
+    const bool is_beside_lock =
+        o->command != OPTIONS_RUN_JOB && !covers_all && has_number("CALLSIGN_LOCK_ENV", o->env_id);
     uint64_t env_id;
 
     if (value == NULL || o->has_env || !depends_on_env_option(o)) {
@@ -227,7 +229,7 @@ static bool check_env_variable(const struct options *o, char *ret_why)
     if (env_id == o->env_id && !covers_all) {
         return true;
     }
-    if (has_number("CALLSIGN_LOCK_ENV", env_id)) {
+    if (has_number("CALLSIGN_LOCK_ENV", env_id) || is_beside_lock) {
         (void)fprintf(
             stderr, "callsign: warning: CALLSIGN_ENV is ignored: did you mean --env %s?\n", value);
         return true;

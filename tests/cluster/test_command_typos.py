@@ -97,6 +97,14 @@ def test_a_job_may_inherit_the_variable_for_the_environment_of_its_lock(cluster)
         assert done.returncode == status and "CALLSIGN_ENV" in done.stderr
 
 
+@pytest.mark.parametrize(("line", "status"), [
+    ("value set offset 5 --if-held", DONE), ("list", DONE), ("run inner -- true", USAGE)])
+def test_a_job_that_keeps_its_lock_can_save_its_work(cluster, line, status):
+    variables = {"CALLSIGN_ENV": "2", "CALLSIGN_ENDPOINTS": url(cluster[1])}
+    done = callsign("run", "job", "--env", 1, "--", COMMAND, *line.split(), env=variables)
+    assert done.returncode == status
+
+
 def test_the_refusal_of_a_bound_token_names_its_environments(new_cluster, folder):
     many = [str(2**64 - 1 - i) for i in range(16)]
     team = new_token(folder / "tokens", "team", "write", "env=" + ",".join(many))
