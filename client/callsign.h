@@ -783,10 +783,10 @@ uint64_t callsign_keeper_incarnation(const struct callsign_keeper *k);
  * until it is removed. So a name that was registered by a claim is remembered after a put of the
  * same process. After UNKNOWN the name is not registered again.
  *
- * If a remembered name is replaced or removed by anything but the keeper's own functions, the
- * keeper reports NAME_TAKEN within ttl_ms, and does not take it back. This needs a cluster that is
- * newer than release 0.11.0, and does not apply in local mode. To find such names, the keeper looks
- * up all of its own. It also does so after it has itself removed one without has_if_owner.
+ * If another client replaces or removes a remembered name, the keeper reports NAME_TAKEN within
+ * ttl_ms, and does not take it back. This needs a cluster that is newer than release 0.11.0, and
+ * does not apply in local mode. To find such names, the keeper looks up all of its own. It also
+ * does so after it has itself removed one without has_if_owner.
  */
 enum callsign_result callsign_keeper_put(struct callsign_keeper *k, const struct callsign_put *put,
                                          struct callsign_answer *ret_answer);

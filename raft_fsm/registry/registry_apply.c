@@ -363,8 +363,8 @@ static bool is_own_change(const struct registry *r, const struct command *c,
     if (!names_node || c->node_id != holder->id) {
         return false;
     }
-    if ((r->recording.command->flags & COMMAND_INCARNATION) != 0) {
-        return true;
+    if (holder->lease != NULL && holder->lease->incarnation != 0) {
+        return (r->recording.command->flags & COMMAND_INCARNATION) != 0;
     }
     return holder->writer != 0 && holder->writer == present_writer(r);
 }

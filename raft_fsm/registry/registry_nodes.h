@@ -39,9 +39,9 @@ void registry_nodes_add_to_history(struct registry *r, const struct node *node);
 enum err registry_nodes_judge(const struct registry *r, uint64_t node_id, uint64_t incarnation);
 
 /* Returns the revision at which another client has last replaced or removed a name of the node, or
- * 0. A change is the node's own if it names the node, and has its incarnation or the writer of its
- * newest name. After a snapshot was loaded, the result may be too high, so it differs between
- * replicas. */
+ * 0. A change is the node's own if it names the node, and has its incarnation. If the node has
+ * none, it must have the writer of the node's newest name. After a snapshot was loaded, the result
+ * may be too high, so it differs between replicas. */
 uint64_t registry_nodes_names_changed(const struct registry *r, uint64_t node_id);
 
 /* Whether one more lease can be stored, if necessary in place of one that has ended. */

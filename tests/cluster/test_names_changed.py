@@ -8,6 +8,7 @@ import itertools
 import pytest
 
 from helpers.incarnations import begin
+from helpers.leases import put_node
 from helpers.values import start
 
 pytestmark = pytest.mark.essential
@@ -16,9 +17,12 @@ node_ids = itertools.count(100)
 
 
 class Session:
-    def __init__(self, replica, name):
+    def __init__(self, replica, name, has_incarnation=True):
         self.id = next(node_ids)
-        self.incarnation = begin(replica, self.id).json()["incarnation"]
+        if has_incarnation:
+            self.incarnation = begin(replica, self.id).json()["incarnation"]
+        else:
+            put_node(replica, self.id, 60000)
         self.owner = {"node_id": self.id, "process_id": 1}
         assert replica.ask("PUT", f"/api/registry/{name}", self.owner).status == 201
 
@@ -54,13 +58,14 @@ def test_own_changes_do_not_show(shared, name):
     assert session.changed(shared[2]) == 0
 
 
-def test_own_changes_need_no_incarnation_if_they_have_the_same_writer(shared, name):
-    session = Session(shared[1], f"{name}-first")
+@pytest.mark.parametrize("has_incarnation", [False, True])
+def test_the_writer_identifies_only_a_node_without_an_incarnation(shared, name, has_incarnation):
+    session = Session(shared[1], f"{name}-first", has_incarnation)
     own, other = ({"Callsign-Writer": f"{digit * 16} 1 0"} for digit in "12")
     target = f"/api/registry/{name}"
     shared[1].ask("PUT", target, session.owner, own)
-    assert shared[1].ask("PUT", target, {**session.owner, "process_id": 2}, own).status == 200
-    assert session.changed(shared[2]) == 0
+    changed = shared[1].ask("PUT", target, {**session.owner, "process_id": 2}, own)
+    assert session.changed(shared[2]) == (changed.revision if has_incarnation else 0)
     replaced = shared[1].ask("PUT", target, session.owner, other)
     assert session.changed(shared[2]) == replaced.revision
 
