@@ -444,6 +444,7 @@ def test_programs_keep_working(folder: pathlib.Path) -> None:
     first, *others = page[REPLICAS].splitlines(keepends=True)
     page["Bootstrap the first replica"] = first
     page["Bootstrap the other replicas"] = "".join(others)
+    page[LIBRARY] = re.sub(r"env=\d own-leases[^>]*", "", page[LIBRARY])  # the drivers use env 1
     page["Restart the new replicas"] = page["Rolling restart"].replace("1 2 3", "6 7 8")
     page["Rotate the CA"] = rotate_ca_with_services()
     page[MOVE] = page[MOVE].replace("sleep", f"{point_name(1, 2, 3)}programs rivals\nsleep")
