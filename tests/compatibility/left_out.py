@@ -64,7 +64,12 @@ CONFORMANCE = {
     "test_bench_jobs.py": "tests the benchmark",
     "test_released_clients.py": "tests the clients of 0.10.0",
 }
-CONFORMANCE_TESTS = {}
+CONFORMANCE_TESTS = {
+    "test_member_rules.py::test_an_older_cluster_at_a_learned_address_is_not_used":
+        "needs replicas of 0.6.0",
+    "test_member_rules.py::test_programs_begin_to_learn_during_an_upgrade":
+        "needs replicas of 0.6.0",
+}
 
 # Programs of the release that call private functions. Those of this version replace them.
 PROGRAMS = {
