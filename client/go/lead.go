@@ -38,8 +38,8 @@ type LeadOptions struct {
 	// ReportsStart makes the leader count as starting until its work calls [ReportStart]. "callsign
 	// move" waits for that.
 	ReportsStart bool
-	// Role is [RoleJob] or [RoleService]. A leader without one keeps the role of its predecessor. If
-	// there is none, a drain moves it like a service.
+	// Role is [RoleJob] or [RoleService]. Without one, the name keeps the role of its last leader, but a
+	// drain treats this leader as a service.
 	Role Role
 }
 
