@@ -146,14 +146,14 @@ func (t *transport) do(ctx context.Context, r *request) (attempt, error) {
 	}
 	defer t.leave(r.lane)
 	if r.serial != nil {
-		t.writer.begin(r.serial)
+		t.writer.begin(r.serial, r.key != "")
 	}
 	first, cause := c.runInEra(ctx)
 	for r.isStranded() && c.decision == nil && !c.lost { // it has had no effect in the former cluster
 		first, cause = c.runInEra(ctx)
 	}
-	if r.key != "" && c.lost {
-		t.writer.pass(r.serial)
+	if r.key != "" {
+		t.writer.end(r.serial, c.lost, c.hasKeptResult())
 	}
 	if c.decision != nil && c.decision.verdict != decided {
 		c.decision.uncertain = c.lost
@@ -175,6 +175,11 @@ func (t *transport) do(ctx context.Context, r *request) (attempt, error) {
 		t.home.pass(first)
 	}
 	return attempt{uncertain: c.lost}, c.failure(cause)
+}
+
+// hasKeptResult reports whether the key of a write makes the cluster ignore its other copies.
+func (c *call) hasKeptResult() bool {
+	return c.decision != nil && c.decision.verdict == decided && !c.r.isStranded()
 }
 
 // runInEra makes attempts, and waits for their end. A move ends those of a write.

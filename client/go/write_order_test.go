@@ -262,6 +262,41 @@ func TestWritesThatTheFloorOvertakesSucceed(t *testing.T) {
 	}
 }
 
+func TestDecidedWriteWithALostCopyPassesNoRunningOne(t *testing.T) {
+	t.Parallel()
+	proxy, ctx := newProxy(t, callsigntest.Start(t, callsigntest.Replicas(1))), testContext(t)
+	var hasLost atomic.Bool
+	var lastNumber, lastFloor atomic.Uint64
+	g := newGate(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if isPut(r) {
+			var id string
+			var number, floor uint64
+			ok(fmt.Sscan(r.Header.Get("Callsign-Writer"), &id, &number, &floor))(t)
+			lastNumber.Store(number)
+			lastFloor.Store(floor)
+		}
+		if isPut(r) && !hasLost.Swap(true) {
+			problem(504, "outcome_unknown")(w, r)
+		} else {
+			proxy.ServeHTTP(w, r)
+		}
+	}), isBatch)
+	c := newClient(t, callsign.Config{Endpoints: []string{g.url}, Timeout: limit})
+	_, slow := background(t, func(ctx context.Context) error { return errorOf(c.Commit(ctx, callsign.SetValueOp("slow", nil))) })
+	g.await(1)
+	ok(c.Put(ctx, "lost", 1, 1))(t)
+	lost := lastNumber.Load()
+	if ok(c.Put(ctx, "next", 1, 1))(t); lastFloor.Load() >= lost {
+		t.Fatal("the floor", lastFloor.Load(), "has passed the running write")
+	}
+
+	g.open()
+	result(nil, receive(t, "the slow write", slow))(t, "ok")
+	if ok(c.Put(ctx, "last", 1, 1))(t); lastFloor.Load() <= lost {
+		t.Fatal("the floor", lastFloor.Load(), "has not passed", lost)
+	}
+}
+
 // The batch is refused for its number only after one caller has left, and has changed its key again.
 func TestBatchTakesNoNewNumberAfterACallerHasLeft(t *testing.T) {
 	t.Parallel()
