@@ -9,8 +9,10 @@ import pytest
 from support import LIMIT, problem, relay, run_python, scripted, spawn
 
 from callsign import AsyncClient, Client, Conflict, OutcomeUnknown, Unavailable
+from callsign._writer import Serial, Writer
 
 SUPERSEDED = 409
+LEAD = 1 << 20
 INTERRUPTED = """if True:
     import signal, sys
     url, env_id, way = sys.argv[1:]
@@ -135,7 +137,49 @@ def test_overtaken_write_is_sent_again_with_its_key(slow, client, env_id):
     assert asyncio.run(main()) == client.get_value("waiting").revision
     first, *_, last = [request.headers for request in slow.requests if "waiting" in request.path]
     assert first["Idempotency-Key"] == last["Idempotency-Key"]
-    assert numbers_of(last)[1] > numbers_of(last)[2] > numbers_of(first)[1]
+    assert numbers_of(last)[1] >= numbers_of(last)[2] > numbers_of(first)[1]
+
+
+def test_decided_write_with_a_lost_copy_passes_no_running_one(slow, env_id):
+    async def main():
+        async with AsyncClient(slow.url, env_id=env_id, timeout=LIMIT) as own:
+            waiting = asyncio.create_task(own.set_value("waiting", b"old"))
+            first = await next_delayed(slow)
+            retried = asyncio.create_task(own.set_value("key", b"old"))
+            while "waiting" in (lost := await next_delayed(slow)).path:
+                pass
+            slow.delays = lambda request: "waiting" in request.path
+            lost.finished.set()
+            await retried
+            await own.set_value("other", b"next")
+            assert first.deliver() == 201
+            await waiting
+            await own.set_value("other", b"last")
+            return numbers_of(lost.headers)[1]
+
+    lost_number = asyncio.run(main())
+    floors = {request.body: numbers_of(request.headers)[2] for request in slow.requests}
+    assert floors[b"next"] < lost_number < floors[b"last"]
+
+
+def test_only_a_superseded_write_gets_a_lead():
+    writer = Writer()
+
+    def begin():
+        return writer.begin(Serial(), has_key=True, may_replace=True)
+
+    def numbers_after_an_undecided_call(write):
+        writer.end(begin(), may_arrive=True, is_decided=False)
+        return numbers_of({"Callsign-Writer": writer.next_header(write)})[1:]
+
+    async def main():
+        write = begin()
+        assert numbers_after_an_undecided_call(write) == (3, 3)
+        write.supersessions += 1
+        assert numbers_after_an_undecided_call(write) == (5 + LEAD, 5)
+        assert numbers_after_an_undecided_call(write) == (5 + LEAD, 7)
+
+    asyncio.run(main())
 
 
 def test_only_an_unanswered_copy_raises_the_floor():

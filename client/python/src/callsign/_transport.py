@@ -611,19 +611,21 @@ class _Call[T]:
 
     @contextlib.contextmanager
     def _numbered(self) -> Iterator[None]:
-        """Numbers a write. At the end, it raises the floor if a copy may still arrive."""
+        """Numbers a write. At the end, it tells the writer whether a copy may still arrive."""
         request = self._request
         if not request.key and not request.changes:
             yield
             return
         # Only a claim has a key and waits. It replaces nothing, and thousands may be running.
         may_replace = bool(request.key) and not request.wait
-        self._write = self._transport.writer.begin(request.serial, may_replace)
+        writer = self._transport.writer
+        write = self._write = writer.begin(request.serial, bool(request.key), may_replace)
         try:
             yield
         finally:
             has_succeeded = request.response is not None and not request.response.is_refusal
-            self._write.end(settled=request.copies <= int(has_succeeded))
+            is_decided = self._result.done() and request.response is not None
+            writer.end(write, may_arrive=request.copies > int(has_succeeded), is_decided=is_decided)
 
     async def _end_attempts(self) -> None:
         running = self._running()
@@ -793,21 +795,22 @@ class _Call[T]:
 
     async def _attempt(self, endpoint: Endpoint) -> None:
         """Asks one endpoint, and again without a pause while that finds the number too low."""
-        write, request = self._write, self._request
+        writer, write, request = self._transport.writer, self._write, self._request
         if write is None:
             await self._exchange(endpoint)
             return
         while not write.is_given_up and not self._result.done():
-            request.headers = {**request.headers, "Callsign-Writer": write.next_header()}
+            request.headers = {**request.headers, "Callsign-Writer": writer.next_header(write)}
             number = request.serial.number
             response = await self._exchange(endpoint)
             if response is None or not response.is_superseded:
                 return
+            write.supersessions += 1
             if request.serial.is_frozen and number == request.serial.number:
                 error = Conflict(response.code, _SUPERSEDED)  # no copy can have an effect
                 self._decide(endpoint, response, functools.partial(_raise, error))
                 return
-            if number >= self._transport.writer.floor:  # the same number would be refused again
+            if number >= writer.floor:  # the same number would be refused again
                 return
 
     async def _exchange(self, endpoint: Endpoint) -> Response | None:

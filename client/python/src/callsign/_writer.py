@@ -1,20 +1,25 @@
 """Numbers the writes of a client, so that a late copy of one cannot replace a later change.
 
 Each attempt carries the number of its call and the client's floor. The replicas keep the highest
-floor, and refuse a write with an Idempotency-Key whose number is below it. A call that ends while
-a copy may still arrive raises the floor above its own number. Calls that are still running then
-take new numbers, and keep their keys.
+floor, and refuse a write with an Idempotency-Key whose number is below it. A call that ends
+undecided raises the floor above its own number. Calls that are still running then take new
+numbers, and keep their keys.
+
+The key stops the late copies of a decided call until it is evicted, so for those the floor waits
+until it passes no running call. On a slow link, most writes have such copies.
 
 A session repeats a request after its call has ended. Once a later change of that name has begun,
 the request is frozen: its copies keep their number, which is below the floor.
 """
 
 import asyncio
+from collections import OrderedDict
 from dataclasses import dataclass
 
 from . import _system
 
-# A renumbered call gets this far ahead, so that a series of cancelled calls cannot starve it.
+# Each write_superseded puts the new numbers of a call this much further ahead, so that a series of
+# cancelled calls cannot starve it.
 _LEAD = 1 << 20
 
 
@@ -46,54 +51,71 @@ class Writer:
     def __init__(self) -> None:
         self.id = _system.random_id(bits=64)
         self.floor = 0
-        self.watched: set[Write] = set()  # running, and not known to be cancelled
+        self._wanted = 0  # the floor is to rise to this, and is never above it
         self._last = 0
+        # The running calls with a key, in the order of their numbers without the lead.
+        self._running: OrderedDict[Write, int] = OrderedDict()
+        self._watched: set[Write] = set()  # running, and not known to be cancelled
 
-    def begin(self, serial: Serial, may_replace: bool) -> Write:
+    def begin(self, serial: Serial, has_key: bool, may_replace: bool) -> Write:
         """Begins a call of the current task. `may_replace`: a late copy could undo a change."""
         # A program that cancels a task has given up its call, before that task runs again.
-        for cancelled in [write for write in self.watched if write.is_given_up]:
-            cancelled.end(settled=False)
+        for cancelled in [write for write in self._watched if write.is_given_up]:
+            self.end(cancelled, may_arrive=True, is_decided=False)
+        write = Write(serial)
         if not serial.is_frozen:
-            serial.number = self.take_number()
-        write = Write(self, serial)
+            serial.number = self._take_number()
+            if has_key:
+                self._running[write] = serial.number
         if may_replace:
-            self.watched.add(write)
+            self._watched.add(write)
         return write
 
-    def take_number(self) -> int:
-        self._last = max(self._last + 1, self.floor)
-        return self._last
+    def next_header(self, write: Write) -> str:
+        """Returns Callsign-Writer for an attempt that begins now."""
+        oldest = next(iter(self._running.values()), self._wanted)
+        self.floor = max(self.floor, min(self._wanted, oldest))
+        serial = write.serial
+        if serial.number < self.floor and not serial.is_frozen:
+            base = self._take_number()
+            serial.number = base + write.supersessions * _LEAD
+            if write in self._running:
+                self._running[write] = base
+                self._running.move_to_end(write)
+        return f"{self.id:016x} {serial.number} {min(self.floor, serial.number)}"
+
+    def end(self, write: Write, *, may_arrive: bool, is_decided: bool) -> None:
+        """Ends a call. `may_arrive`: a copy can still reach a replica. May be called again."""
+        self._watched.discard(write)
+        self._running.pop(write, None)
+        if may_arrive and is_decided:
+            self._wanted = max(self._wanted, write.serial.number + 1)
+        elif may_arrive:
+            self._pass(write.serial)
 
     def freeze(self, serial: Serial) -> None:
         """Puts all copies of a request, also future ones, before the calls that begin from now."""
         serial.is_frozen = True
+        self._pass(serial)
+
+    def _pass(self, serial: Serial) -> None:
         self.floor = max(self.floor, serial.number + 1)
+        self._wanted = max(self._wanted, self.floor)
+
+    def _take_number(self) -> int:
+        self._last = max(self._last + 1, self._wanted)
+        return self._last
 
 
 class Write:
-    """One call. It needs an `end`, before its caller continues."""
+    """One call. It needs `Writer.end`, before its caller continues."""
 
-    def __init__(self, writer: Writer, serial: Serial) -> None:
-        self._writer, self._serial = writer, serial
+    def __init__(self, serial: Serial) -> None:
+        self.serial = serial
+        self.supersessions = 0  # its responses write_superseded
         self._caller = Caller()
-        self._renumberings = 0
 
     @property
     def is_given_up(self) -> bool:
         """Whether its task was cancelled. A further attempt could then overtake a later call."""
         return self._caller.has_given_up
-
-    def next_header(self) -> str:
-        """Returns Callsign-Writer for an attempt that begins now."""
-        writer, serial = self._writer, self._serial
-        if serial.number < writer.floor and not serial.is_frozen:
-            self._renumberings += 1
-            serial.number = writer.take_number() + self._renumberings * _LEAD
-        return f"{writer.id:016x} {serial.number} {min(writer.floor, serial.number)}"
-
-    def end(self, settled: bool) -> None:
-        """A call is settled if no copy of it can arrive any more. May be called again."""
-        self._writer.watched.discard(self)
-        if not settled:
-            self._writer.floor = max(self._writer.floor, self._serial.number + 1)
