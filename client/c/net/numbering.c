@@ -7,9 +7,10 @@
 #include "client/c/net/jitter.h"
 #include "client/c/text.h"
 
-/* Each new number of a call is this much further ahead of those of new calls. Otherwise a series of
- * calls that are abandoned quickly could pass a slow one again and again. */
-enum { RENUMBERING_LEAD = 1 << 20 };
+/* Each "write_superseded" puts the new numbers of a call this much further ahead of those of new
+ * calls. Otherwise a series of calls that are abandoned quickly could pass a slow one again and
+ * again. */
+enum { LEAD_STEP = 1 << 20 };
 
 void numbering_init(struct numbering *n)
 {
@@ -19,6 +20,7 @@ void numbering_init(struct numbering *n)
         jitter_fill(&id, sizeof(id));
     }
     *n = (struct numbering){.last = 0};
+    list_init(&n->running);
     (void)snprintf(n->id, sizeof(n->id), "%016" PRIx64, id);
     (void)pthread_mutex_init(&n->lock, NULL);
 }
@@ -28,17 +30,37 @@ void numbering_fini(struct numbering *n)
     (void)pthread_mutex_destroy(&n->lock);
 }
 
-/* With the lock held. */
-static uint64_t next_number(const struct numbering *n)
+/* Gives a call that is in no list the next number. With the lock held. */
+static void assign_number(struct numbering *n, struct numbering_call *call)
 {
-    return MAX(n->last + 1, n->floor);
+    n->last = MAX(n->last + 1, n->wanted);
+    call->base = n->last;
+    call->number = call->base + call->lead;
+    if (call->has_key) {
+        list_push_back(&n->running, &call->link);
+    }
 }
 
-void numbering_begin(struct numbering *n, struct numbering_call *ret_call)
+/* Raises the floor as far as it passes no running call. With the lock held. */
+static void advance_floor(struct numbering *n)
 {
+    uint64_t limit = n->wanted;
+
+    if (!list_empty(&n->running)) {
+        const struct numbering_call *oldest =
+            LIST_ENTRY(n->running.next, struct numbering_call, link);
+
+        limit = MIN(limit, oldest->base);
+    }
+    n->floor = MAX(n->floor, limit);
+}
+
+void numbering_begin(struct numbering *n, bool has_key, struct numbering_call *ret_call)
+{
+    *ret_call = (struct numbering_call){.numbering = n, .has_key = has_key};
+    list_init(&ret_call->link);
     (void)pthread_mutex_lock(&n->lock);
-    n->last = next_number(n);
-    *ret_call = (struct numbering_call){.numbering = n, .number = n->last};
+    assign_number(n, ret_call);
     (void)pthread_mutex_unlock(&n->lock);
 }
 
@@ -48,9 +70,10 @@ void numbering_put_header(struct numbering_call *call, struct text_buf *out)
     uint64_t number, floor;
 
     (void)pthread_mutex_lock(&n->lock);
+    advance_floor(n);
     if (call->number < n->floor) {
-        call->renumberings++;
-        call->number = next_number(n) + call->renumberings * RENUMBERING_LEAD;
+        list_remove(&call->link);
+        assign_number(n, call);
     }
     number = call->number;
     floor = n->floor;
@@ -63,6 +86,13 @@ void numbering_put_header(struct numbering_call *call, struct text_buf *out)
     text_put_string(out, " ");
     text_put_u64(out, floor);
     text_put_string(out, "\r\n");
+}
+
+void numbering_note_superseded(struct numbering_call *call)
+{
+    (void)pthread_mutex_lock(&call->numbering->lock);
+    call->lead += LEAD_STEP;
+    (void)pthread_mutex_unlock(&call->numbering->lock);
 }
 
 uint64_t numbering_current(const struct numbering_call *call)
@@ -85,11 +115,17 @@ bool numbering_has_passed(struct numbering *n, uint64_t number)
     return has_passed;
 }
 
-void numbering_abandon(const struct numbering_call *call)
+void numbering_end(struct numbering_call *call, enum numbering_outcome outcome)
 {
     struct numbering *n = call->numbering;
 
     (void)pthread_mutex_lock(&n->lock);
-    n->floor = MAX(n->floor, call->number + 1);
+    list_remove(&call->link);
+    if (outcome != NUMBERING_SETTLED) {
+        n->wanted = MAX(n->wanted, call->number + 1);
+    }
+    if (outcome == NUMBERING_UNDECIDED) {
+        n->floor = MAX(n->floor, call->number + 1);
+    }
     (void)pthread_mutex_unlock(&n->lock);
 }

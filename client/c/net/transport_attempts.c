@@ -307,6 +307,7 @@ static enum round judge_attempt(struct attempts *j, const struct hedge_result *r
     }
     if (attempt == CHANNEL_ANSWERED && a->superseded && j->request.write != NULL) {
         channel_explain(why, j->result->endpoint, a->code, a->status);
+        numbering_note_superseded(j->request.write);
         return ROUND_SUPERSEDED;
     }
     if (attempt == CHANNEL_ANSWERED) {
@@ -679,6 +680,14 @@ static void clear_result(struct transport_result *result)
     result->why[0] = '\0';
 }
 
+static enum numbering_outcome write_outcome(const struct attempts *j)
+{
+    if (j->wanted->kind != TRANSPORT_KEYED || j->lost_since_ms == 0) {
+        return NUMBERING_SETTLED;
+    }
+    return j->result->outcome == TRANSPORT_ANSWERED ? NUMBERING_DECIDED : NUMBERING_UNDECIDED;
+}
+
 static void make_attempts(struct transport *t, struct channel *ch,
                           const struct transport_request *request,
                           struct transport_result *ret_result)
@@ -711,7 +720,7 @@ static void make_attempts(struct transport *t, struct channel *ch,
         j.request.key = key;
     }
     if (request->kind != TRANSPORT_READ) {
-        numbering_begin(&t->numbering, &write);
+        numbering_begin(&t->numbering, request->kind == TRANSPORT_KEYED, &write);
         j.request.write = &write;
     }
     plan_tour(&j);
@@ -724,8 +733,8 @@ static void make_attempts(struct transport *t, struct channel *ch,
         try_rounds(&j);
     }
     cancel_leave(&waiter);
-    if (request->kind == TRANSPORT_KEYED && j.lost_since_ms != 0) {
-        numbering_abandon(&write);
+    if (request->kind != TRANSPORT_READ) {
+        numbering_end(&write, write_outcome(&j));
     }
     if (ret_result->outcome != TRANSPORT_ANSWERED) {
         conclude(&j);
