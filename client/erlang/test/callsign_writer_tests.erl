@@ -1,5 +1,6 @@
 %% The order of a node's changes. A relay in front of the replica holds each request that has the
-%% word LATE, and delivers it when the test says so, even if its sender has gone.
+%% word LATE, and delivers it when the test says so, even if its sender has gone. It closes
+%% the connection at the first request with the word LOST, and reports those with the word SHOWN.
 -module(callsign_writer_tests).
 
 -include_lib("eunit/include/eunit.hrl").
@@ -19,7 +20,8 @@ order_test_() ->
         fun the_change_of_a_killed_caller_replaces_no_later_one/0,
         fun the_queued_change_of_a_killed_caller_is_not_sent/0,
         fun the_order_outlasts_the_application/0,
-        fun a_superseded_change_is_sent_again_for_a_caller_that_waits/0
+        fun a_superseded_change_is_sent_again_for_a_caller_that_waits/0,
+        fun a_change_that_has_succeeded_supersedes_no_running_one/0
     ]),
     {setup, fun() -> ok end, Restore, Tests}.
 
@@ -75,6 +77,27 @@ a_superseded_change_is_sent_again_for_a_caller_that_waits() ->
     {ok, Revision} = exit_reason(Waiting),
     ?assertEqual({ok, <<"LATE">>, Revision}, callsign:get_value(a)).
 
+a_change_that_has_succeeded_supersedes_no_running_one() ->
+    Relay = start_relay(),
+    Slow = call_at(1, fun() -> callsign:set_value(a, "LATE") end),
+    await_held(),
+    {ok, _} = exit_reason(call_at(2, fun() -> callsign:set_value(b, "LOST") end)),
+    {Next, Floor} = number_and_floor(),
+    ?assertEqual(Next - 2, Floor),
+    ?assertEqual([<<"201">>], deliver(Relay)),
+    ?assertMatch({ok, _}, exit_reason(Slow)),
+    ?assertMatch({_, Next}, number_and_floor()).
+
+%% Those of one more change.
+number_and_floor() ->
+    Text = "SHOWN" ++ integer_to_list(erlang:unique_integer([positive])),
+    {ok, _} = exit_reason(call_at(2, fun() -> callsign:set_value(c, Text) end)),
+    {messages, Messages} = process_info(self(), messages),
+    [Request | _] = [Shown || {shown, Shown} <- Messages, string:find(Shown, Text) =/= nomatch],
+    Pattern = "Callsign-Writer: \\w+ (\\d+) (\\d+)",
+    {match, [Number, Floor]} = re:run(Request, Pattern, [{capture, all_but_first, list}]),
+    {list_to_integer(Number), list_to_integer(Floor)}.
+
 time_out(Key) ->
     {ok, _} = callsign:set_value(opens_a_connection, ""),
     set_timeout(500),
@@ -99,12 +122,13 @@ call_at(Worker, Fun) ->
             call_at(Worker, Fun)
     end.
 
-%% Returns a switch, which is 0 while the relay holds requests.
+%% Returns a switch, whose first number is 0 while the relay holds requests. The second one counts
+%% those with the word LOST.
 start_relay() ->
     #{host := Host, port := Port} = uri_string:parse(os:getenv("CALLSIGN_ENDPOINTS")),
     {ok, Listener} = gen_tcp:listen(0, [{ip, loopback}, {backlog, 64} | ?SOCKET]),
     {ok, Own} = inet:port(Listener),
-    Relay = #{test => self(), switch => atomics:new(1, []), host => Host, port => Port},
+    Relay = #{test => self(), switch => atomics:new(2, []), host => Host, port => Port},
     spawn(fun() -> accept(Listener, Relay) end),
     restart(#{endpoints => lists:concat(["127.0.0.1:", Own]), fixed_endpoints => true}),
     map_get(switch, Relay).
@@ -142,6 +166,8 @@ accept(Listener, #{host := Host, port := Port} = Relay) ->
 forward(Client, Replica, #{test := Test, switch := Switch} = Relay) ->
     receive
         {tcp, Client, Request} ->
+            [Test ! {shown, Request} || binary:match(Request, <<"SHOWN">>) =/= nomatch],
+            [exit(lost) || is_first_lost(Request, Switch)],
             case atomics:get(Switch, 1) =:= 0 andalso binary:match(Request, <<"LATE">>) of
                 {_, _} -> Test ! {status, self(), hold(Request, Client, Replica, Relay)};
                 _ -> gen_tcp:send(Replica, Request)
@@ -153,6 +179,9 @@ forward(Client, Replica, #{test := Test, switch := Switch} = Relay) ->
         {tcp_closed, _Either} ->
             ok
     end.
+
+is_first_lost(Request, Switch) ->
+    binary:match(Request, <<"LOST">>) =/= nomatch andalso atomics:add_get(Switch, 2, 1) =:= 1.
 
 hold(Request, Client, Replica, #{test := Test, switch := Switch}) ->
     Test ! {held, self(), Request},

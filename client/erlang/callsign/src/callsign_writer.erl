@@ -23,6 +23,8 @@
     last :: non_neg_integer(),
     %% The cluster refuses lower numbers.
     floor :: non_neg_integer(),
+    %% The floor rises to this as far as it passes no running change.
+    wanted = 0 :: non_neg_integer(),
     running = #{} :: #{Worker :: pid() => {Caller :: pid(), Number :: pos_integer()}}
 }).
 
@@ -47,16 +49,25 @@ send(Client0, #{headers := Lines} = Request, Deadline, Caller, Refusals) ->
                 {error, {refused, <<"write_superseded">>, _}} ->
                     send(Client, Request, Deadline, Caller, Refusals + 1);
                 _ ->
-                    finish(Client0, Client),
+                    finish(Result, Client0, Client),
                     {Result, Client}
             end;
         abandoned ->
             {{error, {unavailable, <<"the caller has exited">>}}, Client0}
     end.
 
-finish(Before, After) ->
-    IsSettled = callsign_request:unanswered(After) =:= callsign_request:unanswered(Before),
-    ok = gen_server:call(?MODULE, {finish, IsSettled}, infinity).
+finish(Result, Before, After) ->
+    Ending =
+        case callsign_request:unanswered(After) =:= callsign_request:unanswered(Before) of
+            true -> settled;
+            false -> ending(Result)
+        end,
+    ok = gen_server:call(?MODULE, {finish, Ending}, infinity).
+
+%% The idempotency key covers the late copies of a decided change, until the cluster evicts it.
+ending({ok, _}) -> decided;
+ending({error, {refused, _, _}}) -> decided;
+ending({error, _}) -> undecided.
 
 %% Any change from before a restart may still be on its way.
 -spec init([]) -> {ok, #state{}}.
@@ -83,12 +94,19 @@ handle_call({number, Caller, Refusals}, {Worker, _}, #state{running = Running} =
     Others = maps:remove(Worker, Running),
     State = maps:fold(fun check_running/3, State0#state{running = Others}, Others),
     case is_process_alive(Caller) of
-        true -> number(Worker, Caller, Refusals, State);
+        true -> number(Worker, Caller, Refusals, raise_floor(State));
         false -> {reply, abandoned, State}
     end;
-handle_call({finish, true}, {Worker, _}, #state{running = Running} = State) ->
+handle_call({finish, settled}, {Worker, _}, #state{running = Running} = State) ->
     {reply, ok, State#state{running = maps:remove(Worker, Running)}};
-handle_call({finish, false}, {Worker, _}, State) ->
+handle_call({finish, decided}, {Worker, _}, #state{wanted = Wanted, running = Running} = State) ->
+    case maps:take(Worker, Running) of
+        {{_Caller, Number}, Others} ->
+            {reply, ok, State#state{wanted = max(Wanted, Number + 1), running = Others}};
+        error ->
+            {reply, ok, State}
+    end;
+handle_call({finish, undecided}, {Worker, _}, State) ->
     {reply, ok, supersede(Worker, State)}.
 
 -spec handle_cast(term(), #state{}) -> {noreply, #state{}}.
@@ -108,6 +126,10 @@ supersede(Worker, #state{floor = Floor, running = Running} = State) ->
         error ->
             State
     end.
+
+raise_floor(#state{floor = Floor, wanted = Wanted, running = Running} = State) ->
+    Numbers = [Number || {_Caller, Number} <- maps:values(Running)],
+    State#state{floor = max(Floor, lists:min([Wanted | Numbers]))}.
 
 number(Worker, Caller, Refusals, #state{id = Id, highest = Highest, floor = Floor} = State) ->
     Last = max(State#state.last + 1, Floor),
