@@ -19,6 +19,15 @@ moves_test_() ->
         fun calls_of_gen_statem_wait/0,
         fun calls_wait_for_the_successor_of_a_killed_child/0,
         fun nothing_else_waits/0,
+        fun local_calls_reach_the_child_until_its_stop/0,
+        fun a_waiter_that_the_child_calls_gives_up/0,
+        fun a_waiter_gives_up_for_a_chain_of_calls/0,
+        fun a_waiter_gives_up_for_the_init_of_the_successor/0,
+        fun other_callers_and_monitors_end_no_wait/0,
+        fun a_waiter_in_demand_gives_up_before_the_child_is_killed/0,
+        fun a_waiter_that_is_asked_to_stop_gives_up/0,
+        fun no_tree_that_stops_waits/0,
+        fun no_terminate_callback_waits/0,
         fun a_pause_ends_the_wait/0,
         fun no_call_waits_during_a_pause/0,
         fun no_call_waits_after_a_removal/0,
@@ -82,6 +91,136 @@ expect_no_wait(Leaving) ->
     ?assertExit(timeout, gen_statem:stop(?VIA, normal, ?BRIEF_MS)),
     ?assertExit({timeout, _}, sys:get_state(?VIA, ?BRIEF_MS)),
     ?assertEqual({error, {already_started, Leaving}}, gen_server:start(?VIA, ?MODULE, none, [])).
+
+%% The time between the notice and the stop is short, so the test takes both steps itself.
+local_calls_reach_the_child_until_its_stop() ->
+    [Old, _New] = pair(registered(gen_server)),
+    eventually(fun() -> is_pid(find(Old)) end),
+    Leaving = find(Old),
+    on(Old, fun() ->
+        Notice = #{key => ?NAME, leaving => Leaving, stop_ms => 600000, announcer => Leaving},
+        callsign_moves:note(node(), Notice#{env_id => callsign_config:get(env_id)})
+    end),
+    ?assertMatch([_], moves(Old)),
+    ?assertEqual(node_of(Old), on(Old, fun call/0)),
+    on(Old, fun() -> callsign_moves:close(?NAME) end),
+    begin_waiting(Old, fun call/0).
+
+a_waiter_that_the_child_calls_gives_up() ->
+    [Old, _New] = Peers = stopping_pair(),
+    Calls = [fun call/0, fun() -> gen_statem:call(?VIA, node, 30000) end],
+    Helpers = [waiting_helper(Peer, Call) || Peer <- Peers, Call <- Calls],
+    [expect_noproc(in_step(Old, terminate, fun() -> outcome(Pid) end)) || Pid <- Helpers].
+
+a_waiter_gives_up_for_a_chain_of_calls() ->
+    [Old, New] = stopping_pair(),
+    Waiter = waiting_helper(Old, fun call/0),
+    Middle = on(New, fun start_helper/0),
+    Chain = fun() -> gen_server:call(Middle, {run, fun() -> outcome(Waiter) end}, infinity) end,
+    expect_noproc(in_step(Old, terminate, Chain)).
+
+a_waiter_gives_up_for_the_init_of_the_successor() ->
+    [_Old, New] = pair((unnamed())#{shutdown := brutal_kill}),
+    move_into_init(New),
+    Helper = waiting_helper(New, fun call/0),
+    expect_noproc(in_step(New, init, fun() -> outcome(Helper) end)).
+
+%% The child monitors a waiter and its caller, and is in a call of a third process.
+other_callers_and_monitors_end_no_wait() ->
+    [Old, New] = stopping_pair(),
+    Waiter = waiting_helper(New, fun call/0),
+    Caller = on(New, fun() -> spawn(fun() -> serve(fun() -> outcome(Waiter) end) end) end),
+    Third = on(Old, fun start_helper/0),
+    in_step(Old, terminate, fun() ->
+        [monitor(process, Pid) || Pid <- [Waiter, Caller]],
+        gen_server:call(Third, {run, fun() -> await_looks(Waiter) end}, infinity)
+    end),
+    finish_step(Old, terminate),
+    ?assertEqual(node_of(New), result({New, Caller})).
+
+a_waiter_in_demand_gives_up_before_the_child_is_killed() ->
+    [Old, New] = pair((registered(gen_server))#{shutdown := 12000}),
+    move(),
+    await_step(Old, terminate),
+    Idle = begin_waiting(New, fun call/0),
+    {New, Helper} = begin_waiting(New, fun call/0),
+    expect_noproc(in_step(Old, terminate, fun() -> result_here(Helper) end)),
+    finish_step(Old, terminate),
+    ?assertEqual(node_of(New), result(Idle)).
+
+a_waiter_that_is_asked_to_stop_gives_up() ->
+    [_Old, New] = stopping_pair(),
+    Stopped = waiting_helper(New, fun call/0),
+    ?assertEqual(ok, on(New, fun() -> gen_server:stop(Stopped) end)),
+    Reason = on(New, fun() ->
+        process_flag(trap_exit, true),
+        {ok, Child} = gen_server:start_link(?MODULE, helper, []),
+        gen_server:cast(Child, {run, fun call/0}),
+        exit(Child, shutdown),
+        callsign_fixture:exit_reason(Child)
+    end),
+    ?assertEqual(shutdown, Reason).
+
+%% The calls come from a process below the child, whose stack has no terminate callback.
+no_tree_that_stops_waits() ->
+    [_Old, New] = stopping_pair(),
+    Pause = fun(_Top) -> steer(<<"b">>, "pause", <<"changed">>) end,
+    Stop = fun(Top) -> on(New, fun() -> spawn(gen_server, stop, [Top]) end) end,
+    lists:foreach(
+        fun({Name, Cause}) ->
+            Top = on(New, fun() -> start_singleton(Name, unnamed()) end),
+            eventually(fun() -> is_pid(on(New, fun() -> callsign:whereis_name(Name) end)) end),
+            Cause(Top),
+            ?assertMatch({timeout, _}, in_step(New, terminate, fun exit_of_calling_helper/0)),
+            finish_step(New, terminate),
+            eventually(fun() -> on(New, fun() -> callsign_tree:starter(Name) end) =:= none end)
+        end,
+        [{<<"b">>, Pause}, {<<"c">>, Stop}]
+    ).
+
+no_terminate_callback_waits() ->
+    [_Old, New] = stopping_pair(),
+    Reason = on(New, fun() ->
+        {ok, {Pid, Monitor}} = gen_server:start_monitor(?MODULE, helper, []),
+        spawn(gen_server, stop, [Pid, calls, infinity]),
+        receive
+            {'DOWN', Monitor, process, Pid, Why} -> Why
+        end
+    end),
+    ?assertMatch({timeout, _}, Reason).
+
+stopping_pair() ->
+    [Old, _New] = Peers = pair(registered(gen_server)),
+    move(),
+    await_step(Old, terminate),
+    Peers.
+
+start_helper() ->
+    {ok, Helper} = gen_server:start(?MODULE, helper, []),
+    Helper.
+
+%% A server outside of the tree that waits for the successor.
+waiting_helper(Peer, Call) ->
+    Helper = on(Peer, fun start_helper/0),
+    on(Peer, fun() -> gen_server:cast(Helper, {run, Call}) end),
+    eventually(fun() -> on(Peer, fun() -> is_waiting(Helper) end) end),
+    Helper.
+
+outcome(Helper) ->
+    gen_server:call(Helper, outcome, infinity).
+
+expect_noproc(Outcome) ->
+    ?assertMatch({'EXIT', {noproc, _}}, Outcome).
+
+%% Returns when the waiter has looked twice for processes that need it, or waits no more.
+await_looks(Waiter) ->
+    erpc:call(node(Waiter), fun() ->
+        erlang:trace_pattern({callsign_waiter, is_needed, 2}, true, [call_count]),
+        eventually(fun() ->
+            {call_count, Count} = erlang:trace_info({callsign_waiter, is_needed, 2}, call_count),
+            Count > 2 orelse not is_waiting(Waiter)
+        end)
+    end).
 
 a_pause_ends_the_wait() ->
     [Old, _New] = Peers = pair(registered(gen_server)),
@@ -169,13 +308,14 @@ another_environment_does_not_wait() ->
 pair(Child) ->
     [Old, New] = Peers = [peer(#{}), peer(#{})],
     connect(New, Old),
-    Start = fun() ->
-        Children = [callsign:singleton(?NAME, Child)],
-        {ok, Top} = supervisor:start_link(callsign_fixture, {supervisor, 0, Children}),
-        unlink(Top)
-    end,
-    [on(Peer, Start) || Peer <- Peers],
+    [on(Peer, fun() -> start_singleton(?NAME, Child) end) || Peer <- Peers],
     Peers.
+
+start_singleton(Name, Child) ->
+    Children = [callsign:singleton(Name, Child)],
+    {ok, Top} = supervisor:start_link(callsign_fixture, {supervisor, 0, Children}),
+    unlink(Top),
+    Top.
 
 connect(From, To) ->
     Node = node_of(To),
@@ -206,7 +346,10 @@ slow_down_init() ->
 
 %% The command would wait for the stop.
 steer(Action, Expect) ->
-    Body = #{name => ?NAME, env_id => callsign_config:get(env_id)},
+    steer(?NAME, Action, Expect).
+
+steer(Name, Action, Expect) ->
+    Body = #{name => Name, env_id => callsign_config:get(env_id)},
     Target = ["/api/singletons/", Action],
     ask(#{method => "POST", target => Target, body => Body, expect => Expect}).
 
@@ -232,23 +375,26 @@ is_waiting(Caller) ->
 
 %% Keeps the result for result/1.
 serve(Fun) ->
-    Result =
-        try
-            Fun()
-        catch
-            exit:Reason -> {'EXIT', Reason}
-        end,
+    Result = attempt(Fun),
     receive
-        {result, From} -> From ! {result, Result}
+        {result, From} -> From ! {self(), Result}
+    end.
+
+attempt(Fun) ->
+    try
+        Fun()
+    catch
+        exit:Reason -> {'EXIT', Reason}
     end.
 
 result({Peer, Caller}) ->
-    on(Peer, fun() ->
-        Caller ! {result, self()},
-        receive
-            {result, Result} -> Result
-        end
-    end).
+    on(Peer, fun() -> result_here(Caller) end).
+
+result_here(Caller) ->
+    Caller ! {result, self()},
+    receive
+        {Caller, Result} -> Result
+    end.
 
 %% The child is registered locally under the name of the callback in which it waits.
 await_step(Peer, Step) ->
@@ -293,18 +439,27 @@ unnamed() ->
 
 init(Behaviour) ->
     process_flag(trap_exit, true),
-    [step(init) || persistent_term:get(?MODULE, none) =:= slow_init],
+    [step(init) || Behaviour =/= helper, persistent_term:get(?MODULE, none) =:= slow_init],
     case Behaviour of
+        helper -> {ok, {helper, none}};
         gen_server -> {ok, none};
         gen_statem -> {ok, idle, none}
     end.
 
 handle_call(node, _From, State) ->
-    {reply, node(), State}.
+    {reply, node(), State};
+handle_call({run, Fun}, _From, State) ->
+    {reply, Fun(), State};
+handle_call(outcome, _From, {helper, Outcome} = State) ->
+    {reply, Outcome, State}.
 
+handle_cast({run, Fun}, {helper, _}) ->
+    {noreply, {helper, attempt(Fun)}};
 handle_cast(_Message, State) ->
     {noreply, State}.
 
+terminate(calls, {helper, _}) -> brief_call();
+terminate(_Reason, {helper, _}) -> ok;
 terminate(shutdown, _State) -> step(terminate);
 terminate(_Killed, _State) -> ok.
 

@@ -35,10 +35,13 @@ run(#{key := Key, token := Token, starter := Starter, child := Child} = Turn, Te
     case MayStop andalso read(Key, Token) of
         kept ->
             callsign_announcer:await(Announcement),
-            Tell({kept, callsign_tree:members([Starter])}),
+            Members = callsign_tree:members([Starter]),
+            callsign_moves:close(Key),
+            Tell({kept, Members}),
             await_removal(Key, Token);
         false ->
-            callsign_announcer:await(Announcement);
+            callsign_announcer:await(Announcement),
+            callsign_moves:close(Key);
         _RemovedOrUnknown ->
             ok
     end,

@@ -54,8 +54,8 @@ find_for_caller(Name) ->
         [] ->
             Found;
         [{_Leaving, Until} | _] = Moves ->
-            case is_passing(Found, Moves) andalso may_await_successor(Name) of
-                true -> await_successor(Name, #wait{until = Until});
+            case is_passing(Found, Moves) of
+                true -> find_during_move(Name, Found, #wait{until = Until});
                 false -> Found
             end
     end.
@@ -63,11 +63,23 @@ find_for_caller(Name) ->
 is_passing(undefined, Moves) -> Moves =/= [];
 is_passing(Pid, Moves) -> lists:keymember(Pid, 1, Moves).
 
-%% The singleton's own tree would wait for itself, both in the old and in the new place.
-may_await_successor(Name) ->
+find_during_move(Name, Found, Wait) ->
     {current_stacktrace, Stack} = process_info(self(), current_stacktrace),
-    is_call([{Module, Function} || {Module, Function, _, _} <- Stack]) andalso
-        callsign_tree:starter_above(Name) =:= none.
+    Frames = [{Module, Function} || {Module, Function, _, _} <- Stack],
+    Caller = caller(Frames),
+    MayWait = is_call(Frames) andalso not callsign_waiter:is_exempt(Name, Caller, Frames),
+    case MayWait andalso not callsign_moves:admit(Name, Found) of
+        true -> await_successor(Name, Caller, Wait);
+        false -> Found
+    end.
+
+%% In OTP 25, gen_statem may spawn a process for the call.
+caller(Frames) ->
+    IsProxy = lists:member({gen_statem, '-call_clean/4-fun-0-'}, Frames),
+    case callsign_tree:parent(self()) of
+        Parent when IsProxy, is_pid(Parent) -> Parent;
+        _ -> self()
+    end.
 
 %% Stops, asynchronous requests and the module sys also use gen:do_for_proc. In OTP 25, gen_statem
 %% has two more functions for calls.
@@ -82,14 +94,25 @@ is_call([_Frame | Callers]) ->
 is_call([]) ->
     false.
 
-await_successor(Name, #wait{until = Until, pause_ms = Ms} = Wait0) ->
+%% A caller that gives up gets no pid, because the leaving process may be the one that needs it.
+await_successor(Name, Caller, #wait{until = Until, pause_ms = Ms} = Wait0) ->
     Wait = pause(Wait0#wait{pause_ms = min(Ms, callsign_clock:left(Until))}),
     Earlier = callsign_moves:find(Name),
     Found = find(Name),
-    case has_time(Wait) andalso is_passing(Found, callsign_moves:find(Name) ++ Earlier) of
-        true -> await_successor(Name, Wait);
+    IsPassing = has_time(Wait) andalso is_passing(Found, callsign_moves:find(Name) ++ Earlier),
+    case IsPassing andalso must_give_up(Name, Caller, Found) of
+        true -> undefined;
+        false when IsPassing -> await_successor(Name, Caller, Wait);
         false -> Found
     end.
+
+must_give_up(Name, Caller, Found) ->
+    callsign_waiter:is_needed(Name, Caller) orelse may_delay_stop(Name, Caller, Found).
+
+may_delay_stop(_Name, _Caller, undefined) ->
+    false;
+may_delay_stop(Name, Caller, Leaving) ->
+    callsign_waiter:is_in_demand(Caller) andalso callsign_moves:is_late(Name, Leaving).
 
 -spec find(callsign:name()) -> pid() | undefined.
 find(Name) ->

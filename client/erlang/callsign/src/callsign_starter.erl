@@ -6,8 +6,11 @@
 %% Otherwise it exits with {shutdown, outcome()}, and never before the child.
 -module(callsign_starter).
 
--export([start_link/2, stop/3, hand_over/1]).
+-export([start_link/2, stop/3, hand_over/1, is_stopping/1]).
 -export([init/3]).
+
+%% In the dictionary of a starter that has asked its child to stop.
+-define(STOPPING, '$callsign_stopping').
 
 %% `unavailable' means that the node could not queue for the name, or has lost its place.
 -type outcome() :: retry | unavailable | ignore | {exited, Reason :: term()}.
@@ -28,6 +31,22 @@ stop(Starter, Name, Spec) ->
 hand_over(Starter) ->
     Starter ! {?MODULE, hand_over},
     ok.
+
+%% Whether the process is in the tree of a singleton on this node that has been asked to stop.
+-spec is_stopping(pid()) -> boolean().
+is_stopping(Pid) ->
+    case callsign_tree:parent(Pid) of
+        Parent when is_pid(Parent), node(Parent) =:= node() ->
+            has_asked(Parent) orelse is_stopping(Parent);
+        _None ->
+            false
+    end.
+
+has_asked(Pid) ->
+    case process_info(Pid, dictionary) of
+        {dictionary, Dictionary} -> lists:keymember(?STOPPING, 1, Dictionary);
+        undefined -> false
+    end.
 
 %% A child that traps exits obeys only its parent, and only after its init.
 interrupt(Starter) ->
@@ -128,6 +147,7 @@ supervise(Owner, Child, Name, Spec) ->
         {?MODULE, hand_over} ->
             %% The tree may have grown during the rest of the start.
             callsign_tree:pin(Name, callsign_tree:members([self()])),
+            put(?STOPPING, true),
             ask_to_stop(Child),
             supervise(Owner, Child, Name, Spec);
         _Other ->
@@ -146,6 +166,7 @@ on_exit(Child, Reason) ->
 
 %% callsign_holders sees the exit too, but the application may stop before it gets to that.
 stop_child(Child, Name, Spec) ->
+    put(?STOPPING, true),
     Turn = {Name, self()},
     case shut_down(Child, shutdown_of(Spec), fun ask_to_stop/1, Turn) of
         {exited, noproc} -> ok;

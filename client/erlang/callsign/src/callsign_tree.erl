@@ -8,7 +8,7 @@
 -module(callsign_tree).
 
 -export([init/0, put/2, pin/2, delete/1, starter/1, names/0]).
--export([children/1, members/1, starter_above/1, kill/1, kill/2]).
+-export([children/1, members/1, starter_above/1, starter_above/2, parent/1, kill/1, kill/2]).
 
 %% A process in a long native call reports its links late, and delays other kills by this at most.
 -define(SEARCH_MS, 50).
@@ -54,13 +54,18 @@ children(Pid) ->
 %% The starter of the name, if the calling process descends from it.
 -spec starter_above(callsign:name()) -> pid() | none.
 starter_above(Name) ->
-    climb(starter(Name), self()).
+    starter_above(Name, self()).
+
+-spec starter_above(callsign:name(), pid()) -> pid() | none.
+starter_above(Name, Pid) ->
+    climb(starter(Name), Pid).
 
 climb(none, _Pid) -> none;
 climb(_Starter, undefined) -> none;
 climb(Starter, Starter) -> Starter;
 climb(Starter, Pid) -> climb(Starter, parent(Pid)).
 
+-spec parent(pid() | port()) -> pid() | undefined.
 parent(Pid) when is_pid(Pid), node(Pid) =:= node() ->
     case process_info(Pid, parent) of
         {parent, Parent} -> Parent;
