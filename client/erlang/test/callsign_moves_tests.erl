@@ -120,7 +120,8 @@ a_waiter_gives_up_for_a_chain_of_calls() ->
     expect_noproc(in_step(Old, terminate, Chain)).
 
 a_waiter_gives_up_for_the_init_of_the_successor() ->
-    [_Old, New] = pair((unnamed())#{shutdown := brutal_kill}),
+    [_Old, New] = Peers = pair((unnamed())#{shutdown := brutal_kill}),
+    [on(Peer, fun() -> callsign_fixture:set_timeout(600000) end) || Peer <- Peers],
     move_into_init(New),
     Helper = waiting_helper(New, fun call/0),
     expect_noproc(in_step(New, init, fun() -> outcome(Helper) end)).
