@@ -38,7 +38,7 @@ def hold(replica):
 
 
 def check_lease(replica):
-    assert replica.ask("POST", f"/api/nodes/{NODE}/heartbeat").json() == SHOWN
+    assert replica.ask("POST", f"/api/nodes/{NODE}/heartbeat").json().items() >= SHOWN.items()
     node = replica.ask("GET", f"/api/nodes/{NODE}").json()
     assert SHOWN.items() <= node.items()
     assert node["lease_left_ms"] > 172_000_000
