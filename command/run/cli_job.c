@@ -1,6 +1,5 @@
 #include "command/run/cli_job.h"
 
-#include <fcntl.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
@@ -20,6 +19,11 @@
 #include "command/run/remote_work.h"
 #include "command/run/run_signals.h"
 #include "command/shell.h"
+
+enum {
+    STATUS_UNHEALTHY = 8, /* follows those of enum callsign_result */
+    STATUS_OVERRUN = 124, /* as with timeout(1) */
+};
 
 enum {
     ASK_AT = 3,              /* the stop signal when a third of the lease is left */
@@ -158,79 +162,10 @@ static void await_events(struct cli_job *j, uint64_t most_ms)
     (void)poll(in, 2, (int)MIN(most_ms, (uint64_t)POLL_INTERVAL_MS));
     for (int number = run_signals_take(); number != 0; number = run_signals_take()) {
         if (number == SIGCONT) {
-            j->continues = true;
+            j->terminal.continues = true;
         } else if (number != SIGCHLD) {
             forward_signal(j, number);
         }
-    }
-}
-
-/* --- The terminal ---------------------------------------------------------------------------- */
-
-/* If this program has the terminal, gives it to the command. */
-static void lend_terminal(struct cli_job *j)
-{
-    if (j->wants_terminal && tcgetpgrp(j->terminal) == getpgrp()) {
-        j->has_terminal = true;
-        (void)tcsetpgrp(j->terminal, j->pid);
-    }
-}
-
-/* Whether only the command needs the terminal. If it ignores SIGTTIN, as in $(...) of bash, it
- * would not be stopped when it tries to use the terminal, so it counts as alone. */
-static bool is_alone(void)
-{
-    struct sigaction action;
-
-    return (isatty(STDIN_FILENO) && isatty(STDOUT_FILENO)) ||
-           (sigaction(SIGTTIN, NULL, &action) == 0 && action.sa_handler == SIG_IGN);
-}
-
-static void take_terminal(struct cli_job *j)
-{
-    if (j->has_terminal) {
-        j->has_terminal = false;
-        (void)tcsetpgrp(j->terminal, getpgrp());
-    }
-}
-
-/* The command was stopped by Ctrl-Z, or because it has used the terminal without having it. After a
- * SIGSTOP, the program that has sent it continues the command.
- *
- * This program does not stop if it was continued meanwhile. It cannot stop if there is no shell to
- * continue it, as with "ssh -t HOST callsign run" or in a container: there Ctrl-Z has no effect. */
-static void on_stop(struct cli_job *j, int number)
-{
-    if ((number == SIGTTIN || number == SIGTTOU) && !j->has_terminal) {
-        j->wants_terminal = true;
-        lend_terminal(j);
-        if (j->has_terminal) {
-            (void)kill(-j->pid, SIGCONT);
-            return;
-        }
-    }
-    if (number == SIGSTOP) {
-        return;
-    }
-    take_terminal(j);
-    (void)signal(SIGTSTP, SIG_DFL);
-    await_events(j, 0);
-    if (!j->continues) {
-        (void)kill(0, SIGTSTP);
-        j->continues = number == SIGTSTP;
-    }
-}
-
-/* The shell has continued this program. The command continues if it has time left. */
-static void resume(struct cli_job *j)
-{
-    j->continues = false;
-    run_signals_catch(SIGTSTP);
-    /* After a SIGSTOP, the shell has the terminal again. */
-    j->has_terminal = j->has_terminal && tcgetpgrp(j->terminal) == j->pid;
-    if (j->kill_cause == NULL && !j->has_ended) {
-        lend_terminal(j);
-        (void)kill(-j->pid, SIGCONT);
     }
 }
 
@@ -294,8 +229,8 @@ static void kill_all(struct cli_job *j, const char *why)
         return;
     }
     j->kill_cause = why;
-    if (!j->has_ended && !j->is_unhealthy && !j->is_overrun) {
-        j->is_lost = true;
+    if (!j->has_ended && j->stop_cause == CLI_JOB_NO_CAUSE) {
+        j->stop_cause = CLI_JOB_LOST;
     }
     (void)cut_wait(j);
     reaper_send(&j->reaper, REAPER_SIGNAL, SIGKILL);
@@ -336,7 +271,7 @@ static _Noreturn void exit_as_init(void)
 static void end_container(const struct cli_job *j, const struct callsign_leadership *l)
 {
     const bool has_lock = callsign_lead_left_ms(l) > j->ttl_ms / KILL_AT;
-    const bool was_stopped = j->is_lost || j->is_unhealthy || j->is_overrun;
+    const bool was_stopped = j->stop_cause != CLI_JOB_NO_CAUSE;
 
     if (has_lock && !was_stopped) {
         return;
@@ -356,7 +291,7 @@ static void log_kill(const struct cli_job *j)
         cli_warn(j->kill_cause, describe_kill(j));
         break;
     case JOB_ENDING_NO_KILL:
-        if (j->is_lost) {
+        if (j->stop_cause == CLI_JOB_LOST) {
             cli_warn(j->kill_cause, "the command has ended");
         }
         break;
@@ -387,7 +322,7 @@ static void stop_for_loss(struct cli_job *j, const char *why)
         return;
     }
     if (j->grace_end_ms == 0) {
-        j->is_lost = true;
+        j->stop_cause = CLI_JOB_LOST;
         begin_stop(j);
         cli_warn(why, "the command must exit");
     }
@@ -467,7 +402,7 @@ static uint64_t limit_time(struct cli_job *j)
     }
     (void)snprintf(why, sizeof(why), "the time limit of %.10g s was reached",
                    (double)j->o->max_time_ms / 1000);
-    j->is_overrun = true;
+    j->stop_cause = CLI_JOB_OVERRUN;
     job_ending_note_overrun(&j->ending, why);
     begin_stop(j);
     cli_warn(why, "the command must exit");
@@ -483,8 +418,8 @@ static uint64_t watch_health(struct cli_job *j, const struct callsign_leadership
     if (!j->health->is_used || !is_at_work(j)) {
         return UINT64_MAX;
     }
-    if (!job_health_step(j->health, j->continues)) {
-        j->is_unhealthy = true;
+    if (!job_health_step(j->health, j->terminal.continues)) {
+        j->stop_cause = CLI_JOB_UNHEALTHY;
         job_ending_note_failure(&j->ending, j->health->why);
         begin_stop(j);
     } else if (job_health_find_proof(j->health, &proof_ms)) {
@@ -500,7 +435,7 @@ static void report_failure(struct cli_job *j, const struct callsign_leadership *
 {
     uint64_t exit_ms;
 
-    if (j->is_lost || !job_ending_find_failed_exit(&j->ending, &exit_ms)) {
+    if (j->stop_cause == CLI_JOB_LOST || !job_ending_find_failed_exit(&j->ending, &exit_ms)) {
         return;
     }
     if (clock_now_ms() >= exit_ms + QUICK_CLEANUP_MS) {
@@ -514,7 +449,7 @@ static void record_exit(struct cli_job *j)
 {
     const int number = shell_status(j->status) - SHELL_SIGNALED;
 
-    if ((number == SIGINT && j->has_terminal) || (number == SIGHUP && j->is_interrupted)) {
+    if ((number == SIGINT && j->terminal.is_lent) || (number == SIGHUP && j->is_interrupted)) {
         job_ending_note_signal(&j->ending, number);
     }
     job_ending_note_exit(&j->ending, j->status, stop_signal_of(j->o));
@@ -597,14 +532,17 @@ static uint64_t await_rest(struct cli_job *j)
 static void on_status(struct cli_job *j, int status)
 {
     if (WIFSTOPPED(status)) {
-        on_stop(j, WSTOPSIG(status));
+        if (job_terminal_on_stop(&j->terminal, WSTOPSIG(status))) {
+            await_events(j, 0);
+            job_terminal_suspend(&j->terminal, WSTOPSIG(status));
+        }
         return;
     }
     presume_work(j);
     j->status = status;
     j->has_ended = true;
     record_exit(j);
-    take_terminal(j);
+    job_terminal_take(&j->terminal);
     if (job_ending_is_success(&j->ending)) {
         begin_wait(j);
     } else {
@@ -632,25 +570,38 @@ static bool take_reports(struct cli_job *j)
     struct reaper_message m;
 
     while (reaper_receive(&j->reaper, false, &m)) {
-        if (m.word == REAPER_EMPTY) {
+        switch ((enum reaper_word)m.word) {
+        case REAPER_EMPTY:
             return false;
-        }
-        if (m.word == REAPER_STATUS) {
+        case REAPER_STATUS:
             on_status(j, (int)m.value);
-        } else if (m.word == REAPER_VACATED) {
+            break;
+        case REAPER_VACATED:
             j->is_group_over = true;
-        } else if (m.word == REAPER_EXPIRED) {
+            break;
+        case REAPER_EXPIRED:
             record_loss(j, CALLSIGN_LOSS_NO_PROOF);
             kill_all(j, describe_loss(CALLSIGN_LOSS_NO_PROOF));
-        } else if (m.word == REAPER_CRASHED) {
+            break;
+        case REAPER_CRASHED:
             job_ending_note_crash(&j->ending, (int)m.value);
-        } else if (m.word == REAPER_KILLING) {
+            break;
+        case REAPER_KILLING:
             record_kill(j);
-        } else if (m.word == REAPER_KILLED) {
+            break;
+        case REAPER_KILLED:
             j->ending.has_killed_rest = true;
             record_kill(j);
-        } else {
+            break;
+        case REAPER_DENIED:
             on_kill_denied(j);
+            break;
+        case REAPER_STARTED: /* start() takes it */
+        case REAPER_DEADLINE:
+        case REAPER_START:
+        case REAPER_SIGNAL:
+        case REAPER_RESET:
+            break;
         }
     }
     return j->reaper.fd >= 0;
@@ -670,7 +621,7 @@ static void warn_of_remote_work(const struct cli_job *j)
     }
 }
 
-/* Tells the reaper to fork the command, which then waits until the next resume(). */
+/* Tells the reaper to fork the command, which then waits until the next SIGCONT. */
 static bool start(struct cli_job *j, const struct callsign_leadership *l)
 {
     struct reaper_message m;
@@ -689,11 +640,8 @@ static bool start(struct cli_job *j, const struct callsign_leadership *l)
     job_health_begin(j->health, callsign_lead_token(l));
     cli_notify_set(CLI_NOTIFY_HOLDS);
     j->pid = (pid_t)m.value;
-    (void)signal(SIGTTOU, SIG_IGN);
+    job_terminal_init(&j->terminal, j->pid);
     job_ending_note_start(&j->ending, j->o->name, callsign_lead_token(l));
-    j->terminal = open("/dev/tty", O_RDWR | O_CLOEXEC);
-    j->wants_terminal = is_alone();
-    j->continues = true;
     return true;
 }
 
@@ -702,7 +650,7 @@ static void hold_name(struct cli_job *j, const struct callsign_leadership *l, ui
 {
     uint64_t now_ms = clock_now_ms();
 
-    if (now_ms >= until_ms || j->is_lost) {
+    if (now_ms >= until_ms || j->stop_cause == CLI_JOB_LOST) {
         return;
     }
     /* Stop sending signals to the command's process id, even if the reaper was killed before it
@@ -724,7 +672,7 @@ static void hold_name(struct cli_job *j, const struct callsign_leadership *l, ui
 
 static bool wants_restart(const struct cli_job *j)
 {
-    const bool was_stopped = j->is_lost || j->is_unhealthy;
+    const bool was_stopped = j->stop_cause == CLI_JOB_LOST || j->stop_cause == CLI_JOB_UNHEALTHY;
     const bool has_helpers = j->reaper.fd >= 0 && !job_health_is_broken(j->health);
 
     return j->o->restart && was_stopped && !j->is_last && has_helpers;
@@ -775,8 +723,8 @@ void cli_job_work(void *data, const struct callsign_leadership *l)
 
         presume_work(j);
         report_failure(j, l);
-        if (j->continues) {
-            resume(j);
+        if (j->terminal.continues) {
+            job_terminal_resume(&j->terminal, j->kill_cause == NULL && !j->has_ended);
         }
         tend_children(j);
         await_events(j, MIN(guard_ms, job_ms));
@@ -784,7 +732,7 @@ void cli_job_work(void *data, const struct callsign_leadership *l)
     j->wait_end_ms = 0;
     job_rest_fini(&j->rest);
     errand_fini(&j->removal);
-    if (j->is_lost && callsign_lead_loss(l) == CALLSIGN_LOSS_REMOVED) {
+    if (j->stop_cause == CLI_JOB_LOST && callsign_lead_loss(l) == CALLSIGN_LOSS_REMOVED) {
         j->taken_token = callsign_lead_token(l);
     }
     if (!wants_restart(j)) {
@@ -795,10 +743,10 @@ void cli_job_work(void *data, const struct callsign_leadership *l)
     if (wants_restart(j)) {
         errand_fini(&j->report);
         /* Show the next phase now, because the release is slow during an outage. */
-        cli_notify_set(j->is_unhealthy ? CLI_NOTIFY_RESTS : CLI_NOTIFY_WAITS);
+        cli_notify_set(j->stop_cause == CLI_JOB_UNHEALTHY ? CLI_NOTIFY_RESTS : CLI_NOTIFY_WAITS);
         return;
     }
-    take_terminal(j);
+    job_terminal_take(&j->terminal);
     hold_name(j, l, hold_end_ms);
     errand_fini(&j->report);
 }
@@ -814,11 +762,24 @@ bool cli_job_prepare_restart(struct cli_job *j)
         (void)reaper_finish(&j->reaper, 0);
         return false;
     }
-    if (j->terminal >= 0) {
-        (void)close(j->terminal);
-    }
+    job_terminal_fini(&j->terminal);
     reaper_send(&j->reaper, REAPER_RESET, 0);
     *j = (struct cli_job){
         .o = j->o, .health = j->health, .reaper = j->reaper, .ttl_ms = j->o->ttl_ms};
     return true;
+}
+
+int cli_job_exit_status(const struct cli_job *j)
+{
+    switch (j->stop_cause) {
+    case CLI_JOB_LOST:
+        return CALLSIGN_UNAVAILABLE;
+    case CLI_JOB_UNHEALTHY:
+        return STATUS_UNHEALTHY;
+    case CLI_JOB_OVERRUN:
+        return STATUS_OVERRUN;
+    case CLI_JOB_NO_CAUSE:
+        break;
+    }
+    return shell_status(j->status);
 }

@@ -1,14 +1,22 @@
 /*
  * cli_job.h - supervises the command of `callsign run` while the lock is held.
  *
- * Each stop that this program begins is the stop signal, the grace period, and SIGKILL. Its causes
- * are a lease of which only a third is left, a lost name, an unhealthy command (job_health.h),
- * --max-time, and the exit of a command that leaves descendants. A stop is never taken back.
+ *   state      shown by          ends when                                 next
+ *   working    none of these     the command exits with 0                  waiting
+ *                                it exits otherwise                        stopping
+ *                                there is a `stop_cause`                   stopping
+ *                                this program gets SIGTERM                 asked
+ *   asked      `got_stop`        the command exits, or a `stop_cause`      stopping
+ *   waiting    `wait_end_ms`     the wait is over, or any other cause      stopping
+ *   stopping   `grace_end_ms`    the grace period is over                  killing
+ *   killing    `kill_cause`
  *
- * After a success, that stop waits for the rest of the command's pipelines (job_rest.h), or with
- * --let-finish for all descendants. Any other cause of a stop ends this wait.
+ * Each state ends when no process is left. Entering `asked` or `stopping` sends the stop signal,
+ * once. A stop is never taken back. `asked` has no limit, because the supervisor has its own.
+ * `waiting` is for the rest of the command's pipelines (job_rest.h), or with --let-finish for all
+ * descendants.
  *
- * Independently of that, all get SIGKILL a tenth of the lease before a successor can begin: the
+ * In any state, all get SIGKILL a tenth of the lease before a successor can begin: the
  * rest is for the kernel to end them. The name is released when the last one has ended. They are
  * children of the reaper (reaper.h), which kills them if this program cannot. If one cannot be
  * killed and this program is process 1, it exits, so that the kernel ends the whole container.
@@ -18,12 +26,6 @@
  *
  * With --restart, a command that was ended because of the lease or its health is started again with
  * the next grant. Each start is a new job, with a new node.
- *
- * If the terminal stops the command, this program stops as well. So the shell notices it, and
- * others get the name if the shell does not continue both before the end of the lease.
- *
- * The terminal belongs to one process group. In a pipeline, as in "callsign run NAME -- COMMAND |
- * less", another program may need it, so the command gets it only when it tries to use it.
  *
  * Threads: the main thread. Memory: that of the caller.
  */
@@ -37,11 +39,20 @@
 #include "client/c/lock/errand.h"
 #include "command/run/job_ending.h"
 #include "command/run/job_rest.h"
+#include "command/run/job_terminal.h"
 #include "command/run/reaper.h"
 
 struct callsign_leadership;
 struct job_health;
 struct options;
+
+/* Why this program has ended the command. The first cause stays. */
+enum cli_job_stop_cause {
+    CLI_JOB_NO_CAUSE,
+    CLI_JOB_LOST,      /* only a third of the lease is left, or the name is lost */
+    CLI_JOB_UNHEALTHY, /* see job_health.h */
+    CLI_JOB_OVERRUN,   /* --max-time */
+};
 
 /* The caller sets the first four members, and clears the others. */
 struct cli_job {
@@ -62,13 +73,8 @@ struct cli_job {
     bool got_stop;          /* this program has got SIGTERM or the stop signal */
     bool is_interrupted;    /* this program has got a signal that asks it to end */
     bool is_last;      /* it has got such a signal other than SIGHUP, which often means reload */
-    bool is_lost;      /* the command was ended because of the lease or the name */
-    bool is_unhealthy; /* or because of its health */
-    bool is_overrun;   /* or because of --max-time */
-    int terminal;      /* a descriptor of /dev/tty, or -1 without a terminal */
-    bool wants_terminal;
-    bool has_terminal;
-    bool continues; /* this program was resumed, and has to resume the command */
+    enum cli_job_stop_cause stop_cause;
+    struct job_terminal terminal;
     struct job_ending ending;
     struct job_rest rest;
     struct errand removal;
@@ -82,5 +88,8 @@ void cli_job_work(void *data, const struct callsign_leadership *l);
 /* Makes `j` the next job, and returns whether there is one. Signals then act as they did during the
  * first wait. */
 bool cli_job_prepare_restart(struct cli_job *j);
+
+/* The exit status of this program after that job. */
+int cli_job_exit_status(const struct cli_job *j);
 
 #endif

@@ -20,10 +20,6 @@
 #include "command/run/job_watchdog.h"
 #include "command/run/run_pause.h"
 #include "command/run/run_signals.h"
-#include "command/shell.h"
-
-enum { STATUS_UNHEALTHY = 8 }; /* follows those of enum callsign_result */
-enum { STATUS_OVERRUN = 124 }; /* as with timeout(1) */
 
 /* Below this CPU limit, the workers of a service can keep this program from running in time. */
 static const double CPUS_MIN = 0.5;
@@ -163,7 +159,7 @@ static void log_loss(const struct cli_state *r, const struct cli_job *j)
 /* Returns whether to wait for the lock again. */
 static bool prepare_next_job(struct cli_job *j)
 {
-    const bool was_unhealthy = j->is_unhealthy;
+    const bool was_unhealthy = j->stop_cause == CLI_JOB_UNHEALTHY;
 
     if (!cli_job_prepare_restart(j)) {
         return false;
@@ -267,14 +263,5 @@ enum callsign_result cli_lead(struct cli_state *r)
         cli_warn("the command was not started", "the process run-reaper has exited");
         return CALLSIGN_FAILED;
     }
-    if (j.is_unhealthy) {
-        return (enum callsign_result)STATUS_UNHEALTHY;
-    }
-    if (j.is_overrun) {
-        return (enum callsign_result)STATUS_OVERRUN;
-    }
-    if (j.is_lost) {
-        return CALLSIGN_UNAVAILABLE;
-    }
-    return (enum callsign_result)shell_status(j.status);
+    return (enum callsign_result)cli_job_exit_status(&j);
 }
