@@ -257,8 +257,29 @@ static enum options_action check_value_remove(const struct options *o, char *ret
     return OPTIONS_RUN;
 }
 
-static enum options_action check_run(const struct options *o, char *ret_why)
+/* A plain run may be a service or a job. */
+static enum callsign_role guess_role(const struct options *o)
 {
+    if (o->restart) {
+        return CALLSIGN_ROLE_SERVICE;
+    }
+    if (o->hold_ms > 0 || o->has_skip_status || o->max_time_ms > 0 || o->lets_finish) {
+        return CALLSIGN_ROLE_JOB;
+    }
+    return CALLSIGN_ROLE_UNSPECIFIED;
+}
+
+static enum options_action check_run(struct options *o, char *ret_why)
+{
+    if (o->role == CALLSIGN_ROLE_UNSPECIFIED) {
+        o->role = guess_role(o);
+    }
+    if (o->restart && o->role == CALLSIGN_ROLE_JOB) {
+        return wrong(ret_why, "--role job and --restart exclude each other");
+    }
+    if (o->lets_finish && o->stops_leftovers) {
+        return wrong(ret_why, "--let-finish and --stop-leftovers exclude each other");
+    }
     if (o->restart && (o->has_wait || o->has_skip_status || o->hold_ms != 0)) {
         return wrong(ret_why, "--restart cannot be combined with --wait, --skip-status or --hold");
     }

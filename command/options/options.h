@@ -196,6 +196,7 @@ struct options_health {
     uint32_t timeout_ms;
     uint32_t start_period_ms;
     unsigned retries;
+    bool publishes_output;
     bool is_tuned; /* an option was given that has no effect without a check */
 };
 
@@ -234,6 +235,8 @@ struct options {
     uint64_t hold_ms;
     uint64_t max_time_ms; /* 0 without --max-time */
     bool lets_finish;
+    bool stops_leftovers;
+    enum callsign_role role; /* that of --role, or else what the other options show */
     bool restart;
     bool has_stop_timeout;
     uint32_t stop_timeout_ms;
@@ -245,6 +248,7 @@ struct options {
     uint64_t skip_status;
     bool if_absent;
     bool if_held;
+    bool is_unguarded;
     bool with_values;
     bool with_changes;
     bool keys_only;
@@ -272,6 +276,7 @@ struct options {
     uint64_t for_ms;       /* how long a drain lasts after the command */
     bool exclusive;
     bool existing;
+    bool force;
     bool dry_run;
     bool has_node;
     bool unleased;

@@ -314,6 +314,16 @@ static bool set_max_time(struct options *o, char *value)
     return timespan_parse_ms(value, TIMESPAN_SECOND, &o->max_time_ms) && o->max_time_ms > 0;
 }
 
+static bool set_role(struct options *o, char *value)
+{
+    if (strcmp(value, "job") == 0) {
+        o->role = CALLSIGN_ROLE_JOB;
+        return true;
+    }
+    o->role = CALLSIGN_ROLE_SERVICE;
+    return strcmp(value, "service") == 0;
+}
+
 static bool set_stop_timeout(struct options *o, char *value)
 {
     o->has_stop_timeout = true;
@@ -426,6 +436,8 @@ const struct options_spec options_specs[] = {
      "only if the name is free, or the key has no value"},
     {"if-held", NULL, SET(ON_VALUE_WRITE, ON(BATCH), ON(VALUE_IMPORT)), NULL, TO(if_held),
      "inside 'callsign run': only if its lock is still\nheld"},
+    {"unguarded", NULL, SET(ON_VALUE_WRITE, ON(BATCH), ON(VALUE_IMPORT)), NULL, TO(is_unguarded),
+     "inside 'callsign run': change values even if its\nlock is lost"},
     {"values", NULL, SET(ON(WATCH), ON(HISTORY)), NULL, TO(with_values),
      "watch: also the values whose keys match; with\n--json, their contents in base64. history: "
      "the\nvalue with that key instead of the name"},
@@ -490,6 +502,9 @@ const struct options_spec options_specs[] = {
     {"exclusive", NULL, SET(ON(PAUSE)), NULL, TO(exclusive), "exit with 3 if it is already paused"},
     {"existing", NULL, SET(ON(PAUSE)), NULL, TO(existing),
      "exit with 3 unless the name has a present or former\nholder, or a waiter"},
+    {"force", NULL, SET(ON(MOVE), ON(PAUSE), ON(RESUME), ON(NODE_DOWN)), NULL, TO(force),
+     "move: also a job, which then runs again; pause,\nresume: also an unknown name, or a second "
+     "pause;\nnode down: also a node that holds a lock"},
     {"consistency", "LEVEL", SET(ON_READ), set_consistency, 0,
      "linearizable (default), or stale: served\nimmediately, even without a quorum"},
     {"at-least", "REVISION", SET(ON_READ), set_at_least, 0, "read at that revision or a later one"},
@@ -512,6 +527,8 @@ const struct options_spec options_specs[] = {
      "is ok; 0 tries once"},
     {"ttl", "TIME", SET(ON(CLAIM), ON(RUN_JOB), ON(NODE_UP), ON(NODE_KEEP)), set_ttl, 0,
      "how long a claim or a lease lasts (10); 1s to 10m"},
+    {"role", "ROLE", SET(ON(RUN_JOB)), set_role, 0,
+     "job or service. By default, --restart means a\nservice, and the options for cron jobs mean a job"},
     {"restart", NULL, SET(ON(RUN_JOB)), NULL, TO(restart),
      "for services: if the name is lost or the command\nis unhealthy, queue again for the next "
      "start"},
@@ -537,11 +554,15 @@ const struct options_spec options_specs[] = {
     {"health-start-period", "TIME", SET(ON(RUN_JOB)), set_health_start_period, 0,
      "failures do not count for this long, or until the\nfirst success (0); also for systemd's "
      "watchdog"},
+    {"publish-health-output", NULL, SET(ON(RUN_JOB)), NULL, TO(health.publishes_output),
+     "store the last line of a failed check in the\nhistory, which all readers and backups get"},
     {"max-time", "TIME", SET(ON(RUN_JOB)), set_max_time, 0,
      "stop a command that runs for longer, as in 90 or\n2h, and exit with 124"},
     {"let-finish", NULL, SET(ON(RUN_JOB)), NULL, TO(lets_finish),
      "after a success, wait for all that the command has\nleft running, for --stop-timeout but at "
      "most 1m"},
+    {"stop-leftovers", NULL, SET(ON(RUN_JOB)), NULL, TO(stops_leftovers),
+     "when the command exits, stop what it has left\nrunning, instead of waiting for it"},
     {"hold", "TIME", SET(ON(RUN_JOB)), set_hold, 0,
      "keep the name for at least this long, as in 90 or\n5m, also if the command exits earlier or "
      "fails"},

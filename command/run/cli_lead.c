@@ -208,18 +208,6 @@ bool cli_lead_prepare(const struct options *o)
     return job_watchdog_start();
 }
 
-/* A plain run may be a service or a job. */
-static enum callsign_role choose_role(const struct options *o)
-{
-    if (o->restart) {
-        return CALLSIGN_ROLE_SERVICE;
-    }
-    if (o->hold_ms > 0 || o->has_skip_status || o->max_time_ms > 0 || o->lets_finish) {
-        return CALLSIGN_ROLE_JOB;
-    }
-    return CALLSIGN_ROLE_UNSPECIFIED;
-}
-
 enum callsign_result cli_lead(struct cli_state *r)
 {
     const struct options *o = r->o;
@@ -231,7 +219,7 @@ enum callsign_result cli_lead(struct cli_state *r)
                                  .address = o->address,
                                  .on_lost = on_lost,
                                  .reports_start = health.is_used,
-                                 .role = choose_role(o)};
+                                 .role = o->role};
     struct lead_task task = {
         .work = work_in_cluster, .data = &j, .ending = &j.ending.report, .on_drained = on_drained};
     struct callsign candidate = call_detach(r->c, &withdrawal);
