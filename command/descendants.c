@@ -25,9 +25,9 @@ enum {
     /* Fields of /proc/PID/stat, numbered as in proc(5). */
     FIELD_NAME = 2,
     FIELD_PARENT = 4,
-    FIELD_FLAGS = 9,
+    FIELD_SESSION = 6,
+    FIELD_THREADS = 20,
     FIELD_CAUGHT = 34,
-    FLAG_FORKED_ONLY = 0x40, /* PF_FORKNOEXEC */
 };
 
 /* The ids are those in /proc, which may belong to an outer PID namespace. */
@@ -37,7 +37,7 @@ struct process {
     uint32_t caught; /* a bit for each signal with a handler, except for the real-time ones */
     char name[DESCENDANTS_NAME_BYTES];
     bool is_zombie;
-    bool is_starting;
+    bool leads_session;
     bool is_reaper;
     bool descends;
     bool is_hidden;    /* only its parent's list of children shows it */
@@ -67,15 +67,6 @@ static unsigned long parse_field(const char *name_end, int field)
     return strtoul(at, NULL, 10);
 }
 
-static void parse_state(struct process *p, const char *name_end)
-{
-    const bool is_running = strncmp(name_end, ") R", 3) == 0 || strncmp(name_end, ") D", 3) == 0;
-    const unsigned long flags = parse_field(name_end, FIELD_FLAGS);
-
-    p->is_zombie = strncmp(name_end, ") Z", 3) == 0;
-    p->is_starting = is_running && (flags & FLAG_FORKED_ONLY) != 0;
-}
-
 /* Reads a file /proc/PID/stat, in which the program name may contain any character. The parent is 0
  * if the process has exited. */
 static struct process read_process(int dir_fd, const char *path, pid_t pid)
@@ -101,7 +92,9 @@ static struct process read_process(int dir_fd, const char *path, pid_t pid)
     (void)snprintf(p.name, sizeof(p.name), "%.*s", (int)(name_end - name - 1), name + 1);
     p.is_reaper = strcmp(p.name, DESCENDANTS_REAPER_NAME) == 0;
     p.caught = (uint32_t)parse_field(name_end, FIELD_CAUGHT);
-    parse_state(&p, name_end);
+    p.leads_session = (pid_t)parse_field(name_end, FIELD_SESSION) == pid;
+    /* The state is that of the first thread, which may end before the others. */
+    p.is_zombie = strncmp(name_end, ") Z", 3) == 0 && parse_field(name_end, FIELD_THREADS) <= 1;
     return p;
 }
 
@@ -241,8 +234,11 @@ static void add_hidden_in(struct process_table *t, const char *path, pid_t paren
         const pid_t pid = (pid_t)strtol(word, NULL, 10);
 
         if (pid > 0 && read_process_of(t, pid).parent == 0) {
-            const struct process p = {
-                .pid = pid, .parent = parent, .name = "a process", .is_hidden = true};
+            const struct process p = {.pid = pid,
+                                      .parent = parent,
+                                      .name = DESCENDANTS_UNKNOWN_NAME,
+                                      .leads_session = getsid(pid) == pid,
+                                      .is_hidden = true};
 
             (void)add_process(t, p);
         }
@@ -453,48 +449,49 @@ static bool descend_to_reaper(struct process_table *t)
     return false;
 }
 
-static struct descendant *list_table(struct process_table *t, size_t *ret_count)
+static bool is_daemon(const struct process_table *t, const struct process *p)
 {
-    struct descendant *list;
-    size_t count = 0;
-
-    if (!descend_to_reaper(t)) {
-        return NULL;
-    }
-    (void)find_descendants(t, SIGKILL);
-    list = calloc(t->count, sizeof(*list));
-    if (list == NULL) {
-        return NULL;
-    }
-    for (const struct process *p = t->at; p < t->at + t->count; p++) {
-        if (p->descends && !p->is_zombie) {
-            struct descendant *d = &list[count++];
-
-            d->pid = p->pid;
-            d->parent = p->parent;
-            d->is_hidden = p->is_hidden;
-            d->is_starting = p->is_starting;
-            memcpy(d->name, p->name, sizeof(d->name));
+    for (int depth = 0; depth < DEPTH_MAX && p != NULL && p->descends; depth++) {
+        if (p->leads_session) {
+            return true;
         }
+        p = find_process(t, p->parent);
     }
-    *ret_count = count;
-    return list;
+    return false;
 }
 
-struct descendant *descendants_list_job(const struct descendants_guard *guard, size_t *ret_count)
+static bool survey_table(struct process_table *t, struct descendants_survey *ret)
+{
+    if (!descend_to_reaper(t)) {
+        return false;
+    }
+    (void)find_descendants(t, SIGKILL);
+    if (!may_scan(t)) {
+        return false;
+    }
+    *ret = (struct descendants_survey){};
+    /* The last process is named, because the first one is often only a shell. */
+    for (const struct process *p = t->at; p < t->at + t->count; p++) {
+        if (p->descends && !p->is_zombie) {
+            (void)snprintf(is_daemon(t, p) ? ret->daemon : ret->worker, DESCENDANTS_NAME_BYTES,
+                           "%s", p->name[0] != '\0' ? p->name : DESCENDANTS_UNKNOWN_NAME);
+        }
+    }
+    return true;
+}
+
+bool descendants_survey_job(const struct descendants_guard *guard, struct descendants_survey *ret)
 {
     struct process_table t = {.proc = opendir("/proc"), .order.guard = guard};
-    struct descendant *list = NULL;
 
     if (t.proc == NULL) {
-        return NULL;
+        return false;
     }
-    if (read_table(&t)) {
-        list = list_table(&t, ret_count);
-    }
+    const bool is_complete = read_table(&t) && survey_table(&t, ret);
+
     free(t.at);
     (void)closedir(t.proc);
-    return list;
+    return is_complete;
 }
 
 /* Returns false if no child is left. */

@@ -19,6 +19,7 @@
 #include <sys/types.h>
 
 #define DESCENDANTS_REAPER_NAME "run-reaper" /* the process name of a reaper (reaper.h) */
+#define DESCENDANTS_UNKNOWN_NAME "a process"
 
 enum descendants_result {
     DESCENDANTS_SIGNALLED,
@@ -46,14 +47,12 @@ struct descendants_order {
     const struct descendants_guard *guard; /* may be NULL */
 };
 
-/* The ids are those in /proc. */
-struct descendant {
-    pid_t pid;
-    pid_t parent;
-    char name[DESCENDANTS_NAME_BYTES]; /* any bytes */
-    bool is_starting;                  /* it was forked, has executed no program, and is running */
-    bool is_hidden;                    /* /proc has no directory for it */
-    bool is_marked;                    /* false; for the caller */
+/* A daemon is a process that leads a session, or descends from one that does. A mere member of
+ * another session is none: `su -c` puts the whole work of a job there. The names may have any bytes,
+ * and are "" if there is no such process. */
+struct descendants_survey {
+    char daemon[DESCENDANTS_NAME_BYTES];
+    char worker[DESCENDANTS_NAME_BYTES]; /* any other process */
 };
 
 /* A process that begins during the call may be missed. Except for SIGKILL, SIGSTOP and SIGCONT, a
@@ -63,9 +62,9 @@ enum descendants_result descendants_signal(int number);
 /* The same for some of them. If the guard ends the scan, the result means nothing. */
 enum descendants_result descendants_signal_some(const struct descendants_order *order);
 
-/* Lists the living descendants of this process's reaper, by ascending id. The caller frees the
- * list. Returns NULL if /proc does not show the reaper, or if the guard ends the scan. */
-struct descendant *descendants_list_job(const struct descendants_guard *guard, size_t *ret_count);
+/* Names living descendants of this process's reaper. Returns false if /proc does not show the
+ * reaper, or if the guard ends the scan. */
+bool descendants_survey_job(const struct descendants_guard *guard, struct descendants_survey *ret);
 
 /* Kills and reaps until no descendant is left. Returns false if one is left after `most_ms`. */
 bool descendants_kill(uint64_t most_ms);

@@ -536,8 +536,7 @@ const struct options_spec options_specs[] = {
      "asks the command to stop: TERM (default), INT,\nQUIT, HUP, USR1, USR2, WINCH, ALRM, PWR or\n"
      "RTMIN+N. run itself takes it as it takes SIGTERM"},
     {"stop-timeout", "TIME", SET(ON(RUN_JOB)), set_stop_timeout, 0,
-     "the time until SIGKILL when run stops the command;\nup to 1h, while the lease lasts. The "
-     "default grows\nwith --ttl, and is 2.3 s for a --ttl of 10 s"},
+     "the time until SIGKILL when run stops the command;\nup to 1h, while the lease lasts. With a --ttl of\n10 s, a planned stop has 30 s, and others 2.3 s"},
     {"kill-mode", "MODE", SET(ON(RUN_JOB)), set_kill_mode, 0,
      "all (default), or mixed for a service with workers:\nonly the command gets the stop signal "
      "and SIGHUP"},
@@ -559,8 +558,7 @@ const struct options_spec options_specs[] = {
     {"max-time", "TIME", SET(ON(RUN_JOB)), set_max_time, 0,
      "stop a command that runs for longer, as in 90 or\n2h, and exit with 124"},
     {"let-finish", NULL, SET(ON(RUN_JOB)), NULL, TO(lets_finish),
-     "after a success, wait for all that the command has\nleft running, for --stop-timeout but at "
-     "most 1m"},
+     "when the command exits, wait for the daemons that\nit has left as for other processes, and not 5 s"},
     {"stop-leftovers", NULL, SET(ON(RUN_JOB)), NULL, TO(stops_leftovers),
      "when the command exits, stop what it has left\nrunning, instead of waiting for it"},
     {"hold", "TIME", SET(ON(RUN_JOB)), set_hold, 0,

@@ -33,18 +33,13 @@ enum {
     POLL_INTERVAL_MS = 500,
     /* Only the first loss wakes this thread, and `node down` may follow a removal. */
     STOPPING_INTERVAL_MS = 20,
-    /* With --kill-mode mixed, the time for processes that exit because the command has, such as the
-     * log collector of PostgreSQL. */
+    /* With --kill-mode mixed and outside of a planned stop, the time for processes that exit
+     * because the command has, such as the log collector of PostgreSQL. */
     MIXED_REST_MS = 1000,
     /* After a cleanup that is shorter than this, the release reports a failure soon enough. */
     QUICK_CLEANUP_MS = 100,
-    /* A long grace period is meant for a stop, and must not delay each run by as much. */
-    REST_WAIT_MAX_MS = 60000,
-    REST_INTERVAL_MS = 100,
-    /* A shell can exit before its last child has set up its pipes. A busy daemon looks the same, so
-     * this wait is short. */
-    REST_START_MAX_MS = 250,
-    REST_START_INTERVAL_MS = 2,
+    /* A planned stop need not fit into the end of a lease. Kubernetes gives as much. */
+    PLANNED_GRACE_MS = 30000,
 };
 
 /* --- Signals --------------------------------------------------------------------------------- */
@@ -113,16 +108,6 @@ static void terminate_once(struct cli_job *j)
     }
 }
 
-/* Lets the next await_rest() end the wait after a success. Returns false if there is no wait. */
-static bool cut_wait(struct cli_job *j)
-{
-    if (j->wait_end_ms == 0) {
-        return false;
-    }
-    j->wait_end_ms = clock_now_ms();
-    return true;
-}
-
 /* SIGTERM becomes the stop signal, which goes to all descendants, as with systemd. The signals of a
  * terminal go to the process group. Other signals go only to the command, because they would kill
  * its children. With --kill-mode mixed, so do the stop signal and SIGHUP. */
@@ -135,7 +120,7 @@ static void forward_signal(struct cli_job *j, int number)
 
     if (is_stop || (of_terminal && number != SIGTSTP)) {
         j->is_interrupted = true;
-        (void)cut_wait(j);
+        (void)job_rest_interrupt(&j->rest, JOB_REST_REQUESTED);
     }
     if (is_stop || number == SIGINT || number == SIGQUIT) {
         j->is_last = true;
@@ -145,7 +130,7 @@ static void forward_signal(struct cli_job *j, int number)
         terminate_job(j); /* the sender has repeated it */
     } else if (is_stop) {
         j->got_stop = true;
-        if (j->wait_end_ms == 0) {
+        if (!j->rest.is_waiting) {
             terminate_once(j);
         }
     } else {
@@ -232,7 +217,7 @@ static void kill_all(struct cli_job *j, const char *why)
     if (!j->has_ended && j->stop_cause == CLI_JOB_NO_CAUSE) {
         j->stop_cause = CLI_JOB_LOST;
     }
-    (void)cut_wait(j);
+    (void)job_rest_interrupt(&j->rest, JOB_REST_FAULT);
     reaper_send(&j->reaper, REAPER_SIGNAL, SIGKILL);
 }
 
@@ -300,30 +285,35 @@ static void log_kill(const struct cli_job *j)
     }
 }
 
-static uint64_t grace_period_ms(const struct options *o)
+static uint64_t grace_period_ms(const struct options *o, bool is_planned)
 {
+    const uint64_t lease_ms = o->ttl_ms / ASK_AT - o->ttl_ms / KILL_AT;
+
     if (o->has_stop_timeout) {
         return o->stop_timeout_ms;
     }
-    return o->ttl_ms / ASK_AT - o->ttl_ms / KILL_AT;
+    return is_planned ? MAX(lease_ms, (uint64_t)PLANNED_GRACE_MS) : lease_ms;
 }
 
-static void begin_stop(struct cli_job *j)
+static void begin_stop(struct cli_job *j, bool is_planned)
 {
     if (j->grace_end_ms == 0) {
-        j->grace_end_ms = clock_now_ms() + grace_period_ms(j->o);
+        j->is_planned = is_planned;
+        j->grace_end_ms = clock_now_ms() + grace_period_ms(j->o, is_planned);
     }
     terminate_once(j);
 }
 
-static void stop_for_loss(struct cli_job *j, const char *why)
+static void stop_for_loss(struct cli_job *j, enum callsign_loss loss, const char *why)
 {
-    if (cut_wait(j)) {
+    const bool is_planned = loss == CALLSIGN_LOSS_REMOVED;
+
+    if (job_rest_interrupt(&j->rest, is_planned ? JOB_REST_REQUESTED : JOB_REST_FAULT)) {
         return;
     }
     if (j->grace_end_ms == 0) {
         j->stop_cause = CLI_JOB_LOST;
-        begin_stop(j);
+        begin_stop(j, is_planned);
         cli_warn(why, "the command must exit");
     }
 }
@@ -368,14 +358,14 @@ static uint64_t enforce(struct cli_job *j, const struct callsign_leadership *l)
         /* The supervisor has begun this stop, and limits it. A move, a pause or a short outage does
          * not cut it short. */
         if (loss != CALLSIGN_LOSS_NONE && job_errand_find_removal(&j->removal, l)) {
-            stop_for_loss(j, "the name was removed or replaced");
+            stop_for_loss(j, CALLSIGN_LOSS_REMOVED, "the name was removed or replaced");
         }
     } else if (loss != CALLSIGN_LOSS_NONE) {
         record_loss(j, loss);
-        stop_for_loss(j, "the name was moved, paused, removed or replaced");
+        stop_for_loss(j, loss, "the name was moved, paused, removed or replaced");
     } else if (left_ms <= ask_ms) {
         record_loss(j, CALLSIGN_LOSS_NO_PROOF);
-        stop_for_loss(j, "the lease cannot be renewed");
+        stop_for_loss(j, CALLSIGN_LOSS_NO_PROOF, "the lease cannot be renewed");
     }
     if (j->grace_end_ms != 0 && clock_now_ms() >= j->grace_end_ms) {
         kill_all(j, "the grace period is over");
@@ -404,7 +394,7 @@ static uint64_t limit_time(struct cli_job *j)
                    (double)j->o->max_time_ms / 1000);
     j->stop_cause = CLI_JOB_OVERRUN;
     job_ending_note_overrun(&j->ending, why);
-    begin_stop(j);
+    begin_stop(j, false);
     cli_warn(why, "the command must exit");
     return STOPPING_INTERVAL_MS;
 }
@@ -421,7 +411,7 @@ static uint64_t watch_health(struct cli_job *j, const struct callsign_leadership
     if (!job_health_step(j->health, j->terminal.continues)) {
         j->stop_cause = CLI_JOB_UNHEALTHY;
         job_ending_note_failure(&j->ending, j->health->why);
-        begin_stop(j);
+        begin_stop(j, false);
     } else if (job_health_find_proof(j->health, &proof_ms)) {
         job_ending_note_work(&j->ending, proof_ms);
         callsign_lead_report_start(l);
@@ -443,90 +433,65 @@ static void report_failure(struct cli_job *j, const struct callsign_leadership *
     }
 }
 
-/* Two requests to stop show only in the status: Ctrl-C goes directly to a command that has the
- * terminal, and SIGHUP may also mean a reload. */
-static void record_exit(struct cli_job *j)
+/* Returns whether the command has exited by itself. Two requests to stop show only in the status:
+ * Ctrl-C goes directly to a command that has the terminal, and SIGHUP may also mean a reload. */
+static bool record_exit(struct cli_job *j)
 {
     const int number = shell_status(j->status) - SHELL_SIGNALED;
 
     if ((number == SIGINT && j->terminal.is_lent) || (number == SIGHUP && j->is_interrupted)) {
         job_ending_note_signal(&j->ending, number);
     }
+    const bool is_first_cause = j->ending.report.outcome == NULL;
+
     job_ending_note_exit(&j->ending, j->status, stop_signal_of(j->o));
+    return is_first_cause;
 }
 
 /* Stops what the command has left. In mixed mode, no process is left that would tell the others to
  * exit, and the stop signal of the command may mean nothing to them. */
 static void stop_rest(struct cli_job *j)
 {
-    begin_stop(j);
-    if (j->o->is_kill_mode_mixed) {
+    begin_stop(j, j->got_stop || j->rest.cut == JOB_REST_REQUESTED);
+    if (!j->o->is_kill_mode_mixed) {
+        return;
+    }
+    if (!j->is_planned) {
         const uint64_t rest_end_ms = clock_now_ms() + MIXED_REST_MS;
 
         j->grace_end_ms = MIN(j->grace_end_ms, rest_end_ms);
-        reaper_send(&j->reaper, REAPER_SIGNAL, SIGTERM);
     }
+    reaper_send(&j->reaper, REAPER_SIGNAL, SIGTERM);
 }
 
-static void begin_wait(struct cli_job *j)
-{
-    const uint64_t grace_ms = grace_period_ms(j->o);
-
-    j->wait_end_ms = clock_now_ms();
-    if (!j->o->restart) {
-        j->wait_end_ms += MIN(grace_ms, (uint64_t)REST_WAIT_MAX_MS);
-    }
-    job_health_end(j->health);
-    cli_notify_set(CLI_NOTIFY_STOPS);
-}
-
-static bool is_rest_awaited(const struct cli_job *j)
-{
-    return j->rest.has_pipeline || j->o->lets_finish;
-}
-
-/* A job may leave a server on purpose, and cron would mail a message about it after each run. */
-static void record_rest(struct cli_job *j)
-{
-    char what[CALLSIGN_MESSAGE_MAX];
-
-    if (j->rest.name == NULL) {
-        return;
-    }
-    job_ending_note_rest(&j->ending, j->rest.name);
-    (void)snprintf(what, sizeof(what), "the command has exited and left %s running", j->rest.name);
-    if (j->o->restart) {
-        cli_warn(what, "stopping it; a service must stay in the foreground");
-    } else if (is_rest_awaited(j)) {
-        cli_warn(what, "stopping it, so its output may be incomplete");
-    }
-}
-
-/* Ends the wait after a success when that is due. Returns after how many milliseconds to call this
+/* Ends the wait for the rest when that is due. Returns after how many milliseconds to call this
  * again. */
 static uint64_t await_rest(struct cli_job *j)
 {
     const struct descendants_guard guard = {.may_continue = is_before_deadline, .data = j};
-    const uint64_t exit_ms = j->ending.start_ms + j->ending.report.duration_ms;
-    uint64_t now_ms;
 
-    if (j->wait_end_ms == 0) {
+    if (!j->rest.is_waiting) {
         return UINT64_MAX;
     }
-    job_rest_survey(&j->rest, &guard);
-    now_ms = clock_now_ms();
-    if (now_ms < j->wait_end_ms) {
-        if (is_rest_awaited(j)) {
-            return MIN(j->wait_end_ms - now_ms, (uint64_t)REST_INTERVAL_MS);
-        }
-        if (j->rest.is_starting && now_ms < exit_ms + REST_START_MAX_MS) {
-            return REST_START_INTERVAL_MS;
-        }
+    const uint64_t step_ms = job_rest_step(&j->rest, &guard);
+
+    if (step_ms == 0) {
+        stop_rest(j);
+        job_rest_end(&j->rest, &j->ending);
     }
-    j->wait_end_ms = 0;
-    stop_rest(j);
-    record_rest(j);
-    return 0;
+    return step_ms;
+}
+
+/* The reaper has no processes left, or was killed. An interruption may have had no step yet. */
+static void leave_wait(struct cli_job *j)
+{
+    if (j->reaper.fd < 0) {
+        (void)job_rest_interrupt(&j->rest, JOB_REST_FAULT);
+    }
+    if (j->rest.is_waiting && job_rest_is_unfinished(&j->rest)) {
+        job_rest_end(&j->rest, &j->ending);
+    }
+    j->rest.is_waiting = false;
 }
 
 static void on_status(struct cli_job *j, int status)
@@ -541,13 +506,14 @@ static void on_status(struct cli_job *j, int status)
     presume_work(j);
     j->status = status;
     j->has_ended = true;
-    record_exit(j);
-    job_terminal_take(&j->terminal);
-    if (job_ending_is_success(&j->ending)) {
-        begin_wait(j);
+    if (record_exit(j)) {
+        job_rest_begin(&j->rest, j->o, job_ending_is_success(&j->ending));
+        job_health_end(j->health);
+        cli_notify_set(CLI_NOTIFY_STOPS);
     } else {
         stop_rest(j);
     }
+    job_terminal_take(&j->terminal);
 }
 
 /* Reaps the orphans that this program inherits as process 1 of a container, and continues the
@@ -699,7 +665,7 @@ static void finish_reaper(struct cli_job *j)
         j->status = SIGKILL;
         cli_warn("the process run-reaper was killed", "the command has ended as well");
         job_ending_note_failure(&j->ending, "the process run-reaper was killed");
-        record_exit(j);
+        (void)record_exit(j);
     } else if (had_descendants && j->ending.kill == JOB_ENDING_NO_KILL) {
         j->ending.kill = JOB_ENDING_KILLED_REST;
     }
@@ -729,8 +695,7 @@ void cli_job_work(void *data, const struct callsign_leadership *l)
         tend_children(j);
         await_events(j, MIN(guard_ms, job_ms));
     }
-    j->wait_end_ms = 0;
-    job_rest_fini(&j->rest);
+    leave_wait(j);
     errand_fini(&j->removal);
     if (j->stop_cause == CLI_JOB_LOST && callsign_lead_loss(l) == CALLSIGN_LOSS_REMOVED) {
         j->taken_token = callsign_lead_token(l);
@@ -780,6 +745,9 @@ int cli_job_exit_status(const struct cli_job *j)
         return STATUS_OVERRUN;
     case CLI_JOB_NO_CAUSE:
         break;
+    }
+    if (j->status == 0 && job_rest_is_unfinished(&j->rest)) {
+        return STATUS_OVERRUN;
     }
     return shell_status(j->status);
 }

@@ -2,19 +2,17 @@
  * cli_job.h - supervises the command of `callsign run` while the lock is held.
  *
  *   state      shown by          ends when                                 next
- *   working    none of these     the command exits with 0                  waiting
- *                                it exits otherwise                        stopping
+ *   working    none of these     the command exits                         waiting
  *                                there is a `stop_cause`                   stopping
  *                                this program gets SIGTERM                 asked
  *   asked      `got_stop`        the command exits, or a `stop_cause`      stopping
- *   waiting    `wait_end_ms`     the wait is over, or any other cause      stopping
+ *   waiting    `rest`            the wait is over, or is interrupted       stopping
  *   stopping   `grace_end_ms`    the grace period is over                  killing
  *   killing    `kill_cause`
  *
  * Each state ends when no process is left. Entering `asked` or `stopping` sends the stop signal,
  * once. A stop is never taken back. `asked` has no limit, because the supervisor has its own.
- * `waiting` is for the rest of the command's pipelines (job_rest.h), or with --let-finish for all
- * descendants.
+ * `waiting` is for the processes that the command has left (job_rest.h).
  *
  * In any state, all get SIGKILL a tenth of the lease before a successor can begin: the
  * rest is for the kernel to end them. The name is released when the last one has ended. They are
@@ -64,8 +62,8 @@ struct cli_job {
     int status;             /* the command's status from waitpid() */
     bool has_ended;         /* the command has exited; descendants may be left */
     uint64_t deadline_ms;   /* the last one that the reaper was given */
-    uint64_t wait_end_ms;   /* when the wait after a success ends, or 0 outside of that wait */
     uint64_t grace_end_ms;  /* when the remaining descendants are killed, or 0 */
+    bool is_planned;        /* that grace period follows a request, and not a fault */
     uint64_t taken_token;   /* the fencing token, if an order of the cluster has ended the job */
     bool has_terminated;    /* the stop signal was sent */
     const char *kill_cause; /* why SIGKILL was ordered, or NULL */

@@ -17,6 +17,7 @@
 enum { PHRASE_BYTES = 64 };
 
 static const char FAILED[] = "failed";
+static const char STOPPED[] = "stopped";
 static const char SUCCEEDED[] = "succeeded";
 
 static void describe_signal(const char *verb, int number, char ret_phrase[PHRASE_BYTES])
@@ -63,7 +64,7 @@ void job_ending_note_failure(struct job_ending *e, const char *why)
 
 void job_ending_note_stop(struct job_ending *e, const char *why)
 {
-    (void)decide_outcome(e, "stopped", why);
+    (void)decide_outcome(e, STOPPED, why);
 }
 
 void job_ending_note_signal(struct job_ending *e, int number)
@@ -71,7 +72,7 @@ void job_ending_note_signal(struct job_ending *e, int number)
     char phrase[PHRASE_BYTES];
 
     describe_signal("stopped", number, phrase);
-    if (decide_outcome(e, "stopped", phrase)) {
+    if (decide_outcome(e, STOPPED, phrase)) {
         e->got_signal = number;
     }
 }
@@ -152,10 +153,20 @@ bool job_ending_is_success(const struct job_ending *e)
     return e->report.outcome == SUCCEEDED;
 }
 
-void job_ending_note_rest(struct job_ending *e, const char *name)
+void job_ending_note_rest(struct job_ending *e, const char *name, const char *fate)
 {
-    append_event(e, name);
-    append_reason(&e->report, " was asked to stop");
+    if (job_ending_is_success(e)) {
+        append_event(e, name);
+        append_reason(&e->report, " ");
+        append_reason(&e->report, fate);
+    }
+}
+
+void job_ending_withdraw_success(struct job_ending *e, bool is_failure)
+{
+    if (job_ending_is_success(e)) {
+        e->report.outcome = is_failure ? FAILED : STOPPED;
+    }
 }
 
 void job_ending_note_crash(struct job_ending *e, int number)

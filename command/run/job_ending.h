@@ -3,7 +3,8 @@
  *
  * Invariants
  *   1. The first cause begins the reason, and the first failure is final.
- *   2. A job has succeeded only if its command exited with status 0 before any stop began.
+ *   2. A job has succeeded only if its command exited with status 0 before any stop began, and
+ *      the wait for what it has left was not cut short (job_rest.h).
  *   3. A stop or a success becomes a failure if a process has to be killed or crashes afterwards.
  *      A success stays one if no process was within reach of that kill.
  *      So the outcome is known only when the last descendant has gone.
@@ -56,8 +57,10 @@ void job_ending_note_exit(struct job_ending *e, int status, int stop_signal);
 void job_ending_note_overrun(struct job_ending *e, const char *why);
 /* Whether the job has succeeded so far. */
 bool job_ending_is_success(const struct job_ending *e);
-/* Adds to the reason of a success that the process with this name gets the stop signal. */
-void job_ending_note_rest(struct job_ending *e, const char *name);
+/* Adds to the reason of a success what happens to the remaining process with this name. */
+void job_ending_note_rest(struct job_ending *e, const char *name, const char *fate);
+/* Turns a success into a failure or a stop. */
+void job_ending_withdraw_success(struct job_ending *e, bool is_failure);
 /* Records that another process of the job has crashed with this signal. */
 void job_ending_note_crash(struct job_ending *e, int number);
 /* Finds when the command has exited. Returns false if it runs, or the job has not failed yet. */

@@ -1,191 +1,143 @@
 #include "command/run/job_rest.h"
 
-#include <dirent.h>
-#include <errno.h>
-#include <fcntl.h>
-#include <stdint.h>
 #include <stdio.h>
-#include <stdlib.h>
-#include <sys/stat.h>
-#include <sys/syscall.h>
-#include <sys/sysmacros.h>
-#include <unistd.h>
+#include <string.h>
+#include <sys/param.h>
 
-#ifndef STATX_TYPE /* musl before 1.2.5 has no statx() */
-#include <linux/stat.h>
-#endif
+#include "base/clock.h"
+#include "command/cli_state.h"
+#include "command/run/job_ending.h"
 
-enum { PIPE_ENDS_MAX = 1024 }; /* a job that leaves more has left a server */
-
-struct pipe_end {
-    dev_t device;
-    uint64_t inode;
-    struct descendant *owner;
-    bool writes;
+enum {
+    JOB_WAIT_MS = 60000,
+    SHORT_WAIT_MS = 5000,
+    ANNOUNCE_AFTER_MS = 1000,
+    SURVEY_INTERVAL_MS = 100,
 };
 
-struct pipe_ends {
-    struct pipe_end at[PIPE_ENDS_MAX];
-    size_t count;
-};
-
-/* Adds an entry of /proc/PID/fd, if it is a pipe or a FIFO. */
-static void add_pipe_end(struct pipe_ends *ends, int dir_fd, const char *name,
-                         struct descendant *owner)
+static uint64_t choose_limit_ms(const struct options *o, bool has_succeeded)
 {
-    struct statx file;
-    struct stat link;
+    if (o->role == CALLSIGN_ROLE_SERVICE || o->stops_leftovers) {
+        return 0;
+    }
+    if (o->role == CALLSIGN_ROLE_UNSPECIFIED && !has_succeeded) {
+        return SHORT_WAIT_MS;
+    }
+    return MAX(o->stop_timeout_ms, (uint64_t)JOB_WAIT_MS);
+}
 
-    /* stat() would block for a file whose server does not respond. */
-    if (syscall(SYS_statx, dir_fd, name, AT_STATX_DONT_SYNC, STATX_TYPE | STATX_INO, &file) != 0) {
+void job_rest_begin(struct job_rest *r, const struct options *o, bool has_succeeded)
+{
+    *r = (struct job_rest){.o = o,
+                           .is_waiting = true,
+                           .begin_ms = clock_now_ms(),
+                           .limit_ms = choose_limit_ms(o, has_succeeded)};
+    if (r->limit_ms > 0) { /* what /proc does not show may be work */
+        (void)snprintf(r->name, sizeof(r->name), DESCENDANTS_UNKNOWN_NAME);
+    }
+}
+
+static void survey(struct job_rest *r, const struct descendants_guard *guard)
+{
+    struct descendants_survey found;
+
+    if (!descendants_survey_job(guard, &found)) {
         return;
     }
-    if (!S_ISFIFO(file.stx_mode)) {
+    const bool has_only_daemons = found.worker[0] == '\0';
+    const char *name = has_only_daemons ? found.daemon : found.worker;
+
+    /* The cause of an interruption may have ended the processes too, as a stop of systemd does. */
+    if (name[0] != '\0' || r->cut == JOB_REST_NOT_CUT) {
+        memcpy(r->name, name, sizeof(r->name));
+    }
+    if (!has_only_daemons || r->o->lets_finish) {
+        r->daemons_end_ms = 0;
+    } else if (r->daemons_end_ms == 0) {
+        r->daemons_end_ms = clock_now_ms() + SHORT_WAIT_MS;
+    }
+}
+
+/* In a terminal, a silent minute would look like a hang. */
+static void announce(struct job_rest *r)
+{
+    char what[CALLSIGN_MESSAGE_MAX];
+
+    if (r->is_announced || r->name[0] == '\0' || !job_ending_wants_log()) {
         return;
     }
-    if (fstatat(dir_fd, name, &link, AT_SYMLINK_NOFOLLOW) != 0) {
+    r->is_announced = true;
+    (void)snprintf(what, sizeof(what), "the command has exited and left %s running", r->name);
+    cli_warn(what, "waiting for it; --stop-leftovers would stop it");
+}
+
+uint64_t job_rest_step(struct job_rest *r, const struct descendants_guard *guard)
+{
+    survey(r, guard);
+
+    const uint64_t now_ms = clock_now_ms();
+    const bool has_only_daemons = r->daemons_end_ms != 0;
+    const uint64_t end_ms = has_only_daemons ? r->daemons_end_ms : r->begin_ms + r->limit_ms;
+
+    if (r->limit_ms == 0 || r->cut != JOB_REST_NOT_CUT) {
+        return 0;
+    }
+    if (now_ms >= end_ms) {
+        r->cut = has_only_daemons ? JOB_REST_NOT_CUT : JOB_REST_EXPIRED;
+        return 0;
+    }
+    if (now_ms >= r->begin_ms + ANNOUNCE_AFTER_MS) {
+        announce(r);
+    }
+    return MIN(end_ms - now_ms, (uint64_t)SURVEY_INTERVAL_MS);
+}
+
+bool job_rest_interrupt(struct job_rest *r, enum job_rest_cut cut)
+{
+    if (r->is_waiting && r->limit_ms > 0 && r->cut == JOB_REST_NOT_CUT) {
+        r->cut = cut;
+    }
+    return r->is_waiting;
+}
+
+bool job_rest_is_unfinished(const struct job_rest *r)
+{
+    return r->cut != JOB_REST_NOT_CUT && r->name[0] != '\0';
+}
+
+static void report_unfinished(const struct job_rest *r, struct job_ending *ending)
+{
+    const bool has_expired = r->cut == JOB_REST_EXPIRED;
+    char what[CALLSIGN_MESSAGE_MAX];
+
+    (void)snprintf(what, sizeof(what), "the command %s left %s running",
+                   job_ending_is_success(ending) ? "itself succeeded, but" : "failed, and",
+                   r->name);
+    cli_warn(what, has_expired ? "stopping it, because it has not finished in time; if it was left "
+                                 "on purpose, add --stop-leftovers"
+                               : "stopping it, because the wait for it was interrupted");
+    job_ending_note_rest(ending, r->name,
+                         has_expired ? "did not finish in time" : "was interrupted");
+    job_ending_withdraw_success(ending, r->cut != JOB_REST_REQUESTED);
+}
+
+void job_rest_end(struct job_rest *r, struct job_ending *ending)
+{
+    char what[CALLSIGN_MESSAGE_MAX];
+
+    r->is_waiting = false;
+    if (r->name[0] == '\0') {
         return;
     }
-    ends->at[ends->count++] =
-        (struct pipe_end){.device = makedev(file.stx_dev_major, file.stx_dev_minor),
-                          .inode = file.stx_ino,
-                          .owner = owner,
-                          .writes = (link.st_mode & S_IWUSR) != 0};
-}
-
-/* `owner` is NULL for this process. Returns false if the survey must end. */
-static bool add_pipe_ends(struct pipe_ends *ends, struct descendant *owner,
-                          const struct descendants_guard *guard)
-{
-    char path[32] = "/proc/self/fd";
-    const struct dirent *entry;
-    bool is_complete = true;
-    DIR *fds;
-
-    if (owner != NULL) {
-        (void)snprintf(path, sizeof(path), "/proc/%d/fd", (int)owner->pid);
-    }
-    fds = opendir(path);
-    if (fds == NULL) {
-        return true;
-    }
-    while (is_complete && (entry = readdir(fds)) != NULL) {
-        add_pipe_end(ends, dirfd(fds), entry->d_name, owner);
-        is_complete = ends->count < PIPE_ENDS_MAX && guard->may_continue(guard->data);
-    }
-    (void)closedir(fds);
-    return is_complete;
-}
-
-static bool will_be_closed(const struct pipe_ends *ends, const struct pipe_end *reader)
-{
-    for (const struct pipe_end *e = ends->at; e < ends->at + ends->count; e++) {
-        if (e->inode != reader->inode || e->device != reader->device) {
-            continue;
-        }
-        if (e->owner == NULL) {
-            return false;
-        }
-        if (e->writes && !e->owner->is_marked) {
-            return false;
-        }
-    }
-    return true;
-}
-
-static bool is_marked(const struct job_rest *r, pid_t pid)
-{
-    for (size_t i = 0; i < r->count; i++) {
-        if (r->at[i].pid == pid) {
-            return r->at[i].is_marked;
-        }
-    }
-    return false;
-}
-
-/* Applies the first two rules once. Returns whether that has marked a process. */
-static bool mark_pipelines(struct job_rest *r, const struct pipe_ends *ends)
-{
-    bool has_marked = false;
-
-    for (const struct pipe_end *e = ends->at; e < ends->at + ends->count; e++) {
-        const bool is_candidate = e->owner != NULL && !e->owner->is_marked;
-
-        if (is_candidate && will_be_closed(ends, e)) {
-            e->owner->is_marked = true;
-            has_marked = true;
-        }
-    }
-    for (struct descendant *d = r->at; d < r->at + r->count; d++) {
-        if (!d->is_marked && is_marked(r, d->parent)) {
-            d->is_marked = true;
-            has_marked = true;
-        }
-    }
-    return has_marked;
-}
-
-static void find_pipelines(struct job_rest *r, const struct descendants_guard *guard)
-{
-    struct pipe_ends ends = {.count = 0};
-
-    if (!add_pipe_ends(&ends, NULL, guard)) {
+    if (job_rest_is_unfinished(r)) {
+        report_unfinished(r, ending);
         return;
     }
-    for (size_t i = 0; i < r->count; i++) {
-        if (!add_pipe_ends(&ends, &r->at[i], guard)) {
-            return;
-        }
+    job_ending_note_rest(ending, r->name, "was asked to stop");
+    /* Others get no message, because cron would mail it after each run. */
+    if (r->o->role == CALLSIGN_ROLE_SERVICE && !r->o->stops_leftovers &&
+        job_ending_is_success(ending)) {
+        (void)snprintf(what, sizeof(what), "the command has exited and left %s running", r->name);
+        cli_warn(what, "stopping it; a service must stay in the foreground");
     }
-    while (mark_pipelines(r, &ends)) {
-        if (!guard->may_continue(guard->data)) {
-            return;
-        }
-    }
-}
-
-/* A process that exits during the survey shows no pipes, and would be taken for a server. */
-static bool has_exited(const struct descendant *d)
-{
-    char path[32], target[1];
-
-    if (d->is_hidden) {
-        return false;
-    }
-    (void)snprintf(path, sizeof(path), "/proc/%d/exe", (int)d->pid);
-    return readlink(path, target, sizeof(target)) < 0 && errno == ENOENT;
-}
-
-void job_rest_survey(struct job_rest *r, const struct descendants_guard *guard)
-{
-    struct job_rest next = {.count = 0};
-
-    next.at = descendants_list_job(guard, &next.count);
-    for (size_t i = 0; i < next.count; i++) {
-        next.at[i].is_marked = is_marked(r, next.at[i].pid);
-    }
-    if (next.count > 0) {
-        find_pipelines(&next, guard);
-    }
-    /* The last process is named, because the first one is often only a shell. */
-    for (size_t i = 0; i < next.count; i++) {
-        const struct descendant *d = &next.at[i];
-
-        if (!d->is_marked && has_exited(d)) {
-            continue;
-        }
-        next.has_pipeline |= d->is_marked;
-        next.is_starting |= d->is_starting;
-        if (d->is_marked || !next.has_pipeline) {
-            next.name = d->name;
-        }
-    }
-    job_rest_fini(r);
-    *r = next;
-}
-
-void job_rest_fini(struct job_rest *r)
-{
-    free(r->at);
-    *r = (struct job_rest){.count = 0};
 }

@@ -1,35 +1,59 @@
 /*
- * job_rest.h - finds out what the command of `callsign run` has left running.
+ * job_rest.h - the wait for the processes that the command of `callsign run` has left.
  *
- * A process belongs to the rest of a pipeline if
- *   1. it reads a pipe whose writers have all exited, or belong to that rest themselves; or
- *   2. its parent belongs to it; or
- *   3. it did at the previous survey, because it may close its input before it writes its output.
+ * The wait begins if the command exits before any stop has begun. Its limit is
+ *   - none for a service, and with --stop-leftovers;
+ *   - 5 s after a failure of a command without a role, which may be a service that needs a standby;
+ *   - otherwise a minute, or --stop-timeout if that is longer.
  *
- * So the end of its input is certain. That excludes the reader in `server | logger &`, a server's
- * own pipes, and those that `callsign run` has inherited, such as the standard input from cron.
+ * A daemon (descendants.h), such as gpg-agent, would never exit. But it may also be delivering a
+ * message, so it gets 5 s after all others have ended. With --let-finish, it is like the others.
  *
- * Threads: the main thread. Memory: see descendants.h. The list is kept until job_rest_fini().
+ * If the limit or an interruption ends the wait, the job is unfinished, and has not succeeded.
+ *
+ * Threads: the main thread. Memory: that of the caller.
  */
 #ifndef CALLSIGN_COMMAND_RUN_JOB_REST_H
 #define CALLSIGN_COMMAND_RUN_JOB_REST_H
 
-#include <stdbool.h>
-#include <stddef.h>
+#include <stdint.h>
 
 #include "command/descendants.h"
 
-/* The result of the last survey. Begins as zero. */
-struct job_rest {
-    struct descendant *at; /* those of a pipeline are marked */
-    size_t count;
-    const char *name; /* of a process, if possible one of a pipeline; NULL if none was found */
-    bool has_pipeline;
-    bool is_starting; /* a process may still be setting up its pipes */
+struct job_ending;
+struct options;
+
+enum job_rest_cut {
+    JOB_REST_NOT_CUT,
+    JOB_REST_REQUESTED, /* by a signal, or by the cluster */
+    JOB_REST_FAULT,     /* the lease is ending, or the reaper was killed */
+    JOB_REST_EXPIRED,
 };
 
-/* Finds nothing if /proc cannot be read, and no new pipeline if `guard` ends the survey. */
-void job_rest_survey(struct job_rest *r, const struct descendants_guard *guard);
-void job_rest_fini(struct job_rest *r);
+/* Begins as zero. */
+struct job_rest {
+    const struct options *o;
+    bool is_waiting;
+    bool is_announced;
+    enum job_rest_cut cut;
+    uint64_t begin_ms;
+    uint64_t limit_ms;
+    uint64_t daemons_end_ms;           /* 0 while other processes are left */
+    char name[DESCENDANTS_NAME_BYTES]; /* of a process that is left, or "" */
+};
+
+void job_rest_begin(struct job_rest *r, const struct options *o, bool has_succeeded);
+
+/* Looks at the processes. Returns after how many milliseconds to call this again, or 0 if they must
+ * be stopped now. */
+uint64_t job_rest_step(struct job_rest *r, const struct descendants_guard *guard);
+
+/* Lets the next step end the wait. Returns false if there is no wait. */
+bool job_rest_interrupt(struct job_rest *r, enum job_rest_cut cut);
+
+/* Ends the wait. Records and reports what has to be stopped. */
+void job_rest_end(struct job_rest *r, struct job_ending *ending);
+
+bool job_rest_is_unfinished(const struct job_rest *r);
 
 #endif

@@ -186,7 +186,7 @@ static void send_if_pending(struct reaping *r, int number, const struct descenda
     struct descendants_order order = {.number = number, .guard = guard};
 
     /* SIGCONT has an order of its own. */
-    if (r->job.is_group_first && number != SIGCONT) {
+    if (number != SIGCONT) {
         order.first_group = r->command;
     }
     if (sigismember(&r->pending, number) == 1) {

@@ -27,7 +27,7 @@ enum reaper_word {
     /* Kill all descendants at this time of clock_now_ms(), unless a new deadline replaces it. */
     REAPER_DEADLINE,
     REAPER_START,  /* fork the command with this fencing token; it waits for SIGCONT */
-    REAPER_SIGNAL, /* send this signal to all descendants */
+    REAPER_SIGNAL, /* send this signal to all descendants, first to the command's group */
     REAPER_RESET,  /* after REAPER_EMPTY: prepare for another start */
     /* Reports */
     REAPER_STARTED, /* the id of the command, which is also that of its process group */
@@ -54,9 +54,6 @@ struct reaper {
 struct reaper_job {
     char **words;    /* the command */
     bool is_watched; /* the command gets its id in WATCHDOG_PID, if that is set */
-    /* As with timeout(1), the command's process group gets a signal in one step. Otherwise the
-     * descendants get it by ascending id. Decision 0125 compares these orders. */
-    bool is_group_first;
 };
 
 /* Forks the reaper. The calling process must have only one thread. On failure, returns false and
