@@ -384,7 +384,7 @@ static bool signal_descendant(const struct process_table *t, const struct proces
     return signal_one(t, p->pid, number);
 }
 
-static bool has_children(void)
+bool descendants_exist(void)
 {
     siginfo_t child;
 
@@ -395,7 +395,7 @@ static enum descendants_result signal_table(struct process_table *t, int number)
 {
     enum descendants_result result = DESCENDANTS_SIGNALLED;
 
-    if (!find_descendants(t, number) && has_children()) {
+    if (!find_descendants(t, number) && descendants_exist()) {
         return DESCENDANTS_HIDDEN;
     }
     /* SIGKILL needs no groups: the orphans become children of this process, for the next call. */

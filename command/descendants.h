@@ -66,6 +66,9 @@ enum descendants_result descendants_signal_some(const struct descendants_order *
  * reaper, or if the guard ends the scan. */
 bool descendants_survey_job(const struct descendants_guard *guard, struct descendants_survey *ret);
 
+/* Whether this process has a child, even one that is hidden or has not been reaped. */
+bool descendants_exist(void);
+
 /* Kills and reaps until no descendant is left. Returns false if one is left after `most_ms`. */
 bool descendants_kill(uint64_t most_ms);
 

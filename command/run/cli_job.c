@@ -482,13 +482,18 @@ static uint64_t await_rest(struct cli_job *j)
     return step_ms;
 }
 
-/* The reaper has no processes left, or was killed. An interruption may have had no step yet. */
+/* The reaper has no processes left, or was killed. A signal may have ended them, because systemd
+ * sends it to all processes of a unit. */
 static void leave_wait(struct cli_job *j)
 {
+    if (!j->rest.is_waiting) {
+        return;
+    }
+    await_events(j, 0);
     if (j->reaper.fd < 0) {
         (void)job_rest_interrupt(&j->rest, JOB_REST_FAULT);
     }
-    if (j->rest.is_waiting && job_rest_is_unfinished(&j->rest)) {
+    if (job_rest_is_unfinished(&j->rest)) {
         job_rest_end(&j->rest, &j->ending);
     }
     j->rest.is_waiting = false;
@@ -506,7 +511,7 @@ static void on_status(struct cli_job *j, int status)
     presume_work(j);
     j->status = status;
     j->has_ended = true;
-    if (record_exit(j)) {
+    if (record_exit(j) && j->has_rest) {
         job_rest_begin(&j->rest, j->o, job_ending_is_success(&j->ending));
         job_health_end(j->health);
         cli_notify_set(CLI_NOTIFY_STOPS);
@@ -539,6 +544,9 @@ static bool take_reports(struct cli_job *j)
         switch ((enum reaper_word)m.word) {
         case REAPER_EMPTY:
             return false;
+        case REAPER_LEFT:
+            j->has_rest = true;
+            break;
         case REAPER_STATUS:
             on_status(j, (int)m.value);
             break;

@@ -2,7 +2,7 @@
  * cli_job.h - supervises the command of `callsign run` while the lock is held.
  *
  *   state      shown by          ends when                                 next
- *   working    none of these     the command exits                         waiting
+ *   working    none of these     the command exits, and leaves processes   waiting
  *                                there is a `stop_cause`                   stopping
  *                                this program gets SIGTERM                 asked
  *   asked      `got_stop`        the command exits, or a `stop_cause`      stopping
@@ -61,6 +61,7 @@ struct cli_job {
     pid_t pid;              /* the command's process id, or 0 if it was not started */
     int status;             /* the command's status from waitpid() */
     bool has_ended;         /* the command has exited; descendants may be left */
+    bool has_rest;          /* it has left some */
     uint64_t deadline_ms;   /* the last one that the reaper was given */
     uint64_t grace_end_ms;  /* when the remaining descendants are killed, or 0 */
     bool is_planned;        /* that grace period follows a request, and not a fault */

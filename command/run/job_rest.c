@@ -31,31 +31,30 @@ void job_rest_begin(struct job_rest *r, const struct options *o, bool has_succee
     *r = (struct job_rest){.o = o,
                            .is_waiting = true,
                            .begin_ms = clock_now_ms(),
-                           .limit_ms = choose_limit_ms(o, has_succeeded)};
-    if (r->limit_ms > 0) { /* what /proc does not show may be work */
-        (void)snprintf(r->name, sizeof(r->name), DESCENDANTS_UNKNOWN_NAME);
-    }
+                           .limit_ms = choose_limit_ms(o, has_succeeded),
+                           .name = DESCENDANTS_UNKNOWN_NAME};
 }
 
-static void survey(struct job_rest *r, const struct descendants_guard *guard)
+/* Returns false if no process is left. What /proc does not show may be work. */
+static bool survey(struct job_rest *r, const struct descendants_guard *guard)
 {
     struct descendants_survey found;
 
     if (!descendants_survey_job(guard, &found)) {
-        return;
+        return true;
     }
-    const bool has_only_daemons = found.worker[0] == '\0';
-    const char *name = has_only_daemons ? found.daemon : found.worker;
+    const bool has_worker = found.worker[0] != '\0';
 
-    /* The cause of an interruption may have ended the processes too, as a stop of systemd does. */
-    if (name[0] != '\0' || r->cut == JOB_REST_NOT_CUT) {
-        memcpy(r->name, name, sizeof(r->name));
+    if (!has_worker && found.daemon[0] == '\0') {
+        return false;
     }
-    if (!has_only_daemons || r->o->lets_finish) {
+    memcpy(r->name, has_worker ? found.worker : found.daemon, sizeof(r->name));
+    if (has_worker || r->o->lets_finish) {
         r->daemons_end_ms = 0;
     } else if (r->daemons_end_ms == 0) {
         r->daemons_end_ms = clock_now_ms() + SHORT_WAIT_MS;
     }
+    return true;
 }
 
 /* In a terminal, a silent minute would look like a hang. */
@@ -63,7 +62,7 @@ static void announce(struct job_rest *r)
 {
     char what[CALLSIGN_MESSAGE_MAX];
 
-    if (r->is_announced || r->name[0] == '\0' || !job_ending_wants_log()) {
+    if (r->is_announced || !job_ending_wants_log()) {
         return;
     }
     r->is_announced = true;
@@ -73,7 +72,7 @@ static void announce(struct job_rest *r)
 
 uint64_t job_rest_step(struct job_rest *r, const struct descendants_guard *guard)
 {
-    survey(r, guard);
+    r->is_empty = !survey(r, guard);
 
     const uint64_t now_ms = clock_now_ms();
     const bool has_only_daemons = r->daemons_end_ms != 0;
@@ -102,7 +101,7 @@ bool job_rest_interrupt(struct job_rest *r, enum job_rest_cut cut)
 
 bool job_rest_is_unfinished(const struct job_rest *r)
 {
-    return r->cut != JOB_REST_NOT_CUT && r->name[0] != '\0';
+    return r->cut != JOB_REST_NOT_CUT;
 }
 
 static void report_unfinished(const struct job_rest *r, struct job_ending *ending)
@@ -126,11 +125,11 @@ void job_rest_end(struct job_rest *r, struct job_ending *ending)
     char what[CALLSIGN_MESSAGE_MAX];
 
     r->is_waiting = false;
-    if (r->name[0] == '\0') {
-        return;
-    }
     if (job_rest_is_unfinished(r)) {
         report_unfinished(r, ending);
+        return;
+    }
+    if (r->is_empty) {
         return;
     }
     job_ending_note_rest(ending, r->name, "was asked to stop");

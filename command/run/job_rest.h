@@ -1,7 +1,7 @@
 /*
  * job_rest.h - the wait for the processes that the command of `callsign run` has left.
  *
- * The wait begins if the command exits before any stop has begun. Its limit is
+ * The wait begins if the command exits before any stop has begun, and leaves any. Its limit is
  *   - none for a service, and with --stop-leftovers;
  *   - 5 s after a failure of a command without a role, which may be a service that needs a standby;
  *   - otherwise a minute, or --stop-timeout if that is longer.
@@ -35,11 +35,12 @@ struct job_rest {
     const struct options *o;
     bool is_waiting;
     bool is_announced;
+    bool is_empty; /* the last step has found no process */
     enum job_rest_cut cut;
     uint64_t begin_ms;
     uint64_t limit_ms;
     uint64_t daemons_end_ms;           /* 0 while other processes are left */
-    char name[DESCENDANTS_NAME_BYTES]; /* of a process that is left, or "" */
+    char name[DESCENDANTS_NAME_BYTES]; /* of a process that was seen last */
 };
 
 void job_rest_begin(struct job_rest *r, const struct options *o, bool has_succeeded);

@@ -245,6 +245,9 @@ static bool reap(struct reaping *r)
     while ((pid = waitpid(-1, &status, WNOHANG | WUNTRACED)) > 0) {
         if (pid == r->command && !r->has_exited) {
             r->has_exited = !WIFSTOPPED(status);
+            if (r->has_exited && descendants_exist()) {
+                reaper_send(&r->owner, REAPER_LEFT, 0);
+            }
             reaper_send(&r->owner, REAPER_STATUS, (uint64_t)status);
         } else if (WIFSIGNALED(status) && shell_is_crash(WTERMSIG(status))) {
             reaper_send(&r->owner, REAPER_CRASHED, (uint64_t)WTERMSIG(status));

@@ -31,6 +31,7 @@ enum reaper_word {
     REAPER_RESET,  /* after REAPER_EMPTY: prepare for another start */
     /* Reports */
     REAPER_STARTED, /* the id of the command, which is also that of its process group */
+    REAPER_LEFT,    /* precedes the last status if the command has left descendants */
     REAPER_STATUS,  /* the command has stopped or ended: its status from waitpid() */
     REAPER_VACATED, /* the command's group is empty, so others may get its id */
     REAPER_EXPIRED, /* the deadline has passed */

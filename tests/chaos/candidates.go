@@ -49,6 +49,8 @@ func (t *turn) String() string {
 func (a *applications) runWords(callsign, name string, first int, options ...string) []string {
 	words := []string{callsign, "run", name, "--env", a.env(), "--ttl", leadTTL.String(), "--endpoint",
 		strings.Join(a.endpoints(first), ",")}
+	// No turn lasts for the 30 s of a planned stop, so none would have to be killed.
+	words = append(words, "--stop-timeout", gracePeriods["run"].String())
 	words = append(words, options...)
 	return append(words, "--")
 }

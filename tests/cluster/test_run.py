@@ -165,7 +165,8 @@ def test_the_terminal_in_a_pipeline(shared, name, pipeline):
 
 def test_a_name_that_is_taken_away(shared, name):
     """The command ignores SIGTERM, so it is killed after its grace period."""
-    with start(shared[1], name, f'trap "" TERM; {STARTED} while :; do sleep 0.01; done') as running:
+    with start(shared[1], name, f'trap "" TERM; {STARTED} while :; do sleep 0.01; done',
+               "--stop-timeout", "1") as running:
         running.stdout.readline()
         assert callsign("put", name, 1, 1, endpoints=[shared[2]]).returncode == DONE
         assert running.wait(clusters.WAIT_S) == UNAVAILABLE

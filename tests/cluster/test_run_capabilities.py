@@ -26,7 +26,7 @@ SERVICE = """exec 9>"$0"; flock 9
 @contextlib.contextmanager
 def hardened(wrapper, endpoint, name, file, script=SERVICE, options=()):
     words = [*wrapper, "setpriv", "--bounding-set=-kill", "--inh-caps=-all", clusters.COMMAND,
-             "run", name, "--endpoint", endpoint, "--ttl", "8", *options,
+             "run", name, "--endpoint", endpoint, "--ttl", "8", "--stop-timeout", "2", *options,
              "--", "sh", "-c", script, file]
     with subprocess.Popen(words, text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
                           stderr=subprocess.PIPE) as process:
@@ -106,7 +106,8 @@ def test_another_process_keeps_the_lock_and_claims_no_kill(shared, name, folder)
 def test_process_1_waits_for_the_rest_of_a_job_while_it_may(shared, name, folder, is_cut_off):
     file = folder / "lock"
     script = f"trap '' TERM; exec 3<&0; ({SERVICE}) <&3 &"
-    with linked(shared[1]) as link, hardened(CONTAINER, link.url, name, file, script) as container:
+    with (linked(shared[1]) as link,
+          hardened(CONTAINER, link.url, name, file, script, ("--stop-leftovers",)) as container):
         await_message(container, "cannot be killed")
         if is_cut_off:
             link.cut()
@@ -122,7 +123,8 @@ def test_a_success_fails_only_if_a_process_is_killed(shared, name, folder, other
     os.mkfifo(folder / "lock.input")
     script = f"trap '' TERM; {other} ({SERVICE}) 0<>\"$0.input\" & read -r line"
     script = script.replace("exec cat", "read -r line")
-    with hardened((), url(shared[1]), name, folder / "lock", script) as holder:
+    with hardened((), url(shared[1]), name, folder / "lock", script,
+                  ("--stop-leftovers",)) as holder:
         print(file=holder.stdin, flush=True)
         await_message(holder, "cannot be killed")
         (folder / "lock.input").write_text("\n")

@@ -59,7 +59,7 @@ def test_the_time_limit_sends_one_stop_signal_and_gives_the_grace_period(shared,
 
 
 @pytest.mark.parametrize("stop", ["limit", "signal", "pause"])
-def test_a_job_with_a_time_limit_stores_no_incomplete_output(shared, name, tmp_path, stop):
+def test_a_stopped_job_stores_no_incomplete_output(shared, name, tmp_path, stop):
     """If each process were signalled in turn, those between the ends of the pipe would give the
     reader the time to finish."""
     script = f"""
@@ -69,8 +69,8 @@ def test_a_job_with_a_time_limit_stores_no_incomplete_output(shared, name, tmp_p
         for i in $(seq 200); do sleep 600 & done
         (echo reading; read -r line; echo stored) <pipe
     """
-    limit = "5" if stop == "limit" else "1h"
-    with start(shared[1], name, script, "--max-time", limit, "--stop-timeout", "1h") as process:
+    limit = ("--max-time", "5") if stop == "limit" else ()
+    with start(shared[1], name, script, *limit, "--stop-timeout", "1h") as process:
         if stop != "limit":
             assert process.stdout.readline() == "reading\n"
         if stop == "signal":

@@ -16,7 +16,9 @@ DESCENDANTS = [f"setsid {STUBBORN} &", f"timeout 600 {STUBBORN} &", f"({STUBBORN
 @pytest.mark.parametrize("end", [pytest.param("exit", marks=pytest.mark.essential),
                                  "SIGTERM", "SIGKILL", "SIGSTOP", "reaper", "removed"])
 def test_none_is_left_when_the_next_one_begins(shared, name, end):
-    with started(*words(shared[1], name, " ".join(DESCENDANTS) + " read line", 6)) as first:
+    command = list(words(shared[1], name, " ".join(DESCENDANTS) + " read line", 6))
+    command[2:2] = "--stop-leftovers", "--stop-timeout", "1"
+    with started(*command) as first:
         pids = [first.stdout.readline().strip() for _ in DESCENDANTS]
         if end == "exit":
             first.stdin.close()

@@ -68,15 +68,16 @@ def test_the_last_process_decides_how_a_stop_ended(shared, name, wrapper, trap, 
 
 @pytest.mark.parametrize("mode", ["all", "mixed"])
 def test_a_job_whose_background_work_is_killed_has_failed(shared, name, mode):
-    done = run(shared[1], name, "--kill-mode", mode, "--", "sh", "-c", "trap '' TERM; sleep 600 &")
+    done = run(shared[1], name, "--kill-mode", mode, "--stop-leftovers", "--",
+               "sh", "-c", "trap '' TERM; sleep 600 &")
     assert done.returncode == DONE and "what the command left running was killed" in done.stderr
     [(outcome, reason)] = endings(shared[2], name)
     assert outcome == "failed" and reason.endswith("then a remaining process had to be killed")
 
 
 def test_a_helper_that_ends_on_request_is_no_failure(shared, name):
-    done = run(shared[1], name, "--kill-mode", "mixed", "--stop-signal", "QUIT", "--",
-               "sh", "-c", "sleep 600 &")
+    done = run(shared[1], name, "--kill-mode", "mixed", "--stop-signal", "QUIT", "--stop-leftovers",
+               "--", "sh", "-c", "sleep 600 &")
     assert (done.returncode, done.stderr) == (DONE, "")
     assert endings(shared[2], name)[0][0] == "succeeded"
 

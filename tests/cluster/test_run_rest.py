@@ -1,23 +1,28 @@
-"""callsign run and the processes that a successful command leaves running."""
+"""callsign run and the processes that its command leaves running."""
 
+import concurrent.futures
 import contextlib
+import os
+import shutil
 import signal
+import sys
 
 import pytest
 
 import cluster as clusters
-from command import DONE, REFUSED, callsign
+from command import DONE, REFUSED, USAGE, callsign
 from helpers.run import run, start
 from helpers.run_records import endings
 from helpers.run_services import Manager, remove
 
+UNFINISHED = 124
 SUCCESS = [("succeeded", "exit status 0")]
 LONG_GRACE = ("--stop-timeout", "1h")
 # The last stage of a pipeline. It reports when its command is gone, and ends with a line of input.
 STAGE = """stage() {
         cat >/dev/null
         while [ -e /proc/$$ ]; do sleep 0.01; done
-        echo alone; read -r line <&3; echo "$line"
+        echo alone $BASHPID; read -r line <&3; echo "$line"
     }
     exec 3<&0
 """
@@ -33,6 +38,7 @@ def await_program(program):
 
 
 SERVER = f"sleep 600 >/dev/null & {await_program('sleep')}"
+DAEMON = f"setsid {SERVER}"
 ASKED = [("succeeded", "exit status 0, then sleep was asked to stop")]
 
 
@@ -42,100 +48,144 @@ def waiting(replica, name, script, *options):
     with (Manager() as manager,
           start(replica, name, bash(STAGE + script), *LONG_GRACE, *options,
                 wrapper=manager.wrapper) as process):
-        assert process.stdout.readline() == "alone\n"
+        process.stage = int(process.stdout.readline().removeprefix("alone"))
         manager.await_status("Stopping")  # run learns of the exit after STAGE does
         yield process
 
 
-def finish(process):
+def finish(process, status=DONE):
     assert process.communicate("whole\n", timeout=clusters.WAIT_S) == ("whole\n", "")
-    assert process.returncode == DONE
+    assert process.returncode == status
 
 
 @pytest.mark.parametrize("mode", ["all", "mixed"])
-@pytest.mark.parametrize("script", [
-    "seq 100000 > >(stage)",
-    "seq 100000 > >(cat | stage)",
-    "exec 4> >(stage); seq 100000 > >(cat >&4; exec 4>&-)",
-    "mkfifo {folder}/pipe; stage <{folder}/pipe & seq 100000 >{folder}/pipe"])
-def test_a_pipeline_may_finish_under_the_lock(shared, name, folder, script, mode):
-    with waiting(shared[1], name, script.format(folder=folder), "--kill-mode", mode) as process:
+@pytest.mark.parametrize("script", ["seq 100000 > >(cat | stage)", "stage </dev/null &"])
+def test_the_rest_may_finish_under_the_lock(shared, name, script, mode):
+    with waiting(shared[1], name, script, "--kill-mode", mode) as process:
         assert run(shared[2], name, "--wait", 0, "--", "true").returncode == REFUSED
         finish(process)
     assert endings(shared[2], name) == SUCCESS
 
 
-def test_a_server_is_stopped_when_the_pipeline_has_finished(shared, name):
-    with waiting(shared[1], name, f"{SERVER}; seq 100000 > >(stage)") as process:
-        finish(process)
+def test_the_rest_of_a_failed_job_may_finish(shared, name):
+    with waiting(shared[1], name, "stage </dev/null & exit 3", "--role", "job") as process:
+        finish(process, 3)
+    assert endings(shared[2], name) == [("failed", "exit status 3")]
+
+
+SLOW_STEP = "sleep 7; echo whole"  # longer than the time of a daemon
+LAST_THREAD = """
+import ctypes, os, threading, time
+if os.fork() == 0:
+    threading.Thread(target=lambda: (time.sleep(7), os.write(1, b"whole\\n"), os._exit(0))).start()
+    ctypes.CDLL(None).pthread_exit(None)
+"""
+
+
+def run_together(replica, name, jobs):
+    """Returns the status, the output and the ending of each job. They mostly sleep."""
+    def run_one(key):
+        options, script = jobs[key]
+        with start(replica, f"{name}-{key}", script, *options) as process:
+            out, err = process.communicate(timeout=60 + clusters.WAIT_S)
+        return key, (process.returncode, out, err, *endings(replica, f"{name}-{key}"))
+
+    with concurrent.futures.ThreadPoolExecutor(len(jobs)) as pool:
+        return dict(pool.map(run_one, jobs))
+
+
+def test_slow_work_is_not_taken_for_a_daemon(shared, name, folder):
+    (folder / "thread.py").write_text(LAST_THREAD)
+    jobs = {"plain": (("--stop-timeout", "0"), f"({SLOW_STEP}) &"),
+            "as-with-su": ((), f"setsid --wait sh -c '({SLOW_STEP}) &'"),
+            "thread": ((), f"{sys.executable} {folder}/thread.py"),
+            "let-finish": (("--let-finish",), f"setsid --fork sh -c '{SLOW_STEP}'"),
+            "after-the-others": ((), f"setsid --fork sh -c '{SLOW_STEP}'; sleep 6 &")}
+    assert run_together(shared[1], name, jobs) == dict.fromkeys(
+        jobs, (DONE, "whole\n", "", *SUCCESS))
+
+
+def test_a_daemon_is_stopped_without_a_failure_or_a_message(shared, name):
+    parent = f"setsid --fork sh -c 'sleep 600 & wait'; {DAEMON}"
+    jobs = {"alone": (LONG_GRACE, DAEMON), "with-child": (LONG_GRACE, parent)}
+    assert run_together(shared[1], name, jobs) == dict.fromkeys(jobs, (DONE, "", "", *ASKED))
+
+
+def test_the_agent_of_gpg_is_a_daemon(shared, name, folder):
+    if not shutil.which("gpg-agent"):
+        pytest.skip("gpg is not installed")
+    done = run(shared[1], name, *LONG_GRACE, "--", "gpg-connect-agent", "--quiet",
+               "--homedir", folder, "/bye")
+    assert (done.returncode, done.stderr) == (DONE, "")
+    assert endings(shared[2], name) == [
+        ("succeeded", "exit status 0, then gpg-agent was asked to stop")]
+
+
+def test_a_wait_that_expires_is_a_failure(shared, name):
+    """This takes the whole minute. Neither a check nor the time limit applies to it."""
+    limits = ("--max-time", "20", "--health-cmd", "false", "--health-interval", "20")
+    results = run_together(shared[1], name, {
+        "server": (limits, SERVER),
+        "daemon": (("--let-finish",), DAEMON),
+        "longer": (("--stop-timeout", "2m"), "(sleep 62; echo whole) &"),
+        "failed": (LONG_GRACE, f"{SERVER}; exit 3")})
+    for key in ("server", "daemon"):
+        status, _, message, ending = results[key]
+        assert status == UNFINISHED
+        assert ending == ("failed", "exit status 0, then sleep did not finish in time")
+        assert "itself succeeded, but left sleep running" in message
+        assert "--stop-leftovers" in message
+    assert results["longer"] == (DONE, "whole\n", "", *SUCCESS)
+    status, _, message, ending = results["failed"]
+    assert (status, ending) == (3, ("failed", "exit status 3"))
+    assert "left sleep running" in message
+
+
+@pytest.mark.parametrize("script", [SERVER, DAEMON])
+@pytest.mark.parametrize("role", ["job", "service"])
+def test_an_option_stops_the_rest_without_a_wait_or_a_message(shared, name, script, role):
+    done = run(shared[1], name, *LONG_GRACE, "--role", role, "--stop-leftovers", "--",
+               "sh", "-c", script)
+    assert (done.returncode, done.stderr) == (DONE, "")
     assert endings(shared[2], name) == ASKED
 
 
-def test_an_option_lets_any_process_finish(shared, name):
-    with waiting(shared[1], name, "stage </dev/null &", "--let-finish") as process:
-        finish(process)
-    assert endings(shared[2], name) == SUCCESS
+def test_the_two_options_exclude_each_other(shared, name):
+    assert run(shared[1], name, "--stop-leftovers", "--let-finish", "--", "true").returncode == USAGE
 
 
-@pytest.mark.parametrize("script", [
-    SERVER,
-    f"exec 3<&0; sleep 600 <&3 & {await_program('sleep')}",
-    f"sleep 600 | sleep 600 & {await_program('sleep')}"])
-def test_a_server_is_stopped_without_a_wait_or_a_message(shared, name, script):
-    """After a wait, there would be a message."""
-    with start(shared[1], name, script, *LONG_GRACE) as process:
-        assert (process.wait(clusters.WAIT_S), process.stderr.read()) == (DONE, "")
-    assert endings(shared[2], name) == ASKED
-
-
-SLOW_STAGE = f"exec 4> >(exec sleep 600); {await_program('sleep')}"
-
-
-@pytest.mark.parametrize(("script", "options"), [
-    (SLOW_STAGE, ("--stop-timeout", "3")),
-    (SERVER, ("--stop-timeout", "3", "--let-finish")),
-    (SLOW_STAGE, (*LONG_GRACE, "--restart"))])
-def test_a_process_that_is_cut_off_is_named(shared, name, script, options):
-    done = run(shared[1], name, *options, "--", "bash", "-c", script)
+@pytest.mark.parametrize("options", [("--restart",), ("--role", "service", "--max-time", "1h")])
+def test_a_service_never_waits(shared, name, options):
+    done = run(shared[1], name, *LONG_GRACE, *options, "--", "sh", "-c", SERVER)
     assert done.returncode == DONE and "left sleep running" in done.stderr
     assert endings(shared[2], name) == ASKED
 
 
-def test_a_failed_command_gets_no_wait(shared, name):
-    done = run(shared[1], name, *LONG_GRACE, "--let-finish", "--", "bash", "-c",
-               f"{SLOW_STAGE}; exit 3")
-    assert (done.returncode, done.stderr) == (3, "")
-    assert endings(shared[2], name) == [("failed", "exit status 3")]
-
-
-@pytest.mark.parametrize("stop", ["SIGTERM", "SIGINT", "SIGHUP", "pause", "remove"])
-def test_a_stop_ends_the_wait_and_keeps_the_status(shared, name, stop):
+@pytest.mark.parametrize("stop", ["SIGTERM", "SIGINT", "SIGHUP", "pause", "remove", "systemd"])
+def test_an_interrupted_wait_is_no_success(shared, name, stop):
     with waiting(shared[1], name, "seq 100000 > >(stage)") as process:
         if stop == "pause":
             assert callsign("pause", name, endpoints=[shared[2]]).returncode == DONE
         elif stop == "remove":
             remove(shared[2], name)
+        elif stop == "systemd":  # it signals all processes of a unit, the first one first
+            process.terminate()
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(process.stage, signal.SIGTERM)
         else:
             process.send_signal(getattr(signal, stop))
-        assert process.wait(clusters.WAIT_S) == DONE
-        assert "left bash running" in process.stderr.read()
-    assert endings(shared[2], name) == [("succeeded", "exit status 0, then bash was asked to stop")]
+        assert process.wait(clusters.WAIT_S) == UNFINISHED
+        assert "the command itself succeeded" in process.stderr.read()
+    [(outcome, reason)] = endings(shared[2], name)
+    assert outcome == "stopped" and reason.endswith("was interrupted")
 
 
-def test_an_outage_ends_the_wait_and_keeps_the_status(new_cluster):
+def test_an_outage_ends_the_wait(new_cluster):
     replica = new_cluster(1).start().wait_ready()[1]
     with waiting(replica, "a", "seq 100000 > >(stage)", "--ttl", "6") as process:
         replica.kill()
-        assert process.wait(clusters.WAIT_S) == DONE
+        assert process.wait(clusters.WAIT_S) == UNFINISHED
         assert "left bash running" in process.stderr.read()
-
-
-def test_neither_a_check_nor_the_time_limit_applies_to_the_wait(shared, name):
-    """The end of the wait comes after both."""
-    done = run(shared[1], name, "--stop-timeout", 6, "--max-time", 5, "--health-cmd", "false",
-               "--health-interval", 5, "--health-retries", 1, "--", "bash", "-c", SLOW_STAGE)
-    assert done.returncode == DONE
-    assert endings(shared[2], name) == ASKED
 
 
 def test_mixed_mode_ends_a_process_that_ignores_the_stop_signal(shared, name):

@@ -71,7 +71,7 @@ def test_a_request_to_end_prevents_the_restart_but_a_reload_does_not(shared, nam
     if signal.getsignal(number) == signal.SIG_IGN:
         signal.signal(number, lambda *_: None)  # an ignored signal would be inherited
     script = f"trap 'echo told' {number.value}; echo started; while :; do sleep 0.1; done"
-    with service(shared[1], name, script) as process:
+    with service(shared[1], name, script, "--stop-timeout", "1") as process:
         assert process.stdout.readline() == "started\n"
         process.send_signal(number)
         assert process.stdout.readline() == "told\n"

@@ -12,10 +12,11 @@ import pytest
 
 import cluster as clusters
 from cluster import eventually
-from command import DONE, UNAVAILABLE, USAGE, callsign, url
+from command import DONE, UNAVAILABLE, UNKNOWN, USAGE, callsign, url
 from helpers.run import run
 from helpers.run_candidates import after, await_waiters, candidate, tickets
 from helpers.run_processes import AS_PROCESS_1, children, exists, started
+from helpers.run_records import endings
 from helpers.run_services import SLOW, await_message, linked, remove, service
 
 PATIENT = ("--stop-timeout", "1h")
@@ -42,9 +43,29 @@ def test_the_grace_period_ends(shared, name, options):
     with candidate(url(shared[1]), name, *options, *SLOW) as holder:
         holder.stdout.readline()
         remove(shared[2], name)
-        assert holder.wait(clusters.WAIT_S) == UNAVAILABLE
+        assert holder.wait(30 + clusters.WAIT_S) == UNAVAILABLE
         assert holder.stdout.read() == "stopping\n"
     assert tickets(shared[2], name) == []
+
+
+@pytest.mark.parametrize("mode", ["all", "mixed"])
+@pytest.mark.parametrize("cause", ["pause", "remove", "SIGTERM"])
+def test_a_planned_stop_outlasts_the_time_for_a_fault(shared, name, cause, mode):
+    """The script ends at the signal, and leaves its program."""
+    script = ("sh", "-c", '"$@" & wait', "sh", *SLOW[1:])
+    with candidate(url(shared[1]), name, "--kill-mode", mode, "--", *script) as holder:
+        program = int(holder.stdout.readline())
+        if cause == "SIGTERM":
+            holder.terminate()
+        else:
+            assert callsign(cause, name, *(("--wait", 0) if cause == "pause" else ()),
+                            endpoints=[shared[2]]).returncode in (DONE, UNKNOWN)
+        assert holder.stdout.readline() == "stopping\n"
+        time.sleep(3)  # the length of the stop
+        os.kill(program, signal.SIGUSR1)
+        assert holder.stdout.read() == "saved\n"
+        holder.wait(clusters.WAIT_S)
+    assert [outcome for outcome, _ in endings(shared[2], name)] == ["stopped"]
 
 
 @pytest.mark.parametrize("is_removed", [False, True])
@@ -157,7 +178,8 @@ if is_master:
         pathlib.Path(public).chmod(0o755)
         with started("unshare", "--mount", "--pid", "--fork", "--kill-child", "sh", "-ec", enter,
                      "sh", shutil.copy(clusters.COMMAND, public), "run", name,
-                     "--endpoint", url(shared[1]), "--", "/usr/bin/python3", "-c", job) as outer:
+                     "--endpoint", url(shared[1]), "--stop-timeout", "3",
+                     "--", "/usr/bin/python3", "-c", job) as outer:
             assert outer.stdout.readline() == "started\n"
             os.kill(children(outer.pid)[0], signal.SIGTERM)
             assert outer.wait(clusters.WAIT_S) == DONE
