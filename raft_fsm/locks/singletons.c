@@ -402,6 +402,14 @@ void singletons_fold(struct singletons *t, struct singleton *s, const struct sin
     s->head.count--;
 }
 
+void singletons_pop(struct singletons *t, struct singleton *s)
+{
+    CHECK(list_linked(&s->record.link));
+    CHECK(s->head.count > 0);
+    subtract_holder(t, s, s->head.count - 1);
+    s->head.count--;
+}
+
 void singletons_trim(struct singletons *t, struct singleton *s)
 {
     CHECK(list_linked(&s->record.link));

@@ -141,7 +141,7 @@ struct singleton *singletons_find_past(const struct singletons *t, uint64_t env_
 struct singleton *singletons_add(struct singletons *t, const struct singleton_head *head);
 
 /* Returns the record that takes the place of `s`. The caller may change its times and pass it to
- * the next five functions. */
+ * the next six functions. */
 struct singleton *singletons_edit(struct singletons *t, struct singleton *s);
 
 /* Appends a holder. If the record is full, this drops the oldest one. */
@@ -154,6 +154,8 @@ void singletons_set_operations(struct singletons *t, struct singleton *s,
                                const struct singleton_operations *ops);
 /* Replaces the last two holders with `h`, whose strings may be those of the last one. */
 void singletons_fold(struct singletons *t, struct singleton *s, const struct singleton_holder *h);
+/* Removes the last holder, which does not count as omitted. */
+void singletons_pop(struct singletons *t, struct singleton *s);
 /* Drops all holders except the last one. */
 void singletons_trim(struct singletons *t, struct singleton *s);
 

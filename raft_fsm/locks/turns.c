@@ -36,3 +36,13 @@ bool turns_is_missed(const struct singleton *s, unsigned index, const struct sin
 {
     return is_unheard_waiter(h) && turns_follows_success(s, index, h);
 }
+
+bool turns_is_skipped(const struct singleton_holder *h)
+{
+    const struct singleton_report *report = &h->report;
+
+    if (report->outcome != SINGLETON_STOPPED || !report->has_duration || report->duration_ms != 0) {
+        return false;
+    }
+    return singleton_text_begins_with(report->reason, "skipped:");
+}

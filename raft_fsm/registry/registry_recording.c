@@ -5,6 +5,7 @@
  *   holds  -> stops    registry_recording_note_loss, registry_recording_note_lingering,
  *                      registry_recording_note_stop
  *   holds, stops -> ended    end_holder
+ *   holds, stops -> (none)   registry_recording_note_drop, for a skipped turn
  *
  * A command touches only REGISTRY_LOCKS_STEP tickets of a session. So the session keeps the cause,
  * and its other holders get that when they end.
@@ -721,6 +722,12 @@ void registry_recording_note_drop(struct registry *r, const struct lock *l)
     }
     if (!singleton_report_any(&h.report)) {
         h.report = present_report(r);
+    }
+    /* Such rows would hide the last result, and could push it out of the record. */
+    if (registry_has(r, FEATURE_SKIPPED_TURNS) && s->head.count > 1 && turns_is_skipped(&h)) {
+        singletons_pop(&r->singletons, singletons_edit(&r->singletons, s));
+        registry_heap_sweep(&r->heap, REGISTRY_SWEEP_OBJECTS);
+        return;
     }
     end_holder(r, s, &h);
 }

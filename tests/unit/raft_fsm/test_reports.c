@@ -15,6 +15,8 @@ enum { START_MS = 1000000, SHORT_MS = 120000 };
 static const struct singleton_report nothing = {.outcome = SINGLETON_NO_OUTCOME};
 static const struct singleton_report success = {.outcome = SINGLETON_SUCCEEDED};
 static const struct singleton_report failure = {.outcome = SINGLETON_FAILED};
+static const struct singleton_report skip_report = {
+    .outcome = SINGLETON_STOPPED, .has_duration = true, .reason = {"skipped: x", 10}};
 static const struct singleton_report hang = {.outcome = SINGLETON_FAILED,
                                              .has_duration = true,
                                              .has_worked = true,
@@ -100,6 +102,12 @@ static int before_reports(void **state)
 static int before_missed_turns(void **state)
 {
     *state = begin_scene(feature_level(FEATURE_MISSED_TURNS) - 1);
+    return 0;
+}
+
+static int before_skipped_turns(void **state)
+{
+    *state = begin_scene(feature_level(FEATURE_SKIPPED_TURNS) - 1);
     return 0;
 }
 
@@ -568,6 +576,49 @@ static void the_lower_level_takes_a_missed_turn_for_a_failure(void **state)
     assert_true(head(s)->last_failure_ms > head(s)->last_success_ms);
 }
 
+static void skipped_turns_leave_no_row(void **state)
+{
+    struct scene *s = *state;
+
+    hand_job_over(s, success);
+    release(s, PLAIN, skip_report);
+    for (unsigned turn = 0; turn < SINGLETON_HOLDERS_MAX; turn++) {
+        run_for(s, JOB, 1, skip_report);
+    }
+    assert_int_equal(head(s)->count, 1);
+    assert_int_equal(head(s)->omitted, 0);
+    assert_int_equal(newest(s).report.outcome, SINGLETON_SUCCEEDED);
+    assert_int_equal(head(s)->last_success_ms, START_MS);
+    assert_int_equal(head(s)->last_failure_ms, 0);
+}
+
+static void a_first_holder_and_other_stops_keep_their_rows(void **state)
+{
+    struct scene *s = *state;
+    struct singleton_report others[] = {skip_report, skip_report, skip_report, skip_report};
+
+    others[0].outcome = SINGLETON_FAILED;
+    others[1].has_duration = false;
+    others[2].duration_ms = 1;
+    others[3].reason.len = 0;
+    run_for(s, JOB, 1, skip_report);
+    for (unsigned i = 0; i < 4; i++) {
+        run_for(s, JOB, 1, others[i]);
+    }
+    assert_int_equal(head(s)->count, 5);
+}
+
+static void the_lower_level_records_a_skipped_turn(void **state)
+{
+    struct scene *s = *state;
+
+    hand_job_over(s, success);
+    release(s, PLAIN, skip_report);
+    assert_int_equal(head(s)->count, 2);
+    assert_int_equal(head(s)->last_success_ms, START_MS);
+    assert_int_equal(head(s)->last_failure_ms, 0);
+}
+
 static const struct singleton_pause *pause_of(const struct scene *s)
 {
     return registry_steering_find_pause(s->registry, &(struct entry){1, "a", 1, {0}});
@@ -765,6 +816,9 @@ int main(void)
         TEST(a_waiter_that_was_heard_fails_by_its_expiry, with_reports),
         TEST(a_job_that_was_moved_to_a_dead_waiter_fails, with_reports),
         TEST(the_lower_level_takes_a_missed_turn_for_a_failure, before_missed_turns),
+        TEST(skipped_turns_leave_no_row, with_reports),
+        TEST(a_first_holder_and_other_stops_keep_their_rows, with_reports),
+        TEST(the_lower_level_records_a_skipped_turn, before_skipped_turns),
         TEST(a_role_declares_the_record_but_not_the_holder, with_reports),
         TEST(the_lower_level_drops_traits_until_a_waiter_repeats_them, before_missed_turns),
         TEST(a_pause_lasts_and_names_the_author_of_its_reason, with_reports),
