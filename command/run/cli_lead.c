@@ -3,10 +3,13 @@
 #include <math.h>
 #include <stdatomic.h>
 #include <string.h>
+#include <sys/param.h>
 
+#include "base/clock.h"
 #include "client/c/call.h"
 #include "client/c/cancel.h"
 #include "client/c/keeper/lease.h"
+#include "client/c/lock/candidate.h"
 #include "client/c/lock/lead.h"
 #include "client/c/lock/leftovers.h"
 #include "command/cli.h"
@@ -16,6 +19,7 @@
 #include "command/run/cli_notify.h"
 #include "command/run/cpu_limit.h"
 #include "command/run/job_health.h"
+#include "command/run/job_hold.h"
 #include "command/run/job_members.h"
 #include "command/run/job_watchdog.h"
 #include "command/run/run_pause.h"
@@ -28,6 +32,7 @@ static const double CPUS_MIN = 0.5;
 static struct cancel withdrawal;
 static struct reaper prepared_reaper; /* until the job takes it */
 static struct job_health health;
+static struct job_hold hold;    /* its result is DONE unless the last grant was skipped */
 static atomic_bool was_drained; /* a drain has kept an acquire from the free lock */
 
 static void on_withdraw(void)
@@ -44,8 +49,16 @@ static void on_lost(void *data)
 
 static void work_in_cluster(void *data, const struct callsign_leadership *leadership)
 {
+    struct cli_job *j = data;
+    struct callsign c = call_detach(&leadership->candidate->c, &withdrawal);
+
+    c.is_inner = true;
+    if (j->o->hold_ms > 0 &&
+        !job_hold_admits(&c, leadership, j->o->hold_ms, &hold, &j->ending.report)) {
+        return;
+    }
     job_members_begin(leadership);
-    cli_job_work(data, leadership);
+    cli_job_work(j, leadership);
 }
 
 static bool is_single_try(const struct options *o)
@@ -171,6 +184,49 @@ static bool prepare_next_job(struct cli_job *j)
     return true;
 }
 
+/* Waits for the hold that has made this program skip its grant, as for a taken name. Returns
+ * whether to wait for the lock again. */
+static bool await_hold(uint64_t until_ms)
+{
+    const uint64_t now_ms = clock_now_ms();
+    const uint64_t end_ms = MIN(hold.end_ms, until_ms);
+
+    if (now_ms < end_ms) {
+        if (job_ending_wants_log()) {
+            cli_warn("waiting for the name", hold.refusal.message);
+        }
+        (void)cancel_sleep(&withdrawal, end_ms - now_ms);
+    }
+    return MAX(now_ms, end_ms) < until_ms && !cancel_is_set(&withdrawal);
+}
+
+/* As lead_run(), but does not count a grant that is skipped. */
+static enum callsign_result lead_job(struct cli_state *r, struct callsign *candidate,
+                                     struct callsign_lead lead, struct lead_task *task)
+{
+    const uint64_t until_ms = lead.wait_ms != 0 ? clock_now_ms() + lead.wait_ms : UINT64_MAX;
+    struct cli_job *j = task->data;
+
+    for (;;) {
+        const enum callsign_result result = lead_run(candidate, &lead, task, &r->answer);
+
+        if (hold.refusal.result == CALLSIGN_DONE) {
+            return result;
+        }
+        if (!await_hold(until_ms)) {
+            r->answer = hold.refusal;
+            return r->answer.result;
+        }
+        hold.refusal.result = CALLSIGN_DONE;
+        j->ending.report = (struct channel_ending){.outcome = NULL};
+        if (lead.wait_ms != 0) {
+            const uint64_t now_ms = clock_now_ms();
+
+            lead.wait_ms = now_ms < until_ms ? (uint32_t)(until_ms - now_ms) : 1;
+        }
+    }
+}
+
 bool cli_lead_prepare(const struct options *o)
 {
     const uint64_t watchdog_ms = cli_notify_init();
@@ -232,7 +288,7 @@ enum callsign_result cli_lead(struct cli_state *r)
     }
     cli_notify_start(r, &candidate);
     do {
-        result = lead_run(&candidate, &lead, &task, &r->answer);
+        result = lead_job(r, &candidate, lead, &task);
         log_loss(r, &j);
     } while (result == CALLSIGN_DONE && prepare_next_job(&j));
     cli_notify_set(CLI_NOTIFY_STOPS);
