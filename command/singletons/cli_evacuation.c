@@ -42,7 +42,7 @@ enum move_verdict evacuation_judge(const struct cli_state *r, struct evacuation 
 {
     bool is_job = false;
 
-    if (item->is_job && strcmp(item->holder.host, e->terms.from) == 0) {
+    if (item->is_job && !r->o->force && strcmp(item->holder.host, e->terms.from) == 0) {
         const struct move_node *node = move_read_node(r, &e->nodes, item->holder.node_id);
 
         is_job = move_plan_is_job(item, &node->lease);
@@ -235,7 +235,7 @@ static const char *explain_remaining(const struct evacuation *e, const struct mo
     case MOVE_VERDICT_JOB:
         return "remains until the job ends, because a standby would run it again";
     case MOVE_VERDICT_HOLD:
-        return "remains until its hold ends, because a standby would run the job again";
+        return "remains until its hold ends, because the job must not run again";
     case MOVE_VERDICT_STOPPING:
         return "remains until its holder has stopped";
     case MOVE_VERDICT_ABSENT:

@@ -74,7 +74,7 @@ bool move_fetch_item(struct cli_state *r, const struct move *m, struct move_item
 void move_take_former(struct move *m, const struct move_holder *holder);
 /* Writes the host that the request must name to avoid an overdue standby, or "". With `loads`,
  * that is the host with the fewest services. If all are overdue, waits briefly for a heartbeat.
- * Returns false if the move must not begin. */
+ * Returns false if the move must not begin, for example because the holder is a job. */
 bool move_choose_standby(struct cli_state *r, const struct handover *h, struct move_nodes *known,
                          const struct move_loads *loads, char ret_to[CLI_HOST_BYTES]);
 /* Reads the lease of a node, unless that was done a moment ago. If that fails, the node does not

@@ -109,46 +109,67 @@ static void add_candidates(struct move_candidates *c, const struct move_item *it
     }
 }
 
-/* Finds none if the request would stop no holder. Refuses the move of a job in its hold. */
-static void take_candidates(struct cli_state *r, const struct cli_body *page, bool first)
+/* Returns false, and refuses the move, if the holder is a job. */
+static bool check_holder(struct cli_state *r, struct move_nodes *known,
+                         const struct move_item *item)
 {
-    struct move_candidates *c = r->page_data;
-    const struct json_doc *doc = &page->doc;
-    const unsigned list = json_doc_member(doc, 0, "singletons");
-    struct move_item item;
-    const char *from;
+    if (item->condition == CLI_CONDITION_HOLDING) {
+        handover_refuse(r, "job_finished",
+                        "the job has ended, and must not run again, so nothing was changed");
+        return false;
+    }
+    if (!item->is_job || r->o->force) {
+        return true;
+    }
+    if (move_plan_is_job(item, &move_read_node(r, known, item->holder.node_id)->lease)) {
+        handover_refuse(r, "job_running",
+                        "the holder is a job, and a standby would run it again, so nothing was "
+                        "changed; move --force stops it anyway");
+        return false;
+    }
+    return true;
+}
 
-    (void)first;
-    move_facts_read_item(doc, json_doc_first(doc, list), &item);
-    if (!move_facts_is_running(&item)) {
+/* Finds none if the request would stop no holder, or is refused. */
+static void find_candidates(struct cli_state *r, struct move_nodes *known,
+                            const struct move_item *item, struct move_candidates *c)
+{
+    const char *from = item->holder.has_host ? item->holder.host : "";
+
+    if (!move_facts_is_running(item)) {
         return;
     }
-    from = item.holder.has_host ? item.holder.host : "";
     if (r->o->to != NULL && strcmp(r->o->to, from) == 0) {
         return;
     }
     if (r->o->host != NULL && strcmp(r->o->host, from) != 0) {
         return;
     }
-    if (item.condition == CLI_CONDITION_HOLDING) {
-        handover_refuse(
-            r, "job_finished",
-            "the job has ended, and a standby would run it again, so nothing was changed");
+    if (!check_holder(r, known, item)) {
         return;
     }
     if (r->o->to != NULL) {
-        add_candidates(c, &item, r->o->to, true);
+        add_candidates(c, item, r->o->to, true);
         return;
     }
-    add_candidates(c, &item, from, false);
-    if (c->count == 0 && r->o->host == NULL && item.standby_count <= MOVE_STANDBYS_LISTED) {
-        add_candidates(c, &item, from, true);
+    add_candidates(c, item, from, false);
+    if (c->count == 0 && r->o->host == NULL && item->standby_count <= MOVE_STANDBYS_LISTED) {
+        add_candidates(c, item, from, true);
     }
 }
 
-static bool fetch_candidates(struct cli_state *r, const struct handover *h,
-                             struct move_candidates *ret_candidates)
+static void take_item(struct cli_state *r, const struct cli_body *page, bool first)
 {
+    const unsigned list = json_doc_member(&page->doc, 0, "singletons");
+
+    (void)first;
+    move_facts_read_item(&page->doc, json_doc_first(&page->doc, list), r->page_data);
+}
+
+static bool fetch_candidates(struct cli_state *r, const struct handover *h,
+                             struct move_nodes *known, struct move_candidates *ret_candidates)
+{
+    struct move_item item = {.holder.token = 0};
     struct text_buf path;
 
     text_init(&path, HANDOVER_TEXT_MAX);
@@ -158,10 +179,13 @@ static bool fetch_candidates(struct cli_state *r, const struct handover *h,
         call_put_text(&path, "&host=", r->o->to); /* lists that standby even in a long queue */
     }
     ret_candidates->count = 0;
-    r->page_data = ret_candidates;
-    (void)cli_fetch_list(r, text_string(&path), "singletons", take_candidates);
+    r->page_data = &item;
+    (void)cli_fetch_list(r, text_string(&path), "singletons", take_item);
     r->page_data = NULL;
     text_fini(&path);
+    if (r->answer.result == CALLSIGN_DONE) {
+        find_candidates(r, known, &item, ret_candidates);
+    }
     return r->answer.result == CALLSIGN_DONE;
 }
 
@@ -172,7 +196,7 @@ bool move_choose_standby(struct cli_state *r, const struct handover *h, struct m
     struct move_candidates c;
 
     ret_to[0] = '\0';
-    while (fetch_candidates(r, h, &c)) {
+    while (fetch_candidates(r, h, known, &c)) {
         const bool has_waited = why[0] != '\0';
         uint64_t until_ms = 0;
 
