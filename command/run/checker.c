@@ -169,7 +169,7 @@ static void await_check(const struct checker_process *p, struct checker_attempt 
 }
 
 static void describe_failure(const struct options_health *o, const struct checker_attempt *a,
-                             char ret_why[CHECKER_WHY_BYTES])
+                             struct checker_result *result)
 {
     char how[CHECKER_WHY_BYTES - LINE_BYTES - sizeof(": ")] = "";
     const char *separator = "";
@@ -184,7 +184,14 @@ static void describe_failure(const struct options_health *o, const struct checke
     if (how[0] != '\0' && a->line[0] != '\0') {
         separator = ": ";
     }
-    (void)snprintf(ret_why, CHECKER_WHY_BYTES, "%s%s%s", how, separator, a->line);
+    (void)snprintf(result->why, sizeof(result->why), "%s%s%s", how, separator, a->line);
+    if (how[0] != '\0') {
+        (void)snprintf(result->how, sizeof(result->how), "%s", how);
+    } else {
+        /* The line is that of health_url_fetch(). */
+        (void)snprintf(result->how, sizeof(result->how), "%.*s", (int)strcspn(a->line, ":"),
+                       a->line);
+    }
 }
 
 static enum health_outcome classify_check(const struct options_health *o,
@@ -221,6 +228,7 @@ static struct checker_result run_check(const struct checker_process *p, uint64_t
 
     if (error != 0) {
         (void)snprintf(result.why, sizeof(result.why), "it cannot be started: %s", strerror(error));
+        memcpy(result.how, result.why, sizeof(result.how));
         return result;
     }
     await_check(p, &a);
@@ -232,7 +240,7 @@ static struct checker_result run_check(const struct checker_process *p, uint64_t
     close_output(&a);
 
     result.outcome = classify_check(p->o, &a);
-    describe_failure(p->o, &a, result.why);
+    describe_failure(p->o, &a, &result);
     return result;
 }
 

@@ -34,6 +34,7 @@ struct checker {
 struct checker_result {
     enum health_outcome outcome;
     char why[CHECKER_WHY_BYTES]; /* how it failed, and its last line; may have any byte */
+    char how[CHECKER_WHY_BYTES]; /* the same without anything from its output or its URL */
 };
 
 /* Forks the checker, which closes its copy of `foreign_fd`. The calling process must have only one

@@ -93,7 +93,8 @@ enum health_outcome health_url_fetch(const char *url)
     curl_easy_cleanup(curl);
 
     if (code != CURLE_OK) {
-        (void)fprintf(stderr, "%s\n", error[0] != '\0' ? error : curl_easy_strerror(code));
+        (void)fprintf(stderr, "%s%s%s\n", curl_easy_strerror(code), error[0] != '\0' ? ": " : "",
+                      error);
         return health_url_classify((int)code);
     }
     if (status < STATUS_GOOD_MIN || status > STATUS_GOOD_MAX) {

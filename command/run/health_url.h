@@ -26,7 +26,7 @@ enum health_outcome {
 bool health_url_is_valid(const char *url);
 
 /* Sends a GET request, without a proxy. Unless the status is from 200 to 399, prints the reason on
- * standard error, in one line. */
+ * standard error, in one line. Up to its first colon, that has nothing from the URL or the body. */
 enum health_outcome health_url_fetch(const char *url);
 
 /* Classifies an error of libcurl, which is also the exit status of the program curl. */

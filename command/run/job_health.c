@@ -54,6 +54,13 @@ static void note_early_check(struct job_health *h, const struct checker_result *
     }
 }
 
+static void describe_check(const struct job_health *h, const char *failure,
+                           char ret_why[CLI_NOTIFY_DETAIL_BYTES])
+{
+    (void)snprintf(ret_why, CLI_NOTIFY_DETAIL_BYTES, "the health check failed (%u of %u): %s",
+                   h->rules.failures, h->o->retries, failure);
+}
+
 /* Returns false if the job is unhealthy. */
 static bool judge_check(struct job_health *h, const struct checker_result *result)
 {
@@ -70,8 +77,7 @@ static bool judge_check(struct job_health *h, const struct checker_result *resul
         cli_warn("warning: the health check passes only by a redirect, which is not followed",
                  "give --health-url the address that tests the service");
     }
-    (void)snprintf(why, sizeof(why), "the health check failed (%u of %u): %s", h->rules.failures,
-                   h->o->retries, result->why);
+    describe_check(h, result->why, why);
     switch (verdict) {
     case HEALTH_RULES_UNCHANGED:
         break;
@@ -85,6 +91,10 @@ static bool judge_check(struct job_health *h, const struct checker_result *resul
         break;
     case HEALTH_RULES_UNHEALTHY:
         report_unhealthy(h, why);
+        /* The output may have a password, which each reader and each backup would get. */
+        if (!h->o->publishes_output) {
+            describe_check(h, result->how, h->why);
+        }
         if (!h->rules.has_started) {
             cli_warn("no check has passed", advise_on_check(result->outcome));
         }

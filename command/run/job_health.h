@@ -38,7 +38,7 @@ struct job_health {
     uint64_t stepped_ms;
     bool has_seen_redirect;
     unsigned unhealthy_jobs;           /* since the last stable one */
-    char why[CLI_NOTIFY_DETAIL_BYTES]; /* why the last of them was unhealthy */
+    char why[CLI_NOTIFY_DETAIL_BYTES]; /* why the last of them was unhealthy, for the cluster */
 };
 
 /* Begins to watch a job that has this fencing token. */

@@ -92,7 +92,7 @@ def test_each_start_has_its_own_ending(shared, name):
 
 
 def test_the_output_of_a_check_is_cut_and_stays_text(shared, name):
-    run(shared[1], name, *FAILING_CHECK, "--", "sleep", 600)
+    run(shared[1], name, *FAILING_CHECK, "--publish-health-output", "--", "sleep", 600)
     [(outcome, reason)] = endings(shared[2], name)
     assert outcome == "failed" and reason.isprintable() and len(reason.encode()) <= 120
     assert re.fullmatch(r"the health check failed \(1 of 1\): exit status 1: a.+b€+", reason)

@@ -18,6 +18,7 @@ from command import DONE, NOT_FOUND, UNAVAILABLE, UNHEALTHY, USAGE, callsign, ur
 from helpers.run import run
 from helpers.run_candidates import await_waiters, candidate, tickets
 from helpers.run_processes import AS_PROCESS_1, STUBBORN, exists
+from helpers.run_records import endings
 from helpers.run_services import SERVICE, Manager, await_message, remove, service
 from helpers.run_signals import await_paused, checker_of
 
@@ -200,6 +201,35 @@ def test_a_url_passes_below_status_400(shared, name):
     with web_server([200, 204, 302]) as address:
         reason = fail(shared[1], name, "--health-url", f"{address}/healthz")
     assert reason == 'HTTP status 503: { "path": "/healthz" }'
+
+
+def test_the_output_of_a_check_stays_on_its_host(shared, name):
+    says = ("--health-cmd", "echo password: secret; exit 3")
+    hangs = ("--health-cmd", "echo secret; sleep 600", "--health-timeout", "1")
+    with web_server([]) as address:
+        checks = says, hangs, ("--health-url", address.replace("//", "//me:secret@") + "/secret")
+        for check in checks:
+            assert "secret" in fail(shared[1], name, *check)
+    history = callsign("history", name, "--json", endpoints=[shared[1]]).stdout
+    assert "secret" not in history
+    assert endings(shared[1], name) == [
+        ("failed", f"the health check failed (1 of 1): {how}")
+        for how in ("exit status 3", "timed out after 1 s", "HTTP status 503")]
+
+
+def test_the_address_of_a_check_stays_on_its_host(shared, name):
+    with socket.socket() as port:
+        port.bind((api.HOST, 0))
+        check = ("--health-url", f"http://{api.HOST}:{port.getsockname()[1]}/")
+        assert api.HOST in fail(shared[1], name, *check)
+    [(_, reason)] = endings(shared[1], name)
+    assert "connect" in reason and api.HOST not in reason
+
+
+def test_the_body_of_a_response_is_published_on_request(shared, name):
+    with web_server([]) as address:
+        reason = fail(shared[1], name, "--health-url", address, "--publish-health-output")
+    assert endings(shared[1], name) == [("failed", f"the health check failed (1 of 1): {reason}")]
 
 
 def test_a_redirect_gets_one_warning(shared, name):
