@@ -154,8 +154,9 @@ static const char batches[] =
     "Daemons get 5 s. If other work has to be stopped, status 0 becomes 124.\n"
     ".PP\nWith\n.BR \\-\\-hold ,\n.B run\n"
     "keeps the name and exits only when that time has passed since the start of the command,\n"
-    "also if the command has failed. SIGTERM, SIGINT, SIGHUP, SIGQUIT and the loss of the name\n"
-    "end the hold. The exit status is still that of the command.\n"
+    "also if the command has failed. After SIGTERM, SIGINT, SIGHUP, SIGQUIT or the loss of the\n"
+    "name, it exits earlier. A job that has finished still does not run again within that time,\n"
+    "unless its name is removed. The exit status is still that of the command.\n"
     "Without\n.BR \\-\\-json ,\nonly the command writes to standard output.\n";
 
 static const char jobs[] =

@@ -275,7 +275,7 @@ static void print_notes(FILE *out, const struct options_set *commands)
             "check. For any other successor, it waits 1 s and then for a heartbeat.\n"
             "\nThe exit status is 3 if no such standby is connected, if the successor fails, if\n"
             "the lock does not reach the host of --to, or if a singleton remains on the host\n"
-            "of --from. With --from, a running job is not stopped, and remains.\n",
+            "of --from. A running job is stopped only with --force.\n",
             out);
     }
     print_drain_notes(out, commands);
