@@ -332,7 +332,7 @@ struct callsign_op {
 
 struct callsign_batch {
     const struct callsign_op *ops;
-    size_t ops_count; /* 1 to CALLSIGN_BATCH_MAX */
+    size_t ops_count; /* 1 to CALLSIGN_BATCH_MAX, not counting a guard that comes first */
     uint32_t timeout_ms;
     /* Applies the batch only if this is the current incarnation of the node of every operation; 0:
      * no such condition. Each remove and get then needs has_if_owner. */

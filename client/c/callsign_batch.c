@@ -106,13 +106,21 @@ static bool check_op_name(struct callsign_answer *a, const struct callsign_op *o
     return call_check_name(a, op->name);
 }
 
+static bool has_valid_count(const struct callsign_batch *batch)
+{
+    if (batch->ops_count == CALLSIGN_BATCH_MAX + 1) {
+        return batch->ops[0].kind == CALLSIGN_OP_GUARD;
+    }
+    return batch->ops_count >= 1 && batch->ops_count <= CALLSIGN_BATCH_MAX;
+}
+
 static bool check(const struct callsign *c, const struct callsign_batch *batch,
                   struct callsign_answer *a)
 {
     if (!call_check(c, a, batch->reserved, BATCH_RESERVED_N)) {
         return false;
     }
-    if (batch->ops_count == 0 || batch->ops_count > CALLSIGN_BATCH_MAX) {
+    if (!has_valid_count(batch)) {
         (void)call_finish(a, CALLSIGN_INVALID, "bad_request",
                           "a batch must have 1 to 128 operations");
         return false;

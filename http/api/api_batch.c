@@ -121,7 +121,8 @@ struct reading {
     struct buf value;   /* the bytes of the current operation */
     size_t values_size; /* those of all operations */
     bool needs_values;  /* the command is a COMMAND_VALUES */
-    bool lacks_owner;   /* an operation has no node_id and process_id */
+    bool begins_with_guard;
+    bool lacks_owner; /* an operation has no node_id and process_id */
     /* The strings of the current operation's range. */
     char from[COMMAND_NAME_MAX];
     char link[COMMAND_LINK_MAX];
@@ -402,7 +403,7 @@ static enum err take_op(void *data, uint32_t seen, const char **ret_why)
     struct command op;
     enum err err;
 
-    if (r->count == COMMAND_OPS_MAX) {
+    if (r->count == (r->begins_with_guard ? COMMAND_GUARDED_OPS_MAX : COMMAND_OPS_MAX)) {
         *ret_why = COUNT_FAULT;
         return ERR_BAD_JSON;
     }
@@ -418,6 +419,7 @@ static enum err take_op(void *data, uint32_t seen, const char **ret_why)
         *ret_why = SIZE_FAULT;
         return ERR_BODY_TOO_LARGE;
     }
+    r->begins_with_guard |= r->count == 0 && op.op == COMMAND_GUARD;
     r->needs_values |= command_needs_values(op.op);
     r->count++;
     r->body = empty_body(r->x);

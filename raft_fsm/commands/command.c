@@ -274,7 +274,8 @@ static enum err check_ops(const struct command_ops *ops, bool with_values)
     struct cursor in;
     struct command op;
 
-    if (ops->count < 1 || ops->count > COMMAND_OPS_MAX || ops->len > COMMAND_OPS_BYTES_MAX) {
+    if (ops->count < 1 || ops->count > COMMAND_GUARDED_OPS_MAX ||
+        ops->len > COMMAND_OPS_BYTES_MAX) {
         return ERR_MALFORMED;
     }
     cursor_init(&in, ops->bytes, ops->len);
@@ -291,6 +292,9 @@ static enum err check_ops(const struct command_ops *ops, bool with_values)
             return err;
         }
         if (command_needs_values(op.op) && !with_values) {
+            return ERR_MALFORMED;
+        }
+        if (i == 0 && op.op != COMMAND_GUARD && ops->count > COMMAND_OPS_MAX) {
             return ERR_MALFORMED;
         }
     }

@@ -41,6 +41,8 @@ enum {
     COMMAND_KEY_MAX = 64,    /* bytes of an idempotency key */
     COMMAND_AUTHOR_MAX = 64, /* bytes of the name of a token */
     COMMAND_OPS_MAX = 128,   /* operations of one COMMAND_BATCH */
+    /* The same if the first one is a guard, with FEATURE_UNCOUNTED_GUARD. */
+    COMMAND_GUARDED_OPS_MAX = COMMAND_OPS_MAX + 1,
     /* Limit on the encoded operations of a command. One takes up to 39 bytes, including its length,
      * plus its name. Only values and ranges can exceed this. */
     COMMAND_OPS_BYTES_MAX = COMMAND_OPS_MAX * (39 + COMMAND_NAME_MAX),
@@ -105,7 +107,7 @@ enum {
 struct command_ops {
     const uint8_t *bytes; /* borrowed */
     size_t len;
-    unsigned count; /* 1 to COMMAND_OPS_MAX */
+    unsigned count; /* 1 to COMMAND_OPS_MAX or COMMAND_GUARDED_OPS_MAX */
 };
 
 /* Limits on the names that a COMMAND_LOCKS registers, or on the values of a COMMAND_VALUES. The

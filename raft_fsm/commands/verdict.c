@@ -235,7 +235,7 @@ static void put_results(struct buf *out, const struct verdict *v, bool is_short)
     const struct verdict_results *results = v->results;
     struct owner previous = {.revision = v->revision};
 
-    CHECK(results->count >= 1 && results->count <= COMMAND_OPS_MAX);
+    CHECK(results->count >= 1 && results->count <= COMMAND_GUARDED_OPS_MAX);
     buf_put_u8(out, (uint8_t)results->count);
     for (unsigned i = 0; i < results->count; i++) {
         const struct verdict_result *r = &results->at[i];
@@ -356,7 +356,7 @@ static struct verdict_results *take_results(struct cursor *in, uint64_t revision
     unsigned count = cursor_u8(in);
     struct verdict_results *results;
 
-    if (count < 1 || count > COMMAND_OPS_MAX) {
+    if (count < 1 || count > COMMAND_GUARDED_OPS_MAX) {
         return NULL;
     }
     results = verdict_results_new(count);

@@ -24,7 +24,7 @@
 struct buf;
 struct cursor;
 
-/* The largest verdict is that of a full batch: 128 results of 26 bytes, and the head. */
+/* The largest verdict is that of a full batch: 129 results of 26 bytes, and the head. */
 enum { VERDICT_ENCODED_MAX = 3400 };
 /* The largest one of a single write is that of a confirmed claim, with its name. */
 enum { VERDICT_SINGLE_MAX = 1104 };

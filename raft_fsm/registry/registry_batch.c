@@ -481,7 +481,7 @@ static void run(struct registry *r, const struct command *c, uint64_t bytes_max,
         p.incarnation = c->incarnation;
     }
     p.skips_values = !carries_out && command_has_prefixes(c);
-    CHECK(p.count >= 1 && p.count <= COMMAND_OPS_MAX);
+    CHECK(p.count >= 1 && p.count <= COMMAND_GUARDED_OPS_MAX);
     p.steps = mem_zalloc(p.count, sizeof p.steps[0]);
     v->results = verdict_results_new(p.count);
     if (!plan(&p, c, v)) {

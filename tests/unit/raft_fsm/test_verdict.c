@@ -197,11 +197,11 @@ static void decodes_what_it_encodes(void **state)
 
 static void the_largest_fits_its_bound(void **state)
 {
-    struct verdict v = {.has_owner = true, .results = verdict_results_new(COMMAND_OPS_MAX)};
+    struct verdict v = {.has_owner = true, .results = verdict_results_new(COMMAND_GUARDED_OPS_MAX)};
     struct buf b;
 
     (void)state;
-    for (unsigned i = 0; i < COMMAND_OPS_MAX; i++) {
+    for (unsigned i = 0; i < COMMAND_GUARDED_OPS_MAX; i++) {
         v.results->at[i].has_owner = true;
     }
     buf_init(&b, VERDICT_ENCODED_MAX);
