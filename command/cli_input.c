@@ -80,14 +80,9 @@ static bool read_text(struct cli_state *r, FILE *file, struct text_buf *text)
     return true;
 }
 
-static size_t count_guards(const struct options *o)
+static size_t count_guards(const struct cli_input *f)
 {
-    return o->if_held ? 1 : 0;
-}
-
-static size_t group_max(const struct options *o)
-{
-    return CALLSIGN_BATCH_MAX - count_guards(o);
+    return f->guard.name != NULL ? 1 : 0;
 }
 
 bool cli_input_read(struct cli_state *r, struct cli_input *f, const char *prompt)
@@ -137,12 +132,15 @@ bool cli_input_add(struct cli_state *r, struct cli_input *f, const struct callsi
         (void)snprintf(r->answer.code, sizeof(r->answer.code), "body_too_large");
         return cli_input_refuse(r, CALLSIGN_INVALID, line, "a value has up to 32768 bytes");
     }
-    if (f->count == group_max(r->o) && !r->o->chunk) {
+    if (f->count == CALLSIGN_BATCH_MAX && !r->o->chunk) {
         return cli_input_refuse(r, CALLSIGN_INVALID, line,
                                 "a batch has up to 128 operations; --chunk splits longer files");
     }
     if (!append_op(f, op, line)) {
         return cli_input_refuse(r, CALLSIGN_FAILED, line, "out of memory");
+    }
+    if (f->guard.name == NULL && (op->kind == CALLSIGN_OP_SET || op->kind == CALLSIGN_OP_UNSET)) {
+        f->guard = cli_default_guard(r->o, op->env_id);
     }
     return true;
 }
@@ -155,6 +153,8 @@ static bool sets_whole_key(const struct cli_input *f, size_t i)
 /* Returns the index after the last operation of the group that begins at `from`. */
 static size_t find_group_end(const struct options *o, const struct cli_input *f, size_t from)
 {
+    /* Replicas of 0.11.0 count the guard. */
+    const size_t count_max = CALLSIGN_BATCH_MAX - count_guards(f);
     size_t values_bytes = 0;
     size_t names_bytes = 0;
     size_t to;
@@ -162,10 +162,10 @@ static size_t find_group_end(const struct options *o, const struct cli_input *f,
     if (!o->chunk) {
         return f->count;
     }
-    if (o->if_held) {
+    if (f->guard.name != NULL) {
         names_bytes = strnlen(f->guard.name, CALLSIGN_NAME_MAX);
     }
-    for (to = from; to < f->count && to - from < group_max(o); to++) {
+    for (to = from; to < f->count && to - from < count_max; to++) {
         if (sets_whole_key(f, to)) {
             break;
         }
@@ -220,9 +220,9 @@ static enum callsign_result fail_group(struct cli_state *r, const struct cli_inp
 static enum callsign_result run_group(struct cli_state *r, const struct cli_input *f, size_t from,
                                       size_t to)
 {
-    static struct callsign_op_result results[CALLSIGN_BATCH_MAX];
-    static struct callsign_op ops[CALLSIGN_BATCH_MAX];
-    const size_t guards = count_guards(r->o);
+    static struct callsign_op_result results[1 + CALLSIGN_BATCH_MAX];
+    static struct callsign_op ops[1 + CALLSIGN_BATCH_MAX];
+    const size_t guards = count_guards(f);
     const struct callsign_batch batch = {
         .ops = ops, .ops_count = guards + to - from, .incarnation = r->o->incarnation};
     size_t refused = 0;
@@ -230,6 +230,12 @@ static enum callsign_result run_group(struct cli_state *r, const struct cli_inpu
     ops[0] = f->guard;
     memcpy(ops + guards, f->ops + from, (to - from) * sizeof(ops[0]));
     if (callsign_batch(r->c, &batch, results, &refused, &r->answer) != CALLSIGN_DONE) {
+        if (batch.ops_count > CALLSIGN_BATCH_MAX && strcmp(r->answer.code, "bad_json") == 0) {
+            (void)call_finish(&r->answer, CALLSIGN_INVALID, "bad_request",
+                              "replicas of 0.11.0 take only 127 operations with a guard: upgrade "
+                              "them, or use --chunk or --unguarded");
+        }
+        cli_explain_guard(r);
         if (r->answer.result == CALLSIGN_REFUSED && refused >= guards) {
             (void)cli_input_refuse(r, CALLSIGN_REFUSED, f->numbers[from + refused - guards],
                                    r->answer.message);
@@ -266,6 +272,7 @@ static enum callsign_result set_whole_key(struct cli_state *r, const struct cli_
                                                  .token = f->guard.if_revision};
 
     if (!whole_set(f->whole, &change, f->flags[i])) {
+        cli_explain_guard(r);
         progress_end(&r->progress);
         return fail_group(r, f, i, i + 1);
     }

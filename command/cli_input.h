@@ -22,14 +22,14 @@ struct cli_input {
     unsigned *numbers; /* the line number of each operation */
     size_t count;
     size_t cap;
-    struct callsign_op guard; /* with --if-held: the first operation of each request */
+    struct callsign_op guard; /* the first operation of each request, unless its name is NULL */
     /* Only for an import: an operation whose flags are not NULL sets a key of the gateway. */
     const uint64_t **flags;
     struct whole *whole;
 };
 
-/* Finds the guard, and reads the file r->o->name or standard input. A terminal gets `prompt` first.
- * Always call cli_input_fini() afterwards. */
+/* Finds the guard of --if-held, and reads the file r->o->name or standard input. A terminal gets
+ * `prompt` first. Always call cli_input_fini() afterwards. */
 bool cli_input_read(struct cli_state *r, struct cli_input *f, const char *prompt);
 void cli_input_fini(struct cli_input *f);
 
@@ -37,7 +37,7 @@ void cli_input_fini(struct cli_input *f);
 bool cli_input_refuse(struct cli_state *r, enum callsign_result result, unsigned line,
                       const char *what);
 
-/* Checks and appends the operation of a line. */
+/* Checks and appends the operation of a line. If that needs a default guard, the file gets it. */
 bool cli_input_add(struct cli_state *r, struct cli_input *f, const struct callsign_op *op,
                    unsigned line);
 

@@ -133,8 +133,14 @@ enum callsign_result cli_lead(struct cli_state *r);
 /* Puts the lock of `callsign run` into the environment of its command. Returns false and sets errno
  * if that fails. */
 bool cli_export_lock(const struct options *o);
-/* Finds that lock for --if-held. Returns false and sets r->answer if there is none. */
+/* Returns the guard that a change of a value in `env_id` has without --if-held: that lock, if the
+ * change goes to its cluster and environment. Otherwise, and with --unguarded, its name is NULL. */
+struct callsign_op cli_default_guard(const struct options *o, uint64_t env_id);
+/* Finds the guard for r->o->values_env_id, whose name may be NULL. Returns false and sets r->answer
+ * if --if-held finds no lock. */
 bool cli_find_guard(struct cli_state *r, struct callsign_op *ret_guard);
+/* If a default guard has caused the refusal in r->answer, adds the option that turns it off. */
+void cli_explain_guard(struct cli_state *r);
 
 /* Call these if a job lacks a value, or all values with a prefix (NULL for any). They warn if
  * r->o->other_env_id has one, and leave r->answer unchanged. */

@@ -9,6 +9,7 @@
 #include "client/c/call.h"
 #include "command/cli_lease.h"
 #include "command/cli_state.h"
+#include "command/run/job_variables.h"
 #include "consul/keys/whole.h"
 #include "consul/sessions/session.h"
 
@@ -32,13 +33,41 @@ static bool read_variable(const char *name, uint64_t *ret_number)
     return text != NULL && decimal_parse(text, strlen(text), ret_number);
 }
 
-bool cli_find_guard(struct cli_state *r, struct callsign_op *ret_guard)
+static bool read_lock(struct callsign_op *ret_guard)
 {
     struct callsign_op guard = {
         .kind = CALLSIGN_OP_GUARD, .name = getenv("CALLSIGN_LOCK"), .has_if_revision = true};
 
     if (guard.name == NULL || !read_variable("CALLSIGN_REVISION", &guard.if_revision) ||
         !read_variable("CALLSIGN_LOCK_ENV", &guard.env_id)) {
+        return false;
+    }
+    *ret_guard = guard;
+    return true;
+}
+
+struct callsign_op cli_default_guard(const struct options *o, uint64_t env_id)
+{
+    struct callsign_op guard;
+
+    if (o->is_unguarded || !read_lock(&guard)) {
+        return (struct callsign_op){.name = NULL};
+    }
+    if (guard.env_id != env_id || !job_variables_share_endpoint(o)) {
+        return (struct callsign_op){.name = NULL};
+    }
+    return guard;
+}
+
+bool cli_find_guard(struct cli_state *r, struct callsign_op *ret_guard)
+{
+    struct callsign_op guard;
+
+    if (!r->o->if_held) {
+        *ret_guard = cli_default_guard(r->o, r->o->values_env_id);
+        return true;
+    }
+    if (!read_lock(&guard)) {
         (void)call_finish(&r->answer, CALLSIGN_INVALID, "bad_request",
                           "--if-held works only in a command that 'callsign run' has started");
         return false;
@@ -50,6 +79,23 @@ bool cli_find_guard(struct cli_state *r, struct callsign_op *ret_guard)
     }
     *ret_guard = guard;
     return true;
+}
+
+void cli_explain_guard(struct cli_state *r)
+{
+    static const char lost[] = "lock_not_held";
+    struct callsign_answer *a = &r->answer;
+    const size_t len = strlen(a->message);
+
+    if (a->result != CALLSIGN_REFUSED || r->o->if_held) {
+        return;
+    }
+    /* The message of a refused batch begins with the reason. */
+    if (strcmp(a->code, lost) == 0 || strncmp(a->message, lost, strlen(lost)) == 0) {
+        (void)snprintf(a->message + len, sizeof(a->message) - len,
+                       "; the enclosing 'callsign run' has lost its lock, and only --unguarded "
+                       "changes values without it");
+    }
 }
 
 /* --- Values that an earlier release has stored elsewhere ---------------------------------- */
@@ -173,9 +219,9 @@ enum callsign_result cli_value_get(struct cli_state *r)
 static bool make_change(struct cli_state *r, struct callsign_value_change *ret_change)
 {
     const struct options *o = r->o;
-    struct callsign_op guard = {.name = NULL};
+    struct callsign_op guard;
 
-    if (o->if_held && !cli_find_guard(r, &guard)) {
+    if (!cli_find_guard(r, &guard)) {
         return false;
     }
     *ret_change = (struct callsign_value_change){.env_id = o->env_id,
@@ -211,6 +257,7 @@ enum callsign_result cli_value_set(struct cli_state *r)
     (void)whole_set(&w, &change, NULL);
     whole_fini(&w);
     if (r->answer.result != CALLSIGN_DONE) {
+        cli_explain_guard(r);
         return cli_fail(r);
     }
     if (r->o->if_absent) {
@@ -400,10 +447,10 @@ static bool remove_listed(void *data, const struct pair *p)
 
 static void remove_in_steps(struct value_removal *m)
 {
-    if (m->r->o->if_held) {
-        if (!cli_find_guard(m->r, &m->ops[0])) {
-            return;
-        }
+    if (!cli_find_guard(m->r, &m->ops[0])) {
+        return;
+    }
+    if (m->ops[0].name != NULL) {
         m->guards = 1;
         m->count = 1;
     }
@@ -434,6 +481,7 @@ static enum callsign_result remove_prefix(struct cli_state *r)
         cli_print_value_count(r, "removed", r->values_removed);
         return CALLSIGN_DONE;
     }
+    cli_explain_guard(r);
     /* The failure must not look as if nothing had been changed. */
     if (r->values_removed > 0) {
         char why[CALLSIGN_MESSAGE_MAX];
@@ -461,6 +509,7 @@ enum callsign_result cli_value_remove(struct cli_state *r)
         cli_init_whole(r, NULL, &w);
         (void)whole_remove(&w, &change);
         whole_fini(&w);
+        cli_explain_guard(r);
     }
     if (r->answer.result == CALLSIGN_NOT_FOUND) {
         cli_warn_of_hidden_value(r, r->o->name);

@@ -17,7 +17,7 @@ done
 while sleep 0.3; do
     next=$((count + 1))
     echo "try counter $CALLSIGN_REVISION $next"
-    if callsign value set counter "$next" --if-held >/dev/null; then
+    if callsign value set counter "$next" >/dev/null; then
         count=$next
         echo "work counter $CALLSIGN_REVISION $count"
     fi

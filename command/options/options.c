@@ -360,6 +360,9 @@ static enum options_action check(struct options *o, char *ret_why)
     if (o->if_absent && o->has_if_revision) {
         return wrong(ret_why, "--if-absent and --if-revision exclude each other");
     }
+    if (o->if_held && o->is_unguarded) {
+        return wrong(ret_why, "--if-held and --unguarded exclude each other");
+    }
     if (o->has_consistency && o->has_at_least) {
         return wrong(ret_why, "--consistency and --at-least exclude each other");
     }

@@ -16,9 +16,8 @@ const char *const options_examples[OPTIONS_COMMANDS_N] = {
                          "  callsign history owner --values\n"),
     [OPTIONS_CLAIM] = "  claim=$(callsign claim take worker/3 3 | cut -f 2)\n",
     [OPTIONS_CLAIM_CONFIRM] = "  callsign claim confirm \"$claim\" 44\n",
-    [OPTIONS_RUN_JOB] =
-        ("  callsign run report --wait 0 -- date -u\n"
-         "  callsign run import --env 7 -- callsign value set offset 100 --if-held\n"),
+    [OPTIONS_RUN_JOB] = ("  callsign run report --wait 0 -- date -u\n"
+                         "  callsign run import --env 7 -- callsign value set offset 100\n"),
     [OPTIONS_PS] = ("  callsign ps\n"
                     "  callsign ps --host host-a --json\n"),
     [OPTIONS_MOVE] = ("  callsign move --from host-a --dry-run\n"

@@ -408,7 +408,7 @@ def test_a_job_stays_in_the_cluster_of_its_lock(
     cluster = new_cluster(1).start().wait_ready()
     wait_listed(cluster[1], 1)
     run = start("run", "job", "--ttl", 600, "--endpoint", url(cluster[1]), "--",
-                "sh", "-c", JOB.replace("--if-held", ""), clusters.COMMAND)
+                "sh", "-c", JOB.replace("--if-held", "--unguarded"), clusters.COMMAND)
     run.checkpoint("early")
     run.process.send_signal(signal.SIGSTOP)  # so the job meets the new cluster first
     rebuild(cluster)

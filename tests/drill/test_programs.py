@@ -211,7 +211,8 @@ def test_a_second_timer_with_new_positions_is_not_found(folder):
     assert report["verdict"] == "passed", report["message"]
 
 
-@pytest.mark.parametrize(("right", "wrong"), [("[ $? = 1 ]", "true"), (" --if-held", "")],
+@pytest.mark.parametrize(("right", "wrong"),
+                         [("[ $? = 1 ]", "true"), ("value set", "value set --unguarded")],
                          ids=["OutageIsNotFound", "UnguardedCheckpoint"])
 def test_a_bug_in_the_shell_is_found(folder, right, wrong):
     assert_breaks(folder, "position", *RUN, "sh", "-c", COUNTER.read_text().replace(right, wrong))
