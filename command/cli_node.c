@@ -277,10 +277,29 @@ enum callsign_result cli_node_keep(struct cli_state *r)
     return cli_finish_quietly(r);
 }
 
+/* The cluster checks the condition. So it misses no lock that is granted meanwhile, and none in an
+ * environment that the token cannot read. */
+static void drop_unlocked(struct cli_state *r, uint64_t *ret_removed)
+{
+    struct callsign_answer *a = &r->answer;
+
+    (void)lease_drop_unlocked(r->c, r->o->node_id, r->o->incarnation, ret_removed, a);
+    if (strcmp(a->code, "locks_held") == 0) {
+        (void)call_finish(a, CALLSIGN_REFUSED, "locks_held",
+                          "the node holds or awaits a lock, so two holders could work together. "
+                          "Stop its process, or wait for its lease to expire. Only if all its "
+                          "work has stopped, use --force");
+    }
+}
+
 enum callsign_result cli_node_down(struct cli_state *r)
 {
     uint64_t removed = 0;
 
-    (void)lease_drop(r->c, r->o->node_id, r->o->incarnation, &removed, &r->answer);
+    if (r->o->force) {
+        (void)lease_drop(r->c, r->o->node_id, r->o->incarnation, &removed, &r->answer);
+    } else {
+        drop_unlocked(r, &removed);
+    }
     return cli_finish_removed(r, removed);
 }

@@ -149,7 +149,7 @@ static const char batches[] =
     "Each such stop ends with SIGKILL after\n"
     ".BR \\-\\-stop\\-timeout .\nIf the lease has ended, or\n.B callsign run\nis killed, they get "
     "SIGKILL immediately.\n"
-    "The next command begins only after they have ended, unless\n.B node down\n"
+    "The next command begins only after they have ended, unless\n.B node down \\-\\-force\n"
     "revokes the lease: that counts as a release.\n"
     ".PP\nIf the command succeeds, the rest of its pipelines may finish before that stop, for\n"
     ".B \\-\\-stop\\-timeout\nbut at most a minute. This does not apply with\n.BR \\-\\-restart .\n"

@@ -154,7 +154,7 @@ func (w watch) expect(wanted ...string) (e callsign.Event) {
 // revoke ends a lease immediately, whereas Sandbox.Expire waits for its TTL.
 func revoke(t *testing.T, box *callsigntest.Sandbox, nodeID uint64) {
 	t.Helper()
-	command(t, box, "node", "down", fmt.Sprint(nodeID))
+	command(t, box, "node", "down", "--force", fmt.Sprint(nodeID))
 }
 
 // command runs callsign, and returns its standard output.

@@ -260,7 +260,8 @@ static void print_notes(FILE *out, const struct options_set *commands)
         (void)fputs(
             "\nInside the command, callsign uses the cluster and the credentials of the lock,\n"
             "unless it is given others, or has another HOME with a profile. Values are in\n"
-            "the environment of the lock, and names in environment 1.\n",
+            "the environment of the lock, and names in environment 1. Changes of those values\n"
+            "are refused once the lock is lost, unless they have --unguarded.\n",
             out);
     }
     if (options_set_has(commands, OPTIONS_PS) || options_set_has(commands, OPTIONS_FORGET)) {
@@ -296,9 +297,9 @@ static void print_notes(FILE *out, const struct options_set *commands)
     }
     if (options_set_has(commands, OPTIONS_NODE_DOWN)) {
         (void)fputs(
-            "\nnode down counts as a release: whoever sends it states that the work of the\n"
-            "node has stopped, and the next holders of its locks begin immediately. To stop\n"
-            "a holder that may still work, remove its name instead.\n",
+            "\nnode down refuses a node that holds or awaits a lock. With --force, it counts as\n"
+            "a release: the next holders begin immediately, even if the node still works. To\n"
+            "stop a holder that may still work, move or pause its name instead.\n",
             out);
     }
 }

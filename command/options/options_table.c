@@ -435,7 +435,7 @@ const struct options_spec options_specs[] = {
     {"if-absent", NULL, SET(ON(PUT), ON(VALUE_SET)), NULL, TO(if_absent),
      "only if the name is free, or the key has no value"},
     {"if-held", NULL, SET(ON_VALUE_WRITE, ON(BATCH), ON(VALUE_IMPORT)), NULL, TO(if_held),
-     "inside 'callsign run': only if its lock is still\nheld"},
+     "require the guard that values have inside\n'callsign run', also in a batch of names"},
     {"unguarded", NULL, SET(ON_VALUE_WRITE, ON(BATCH), ON(VALUE_IMPORT)), NULL, TO(is_unguarded),
      "inside 'callsign run': change values even if its\nlock is lost"},
     {"values", NULL, SET(ON(WATCH), ON(HISTORY)), NULL, TO(with_values),
@@ -499,12 +499,14 @@ const struct options_spec options_specs[] = {
      "why it is paused or drained, in up to 120 bytes"},
     {"for", "TIME", SET(ON(DRAIN)), set_for, 0,
      "how long the drain lasts after the command has\nexited (1h); 1s to 30d"},
-    {"exclusive", NULL, SET(ON(PAUSE)), NULL, TO(exclusive), "exit with 3 if it is already paused"},
+    {"exclusive", NULL, SET(ON(PAUSE)), NULL, TO(exclusive),
+     "exit with 3 if it is already paused, even by the\nsame token for the same reason"},
     {"existing", NULL, SET(ON(PAUSE)), NULL, TO(existing),
-     "exit with 3 unless the name has a present or former\nholder, or a waiter"},
+     "exit with 3 unless the name has a present or former\nholder, or a waiter, even if it is "
+     "paused"},
     {"force", NULL, SET(ON(MOVE), ON(PAUSE), ON(RESUME), ON(NODE_DOWN)), NULL, TO(force),
      "move: also a job, which then runs again; pause,\nresume: also an unknown name, or a second "
-     "pause;\nnode down: also a node that holds a lock"},
+     "pause;\nnode down: also a node that holds or awaits a lock"},
     {"consistency", "LEVEL", SET(ON_READ), set_consistency, 0,
      "linearizable (default), or stale: served\nimmediately, even without a quorum"},
     {"at-least", "REVISION", SET(ON_READ), set_at_least, 0, "read at that revision or a later one"},
@@ -528,7 +530,8 @@ const struct options_spec options_specs[] = {
     {"ttl", "TIME", SET(ON(CLAIM), ON(RUN_JOB), ON(NODE_UP), ON(NODE_KEEP)), set_ttl, 0,
      "how long a claim or a lease lasts (10); 1s to 10m"},
     {"role", "ROLE", SET(ON(RUN_JOB)), set_role, 0,
-     "job or service. By default, --restart means a\nservice, and the options for cron jobs mean a job"},
+     "job or service. By default, --restart means a\nservice, and the options for cron jobs mean a "
+     "job"},
     {"restart", NULL, SET(ON(RUN_JOB)), NULL, TO(restart),
      "for services: if the name is lost or the command\nis unhealthy, queue again for the next "
      "start"},

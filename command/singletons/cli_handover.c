@@ -129,7 +129,7 @@ static void describe_delay(const struct cli_state *r, const struct json_doc *doc
         (void)snprintf(ret_why, CALLSIGN_MESSAGE_MAX,
                        "the holder on %s was asked to stop, but has not released the lock. If it "
                        "hangs, end its process. Only if all its work has stopped: callsign node "
-                       "down %" PRIu64,
+                       "down --force %" PRIu64,
                        host, json_doc_number(doc, holder, "node_id"));
     } else {
         (void)snprintf(ret_why, CALLSIGN_MESSAGE_MAX,

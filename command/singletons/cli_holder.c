@@ -119,7 +119,7 @@ static void print_blocker(struct cli_state *r, const struct json_doc *doc, unsig
         print_node("the lock is not granted yet: ", node_id, &origin);
         (void)printf(" has lost the name, but may still work.\n"
                      "  That ends when it releases the lock, or its lease ends.\n"
-                     "  Only if all its work has stopped: callsign node down %" PRIu64 "\n",
+                     "  Only if all its work has stopped: callsign node down --force %" PRIu64 "\n",
                      node_id);
     } else if (has_state(doc, ticket, "expiring")) {
         if (origin.is_up) {

@@ -6,6 +6,8 @@
 #include "client/c/call.h"
 #include "command/singletons/cli_handover.h"
 
+enum { HINT_BYTES = CALLSIGN_NAME_MAX + 32 };
+
 struct namesakes {
     const char *name;
     /* In the default environment. */
@@ -154,7 +156,7 @@ static bool is_erlang_name_of(const char *name, const char *written)
     } forms[] = {{":", ""}, {":'", "'"}, {":'Elixir.", "'"}};
 
     for (size_t i = 0; i < sizeof(forms) / sizeof(forms[0]); i++) {
-        char form[NAMESAKES_HINT_BYTES];
+        char form[HINT_BYTES];
 
         (void)snprintf(form, sizeof(form), "%s%s%s", forms[i].before, written, forms[i].after);
         if (strcmp(name, form) == 0) {
@@ -208,12 +210,14 @@ static void take_prefixed(struct cli_state *r, const struct cli_body *page, bool
         is_meant = is_erlang_name_of(name, r->o->name) || is_lunatic_name_of(name, r->o->name) ||
                    is_derived_name_of(name, r->o->name);
         if (is_meant && is_in_use(doc, i)) {
-            (void)snprintf(hint, NAMESAKES_HINT_BYTES, "; did you mean %s?", name);
+            (void)snprintf(hint, HINT_BYTES, "; did you mean %s?", name);
         }
     }
 }
 
-void namesakes_suggest(const struct cli_state *r, char ret_hint[NAMESAKES_HINT_BYTES])
+/* Writes "; did you mean NAME?" if r->o->name with a prefix of Erlang or lunatic is in use, and
+ * otherwise "". It reads all singletons of the environment, and never fails. */
+static void suggest_prefixed(const struct cli_state *r, char ret_hint[HINT_BYTES])
 {
     struct cli_state aside = {.c = r->c, .o = r->o, .page_data = ret_hint};
     struct text_buf path;
@@ -241,6 +245,9 @@ static bool has_ticket(struct cli_state *r)
     if (cli_fetch(r, text_string(&path), &body)) {
         const unsigned list = json_doc_member(&body.doc, 0, "locks");
 
+        if (list == JSON_DOC_NONE) {
+            cli_refuse_body(r);
+        }
         is_found = json_doc_first(&body.doc, list) != JSON_DOC_NONE;
     }
     cli_free_body(&body);
@@ -248,26 +255,59 @@ static bool has_ticket(struct cli_state *r)
     return is_found;
 }
 
-bool namesakes_require_use(struct cli_state *r)
+/* The cluster refuses to pause a plain entry, with a better message than "unknown". */
+static bool has_entry(struct cli_state *r)
 {
-    char hint[NAMESAKES_HINT_BYTES];
+    const struct callsign_get get = {.env_id = r->o->env_id, .name = r->o->name};
+
+    if (callsign_get(r->c, &get, &r->answer) == CALLSIGN_NOT_FOUND) {
+        r->answer.result = CALLSIGN_DONE;
+        return false;
+    }
+    return r->answer.result == CALLSIGN_DONE;
+}
+
+static bool is_known(struct cli_state *r)
+{
     struct cli_body body;
     const unsigned item = cli_fetch_singleton(r, r->o->env_id, r->o->name, &body);
-    bool is_used = is_in_use(&body.doc, item);
+    const bool is_used = is_in_use(&body.doc, item);
+    const bool is_paused = json_doc_has(&body.doc, item, "pause");
 
     cli_free_body(&body);
-    if (r->answer.result == CALLSIGN_DONE && !is_used) {
-        is_used = has_ticket(r);
+    if (r->answer.result != CALLSIGN_DONE) {
+        return false;
+    }
+    if (is_used || (is_paused && !r->o->existing)) {
+        return true;
+    }
+    if (has_ticket(r)) {
+        return true;
+    }
+    return r->answer.result == CALLSIGN_DONE && has_entry(r);
+}
+
+bool namesakes_require_known(struct cli_state *r)
+{
+    const bool offers_force = r->o->command == OPTIONS_PAUSE && !r->o->existing;
+    char hint[HINT_BYTES];
+
+    if (r->o->force && !r->o->existing) {
+        return true;
+    }
+    if (is_known(r)) {
+        return true;
     }
     if (r->answer.result != CALLSIGN_DONE) {
         return false;
     }
-    if (!is_used) {
-        namesakes_suggest(r, hint);
-        handover_refuse(r, "unknown_singleton",
-                        "this lock has no present or former holder and no waiter in environment "
-                        "%" PRIu64 ", so nothing was paused%s",
-                        r->o->env_id, hint);
+    suggest_prefixed(r, hint);
+    if (hint[0] == '\0' && offers_force) {
+        (void)snprintf(hint, sizeof(hint), "; --force pauses a name before its first use");
     }
-    return is_used;
+    handover_refuse(r, "unknown_singleton",
+                    "this lock has no present or former holder and no waiter in environment "
+                    "%" PRIu64 ", so nothing was changed%s",
+                    r->o->env_id, hint);
+    return false;
 }

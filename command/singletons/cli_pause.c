@@ -9,24 +9,13 @@
 static bool has_holder_stopped(struct cli_state *r, struct handover *h, const struct json_doc *doc,
                                unsigned item)
 {
+    (void)h;
     if (json_doc_member(doc, item, "pause") == JSON_DOC_NONE) {
         (void)call_finish(&r->answer, CALLSIGN_REFUSED, "resumed",
                           "the name was paused, but has been resumed meanwhile");
         return true;
     }
-    if (!handover_in_state(doc, item, "paused")) {
-        return false;
-    }
-    /* After a typing error, the real service still runs. */
-    if (json_doc_member(doc, item, "last_end") == JSON_DOC_NONE) {
-        char hint[NAMESAKES_HINT_BYTES];
-
-        namesakes_suggest(r, hint);
-        print_say(stderr,
-                  "callsign: warning: %s has no recorded holder in environment %" PRIu64 "%s",
-                  h->name, h->env_id, hint);
-    }
-    return true;
+    return handover_in_state(doc, item, "paused");
 }
 
 /* Returns whether the request has changed something. */
@@ -55,33 +44,53 @@ static enum callsign_result finish_switch(const struct cli_state *r, bool is_cha
     return cli_finish(r, "%s", done);
 }
 
-/* Returns whether the request has changed something. */
-static bool request_pause(struct cli_state *r, const struct handover *h)
+/* Whether the pause has the token name and the non-empty reason of this command. Without tokens,
+ * both names are missing. */
+static bool is_same_pause(const struct options *o, const struct json_doc *doc, unsigned item)
+{
+    const unsigned pause = json_doc_member(doc, item, "pause");
+    char by[CLI_PAUSE_BYTES] = "", token_name[CLI_PAUSE_BYTES] = "";
+
+    if (o->reason == NULL || o->reason[0] == '\0') {
+        return false;
+    }
+    (void)json_doc_string(doc, pause, "by", by, sizeof(by));
+    (void)json_doc_string(doc, 0, "token_name", token_name, sizeof(token_name));
+    return strcmp(by, token_name) == 0 && json_doc_equals(doc, pause, "reason", o->reason);
+}
+
+/* Accepts the retry of an earlier command, and refuses any other second pause. */
+static void judge_second_pause(struct cli_state *r, const struct handover *h)
 {
     char earlier[CLI_PAUSE_BYTES] = "paused";
     struct cli_body body;
     const unsigned item = cli_fetch_singleton(r, h->env_id, h->name, &body);
-    const bool was_paused = cli_describe_pause(&body.doc, item, earlier);
-    const struct handover_terms terms = {.reason = r->o->reason, .is_exclusive = r->o->exclusive};
-    bool is_changed = false;
+    const bool is_retry = is_same_pause(r->o, &body.doc, item);
 
+    (void)cli_describe_pause(&body.doc, item, earlier);
     cli_free_body(&body);
     if (r->answer.result != CALLSIGN_DONE) {
-        return false;
+        return;
     }
-    if (!was_paused || !r->o->exclusive) {
-        is_changed = switch_pause(r, h, "/api/singletons/pause", &terms);
-    }
-    if (r->answer.result != CALLSIGN_DONE) {
-        return false;
-    }
-    if (r->o->exclusive && !is_changed) {
+    if (r->o->exclusive) {
         handover_refuse(r, "name_paused", "it is already %s", earlier);
-    } else if (was_paused || !is_changed) {
-        print_say(stderr,
-                  "callsign: warning: %s was already %s; one resume ends both pauses, even if the "
-                  "first one used --exclusive",
-                  h->name, earlier);
+    } else if (!is_retry) {
+        handover_refuse(r, "name_paused",
+                        "it is already %s; --force pauses it again, but one resume ends both",
+                        earlier);
+    }
+}
+
+/* Returns whether the request has changed something. The cluster refuses an exclusive request for a
+ * paused name, so only one of two simultaneous commands succeeds. */
+static bool request_pause(struct cli_state *r, const struct handover *h)
+{
+    const struct handover_terms terms = {.reason = r->o->reason,
+                                         .is_exclusive = r->o->exclusive || !r->o->force};
+    const bool is_changed = switch_pause(r, h, "/api/singletons/pause", &terms);
+
+    if (strcmp(r->answer.code, "name_paused") == 0) {
+        judge_second_pause(r, h);
     }
     return is_changed;
 }
@@ -97,7 +106,7 @@ enum callsign_result cli_pause(struct cli_state *r)
     if (!namesakes_check(r)) {
         return cli_fail(r);
     }
-    if (r->o->existing && !namesakes_require_use(r)) {
+    if (!namesakes_require_known(r)) {
         return cli_fail(r);
     }
     is_changed = request_pause(r, &h);
@@ -117,7 +126,7 @@ enum callsign_result cli_resume(struct cli_state *r)
     }
     is_changed =
         switch_pause(r, &h, "/api/singletons/resume", &(struct handover_terms){.reason = NULL});
-    if (r->answer.result == CALLSIGN_DONE && !is_changed) {
+    if (r->answer.result == CALLSIGN_DONE && !is_changed && namesakes_require_known(r)) {
         print_say(stderr, "callsign: warning: %s was not paused in environment %" PRIu64, h.name,
                   h.env_id);
     }

@@ -49,8 +49,9 @@ def test_a_free_name_that_waits_for_its_former_holder(replica):
     lines = shown(replica, "get", "taken", status=NOT_FOUND)
     assert lines[1] == ("the lock is not granted yet: node 21 (host h21\\x07, pid 210) has lost "
                         "the name, but may still work.")
-    assert lines[3].endswith("callsign node down 21") and lines[-1] == "1 22 1 yes h22\\x07 220"
-    assert callsign("node", "down", 21, endpoints=[replica]).returncode == DONE
+    assert lines[3].endswith("callsign node down --force 21")
+    assert lines[-1] == "1 22 1 yes h22\\x07 220"
+    assert callsign("node", "down", "--force", 21, endpoints=[replica]).returncode == DONE
     assert shown(replica, "get", "taken")[2:] == [
         "the lock is held by node 22 (host h22\\x07, pid 220)"]
 

@@ -50,7 +50,7 @@ def stopping(replica, *words):
 
 def end(replica, *nodes):
     for node in nodes:
-        piped(replica, "node", "down", node)
+        piped(replica, "node", "down", "--force", node)
 
 
 def test_a_move_waits_through_an_outage_and_happens_once(cluster, replica):
@@ -58,7 +58,7 @@ def test_a_move_waits_through_an_outage_and_happens_once(cluster, replica):
         assert piped(replica, "ps")[0].endswith("moving to c")
         assert "the lock is moving to c" in shown(replica, "get", "job")
         again = callsign("move", "job", "--wait", 0, endpoints=[replica])
-        assert again.returncode == UNKNOWN and "callsign node down 1" in again.stderr
+        assert again.returncode == UNKNOWN and "callsign node down --force 1" in again.stderr
         replica.kill()
         assert any("cannot be read" in line for line in move.stderr)
         cluster.start().wait_ready()
@@ -456,7 +456,9 @@ def test_an_empty_host_is_reported_with_the_scope(replica):
 
 def test_a_pause_waits_for_the_holder_and_is_shown(replica):
     with stopping(replica, "pause", "job", "--reason", 'a "migration"') as pause:
-        assert callsign("pause", "job", "--wait", 0, endpoints=[replica]).returncode == UNKNOWN
+        again = callsign("pause", "job", "--reason", 'a "migration"', "--wait", 0,
+                         endpoints=[replica])
+        assert again.returncode == UNKNOWN
         assert pause.poll() is None
         assert shown(replica, "health", "--lock", "job", status=REFUSED)[0].startswith("stopping")
         end(replica, 1)
@@ -492,8 +494,9 @@ def test_a_pause_does_not_guess_the_environment(cluster):
     done = callsign("pause", "mailer", endpoints=cluster)
     assert done.returncode == REFUSED and "environment 2" in done.stderr
     assert "paused" not in callsign("ps", endpoints=cluster).stdout
-    assert callsign("pause", "mail", endpoints=cluster).returncode == DONE
-    assert callsign("pause", "mailer", "--env", 1, endpoints=cluster).returncode == DONE
+    assert callsign("pause", "mail", "--force", endpoints=cluster).returncode == DONE
+    assert callsign("pause", "mailer", "--force", endpoints=cluster).returncode == REFUSED
+    assert callsign("pause", "mailer", "--env", 1, "--force", endpoints=cluster).returncode == DONE
 
 
 def test_one_rule_finds_a_forgotten_environment(cluster):
@@ -507,13 +510,6 @@ def test_one_rule_finds_a_forgotten_environment(cluster):
     assert callsign("resume", "mailer", endpoints=cluster).returncode == DONE
 
 
-def test_a_second_pause_is_refused_or_warns(cluster):
-    for options, status in (["--exclusive"], DONE), (["--exclusive"], REFUSED), ([], DONE):
-        done = callsign("pause", "job", "--reason", "backup", *options, endpoints=cluster)
-        assert done.returncode == status
-    assert re.search("already paused by .*: backup", done.stderr)
-
-
 def test_removals_and_backups_list_pauses(cluster, tmp_path):
     def run_command(*words):
         done = callsign(*words, endpoints=cluster)
@@ -521,8 +517,8 @@ def test_removals_and_backups_list_pauses(cluster, tmp_path):
         return done
 
     backup, line = tmp_path / "backup", "a in environment 7, by an operator: new data\n"
-    run_command("pause", "a", "--env", 7, "--reason", "new data")
-    run_command("pause", 'b"')
+    run_command("pause", "a", "--force", "--env", 7, "--reason", "new data")
+    run_command("pause", 'b"', "--force")
     assert "a stays paused" in run_command("env", "remove", 7).stderr
     run_command("snapshot", "save", backup)
     assert f"paused\t{line}" in run_command("snapshot", "inspect", backup).stdout
@@ -582,8 +578,8 @@ def test_doctor_reports_an_old_pause(cluster):
     def findings():
         return callsign("doctor", endpoints=cluster).stdout
 
-    done = callsign("pause", "free", "--reason", "forgotten", endpoints=cluster)
-    assert done.returncode == DONE and "no recorded holder" in done.stderr
+    done = callsign("pause", "free", "--force", "--reason", "forgotten", endpoints=cluster)
+    assert done.returncode == DONE
     assert "old_pause" not in findings()
     cluster[1].kill()
     cluster[1].wrapper = clocks.shifted("+25h")

@@ -137,7 +137,7 @@ def test_a_pause_does_not_wait_for_a_verdict_that_cannot_come(old: OldReplica) -
     old.routes = Pages(old.routes)
     old.routes["GET /api/singletons"] = {"singletons": [], "reports": True, "revision": 1}
     old.routes["POST /api/singletons/pause"] = {"changed": True, "revision": 2}
-    done = old.run("pause job")
+    done = old.run("pause job --force")
     assert done.returncode == UNKNOWN and MESSAGE in done.stderr
 
 

@@ -84,7 +84,7 @@ def test_ps_selects_and_forget_removes(replica):
 
     assert callsign("forget", "job", endpoints=[replica]).returncode == NOT_FOUND
     piped(replica, "forget", "job", "--env", 7)
-    piped(replica, "node", "down", 1)
+    piped(replica, "node", "down", "--force", 1)
     piped(replica, "forget", "service")
     assert names() == ["service"]
 
@@ -95,7 +95,7 @@ def test_history_says_where_it_is_incomplete(replica):
         acquire(replica, "a", node)
     assert shown(replica, "history", "a")[1].startswith("- before 2")
     for node in 1, 2:
-        piped(replica, "node", "down", node)
+        piped(replica, "node", "down", "--force", node)
     for _ in range(20):
         run(replica, "a", "--", "true")
     piped(replica, "put", "a", 77, 88)
@@ -146,7 +146,7 @@ def test_the_first_pass_within_a_node_is_no_change(replica):
             token = json.loads(piped(replica, "ps", "--json")[0])["holder"]["token"]
             item = {"name": "a", "process_id": process, "replaces": token}
             replica.ask("POST", "/api/locks", {"node_id": node, "acquire": [item]})
-        piped(replica, "node", "down", node)
+        piped(replica, "node", "down", "--force", node)
     done = callsign("health", "--lock", "a", "--json", endpoints=[replica])
     assert json.loads(done.stdout)["changes"] == 4
 
@@ -182,7 +182,7 @@ def test_hosts_and_names_are_only_text(replica):
     for node in 1, 2, 3:
         lease(replica, node, "h\x1b[2J\x9b\u202e\t")
         acquire(replica, name, node)
-    piped(replica, "node", "down", 1)
+    piped(replica, "node", "down", "--force", 1)
     for words in ["ps"], ["ps", "--json"], ["history", name], ["list"], ["node", "list"]:
         text = "".join(shown(replica, *words))
         assert text.isprintable() and re.search(r"h\S+\[2J", text), words
@@ -212,7 +212,7 @@ def test_ten_thousand_singletons(replica):
             items = [{"name": name, "process_id": 1} for name in names[first:first + 100]]
             answer = replica.ask("POST", "/api/locks", {"node_id": node, "acquire": items})
             assert answer.status == 200, answer
-    piped(replica, "node", "down", 1)
+    piped(replica, "node", "down", "--force", 1)
     eventually("all have moved",
                lambda: all("\trunning\thost-2\t" in line for line in piped(replica, "ps")))
     began = time.monotonic()

@@ -6,7 +6,7 @@ import pytest
 
 from cluster import COMMAND, eventually
 from command import DONE, REFUSED, USAGE, callsign, url
-from helpers.holders import SUCCEEDED, Runner
+from helpers.holders import SUCCEEDED, Runner, piped
 from helpers.tokens import bearer, new_token
 from helpers.upgrades import wait_switched
 
@@ -25,28 +25,35 @@ def is_paused(replica, name):
     return name in [item["name"] for item in listed]
 
 
-def test_existing_refuses_a_name_that_was_never_used(cluster):
+@pytest.mark.parametrize("line", ["pause", "pause --existing", "pause --existing --force",
+                                  "resume"])
+def test_a_name_that_was_never_used_is_refused(cluster, line):
     Runner(cluster[1], 1, "host-a").run("mailer", SUCCEEDED)
-    done = callsign("pause", "mailr", "--existing", "--json", endpoints=cluster)
+    done = callsign(*line.split(), "mailr", "--json", endpoints=cluster)
     assert done.returncode == REFUSED
     assert json.loads(done.stdout)["code"] == "unknown_singleton"
     assert not is_paused(cluster[1], "mailr")
-
-    # An earlier pause with the same typing error proves nothing.
-    assert callsign("pause", "mailr", endpoints=cluster).returncode == DONE
-    assert callsign("pause", "mailr", "--existing", endpoints=cluster).returncode == REFUSED
-    assert callsign("pause", "mailer", "--existing", endpoints=cluster).returncode == DONE
+    assert callsign(*line.split(), "mailer", endpoints=cluster).returncode == DONE
 
 
-def test_existing_accepts_a_holder_or_a_waiter(cluster):
+def test_a_name_is_known_while_it_is_paused(cluster):
+    assert "--force" in callsign("pause", "new", endpoints=cluster).stderr
+    for line, status in [("pause --force --reason a", DONE), ("pause --reason a", DONE),
+                         ("pause --reason a --existing", REFUSED), ("resume", DONE),
+                         ("resume", REFUSED), ("resume --force", DONE)]:
+        assert callsign(*line.split(), "new", endpoints=cluster).returncode == status, line
+
+
+@pytest.mark.parametrize("options", [["--reason", "a"], ["--existing", "--force"]])
+def test_a_name_with_a_holder_or_a_waiter_is_known(cluster, options):
     replica = cluster[1]
     Runner(replica, 1, "host-a").send("acquire", "held")
     assert replica.ask("PUT", "/api/nodes/2", {"ttl_ms": 600000}).status == 200
     tickets = [{"name": name, "process_id": 1} for name in ("of-session", "awaited")]
-    assert callsign("pause", "awaited", endpoints=cluster).returncode == DONE
+    piped(replica, "pause", "awaited", "--force", "--reason", "a")
     assert replica.ask("POST", "/api/locks", {"node_id": 2, "acquire": tickets}).status == 200
     for name in "held", "of-session", "awaited":
-        done = callsign("pause", name, "--existing", "--wait", 0, endpoints=cluster)
+        done = callsign("pause", name, *options, "--wait", 0, endpoints=cluster)
         assert done.returncode != REFUSED and is_paused(replica, name), done.stderr
 
 
@@ -57,16 +64,10 @@ def test_a_pause_names_the_singleton_of_erlang_or_lunatic(cluster):
     runner = Runner(cluster[1], 1, "host-a")
     runner.send("acquire", *meant.values(), "billing/other", *(f"!{i}" for i in range(100)))
     for written, name in meant.items():
-        for options, status in (["--existing"], REFUSED), ([], DONE):
-            done = callsign("pause", written, *options, endpoints=cluster)
-            assert done.returncode == status and f"did you mean {name}?" in done.stderr
+        for verb in "pause", "resume":
+            done = callsign(verb, written, endpoints=cluster)
+            assert done.returncode == REFUSED and f"did you mean {name}?" in done.stderr
     assert "did you mean" not in callsign("pause", "other", endpoints=cluster).stderr
-
-
-def test_a_later_pause_is_told_that_exclusive_does_not_protect_it(cluster):
-    assert callsign("pause", "job", "--exclusive", endpoints=cluster).returncode == DONE
-    done = callsign("pause", "job", endpoints=cluster)
-    assert done.returncode == DONE and "even if the first one used --exclusive" in done.stderr
 
 
 def test_a_variable_for_the_environment_is_refused_only_if_it_misleads(cluster):

@@ -257,7 +257,7 @@ def test_a_lock_that_arrives_later_is_moved_too(replica: Any) -> None:
         for node in 1, 2:
             acquire(replica, "mutex", node)
         eventually("the request", lambda: item(replica, "mutex")["state"] == "stopping")
-        piped(replica, "node", "down", 1)
+        piped(replica, "node", "down", "--force", 1)
         runner.send("release", "report", outcome=SUCCEEDED)
         assert "mutex moved from a to b" in finish(drain, DONE)[0]
 

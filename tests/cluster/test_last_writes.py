@@ -12,7 +12,8 @@ from helpers.upgrades import wait_switched
 
 # It prints its checkpoint at each start. Its last write is late, and has no guard.
 SERVICE = f"""
-trap 'sleep 1; "{clusters.COMMAND}" value set offset last >/dev/null && echo saved; exit' TERM
+trap 'sleep 1; "{clusters.COMMAND}" value set offset last --unguarded >/dev/null &&
+    echo saved; exit' TERM
 echo "starts at $("{clusters.COMMAND}" value get offset)"
 while :; do sleep 0.05; done
 """
@@ -42,7 +43,7 @@ def test_a_restored_value_stays(operate, mailer):
     operate("callsign snapshot save callsign.backup\n"
             "callsign value set offset second --env 7\n"
             "callsign run report -- true\n"
-            "callsign pause retired --env 1")
+            "callsign pause retired --env 1 --force")
     operate(operations.commands(operations.PAGES)["Restore a backup"])
     assert mailer.stdout.readline() == "saved\n"
     assert mailer.stdout.readline() == "starts at first\n"

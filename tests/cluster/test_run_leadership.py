@@ -106,7 +106,8 @@ def test_a_waiter_whose_lease_was_revoked_queues_again(shared, name):
         with candidate(url(shared[2]), name, *after(leader)) as second:
             await_waiters(shared[1], name, 1)
             node_id = tickets(shared[1], name)[1]["node_id"]
-            assert callsign("node", "down", node_id, endpoints=[shared[3]]).returncode == DONE
+            done = callsign("node", "down", "--force", node_id, endpoints=[shared[3]])
+            assert done.returncode == DONE
             await_waiters(shared[1], name, 1)
             leader.terminate()
             assert second.wait(clusters.WAIT_S) == DONE

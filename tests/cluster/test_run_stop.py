@@ -67,7 +67,8 @@ def test_node_down_leaves_no_grace(shared, name, is_removed):
         if is_removed:
             remove(shared[2], name)
             assert holder.stdout.readline() == "stopping\n"
-        assert callsign("node", "down", node_id, endpoints=[shared[2]]).returncode == DONE
+        done = callsign("node", "down", "--force", node_id, endpoints=[shared[2]])
+        assert done.returncode == DONE
         assert holder.wait(clusters.WAIT_S) == UNAVAILABLE
         assert holder.stdout.read() == ""
 

@@ -71,6 +71,16 @@ CONFORMANCE_TESTS = {
         "needs replicas of 0.6.0",
 }
 
+# These files use the command for what now needs --force: to revoke the lease of a holder, or to
+# pause a name before its first use. They get that option, so that their tests still run.
+FORCED = {
+    "client/erlang/test/callsign_singleton_tests.erl": ('"pause $E', '"pause --force $E'),
+    "client/erlang/test/callsign_tests.erl": ('"node down ', '"node down --force '),
+    "client/go/helpers_test.go": ('"node", "down",', '"node", "down", "--force",'),
+    "client/python/tests/support.py": ('"node", "down",', '"node", "down", "--force",'),
+    "tests/conformance/test_sessions.py": ('"node", "down",', '"node", "down", "--force",'),
+}
+
 # Programs of the release that call private functions. Those of this version replace them.
 PROGRAMS = {
     "drivers/erlang": "calls callsign_config and callsign_lookup",

@@ -60,6 +60,11 @@ class Tree:
         if skips:
             pytest.skip(f"the release has skipped {len(skips)} tests: {skips[0]}")
 
+    def force_commands(self) -> None:
+        for name, (old, new) in left_out.FORCED.items():
+            path = self.top / name
+            path.write_text(path.read_text().replace(old, new))
+
     def replace_go_packages(self) -> None:
         """The tests, the examples and the driver remain those of the release."""
         def sources(top: Path) -> list[Path]:
@@ -119,6 +124,7 @@ def test_go(tree: Tree, differences: Differences) -> None:
     if not differences.changed(files):
         print("The stages go and clients run the same tests.")
         return
+    tree.force_commands()
     tree.replace_go_packages()
     for name in left_out.GO:
         (tree.top / "client/go" / name).unlink()
@@ -134,6 +140,7 @@ def test_python(tree: Tree, differences: Differences, python: str) -> None:
         print("The stage python runs the same tests.")
         return
     paths = sorted(name.removeprefix("client/python/") for name in modules)
+    tree.force_commands()
     shutil.rmtree(tree.top / "client/python/src")
     tree.run_pytest(python, *paths, *deselect("tests", left_out.PYTHON), cwd="client/python")
 
@@ -143,6 +150,7 @@ def test_erlang(tree: Tree, differences: Differences) -> None:
     if not differences.changed(files):
         print("The stage erlang runs the same tests.")
         return
+    tree.force_commands()
     tests = tree.top / "client/erlang/test"
     modules = [path for path in tests.glob("*_tests.erl")
                if path.stem not in left_out.ERLANG_MODULES]
@@ -173,6 +181,7 @@ def test_conformance(tree: Tree, differences: Differences, python: str) -> None:
     modules.add(DRIVER_TESTS)
     modules -= {f"tests/conformance/{name}" for name in left_out.CONFORMANCE}
     tree.compile_c("driver", "drivers/c")
+    tree.force_commands()
     tree.replace_go_packages()
     tree.run("go", "build", "-o", tree.build / "drivers/go", "./internal/driver", cwd="client/go")
     command = shlex.join([python, str(tree.top / "client/python/tests/driver.py")])

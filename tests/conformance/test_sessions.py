@@ -87,7 +87,7 @@ def test_free_names_return_after_a_lost_lease_and_others_are_reported(scene, cli
         assert session.call("put", name, process) == "ok"
     assert session.call("remove", "removed", 2) == "ok"
     scene.gateway.set(gateways.LOSE_REQUEST)
-    scene.do("node", "down", session.node)
+    scene.do("node", "down", "--force", session.node)
     scene.do("put", "taken", 7, 7)
     scene.gateway.set(gateways.PASS)
     session.wait_for("lost")
@@ -96,7 +96,7 @@ def test_free_names_return_after_a_lost_lease_and_others_are_reported(scene, cli
 
     # The lost name is forgotten.
     scene.do("remove", "taken")
-    scene.do("node", "down", session.node)
+    scene.do("node", "down", "--force", session.node)
     scene.wait_names({"free": (session.node, 0)})
     session.close()
     assert session.told("lost") == ["taken"]
@@ -118,7 +118,7 @@ def test_new_attributes_keep_the_names_and_outlast_the_lease(scene, client):
     assert session.call("zone", "b") == "ok"
     assert drivers.call(client, scene.sandbox.env, "node", session.node) == "ok here:1 b"
     assert scene.do("get", "a") == entry
-    scene.do("node", "down", session.node)
+    scene.do("node", "down", "--force", session.node)
     scene.wait_names({"a": (session.node, 1)})
     assert drivers.call(client, scene.sandbox.env, "node", session.node) == "ok here:1 b"
 
@@ -152,7 +152,7 @@ def test_an_undecided_put_is_completed_and_kept(scene, client, fault):
     assert session.call("put", "undecided", 1, "if-absent") == "unknown"
     scene.gateway.set(gateways.PASS)
     scene.wait_names({"undecided": (session.node, 1)})
-    scene.do("node", "down", session.node)
+    scene.do("node", "down", "--force", session.node)
     scene.wait_names({"undecided": (session.node, 1)})
     assert session.told("lost") == []
 

@@ -311,7 +311,7 @@ its_start_does_not_wait_for_an_unreachable_node_that_lives() ->
 %% The limit of the start is beyond that of the test.
 its_start_does_not_wait_for_a_paused_name() ->
     callsign_fixture:set_timeout(600000),
-    command("pause $E :a"),
+    command("pause --force $E :a"),
     supervise(0, a),
     ?assertEqual(undefined, callsign:whereis_name(a)),
     command("resume $E :a"),

@@ -119,7 +119,7 @@ an_operator_takes_names_away() ->
     command("remove $E :a"),
     ?assertEqual(killed, exit_reason(Removed)),
     {ok, Revoked} = start_link(a),
-    command(["node down ", hd(entry(":a"))]),
+    command(["node down --force ", hd(entry(":a"))]),
     ?assertEqual(killed, exit_reason(Revoked)),
     {ok, Replaced} = start_link(a),
     command("put $E :a 5 6"),

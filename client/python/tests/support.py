@@ -66,8 +66,8 @@ def has_locks(sandbox):
 
 
 def end_lease(sandbox, node_id):
-    subprocess.run(command("node", "down", node_id), env=os.environ | sandbox.environ, check=True,
-                   stdout=subprocess.DEVNULL)
+    subprocess.run(command("node", "down", "--force", node_id), env=os.environ | sandbox.environ,
+                   check=True, stdout=subprocess.DEVNULL)
 
 
 def warnings_of(caplog, subject):
