@@ -18,7 +18,7 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-#define DESCENDANTS_REAPER_NAME "run-reaper" /* the process name of a reaper (reaper.h) */
+#define DESCENDANTS_REAPER_NAME  "run-reaper" /* the process name of a reaper (reaper.h) */
 #define DESCENDANTS_UNKNOWN_NAME "a process"
 
 enum descendants_result {
@@ -48,8 +48,8 @@ struct descendants_order {
 };
 
 /* A daemon is a process that leads a session, or descends from one that does. A mere member of
- * another session is none: `su -c` puts the whole work of a job there. The names may have any bytes,
- * and are "" if there is no such process. */
+ * another session is none: `su -c` puts the whole work of a job there. The names may have any
+ * bytes, and are "" if there is no such process. */
 struct descendants_survey {
     char daemon[DESCENDANTS_NAME_BYTES];
     char worker[DESCENDANTS_NAME_BYTES]; /* any other process */

@@ -40,7 +40,8 @@ const char options_doctor_statuses[] =
 const char options_run_statuses[] =
     "that of the command, or 128 plus the number of the signal\nthat killed it; 127: it cannot be "
     "started; 4: it was stopped because the lease\nwas lost; 8: it was stopped because it was "
-    "unhealthy; 124: it was stopped\nbecause of --max-time, or it succeeded, but left work that had to be stopped";
+    "unhealthy; 124: it was stopped\nbecause of --max-time, or it succeeded, but left work that "
+    "had to be stopped";
 
 const char options_lock_statuses[] =
     "0 ok or paused; 1 no holder; 3 no standby, or\nthe holder is starting or stopping, or keeps "

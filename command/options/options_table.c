@@ -505,8 +505,8 @@ const struct options_spec options_specs[] = {
      "exit with 3 unless the name has a present or former\nholder, or a waiter, even if it is "
      "paused"},
     {"force", NULL, SET(ON(MOVE), ON(PAUSE), ON(RESUME), ON(NODE_DOWN)), NULL, TO(force),
-     "move: also a job, which then runs again; pause,\nresume: also an unknown name, or a second "
-     "pause;\nnode down: also a node that holds or awaits a lock"},
+     "move: also a running job, which then runs again;\npause, resume: also an unknown name, or a "
+     "second\npause; node down: also a node that has a lock or\nwaits for one"},
     {"consistency", "LEVEL", SET(ON_READ), set_consistency, 0,
      "linearizable (default), or stale: served\nimmediately, even without a quorum"},
     {"at-least", "REVISION", SET(ON_READ), set_at_least, 0, "read at that revision or a later one"},
@@ -539,7 +539,8 @@ const struct options_spec options_specs[] = {
      "asks the command to stop: TERM (default), INT,\nQUIT, HUP, USR1, USR2, WINCH, ALRM, PWR or\n"
      "RTMIN+N. run itself takes it as it takes SIGTERM"},
     {"stop-timeout", "TIME", SET(ON(RUN_JOB)), set_stop_timeout, 0,
-     "the time until SIGKILL when run stops the command;\nup to 1h, while the lease lasts. With a --ttl of\n10 s, a planned stop has 30 s, and others 2.3 s"},
+     "the time until SIGKILL when run stops the command;\nup to 1h, while the lease lasts. With a "
+     "--ttl of\n10 s, a planned stop has 30 s, and others 2.3 s"},
     {"kill-mode", "MODE", SET(ON(RUN_JOB)), set_kill_mode, 0,
      "all (default), or mixed for a service with workers:\nonly the command gets the stop signal "
      "and SIGHUP"},
@@ -561,7 +562,8 @@ const struct options_spec options_specs[] = {
     {"max-time", "TIME", SET(ON(RUN_JOB)), set_max_time, 0,
      "stop a command that runs for longer, as in 90 or\n2h, and exit with 124"},
     {"let-finish", NULL, SET(ON(RUN_JOB)), NULL, TO(lets_finish),
-     "when the command exits, wait for the daemons that\nit has left as for other processes, and not 5 s"},
+     "when the command exits, wait for the daemons that\nit has left as for other processes, and "
+     "not 5 s"},
     {"stop-leftovers", NULL, SET(ON(RUN_JOB)), NULL, TO(stops_leftovers),
      "when the command exits, stop what it has left\nrunning, instead of waiting for it"},
     {"hold", "TIME", SET(ON(RUN_JOB)), set_hold, 0,

@@ -71,7 +71,7 @@ struct cli_job {
     bool is_group_over;     /* the command's group is empty, or this program has killed it */
     bool got_stop;          /* this program has got SIGTERM or the stop signal */
     bool is_interrupted;    /* this program has got a signal that asks it to end */
-    bool is_last;      /* it has got such a signal other than SIGHUP, which often means reload */
+    bool is_last; /* it has got such a signal other than SIGHUP, which often means reload */
     enum cli_job_stop_cause stop_cause;
     struct job_terminal terminal;
     struct job_ending ending;

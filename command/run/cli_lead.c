@@ -232,8 +232,7 @@ bool cli_lead_prepare(const struct options *o)
     const uint64_t watchdog_ms = cli_notify_init();
     const bool has_check = options_has_check(&o->health);
     const double cpus = cpu_limit_find();
-    const struct reaper_job job = {
-        .words = o->names + 1, .is_watched = watchdog_ms > 0};
+    const struct reaper_job job = {.words = o->names + 1, .is_watched = watchdog_ms > 0};
 
     health = (struct job_health){.o = &o->health, .is_used = has_check || watchdog_ms > 0};
     if (descendants_can_escape()) {

@@ -151,7 +151,8 @@ def test_an_option_stops_the_rest_without_a_wait_or_a_message(shared, name, scri
 
 
 def test_the_two_options_exclude_each_other(shared, name):
-    assert run(shared[1], name, "--stop-leftovers", "--let-finish", "--", "true").returncode == USAGE
+    refused = run(shared[1], name, "--stop-leftovers", "--let-finish", "--", "true")
+    assert refused.returncode == USAGE
 
 
 @pytest.mark.parametrize("options", [("--restart",), ("--role", "service", "--max-time", "1h")])
