@@ -277,14 +277,14 @@ static enum options_action check_run(struct options *o, char *ret_why)
     if (o->restart && o->role == CALLSIGN_ROLE_JOB) {
         return wrong(ret_why, "--role job and --restart exclude each other");
     }
-    if (o->lets_finish && o->stops_leftovers) {
-        return wrong(ret_why, "--let-finish and --stop-leftovers exclude each other");
-    }
     if (o->restart && (o->has_wait || o->has_skip_status || o->hold_ms != 0)) {
         return wrong(ret_why, "--restart cannot be combined with --wait, --skip-status or --hold");
     }
     if (o->restart && (o->max_time_ms != 0 || o->lets_finish)) {
         return wrong(ret_why, "--restart cannot be combined with --max-time or --let-finish");
+    }
+    if (o->lets_finish && (o->stops_leftovers || o->role == CALLSIGN_ROLE_SERVICE)) {
+        return wrong(ret_why, "--let-finish excludes --stop-leftovers and --role service");
     }
     if (o->has_skip_status && !o->has_wait) {
         return wrong(ret_why, "--skip-status needs --wait, such as --wait 0");

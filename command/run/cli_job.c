@@ -38,6 +38,7 @@ enum {
     MIXED_REST_MS = 1000,
     /* After a cleanup that is shorter than this, the release reports a failure soon enough. */
     QUICK_CLEANUP_MS = 100,
+    REPORT_WAIT_MS = 1000,
     /* A planned stop need not fit into the end of a lease. Kubernetes gives as much. */
     PLANNED_GRACE_MS = 30000,
 };
@@ -419,13 +420,20 @@ static uint64_t watch_health(struct cli_job *j, const struct callsign_leadership
     return HEALTH_RULES_STEP_MS;
 }
 
+/* Whether the lock was lost before the work was over, so that another host may run it again. */
+static bool is_cut_off(const struct cli_job *j)
+{
+    return j->stop_cause == CLI_JOB_LOST ||
+           (j->rest.cut == JOB_REST_FAULT && job_rest_is_unfinished(&j->rest));
+}
+
 /* Descendants may delay the release of a failed command for the whole grace period, and a move must
  * not take that time for work. Other outcomes can still change, and a loss is known already. */
 static void report_failure(struct cli_job *j, const struct callsign_leadership *l)
 {
     uint64_t exit_ms;
 
-    if (j->stop_cause == CLI_JOB_LOST || !job_ending_find_failed_exit(&j->ending, &exit_ms)) {
+    if (is_cut_off(j) || !job_ending_find_failed_exit(&j->ending, &exit_ms)) {
         return;
     }
     if (clock_now_ms() >= exit_ms + QUICK_CLEANUP_MS) {
@@ -452,7 +460,9 @@ static bool record_exit(struct cli_job *j)
  * exit, and the stop signal of the command may mean nothing to them. */
 static void stop_rest(struct cli_job *j)
 {
-    begin_stop(j, j->got_stop || j->rest.cut == JOB_REST_REQUESTED);
+    const bool is_done = job_rest_has_only_daemons(&j->rest) && job_ending_is_success(&j->ending);
+
+    begin_stop(j, is_done || j->got_stop || j->rest.cut == JOB_REST_REQUESTED);
     if (!j->o->is_kill_mode_mixed) {
         return;
     }
@@ -624,7 +634,7 @@ static void hold_name(struct cli_job *j, const struct callsign_leadership *l, ui
 {
     uint64_t now_ms = clock_now_ms();
 
-    if (now_ms >= until_ms || j->stop_cause == CLI_JOB_LOST) {
+    if (now_ms >= until_ms || is_cut_off(j)) {
         return;
     }
     /* Stop sending signals to the command's process id, even if the reaper was killed before it
@@ -634,13 +644,18 @@ static void hold_name(struct cli_job *j, const struct callsign_leadership *l, ui
     if (!j->is_interrupted) {
         cli_notify_set(CLI_NOTIFY_HOLDS);
     }
+    errand_report(&j->report, l, &j->ending.report);
     for (; now_ms < until_ms && !j->is_interrupted; now_ms = clock_now_ms()) {
         if (callsign_lead_left_ms(l) == 0) {
             cli_warn("the name was lost before the end of --hold", "");
-            return;
+            break;
         }
-        errand_report(&j->report, l, &j->ending.report);
         await_events(j, until_ms - now_ms);
+    }
+    /* The report tells other hosts of the hold (job_hold.h), so an early release waits for it. */
+    until_ms = MIN(until_ms, now_ms + REPORT_WAIT_MS);
+    while (!errand_is_done(&j->report) && clock_now_ms() < until_ms) {
+        await_events(j, STOPPING_INTERVAL_MS);
     }
 }
 

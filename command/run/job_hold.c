@@ -17,23 +17,17 @@ struct job_hold_record {
     char summary[CALLSIGN_MESSAGE_MAX]; /* of that run */
 };
 
-/* A run that was stopped or lost can have failed too, but its reason begins with that cause. */
+/* Only a run that has begun a hold has `finished`. Others may be other jobs that share the lock. A
+ * run that was stopped can have failed too, but its reason begins with that cause. */
 static bool has_run_finished(const struct json_doc *doc, unsigned row)
 {
     char reason[CHANNEL_REASON_MAX + 1] = "";
 
-    if (!json_doc_equals(doc, row, "outcome", "failed")) {
-        return json_doc_equals(doc, row, "outcome", "succeeded");
-    }
-    (void)json_doc_string(doc, row, "reason", reason, sizeof(reason));
-    if (strncmp(reason, "stopped ", strlen("stopped ")) == 0) {
+    if (!json_doc_has(doc, row, "finished") || json_doc_equals(doc, row, "outcome", "stopped")) {
         return false;
     }
-    if (json_doc_has(doc, row, "finished")) {
-        return true; /* it has begun its hold */
-    }
-    return json_doc_equals(doc, row, "cause", "released") &&
-           strncmp(reason, "exit status ", strlen("exit status ")) == 0;
+    (void)json_doc_string(doc, row, "reason", reason, sizeof(reason));
+    return strncmp(reason, "stopped ", strlen("stopped ")) != 0;
 }
 
 static void read_record(const struct json_doc *doc, uint64_t token, struct job_hold_record *record)

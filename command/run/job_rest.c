@@ -51,7 +51,8 @@ static bool survey(struct job_rest *r, const struct descendants_guard *guard)
     memcpy(r->name, has_worker ? found.worker : found.daemon, sizeof(r->name));
     if (has_worker || r->o->lets_finish) {
         r->daemons_end_ms = 0;
-    } else if (r->daemons_end_ms == 0) {
+    } else if (r->daemons_end_ms == 0 && r->cut == JOB_REST_NOT_CUT) {
+        /* After an interruption, its cause may have ended the others. */
         r->daemons_end_ms = clock_now_ms() + SHORT_WAIT_MS;
     }
     return true;
@@ -75,14 +76,14 @@ uint64_t job_rest_step(struct job_rest *r, const struct descendants_guard *guard
     r->is_empty = !survey(r, guard);
 
     const uint64_t now_ms = clock_now_ms();
-    const bool has_only_daemons = r->daemons_end_ms != 0;
-    const uint64_t end_ms = has_only_daemons ? r->daemons_end_ms : r->begin_ms + r->limit_ms;
+    const uint64_t end_ms =
+        job_rest_has_only_daemons(r) ? r->daemons_end_ms : r->begin_ms + r->limit_ms;
 
     if (r->limit_ms == 0 || r->cut != JOB_REST_NOT_CUT) {
         return 0;
     }
     if (now_ms >= end_ms) {
-        r->cut = has_only_daemons ? JOB_REST_NOT_CUT : JOB_REST_EXPIRED;
+        r->cut = JOB_REST_EXPIRED;
         return 0;
     }
     if (now_ms >= r->begin_ms + ANNOUNCE_AFTER_MS) {
@@ -99,13 +100,21 @@ bool job_rest_interrupt(struct job_rest *r, enum job_rest_cut cut)
     return r->is_waiting;
 }
 
+bool job_rest_has_only_daemons(const struct job_rest *r)
+{
+    return r->daemons_end_ms != 0;
+}
+
 bool job_rest_is_unfinished(const struct job_rest *r)
 {
-    return r->cut != JOB_REST_NOT_CUT;
+    return r->cut != JOB_REST_NOT_CUT && !job_rest_has_only_daemons(r);
 }
 
 static void report_unfinished(const struct job_rest *r, struct job_ending *ending)
 {
+    static const char *const fates[] = {[JOB_REST_REQUESTED] = "was interrupted",
+                                        [JOB_REST_FAULT] = "was interrupted by a fault",
+                                        [JOB_REST_EXPIRED] = "did not finish in time"};
     const bool has_expired = r->cut == JOB_REST_EXPIRED;
     char what[CALLSIGN_MESSAGE_MAX];
 
@@ -115,8 +124,7 @@ static void report_unfinished(const struct job_rest *r, struct job_ending *endin
     cli_warn(what, has_expired ? "stopping it, because it has not finished in time; if it was left "
                                  "on purpose, add --stop-leftovers"
                                : "stopping it, because the wait for it was interrupted");
-    job_ending_note_rest(ending, r->name,
-                         has_expired ? "did not finish in time" : "was interrupted");
+    job_ending_note_rest(ending, r->name, fates[r->cut]);
     job_ending_withdraw_success(ending, r->cut != JOB_REST_REQUESTED);
 }
 

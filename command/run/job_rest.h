@@ -9,7 +9,8 @@
  * A daemon (descendants.h), such as gpg-agent, would never exit. But it may also be delivering a
  * message, so it gets 5 s after all others have ended. With --let-finish, it is like the others.
  *
- * If the limit or an interruption ends the wait, the job is unfinished, and has not succeeded.
+ * If the limit or an interruption ends the wait for other processes than daemons, the job is
+ * unfinished, and has not succeeded.
  *
  * Threads: the main thread. Memory: that of the caller.
  */
@@ -55,6 +56,7 @@ bool job_rest_interrupt(struct job_rest *r, enum job_rest_cut cut);
 /* Ends the wait. Records and reports what has to be stopped. */
 void job_rest_end(struct job_rest *r, struct job_ending *ending);
 
+bool job_rest_has_only_daemons(const struct job_rest *r);
 bool job_rest_is_unfinished(const struct job_rest *r);
 
 #endif

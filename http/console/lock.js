@@ -63,7 +63,7 @@ function explain({state, node_id, node, ttl_ms}) {
     return `${holder} has the name without a lock. That ends when the name is removed, or the lease of the node ends.`;
   case "lost":
     return `Node ${node_id} has lost the name, but may still work. That ends when it releases the lock, or its lease ends. `
-      + `Only if all its work has stopped: callsign node down ${node_id}.`;
+      + `Only if all its work has stopped: callsign node down --force ${node_id}.`;
   case "expiring":
     return `${holder} had the name, and may still work. That ends by itself within ${duration(ttl_ms)}; `
       + "a new leader of the cluster restarts this time.";

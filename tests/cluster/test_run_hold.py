@@ -10,10 +10,11 @@ import clocks
 import cluster as clusters
 from cluster import eventually
 from command import DONE, REFUSED, UNAVAILABLE, callsign
-from helpers.holders import SUCCEEDED, Runner, piped
+from helpers.holders import Runner, piped
 from helpers.run import STARTED, run, start
-from helpers.run_candidates import await_waiters, proxy, tickets
+from helpers.run_candidates import await_waiters, candidate, proxy, tickets
 from helpers.run_records import endings
+from helpers.run_services import Manager, linked
 from helpers.singletons import keys, singleton
 from helpers.tokens import new_token
 from helpers.upgrades import wait_switched
@@ -32,6 +33,13 @@ def replica(shared):
 def await_hold(replica, name):
     eventually("the grant", lambda: tickets(replica, name))
     eventually("the hold", lambda: singleton(replica, name)["condition"] == "holding")
+
+
+def finish(replica, name):
+    """Leaves a free name, and the record of a hold."""
+    with start(replica, name, "true", *HOLD) as job:
+        await_hold(replica, name)
+        job.terminate()
 
 
 def runs_again(replica, name, *options, wrapper=()):
@@ -77,7 +85,7 @@ def test_a_waiter_is_skipped_quietly_at_the_end_of_its_wait(replica, name):
 @pytest.mark.parametrize("wait", [(), ("--wait", "1h")])
 def test_a_waiter_runs_when_the_hold_is_over(replica, name, wait):
     began = time.monotonic()
-    run(replica, name, "--", "true")
+    finish(replica, name)
     with start(replica, name, "echo ran; exit 5", "--hold", "2", *wait) as job:
         assert job.stdout.read() == "ran\n" and time.monotonic() - began >= 1.99
         assert (job.wait(clusters.WAIT_S), job.stderr.read()) == (5, "")
@@ -88,7 +96,7 @@ def test_a_signal_ends_the_wait_for_a_hold(replica, name):
     def count_changes():
         return len(replica.ask("GET", f"/api/history?name={api.quote(name)}").json()["changes"])
 
-    run(replica, name, "--", "true")
+    finish(replica, name)
     with start(replica, name, "echo ran", *HOLD) as job:
         eventually("the skipped grant", lambda: count_changes() == 4)
         job.terminate()
@@ -96,7 +104,7 @@ def test_a_signal_ends_the_wait_for_a_hold(replica, name):
 
 
 def test_many_skipped_grants_do_not_displace_the_run(replica, name):
-    run(replica, name, "--", "true")
+    finish(replica, name)
     for _ in range(22):
         done = run(replica, name, *ONCE, "--json", "--", "echo", "ran")
         assert done.returncode == REFUSED and "name_taken" in done.stdout
@@ -108,10 +116,44 @@ def test_a_removal_ends_the_hold(replica, name):
 
 
 def test_a_run_without_a_hold_or_after_forget_starts(replica, name):
-    for _ in range(2):
-        assert run(replica, name, "--", "echo", "ran").stdout == "ran\n"
+    finish(replica, name)
+    assert run(replica, name, "--", "echo", "ran").stdout == "ran\n"
     assert not runs_again(replica, name)
     piped(replica, "forget", name)
+    assert runs_again(replica, name)
+
+
+@pytest.mark.parametrize("program", ["true", "false", "./misspelt"])
+def test_a_run_without_a_hold_is_another_job(replica, name, program):
+    run(replica, name, "--", program)
+    assert runs_again(replica, name)
+
+
+@pytest.mark.parametrize("event", ["signal", "pause"])
+def test_a_job_that_has_only_its_daemon_left_has_finished(replica, name, event):
+    script = "setsid sleep 600 & until [ $(cat /proc/$!/comm) = sleep ]; do sleep 0.01; done"
+    with Manager() as manager, start(replica, name, script, *HOLD, wrapper=manager.wrapper) as job:
+        manager.await_status("Stopping")
+        time.sleep(1)  # a part of the daemon's time
+        if event == "pause":
+            piped(replica, "pause", name)
+            piped(replica, "resume", name)
+        else:
+            job.terminate()
+        assert job.wait(clusters.WAIT_S) == DONE
+    assert not runs_again(replica, name)
+
+
+def test_a_job_whose_rest_is_cut_off_has_not_finished(replica, name):
+    script = "(trap 'echo stopped' TERM; echo; sleep 600 & wait) &"
+    with (linked(replica) as link,
+          candidate(link.url, name, *HOLD, "--ttl", "6", "--", "sh", "-c", script) as job):
+        job.stdout.readline()
+        link.cut()
+        assert job.stdout.readline() == "stopped\n"
+        link.mend()
+        assert job.wait(clusters.WAIT_S) == 124
+    eventually("it is free", lambda: not tickets(replica, name))
     assert runs_again(replica, name)
 
 
@@ -137,7 +179,7 @@ def test_a_lost_run_has_not_finished(replica, name):
 
 @pytest.mark.parametrize("offset", ["+3h", "-3h"])
 def test_the_clock_of_the_host_does_not_count(replica, name, offset):
-    run(replica, name, "--", "true")
+    finish(replica, name)
     assert not runs_again(replica, name, wrapper=clocks.shifted(offset))
 
 
@@ -147,7 +189,7 @@ def test_a_wrong_clock_of_the_cluster_blocks_no_job_for_long(new_cluster, offset
     replica = cluster[1]
     replica.wrapper = clocks.shifted(offset)
     wait_switched(cluster.start().wait_ready())
-    Runner(replica, 1, "a").run("job", SUCCEEDED)
+    finish(replica, "job")
     replica.kill()
     replica.wrapper = []
     cluster.start().wait_ready()
@@ -164,7 +206,7 @@ def is_read(request):
 
 
 def test_the_record_is_read_again_after_an_outage(replica, name):
-    run(replica, name, "--", "true")
+    finish(replica, name)
     with proxy(replica) as way:
         until = time.monotonic() + 2
         way.drops = lambda request: is_read(request) and time.monotonic() < until
@@ -207,7 +249,7 @@ def test_a_token_for_one_environment_reads_the_record(new_cluster, folder):
     replica = new_cluster(1, ["--tokens", str(folder / "tokens")]).start()[1]
     replica.wait_ready()
     options = ("--env", "7", "--token-file", secret)
-    eventually("a recorded run", lambda: run(replica, "job", *options, "--hold", "0.001", "--",
+    eventually("a recorded run", lambda: run(replica, "job", *options, "--hold", "1", "--",
                                              "true").stderr == "")
     done = run(replica, "job", *options, *ONCE, "--", "echo", "ran")
     assert (done.returncode, done.stdout) == (REFUSED, "") and "already run" in done.stderr
@@ -217,7 +259,7 @@ def test_replicas_of_the_last_release_keep_the_result(released_cluster):
     cluster = released_cluster(1).start().wait_ready()
     replica = cluster[1]
     eventually("its level", lambda: replica.ask("GET", "/api/drains").status == 200)
-    run(replica, "job", "--", "true")
+    finish(replica, "job")
     before = singleton(replica, "job")["last_success"]
     for _ in range(2):
         assert not runs_again(replica, "job")

@@ -107,7 +107,8 @@ def test_slow_work_is_not_taken_for_a_daemon(shared, name, folder):
 
 def test_a_daemon_is_stopped_without_a_failure_or_a_message(shared, name):
     parent = f"setsid --fork sh -c 'sleep 600 & wait'; {DAEMON}"
-    jobs = {"alone": (LONG_GRACE, DAEMON), "with-child": (LONG_GRACE, parent)}
+    slow = "setsid --fork sh -c 'trap \"sleep 3\" TERM; sleep 600 & wait'"
+    jobs = {"alone": (LONG_GRACE, DAEMON), "with-child": (LONG_GRACE, parent), "slow": ((), slow)}
     assert run_together(shared[1], name, jobs) == dict.fromkeys(jobs, (DONE, "", "", *ASKED))
 
 
@@ -150,9 +151,9 @@ def test_an_option_stops_the_rest_without_a_wait_or_a_message(shared, name, scri
     assert endings(shared[2], name) == ASKED
 
 
-def test_the_two_options_exclude_each_other(shared, name):
-    refused = run(shared[1], name, "--stop-leftovers", "--let-finish", "--", "true")
-    assert refused.returncode == USAGE
+@pytest.mark.parametrize("option", ["--stop-leftovers", "--role=service"])
+def test_let_finish_is_never_ignored(shared, name, option):
+    assert run(shared[1], name, option, "--let-finish", "--", "true").returncode == USAGE
 
 
 @pytest.mark.parametrize("options", [("--restart",), ("--role", "service", "--max-time", "1h")])

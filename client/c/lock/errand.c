@@ -57,6 +57,11 @@ bool errand_pursue(struct errand *e, const struct callsign_leadership *l, errand
         *e = (struct errand){.leadership = l, .attempt = attempt};
         start_errand(e);
     }
+    return errand_is_done(e);
+}
+
+bool errand_is_done(const struct errand *e)
+{
     return atomic_load(&e->is_done);
 }
 

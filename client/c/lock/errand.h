@@ -43,6 +43,8 @@ bool errand_pursue(struct errand *e, const struct callsign_leadership *l,
 void errand_report(struct errand *e, const struct callsign_leadership *l,
                    const struct channel_ending *ending);
 
+bool errand_is_done(const struct errand *e);
+
 /* Cancels the errand, if it has begun. `e` can then be used for another one. */
 void errand_fini(struct errand *e);
 
