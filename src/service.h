@@ -385,6 +385,7 @@ struct service_lock_count {
     enum service_condition condition;
     bool is_plain;     /* the holder has registered the name without a lock */
     uint64_t holder;   /* changes with the holder; below 2^53 */
+    uint64_t moved;    /* the token of the last recorded holder that has left for a move, or 0 */
     unsigned standbys; /* waiters that are connected, and not drained */
     uint64_t last_success_ms, last_failure_ms; /* as in struct singleton_head */
 };

@@ -327,6 +327,9 @@ static enum options_action check_drain(struct options *o, char *ret_why)
     if (o->reason != NULL && o->reason[0] == '\0') {
         o->reason = NULL;
     }
+    if (o->all && o->reason != NULL) {
+        return wrong(ret_why, "--all and --reason exclude each other");
+    }
     if (o->for_ms == 0) {
         o->for_ms = TIMESPAN_HOUR;
     }

@@ -277,6 +277,9 @@ struct options {
     bool exclusive;
     bool existing;
     bool force;
+    bool any_host;
+    bool when_safe;
+    bool all;
     bool dry_run;
     bool has_node;
     bool unleased;

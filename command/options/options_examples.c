@@ -23,7 +23,7 @@ const char *const options_examples[OPTIONS_COMMANDS_N] = {
     [OPTIONS_MOVE] = ("  callsign move --from host-a --dry-run\n"
                       "  callsign move --from host-a --wait 10m\n"),
     [OPTIONS_DRAIN] = ("  callsign drain host-a --dry-run\n"
-                       "  callsign drain host-a --reason kernel --for 30m\n"),
+                       "  callsign drain host-a --reason kernel --for 30m --when-safe --wait 1h\n"),
     [OPTIONS_UNDRAIN] = "  callsign undrain host-a --reason kernel\n",
     [OPTIONS_PAUSE] = "  callsign pause report --reason 'database migration'\n",
     [OPTIONS_RESUME] = "  callsign resume report\n",

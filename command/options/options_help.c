@@ -238,18 +238,20 @@ static void print_drain_notes(FILE *out, const struct options_set *commands)
             "\nWhile a host is drained, no singleton starts there. drain moves each service to\n"
             "a standby, and waits for its start. It never stops a job, but waits for it and\n"
             "for its hold. A holder without a kind counts as a service. Inside 'callsign\n"
-            "run', it ignores that lock. It leaves replicas alone, and covers all\n"
-            "environments. The drain ends by itself; repeat the command to renew it.\n"
-            "\nThe exit status is 0 when no singleton runs on the host, and every successor\n"
-            "has started. It is 3 if a service has no standby elsewhere; nothing is changed\n"
-            "then. It is also 3 if a successor fails: a drain that this call began is then\n"
-            "ended, so that the service can return. After a signal, the host stays drained.\n",
+            "run', it ignores that lock. It covers all environments. The drain ends by itself;\n"
+            "repeat the command to renew it.\n"
+            "\nThe exit status is 0 when the host can be switched off: no singleton runs there,\n"
+            "every successor has started, and the cluster keeps its majority. It is 1 for an\n"
+            "unknown host, and 3 if a service has no standby elsewhere, the majority is at\n"
+            "risk, or a successor fails. A drain that this call began is then ended. After a\n"
+            "signal, the host stays drained.\n",
             out);
     }
     if (options_set_has(commands, OPTIONS_UNDRAIN)) {
         (void)fputs(
-            "\nundrain ends only the drain with that reason, and names those that remain. It\n"
-            "moves nothing back. If there is no such drain, it warns, and exits with 0.\n",
+            "\nundrain ends the drain with that reason, or your token's drain without one, and\n"
+            "names those that remain. It moves nothing back. It exits with 1 if it ends none\n"
+            "while the host, or another spelling of it, stays drained.\n",
             out);
     }
 }

@@ -12,7 +12,7 @@
 #define ON_FINDS                                                                                   \
     ON(GET), ON(REMOVE), ON(CLAIM_CONFIRM), ON(CLAIM_ABORT), ON(GROUP_LEAVE), ON(NODE_DOWN),       \
         ON(MEMBER_REMOVE), ON(MEMBER_INVITE), ON(INVITATION_REVOKE), ON(TOKEN_REVOKE),             \
-        ON(VALUE_GET), ON(VALUE_REMOVE), ON(FORGET), ON(MOVE)
+        ON(VALUE_GET), ON(VALUE_REMOVE), ON(FORGET), ON(MOVE), ON(DRAIN), ON(UNDRAIN)
 
 /* The texts are also in client/callsign.h and docs/libcallsign.3. */
 const struct options_status options_statuses[] = {

@@ -499,13 +499,18 @@ const struct options_spec options_specs[] = {
      "why it is paused or drained, in up to 120 bytes"},
     {"for", "TIME", SET(ON(DRAIN)), set_for, 0,
      "how long the drain lasts after the command has\nexited (1h); 1s to 30d"},
+    {"when-safe", NULL, SET(ON(DRAIN)), NULL, TO(when_safe),
+     "wait until each service has a standby, and the\ncluster can spare the host's replica"},
+    {"any-host", NULL, SET(ON(DRAIN)), NULL, TO(any_host),
+     "also a host that the cluster does not know"},
+    {"all", NULL, SET(ON(UNDRAIN)), NULL, TO(all), "end all drains of the host, also those of others"},
     {"exclusive", NULL, SET(ON(PAUSE)), NULL, TO(exclusive),
      "exit with 3 if it is already paused, even by the\nsame token for the same reason"},
     {"existing", NULL, SET(ON(PAUSE)), NULL, TO(existing),
      "exit with 3 unless the name has a present or former\nholder, or a waiter, even if it is "
      "paused"},
-    {"force", NULL, SET(ON(MOVE), ON(PAUSE), ON(RESUME), ON(NODE_DOWN)), NULL, TO(force),
-     "move: also a running job, which then runs again;\npause, resume: also an unknown name, or a "
+    {"force", NULL, SET(ON(MOVE), ON(DRAIN), ON(PAUSE), ON(RESUME), ON(NODE_DOWN)), NULL, TO(force),
+     "drain: even if the cluster then loses its majority;\nmove: also a running job, which then runs again;\npause, resume: also an unknown name, or a "
      "second\npause; node down: also a node that has a lock or\nwaits for one"},
     {"consistency", "LEVEL", SET(ON_READ), set_consistency, 0,
      "linearizable (default), or stale: served\nimmediately, even without a quorum"},
@@ -524,8 +529,8 @@ const struct options_spec options_specs[] = {
      SET(ON(GET), ON(CLAIM), ON(RUN_JOB), ON(HEALTH), ON(MOVE), ON(DRAIN), ON(PAUSE)), set_wait, 0,
      "how long to wait until the names are registered;\nwith --after: for a change (up to 30); "
      "claim: for\nthe claim of another client to end (up to 30);\nrun: for the name (default: "
-     "without a limit);\nmove, pause: for the holder to stop (the same);\ndrain: also for jobs to "
-     "end (the same);\nhealth: until the lock "
+     "without a limit);\nmove, pause: for the holder to stop (the same);\ndrain: also for jobs and "
+     "--when-safe (the same);\nhealth: until the lock "
      "is ok; 0 tries once"},
     {"ttl", "TIME", SET(ON(CLAIM), ON(RUN_JOB), ON(NODE_UP), ON(NODE_KEEP)), set_ttl, 0,
      "how long a claim or a lease lasts (10); 1s to 10m"},

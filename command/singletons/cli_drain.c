@@ -3,6 +3,9 @@
  *
  *   check_host -> begin_drain -> take_turn, until the host is empty -> the end is set to --for
  *
+ * The cluster checks its majority at the second and the last step. With --when-safe, a missing
+ * standby or majority at any step ends the drain, and the steps begin again after a pause.
+ *
  * A turn never waits long for one singleton. So the drain is renewed in time, and a slow job or
  * start does not hide a failed successor, whose service cannot return while the drain lasts.
  */
@@ -14,6 +17,7 @@
 #include "base/decimal.h"
 #include "client/c/call.h"
 #include "client/c/cancel.h"
+#include "command/singletons/cli_drain_hosts.h"
 #include "command/singletons/cli_drain_record.h"
 #include "command/singletons/cli_evacuation.h"
 
@@ -22,6 +26,7 @@ enum {
     TURN_MS = 1000,        /* moves are requested for this long before the others are polled */
     SLOW_AFTER_MS = 10000, /* from then on, a wait without moves polls less often */
     SLOW_POLL_MS = 750,
+    RETRY_MS = 500, /* and up to twice as much, so that two commands do not keep colliding */
     PLANS_MAX = 3, /* for a lock that returns by a way that no drain withholds */
 };
 
@@ -30,6 +35,7 @@ enum drain_progress {
     DRAIN_WAITING, /* for `awaited` */
     DRAIN_EMPTY,
     DRAIN_REFUSED, /* a singleton has failed, or cannot leave */
+    DRAIN_RISKY,   /* the host is empty, but the majority needs it; r->answer has the reason */
     DRAIN_ENDED,   /* by another command, or by its expiry */
     DRAIN_TIMED_OUT,
     DRAIN_UNREADABLE, /* r->answer has the reason */
@@ -42,6 +48,8 @@ struct drain_call {
     uint64_t start_until_ms; /* the end of --start-wait, or UINT64_MAX while it has not begun */
     bool needs_survey;       /* a move has ended since the last one */
     bool has_named_waits;
+    bool has_named_jobs;
+    bool lacks_standby; /* a service had none in this attempt */
 
     /* What this turn has found. */
     unsigned residents; /* locks that the host has, or whose hand-over has not ended */
@@ -100,6 +108,19 @@ static const char *explain_wait(enum move_verdict verdict)
     return NULL;
 }
 
+static bool is_uncovered(enum move_verdict verdict)
+{
+    return verdict == MOVE_VERDICT_UNCOVERED || verdict == MOVE_VERDICT_STRANDED;
+}
+
+static void note_wait(struct drain_call *d, const struct handover *h, const char *why)
+{
+    if (d->why[0] == '\0') {
+        d->awaited = *h;
+        (void)snprintf(d->why, sizeof(d->why), "%s", why);
+    }
+}
+
 /* --- The check -------------------------------------------------------------------------------- */
 
 static void warn_of_local_job(struct cli_state *r, const struct move_item *item)
@@ -124,12 +145,17 @@ static void warn_of_local_job(struct cli_state *r, const struct move_item *item)
 
 static void check_singleton(struct cli_state *r, struct evacuation *e, const struct move_item *item)
 {
+    struct drain_call *d = (struct drain_call *)e;
     const enum move_verdict verdict = judge_unless_own(r, e, item);
     const struct handover h = evacuation_name(item);
     const char *wait = explain_wait(verdict);
 
-    if (verdict == MOVE_VERDICT_UNCOVERED || verdict == MOVE_VERDICT_STRANDED) {
-        evacuation_report_remaining(r, e, item, verdict);
+    if (is_uncovered(verdict)) {
+        d->lacks_standby = true;
+        note_wait(d, &h, evacuation_explain(e, item, verdict));
+        if (!r->o->when_safe || r->o->dry_run) {
+            evacuation_report_remaining(r, e, item, verdict);
+        }
         return;
     }
     if (r->o->dry_run && verdict == MOVE_VERDICT_MOVE) {
@@ -140,7 +166,7 @@ static void check_singleton(struct cli_state *r, struct evacuation *e, const str
         (void)snprintf(message, sizeof(message), "would wait: %s", wait);
         evacuation_report(r, &h, "would_wait", message);
     }
-    if (item->is_job && !item->is_paused) {
+    if (item->is_job && !item->is_paused && !d->has_named_jobs) {
         warn_of_local_job(r, item);
     }
 }
@@ -160,9 +186,13 @@ static bool check_host(struct cli_state *r, struct drain_call *d)
     if (!evacuation_survey(r, e)) {
         return false;
     }
-    if (e->result != CALLSIGN_DONE) {
+    d->has_named_jobs = true;
+    if (d->lacks_standby) {
         drain_record_describe(r->o, &d->record, state);
-        handover_refuse(r, "no_standby", "a service has no standby %s, so nothing was changed; %s",
+        handover_refuse(r, "no_standby",
+                        "%.200s has no standby %s, so nothing was changed; %s. Start one, or stop "
+                        "the service with 'callsign pause'",
+                        handover_label(r, &d->awaited),
                         r->o->to != NULL ? "on the host of --to" : "elsewhere", state);
         return false;
     }
@@ -185,14 +215,6 @@ static bool begin_drain(struct cli_state *r, struct drain_call *d)
 
 /* --- One turn --------------------------------------------------------------------------------- */
 
-static void note_wait(struct drain_call *d, const struct handover *h, const char *why)
-{
-    if (d->why[0] == '\0') {
-        d->awaited = *h;
-        (void)snprintf(d->why, sizeof(d->why), "%s", why);
-    }
-}
-
 static bool keep_drain(struct cli_state *r, struct drain_record *record)
 {
     const uint64_t ttl_ms = choose_ttl(r->o);
@@ -214,6 +236,7 @@ static void close_move(const struct cli_state *r, struct drain_call *d, struct m
     const bool is_lost = m->state == MOVE_VACANT || m->state == MOVE_MISSED;
 
     m->is_over = true;
+    d->lacks_standby |= is_overdue || m->state == MOVE_VACANT;
     if (is_overdue || is_lost || r->answer.result == CALLSIGN_INVALID) {
         evacuation_report_failure(r, &d->evacuation, m);
     }
@@ -315,6 +338,7 @@ static void plan_singleton(struct cli_state *r, struct evacuation *e, const stru
     } else if (verdict == MOVE_VERDICT_MOVE && (m == NULL || m->plans < PLANS_MAX)) {
         evacuation_plan(r, e, item);
     } else {
+        d->lacks_standby |= is_uncovered(verdict);
         evacuation_report_remaining(r, e, item, verdict);
     }
 }
@@ -401,8 +425,8 @@ static enum drain_progress take_turn(struct cli_state *r, struct drain_call *d)
     if (has_open_move(e)) {
         return DRAIN_WORKING;
     }
-    if (!drain_record_renew(r, &d->record, r->o->for_ms)) {
-        return DRAIN_UNREADABLE;
+    if (!drain_record_confirm(r, &d->record, r->o->for_ms)) {
+        return drain_record_risks_majority(r) ? DRAIN_RISKY : DRAIN_UNREADABLE;
     }
     return d->record.state == DRAIN_RECORD_PRESENT ? DRAIN_EMPTY : DRAIN_ENDED;
 }
@@ -426,7 +450,6 @@ static enum drain_progress take_turns(struct cli_state *r, struct drain_call *d)
     const uint64_t slow_ms = clock_now_ms() + SLOW_AFTER_MS;
     struct handover_pace pace;
 
-    d->evacuation.until_ms = handover_deadline(r->o);
     d->start_until_ms = UINT64_MAX;
     handover_pace_init(&pace);
     for (;;) {
@@ -459,7 +482,7 @@ static void report_open_moves(const struct cli_state *r, const struct evacuation
     }
 }
 
-/* Lets the services return. Returns the reason for the exit. */
+/* Lets the services return, and other hosts be drained. Returns words that follow the reason. */
 static const char *give_up_drain(struct cli_state *r, struct drain_record *record)
 {
     bool has_ended = false;
@@ -467,13 +490,13 @@ static const char *give_up_drain(struct cli_state *r, struct drain_record *recor
     /* Since the last turn, another command may have begun a drain with this reason. */
     (void)drain_record_read(r, record);
     if (!record->is_created) {
-        return "a singleton has failed to leave the host, and this call did not begin the drain";
+        return ", and this call did not begin the drain";
     }
     if (!drain_record_end(r, record, &has_ended)) {
         cli_warn("cannot end the drain", r->answer.message);
-        return "a singleton has failed to leave the host";
+        return "";
     }
-    return "a singleton has failed to leave the host, so the drain was ended";
+    return ", so the drain was ended";
 }
 
 /* Sets r->answer to the failure, followed by the state of the drain. */
@@ -488,7 +511,14 @@ static void explain_failure(struct cli_state *r, struct drain_call *d, enum drai
     if (progress == DRAIN_REFUSED) {
         result = CALLSIGN_REFUSED;
         code = "drain_failed";
-        (void)snprintf(why, sizeof(why), "%s", give_up_drain(r, &d->record));
+        (void)snprintf(why, sizeof(why), "a singleton has failed to leave the host%s",
+                       give_up_drain(r, &d->record));
+    } else if (progress == DRAIN_RISKY) {
+        const struct callsign_answer refusal = r->answer;
+
+        result = CALLSIGN_REFUSED;
+        code = "majority_at_risk";
+        (void)snprintf(why, sizeof(why), "%.500s%s", refusal.message, give_up_drain(r, &d->record));
     } else if (progress == DRAIN_ENDED) {
         result = CALLSIGN_REFUSED;
         code = "drain_ended";
@@ -524,37 +554,102 @@ static void report_success(const struct cli_state *r, const struct drain_call *d
         print_say(stdout, "%s would be drained", o->host);
     } else {
         drain_record_describe(o, &d->record, state);
-        if (d->evacuation.is_host_listed) {
-            print_say(stdout, "no singleton %s on the host; %s", verb, state);
-        } else {
-            print_say(stdout, "no singleton has named this host, so check its spelling; %s", state);
-        }
+        print_say(stdout, "no singleton %s on the host; %s", verb, state);
+    }
+}
+
+/* Returns false and sets r->answer if the host cannot be switched off. */
+static bool attempt_drain(struct cli_state *r, struct drain_call *d)
+{
+    struct evacuation *e = &d->evacuation;
+
+    e->result = CALLSIGN_DONE;
+    e->planned = 0;
+    e->tried = 0;
+    d->lacks_standby = false;
+    d->why[0] = '\0';
+    if (!check_host(r, d)) {
+        return false;
+    }
+    if (r->o->dry_run) {
+        return true;
+    }
+    if (!begin_drain(r, d)) {
+        return false;
+    }
+    const enum drain_progress progress = take_turns(r, d);
+
+    report_open_moves(r, e);
+    evacuation_fini(e);
+    if (progress != DRAIN_EMPTY) {
+        explain_failure(r, d, progress);
+    }
+    return progress == DRAIN_EMPTY;
+}
+
+/* Returns false and sets r->answer if the host is unknown. */
+static bool identify_host(struct cli_state *r, struct drain_call *d)
+{
+    const enum drain_host_verdict verdict = drain_hosts_judge(r);
+
+    d->record.is_modern = verdict != DRAIN_HOST_UNCHECKED;
+    d->evacuation.is_host_listed = verdict == DRAIN_HOST_KNOWN;
+    d->evacuation.is_host_known = r->o->any_host;
+    return verdict != DRAIN_HOST_FAILED;
+}
+
+/* With --when-safe, waits after a failure that may pass. Returns whether to try again. */
+static bool await_safety(const struct cli_state *r, const struct drain_call *d,
+                         struct handover_pace *pace)
+{
+    const struct handover host = {.name = "a safe moment"};
+    const bool is_refused = r->answer.result == CALLSIGN_REFUSED;
+    const bool may_pass = r->answer.result == CALLSIGN_UNAVAILABLE ||
+                          drain_record_risks_majority(r) || (is_refused && d->lacks_standby);
+
+    if (!r->o->when_safe || r->o->dry_run || !may_pass || call_is_unsupported(&r->answer) ||
+        clock_now_ms() >= d->evacuation.until_ms) {
+        return false;
+    }
+    handover_pace_sleep(pace, &host, r->answer.message);
+    (void)cancel_sleep(NULL, RETRY_MS + arc4random_uniform(RETRY_MS));
+    return true;
+}
+
+static void warn_of_majority(const struct options *o, const struct drain_record *record)
+{
+    if (!record->is_modern) {
+        cli_warn("warning: neither the host's name nor the majority was checked",
+                 "upgrade all replicas");
+    } else if (record->lacks_majority) {
+        print_say(stderr,
+                  "callsign: warning: the cluster has no majority without %s, so all singletons "
+                  "stop if that is switched off",
+                  o->host);
     }
 }
 
 enum callsign_result cli_drain(struct cli_state *r)
 {
     static struct drain_call d; /* too large for the stack */
-    enum drain_progress progress = DRAIN_EMPTY;
+    struct handover_pace pace;
 
     evacuation_init(&d.evacuation, r->o);
     d.evacuation.loads = &d.loads;
-    if (!check_host(r, &d)) {
-        return cli_fail(r);
-    }
-    if (!r->o->dry_run) {
-        if (!begin_drain(r, &d)) {
+    d.evacuation.until_ms = handover_deadline(r->o);
+    handover_pace_init(&pace);
+    while (!identify_host(r, &d)) {
+        if (!await_safety(r, &d, &pace)) {
             return cli_fail(r);
         }
-        progress = take_turns(r, &d);
     }
-    report_open_moves(r, &d.evacuation);
-    evacuation_fini(&d.evacuation);
-    if (progress != DRAIN_EMPTY) {
-        explain_failure(r, &d, progress);
-        return cli_fail(r);
+    while (!attempt_drain(r, &d)) {
+        if (!await_safety(r, &d, &pace)) {
+            return cli_fail(r);
+        }
     }
     evacuation_warn_of_limits(&d.evacuation);
+    warn_of_majority(r->o, &d.record);
     report_success(r, &d);
     return CALLSIGN_DONE;
 }

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "client/c/call.h"
+#include "command/singletons/cli_spelling.h"
 
 enum {
     TIME_BYTES = 32,
@@ -44,7 +45,7 @@ void drain_record_describe(const struct options *o, const struct drain_record *d
                        "it is not known whether %s is drained; 'callsign ps' shows that", o->host);
     } else if (d->others > 0) {
         (void)snprintf(ret_text, DRAIN_RECORD_TEXT_BYTES,
-                       "%s stays drained for another reason; 'callsign ps' shows until when",
+                       "%s has another drain; 'callsign ps' shows until when",
                        o->host);
     } else {
         (void)snprintf(ret_text, DRAIN_RECORD_TEXT_BYTES, "%s is not drained", o->host);
@@ -130,13 +131,16 @@ static void set_state(const struct options *o, struct drain_record *d,
 
 /* --- Requests --------------------------------------------------------------------------------- */
 
-/* It is used like cli_fetch(). */
-static bool fetch_drains(struct cli_state *r, struct cli_body *ret_body)
+/* It is used like cli_fetch(). `host` may be NULL for all. */
+static bool fetch_drains(struct cli_state *r, const char *host, struct cli_body *ret_body)
 {
     struct text_buf path;
 
     text_init(&path, HANDOVER_TEXT_MAX);
-    call_put_text(&path, "/api/drains?host=", r->o->host);
+    text_put_string(&path, "/api/drains");
+    if (host != NULL) {
+        call_put_text(&path, "?host=", host);
+    }
     if (cli_fetch(r, text_string(&path), ret_body) && !json_doc_has(&ret_body->doc, 0, "drains")) {
         cli_refuse_body(r);
     }
@@ -144,12 +148,17 @@ static bool fetch_drains(struct cli_state *r, struct cli_body *ret_body)
     return r->answer.result == CALLSIGN_DONE;
 }
 
-static bool has_own_reason(const struct options *o, const struct json_doc *doc, unsigned drain)
+static bool is_own_drain(const struct options *o, const struct drain_record *d,
+                         const struct json_doc *doc, unsigned drain)
 {
-    if (o->reason == NULL) {
-        return !json_doc_has(doc, drain, "reason");
+    char by[WORD_BYTES] = "", token_name[WORD_BYTES] = "";
+
+    if (o->reason != NULL) {
+        return json_doc_equals(doc, drain, "reason", o->reason);
     }
-    return json_doc_equals(doc, drain, "reason", o->reason);
+    (void)json_doc_string(doc, drain, "by", by, sizeof(by));
+    (void)json_doc_string(doc, 0, "token_name", token_name, sizeof(token_name));
+    return !json_doc_has(doc, drain, "reason") && (!d->is_modern || strcmp(by, token_name) == 0);
 }
 
 static void take_drain(const struct options *o, struct drain_record *d, const struct json_doc *doc,
@@ -174,7 +183,7 @@ static void take_drains(const struct options *o, struct drain_record *d, const s
     d->others = 0;
     for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE;
          i = json_doc_after(doc, list, i)) {
-        if (has_own_reason(o, doc, i)) {
+        if (is_own_drain(o, d, doc, i)) {
             own = i;
         } else {
             d->others++;
@@ -192,7 +201,7 @@ static void take_drains(const struct options *o, struct drain_record *d, const s
 bool drain_record_read(struct cli_state *r, struct drain_record *d)
 {
     struct cli_body body;
-    const bool is_read = fetch_drains(r, &body);
+    const bool is_read = fetch_drains(r, r->o->host, &body);
 
     if (is_read) {
         take_drains(r->o, d, &body.doc);
@@ -202,7 +211,7 @@ bool drain_record_read(struct cli_state *r, struct drain_record *d)
 }
 
 static bool post_drain(struct cli_state *r, struct drain_record *d, uint64_t ttl_ms,
-                       bool must_exist)
+                       bool must_exist, bool is_checked)
 {
     struct text_buf json;
     struct cli_body body;
@@ -211,10 +220,14 @@ static bool post_drain(struct cli_state *r, struct drain_record *d, uint64_t ttl
     handover_put_given(&json, "{\"host\":", r->o->host);
     handover_put_given(&json, ",\"reason\":", r->o->reason);
     call_put_number(&json, ",\"ttl_ms\":", ttl_ms);
+    if (is_checked && d->is_modern) {
+        text_put_string(&json, r->o->force ? ",\"force\":true" : ",\"check\":true");
+    }
     text_put_string(&json, must_exist ? ",\"existing\":true}" : "}");
     if (cli_post_keyed(r, "/api/drains", text_string(&json), &body)) {
         take_drain(r->o, d, &body.doc, json_doc_member(&body.doc, 0, "drain"));
         d->left_ms = ttl_ms;
+        d->lacks_majority = json_doc_equals(&body.doc, 0, "majority", "impossible");
         if (json_doc_flag(&body.doc, 0, "created")) {
             d->is_created = true;
         }
@@ -229,7 +242,7 @@ bool drain_record_begin(struct cli_state *r, struct drain_record *d, uint64_t tt
     const enum drain_record_state former = d->state;
 
     set_state(r->o, d, DRAIN_RECORD_UNKNOWN);
-    if (post_drain(r, d, ttl_ms, false)) {
+    if (post_drain(r, d, ttl_ms, false, true)) {
         return true;
     }
     if (r->answer.result != CALLSIGN_UNKNOWN) {
@@ -238,9 +251,10 @@ bool drain_record_begin(struct cli_state *r, struct drain_record *d, uint64_t tt
     return false;
 }
 
-bool drain_record_renew(struct cli_state *r, struct drain_record *d, uint64_t ttl_ms)
+static bool renew_drain(struct cli_state *r, struct drain_record *d, uint64_t ttl_ms,
+                        bool is_checked)
 {
-    if (post_drain(r, d, ttl_ms, true)) {
+    if (post_drain(r, d, ttl_ms, true, is_checked)) {
         return true;
     }
     if (strcmp(r->answer.code, "drain_not_found") != 0) {
@@ -249,6 +263,21 @@ bool drain_record_renew(struct cli_state *r, struct drain_record *d, uint64_t tt
     set_state(r->o, d, DRAIN_RECORD_ABSENT);
     (void)call_finish(&r->answer, CALLSIGN_DONE, "", "");
     return true;
+}
+
+bool drain_record_renew(struct cli_state *r, struct drain_record *d, uint64_t ttl_ms)
+{
+    return renew_drain(r, d, ttl_ms, false);
+}
+
+bool drain_record_confirm(struct cli_state *r, struct drain_record *d, uint64_t ttl_ms)
+{
+    return renew_drain(r, d, ttl_ms, true);
+}
+
+bool drain_record_risks_majority(const struct cli_state *r)
+{
+    return strcmp(r->answer.code, "majority_at_risk") == 0;
 }
 
 bool drain_record_end(struct cli_state *r, struct drain_record *d, bool *ret_has_ended)
@@ -262,6 +291,7 @@ bool drain_record_end(struct cli_state *r, struct drain_record *d, bool *ret_has
     if (r->o->reason != NULL) {
         call_put_text(&path, "&reason=", r->o->reason);
     }
+    text_put_string(&path, r->o->all ? "&all=true" : "");
     set_state(r->o, d, DRAIN_RECORD_UNKNOWN);
     if (cli_delete_keyed(r, text_string(&path), &body)) {
         *ret_has_ended = json_doc_flag(&body.doc, 0, "ended");
@@ -276,7 +306,7 @@ bool drain_record_end(struct cli_state *r, struct drain_record *d, bool *ret_has
 
 /* --- callsign undrain ------------------------------------------------------------------------- */
 
-static void warn_of_drain(const struct options *o, const struct json_doc *doc, unsigned drain)
+static void warn_of_drain(const char *host, const struct json_doc *doc, unsigned drain)
 {
     char by[WORD_BYTES] = CLI_UNNAMED_AUTHOR;
     char reason[WORD_BYTES] = "no reason was given";
@@ -285,11 +315,12 @@ static void warn_of_drain(const struct options *o, const struct json_doc *doc, u
     (void)json_doc_string(doc, drain, "by", by, sizeof(by));
     (void)json_doc_string(doc, drain, "reason", reason, sizeof(reason));
     format_end(cli_read_time_ms(doc, drain, "until"), ' ', until);
-    print_say(stderr, "callsign: warning: %s is still drained by %s until %s UTC: %s", o->host, by,
+    print_say(stderr, "callsign: warning: %s is still drained by %s until %s UTC: %s", host, by,
               until, reason);
 }
 
-/* Warns of the drains in the response, and appends them as a member. Returns their number. */
+/* Warns of the drains of the host under any spelling, and appends them as a member. Returns their
+ * number. */
 static unsigned report_drains(const struct options *o, const struct json_doc *doc,
                               struct text_buf *json)
 {
@@ -299,7 +330,13 @@ static unsigned report_drains(const struct options *o, const struct json_doc *do
     text_put_string(json, ",\"remaining\":[");
     for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE;
          i = json_doc_after(doc, list, i)) {
-        warn_of_drain(o, doc, i);
+        char host[CLI_HOST_BYTES];
+
+        cli_read_host(doc, i, host);
+        if (!cli_spelling_is_similar(host, o->host)) {
+            continue;
+        }
+        warn_of_drain(host, doc, i);
         text_put_string(json, count > 0 ? ",{" : "{");
         text_put(json, doc->nodes[i].text.raw, doc->nodes[i].text.raw_len);
         text_put_string(json, "}");
@@ -309,9 +346,16 @@ static unsigned report_drains(const struct options *o, const struct json_doc *do
     return count;
 }
 
+/* The operator would believe that the host is back in service. */
+static void refuse_undrain(struct cli_state *r)
+{
+    (void)call_finish(&r->answer, CALLSIGN_NOT_FOUND, "drain_not_found",
+                      "no drain was ended, and another one remains: give its host and --reason "
+                      "exactly, or --all for all drains of a host");
+}
+
 enum callsign_result cli_undrain(struct cli_state *r)
 {
-    const struct options *o = r->o;
     struct drain_record d = {.state = DRAIN_RECORD_UNKNOWN};
     struct text_buf json;
     struct cli_body body;
@@ -321,22 +365,25 @@ enum callsign_result cli_undrain(struct cli_state *r)
     if (!drain_record_end(r, &d, &has_ended)) {
         return cli_fail(r);
     }
-    set_state(o, &d, DRAIN_RECORD_UNKNOWN); /* the other drains have not been read */
-    if (!has_ended && o->reason != NULL) {
-        print_say(stderr, "callsign: warning: %s had no drain with the reason '%s'", o->host,
-                  o->reason);
-    } else if (!has_ended) {
-        print_say(stderr, "callsign: warning: %s had no drain without a reason", o->host);
-    }
-
-    drain_record_begin_json(&json, o, "done");
+    set_state(r->o, &d, DRAIN_RECORD_UNKNOWN); /* the other drains have not been read */
+    drain_record_begin_json(&json, r->o, "done");
     text_put_string(&json, has_ended ? ",\"changed\":true" : ",\"changed\":false");
-    if (fetch_drains(r, &body)) {
-        is_free = report_drains(o, &body.doc, &json) == 0;
-    } else {
+    if (fetch_drains(r, NULL, &body)) {
+        is_free = report_drains(r->o, &body.doc, &json) == 0;
+    } else if (has_ended) {
         cli_warn("it is not known whether another drain remains", r->answer.message);
     }
     cli_free_body(&body);
+    if (!has_ended && !is_free) {
+        text_fini(&json);
+        if (r->answer.result == CALLSIGN_DONE) {
+            refuse_undrain(r);
+        }
+        return cli_fail(r);
+    }
+    if (!has_ended) {
+        print_say(stderr, "callsign: warning: %s was not drained", r->o->host);
+    }
     if (r->form == PRINT_JSON) {
         handover_print_json(&json);
         return CALLSIGN_DONE;

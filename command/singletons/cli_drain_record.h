@@ -22,18 +22,24 @@ enum drain_record_state {
 /* The drain as it was last seen. Begins zeroed. Times are those of the cluster. */
 struct drain_record {
     enum drain_record_state state;
+    bool is_modern; /* set by the caller: the cluster checks its majority, and knows owners */
+    bool lacks_majority; /* the cluster has none without this host, whatever is done */
     bool is_created; /* by this process */
     int64_t since_ms;
     int64_t until_ms;
     uint64_t left_ms;
-    unsigned others; /* drains of the host with other reasons */
+    unsigned others; /* the other drains of the host */
 };
 
 bool drain_record_read(struct cli_state *r, struct drain_record *d);
-/* Begins the drain, or sets its end. */
+/* Begins the drain, or sets its end. Unless it is forced, the cluster checks its majority. */
 bool drain_record_begin(struct cli_state *r, struct drain_record *d, uint64_t ttl_ms);
 /* Sets its end. If it has ended, that succeeds, and the state becomes DRAIN_RECORD_ABSENT. */
 bool drain_record_renew(struct cli_state *r, struct drain_record *d, uint64_t ttl_ms);
+/* The same with the check of drain_record_begin(). */
+bool drain_record_confirm(struct cli_state *r, struct drain_record *d, uint64_t ttl_ms);
+/* Whether r->answer is the refusal of that check. */
+bool drain_record_risks_majority(const struct cli_state *r);
 /* `ret_has_ended` says whether there was such a drain. */
 bool drain_record_end(struct cli_state *r, struct drain_record *d, bool *ret_has_ended);
 

@@ -40,9 +40,10 @@ struct handover evacuation_name(const struct move_item *item)
 enum move_verdict evacuation_judge(const struct cli_state *r, struct evacuation *e,
                                    const struct move_item *item)
 {
+    const bool moves_jobs = r->o->force && !e->terms.is_drain;
     bool is_job = false;
 
-    if (item->is_job && !r->o->force && strcmp(item->holder.host, e->terms.from) == 0) {
+    if (item->is_job && !moves_jobs && strcmp(item->holder.host, e->terms.from) == 0) {
         const struct move_node *node = move_read_node(r, &e->nodes, item->holder.node_id);
 
         is_job = move_plan_is_job(item, &node->lease);
@@ -218,8 +219,8 @@ void evacuation_report(const struct cli_state *r, const struct handover *h, cons
     handover_print_json(&json);
 }
 
-static const char *explain_remaining(const struct evacuation *e, const struct move_item *item,
-                                     enum move_verdict verdict)
+const char *evacuation_explain(const struct evacuation *e, const struct move_item *item,
+ enum move_verdict verdict)
 {
     switch (verdict) {
     case MOVE_VERDICT_UNCOVERED:
@@ -231,6 +232,9 @@ static const char *explain_remaining(const struct evacuation *e, const struct mo
         }
         return "remains, because no other host has a connected standby";
     case MOVE_VERDICT_STRANDED:
+        if (item->holder.end == MOVE_END_MOVED) {
+            return "is moving here, and no other host without a drain has a connected standby";
+        }
         return "runs nowhere, and no other host without a drain has a connected standby";
     case MOVE_VERDICT_JOB:
         return "remains until the job ends, because a standby would run it again";
@@ -255,7 +259,7 @@ void evacuation_report_remaining(const struct cli_state *r, struct evacuation *e
     const struct handover h = evacuation_name(item);
     const char *outcome = verdict == MOVE_VERDICT_STRANDED ? "refused" : "remains";
 
-    evacuation_report(r, &h, outcome, explain_remaining(e, item, verdict));
+    evacuation_report(r, &h, outcome, evacuation_explain(e, item, verdict));
     note_result(e, CALLSIGN_REFUSED);
 }
 

@@ -132,21 +132,36 @@ static uint64_t count_recent_starts(const struct json_doc *doc, unsigned row, ti
     return 1 + (count - 1) * (uint64_t)(last - window_start) / (uint64_t)(last - first);
 }
 
-/* The first holder of a singleton is no change. */
-static unsigned count_new_holders(const struct json_doc *doc, time_t now)
+/* The first holder of a singleton is no change, and nor is the successor after a move. Returns the
+ * number of these successors in *ret_moves. */
+static unsigned count_new_holders(const struct json_doc *doc, time_t now, unsigned *ret_moves)
 {
     const unsigned list = json_doc_member(doc, 0, "holders");
     uint64_t earlier = 0, changes = 0;
+    bool follows_move = false;
 
+    *ret_moves = 0;
     (void)json_doc_u64(doc, 0, "holders_omitted", &earlier);
     for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE;
          i = json_doc_after(doc, list, i)) {
-        if (earlier > 0) {
-            changes += count_recent_starts(doc, i, now);
+        const uint64_t starts = earlier > 0 ? count_recent_starts(doc, i, now) : 0;
+
+        changes += starts;
+        if (starts > 0 && follows_move) {
+            ++*ret_moves;
         }
+        follows_move = json_doc_equals(doc, i, "cause", "moved");
         earlier++;
     }
-    return (unsigned)MIN(changes, UINT32_MAX);
+    return (unsigned)MIN(changes - *ret_moves, UINT32_MAX);
+}
+
+/* Whether holders of the window are missing in the record, so that their moves are unknown. */
+static bool has_dropped_holders(const struct json_doc *doc, time_t now)
+{
+    const unsigned first = json_doc_first(doc, json_doc_member(doc, 0, "holders"));
+
+    return json_doc_number(doc, 0, "holders_omitted") > 0 && is_recent(doc, first, "start", now);
 }
 
 /* Whether the record says that the lock has passed within this node. */
@@ -216,10 +231,13 @@ static bool fetch_changes(struct cli_state *r, struct lock_health *h)
     call_put_number(&path, "&env_id=", r->o->env_id);
     is_done = cli_fetch(r, text_string(&path), &body);
     if (is_done) {
-        const unsigned recorded = count_new_holders(&body.doc, h->now);
         const unsigned remembered = count_changes(&body.doc, h->now);
+        unsigned moves;
 
-        h->changes = MAX(recorded, remembered);
+        h->changes = count_new_holders(&body.doc, h->now, &moves);
+        if (remembered > h->changes + moves && (moves == 0 || !has_dropped_holders(&body.doc, h->now))) {
+            h->changes = remembered - moves;
+        }
     }
     cli_free_body(&body);
     text_fini(&path);

@@ -42,8 +42,10 @@ static bool has_cover(const struct move_item *item, const struct move_terms *ter
 static bool is_stranded(const struct move_item *item, const char *from)
 {
     const struct move_terms anywhere = {.from = from};
+    const bool needs_host =
+        item->condition == CLI_CONDITION_DOWN || item->holder.end == MOVE_END_MOVED;
 
-    if (item->condition != CLI_CONDITION_DOWN || has_cover(item, &anywhere)) {
+    if (!needs_host || has_cover(item, &anywhere)) {
         return false;
     }
     for (unsigned i = 0; i < item->standbys_listed; i++) {

@@ -15,7 +15,7 @@ enum move_verdict {
     MOVE_VERDICT_ABSENT, /* the host does not have the lock */
     MOVE_VERDICT_MOVE,
     MOVE_VERDICT_UNCOVERED, /* a service without a standby that could take it */
-    MOVE_VERDICT_STRANDED,  /* a service without a holder, which only this host could run */
+    MOVE_VERDICT_STRANDED,  /* a service that is down or moving, and has only this host left */
 
     /* The lock stays for now, and no request is sent. */
     MOVE_VERDICT_JOB,

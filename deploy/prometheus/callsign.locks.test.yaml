@@ -99,6 +99,16 @@ tests:
                 See docs/operations/alerts.md#callsignlockunstable
       - {eval_time: 16m, alertname: CallsignLockUnstable, exp_alerts: []}
 
+  # A rolling reboot moves the service eight times. Then each holder fails.
+  - interval: 30s
+    input_series:
+      - {series: *holder, values: '1+1x14'}
+      - series: 'callsign_lock_moved{job="callsign-locks", instance="a", env_id="1", lock="mailer"}'
+        values: '0+1x8 8+0x5'
+    alert_rule_test:
+      - {eval_time: 6m30s, alertname: CallsignLockUnstable, exp_alerts: []}
+      - {eval_time: 7m, alertname: CallsignLockUnstable, exp_alerts: *unstable}
+
   # One process without a lock keeps having the name for half a minute, and losing it for as long.
   - interval: 30s
     input_series:

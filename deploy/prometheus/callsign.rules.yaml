@@ -343,9 +343,12 @@ groups:
             Read the logs of its hosts, and start it. "callsign get" shows what delays a grant.
             See docs/operations/alerts.md#callsignlocknoholder
       - alert: CallsignLockUnstable
-        # The second part finds a process that keeps losing a name and returns with the same ids.
+        # Moves do not count. The last part finds a process that keeps losing a name and returns with
+        # the same ids.
         expr: >-
           max by (job, env_id, lock) (changes(callsign_lock_holder{runs_every=""}[15m])) > 5
+          unless (max by (job, env_id, lock) (changes(callsign_lock_holder[15m]))
+          - max by (job, env_id, lock) (changes(callsign_lock_moved[15m])) <= 5)
           or max by (job, env_id, lock) (resets(callsign_lock_held{runs_every=""}[15m])) > 5
         labels: {severity: page}
         annotations:

@@ -85,6 +85,12 @@ static bool sample_holder(const struct service_lock_count *count, uint64_t *ret_
     return count->is_held;
 }
 
+static bool sample_moved(const struct service_lock_count *count, uint64_t *ret_value)
+{
+    *ret_value = count->moved;
+    return true;
+}
+
 /* Alerts compare the two times. So if both are in one second, the earlier gets the second
  * before. */
 static uint64_t to_ordered_seconds(uint64_t own_ms, uint64_t other_ms)
@@ -162,6 +168,7 @@ void api_locks_metrics_answer(struct exchange *x)
                    sample_standbys);
     put_lock_gauge(x, "callsign_lock_holder", "A number that changes with the holder.",
                    sample_holder);
+    put_lock_gauge(x, "callsign_lock_moved", "A number that changes with each move.", sample_moved);
     put_lock_gauge(x, "callsign_lock_last_success_timestamp_seconds",
                    "When a holder last ended with success, or 0.", sample_success);
     put_lock_gauge(x, "callsign_lock_last_failure_timestamp_seconds",

@@ -69,6 +69,18 @@ static void find_holder(const struct registry *registry, const struct ticket_tal
     count->holder = identify_owner(owner, &node);
 }
 
+static uint64_t find_last_move(const struct singleton *s)
+{
+    for (unsigned i = registry_singletons_head(s)->count; i > 0; i--) {
+        const struct singleton_holder h = registry_singletons_holder(s, i - 1);
+
+        if (h.end_ms != 0 && h.loss.cause == SINGLETON_MOVED) {
+            return h.token;
+        }
+    }
+    return 0;
+}
+
 static void count_lock(const struct registry *registry, struct service_lock_count *count)
 {
     const struct entry *name = &count->name;
@@ -86,6 +98,7 @@ static void count_lock(const struct registry *registry, struct service_lock_coun
     find_holder(registry, &tally, &owner, count);
     if (s != NULL) {
         count->has_record = true;
+        count->moved = find_last_move(s);
         count->last_success_ms = registry_singletons_head(s)->last_success_ms;
         count->last_failure_ms = registry_singletons_head(s)->last_failure_ms;
     }

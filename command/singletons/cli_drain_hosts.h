@@ -1,0 +1,23 @@
+/*
+ * cli_drain_hosts.h - refuses to drain a host that the cluster does not know. After a typing error,
+ * a script would switch off a host that still works.
+ *
+ * A host is known if it has a replica or a drain, or is in /api/hosts.
+ *
+ * Threads: one. Memory: that of a response.
+ */
+#ifndef CALLSIGN_COMMAND_SINGLETONS_CLI_DRAIN_HOSTS_H
+#define CALLSIGN_COMMAND_SINGLETONS_CLI_DRAIN_HOSTS_H
+
+#include "command/singletons/cli_handover.h"
+
+enum drain_host_verdict {
+    DRAIN_HOST_FAILED, /* r->answer says that it is unknown, or why the lists cannot be read */
+    DRAIN_HOST_KNOWN,
+    DRAIN_HOST_ACCEPTED,  /* by --any-host */
+    DRAIN_HOST_UNCHECKED, /* the cluster has the feature level of release 0.11.0 */
+};
+
+enum drain_host_verdict drain_hosts_judge(struct cli_state *r);
+
+#endif
