@@ -503,14 +503,16 @@ const struct options_spec options_specs[] = {
      "wait until each service has a standby, and the\ncluster can spare the host's replica"},
     {"any-host", NULL, SET(ON(DRAIN)), NULL, TO(any_host),
      "also a host that the cluster does not know"},
-    {"all", NULL, SET(ON(UNDRAIN)), NULL, TO(all), "end all drains of the host, also those of others"},
+    {"all", NULL, SET(ON(UNDRAIN)), NULL, TO(all),
+     "end all drains of the host, also those of others"},
     {"exclusive", NULL, SET(ON(PAUSE)), NULL, TO(exclusive),
      "exit with 3 if it is already paused, even by the\nsame token for the same reason"},
     {"existing", NULL, SET(ON(PAUSE)), NULL, TO(existing),
      "exit with 3 unless the name has a present or former\nholder, or a waiter, even if it is "
      "paused"},
     {"force", NULL, SET(ON(MOVE), ON(DRAIN), ON(PAUSE), ON(RESUME), ON(NODE_DOWN)), NULL, TO(force),
-     "drain: even if the cluster then loses its majority;\nmove: also a running job, which then runs again;\npause, resume: also an unknown name, or a "
+     "drain: even if the cluster then loses its majority;\nmove: also a running job, which then "
+     "runs again;\npause, resume: also an unknown name, or a "
      "second\npause; node down: also a node that has a lock or\nwaits for one"},
     {"consistency", "LEVEL", SET(ON_READ), set_consistency, 0,
      "linearizable (default), or stale: served\nimmediately, even without a quorum"},

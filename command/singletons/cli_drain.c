@@ -17,6 +17,7 @@
 #include "base/decimal.h"
 #include "client/c/call.h"
 #include "client/c/cancel.h"
+#include "client/c/net/jitter.h"
 #include "command/singletons/cli_drain_hosts.h"
 #include "command/singletons/cli_drain_record.h"
 #include "command/singletons/cli_evacuation.h"
@@ -27,7 +28,7 @@ enum {
     SLOW_AFTER_MS = 10000, /* from then on, a wait without moves polls less often */
     SLOW_POLL_MS = 750,
     RETRY_MS = 500, /* and up to twice as much, so that two commands do not keep colliding */
-    PLANS_MAX = 3, /* for a lock that returns by a way that no drain withholds */
+    PLANS_MAX = 3,  /* for a lock that returns by a way that no drain withholds */
 };
 
 enum drain_progress {
@@ -152,7 +153,7 @@ static void check_singleton(struct cli_state *r, struct evacuation *e, const str
 
     if (is_uncovered(verdict)) {
         d->lacks_standby = true;
-        note_wait(d, &h, evacuation_explain(e, item, verdict));
+        note_wait(d, &h, "it has no standby");
         if (!r->o->when_safe || r->o->dry_run) {
             evacuation_report_remaining(r, e, item, verdict);
         }
@@ -566,6 +567,7 @@ static bool attempt_drain(struct cli_state *r, struct drain_call *d)
     e->result = CALLSIGN_DONE;
     e->planned = 0;
     e->tried = 0;
+    e->nodes.count = 0;
     d->lacks_standby = false;
     d->why[0] = '\0';
     if (!check_host(r, d)) {
@@ -612,7 +614,7 @@ static bool await_safety(const struct cli_state *r, const struct drain_call *d,
         return false;
     }
     handover_pace_sleep(pace, &host, r->answer.message);
-    (void)cancel_sleep(NULL, RETRY_MS + arc4random_uniform(RETRY_MS));
+    (void)cancel_sleep(NULL, RETRY_MS + jitter_below(RETRY_MS));
     return true;
 }
 

@@ -45,8 +45,7 @@ void drain_record_describe(const struct options *o, const struct drain_record *d
                        "it is not known whether %s is drained; 'callsign ps' shows that", o->host);
     } else if (d->others > 0) {
         (void)snprintf(ret_text, DRAIN_RECORD_TEXT_BYTES,
-                       "%s has another drain; 'callsign ps' shows until when",
-                       o->host);
+                       "%s has another drain; 'callsign ps' shows until when", o->host);
     } else {
         (void)snprintf(ret_text, DRAIN_RECORD_TEXT_BYTES, "%s is not drained", o->host);
     }

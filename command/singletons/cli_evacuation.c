@@ -219,8 +219,8 @@ void evacuation_report(const struct cli_state *r, const struct handover *h, cons
     handover_print_json(&json);
 }
 
-const char *evacuation_explain(const struct evacuation *e, const struct move_item *item,
- enum move_verdict verdict)
+static const char *explain_remaining(const struct evacuation *e, const struct move_item *item,
+                                     enum move_verdict verdict)
 {
     switch (verdict) {
     case MOVE_VERDICT_UNCOVERED:
@@ -259,7 +259,7 @@ void evacuation_report_remaining(const struct cli_state *r, struct evacuation *e
     const struct handover h = evacuation_name(item);
     const char *outcome = verdict == MOVE_VERDICT_STRANDED ? "refused" : "remains";
 
-    evacuation_report(r, &h, outcome, evacuation_explain(e, item, verdict));
+    evacuation_report(r, &h, outcome, explain_remaining(e, item, verdict));
     note_result(e, CALLSIGN_REFUSED);
 }
 

@@ -82,9 +82,6 @@ void evacuation_move(struct cli_state *r, struct evacuation *e, struct move *m);
 /* Prints a line about one singleton. */
 void evacuation_report(const struct cli_state *r, const struct handover *h, const char *outcome,
                        const char *message);
-/* Says why the singleton remains, in words that follow its name. */
-const char *evacuation_explain(const struct evacuation *e, const struct move_item *item,
-                               enum move_verdict verdict);
 /* Prints why the singleton remains, which refuses the command. */
 void evacuation_report_remaining(const struct cli_state *r, struct evacuation *e,
                                  const struct move_item *item, enum move_verdict verdict);

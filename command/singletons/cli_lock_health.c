@@ -235,7 +235,8 @@ static bool fetch_changes(struct cli_state *r, struct lock_health *h)
         unsigned moves;
 
         h->changes = count_new_holders(&body.doc, h->now, &moves);
-        if (remembered > h->changes + moves && (moves == 0 || !has_dropped_holders(&body.doc, h->now))) {
+        if (remembered > h->changes + moves &&
+            (moves == 0 || !has_dropped_holders(&body.doc, h->now))) {
             h->changes = remembered - moves;
         }
     }

@@ -23,7 +23,7 @@ enum {
     CHANGE_BYTES = 500, /* one change in a name's history, with its author, host and pid */
     TICKET_BYTES = 200, /* one lock ticket in a list */
     SAMPLE_BYTES = 112, /* one line of the metrics of a lock */
-    LOCK_GAUGES_N = 7,
+    LOCK_GAUGES_N = 8,
     SINGLETON_JSON_USUAL = 1200, /* with its strings; longer ones make a page end early */
     SINGLETON_JSON_MAX = 28 * 1024,
     SINGLETON_QUOTES = 28, /* what ids=string adds to one */

@@ -13,9 +13,10 @@ import pytest
 
 import cluster as clusters
 from cluster import eventually
-from command import DONE, REFUSED, UNAVAILABLE, UNKNOWN, USAGE, callsign, url
+from command import DONE, NOT_FOUND, REFUSED, UNAVAILABLE, UNKNOWN, USAGE, callsign, url
 from helpers.holders import Runner, acquire, lease, piped
 from helpers.moves import await_notice, finish, started
+from helpers.run_services import steer
 from helpers.tokens import new_token
 from helpers.upgrades import wait_switched
 
@@ -128,6 +129,7 @@ def test_a_service_without_a_standby_elsewhere_changes_nothing(replica: Any, hos
     done = call(replica, REFUSED, "drain", "a", *words)
     assert "lonely: remains" in done.stdout
     assert "nothing was changed; a is not drained" in done.stderr
+    assert "callsign pause" in done.stderr
     assert list(drains(replica)) == [("c", None)]
     assert item(replica, "covered")["state"] == "running"
 
@@ -307,30 +309,143 @@ def test_a_dry_run_changes_nothing(replica: Any) -> None:
 def test_undrain_ends_only_its_own_drain(replica: Any) -> None:
     make_drain(replica, "a", reason="kernel")
     make_drain(replica, "a", reason="disk & fan")
-    done = call(replica, DONE, "undrain", "a")
-    assert "had no drain without a reason" in done.stderr and len(drains(replica)) == 2
-    for is_changed in True, False:
-        done = call(replica, DONE, "undrain", "a", "--reason", "disk & fan", "--json")
-        result = json.loads(done.stdout)
-        assert result["changed"] == is_changed == ("had no drain" not in done.stderr)
-        assert [one["reason"] for one in result["remaining"]] == ["kernel"]
-        assert "a is still drained by" in done.stderr and "kernel" in done.stderr
+    for words in ["a"], ["A", "--reason", "kernel"], ["a.example.com", "--all"]:
+        done = call(replica, NOT_FOUND, "undrain", *words)
+        assert "a is still drained by" in done.stderr and len(drains(replica)) == 2
+    done = call(replica, DONE, "undrain", "a", "--reason", "disk & fan", "--json")
+    assert [one["reason"] for one in json.loads(done.stdout)["remaining"]] == ["kernel"]
+    assert "a is still drained by" in done.stderr and "kernel" in done.stderr
     assert call(replica, DONE, "undrain", "a", "--reason", "kernel").stderr == ""
+    assert "a was not drained" in call(replica, DONE, "undrain", "a").stderr
+
+
+def test_undrain_all_ends_the_drains_of_one_host(replica: Any) -> None:
+    for host, reason in ("a", "kernel"), ("a", "disk"), ("b", "disk"):
+        make_drain(replica, host, reason=reason)
+    call(replica, USAGE, "undrain", "a", "--all", "--reason", "disk")
+    assert call(replica, DONE, "undrain", "a", "--all").stderr == ""
+    assert list(drains(replica)) == [("b", "disk")]
+
+
+def test_an_unknown_host_is_an_error(replica: Any) -> None:
+    service(replica, "web", ["host-a", "host-b"])
+    for words in ["hots-a"], ["hots-a", "--force"], ["hots-a", "--when-safe"], ["HOST-A"]:
+        done = call(replica, NOT_FOUND, "drain", *words)
+        assert "host-a, host-b" in done.stderr and "--any-host" in done.stderr
+    assert "did you mean host-a?" in done.stderr and not drains(replica)
+    assert "no singleton runs or waits" in call(replica, DONE, "drain", "new", "--any-host").stderr
+    assert call(replica, DONE, "drain", "new").stderr == ""  # it has a drain
+
+
+def test_a_host_that_has_asked_in_vain_is_known(replica: Any) -> None:
+    job(replica, "report", "a")
+    skipped = callsign("run", "report", "--wait", 0, "--", "true", endpoints=[replica],
+                       env={"CALLSIGN_HOLDER_HOST": "b"})
+    assert skipped.returncode == REFUSED
+    assert call(replica, DONE, "drain", "b").stderr == ""
+
+
+def test_a_service_that_is_moving_to_the_host_needs_another_standby(replica: Any) -> None:
+    service(replica, "web", "ab")
+    with started(replica, "drain", "a"):
+        eventually("the request", lambda: item(replica, "web")["state"] == "stopping")
+        assert "web: is moving here" in call(replica, REFUSED, "drain", "b").stdout
+    assert list(drains(replica)) == [("a", None)]
+
+
+def test_when_safe_waits_for_a_standby_without_a_drain(replica: Any) -> None:
+    a, = service(replica, "web", "a")
+    assert "no_standby" in call(replica, REFUSED, "drain", "a", "--when-safe", "--wait", 1).stderr
+    with started(replica, "drain", "a", "--when-safe", "--start-wait", "0") as drain:
+        await_notice(drain, "web has no standby")
+        assert not drains(replica)
+        Runner(replica, next(NODES), "b", role="service").send("acquire", "web")
+        assert hand_over(replica, "web", a) == "b"
+        finish(drain, DONE, replica)
+
+
+def test_force_does_not_move_a_job(replica: Any) -> None:
+    job(replica, "report", "a")
+    job(replica, "report", "b")
+    done = call(replica, UNKNOWN, "drain", "a", "--force", "--wait", 1)
+    assert "the job is still running" in done.stderr
+
+
+def on_hosts(cluster: Any, hosts: str) -> Any:
+    for replica, host in zip(cluster, hosts, strict=True):
+        replica.wrapper = ["env", f"CALLSIGN_HOLDER_HOST={host}"]
+    wait_switched(cluster.start().wait_healthy())
+    return cluster
+
+
+def test_a_second_drain_waits_for_the_majority(new_cluster: Any) -> None:
+    replica = on_hosts(new_cluster(3), "abc")[1]
+    call(replica, DONE, "drain", "b", "--when-safe")
+    assert "majority_at_risk" in call(replica, REFUSED, "drain", "c").stderr
+    call(replica, DONE, "drain", "c", "--force")
+    call(replica, DONE, "undrain", "c")
+    with started(replica, "drain", "c", "--when-safe") as drain:
+        await_notice(drain, "waiting for a safe moment")
+        assert list(drains(replica)) == [("b", None)]
+        call(replica, DONE, "undrain", "b")
+        finish(drain, DONE)
+
+
+def test_the_majority_is_checked_again_at_the_end(new_cluster: Any) -> None:
+    cluster = on_hosts(new_cluster(3), "abc")
+    replica = cluster.leader()
+    drained, dead = cluster.followers()
+    host = "abc"[drained.id - 1]
+    runner = job(replica, "report", host)
+    with started(replica, "drain", host) as drain:
+        eventually("the drain", lambda: drains(replica))
+        dead.kill()
+        eventually("a refusal", lambda: replica.ask(
+            "POST", "/api/drains", {"host": host, "ttl_ms": 600000, "check": True}).status == 409)
+        runner.send("release", "report", outcome=SUCCEEDED)
+        assert "majority_at_risk" in finish(drain, REFUSED)[1]
     assert not drains(replica)
+
+
+def test_the_only_replica_gets_a_warning(new_cluster: Any) -> None:
+    replica = on_hosts(new_cluster(1), "a")[1]
+    assert "no majority without a" in call(replica, DONE, "drain", "a").stderr
+
+
+def test_replicas_of_the_last_release_drain_with_a_warning(released_cluster: Any) -> None:
+    replica = released_cluster(1).start().wait_ready()[1]
+    eventually("its level", lambda: replica.ask("GET", "/api/drains").status == 200)
+    assert "upgrade all replicas" in call(replica, DONE, "drain", "a").stderr
+    call(replica, DONE, "undrain", "a")
+    assert not drains(replica)
+
+
+def test_moves_do_not_make_a_service_unstable(replica: Any) -> None:
+    def moved() -> str:
+        page = replica.ask("GET", "/metrics/locks?name=web").body.decode()
+        return next(line for line in page.splitlines() if line.startswith("callsign_lock_moved"))
+
+    runners = {runner.host: runner for runner in service(replica, "web", "ab")}
+    host, samples = "a", {moved()}
+    for _ in range(25):  # more than the record keeps
+        steer(replica, "move", "web")
+        host = hand_over(replica, "web", runners[host])
+        runners[host].report("web")
+        samples.add(moved())
+        assert json.loads(call(replica, DONE, "health", "--lock", "web", "--json").stdout)[
+            "changes"] == 0
+    assert len(samples) == 26
 
 
 def test_mistakes_change_nothing(replica: Any) -> None:
     service(replica, "web", "ab")
-    for host in "A", "a.example.com", "B":
-        assert "similar_host" in call(replica, REFUSED, "drain", host).stderr
+    job(replica, "report", "A").send("release", "report")
+    assert "similar_host" in call(replica, REFUSED, "drain", "A").stderr
     for words in ([], [""], ["a", "b"], ["a", "--env", 1], ["a", "--to", "a"], ["a", "--for", 0],
                   ["a", "--for", "31d"], ["a", "--reason", "x" * 121], ["a", "--reason", "\n"]):
         call(replica, USAGE, "drain", *words)
     call(replica, USAGE, "undrain", "a", "--for", "1h")
     assert not drains(replica) and item(replica, "web")["state"] == "running"
-    unknown = call(replica, DONE, "drain", "c")
-    assert "no singleton runs or waits there" in unknown.stderr
-    assert unknown.stdout.startswith("no singleton has named this host")
 
 
 def test_a_bound_token_cannot_drain(new_cluster: Any, folder: Any) -> None:

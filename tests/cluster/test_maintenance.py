@@ -4,7 +4,6 @@ A host is a replica, and the processes of `callsign run` that report its name. T
 the services and jobs have logged themselves.
 """
 
-import collections
 import concurrent.futures
 import contextlib
 import json
@@ -20,7 +19,6 @@ import pytest
 import cluster as clusters
 from cluster import eventually
 from command import DONE, callsign, url
-from helpers.monitoring import needs
 from helpers.upgrades import wait_switched
 
 PAGE = (clusters.TOP / "docs/operations/maintenance.md").read_text(encoding="utf-8")
@@ -42,7 +40,9 @@ host=${1#root@}
 shift
 case "$*" in
 "cat /proc/sys/kernel/random/boot_id") cat $host.boot 2>/dev/null ;;
-"systemctl reboot") touch $host.reboot; exit 255 ;;
+"cat /proc/sys/kernel/random/boot_id && systemctl reboot")
+    boot=$(cat $host.boot 2>/dev/null) && echo $boot && touch $boot.reboot
+    exit 255 ;;
 esac
 """
 
@@ -61,7 +61,7 @@ class Host:
         self.processes = []
         self.is_up = False
         self.reboots = 0
-        self.file("url").write_text(url(replica))
+        self.boot_id = None
 
     def file(self, suffix):
         return self.folder / f"{self.name}.{suffix}"
@@ -82,7 +82,8 @@ class Host:
 
     def boot(self):
         self.is_up = True
-        self.file("new").write_text(str(uuid.uuid4()))
+        self.boot_id = str(uuid.uuid4())
+        self.file("new").write_text(self.boot_id)
         self.file("new").rename(self.file("boot"))
 
     def shut_down(self):
@@ -95,7 +96,7 @@ class Host:
             process.wait(clusters.LONG_WAIT_S)
 
     def reboot(self, is_over):
-        """ssh works first, and the rest follows slowly, so that the script has to wait for it."""
+        """ssh works first, and the rest follows slowly, so that the next drain has to wait."""
         self.shut_down()
         assert self.replica.terminate(clusters.LONG_WAIT_S) == 0
         self.reboots += 1
@@ -108,9 +109,8 @@ class Host:
 
     def obey_reboots(self, cluster, is_over):
         while not is_over.wait(0.05):
-            if self.file("reboot").exists():
-                self.file("reboot").unlink()
-                assert all(replica.is_ready() for replica in cluster)
+            if (self.folder / f"{self.boot_id}.reboot").exists():
+                assert all(other.running for other in cluster if other is not self.replica)
                 self.reboot(is_over)
 
 
@@ -149,34 +149,37 @@ def hosts_of(folder, service):
     return hosts
 
 
-def start_evenly(cluster, hosts, folder):
-    def has_all_standbys():
-        listed = callsign("ps", "--json", endpoints=cluster).stdout.splitlines()
-        return [json.loads(line)["standby_count"] for line in listed] == [2] * len(SERVICES)
+def await_standbys(cluster):
+    def has_all():
+        listed = map(json.loads, callsign("ps", "--json", endpoints=cluster).stdout.splitlines())
+        counts = [one["standby_count"] for one in listed if one["name"] in SERVICES]
+        return counts == [2] * len(SERVICES)
 
+    eventually("all standbys wait", has_all)
+
+
+def start_evenly(cluster, hosts, folder):
     for i, name in enumerate(SERVICES):
         hosts[i % 3].start_service(name)
     eventually("all services work", lambda: all((folder / f"{s}.log").exists() for s in SERVICES))
     for i, name in enumerate(SERVICES):
         hosts[(i + 1) % 3].start_service(name)
         hosts[(i + 2) % 3].start_service(name)
-    eventually("all standbys wait", has_all_standbys)
+    await_standbys(cluster)
 
 
 def install_scripts(folder):
-    script = block("#!/bin/bash").replace("https://${addresses[$host]}:8101", "$(cat $host.url)")
-    for name, text in ("reboot-and-wait", script), ("ssh", SSH):
+    for name, text in ("reboot-and-wait", block("#!/bin/bash")), ("ssh", SSH):
         (folder / name).write_text(text)
         (folder / name).chmod(0o755)
-    (folder / "ca.crt").touch()
 
 
 @pytest.fixture
 def site(new_cluster, folder):
-    needs("jq")
-    needs("curl")
-    cluster = new_cluster(3, name="replicas").start().wait_healthy()
-    wait_switched(cluster)
+    cluster = new_cluster(3, name="replicas")
+    for x, replica in zip("abc", cluster, strict=True):
+        replica.wrapper = ["env", f"CALLSIGN_HOLDER_HOST=host-{x}"]
+    wait_switched(cluster.start().wait_healthy())
     install_scripts(folder)
     env = {"HOME": str(folder), "PATH": f"{folder}:{clusters.BUILD}:{os.environ['PATH']}",
            "CALLSIGN_ENDPOINTS": ",".join(url(replica) for replica in cluster)}
@@ -190,22 +193,30 @@ def site(new_cluster, folder):
         yield cluster, hosts, env
 
 
-def test_three_hosts_are_rebooted_in_turn(site, folder):
+def test_two_loops_reboot_three_hosts_in_opposite_orders(site, folder):
     cluster, hosts, env = site
+    forward = block("reason=").replace("|| break", "|| exit")
+    backward = forward.replace("host-a host-b host-c", "host-c host-b host-a")
+    assert forward != backward
     is_over = threading.Event()
-    with concurrent.futures.ThreadPoolExecutor(len(hosts) + len(JOBS)) as pool:
+    with concurrent.futures.ThreadPoolExecutor(len(hosts) + len(JOBS) + 2) as pool:
         machines = [pool.submit(host.obey_reboots, cluster, is_over) for host in hosts]
         crons = [pool.submit(run_cron, hosts, job, is_over) for job in JOBS]
         try:
             eventually("the jobs run", lambda: all((folder / f"{j}.log").exists() for j in JOBS))
-            done = clusters.run("bash", "-c", block("for host in"), cwd=folder, env=env,
-                                timeout=LOOP_S)
+            loops = list(pool.map(
+                lambda loop: clusters.run("bash", "-c", loop, cwd=folder, env=env, timeout=LOOP_S),
+                (forward, backward)))
         finally:
             is_over.set()
-    print(done.stdout, done.stderr)
+    for loop in loops:
+        print(loop.stdout, loop.stderr)
     for machine in machines:
         machine.result()
-    assert [host.reboots for host in hosts] == [1, 1, 1]
+    assert [loop.returncode for loop in loops] == [DONE, DONE]
+    assert all(host.reboots in (1, 2) for host in hosts)  # two loops can share a reboot
+    assert any("waiting for a safe moment" in loop.stderr for loop in loops)
+    cluster.wait_healthy()
     assert cluster[1].ask("GET", "/api/drains").json()["drains"] == []
 
     for job, cron in zip(JOBS, crons, strict=True):
@@ -214,10 +225,14 @@ def test_three_hosts_are_rebooted_in_turn(site, folder):
             [event, str(turn)] for turn in range(cron.result()) for event in ("begin", "end")]
     assert all("but this host is drained" in host.file("err").read_text() for host in hosts)
 
-    paths = [hosts_of(folder, name) for name in SERVICES]
-    assert all(len(path) - 1 <= 2 for path in paths), paths
-    assert collections.Counter(path[-1] for path in paths) == {"host-a": 3, "host-b": 3}
+    for name in SERVICES:
+        history = cluster[1].ask("GET", f"/api/history?name={name}").json()["holders"]
+        assert [row["host"] for row in history] == hosts_of(folder, name)
+        assert {row["cause"] for row in history[:-1]} == {"moved"}
+        health = callsign("health", "--lock", name, "--wait", 20, "--json", endpoints=cluster)
+        assert (health.returncode, json.loads(health.stdout)["changes"]) == (DONE, 0)
 
+    await_standbys(cluster)
     back = clusters.run("bash", "-c", block("callsign move mailer"), cwd=folder, env=env)
     assert back.returncode == DONE, back.stderr
     assert hosts_of(folder, "mailer")[-1] == "host-c"
