@@ -454,3 +454,12 @@ void holder_put_operations(struct buf *out, const struct singleton_operations *o
     }
     buf_put_char(out, ']');
 }
+
+void holder_put_token_name(struct buf *out, const struct command_context *author)
+{
+    if (author->name_len > 0) {
+        buf_put_string(out, ",\"token_name\":\"");
+        buf_put(out, author->name, author->name_len);
+        buf_put_char(out, '"');
+    }
+}

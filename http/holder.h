@@ -42,4 +42,8 @@ const char *holder_action_name(enum singleton_action action);
 void holder_put_pause(struct buf *out, const struct singleton_operation *op);
 void holder_put_operations(struct buf *out, const struct singleton_operations *ops);
 
+/* Appends the member token_name, by which a client recognizes its own pause or drain. Appends
+ * nothing in a cluster without tokens. */
+void holder_put_token_name(struct buf *out, const struct command_context *author);
+
 #endif

@@ -77,6 +77,7 @@ static const struct param params[] = {
     {"client", QUERY_CLIENT, ERR_BAD_QUERY, 0, "client= is not the name of a token or an address"},
     {"attributes", QUERY_NODE_ATTRIBUTES, ERR_BAD_QUERY, FIELD(with_attributes),
      "attributes= is neither true nor false"},
+    {"all", QUERY_ALL, ERR_BAD_QUERY, FIELD(all), "all= is neither true nor false"},
     {"all_envs", QUERY_ALL_ENVS, ERR_BAD_QUERY, FIELD(all_envs),
      "all_envs= is neither true nor false"},
     {"attention", QUERY_ATTENTION, ERR_BAD_QUERY, FIELD(attention),
@@ -269,6 +270,7 @@ static bool read_value(const struct param *p, char *value, size_t len, uint64_t 
     case QUERY_CREDENTIALS:
     case QUERY_VALUES:
     case QUERY_KEYS_ONLY:
+    case QUERY_ALL:
     case QUERY_ALL_ENVS:
     case QUERY_ATTENTION:
     case QUERY_CHANGING:

@@ -69,6 +69,7 @@ enum {
 #define QUERY_PAUSED    (UINT64_C(1) << 40)
 #define QUERY_CHANGING  (UINT64_C(1) << 41)
 #define QUERY_REASON    (UINT64_C(1) << 42)
+#define QUERY_ALL       (UINT64_C(1) << 43)
 
 enum { QUERY_WAIT_MAX = 30 };
 
@@ -113,6 +114,7 @@ struct query {
     bool replace;
     bool if_unlocked;
     bool if_unused;
+    bool all;
     bool all_envs;
     bool attention;
     bool changing;

@@ -502,6 +502,7 @@ struct service_member {
     enum service_role role;
     char peer_address[SERVICE_ADDRESS_MAX];
     char http_address[SERVICE_ADDRESS_MAX]; /* "" if there was never contact with the member */
+    char host[SINGLETON_HOST_MAX + 1];      /* "" if it is unknown */
     bool connected;                         /* there are links in both directions */
     char why[SERVICE_TROUBLE_MAX];          /* why the member is unreachable, or "" */
     enum link_fault fault;                  /* the kind of `why` */

@@ -82,6 +82,9 @@ static void put_member(struct buf *out, const struct service_cluster *c,
     put_string(out, "peer_address", m->peer_address);
     put_string(out, "http_address", m->http_address);
     put_bool(out, "connected", m->connected);
+    if (m->host[0] != '\0') {
+        put_string(out, "host", m->host);
+    }
     put_number_or_null(out, "lag", m->lag_known, m->lag);
     put_number_or_null(out, "last_contact_ms", heard, m->last_contact_ms);
     put_number_or_null(out, "level", m->level != 0, m->level);

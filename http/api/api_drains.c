@@ -4,11 +4,13 @@
  * Unknown members are refused: if a misspelt reason were ignored, the caller would change the drain
  * of another script.
  */
+#include <inttypes.h>
 #include <sys/param.h>
 
 #include "base/buf.h"
 #include "http/api/api.h"
 #include "http/drain.h"
+#include "http/holder.h"
 #include "http/json.h"
 #include "http/server/exchange.h"
 #include "http/write.h"
@@ -23,6 +25,8 @@ struct drain_body {
     uint64_t ttl_ms;
     struct json_text reason;
     bool must_exist;
+    bool is_checked;
+    bool is_forced;
 };
 
 /* The places of the members in the table. */
@@ -33,6 +37,8 @@ static const struct json_member drain_members[] = {
     {"ttl_ms", JSON_ID, offsetof(struct drain_body, ttl_ms)},
     {"reason", JSON_TEXT, offsetof(struct drain_body, reason)},
     {"existing", JSON_BOOL, offsetof(struct drain_body, must_exist)},
+    {"check", JSON_BOOL, offsetof(struct drain_body, is_checked)},
+    {"force", JSON_BOOL, offsetof(struct drain_body, is_forced)},
 };
 
 /* Copies the host and the reason into the command. Returns false if they are invalid. */
@@ -54,9 +60,17 @@ static bool take_drain_key(struct exchange *x, const struct drain_body *body, ui
     return command_drain_key_valid(key);
 }
 
+static enum drain_check choose_drain_check(const struct drain_body *body)
+{
+    if (body->is_forced) {
+        return DRAIN_CHECK_NEVER;
+    }
+    return body->is_checked ? DRAIN_CHECK_ALWAYS : DRAIN_CHECK_IF_NEW;
+}
+
 void api_drains_post(struct exchange *x)
 {
-    static const struct json_schema schema = {drain_members, 4};
+    static const struct json_schema schema = {drain_members, 6};
     const uint64_t time_ms = MAX(service_time_ms(x->host->service), 1);
     struct drain_body body = {.ttl_ms = 0};
     struct json_result result;
@@ -82,7 +96,8 @@ void api_drains_post(struct exchange *x)
     x->request.command = (struct command){.op = COMMAND_DRAIN_SET,
                                           .drain = {.time_ms = MIN(time_ms, DRAIN_TIME_MAX_MS),
                                                     .ttl_ms = body.ttl_ms,
-                                                    .must_exist = body.must_exist}};
+                                                    .must_exist = body.must_exist,
+                                                    .check = choose_drain_check(&body)}};
     if (!take_drain_key(x, &body, result.seen)) {
         exchange_refuse(x, ERR_BAD_JSON, DRAIN_KEY_RULE);
         return;
@@ -92,12 +107,49 @@ void api_drains_post(struct exchange *x)
     }
 }
 
+static void refuse_for_majority(struct exchange *x)
+{
+    static const char *const troubles[DRAIN_VOTER_STATES] = {
+        [DRAIN_VOTER_READY] = "does not know the name of its host",
+        [DRAIN_VOTER_UNREACHABLE] = "is unreachable",
+        [DRAIN_VOTER_BEHIND] = "is behind, or its disk stores nothing",
+        [DRAIN_VOTER_STOPPING] = "is stopping",
+        [DRAIN_VOTER_SHORT_OF_SPACE] = "is short of disk space",
+    };
+    const struct singleton_text host = x->request.command.drain.key.host;
+    const struct verdict *v = &x->request.verdict;
+    const struct verdict_majority *m = &v->majority;
+    struct buf why;
+
+    buf_init(&why, 2 * COMMAND_NAME_MAX);
+    buf_printf(&why, "without %.*s, %u of %u voters would remain, and a majority needs %u",
+               (int)host.len, host.at, m->remaining, m->voters, m->voters / 2U + 1);
+    if (v->name != NULL) {
+        buf_printf(&why, "; drained already: %.*s", (int)v->name->len, v->name->bytes);
+    }
+    if (m->unfit_id != 0) {
+        buf_printf(&why, "; replica %" PRIu64 " %s", m->unfit_id, troubles[m->unfit_state]);
+    }
+    buf_put_char(&why, '\0');
+    exchange_refuse(x, ERR_MAJORITY_AT_RISK, (const char *)why.data);
+    buf_fini(&why);
+}
+
 void api_drains_post_answer(struct exchange *x)
 {
+    static const char *const majorities[] = {
+        [VERDICT_MAJORITY_UNCHECKED] = "unchecked",
+        [VERDICT_MAJORITY_KEPT] = "kept",
+        [VERDICT_MAJORITY_IMPOSSIBLE] = "impossible",
+    };
     const struct command *c = &x->request.command;
     const struct verdict *v = &x->request.verdict;
     struct host_drain d;
 
+    if (v->majority.outcome == VERDICT_MAJORITY_AT_RISK) {
+        refuse_for_majority(x);
+        return;
+    }
     if (!exchange_has_succeeded(x)) {
         return;
     }
@@ -108,6 +160,8 @@ void api_drains_post_answer(struct exchange *x)
     json_put_bool(&x->out, v->created);
     buf_put_string(&x->out, ",\"drain\":");
     drain_put(&x->out, &d);
+    buf_put_string(&x->out, ",\"majority\":");
+    json_put_string(&x->out, majorities[v->majority.outcome]);
     buf_put_string(&x->out, "}\n");
     exchange_reply(x, MHD_HTTP_OK, "application/json");
 }
@@ -123,7 +177,12 @@ void api_drains_delete(struct exchange *x)
         exchange_refuse(x, ERR_BAD_QUERY, DRAIN_KEY_RULE);
         return;
     }
-    x->request.command = (struct command){.op = COMMAND_DRAIN_END, .drain.key = key};
+    if (q->all && (q->seen & QUERY_REASON) != 0) {
+        exchange_refuse(x, ERR_BAD_QUERY, "all=true ends the drains of all reasons: omit reason=");
+        return;
+    }
+    x->request.command = (struct command){.op = q->all ? COMMAND_DRAIN_END_ALL : COMMAND_DRAIN_END,
+                                          .drain.key = key};
     if (write_take_no_conditions(x) && write_take_key(x)) {
         exchange_prepare(x, SERVICE_WRITE);
     }
@@ -148,6 +207,7 @@ void api_drains_list(struct exchange *x)
     struct service_request *r = &x->request;
 
     r->list = (struct service_list){.host = q->host, .host_len = q->host_len};
+    r->command.context = exchange_context(x); /* for the name of the token */
     r->consistency = q->consistency;
     r->at_least = q->at_least;
     exchange_prepare(x, SERVICE_DRAINS);
@@ -165,6 +225,7 @@ void api_drains_list_answer(struct exchange *x)
     x->staleness_ms = r->staleness_ms;
     buf_put_string(&x->out, "{\"drains\":");
     drain_put_all(&x->out, r->drains);
+    holder_put_token_name(&x->out, &r->command.context);
     json_put_known_time(&x->out, ",\"now\":", service_time_ms(x->host->service));
     json_put_number(&x->out, ",\"revision\":", r->revision);
     buf_put_string(&x->out, "}\n");

@@ -49,7 +49,7 @@ void api_singletons_list(struct exchange *x)
         r->list.is_exact = true;
     }
     r->command.env_id = query_env_id(q);
-    r->command.context = exchange_context(x); /* for put_token_name() */
+    r->command.context = exchange_context(x); /* for holder_put_token_name() */
     r->consistency = q->consistency;
     r->at_least = q->at_least;
     exchange_prepare(x, SERVICE_SINGLETONS);
@@ -201,16 +201,6 @@ static void put_bindings(struct buf *out, const struct service_request *r)
     buf_put_char(out, ']');
 }
 
-/* Lets a client recognize its own pause. The name of a token needs no escapes. */
-static void put_token_name(struct buf *out, const struct command_context *author)
-{
-    if (author->name_len > 0) {
-        buf_put_string(out, ",\"token_name\":\"");
-        buf_put(out, author->name, author->name_len);
-        buf_put_char(out, '"');
-    }
-}
-
 static void put_page_drains(struct buf *out, const struct service_drains *drains)
 {
     if (drains == NULL || drains->count == 0) {
@@ -246,7 +236,7 @@ static void put_singletons(struct exchange *x)
         cursor_put_next_in_env(out, page->last, page->last_len, page->last_env_id);
     }
     put_bindings(out, &x->request);
-    put_token_name(out, &x->request.command.context);
+    holder_put_token_name(out, &x->request.command.context);
     put_page_drains(out, x->request.drains);
     buf_put_string(out, ",\"reports\":true");
     json_put_known_time(out, ",\"now\":", service_time_ms(x->host->service));

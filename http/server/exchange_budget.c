@@ -222,7 +222,8 @@ static size_t cluster_bytes(const struct exchange *x)
     }
     return sizeof(struct service_cluster) + escaped(SERVICE_WHY_MAX) + FRAME_BYTES +
            escaped(sizeof(struct service_details)) +
-           SERVICE_MEMBERS_MAX * (MEMBER_BYTES + escaped(2 * (size_t)SERVICE_ADDRESS_MAX));
+           SERVICE_MEMBERS_MAX *
+               (MEMBER_BYTES + escaped(2 * (size_t)SERVICE_ADDRESS_MAX + SINGLETON_HOST_MAX));
 }
 
 static size_t environments_bytes(const struct exchange *x)

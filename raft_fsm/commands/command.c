@@ -754,6 +754,8 @@ struct command_fingerprint command_fingerprint(const struct command *c)
         asked.restore.id = 0;
     } else if (c->op == COMMAND_DRAIN_SET) {
         asked.drain.time_ms = 0;
+        asked.drain.check = DRAIN_CHECK_IF_NEW; /* it is dropped below its level */
+        asked.drain.voters.len = 0;
     } else if (c->op == COMMAND_VALUES) {
         asked.limits.bytes_max = 0;
         asked.flags &= ~(unsigned)COMMAND_ORDERED; /* a client may raise the number for a retry */

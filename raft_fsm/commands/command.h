@@ -213,7 +213,7 @@ struct command {
         struct command_control control;   /* commands about lunatic nodes */
         struct vault_record record;       /* VAULT_SET */
         struct command_steering steering; /* LOCKS_STEER */
-        struct command_drain drain;       /* DRAIN_SET, DRAIN_END */
+        struct command_drain drain;       /* DRAIN_SET, DRAIN_END, DRAIN_END_ALL */
         uint64_t drain_revision;          /* DRAIN_EXPIRE */
     };
 };

@@ -9,6 +9,8 @@
  *   u64 sequence   with FLAG_SEQUENCE: not 0
  *   u64 id, u64 nonce
  *                  with FLAG_CLAIM: of a ticket
+ *   u8 outcome, u8 voters, u8 remaining, u8 unfit_state, u64 unfit_id
+ *                  with FLAG_MAJORITY: the outcome is not 0
  *   u64 env_id, u16 len, name
  *                  with FLAG_NAME
  *   u8 at, u8 outcome
@@ -41,6 +43,7 @@ enum {
     FLAG_NAME = 1 << 7,
     FLAG_REMOVED = 1 << 8,
     FLAG_SEQUENCE = 1 << 9,
+    FLAG_MAJORITY = 1 << 10,
 };
 
 enum {
@@ -99,6 +102,7 @@ static const struct {
     {84, ERR_DRAIN_NOT_FOUND},
     {85, ERR_TOO_MANY_DRAINS},
     {86, ERR_WRITE_SUPERSEDED},
+    {88, ERR_MAJORITY_AT_RISK},
 };
 
 enum { OUTCOMES = sizeof outcomes / sizeof outcomes[0] };
@@ -177,6 +181,19 @@ static void code_owner(struct codec x, unsigned flags, struct owner *o)
     }
 }
 
+static void code_majority(struct codec x, struct verdict_majority *m)
+{
+    m->outcome = codec_u8(x, m->outcome);
+    m->voters = codec_u8(x, m->voters);
+    m->remaining = codec_u8(x, m->remaining);
+    m->unfit_state = codec_u8(x, m->unfit_state);
+    m->unfit_id = codec_u64(x, m->unfit_id);
+    if (x.in != NULL &&
+        (m->outcome > VERDICT_MAJORITY_AT_RISK || m->unfit_state >= DRAIN_VOTER_STATES)) {
+        x.in->bad = true;
+    }
+}
+
 /* Writes or reads the numbers in front of the name. */
 static void code_numbers(struct codec x, unsigned flags, struct verdict *v)
 {
@@ -193,6 +210,9 @@ static void code_numbers(struct codec x, unsigned flags, struct verdict *v)
     if ((flags & FLAG_CLAIM) != 0) {
         v->claim.id = codec_u64(x, v->claim.id);
         v->claim.nonce = codec_u64(x, v->claim.nonce);
+    }
+    if ((flags & FLAG_MAJORITY) != 0) {
+        code_majority(x, &v->majority);
     }
 }
 
@@ -285,6 +305,9 @@ static unsigned flags_of(const struct verdict *v)
     }
     if (v->claim.id != 0) {
         flags |= FLAG_CLAIM;
+    }
+    if (v->majority.outcome != VERDICT_MAJORITY_UNCHECKED) {
+        flags |= FLAG_MAJORITY;
     }
     if (v->name != NULL) {
         flags |= FLAG_NAME;

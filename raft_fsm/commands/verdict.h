@@ -53,6 +53,23 @@ struct verdict_name {
     char bytes[];
 };
 
+/* The numbers are part of the format. */
+enum verdict_majority_outcome {
+    VERDICT_MAJORITY_UNCHECKED = 0,
+    VERDICT_MAJORITY_KEPT = 1,
+    VERDICT_MAJORITY_IMPOSSIBLE = 2,
+    VERDICT_MAJORITY_AT_RISK = 3,
+};
+
+/* Whether the cluster can do without a host (registry_majority.h). */
+struct verdict_majority {
+    uint8_t outcome; /* enum verdict_majority_outcome; the other members are only for AT_RISK */
+    uint8_t voters;
+    uint8_t remaining;   /* the voters that count */
+    uint8_t unfit_state; /* enum drain_voter_state; READY if the trouble is an unknown host */
+    uint64_t unfit_id;   /* a voter that does not count, although its host has no drain; or 0 */
+};
+
 struct verdict_results {
     unsigned count;
     struct verdict_result at[];
@@ -77,8 +94,10 @@ struct verdict {
 
     /* CLAIM: with OK the granted claim, with CLAIM_HELD the waiting ticket, if any. */
     struct verdict_claim claim;
-    /* CLAIM_CONFIRM: the claimed name, owned; else NULL. */
+    /* Owned, or NULL. CLAIM_CONFIRM: the claimed name. MAJORITY_AT_RISK: a list of drained hosts. */
     struct verdict_name *name;
+
+    struct verdict_majority majority; /* DRAIN_SET */
 
     /* With BATCH_REFUSED, the index of the refused operation, from 0, and the reason. `owner` is
      * then the owner of that operation's name. */

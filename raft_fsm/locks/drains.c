@@ -48,23 +48,31 @@ static int compare_drain_texts(struct singleton_text a, struct singleton_text b)
     return (a.len > b.len) - (a.len < b.len);
 }
 
-static int compare_drain(const struct host_drain *d, const struct drain_key *key)
+static int compare_drain(const struct host_drain *d, const struct drain_key *key,
+                         struct singleton_text by)
 {
     const struct drain_key own = drain_key_of(d);
     const int order = compare_drain_texts(own.host, key->host);
 
-    return order != 0 ? order : compare_drain_texts(own.reason, key->reason);
+    if (order != 0) {
+        return order;
+    }
+    if (own.reason.len == 0 && key->reason.len == 0) {
+        return compare_drain_texts(drain_by(d), by);
+    }
+    return compare_drain_texts(own.reason, key->reason);
 }
 
 /* The position of the first drain that does not precede the key. */
-static unsigned search_drains(const struct drains *t, const struct drain_key *key)
+static unsigned search_drains(const struct drains *t, const struct drain_key *key,
+                              struct singleton_text by)
 {
     unsigned low = 0, high = t->count;
 
     while (low < high) {
         const unsigned middle = (low + high) / 2;
 
-        if (compare_drain(&t->at[middle], key) < 0) {
+        if (compare_drain(&t->at[middle], key, by) < 0) {
             low = middle + 1;
         } else {
             high = middle;
@@ -73,14 +81,20 @@ static unsigned search_drains(const struct drains *t, const struct drain_key *ke
     return low;
 }
 
-const struct host_drain *drains_find(const struct drains *t, const struct drain_key *key)
+const struct host_drain *drains_find(const struct drains *t, const struct drain_key *key,
+                                     struct singleton_text by)
 {
-    const unsigned at = search_drains(t, key);
+    const unsigned at = search_drains(t, key, by);
 
-    if (at == t->count || compare_drain(&t->at[at], key) != 0) {
+    if (at == t->count || compare_drain(&t->at[at], key, by) != 0) {
         return NULL;
     }
     return &t->at[at];
+}
+
+static unsigned search_host(const struct drains *t, struct singleton_text host)
+{
+    return search_drains(t, &(struct drain_key){.host = host}, (struct singleton_text){.len = 0});
 }
 
 static bool has_host_at(const struct drains *t, unsigned at, struct singleton_text host)
@@ -90,12 +104,12 @@ static bool has_host_at(const struct drains *t, unsigned at, struct singleton_te
 
 bool drains_have_host(const struct drains *t, struct singleton_text host)
 {
-    return has_host_at(t, search_drains(t, &(struct drain_key){.host = host}), host);
+    return has_host_at(t, search_host(t, host), host);
 }
 
 struct drain_span drains_of_host(const struct drains *t, struct singleton_text host)
 {
-    const unsigned first = search_drains(t, &(struct drain_key){.host = host});
+    const unsigned first = search_host(t, host);
     struct drain_span span = {.count = 0};
 
     while (has_host_at(t, first + span.count, host)) {
@@ -117,9 +131,9 @@ static uint64_t mix_drain(const struct host_drain *d)
 void drains_set(struct drains *t, const struct host_drain *d)
 {
     const struct drain_key key = drain_key_of(d);
-    const unsigned at = search_drains(t, &key);
+    const unsigned at = search_drains(t, &key, drain_by(d));
 
-    if (drains_find(t, &key) != NULL) {
+    if (drains_find(t, &key, drain_by(d)) != NULL) {
         t->digest -= mix_drain(&t->at[at]);
     } else {
         CHECK(t->count < DRAINS_MAX);
@@ -193,7 +207,7 @@ enum err drains_read(struct drains *t, struct cursor *in, uint64_t revision)
     if (in->bad || d.revision == 0 || d.revision > revision || !are_drain_times_valid(&d)) {
         return ERR_MALFORMED;
     }
-    if (t->count == DRAINS_MAX || search_drains(t, &key) != t->count) {
+    if (t->count == DRAINS_MAX || search_drains(t, &key, by) != t->count) {
         return ERR_MALFORMED;
     }
     drains_set(t, &d);
@@ -207,7 +221,7 @@ void drains_verify(const struct drains *t, struct findings *f)
     for (unsigned i = 0; i < t->count; i++) {
         const struct drain_key key = drain_key_of(&t->at[i]);
 
-        findings_expect(f, i == 0 || compare_drain(&t->at[i - 1], &key) < 0,
+        findings_expect(f, i == 0 || compare_drain(&t->at[i - 1], &key, drain_by(&t->at[i])) < 0,
                         "drains: the array is in order");
         digest += mix_drain(&t->at[i]);
     }

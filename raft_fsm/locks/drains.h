@@ -2,7 +2,8 @@
  * drains.h - the table of drained hosts. registry_drains.h decides what a drain means.
  *
  * Invariants
- *   1. The drains are sorted by host and reason, and no two have the same key.
+ *   1. The drains are sorted by host, reason and `by`. Two have the same key only if they have no
+ *      reason and differ in `by`.
  *   2. There are at most DRAINS_MAX, and none is dropped to make room.
  *
  * Threads: one at a time; a view has a copy of the array.
@@ -71,8 +72,9 @@ struct host_drain drains_make(const struct drain_key *key, struct singleton_text
 
 void drains_fini(struct drains *t);
 
-/* Returns NULL if there is no such drain. */
-const struct host_drain *drains_find(const struct drains *t, const struct drain_key *key);
+/* Returns NULL if there is no such drain. `by` matters only if the key has no reason. */
+const struct host_drain *drains_find(const struct drains *t, const struct drain_key *key,
+                                     struct singleton_text by);
 bool drains_have_host(const struct drains *t, struct singleton_text host);
 struct drain_span drains_of_host(const struct drains *t, struct singleton_text host);
 

@@ -3,6 +3,7 @@
 #include "raft_fsm/commands/command.h"
 #include "raft_fsm/locks/ticket_key.h"
 #include "raft_fsm/registry/registry_internal.h"
+#include "raft_fsm/registry/registry_majority.h"
 #include "raft_fsm/registry/registry_singletons.h"
 #include "raft_fsm/state/history.h"
 
@@ -139,9 +140,31 @@ static void count_drain_change(struct registry *r, enum history_kind kind,
     }
 }
 
+/* Returns the drain that the present command means by this key, or NULL. */
+static const struct host_drain *find_meant_drain(const struct registry *r,
+                                                 const struct drain_key *key)
+{
+    const struct drain_span of_host = drains_of_host(&r->drains, key->host);
+    struct singleton_text by = registry_recording_token(r);
+
+    if (!registry_has(r, FEATURE_OWN_DRAINS) && of_host.count > 0) {
+        by = drain_by(of_host.at); /* all tokens share the drain without a reason, which is first */
+    }
+    return drains_find(&r->drains, key, by);
+}
+
+static bool must_keep_majority(const struct registry *r, const struct command_drain *wish,
+                               bool is_new)
+{
+    if (!registry_has(r, FEATURE_SAFE_DRAINS) || wish->voters.len == 0) {
+        return false;
+    }
+    return wish->check == DRAIN_CHECK_ALWAYS || (wish->check == DRAIN_CHECK_IF_NEW && is_new);
+}
+
 static void set_drain(struct registry *r, const struct command_drain *wish, struct verdict *v)
 {
-    const struct host_drain *earlier = drains_find(&r->drains, &wish->key);
+    const struct host_drain *earlier = find_meant_drain(r, &wish->key);
     struct host_drain made = drains_make(&wish->key, registry_recording_token(r));
 
     if (earlier == NULL && wish->must_exist) {
@@ -152,11 +175,20 @@ static void set_drain(struct registry *r, const struct command_drain *wish, stru
         v->err = ERR_TOO_MANY_DRAINS;
         return;
     }
+    if (must_keep_majority(r, wish, earlier == NULL)) {
+        registry_majority_judge(&r->drains, wish, v);
+    }
+    if (v->err != ERR_OK) {
+        return;
+    }
     made.revision = r->revision + 1;
     made.since_ms = earlier != NULL ? earlier->since_ms : wish->time_ms;
     made.until_ms = wish->time_ms + wish->ttl_ms;
     made.ttl_ms = wish->ttl_ms;
     v->created = earlier == NULL;
+    if (earlier != NULL) {
+        drains_remove(&r->drains, earlier); /* its `by` may differ */
+    }
     drains_set(&r->drains, &made);
     count_drain_change(r, HISTORY_DRAIN, &made, v);
     v->has_owner = true;
@@ -172,6 +204,26 @@ static void end_drain(struct registry *r, const struct host_drain *d, struct ver
     count_drain_change(r, HISTORY_UNDRAIN, d, v);
     drains_remove(&r->drains, d);
     wake_withheld(r);
+}
+
+static void end_all_drains(struct registry *r, struct singleton_text host, struct verdict *v)
+{
+    const struct drain_span span = drains_of_host(&r->drains, host);
+
+    if (!registry_has(r, FEATURE_OWN_DRAINS)) {
+        v->err = ERR_PRECONDITION_FAILED;
+        return;
+    }
+    if (r->revision >= UINT64_MAX - span.count) {
+        v->err = ERR_REVISION_EXHAUSTED;
+        return;
+    }
+    /* Each removal moves the next drain to span.at. Only the last one can wake a waiter. */
+    for (unsigned i = 1; i < span.count; i++) {
+        count_drain_change(r, HISTORY_UNDRAIN, span.at, v);
+        drains_remove(&r->drains, span.at);
+    }
+    end_drain(r, span.at, v);
 }
 
 static const struct host_drain *find_by_revision(const struct drains *t, uint64_t revision)
@@ -193,7 +245,9 @@ void registry_drains_apply(struct registry *r, const struct command *c, struct v
     } else if (c->op == COMMAND_DRAIN_SET) {
         set_drain(r, &c->drain, v);
     } else if (c->op == COMMAND_DRAIN_END) {
-        end_drain(r, drains_find(&r->drains, &c->drain.key), v);
+        end_drain(r, find_meant_drain(r, &c->drain.key), v);
+    } else if (c->op == COMMAND_DRAIN_END_ALL) {
+        end_all_drains(r, c->drain.key.host, v);
     } else if (c->op == COMMAND_DRAIN_EXPIRE) {
         end_drain(r, find_by_revision(&r->drains, c->drain_revision), v);
     } else {

@@ -14,7 +14,7 @@
  *      and polls of its client do not bring it back.
  *   3. One command wakes at most REGISTRY_LOCKS_STEP tickets. The leader proposes
  *      COMMAND_DRAIN_WAKE while others can be woken, also after a change of a lease or a claim.
- *   4. A command that changes a drain takes one revision, which the history shows.
+ *   4. Each change of a drain takes one revision, which the history shows.
  *
  * The result of COMMAND_DRAIN_SET has since_ms in owner.node_id, and until_ms in owner.process_id.
  *

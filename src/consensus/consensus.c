@@ -64,6 +64,7 @@ enum err consensus_init(struct consensus *c, const struct consensus_config *conf
     c->progress = env->progress;
     c->data = env->data;
     list_init(&c->queue);
+    list_init(&c->held);
     buf_init(&c->encoded, COMMAND_BATCH_BYTES_MAX + COMMAND_ENCODED_MAX);
     fsm_init(&c->fsm, config->hash_key, on_fsm_fatal, on_may_snapshot, c);
     consensus_stats_init(c);
@@ -175,6 +176,9 @@ enum err consensus_propose(struct consensus *c, struct proposal *p)
     p->refusal.reason = COMMAND_NOT_REFUSED;
     if (p->first) {
         list_push_front(&c->queue, &p->link);
+    } else if (command_drain_needs_voters(p->command)) {
+        p->survey.round = 0;
+        list_push_back(&c->held, &p->link);
     } else {
         list_push_back(&c->queue, &p->link);
     }
@@ -199,6 +203,7 @@ bool consensus_take_back(struct consensus *c, struct proposal *p)
 void consensus_take_queue(struct consensus *c, struct list *ret_queue)
 {
     list_splice_back(ret_queue, &c->queue);
+    list_splice_back(ret_queue, &c->held);
     c->queued = 0;
 }
 

@@ -116,7 +116,10 @@ struct consensus {
     struct raft_fsm timed_fsm; /* the wrapper that libraft calls; it times the calls of `fsm` */
     struct consensus_config config;
     struct list queue;
-    unsigned queued;
+    /* Proposals that need the voters. The owner sets `voters`, and then moves them to `queue`. */
+    struct list held;
+    struct drain_voters voters;
+    unsigned queued; /* in both lists */
     struct pipeline pipeline;
     struct consensus_flight flights[PIPELINE_ENTRIES_MAX]; /* indexed like pipeline.entries */
     bool draining_pipeline; /* no entry is submitted until none is in flight */

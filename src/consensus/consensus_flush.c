@@ -128,13 +128,18 @@ static unsigned fill(struct consensus *c, struct consensus_flight *f, struct raf
     f->count = 0;
     while (has_next(c) && c->pipeline.tickets + tickets < PIPELINE_TICKETS_MAX) {
         struct proposal *p = LIST_ENTRY(c->queue.next, struct proposal, link);
-        struct command mark, refused, timed;
+        struct command mark, refused, surveyed, timed;
         const struct command *command = p->command;
 
         if (p->refusal.reason != COMMAND_NOT_REFUSED) {
             refused = *command;
             command_ensure_context(&refused)->refusal = p->refusal;
             command = &refused;
+        }
+        if (command_drain_needs_voters(command)) {
+            surveyed = *command;
+            surveyed.drain.voters = c->voters;
+            command = &surveyed;
         }
         if (f->count == 0) {
             command = add_time(c, command, &timed);

@@ -24,6 +24,13 @@ typedef void (*proposal_done_cb)(struct proposal *p, enum err err, const struct 
 /* Where a proposal waits, so that it can be withdrawn. */
 enum proposal_place { PROPOSAL_PARKED, PROPOSAL_CONSENSUS, PROPOSAL_FORWARD };
 
+/* What a drain waits for before it is logged (core_survey.h). */
+struct proposal_survey {
+    uint64_t round; /* the first one that has begun after its arrival; 0: none has */
+    uint64_t index; /* the entry that the voters must store */
+    uint64_t until_ms;
+};
+
 struct proposal {
     const struct command *command; /* a valid command, borrowed until `done` is called */
     proposal_done_cb done;
@@ -35,6 +42,7 @@ struct proposal {
     struct relay_item forward; /* used by forward.c */
     /* Set by consensus_quota.c while the proposal is queued, and logged with the command. */
     struct command_refusal refusal;
+    struct proposal_survey survey;
 };
 
 #endif

@@ -150,12 +150,22 @@ static void on_written(struct proposal *p, enum err err, const struct verdict *v
     }
 }
 
+/* Whether the command has a choice that the level applied here cannot log. */
+static bool lacks_drain_check(const struct core *c, const struct command *command)
+{
+    return command->op == COMMAND_DRAIN_SET && command->drain.check != DRAIN_CHECK_IF_NEW &&
+           !registry_has(registry(c), FEATURE_SAFE_DRAINS);
+}
+
 void core_propose(struct core *c, struct service_request *r)
 {
     if (!registry_has(registry(c), FEATURE_WRITERS)) {
         r->command.context.writer = (struct command_writer){.id = 0};
     }
     r->is_ordered = command_has_writer(&r->command);
+    if (lacks_drain_check(c, &r->command)) {
+        r->command.drain.check = DRAIN_CHECK_IF_NEW;
+    }
     r->proposal.command = &r->command;
     r->proposal.done = on_written;
     r->proposal.forwarded = false;
@@ -196,6 +206,9 @@ static bool must_catch_up(const struct core *c, const struct service_request *r)
     }
     if (r->command.op == COMMAND_LOCKS_STEER) {
         return true; /* this replica may not know the last keys of the gateway */
+    }
+    if (lacks_drain_check(c, &r->command)) {
+        return true; /* the choice is dropped only if the cluster lacks the level */
     }
     if (r->tenant.is_guest) {
         return true; /* this replica may not know the last tickets of the node */
@@ -580,6 +593,9 @@ static void turn_requests(struct core *c)
     core_locks_turn(c);
     core_drains_turn(c);
 
+    /* As the leader, queue the drains whose voters have responded. */
+    core_survey_turn(c);
+
     /* Check the deadlines last, so that they do not end a request that was just answerable. */
     scan_deadlines(c, &c->requests, SCAN_MS);
     scan_deadlines(c, &c->polls, c->polls.count < MANY_POLLS ? POLLS_SCAN_MS : MANY_POLLS_SCAN_MS);
@@ -686,6 +702,7 @@ enum err core_init(struct core *c, const struct core_config *config, const struc
     }
     c->consensus.life = config->life;
     core_yield_init(c);
+    core_survey_init(c, config);
     readgate_init(&c->readgate, &c->consensus, env->net, id, heartbeat_ms);
     c->readgate.now_ms = env->now_ms;
     c->readgate.round = c->readgate.ended = config->life >> 1;
@@ -782,5 +799,6 @@ void core_fini(struct core *c)
     members_fini(&c->members);
     forward_fini(&c->forward);
     leases_fini(&c->leases);
+    core_survey_fini(c);
     consensus_fini(&c->consensus);
 }

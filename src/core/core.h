@@ -41,6 +41,7 @@
 #include "core/core_lanes.h"
 #include "core/core_locks.h"
 #include "core/core_runtimes.h"
+#include "core/core_survey.h"
 #include "core/core_view.h"
 #include "core/core_yield.h"
 #include "core/disklag.h"
@@ -72,7 +73,8 @@ struct core_config {
     bool needs_confirmation;
     struct doubt_config doubt;
     struct consent_note note;
-    uint64_t life; /* random number that identifies this process start */
+    uint64_t life;              /* random number that identifies this process start */
+    struct singleton_text host; /* of this machine (holder_host.h); core_init() copies it */
     /* Random identity that the cluster gets if this replica is its first leader. */
     uint8_t identity[COMMAND_IDENTITY_BYTES];
 };
@@ -174,8 +176,10 @@ struct core {
     struct core_claims claims;
     struct core_locks locks;
     struct core_drains drains;
+    struct core_survey survey;
     struct core_runtimes runtimes;
-    bool is_leaving; /* core_leave() was called */
+    bool has_stop_signal; /* set by the owner, which may delay the stop */
+    bool is_leaving;      /* core_leave() was called */
     bool draining;
     uint64_t addresses_version; /* set by the owner: that of struct service_addresses */
     bool short_of_space;        /* the disk is almost full, so this replica must not lead */

@@ -46,6 +46,9 @@ enum err core_on_frame(struct core *c, uint64_t from, const struct frame *f)
     case FRAME_MEMBERS:
     case FRAME_MEMBERS_RESULT:
         return relay_on_frame(&c->members.relay, from, f);
+    case FRAME_SURVEY:
+    case FRAME_SURVEY_RESULT:
+        return core_survey_on_frame(c, from, f);
     default:
         return ERR_MALFORMED;
     }
@@ -65,6 +68,7 @@ void core_on_link_down(struct core *c, uint64_t id, bool outgoing)
         core_condition_note_lost(c, id);
     }
     readgate_link_down(&c->readgate, id);
+    core_survey_link_down(c, id);
     relay_link_down(&c->forward.relay, id);
     relay_link_down(&c->leases.relay, id);
     if (!outgoing) {

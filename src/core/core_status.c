@@ -56,6 +56,13 @@ static unsigned level_of(const struct core *c, uint64_t id)
     return g == NULL ? 0 : g->level;
 }
 
+static void fill_host(const struct core *c, struct service_member *m)
+{
+    const struct singleton_text host = core_survey_host_of(c, m->id);
+
+    snprintf(m->host, sizeof m->host, "%.*s", (int)host.len, host.at);
+}
+
 static void fill_unconfirmed(const struct core *c, struct service_cluster *ret_cluster)
 {
     if (ret_cluster->trouble != SERVICE_NO_TROUBLE || ret_cluster->leader_id == 0 ||
@@ -147,6 +154,7 @@ static void fill_cluster(struct core *c, struct service_cluster *ret_cluster)
         m->id = consensus_member(k, i, &role);
         m->role = role_of(role);
         m->level = level_of(c, m->id);
+        fill_host(c, m);
         m->lag_known = leads;
         if (leads && m->id != c->id) {
             m->lag = consensus_last_index(k) - consensus_match_index(k, m->id);

@@ -16,8 +16,8 @@
 
 enum {
     /* No outcome has more than twice the bytes of its command (with its length field) plus one. The
-     * removal of a name of one byte comes closest: 18 and 37 bytes. Only the outcome of a confirm
-     * may be longer. */
+     * removal of a name of one byte comes closest: 18 and 37 bytes. Only the outcomes of a confirm
+     * and of a refused drain may be longer. Such a drain counts as a confirm. */
     CONFIRM_BYTES_MAX = 1100, /* size of the outcome of a confirm, including the name */
     CONFIRMS_MAX = RELAY_BYTES_MAX / CONFIRM_BYTES_MAX, /* confirm commands in one frame */
 };
@@ -30,7 +30,7 @@ static bool result_fits(struct forward *f, unsigned pos, const struct command *c
     if (pos == 0) {
         f->confirms = 0;
     }
-    if (c->op == COMMAND_CLAIM_CONFIRM) {
+    if (c->op == COMMAND_CLAIM_CONFIRM || command_drain_needs_voters(c)) {
         f->confirms++;
     }
     return f->confirms <= CONFIRMS_MAX;

@@ -12,6 +12,7 @@
 #include "base/buf.h"
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/holder_host.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "consensus/raftio_wire.h"
@@ -595,6 +596,7 @@ int replica_start_core(struct replica *r)
         .doubt.id = r->config->id,
     };
     uint64_t ids[CONFIG_MEMBERS_MAX];
+    char host[HOLDER_HOST_MAX + 1];
     char why[DATADIR_WHY_MAX] = "";
     enum err e;
     /* Read the vault first, so that a managed replica that lost its data leaves the directory
@@ -610,6 +612,8 @@ int replica_start_core(struct replica *r)
     }
     random_bytes(&config.life, sizeof config.life);
     random_bytes(config.identity, sizeof config.identity);
+    holder_host_find(host, sizeof host);
+    config.host = (struct singleton_text){host, strlen(host)};
     config.members = ids;
     config.members_count = get_contacts(r->config, ids);
     config.joining = r->config->join.count > 0;

@@ -330,6 +330,7 @@ bool replica_delay_stop(struct replica *r)
         return false;
     }
     r->stop.has_signal = true;
+    r->core.has_stop_signal = true;
     r->stop.signal_ms = uv_now(&r->loop);
     r->stop.exit_ms = r->stop.signal_ms + DELAY_MAX_MS;
     r->stop.waits_for_voters = r->config->stop_wait_s != 0;

@@ -71,7 +71,9 @@ enum frame_type {
     FRAME_MODULE_PART = 57,
     FRAME_MODULE_KEEP = 58, /* "have this module on disk, and say so" */
     FRAME_MODULE_KEPT = 59,
-    FRAME_USAGE = 60, /* what the clients use at the sender (daemon/replica_usage.c) */
+    FRAME_USAGE = 60,  /* what the clients use at the sender (daemon/replica_usage.c) */
+    FRAME_SURVEY = 61, /* "where are you, and are you ready?" (core/core_survey.c) */
+    FRAME_SURVEY_RESULT = 62,
 };
 
 struct frame {

@@ -30,25 +30,7 @@ static void add_attribute(struct lease_origin *o, const char *name, const char *
 
 bool lease_is_holder_host(const char *text)
 {
-    const size_t len = strlen(text);
-
-    for (size_t i = 0; i < len; i++) {
-        if (text[i] < '!' || text[i] > '~') {
-            return false;
-        }
-    }
-    return len > 0 && len <= LEASE_HOLDER_HOST_MAX;
-}
-
-static void find_holder_host(struct lease_origin *o)
-{
-    const char *given = getenv("CALLSIGN_HOLDER_HOST");
-
-    if (given != NULL && lease_is_holder_host(given)) {
-        (void)snprintf(o->host, sizeof(o->host), "%s", given);
-    } else {
-        (void)gethostname(o->host, sizeof(o->host) - 1);
-    }
+    return holder_host_valid(text);
 }
 
 const char *const *lease_add_origin(struct lease_origin *o, const char *const *attributes)
@@ -60,8 +42,8 @@ const char *const *lease_add_origin(struct lease_origin *o, const char *const *a
         }
         o->attributes[i] = attributes[i];
     }
-    find_holder_host(o);
-    if (o->host[0] != '\0' && utf8_valid(o->host, strlen(o->host))) {
+    holder_host_find(o->host, sizeof(o->host));
+    if (o->host[0] != '\0') {
         add_attribute(o, "callsign.host", o->host);
     }
     (void)snprintf(o->pid, sizeof(o->pid), "%ld", (long)getpid());

@@ -9,13 +9,14 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "base/holder_host.h"
 #include "client/callsign.h"
 
 struct json_doc;
 
 enum { LEASE_ATTRIBUTES_MAX = 16, LEASE_HOST_MAX = 256 };
 
-enum { LEASE_HOLDER_HOST_MAX = 128 }; /* bytes; the replicas treat a longer host as unknown */
+enum { LEASE_HOLDER_HOST_MAX = HOLDER_HOST_MAX };
 
 enum { LEASE_STOP_AT = 10 }; /* a holder is told to stop when a tenth of its lease is left */
 
