@@ -161,6 +161,9 @@ spec:
             - name: POD_NAME
               valueFrom:
                 fieldRef: {fieldPath: metadata.name}
+            - name: CALLSIGN_HOLDER_HOST
+              valueFrom:
+                fieldRef: {fieldPath: spec.nodeName}
             - {name: CALLSIGN_CONFIRM_BOOTSTRAP, value: "yes"}
           ports:
             - {name: peer, containerPort: 7101}

@@ -73,8 +73,9 @@ struct core_config {
     bool needs_confirmation;
     struct doubt_config doubt;
     struct consent_note note;
-    uint64_t life;              /* random number that identifies this process start */
-    struct singleton_text host; /* of this machine (holder_host.h); core_init() copies it */
+    uint64_t life;               /* random number that identifies this process start */
+    struct singleton_text host;  /* of this machine (holder_host.h); core_init() copies it */
+    unsigned request_timeout_ms; /* the usual timeout_ms of a request */
     /* Random identity that the cluster gets if this replica is its first leader. */
     uint8_t identity[COMMAND_IDENTITY_BYTES];
 };

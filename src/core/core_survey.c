@@ -5,6 +5,7 @@
 #include "core/core_survey.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/core.h"
 #include "peer/frame.h"
@@ -152,7 +153,8 @@ static void begin_survey_round(struct core *c, uint64_t now_ms)
 
         if (p->survey.round == 0) {
             /* In an idle cluster, a voter whose disk hangs has all committed entries too. */
-            p->survey = (struct proposal_survey){f.id, consensus_probe(k), now_ms + CORE_SURVEY_MS};
+            p->survey =
+                (struct proposal_survey){f.id, consensus_probe(k), now_ms + c->survey.wait_ms};
         }
     }
     for (unsigned i = 0; i < consensus_members(k); i++) {
@@ -250,6 +252,7 @@ void core_survey_init(struct core *c, const struct core_config *config)
 {
     store_host(c->survey.host, config->host);
     c->survey.round = config->life >> 1;
+    c->survey.wait_ms = MIN(config->request_timeout_ms / 2, CORE_SURVEY_MS);
     buf_init(&c->survey.voters, DRAIN_VOTERS_BYTES_MAX);
 }
 

@@ -6,7 +6,8 @@
  *   1. A voter is logged as ready only if, after the drain has reached this leader, it has said so
  *      and has stored an entry that was not committed before. Earlier contacts never count, so a
  *      new leader needs no special case.
- *   2. A drain waits until all voters are ready, but at most CORE_SURVEY_MS.
+ *   2. A drain waits until all voters are ready, but at most CORE_SURVEY_MS, and at most half of
+ *      the timeout of requests.
  *
  * Threads: the core thread. Memory: none of its own.
  */
@@ -39,6 +40,7 @@ struct core_survey {
     struct core_survey_report reports[CONSENSUS_MEMBERS_MAX];
     uint64_t round; /* the newest; it begins at random, so that a restart repeats none */
     uint64_t next_round_ms;
+    unsigned wait_ms;  /* invariant 2 */
     struct buf voters; /* the bytes of consensus.voters */
 };
 

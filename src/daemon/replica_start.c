@@ -594,6 +594,7 @@ int replica_start_core(struct replica *r)
         .consensus = consensus_config(r->config),
         .needs_confirmation = r->config->confirm_bootstrap,
         .doubt.id = r->config->id,
+        .request_timeout_ms = r->config->request_timeout_ms,
     };
     uint64_t ids[CONFIG_MEMBERS_MAX];
     char host[HOLDER_HOST_MAX + 1];

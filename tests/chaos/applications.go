@@ -55,6 +55,8 @@ type applications struct {
 	Expiries []int64   `json:"expiries"` // of the keeper
 	Writes   uint64    `json:"writes"`   // that this program sent
 	Replicas int       `json:"replicas"`
+	// Drains that were refused because another host was drained.
+	DrainsRefused int `json:"drains_refused"`
 	records
 
 	mu         sync.Mutex

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -9,22 +10,29 @@ import (
 )
 
 // One more operator drains and undrains hosts at random. Their candidates compete for a name of
-// their own, so that no other judge lacks turns. judge_drains.go looks for starts on drained hosts.
+// their own, so that no other judge lacks turns. judge_drains.go looks for starts on drained hosts,
+// and for drains that together cost the majority.
 
 const (
 	drainedName     = "drained" // as in candidate/main.go
 	drainsWithin    = 800 * time.Millisecond
 	drainerKeyFirst = 3 << 32
 	drainTTL        = 24 * time.Hour
+	drainTimeout    = serverTimeoutMs * time.Millisecond // the leader may wait half of it for a voter
+	forcedOneIn     = 4                                  // so that several hosts are also drained at the same time
 )
 
 var drainedHosts = []string{"host-a", "host-b", "host-c"}
+
+// hostOfReplica puts two of five replicas on each of the first two hosts.
+func hostOfReplica(id int) string { return drainedHosts[(id-1)%len(drainedHosts)] }
 
 // drain has a reason of its own, so that no late request for another one affects it.
 type drain struct {
 	Host     string `json:"host"`
 	Reason   string `json:"reason"`
 	Revision uint64 `json:"revision"` // of the acknowledgement
+	Forced   bool   `json:"forced"`
 	// From the acknowledgement until the first request to end it.
 	span
 	// That request has found it, so no leader with a wrong clock had let it expire.
@@ -76,7 +84,7 @@ func (a *applications) drainHosts(ctx context.Context) {
 func (d *drainer) lacksDrains() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.judgeDrains(&verdict{}).withStarts == 0
+	return d.judgeDrains(&verdict{}).withStarts == 0 || d.DrainsRefused == 0
 }
 
 func (d *drainer) readTerm() {
@@ -90,9 +98,13 @@ func (d *drainer) readTerm() {
 func (d *drainer) change(method, target string, body []byte) *answer {
 	change := &request{method, target, [][2]string{d.nextKey()}, body}
 	for i := 0; i < actionTries; i++ {
-		response, err := d.send(d.rng, change, beatTimeout)
+		response, err := d.send(d.rng, change, drainTimeout)
 		if err == nil && response.status == 200 {
 			return response
+		}
+		if err == nil && response.status == 409 {
+			d.noteRefusal(response)
+			return nil
 		}
 		if err == nil && response.status == 400 {
 			d.run.find("answer", "%s %s: %s", method, target, response.body)
@@ -101,14 +113,24 @@ func (d *drainer) change(method, target string, body []byte) *answer {
 	return nil
 }
 
+func (d *drainer) noteRefusal(response *answer) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if bytes.Contains(response.body, []byte("drained already")) {
+		d.DrainsRefused++
+	}
+}
+
 func (d *drainer) begin(host string) {
 	reason := "chaos-" + decimal(d.serial)
-	body := fmt.Sprintf(`{"host":%q,"reason":%q,"ttl_ms":%d}`, host, reason, drainTTL.Milliseconds())
+	forced := d.rng.Intn(forcedOneIn) == 0
+	body := fmt.Sprintf(`{"host":%q,"reason":%q,"ttl_ms":%d,"force":%t}`, host, reason,
+		drainTTL.Milliseconds(), forced)
 	response := d.change("POST", "/api/drains", []byte(body))
 	if response == nil {
 		return
 	}
-	d.open[host] = &drain{Host: host, Reason: reason, Revision: response.revision(),
+	d.open[host] = &drain{Host: host, Reason: reason, Revision: response.revision(), Forced: forced,
 		span: span{d.run.history.now(), forever}}
 	d.readTerm()
 	d.termThen[host] = d.term

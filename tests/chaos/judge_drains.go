@@ -8,6 +8,7 @@ type drainCounts struct {
 	withStarts      int // the name was granted on another host meanwhile
 	acrossElections int
 	unproven        int
+	refused         int
 }
 
 // covers tells whether the turn was granted after the drain had begun, and worked before its end
@@ -16,10 +17,11 @@ func (d *drain) covers(t *turn) bool {
 	return t.Name == drainedName && t.Token > d.Revision && t.From < d.To
 }
 
-// judgeDrains checks that no turn has begun on a drained host.
+// judgeDrains checks that no turn has begun on a drained host, and that each drain kept the majority.
 func (a *applications) judgeDrains(v *verdict) drainCounts {
-	var c drainCounts
+	c := drainCounts{refused: a.DrainsRefused}
 	for _, d := range a.Drains {
+		a.judgeMajority(v, d)
 		if !d.Lasted {
 			c.unproven++
 			continue
@@ -33,6 +35,25 @@ func (a *applications) judgeDrains(v *verdict) drainCounts {
 		}
 	}
 	return c
+}
+
+// judgeMajority looks at the hosts that were definitely drained when d began.
+func (a *applications) judgeMajority(v *verdict, d *drain) {
+	drained := map[string]bool{d.Host: true}
+	for _, other := range a.Drains {
+		if other.Lasted && other.Revision < d.Revision && d.From < other.To {
+			drained[other.Host] = true
+		}
+	}
+	remaining := 0
+	for id := 1; id <= a.Replicas; id++ {
+		if !drained[hostOfReplica(id)] {
+			remaining++
+		}
+	}
+	if !d.Forced && len(drained) > 1 && remaining <= a.Replicas/2 {
+		v.find("drain", "%v and earlier ones leave %d of %d voters", d, remaining, a.Replicas)
+	}
 }
 
 // judgeDrain returns whether a turn has begun on another host.
@@ -55,6 +76,9 @@ func (a *applications) missingOfDrains() []string {
 	var missing []string
 	if a.judgeDrains(&verdict{}).withStarts == 0 {
 		missing = append(missing, "turn while another host was drained")
+	}
+	if a.DrainsRefused == 0 {
+		missing = append(missing, "refusal of a second drain")
 	}
 	for _, host := range drainedHosts {
 		if !a.hasReturned(host) {
@@ -80,6 +104,6 @@ func (a *applications) hasReturned(host string) bool {
 }
 
 func (c drainCounts) summary() string {
-	return fmt.Sprintf(" drains_judged=%d (with_starts %d, across_elections %d) drains_unproven=%d",
-		c.judged, c.withStarts, c.acrossElections, c.unproven)
+	return fmt.Sprintf(" drains_judged=%d (with_starts %d, across_elections %d) drains_unproven=%d drains_refused=%d",
+		c.judged, c.withStarts, c.acrossElections, c.unproven, c.refused)
 }

@@ -26,3 +26,25 @@ func TestDrains(t *testing.T) {
 		}
 	}
 }
+
+func TestDrainsKeepTheMajority(t *testing.T) {
+	for _, c := range []struct {
+		name   string
+		second drain
+		lasted bool
+		found  string
+	}{
+		{"another host", drain{Host: "host-b", span: span{15 * tenth, forever}}, true, "1 drain"},
+		{"the same host", drain{Host: "host-a", span: span{15 * tenth, forever}}, true, "nothing"},
+		{"by force", drain{Host: "host-b", span: span{15 * tenth, forever}, Forced: true}, true, "nothing"},
+		{"after the first", drain{Host: "host-b", span: span{21 * tenth, forever}}, true, "nothing"},
+		{"the first may have expired", drain{Host: "host-b", span: span{15 * tenth, forever}}, false, "nothing"},
+	} {
+		first := &drain{Host: "host-a", Revision: 5, span: span{10 * tenth, 20 * tenth}, Lasted: c.lasted}
+		c.second.Revision = 6
+		a, v := &applications{Replicas: 3, Drains: []*drain{first, &c.second}}, &verdict{}
+		if a.judgeDrains(v); v.counted() != c.found {
+			t.Errorf("%s: found %s, want %s", c.name, v.counted(), c.found)
+		}
+	}
+}

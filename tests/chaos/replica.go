@@ -115,6 +115,7 @@ func (r *replica) start() error {
 	argv := r.argv()
 	cmd := exec.Command(argv[0], argv[1:]...)
 	cmd.Dir, cmd.Stdout, cmd.Stderr = r.folder, log, log
+	cmd.Env = append(os.Environ(), "CALLSIGN_HOLDER_HOST="+hostOfReplica(r.id))
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 	fmt.Fprintf(log, "%s%d ---\n", lifeMark, r.life+1)
 	if err := startOnOwnThread(cmd); err != nil {

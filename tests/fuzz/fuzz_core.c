@@ -94,7 +94,7 @@ static struct node *in_doubt(void)
 static bool is_ours(uint8_t type)
 {
     return (type >= FRAME_FORWARD && type <= FRAME_DOUBT_RESULT) || type == FRAME_MEMBERS ||
-           type == FRAME_MEMBERS_RESULT;
+           type == FRAME_MEMBERS_RESULT || type == FRAME_SURVEY || type == FRAME_SURVEY_RESULT;
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

@@ -470,6 +470,9 @@ void clients_locks_fill_drain(struct client_call *c)
         k->drain.time_ms = NODE_EPOCH_MS + w->now_us / 1000;
         k->drain.ttl_ms = rng_between(&w->rng, DRAIN_TTL_MIN_MS, MODEL_DRAINS_TTL_MAX_MS);
         k->drain.must_exist = rng_chance(&w->rng, 200);
+        k->drain.check = (enum drain_check)rng_below(&w->rng, DRAIN_CHECK_NEVER + 1);
+    } else if (k->drain.key.reason.len == 0 && rng_chance(&w->rng, 500)) {
+        k->op = COMMAND_DRAIN_END_ALL;
     }
 }
 

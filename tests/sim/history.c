@@ -107,6 +107,10 @@ uint64_t history_key(struct history *h, const struct command *c)
     if (c->op == COMMAND_LOCKS || c->op == COMMAND_VALUES) {
         anonymous.limits.bytes_max = 0; /* the replica sets it */
     }
+    if (c->op == COMMAND_DRAIN_SET) {
+        anonymous.drain.check = DRAIN_CHECK_IF_NEW; /* the replica may drop it */
+        anonymous.drain.voters.len = 0;             /* the leader adds them */
+    }
     buf_reset(&h->scratch);
     command_encode(&anonymous, &h->scratch);
     key = history_hash(h->scratch.data, h->scratch.len);
@@ -220,6 +224,7 @@ static void apply_first(struct history *h, const struct command *c, const struct
                            c->op != COMMAND_LOCKS_FORGET && c->op != COMMAND_LOCKS_STEER &&
                            c->op != COMMAND_LOCKS_REPORT;
     row_of->by_replicas |= c->op == COMMAND_DRAIN_EXPIRE || c->op == COMMAND_DRAIN_WAKE;
+    model_drains_check_majority(h, c, given);
     call->verdict = model_apply(h, c);
     if (h->claims.wrong != NULL) {
         world_fail(h->world, "entry %" PRIu64 ": %s", index, h->claims.wrong);

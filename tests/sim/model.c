@@ -645,6 +645,8 @@ void model_originate(struct history *h, const struct command *c)
     h->singletons.has_traits |=
         c->op == COMMAND_LEVEL && c->origin.level >= feature_level(FEATURE_TICKET_TRAITS);
     h->drains.enabled |= c->op == COMMAND_LEVEL && c->origin.level >= feature_level(FEATURE_DRAINS);
+    h->drains.are_safe |=
+        c->op == COMMAND_LEVEL && c->origin.level >= feature_level(FEATURE_SAFE_DRAINS);
     h->claims.offers |=
         c->op == COMMAND_LEVEL && c->origin.level >= feature_level(FEATURE_CLAIM_OFFERS);
     if (c->op == COMMAND_LEVEL && c->origin.level >= feature_level(FEATURE_LOCKS) &&

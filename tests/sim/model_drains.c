@@ -14,15 +14,114 @@ static uint64_t hash_drain_text(struct singleton_text text)
 
 static struct model_drain *find_model_drain(struct history *h, const struct drain_key *key)
 {
+    const bool is_personal = h->drains.are_safe && key->reason.len == 0;
+
     for (size_t i = 0; i < h->drains.count; i++) {
         struct model_drain *d = &h->drains.rows[i];
 
+        if (is_personal && d->by != h->singletons.author) {
+            continue;
+        }
         if (d->host == hash_drain_text(key->host) && d->reason == hash_drain_text(key->reason)) {
             return d;
         }
     }
     return NULL;
 }
+
+static struct model_drain *find_drain_of_host(struct history *h, struct singleton_text host)
+{
+    for (size_t i = 0; i < h->drains.count; i++) {
+        if (h->drains.rows[i].host == hash_drain_text(host)) {
+            return &h->drains.rows[i];
+        }
+    }
+    return NULL;
+}
+
+/* --- The majority ---------------------------------------------------------------------- */
+
+struct singleton_text model_drains_host_of(uint64_t id)
+{
+    return (struct singleton_text){&"abc"[(id - 1) % 3], 1};
+}
+
+static unsigned read_voters(const struct command_drain *wish, struct drain_voter *ret_voters)
+{
+    unsigned count = 0;
+    struct cursor in;
+
+    cursor_init(&in, wish->voters.bytes, wish->voters.len);
+    while (cursor_left(&in) > 0) {
+        ret_voters[count] = (struct drain_voter){.id = 0};
+        command_drain_code_voter(codec_reader(&in), &ret_voters[count++]);
+    }
+    return count;
+}
+
+static bool is_checked(struct history *h, const struct command_drain *wish)
+{
+    if (!h->drains.are_safe || wish->voters.len == 0 || wish->check == DRAIN_CHECK_NEVER) {
+        return false;
+    }
+    return wish->check == DRAIN_CHECK_ALWAYS || find_model_drain(h, &wish->key) == NULL;
+}
+
+void model_drains_check_majority(struct history *h, const struct command *c,
+                                 const struct verdict *given)
+{
+    struct drain_voter voters[DRAIN_VOTERS_MAX];
+    unsigned count, elsewhere = 0, undrained = 0;
+
+    if (c->op != COMMAND_DRAIN_SET || !given->changed || given->replayed ||
+        !is_checked(h, &c->drain)) {
+        return;
+    }
+    count = read_voters(&c->drain, voters);
+    for (unsigned i = 0; i < count; i++) {
+        const struct singleton_text host = model_drains_host_of(voters[i].id);
+
+        if (!singleton_text_equals(host, c->drain.key.host)) {
+            elsewhere++;
+            undrained += find_drain_of_host(h, host) == NULL;
+        }
+    }
+    if (elsewhere < count && 2 * elsewhere > count && 2 * undrained <= count) {
+        world_fail(h->world, "drains together cost the majority: %u of %u voters remain", undrained,
+                   count);
+    }
+}
+
+static struct verdict judge_model_majority(struct history *h, const struct command_drain *wish)
+{
+    struct drain_voter voters[DRAIN_VOTERS_MAX];
+    const unsigned count = read_voters(wish, voters);
+    unsigned here = 0, elsewhere = 0, drained = 0, ready = 0;
+
+    for (unsigned i = 0; i < count; i++) {
+        if (singleton_text_equals(voters[i].host, wish->key.host)) {
+            here++;
+        } else if (voters[i].host.len > 0) {
+            const bool is_drained = find_drain_of_host(h, voters[i].host) != NULL;
+
+            elsewhere++;
+            drained += is_drained;
+            ready += !is_drained && voters[i].state == DRAIN_VOTER_READY;
+        }
+    }
+    if (2 * here >= count) {
+        return (struct verdict){.majority.outcome = VERDICT_MAJORITY_IMPOSSIBLE};
+    }
+    if (elsewhere == count || 2 * ready > count) {
+        h->world->seen[SEEN_DRAIN_CHECKED]++;
+        return (struct verdict){.majority.outcome = VERDICT_MAJORITY_KEPT};
+    }
+    h->world->seen[drained > 0 ? SEEN_DRAIN_SECOND : SEEN_DRAIN_UNFIT]++;
+    return (struct verdict){.err = ERR_MAJORITY_AT_RISK,
+                            .majority.outcome = VERDICT_MAJORITY_AT_RISK};
+}
+
+/* --- Waiters and commands ---------------------------------------------------------------- */
 
 bool model_drains_cover(const struct history *h, const struct model_lock *t)
 {
@@ -83,6 +182,14 @@ static struct verdict set_model_drain(struct history *h, const struct command_dr
     if (d == NULL && wish->must_exist) {
         return (struct verdict){.err = ERR_DRAIN_NOT_FOUND};
     }
+    if (is_checked(h, wish)) {
+        const struct verdict judged = judge_model_majority(h, wish);
+
+        if (judged.err != ERR_OK) {
+            return judged;
+        }
+        v.majority = judged.majority;
+    }
     if (d == NULL) {
         CHECK(h->drains.count < MODEL_DRAINS_MAX);
         d = &h->drains.rows[h->drains.count++];
@@ -142,6 +249,11 @@ struct verdict model_drains_apply(struct history *h, const struct command *c)
         v = set_model_drain(h, &c->drain);
     } else if (c->op == COMMAND_DRAIN_END) {
         v = end_model_drain(h, find_model_drain(h, &c->drain.key));
+    } else if (c->op == COMMAND_DRAIN_END_ALL) {
+        while (find_drain_of_host(h, c->drain.key.host) != NULL) {
+            h->world->seen[SEEN_DRAINS_ENDED_TOGETHER] += v.changed;
+            v = end_model_drain(h, find_drain_of_host(h, c->drain.key.host));
+        }
     } else if (c->op == COMMAND_DRAIN_EXPIRE) {
         v = end_model_drain(h, find_expired(h, c->drain_revision));
     } else {
@@ -153,8 +265,11 @@ struct verdict model_drains_apply(struct history *h, const struct command *c)
 
 static bool is_same_drain(const struct host_drain *d, const struct model_drain *m)
 {
-    return m != NULL && d->revision == m->revision && d->since_ms == m->since_ms &&
-           d->until_ms == m->until_ms && hash_drain_text(drain_by(d)) == m->by;
+    const struct drain_key key = drain_key_of(d);
+
+    return hash_drain_text(key.host) == m->host && hash_drain_text(key.reason) == m->reason &&
+           d->revision == m->revision && d->since_ms == m->since_ms && d->until_ms == m->until_ms &&
+           hash_drain_text(drain_by(d)) == m->by;
 }
 
 void model_drains_compare(struct history *h, const struct registry *r)
@@ -163,9 +278,10 @@ void model_drains_compare(struct history *h, const struct registry *r)
     bool is_same = all.count == h->drains.count;
 
     for (unsigned i = 0; i < all.count && is_same; i++) {
-        const struct drain_key key = drain_key_of(&all.at[i]);
-
-        is_same = is_same_drain(&all.at[i], find_model_drain(h, &key));
+        is_same = false;
+        for (size_t j = 0; j < h->drains.count; j++) {
+            is_same |= is_same_drain(&all.at[i], &h->drains.rows[j]);
+        }
     }
     if (!is_same) {
         world_fail(h->world, "the drains differ from the model");

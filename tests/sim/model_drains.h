@@ -17,7 +17,7 @@ struct model_lock;
 struct registry;
 
 enum {
-    MODEL_DRAINS_MAX = 16,
+    MODEL_DRAINS_MAX = 48,
     /* Up to this time, no wall clock can shorten a drain (src/core/core_drains.c). */
     MODEL_DRAINS_TTL_MAX_MS = 3000,
 };
@@ -31,7 +31,8 @@ struct model_drain {
 };
 
 struct model_drains {
-    bool enabled; /* the cluster has FEATURE_DRAINS */
+    bool enabled;  /* the cluster has FEATURE_DRAINS */
+    bool are_safe; /* and FEATURE_SAFE_DRAINS and FEATURE_OWN_DRAINS */
     struct model_drain rows[MODEL_DRAINS_MAX];
     size_t count;
 };
@@ -41,6 +42,14 @@ bool model_drains_cover(const struct history *h, const struct model_lock *t);
 
 /* Whether no drain is left, and no ticket waits in vain for its return to the queue. */
 bool model_drains_are_over(struct history *h);
+
+/* Returns the host of a replica. From four replicas on, some share one. */
+struct singleton_text model_drains_host_of(uint64_t id);
+
+/* Checks the real result of any command, before the model applies it: an accepted drain leaves a
+ * majority on hosts without a drain. This uses the true hosts, and not those in the command. */
+void model_drains_check_majority(struct history *h, const struct command *c,
+                                 const struct verdict *given);
 
 struct verdict model_drains_apply(struct history *h, const struct command *c);
 

@@ -46,6 +46,8 @@ static uint64_t request_of(const struct command *c)
     }
     if (c->op == COMMAND_DRAIN_SET) {
         plain.drain.time_ms = 1; /* the replica sets it */
+        plain.drain.check = DRAIN_CHECK_IF_NEW;
+        plain.drain.voters.len = 0;
     }
     buf_init(&bytes, COMMAND_ENCODED_MAX);
     command_encode(&plain, &bytes);

@@ -419,6 +419,8 @@ static void configure(struct node *n, struct core_config *config, uint64_t *memb
                   .loss = n->disk.loss,
                   .vote_floor = n->disk.vote_floor},
         .life = rng_next(&w->rng),
+        .host = model_drains_host_of(n->id),
+        .request_timeout_ms = 1000, /* only limits the survey of the voters */
     };
     memcpy(config->identity, &config->life, sizeof config->life);
 }

@@ -26,13 +26,19 @@ static bool same_results(const struct verdict_results *a, const struct verdict_r
     return a->count == b->count;
 }
 
+/* The model does not list the drained hosts. */
+static bool same_names(const struct verdict *a, const struct verdict *b)
+{
+    return a->err == ERR_MAJORITY_AT_RISK || (a->name != NULL) == (b->name != NULL);
+}
+
 bool verdicts_same(const struct verdict *a, const struct verdict *b)
 {
     return a->err == b->err && a->created == b->created && a->changed == b->changed &&
            a->replayed == b->replayed && a->has_owner == b->has_owner &&
            same_owner(&a->owner, &b->owner) && a->revision == b->revision &&
-           a->claim.id == b->claim.id && a->claim.nonce == b->claim.nonce &&
-           (a->name != NULL) == (b->name != NULL) && a->refused_at == b->refused_at &&
+           a->claim.id == b->claim.id && a->claim.nonce == b->claim.nonce && same_names(a, b) &&
+           a->majority.outcome == b->majority.outcome && a->refused_at == b->refused_at &&
            a->refused_by == b->refused_by && same_results(a->results, b->results) &&
            a->removed == b->removed && a->sequence == b->sequence;
 }

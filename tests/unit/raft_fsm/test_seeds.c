@@ -523,6 +523,7 @@ static void settle_drains(const struct command *items)
 {
     static const uint8_t key[16] = "test_seeds";
     static const char leads[] = "\15\1\0callsign.hosta\15\1\0callsign.lead1";
+    static const uint8_t voter[] = {1, 0, 0, 0, 0, 0, 0, 0, DRAIN_VOTER_READY, 1, 'a'};
     const struct drain_key kernel = {{"a", 1}, {"kernel", 6}};
     const struct command all[] = {
         {.op = COMMAND_LEVEL, .origin.level = 18},
@@ -534,6 +535,10 @@ static void settle_drains(const struct command *items)
         {.op = COMMAND_DRAIN_EXPIRE, .drain_revision = 3},
         {.op = COMMAND_DRAIN_END, .drain.key.host = {"b", 1}},
         {.op = COMMAND_DRAIN_WAKE},
+        {.op = COMMAND_LEVEL, .origin.level = 19},
+        {.op = COMMAND_DRAIN_SET,
+         .drain = {kernel, 5000, 60000, false, DRAIN_CHECK_ALWAYS, {voter, sizeof voter}}},
+        {.op = COMMAND_DRAIN_END_ALL, .drain.key.host = {"b", 1}},
     };
     const unsigned count = sizeof all / sizeof all[0];
     struct registry *r = registry_new(key);

@@ -91,6 +91,9 @@ spec:
             - name: POD_UID
               valueFrom:
                 fieldRef: {fieldPath: metadata.uid}
+            - name: CALLSIGN_HOLDER_HOST
+              valueFrom:
+                fieldRef: {fieldPath: spec.nodeName}
             # For `kubectl exec POD -- callsign ...`.
             - {name: CALLSIGN_ENDPOINTS, value: "https://localhost:8101"}
             - {name: CALLSIGN_CA, value: /var/lib/callsignd/data/ca.crt}
