@@ -185,6 +185,7 @@ def contradicts_itself(request):
             or misuses_values(query)
             or (path.startswith("/api/singletons/") and has_unfit_text(body))
             or (path == "/api/drains" and has_unfit_drain(query | body))
+            or (query.get("all") == "true" and "reason" in query)
             or (query.get("all_envs") == "true" and "env_id" in query)
             or (query.get("attributes") == "true" and query.get("node") != "true")
             or "cursor" in query  # a valid cursor can only come from an answer
