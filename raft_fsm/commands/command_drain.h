@@ -60,8 +60,8 @@ struct drain_voters {
     size_t len;           /* 0: the leader has added none */
 };
 
-/* COMMAND_DRAIN_SET uses all members, COMMAND_DRAIN_END only the key, and COMMAND_DRAIN_END_ALL only
- * its host. */
+/* COMMAND_DRAIN_SET uses all members. COMMAND_DRAIN_END uses only the key, and
+ * COMMAND_DRAIN_END_ALL only its host. */
 struct command_drain {
     struct drain_key key;
     uint64_t time_ms; /* when a replica took the request; 1 to DRAIN_TIME_MAX_MS */

@@ -94,7 +94,7 @@ struct verdict {
 
     /* CLAIM: with OK the granted claim, with CLAIM_HELD the waiting ticket, if any. */
     struct verdict_claim claim;
-    /* Owned, or NULL. CLAIM_CONFIRM: the claimed name. MAJORITY_AT_RISK: a list of drained hosts. */
+    /* Owned, or NULL. CLAIM_CONFIRM: the claimed name. MAJORITY_AT_RISK: the drained hosts. */
     struct verdict_name *name;
 
     struct verdict_majority majority; /* DRAIN_SET */

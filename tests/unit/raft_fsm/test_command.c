@@ -282,7 +282,7 @@ static void does_not_guess_at_what_it_does_not_know(void **state)
         known = value == 2 || value == 4 || (value >= 8 && value <= 13) || value == 16 ||
                 value == 17 || (value >= 24 && value <= 27) || (value >= 32 && value <= 35) ||
                 (value >= 40 && value <= 45) || value == 48 || (value >= 56 && value <= 63) ||
-                value == 64 || (value >= 72 && value <= 76);
+                value == 64 || (value >= 72 && value <= 76) || value == 80;
         assert_int_equal(command_decode(bytes, sizeof bytes, &c), value == 1 ? ERR_OK
                                                                   : known    ? ERR_MALFORMED
                                                                              : ERR_VERSION);

@@ -519,11 +519,24 @@ static void settle_steering(void)
     registry_free(r);
 }
 
+static void settle_safe_drains(void)
+{
+    static const uint8_t voter[] = {1, 0, 0, 0, 0, 0, 0, 0, DRAIN_VOTER_READY, 1, 'a'};
+    const struct drain_key key = {.host = {"a", 1}};
+    const struct command all[] = {
+        {.op = COMMAND_LEVEL, .origin.level = 19},
+        {.op = COMMAND_DRAIN_SET,
+         .drain = {key, 5000, 60000, false, DRAIN_CHECK_ALWAYS, {voter, sizeof voter}}},
+        {.op = COMMAND_DRAIN_END_ALL, .drain.key = key},
+    };
+
+    settle_commands("safe-drain", all, sizeof all / sizeof all[0]);
+}
+
 static void settle_drains(const struct command *items)
 {
     static const uint8_t key[16] = "test_seeds";
     static const char leads[] = "\15\1\0callsign.hosta\15\1\0callsign.lead1";
-    static const uint8_t voter[] = {1, 0, 0, 0, 0, 0, 0, 0, DRAIN_VOTER_READY, 1, 'a'};
     const struct drain_key kernel = {{"a", 1}, {"kernel", 6}};
     const struct command all[] = {
         {.op = COMMAND_LEVEL, .origin.level = 18},
@@ -535,10 +548,6 @@ static void settle_drains(const struct command *items)
         {.op = COMMAND_DRAIN_EXPIRE, .drain_revision = 3},
         {.op = COMMAND_DRAIN_END, .drain.key.host = {"b", 1}},
         {.op = COMMAND_DRAIN_WAKE},
-        {.op = COMMAND_LEVEL, .origin.level = 19},
-        {.op = COMMAND_DRAIN_SET,
-         .drain = {kernel, 5000, 60000, false, DRAIN_CHECK_ALWAYS, {voter, sizeof voter}}},
-        {.op = COMMAND_DRAIN_END_ALL, .drain.key.host = {"b", 1}},
     };
     const unsigned count = sizeof all / sizeof all[0];
     struct registry *r = registry_new(key);
@@ -567,6 +576,7 @@ static void seeds_of_locks(void **state)
     settle_reports(&items);
     settle_traits(&items);
     settle_drains(&items);
+    settle_safe_drains();
     settle_steering();
     buf_fini(&ops);
 }
