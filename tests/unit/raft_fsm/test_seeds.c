@@ -519,6 +519,20 @@ static void settle_steering(void)
     registry_free(r);
 }
 
+static void settle_safe_drains(void)
+{
+    static const uint8_t voter[] = {1, 0, 0, 0, 0, 0, 0, 0, DRAIN_VOTER_READY, 1, 'a'};
+    const struct drain_key key = {.host = {"a", 1}};
+    const struct command all[] = {
+        {.op = COMMAND_LEVEL, .origin.level = 19},
+        {.op = COMMAND_DRAIN_SET,
+         .drain = {key, 5000, 60000, false, DRAIN_CHECK_ALWAYS, {voter, sizeof voter}}},
+        {.op = COMMAND_DRAIN_END_ALL, .drain.key = key},
+    };
+
+    settle_commands("safe-drain", all, sizeof all / sizeof all[0]);
+}
+
 static void settle_drains(const struct command *items)
 {
     static const uint8_t key[16] = "test_seeds";
@@ -562,6 +576,7 @@ static void seeds_of_locks(void **state)
     settle_reports(&items);
     settle_traits(&items);
     settle_drains(&items);
+    settle_safe_drains();
     settle_steering();
     buf_fini(&ops);
 }
