@@ -475,6 +475,7 @@ void service_request_drop_results(struct service_request *r)
     r->singletons = NULL;
     free(r->drains);
     r->drains = NULL;
+    hosts_fini(&r->hosts);
     free(r->environments);
     r->environments = NULL;
     free(r->cluster);

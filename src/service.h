@@ -40,6 +40,7 @@
 #include "consensus/proposal.h"
 #include "raft_fsm/commands/command.h"
 #include "raft_fsm/locks/drains.h"
+#include "raft_fsm/locks/hosts.h"
 #include "raft_fsm/registry/registry.h"
 #include "raft_fsm/registry/registry_environments.h"
 #include "raft_fsm/registry/registry_locks.h"
@@ -102,6 +103,8 @@ enum service_class {
          lock_metrics_bytes)                                                                       \
     /* Returns a page of singletons, as command.env_id and `list` say. */                          \
     KIND(SERVICE_SINGLETONS, READ, scan_lane, read_singletons, expire_read, singletons_bytes)      \
+    /* Returns the known hosts. */                                                                 \
+    KIND(SERVICE_HOSTS, READ, scan_lane, read_hosts, expire_read, hosts_bytes)                     \
     /* Returns the drains of list.host, or all. */                                                 \
     KIND(SERVICE_DRAINS, READ, page_lane, read_drains, expire_read, drains_bytes)                  \
     /* Returns a page of the tickets on command.name, or of command.node_id after locks_after. */  \
@@ -721,6 +724,7 @@ struct service_request {
     struct registry_environments *environments; /* a successful ENVS */
     struct service_singletons *singletons; /* a successful SINGLETONS, or HISTORY for a singleton */
     struct service_drains *drains;         /* a successful DRAINS, SINGLETONS or METRICS */
+    struct hosts hosts;                    /* a successful HOSTS */
     struct service_cluster *cluster;       /* CLUSTER */
     struct service_metrics *metrics;       /* METRICS */
     struct registry_view *view; /* a successful WATCH; NULL if it can continue from the history */

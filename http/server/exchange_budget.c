@@ -206,6 +206,15 @@ static size_t drains_bytes(const struct exchange *x)
     return some_drains_bytes(DRAINS_MAX) + FRAME_BYTES;
 }
 
+static size_t hosts_bytes(const struct exchange *x)
+{
+    /* A name has no control characters, so an escape has two bytes. */
+    const size_t json_bytes_max = 2 * SINGLETON_HOST_MAX + 64;
+
+    (void)x;
+    return HOSTS_MAX * (sizeof(struct known_host) + json_bytes_max) + FRAME_BYTES;
+}
+
 static size_t singletons_bytes(const struct exchange *x)
 {
     const unsigned limit = x->request.list.limit;

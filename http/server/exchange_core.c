@@ -262,6 +262,7 @@ static bool has_long_page(const struct service_request *r)
     return (r->op == SERVICE_LIST && r->page != NULL && r->page->count >= LONG_PAGE) ||
            (r->op == SERVICE_NODES && r->nodes != NULL && r->nodes->count >= LONG_PAGE) ||
            (r->singletons != NULL && r->singletons->count >= LONG_PAGE) ||
+           r->hosts.count >= LONG_PAGE ||
            (r->op == SERVICE_VALUES && r->values != NULL && r->values->count > 1);
 }
 

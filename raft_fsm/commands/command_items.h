@@ -35,6 +35,7 @@ enum snapshot_kind {
     SNAPSHOT_MARKS = 33,
     /* With FEATURE_VALUES. It follows the level, by which older programs see that it is newer. */
     SNAPSHOT_VALUES = 40,
+    SNAPSHOT_HOSTS = 43,      /* with FEATURE_KNOWN_HOSTS; not in backups */
     SNAPSHOT_SINGLETONS = 44, /* with FEATURE_SINGLETONS */
     SNAPSHOT_PAUSES = 45,     /* with FEATURE_STEERING */
     SNAPSHOT_DRAINS = 46,     /* with FEATURE_DRAINS; not in backups */

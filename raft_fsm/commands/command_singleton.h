@@ -191,6 +191,18 @@ static inline bool singleton_text_equals(struct singleton_text a, struct singlet
     return a.len == b.len && (a.len == 0 || memcmp(a.at, b.at, a.len) == 0);
 }
 
+/* Orders by bytes, like memcmp(). A prefix comes first. */
+static inline int singleton_text_compare(struct singleton_text a, struct singleton_text b)
+{
+    const size_t len = a.len < b.len ? a.len : b.len;
+    const int order = len > 0 ? memcmp(a.at, b.at, len) : 0;
+
+    if (order != 0) {
+        return order;
+    }
+    return (a.len > b.len) - (a.len < b.len);
+}
+
 static inline bool singleton_text_begins_with(struct singleton_text text, const char *prefix)
 {
     return text.len >= strlen(prefix) && memcmp(text.at, prefix, strlen(prefix)) == 0;

@@ -295,6 +295,9 @@ static void verify_rules(const struct registry *r, struct findings *f)
     if (r->drains.count > 0 || r->locks->counts[LOCK_WITHHELD] > 0) {
         findings_expect(f, registry_has(r, FEATURE_DRAINS), "drains: they need their level");
     }
+    if (r->hosts.count > 0) {
+        findings_expect(f, registry_has(r, FEATURE_KNOWN_HOSTS), "hosts: they need their level");
+    }
     findings_expect(f, registry_recording_matches_locks(r),
                     "singletons: the holder without an end is the ticket that blocks");
 }
@@ -313,6 +316,7 @@ const char *invariants_find_broken(const struct registry *r)
     singletons_verify(&r->singletons, &f);
     pauses_verify(&r->pauses, &f);
     drains_verify(&r->drains, &f);
+    hosts_verify(&r->hosts, &f);
     runtimes_verify(&r->control.runtimes, &f);
     modules_verify(&r->control.modules, &f);
     vault_verify(&r->vault, &f);

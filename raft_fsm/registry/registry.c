@@ -84,6 +84,7 @@ void registry_free(struct registry *r)
     buf_fini(&r->locking.due);
     singletons_fini(&r->singletons);
     drains_fini(&r->drains);
+    hosts_fini(&r->hosts);
     nodes_fini(&r->nodes);
     control_fini(&r->control);
     vault_fini(&r->vault);
@@ -247,7 +248,7 @@ uint64_t registry_digest(const struct registry *r)
            origin_digest(&r->origin) + marks_digest(&r->marks, r->revision) +
            control_digest(&r->control) + r->vault.digest + locks_digest(r->locks) +
            r->values.digest + r->singletons.digest + r->pauses.digest + r->drains.digest +
-           writers_digest(r->writers) + mix_revision(r->revision);
+           r->hosts.digest + writers_digest(r->writers) + mix_revision(r->revision);
 }
 
 bool registry_has(const struct registry *r, enum feature f)
@@ -385,7 +386,9 @@ struct registry_view *registry_view_new(struct registry *r)
     const size_t locks_bytes = locks_view_bytes(r->locks);
     const size_t drains_at = keys_bytes + nodes_bytes + locks_bytes;
     const size_t drains_bytes = r->drains.count * sizeof r->drains.at[0];
-    const size_t writers_at = drains_at + drains_bytes;
+    const size_t hosts_at = drains_at + drains_bytes;
+    const size_t hosts_bytes = r->hosts.count * sizeof r->hosts.at[0];
+    const size_t writers_at = hosts_at + hosts_bytes;
     const size_t control_at = writers_at + writers_count(r->writers) * sizeof(struct writers_row);
     const size_t bytes = control_at + control_view_bytes(&r->control);
     struct registry_view *v = mem_zalloc(1, sizeof *v + bytes + r->vault.len);
@@ -407,6 +410,10 @@ struct registry_view *registry_view_new(struct registry *r)
     if (drains_bytes > 0) {
         v->drains = r->drains;
         v->drains.at = memcpy(memory + drains_at, r->drains.at, drains_bytes);
+    }
+    if (hosts_bytes > 0) {
+        v->hosts = r->hosts;
+        v->hosts.at = memcpy(memory + hosts_at, r->hosts.at, hosts_bytes);
     }
     writers_view_init(r->writers, &v->writers, memory + writers_at);
     v->origin = r->origin;
@@ -627,6 +634,8 @@ void registry_keep(struct registry *r, struct registry *old)
     pauses_merge(&r->pauses, &old->pauses);
     r->drains = old->drains; /* a backup has none */
     old->drains = (struct drains){.count = 0};
+    r->hosts = old->hosts; /* likewise */
+    old->hosts = (struct hosts){.count = 0};
     claims_swap(&r->claims, &old->claims);
     r->claims.changes++;
     end_claims_on_names(r, old->revision);

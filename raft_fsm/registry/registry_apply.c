@@ -20,6 +20,7 @@
 #include "raft_fsm/registry/registry_claims.h"
 #include "raft_fsm/registry/registry_control.h"
 #include "raft_fsm/registry/registry_drains.h"
+#include "raft_fsm/registry/registry_hosts.h"
 #include "raft_fsm/registry/registry_environments.h"
 #include "raft_fsm/registry/registry_internal.h"
 #include "raft_fsm/registry/registry_nodes.h"
@@ -448,6 +449,7 @@ static void apply_named(struct registry *r, const struct command *c, struct verd
 static void apply_origin(struct registry *r, const struct command *c)
 {
     const bool had_singletons = registry_has(r, FEATURE_SINGLETONS);
+    const bool had_hosts = registry_has(r, FEATURE_KNOWN_HOSTS);
 
     CHECK(c->op != COMMAND_RAISE); /* registry_raise() applies it */
     if (c->op == COMMAND_MARK) {
@@ -457,6 +459,9 @@ static void apply_origin(struct registry *r, const struct command *c)
     origin_apply(&r->origin, c);
     if (!had_singletons && registry_has(r, FEATURE_SINGLETONS)) {
         registry_recording_adopt_all(r);
+    }
+    if (!had_hosts && registry_has(r, FEATURE_KNOWN_HOSTS)) {
+        registry_hosts_adopt_all(r);
     }
 }
 

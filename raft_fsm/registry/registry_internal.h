@@ -10,6 +10,7 @@
 #include "raft_fsm/control/control.h"
 #include "raft_fsm/locks/claims.h"
 #include "raft_fsm/locks/drains.h"
+#include "raft_fsm/locks/hosts.h"
 #include "raft_fsm/locks/pauses.h"
 #include "raft_fsm/locks/singletons.h"
 #include "raft_fsm/registry/registry.h"
@@ -61,6 +62,7 @@ struct registry {
     struct singletons singletons;
     struct pauses pauses;
     struct drains drains;
+    struct hosts hosts;
     struct registry_recording recording;
     struct origin origin;
     struct marks marks;
@@ -101,6 +103,7 @@ struct registry_view {
     struct claims_view claims;
     struct locks_view locks;
     struct drains drains; /* its array is in the memory of the view */
+    struct hosts hosts;   /* likewise */
     struct nodes_view nodes;
     struct origin origin;
     struct marks_kept marks;
@@ -144,8 +147,8 @@ struct record *registry_make_record(struct registry *r, const struct record_key 
 uint64_t registry_mix_entry(const struct entry *e);
 uint64_t registry_mix_record(const struct record *r);
 
-/* Moves the keys, writers, claims, locks, singletons, pauses and drains of `old` to `r`, which was
- * loaded and replaces it. Claims on names that are registered in `r` end. */
+/* Moves the keys, writers, claims, locks, singletons, pauses, drains and hosts of `old` to `r`,
+ * which was loaded and replaces it. Claims on names that are registered in `r` end. */
 void registry_keep(struct registry *r, struct registry *old);
 
 /* Looks up the name of the command. */

@@ -18,6 +18,7 @@
 
 #include "raft_fsm/commands/command.h"
 #include "raft_fsm/registry/registry_drains.h"
+#include "raft_fsm/registry/registry_hosts.h"
 #include "raft_fsm/registry/registry_internal.h"
 #include "raft_fsm/registry/registry_nodes.h"
 #include "raft_fsm/registry/registry_steering.h"
@@ -32,6 +33,7 @@ struct locking {
     struct ticket_traits traits; /* of all acquires */
     bool changes;                /* an entry was changed in step 1 */
     bool releases;
+    bool has_noted_host; /* once is enough, because a request has one node */
     unsigned index; /* index of the current operation */
 };
 
@@ -266,6 +268,10 @@ static void acquire(struct locking *k, const struct command *op, struct verdict_
     result->err = judge_node(k, op->node_id);
     if (result->err != ERR_OK) {
         return;
+    }
+    if (!k->has_noted_host) {
+        registry_hosts_note_acquire(r, op->node_id, k->traits.role);
+        k->has_noted_host = true;
     }
     if (k->incarnation != 0) {
         registry_locks_forget_ttl(r, op->node_id);

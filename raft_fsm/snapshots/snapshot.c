@@ -35,6 +35,7 @@
  *   MARKS        only if there is a mark: u64 mark of the revision, u64 the revision after which
  *                it begins, then the same of the next mark, or zeros
  *   VALUES       rising by (env_id, key)
+ *   HOSTS        rising by name (hosts.c). Backups have none
  *   SINGLETONS   their records, rising by (env_id, name) (command_singleton.c)
  *   PAUSES       rising by (env_id, name) (command_singleton.c)
  *   DRAINS       (drains.c). Backups have none
@@ -276,6 +277,13 @@ static bool on_value(void *data, const struct record *r)
     return can_write;
 }
 
+static void write_hosts(struct snapshot_writer *w, const struct hosts *t)
+{
+    for (unsigned i = 0; i < t->count && begin_item(w, SNAPSHOT_HOSTS, HOSTS_ITEM_BYTES_MAX); i++) {
+        hosts_write(&t->at[i], &w->section);
+    }
+}
+
 static bool on_singleton(void *data, const struct record *r)
 {
     struct snapshot_writer *w = data;
@@ -351,7 +359,7 @@ static void write_vault(struct snapshot_writer *w, const struct vault *vault)
 /* Selects the parts of a view that are written. */
 struct selection {
     bool with_secrets;
-    bool with_locks;           /* and drains and writers */
+    bool with_locks;           /* and hosts, drains and writers */
     const struct vault *vault; /* written instead of the vault of the view */
 };
 
@@ -385,7 +393,7 @@ static struct snapshot_head make_head(const struct registry_view *v, const struc
         head.digest -= v->control.secret_digest;
     }
     if (!s->with_locks) {
-        head.digest -= v->locks.digest + v->drains.digest + v->writers.digest;
+        head.digest -= v->locks.digest + v->hosts.digest + v->drains.digest + v->writers.digest;
     }
     if (!s->with_locks && v->locks.sessions_count > 0) {
         registry_view_walk(v, on_omitted, &omission);
@@ -427,6 +435,9 @@ static enum err write_view(const struct registry_view *v, const struct selection
     }
     if (w.err == ERR_OK) {
         registry_tree_walk(v->values_root, NULL, on_value, &w);
+    }
+    if (w.err == ERR_OK && s->with_locks) {
+        write_hosts(&w, &v->hosts);
     }
     if (w.err == ERR_OK) {
         registry_tree_walk(v->singletons_root, NULL, on_singleton, &w);

@@ -241,6 +241,8 @@ static enum err read_item(struct snapshot_reader *r, struct cursor *in)
         return read_marks(in, r->registry, r->head.revision);
     case SNAPSHOT_VALUES:
         return read_value(in, r->registry);
+    case SNAPSHOT_HOSTS:
+        return hosts_read(&r->registry->hosts, in, r->head.log_time_ms);
     case SNAPSHOT_SINGLETONS:
         return read_singleton(in, r->registry, r->head.revision);
     case SNAPSHOT_PAUSES:

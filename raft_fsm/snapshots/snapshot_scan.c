@@ -145,7 +145,7 @@ static enum err check_section(struct scan *s)
                  origin_digest(&r->origin) + marks_digest(&r->marks, s->reader.head.revision) +
                  control_digest(&r->control) + r->vault.digest + locks_digest(r->locks) +
                  r->values.digest + r->singletons.digest + r->pauses.digest + r->drains.digest +
-                 writers_digest(r->writers);
+                 r->hosts.digest + writers_digest(r->writers);
     if (s->vault != NULL && s->reader.kind == SNAPSHOT_VAULT) {
         vault_copy(s->vault, &r->vault);
     }

@@ -4,6 +4,8 @@
  * A function of the column `serve` answers the request, or hands it to a part of the core that
  * answers it later.
  */
+#include <sys/param.h>
+
 #include "base/check.h"
 #include "base/mem.h"
 #include "core/core.h"
@@ -13,6 +15,7 @@
 #include "core/core_singletons.h"
 #include "core/core_values.h"
 #include "raft_fsm/registry/registry.h"
+#include "raft_fsm/registry/registry_hosts.h"
 
 struct core_kind {
     enum core_lane (*lane)(const struct service_request *r);
@@ -162,6 +165,16 @@ static void read_singletons(struct core *c, struct service_request *r)
 
     r->singletons = core_singletons_page(registry(c), r);
     r->drains = core_drains_copy(registry(c), host, SERVICE_PAGE_DRAINS_MAX);
+    answer_read(c, r, ERR_OK);
+}
+
+static void read_hosts(struct core *c, struct service_request *r)
+{
+    if (!registry_has(registry(c), FEATURE_KNOWN_HOSTS)) {
+        core_answer(c, r, ERR_UPGRADE_IN_PROGRESS);
+        return;
+    }
+    r->hosts = registry_hosts_list(registry(c), MAX(c->env.time_ms(c->env.data), 1));
     answer_read(c, r, ERR_OK);
 }
 

@@ -200,6 +200,7 @@ static void respond(struct testcore *core, struct service_request *r, enum err f
         r->singletons = core_singletons_page(core->registry, r);
         break;
     case SERVICE_DRAINS:
+    case SERVICE_HOSTS:
     case SERVICE_HISTORY:
     case SERVICE_LOCK_METRICS:
     case SERVICE_CATCH_UP:
