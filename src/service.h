@@ -439,6 +439,7 @@ struct service_singleton {
     uint32_t ttl_ms;                  /* in a list: that of the present holder, or 0 */
     enum service_condition condition; /* only in a list */
     bool is_unrecorded; /* its one holder has only what the ticket and the lease show */
+    bool is_nested;     /* in a list: the present holder is part of a job */
 };
 
 /* A page of singletons, in one allocation. Even an empty one may not be the last: see `more`. */

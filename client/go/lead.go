@@ -114,6 +114,9 @@ func (k *candidate) takeLease(ctx context.Context, id uint64) (renewal, error) {
 	if k.started != nil {
 		marks[startAttribute] = "checked"
 	}
+	if parent := inheritedLock(); parent != "" {
+		marks[parentAttribute] = parent
+	}
 	attributes := withIdentity(marks)
 	a, err := k.c.t.do(hiddenDeadline{ctx}, newLease(id, k.ttl, k.address, attributes, &node))
 	k.health.note(ctx, dutyLease, err)

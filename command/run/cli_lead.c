@@ -32,6 +32,7 @@ static const double CPUS_MIN = 0.5;
 static struct cancel withdrawal;
 static struct reaper prepared_reaper; /* until the job takes it */
 static struct job_health health;
+static struct lead_parent inherited_lock;
 static struct job_hold hold;    /* its result is DONE unless the last grant was skipped */
 static atomic_bool was_drained; /* a drain has kept an acquire from the free lock */
 
@@ -243,6 +244,7 @@ bool cli_lead_prepare(const struct options *o)
         cli_warn("warning: with less than half a CPU, a busy command may be killed too late",
                  "raise the CPU limit, or --ttl (docs/safety.md)");
     }
+    inherited_lock = lead_parent_read(); /* before the lock of this run replaces it */
     if (!cli_export_lock(o)) {
         return false;
     }
@@ -276,7 +278,7 @@ enum callsign_result cli_lead(struct cli_state *r)
                                  .reports_start = health.is_used,
                                  .role = o->role};
     struct lead_task task = {
-        .work = work_in_cluster, .data = &j, .ending = &j.ending.report, .on_drained = on_drained};
+        .work = work_in_cluster, .data = &j, .ending = &j.ending.report, .on_drained = on_drained, .parent = inherited_lock};
     struct callsign candidate = call_detach(r->c, &withdrawal);
     enum callsign_result result;
 

@@ -61,7 +61,8 @@ struct move_item {
     int64_t now_ms;
     enum cli_condition condition;
     bool is_service;  /* a holder has said so, but not necessarily the present one */
-    bool is_job;      /* likewise */
+    bool is_job;      /* likewise, or it is nested */
+    bool is_nested;   /* the present holder is part of a job */
     bool is_recorded; /* the cluster records the work of its holders */
     bool is_paused;
     char pause[CLI_PAUSE_BYTES]; /* as cli_describe_pause() gives it */

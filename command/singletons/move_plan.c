@@ -9,7 +9,7 @@
  * any other case the kind is believed, because a job that is stopped runs twice. */
 bool move_plan_is_job(const struct move_item *item, const struct move_lease *lease)
 {
-    return item->is_job && !lease->lacks_role;
+    return item->is_nested || (item->is_job && !lease->lacks_role);
 }
 
 bool move_plan_accepts_host(const struct move_terms *terms, const char *host)

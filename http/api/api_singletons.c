@@ -154,6 +154,9 @@ static void put_singleton(struct buf *out, const struct service_singleton *s)
     if (s->holders_count > 0) {
         put_kind(out, s->holders[s->holders_count - 1].work.kind);
     }
+    if (s->is_nested) {
+        buf_put_string(out, ",\"nested\":true");
+    }
     if (s->is_unrecorded) {
         buf_put_string(out, ",\"unrecorded\":true");
     }

@@ -3,6 +3,7 @@
 #include "raft_fsm/commands/command.h"
 #include "raft_fsm/locks/ticket_key.h"
 #include "raft_fsm/registry/registry_internal.h"
+#include "raft_fsm/registry/registry_nesting.h"
 #include "raft_fsm/registry/registry_singletons.h"
 #include "raft_fsm/state/history.h"
 
@@ -17,7 +18,7 @@ struct drain_span registry_drains_list(const struct registry *r, struct singleto
 /* --- Drained waiters ---------------------------------------------------------------- */
 
 /* Which waiters of a node are drained. */
-enum drain_reach { REACHES_NONE, REACHES_ROLES, REACHES_ALL };
+enum drain_reach { REACHES_NONE, REACHES_SERVICES, REACHES_ROLES, REACHES_ALL };
 
 static enum drain_reach find_reach(const struct registry *r, uint64_t node_id)
 {
@@ -26,12 +27,25 @@ static enum drain_reach find_reach(const struct registry *r, uint64_t node_id)
     if (!drains_have_host(&r->drains, place.host)) {
         return REACHES_NONE;
     }
+    if (registry_nesting_has_lease(r, &place)) {
+        return REACHES_SERVICES;
+    }
     return place.is_declared ? REACHES_ALL : REACHES_ROLES;
 }
 
 static bool is_reached(enum drain_reach reach, const struct lock *l)
 {
-    return reach == REACHES_ALL || (reach == REACHES_ROLES && l->traits.role != SINGLETON_NO_KIND);
+    switch (reach) {
+    case REACHES_NONE:
+        return false;
+    case REACHES_SERVICES:
+        return l->traits.role == SINGLETON_SERVICE;
+    case REACHES_ROLES:
+        return l->traits.role != SINGLETON_NO_KIND;
+    case REACHES_ALL:
+        break;
+    }
+    return true;
 }
 
 bool registry_drains_cover(const struct registry *r, const struct lock *l)

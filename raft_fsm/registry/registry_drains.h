@@ -2,7 +2,8 @@
  * registry_drains.h - keeps singletons from starting on a drained host (docs/api/drains.md).
  *
  * A waiter is "drained" while its host has a drain, and its lease has callsign.lead or its ticket
- * has a role. That is derived from the present state, and never stored.
+ * has a role. If the lease is part of a job (registry_nesting.h), only the ticket of a service is.
+ * That is derived from the present state, and never stored.
  *
  *   WAITS    -> WITHHELD  it is drained when its turn comes    choose_waiter() in registry_locks.c
  *   WITHHELD -> WAITS     it is no longer drained, and its     wake_withheld

@@ -140,6 +140,8 @@ struct singleton_place registry_singletons_place(const struct node_info *node)
             place.is_declared = true;
         } else if (has_key(&a, "callsign.role")) {
             place.kind = kind_of_role(&a);
+        } else if (has_key(&a, "callsign.parent")) {
+            place.parent = (struct singleton_text){a.value, a.value_len};
         } else if (has_key(&a, "callsign.start")) {
             place.is_checked = has_attribute_value(&a, "checked");
         }

@@ -54,6 +54,7 @@ struct singleton_operations registry_singletons_operations(const struct singleto
 struct singleton_place {
     struct singleton_text host; /* callsign.host, or else the host of the address */
     struct singleton_text pid;
+    struct singleton_text parent; /* callsign.parent (registry_nesting.h) */
     bool is_declared;
     bool is_checked;
     enum singleton_kind kind;

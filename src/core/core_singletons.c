@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "core/appraisal.h"
 #include "core/gap.h"
+#include "raft_fsm/registry/registry_nesting.h"
 #include "raft_fsm/registry/registry_singletons.h"
 #include "raft_fsm/registry/registry_steering.h"
 #include "service.h"
@@ -381,6 +382,7 @@ static bool offer_record(struct singleton_paging *g, const struct singleton_sour
         copy_unrecorded(c, found.holder, to);
     }
     to->ttl_ms = find_holder_ttl(g->registry, to);
+    to->is_nested = registry_nesting_has_holder(g->registry, &name);
     found.facts.has_entry =
         registry_find(g->registry, name.env_id, name.name, name.name_len, &owner);
     to->condition = appraisal_condition(&found.facts);

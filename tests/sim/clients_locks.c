@@ -253,6 +253,31 @@ static void fill_place(struct world *w, struct command *k)
     }
 }
 
+/* Makes the lease that of a `run` on host b, which has inherited a lock that is held there. */
+static void fill_parent(struct client_call *c)
+{
+    static const char before_len[] = "\15\1\0callsign.hostb\15\1\0callsign.lead1\17";
+    const struct history *h = &c->node->world->history;
+    struct command *k = &c->request.command;
+
+    for (size_t i = 0; i < h->locks.count; i++) {
+        const struct model_lock *t = &h->locks.rows[i];
+        char parent[MODEL_DRAINS_PARENT_MAX];
+
+        if (!model_drains_works(h, t) ||
+            lease_of(h->world, t->owner.node_id)->host != model_singletons_hash("b", 1)) {
+            continue;
+        }
+        buf_put(&c->ops, before_len, sizeof before_len - 1);
+        buf_put_u16(&c->ops, (uint16_t)model_drains_name_parent(h, t, parent));
+        buf_put_string(&c->ops, "callsign.parent");
+        buf_put_string(&c->ops, parent);
+        k->node.attributes = (const char *)c->ops.data;
+        k->node.attributes_len = c->ops.len;
+        return;
+    }
+}
+
 static void fill_beat(struct client_call *c, uint64_t node_id)
 {
     struct world *w = c->node->world;
@@ -278,6 +303,9 @@ static void fill_beat(struct client_call *c, uint64_t node_id)
     c->is_own = true;
     clients_nodes_fill_lease(w, k);
     fill_place(w, k);
+    if (rng_chance(&w->rng, 500)) {
+        fill_parent(c);
+    }
     if (rng_chance(&w->rng, 500)) {
         k->flags = COMMAND_INCARNATION;
     }

@@ -322,6 +322,7 @@ void history_applied(struct history *h, struct node *n, uint64_t index, const vo
     model_drains_compare(h, f->registry);
     model_locks_compare(h, f->registry);
     model_singletons_compare(h, f->registry);
+    model_hosts_compare(h, f->registry);
     *entry_row(h, index) = now;
 }
 

@@ -24,6 +24,7 @@
 #include "base/err.h"
 #include "model_claims.h"
 #include "model_drains.h"
+#include "model_hosts.h"
 #include "model_keys.h"
 #include "model_locks.h"
 #include "model_nodes.h"
@@ -103,6 +104,7 @@ struct history {
     struct model_claims claims;
     struct model_locks locks;
     struct model_drains drains;
+    struct model_hosts hosts;
     struct model_singletons singletons;
     struct model_restore restore;
     struct history_command *commands; /* open hash table */

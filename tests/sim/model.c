@@ -655,6 +655,11 @@ void model_originate(struct history *h, const struct command *c)
     if (c->op == COMMAND_LEVEL && c->origin.level >= feature_level(FEATURE_SINGLETONS)) {
         model_singletons_enable(h);
     }
+    if (c->op == COMMAND_LEVEL && c->origin.level >= feature_level(FEATURE_KNOWN_HOSTS)) {
+        model_hosts_enable(h);
+    }
+    h->singletons.has_nesting |=
+        c->op == COMMAND_LEVEL && c->origin.level >= feature_level(FEATURE_NESTED_LOCKS);
 }
 
 /* Returns the number of a later batch of the same holder that has arrived before `c`, or 0. The

@@ -1,10 +1,12 @@
 #include "model_drains.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 
 #include "base/check.h"
 #include "model.h"
 #include "raft_fsm/registry/registry_drains.h"
+#include "raft_fsm/registry/registry_nesting.h"
 #include "world.h"
 
 static uint64_t hash_drain_text(struct singleton_text text)
@@ -24,6 +26,62 @@ static struct model_drain *find_model_drain(struct history *h, const struct drai
     return NULL;
 }
 
+size_t model_drains_name_parent(const struct history *h, const struct model_lock *t,
+                                char ret_text[MODEL_DRAINS_PARENT_MAX])
+{
+    const struct history_name *name = &h->names[t->name];
+
+    return (size_t)snprintf(ret_text, MODEL_DRAINS_PARENT_MAX, "%" PRIu64 ":%" PRIu64 ":%.*s",
+                            name->env_id, t->owner.revision, (int)name->len, name->name);
+}
+
+bool model_drains_works(const struct history *h, const struct model_lock *t)
+{
+    const struct model_singleton *s = &h->names[t->name].singleton;
+
+    if (t->state != MODEL_LOCK_HELD || t->plain || t->expiring) {
+        return false;
+    }
+    return s->exists && s->count > 0 && s->holders[s->count - 1].finished_ms == 0;
+}
+
+/* Whether the lease has inherited the lock of a job on its host, through up to `depth` locks. */
+static bool is_part_of_job(const struct history *h, const struct model_node *n, unsigned depth)
+{
+    for (size_t i = 0; i < h->locks.count && n->parent != 0 && depth > 0; i++) {
+        const struct model_lock *t = &h->locks.rows[i];
+        const struct model_node *outer = model_nodes_find(&h->nodes, t->owner.node_id);
+        char text[MODEL_DRAINS_PARENT_MAX];
+        enum singleton_kind role = t->traits.role;
+
+        if (!model_drains_works(h, t) || outer->host != n->host ||
+            model_singletons_hash(text, model_drains_name_parent(h, t, text)) != n->parent) {
+            continue;
+        }
+        if (role == SINGLETON_NO_KIND) {
+            role = outer->kind;
+        }
+        if (role == SINGLETON_NO_KIND) {
+            return is_part_of_job(h, outer, depth - 1);
+        }
+        return role == SINGLETON_JOB;
+    }
+    return false;
+}
+
+static bool is_spared(const struct history *h, const struct model_lock *t,
+                      const struct model_node *n)
+{
+    const bool is_service = n->kind == SINGLETON_SERVICE || t->traits.role == SINGLETON_SERVICE;
+
+    if (!h->singletons.has_nesting || is_service ||
+        !is_part_of_job(h, n, REGISTRY_NESTING_DEPTH_MAX)) {
+        return false;
+    }
+    h->world->seen[SEEN_NESTED_SPARED]++;
+    return true;
+}
+
 bool model_drains_cover(const struct history *h, const struct model_lock *t)
 {
     const struct model_node *n;
@@ -37,7 +95,7 @@ bool model_drains_cover(const struct history *h, const struct model_lock *t)
     }
     for (size_t i = 0; i < h->drains.count; i++) {
         if (h->drains.rows[i].host == n->host) {
-            return true;
+            return !is_spared(h, t, n);
         }
     }
     return false;

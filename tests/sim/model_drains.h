@@ -18,6 +18,7 @@ struct registry;
 
 enum {
     MODEL_DRAINS_MAX = 16,
+    MODEL_DRAINS_PARENT_MAX = 128,
     /* Up to this time, no wall clock can shorten a drain (src/core/core_drains.c). */
     MODEL_DRAINS_TTL_MAX_MS = 3000,
 };
@@ -35,6 +36,13 @@ struct model_drains {
     struct model_drain rows[MODEL_DRAINS_MAX];
     size_t count;
 };
+
+/* Writes the callsign.parent of a child of this holder, and returns its length. */
+size_t model_drains_name_parent(const struct history *h, const struct model_lock *t,
+                                char ret_text[MODEL_DRAINS_PARENT_MAX]);
+
+/* Whether the ticket holds a singleton, and has not finished its work. */
+bool model_drains_works(const struct history *h, const struct model_lock *t);
 
 /* Whether the ticket is a waiter that a drain keeps from its lock. */
 bool model_drains_cover(const struct history *h, const struct model_lock *t);

@@ -583,6 +583,7 @@ static enum err acquire(struct request *q, const struct command *op, bool *ret_a
     if (err != ERR_OK) {
         return err;
     }
+    model_hosts_note_acquire(h, op->node_id);
     if (q->incarnation != 0 && !has_tickets(h, op->node_id)) {
         model_nodes_forget_inherited(&h->nodes, op->node_id);
     }

@@ -244,6 +244,7 @@ static void take_lease(struct model_nodes *m, const struct command *c, uint64_t 
     n->is_checked = has_attribute(c, "callsign.start", "checked");
     n->host = hash_host(c);
     n->pid = hash_attribute(c, "callsign.pid");
+    n->parent = hash_attribute(c, "callsign.parent");
     n->incarnation = n->leased ? n->incarnation : 0;
     if (model_nodes_begins(c) || (n->incarnation != 0 && !n->up)) {
         n->ended = n->incarnation;

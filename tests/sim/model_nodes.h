@@ -60,6 +60,7 @@ struct model_node {
     uint64_t began_us;    /* since when it has had a lease without a break, in one incarnation */
     bool leads;           /* it has the attribute callsign.lead */
     uint64_t host, pid;   /* model_singletons_hash() of these attributes */
+    uint64_t parent;      /* likewise */
     uint64_t client;      /* model_singletons_hash() of the author with which the lease began */
     uint64_t changed_us;  /* when the first replica applied its last change to up or down */
     uint64_t taken_us;    /* when its lease was granted or replaced */

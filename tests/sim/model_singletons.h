@@ -75,6 +75,7 @@ struct model_singletons {
     bool has_reports;              /* and FEATURE_REPORTS, with FEATURE_HANDOVERS */
     bool has_missed_turns;         /* and FEATURE_MISSED_TURNS */
     bool has_traits;               /* and FEATURE_TICKET_TRAITS */
+    bool has_nesting;              /* and FEATURE_NESTED_LOCKS */
     uint64_t time_ms;              /* the leader's wall clock */
     const struct command *command; /* borrowed while it is applied */
     uint64_t revision;             /* before that command */

@@ -237,6 +237,7 @@ enum callsign_result lead_run(struct callsign *c, const struct callsign_lead *le
         .data = task->data,
         .ending = task->ending,
         .on_drained = task->on_drained,
+        .parent = task->parent.text,
         .own_ending = {.outcome = "stopped", .has_duration = true},
         .past = task->past,
         .until_ms = UINT64_MAX,
@@ -285,7 +286,7 @@ enum callsign_result callsign_lead(struct callsign *c, const struct callsign_lea
                                    callsign_work_cb work, void *data,
                                    struct callsign_answer *ret_answer)
 {
-    struct lead_task task = {.work = work, .data = data};
+    struct lead_task task = {.work = work, .data = data, .parent = lead_parent_read()};
 
     return lead_run(c, lead, &task, ret_answer);
 }

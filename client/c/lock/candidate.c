@@ -6,10 +6,11 @@
 
 #include "base/clock.h"
 #include "client/c/keeper/lease.h"
+#include "client/c/lock/lead_parent.h"
 #include "client/c/lock/leftovers.h"
 #include "client/c/lock/locker.h"
 
-enum { MARKS_MAX = 7 }; /* three attributes with their values, and NULL */
+enum { MARKS_MAX = 9 }; /* four attributes with their values, and NULL */
 
 /* --- The wait -------------------------------------------------------------------------- */
 
@@ -127,8 +128,9 @@ static void on_health(void *data, const struct callsign_answer *failure)
 }
 
 /* Writes the attributes that tell the cluster what to expect of this leader. */
-static void describe_leader(const struct callsign_lead *lead, const char *ret_marks[MARKS_MAX])
+static void describe_leader(const struct candidate *k, const char *ret_marks[MARKS_MAX])
 {
+    const struct callsign_lead *lead = &k->lead;
     size_t count = 0;
 
     ret_marks[count++] = CANDIDATE_ATTRIBUTE;
@@ -140,6 +142,10 @@ static void describe_leader(const struct callsign_lead *lead, const char *ret_ma
     if (lead->reports_start) {
         ret_marks[count++] = CANDIDATE_START_ATTRIBUTE;
         ret_marks[count++] = "checked";
+    }
+    if (k->parent[0] != '\0') {
+        ret_marks[count++] = LEAD_PARENT_ATTRIBUTE;
+        ret_marks[count++] = k->parent;
     }
     ret_marks[count] = NULL;
 }
@@ -159,7 +165,7 @@ bool candidate_take_node(struct candidate *k, const struct keeper_owner *owner,
     trouble_init(&l->trouble, k->c.troubles, CALLSIGN_TROUBLE_LEAD, "the leader of '%.80s'",
                  k->lead.name);
     cancel_init(&l->ending, NULL);
-    describe_leader(&k->lead, marks);
+    describe_leader(k, marks);
     node.attributes = lease_add_origin(&origin, marks);
     own.on_health = on_health;
     own.data = l;

@@ -46,6 +46,7 @@ struct candidate {
     void *data;
     const struct channel_ending *ending; /* see struct lead_task */
     void (*on_drained)(void *data);      /* see struct lead_task */
+    const char *parent;                  /* borrowed: the text of struct lead_parent */
     struct channel_ending own_ending;    /* sent if `ending` is NULL */
     uint64_t until_ms;
     uint64_t unanswered_node_id; /* see struct lead_task */

@@ -6,6 +6,7 @@
 #ifndef CALLSIGN_CLIENT_LEAD_H
 #define CALLSIGN_CLIENT_LEAD_H
 
+#include "client/c/lock/lead_parent.h"
 #include "client/c/lock/tickets.h"
 #include "client/callsign.h"
 
@@ -20,6 +21,7 @@ struct lead_task {
     /* Called by another thread if a drain keeps an acquire from the free lock. It must not block.
      * May be NULL. */
     void (*on_drained)(void *data);
+    struct lead_parent parent;
     struct tickets_past past; /* zero before the first call */
     /* After a call: the last node whose creation got no response, or 0. It has no ticket. */
     uint64_t unanswered_node_id;

@@ -2,6 +2,8 @@
 
 import asyncio
 import itertools
+import os
+import re
 from dataclasses import dataclass, field
 
 from . import _requests
@@ -17,7 +19,25 @@ from ._transport import LACKS_FEATURE, Request, Urgency
 _LEAD_ATTRIBUTE = "callsign.lead"  # of a node whose lease ends with its leadership
 _ROLE_ATTRIBUTE = "callsign.role"
 _START_ATTRIBUTE = "callsign.start"
+_PARENT_ATTRIBUTE = "callsign.parent"  # the lock that was inherited from `callsign run`
+_PARENT_BYTES_MAX = 256  # the limit on the value of an attribute
+_DECIMAL = re.compile("0|[1-9][0-9]{0,19}")
 _RETRY = 0.5
+
+
+def _inherited_lock() -> str:
+    """Returns the value of `_PARENT_ATTRIBUTE`, or "" if a variable is missing or invalid."""
+    env_id = os.environ.get("CALLSIGN_LOCK_ENV", "")
+    token = os.environ.get("CALLSIGN_REVISION", "")
+    name = os.environ.get("CALLSIGN_LOCK", "")
+    if not (_DECIMAL.fullmatch(env_id) and _DECIMAL.fullmatch(token) and name):
+        return ""
+    parent = os.fsencode(f"{env_id}:{token}:{name}")
+    try:
+        parent.decode()
+    except UnicodeDecodeError:
+        return ""
+    return parent[:_PARENT_BYTES_MAX].decode(errors="ignore")
 
 
 @dataclass(eq=False)
@@ -61,6 +81,8 @@ class Candidate:
             marks[_ROLE_ATTRIBUTE] = self.role
         if self.reports_start:
             marks[_START_ATTRIBUTE] = "checked"
+        if parent := _inherited_lock():
+            marks[_PARENT_ATTRIBUTE] = parent
         request = _requests.take_lease(
             self.node_id, self.ttl, self.address, with_identity(marks), incarnate=False
         )
