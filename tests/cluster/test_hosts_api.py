@@ -58,12 +58,12 @@ def test_hosts_outlast_an_election_and_a_restart_from_a_snapshot(new_cluster: An
 
 
 def test_a_restore_keeps_the_hosts_of_the_cluster(new_cluster: Any) -> None:
-    replica, other = start(new_cluster)[1], start(new_cluster)[1]
-    Runner(other, 1, "saved").run("x", None)
-    Runner(replica, 1, "kept").run("x", None)
-    backup = other.ask("GET", "/api/snapshot").body
+    replica = start(new_cluster)[1]
+    Runner(replica, 1, "earlier").run("x", None)
+    backup = replica.ask("GET", "/api/snapshot").body
+    Runner(replica, 2, "later").run("x", None)
     assert replica.ask("PUT", "/api/snapshot?replace=true", backup).status == 200
-    assert hosts(replica) == ["kept"]
+    assert hosts(replica) == ["earlier", "later"]
 
 
 def test_the_longest_list_fits_in_one_response(new_cluster: Any) -> None:

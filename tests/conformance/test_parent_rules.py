@@ -37,7 +37,7 @@ def test_a_part_of_a_job_leads_on_a_drained_host(scene, client):
     scene.ask("PUT", "/api/nodes/900", {"ttl_ms": 600000, "attributes": attributes})
     body = {"node_id": 900, "acquire": [{"name": name, "process_id": 1} for name in names]}
     held = scene.ask("POST", "/api/locks", body).json()["acquire"]
-    clusters.eventually("the level", lambda: scene.ask("GET", "/api/hosts").status == 200)
+    clusters.eventually("the level", lambda: scene.replica.ask("GET", "/api/hosts").status == 200)
     assert scene.ask("POST", "/api/drains", {"host": "host-a", "ttl_ms": 600000}).status == 200
     for number, (name, lock) in enumerate(zip(names, held, strict=True)):
         inherited = VALID | {"CALLSIGN_LOCK": name, "CALLSIGN_REVISION": str(lock["token"])}
