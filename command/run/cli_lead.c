@@ -277,8 +277,11 @@ enum callsign_result cli_lead(struct cli_state *r)
                                  .on_lost = on_lost,
                                  .reports_start = health.is_used,
                                  .role = o->role};
-    struct lead_task task = {
-        .work = work_in_cluster, .data = &j, .ending = &j.ending.report, .on_drained = on_drained, .parent = inherited_lock};
+    struct lead_task task = {.work = work_in_cluster,
+                             .data = &j,
+                             .ending = &j.ending.report,
+                             .on_drained = on_drained,
+                             .parent = inherited_lock};
     struct callsign candidate = call_detach(r->c, &withdrawal);
     enum callsign_result result;
 

@@ -34,7 +34,7 @@ struct locking {
     bool changes;                /* an entry was changed in step 1 */
     bool releases;
     bool has_noted_host; /* once is enough, because a request has one node */
-    unsigned index; /* index of the current operation */
+    unsigned index;      /* index of the current operation */
 };
 
 static struct record_key name_of(const struct command *op)

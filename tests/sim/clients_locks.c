@@ -253,10 +253,12 @@ static void fill_place(struct world *w, struct command *k)
     }
 }
 
-/* Makes the lease that of a `run` on host b, which has inherited a lock that is held there. */
+/* Puts the lease on host b, and lets it inherit a lock that is held there. */
 static void fill_parent(struct client_call *c)
 {
-    static const char before_len[] = "\15\1\0callsign.hostb\15\1\0callsign.lead1\17";
+    static const char host[] = "\15\1\0callsign.hostb";
+    static const char lead[] = "\15\1\0callsign.lead1";
+    static const char key[] = "callsign.parent";
     const struct history *h = &c->node->world->history;
     struct command *k = &c->request.command;
 
@@ -268,9 +270,13 @@ static void fill_parent(struct client_call *c)
             lease_of(h->world, t->owner.node_id)->host != model_singletons_hash("b", 1)) {
             continue;
         }
-        buf_put(&c->ops, before_len, sizeof before_len - 1);
+        buf_put(&c->ops, host, sizeof host - 1);
+        if (k->node_id == MODEL_NODES_DECLARED) { /* the others may get plain entries */
+            buf_put(&c->ops, lead, sizeof lead - 1);
+        }
+        buf_put_u8(&c->ops, sizeof key - 1);
         buf_put_u16(&c->ops, (uint16_t)model_drains_name_parent(h, t, parent));
-        buf_put_string(&c->ops, "callsign.parent");
+        buf_put_string(&c->ops, key);
         buf_put_string(&c->ops, parent);
         k->node.attributes = (const char *)c->ops.data;
         k->node.attributes_len = c->ops.len;
