@@ -546,6 +546,10 @@ static void settle_drains(const struct command *items)
     testsnapshot_of(r, &b);
     settle("snapshot", "drains", &b);
     buf_fini(&b);
+    testlocks_apply(r, &(struct command){.op = COMMAND_LEVEL, .origin.level = 19});
+    testsnapshot_of(r, &b);
+    settle("snapshot", "hosts", &b);
+    buf_fini(&b);
     registry_free(r);
 }
 
