@@ -15,11 +15,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/holder_host.h"
 #include "base/redact.h"
 #include "base/standard.h"
 #include "base/utf8.h"
 #include "client/c/call.h"
-#include "client/c/keeper/lease.h"
 #include "client/c/token_file.h"
 #include "client/c/trouble.h"
 #include "client/callsign.h"
@@ -114,11 +114,11 @@ static void warn_of_holder_host(void)
 {
     const char *host = getenv("CALLSIGN_HOLDER_HOST");
 
-    if (host != NULL && host[0] != '\0' && !lease_is_holder_host(host)) {
+    if (host != NULL && host[0] != '\0' && !holder_host_valid(host)) {
         (void)fprintf(stderr,
                       "callsign: warning: CALLSIGN_HOLDER_HOST is ignored: it must be 1 to %d "
                       "printable ASCII characters without spaces\n",
-                      LEASE_HOLDER_HOST_MAX);
+                      HOLDER_HOST_MAX);
     }
 }
 

@@ -263,7 +263,7 @@ static bool is_not_found(const char *code)
 {
     static const char *const codes[] = {
         "process_not_found", "node_not_found",       "claim_not_found", "member_not_found",
-        "token_not_found",   "invitation_not_found", "value_not_found"};
+        "token_not_found",   "invitation_not_found", "value_not_found", "drain_not_found"};
 
     for (size_t i = 0; i < sizeof(codes) / sizeof(codes[0]); i++) {
         if (strcmp(code, codes[i]) == 0) {

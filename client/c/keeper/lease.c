@@ -7,6 +7,7 @@
 #include <sys/random.h>
 #include <unistd.h>
 
+#include "base/holder_host.h"
 #include "base/utf8.h"
 #include "client/c/call.h"
 #include "client/c/local/local.h"
@@ -26,11 +27,6 @@ static void add_attribute(struct lease_origin *o, const char *name, const char *
         o->attributes[i] = name;
         o->attributes[i + 1] = value;
     }
-}
-
-bool lease_is_holder_host(const char *text)
-{
-    return holder_host_valid(text);
 }
 
 const char *const *lease_add_origin(struct lease_origin *o, const char *const *attributes)

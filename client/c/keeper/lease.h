@@ -9,14 +9,11 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "base/holder_host.h"
 #include "client/callsign.h"
 
 struct json_doc;
 
 enum { LEASE_ATTRIBUTES_MAX = 16, LEASE_HOST_MAX = 256 };
-
-enum { LEASE_HOLDER_HOST_MAX = HOLDER_HOST_MAX };
 
 enum { LEASE_STOP_AT = 10 }; /* a holder is told to stop when a tenth of its lease is left */
 
@@ -44,9 +41,6 @@ struct lease_origin {
     char host[LEASE_HOST_MAX];
     char pid[24];
 };
-
-/* Whether CALLSIGN_HOLDER_HOST replaces the system's host name if it has this value. */
-bool lease_is_holder_host(const char *text);
 
 /* Returns `attributes`, which may be NULL, with callsign.host and callsign.pid added if they are
  * missing and fit. The result borrows from both arguments. */
