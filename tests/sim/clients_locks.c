@@ -253,35 +253,64 @@ static void fill_place(struct world *w, struct command *k)
     }
 }
 
-/* Puts the lease on host b, and lets it inherit a lock that is held there. */
-static void fill_parent(struct client_call *c)
+/* Returns a lock that another node holds on a drained host, or NULL. Jobs come first. */
+static const struct model_lock *choose_parent(const struct history *h, uint64_t node_id)
 {
-    static const char host[] = "\15\1\0callsign.hostb";
-    static const char lead[] = "\15\1\0callsign.lead1";
-    static const char key[] = "callsign.parent";
-    const struct history *h = &c->node->world->history;
-    struct command *k = &c->request.command;
+    const struct model_lock *chosen = NULL;
 
     for (size_t i = 0; i < h->locks.count; i++) {
         const struct model_lock *t = &h->locks.rows[i];
-        char parent[MODEL_DRAINS_PARENT_MAX];
+        const struct model_node *n = lease_of(h->world, t->owner.node_id);
 
-        if (!model_drains_works(h, t) ||
-            lease_of(h->world, t->owner.node_id)->host != model_singletons_hash("b", 1)) {
+        if (t->owner.node_id == node_id || !model_drains_works(h, t) ||
+            !model_drains_have_host(h, n->host)) {
             continue;
         }
-        buf_put(&c->ops, host, sizeof host - 1);
-        if (k->node_id == MODEL_NODES_DECLARED) { /* the others may get plain entries */
-            buf_put(&c->ops, lead, sizeof lead - 1);
+        if (chosen == NULL || n->kind == SINGLETON_JOB || t->traits.role == SINGLETON_JOB) {
+            chosen = t;
         }
-        buf_put_u8(&c->ops, sizeof key - 1);
-        buf_put_u16(&c->ops, (uint16_t)model_drains_name_parent(h, t, parent));
-        buf_put_string(&c->ops, key);
-        buf_put_string(&c->ops, parent);
-        k->node.attributes = (const char *)c->ops.data;
-        k->node.attributes_len = c->ops.len;
-        return;
     }
+    return chosen;
+}
+
+static void put_lease_attribute(struct buf *out, const char *key, const char *value, size_t len)
+{
+    buf_put_u8(out, (uint8_t)strlen(key));
+    buf_put_u16(out, (uint16_t)len);
+    buf_put_string(out, key);
+    buf_put(out, value, len);
+}
+
+/* Replaces the running lease of a session by one that inherits a lock on a drained host. New leases
+ * are too rare for that. Returns false if there is no such lock. */
+static bool fill_nested_lease(struct client_call *c, uint64_t node_id)
+{
+    const struct history *h = &c->node->world->history;
+    const struct model_lock *t = choose_parent(h, node_id);
+    char parent[MODEL_DRAINS_PARENT_MAX];
+    const char *host = "abc";
+
+    if (t == NULL || !lease_of(h->world, node_id)->up) {
+        return false;
+    }
+    while (model_singletons_hash(host, 1) != lease_of(h->world, t->owner.node_id)->host) {
+        if (*++host == '\0') {
+            return false;
+        }
+    }
+    put_lease_attribute(&c->ops, "callsign.host", host, 1);
+    if (node_id == MODEL_NODES_DECLARED) { /* the others may get plain entries */
+        put_lease_attribute(&c->ops, "callsign.lead", "1", 1);
+    }
+    put_lease_attribute(&c->ops, "callsign.parent", parent, model_drains_name_parent(h, t, parent));
+    c->is_own = true;
+    c->request.op = SERVICE_WRITE;
+    c->request.command = (struct command){.op = COMMAND_NODE_UP,
+                                          .node_id = node_id,
+                                          .node = {.ttl_ms = lease_of(h->world, node_id)->ttl_ms,
+                                                   .attributes = (const char *)c->ops.data,
+                                                   .attributes_len = c->ops.len}};
+    return true;
 }
 
 static void fill_beat(struct client_call *c, uint64_t node_id)
@@ -309,9 +338,6 @@ static void fill_beat(struct client_call *c, uint64_t node_id)
     c->is_own = true;
     clients_nodes_fill_lease(w, k);
     fill_place(w, k);
-    if (rng_chance(&w->rng, 500)) {
-        fill_parent(c);
-    }
     if (rng_chance(&w->rng, 500)) {
         k->flags = COMMAND_INCARNATION;
     }
@@ -364,6 +390,9 @@ bool clients_locks_fill(struct client_call *c)
     /* A few requests come too early, and are refused. */
     if (w->now_us < s->silent_until_us || (!w->history.locks.enabled && chance < 95)) {
         return false;
+    }
+    if (chance >= 60 && chance < 80 && fill_nested_lease(c, node_id)) {
+        return true;
     }
     if (chance < 95 && (!lease_of(w, node_id)->up || w->now_us > s->beat_us + MS(BEAT_MS))) {
         fill_beat(c, node_id);

@@ -82,6 +82,16 @@ static bool is_spared(const struct history *h, const struct model_lock *t,
     return true;
 }
 
+bool model_drains_have_host(const struct history *h, uint64_t host)
+{
+    for (size_t i = 0; i < h->drains.count; i++) {
+        if (h->drains.rows[i].host == host) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool model_drains_cover(const struct history *h, const struct model_lock *t)
 {
     const struct model_node *n;
@@ -93,12 +103,7 @@ bool model_drains_cover(const struct history *h, const struct model_lock *t)
     if (!n->leads && t->traits.role == SINGLETON_NO_KIND) {
         return false;
     }
-    for (size_t i = 0; i < h->drains.count; i++) {
-        if (h->drains.rows[i].host == n->host) {
-            return !is_spared(h, t, n);
-        }
-    }
-    return false;
+    return model_drains_have_host(h, n->host) && !is_spared(h, t, n);
 }
 
 static bool can_return(struct history *h, const struct model_lock *t)

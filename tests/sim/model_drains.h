@@ -44,6 +44,9 @@ size_t model_drains_name_parent(const struct history *h, const struct model_lock
 /* Whether the ticket holds a singleton, and has not finished its work. */
 bool model_drains_works(const struct history *h, const struct model_lock *t);
 
+/* `host` is a model_singletons_hash(). */
+bool model_drains_have_host(const struct history *h, uint64_t host);
+
 /* Whether the ticket is a waiter that a drain keeps from its lock. */
 bool model_drains_cover(const struct history *h, const struct model_lock *t);
 
