@@ -2,15 +2,22 @@
 
 #include <string.h>
 
+#include "base/clock.h"
 #include "client/c/call.h"
+#include "client/c/cancel.h"
 #include "command/singletons/cli_spelling.h"
 
-enum { HOSTS_SHOWN = 20, LIST_BYTES = 640 };
+enum {
+    HOSTS_SHOWN = 20,
+    LIST_BYTES = 640,
+    HEARD_WITHIN_MS = 3000, /* a replica that has just started then knows the hosts of the others */
+};
 
 struct host_search {
     const char *wanted;
     bool is_found;
     bool has_more;
+    bool is_incomplete; /* an object of the last list had no host */
     unsigned count;
     size_t bytes;
     char hosts[HOSTS_SHOWN][CLI_HOST_BYTES];
@@ -43,6 +50,7 @@ static bool search_list(struct cli_state *r, struct host_search *s, const char *
 {
     struct cli_body body;
 
+    s->is_incomplete = false;
     if (cli_fetch(r, path, &body)) {
         const struct json_doc *doc = &body.doc;
         const unsigned list = json_doc_member(doc, 0, member);
@@ -56,6 +64,8 @@ static bool search_list(struct cli_state *r, struct host_search *s, const char *
 
             if (json_doc_string(doc, i, "host", host, sizeof(host))) {
                 note_known_host(s, host);
+            } else {
+                s->is_incomplete = true;
             }
         }
     }
@@ -63,12 +73,28 @@ static bool search_list(struct cli_state *r, struct host_search *s, const char *
     return r->answer.result == CALLSIGN_DONE;
 }
 
+static bool search_members(struct cli_state *r, struct host_search *s)
+{
+    const uint64_t until_ms = clock_now_ms() + HEARD_WITHIN_MS;
+
+    while (search_list(r, s, "/api/cluster", "members")) {
+        if (s->is_found || !s->is_incomplete || clock_now_ms() >= until_ms) {
+            return true;
+        }
+        (void)cancel_sleep(NULL, HANDOVER_POLL_MS);
+    }
+    return false;
+}
+
 static void refuse_host(struct cli_state *r, const struct host_search *s)
 {
     struct text_buf message;
 
     text_init(&message, HANDOVER_TEXT_MAX);
-    text_put_string(&message, "the cluster does not know this host, so nothing was changed; ");
+    text_put_string(&message, s->is_incomplete
+                                  ? "this host is unknown, unless a missing replica runs there"
+                                  : "the cluster does not know this host");
+    text_put_string(&message, ", so nothing was changed; ");
     if (s->similar[0] != '\0') {
         text_put_string(&message, "did you mean ");
         text_put_string(&message, s->similar);
@@ -80,7 +106,8 @@ static void refuse_host(struct cli_state *r, const struct host_search *s)
         text_put_string(&message, s->hosts[i]);
     }
     text_put_string(&message, s->has_more ? ", and others" : "");
-    (void)call_finish(&r->answer, CALLSIGN_NOT_FOUND, "unknown_host", text_string(&message));
+    (void)call_finish(&r->answer, s->is_incomplete ? CALLSIGN_UNAVAILABLE : CALLSIGN_NOT_FOUND,
+                      "unknown_host", text_string(&message));
     text_fini(&message);
 }
 
@@ -95,10 +122,10 @@ enum drain_host_verdict drain_hosts_judge(struct cli_state *r)
         (void)call_finish(&r->answer, CALLSIGN_DONE, "", "");
         return DRAIN_HOST_UNCHECKED;
     }
-    if (!s.is_found && !search_list(r, &s, "/api/cluster", "members")) {
+    if (!s.is_found && !search_list(r, &s, "/api/drains", "drains")) {
         return DRAIN_HOST_FAILED;
     }
-    if (!s.is_found && !search_list(r, &s, "/api/drains", "drains")) {
+    if (!s.is_found && !search_members(r, &s)) {
         return DRAIN_HOST_FAILED;
     }
     if (s.is_found) {

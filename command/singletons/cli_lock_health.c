@@ -138,7 +138,8 @@ static unsigned count_new_holders(const struct json_doc *doc, time_t now, unsign
 {
     const unsigned list = json_doc_member(doc, 0, "holders");
     uint64_t earlier = 0, changes = 0;
-    bool follows_move = false;
+    /* The predecessor of the first row is unknown, and is taken to have ended in the same way. */
+    bool follows_move = json_doc_equals(doc, json_doc_first(doc, list), "cause", "moved");
 
     *ret_moves = 0;
     (void)json_doc_u64(doc, 0, "holders_omitted", &earlier);

@@ -2,7 +2,6 @@
 
 #include <stdlib.h>
 #include <string.h>
-#include <sys/param.h>
 
 #include "base/check.h"
 #include "base/mem.h"
@@ -37,30 +36,19 @@ void drains_fini(struct drains *t)
     *t = (struct drains){.count = 0};
 }
 
-static int compare_drain_texts(struct singleton_text a, struct singleton_text b)
-{
-    const size_t len = MIN(a.len, b.len);
-    const int order = len > 0 ? memcmp(a.at, b.at, len) : 0;
-
-    if (order != 0) {
-        return order;
-    }
-    return (a.len > b.len) - (a.len < b.len);
-}
-
 static int compare_drain(const struct host_drain *d, const struct drain_key *key,
                          struct singleton_text by)
 {
     const struct drain_key own = drain_key_of(d);
-    const int order = compare_drain_texts(own.host, key->host);
+    const int order = singleton_text_compare(own.host, key->host);
 
     if (order != 0) {
         return order;
     }
     if (own.reason.len == 0 && key->reason.len == 0) {
-        return compare_drain_texts(drain_by(d), by);
+        return singleton_text_compare(drain_by(d), by);
     }
-    return compare_drain_texts(own.reason, key->reason);
+    return singleton_text_compare(own.reason, key->reason);
 }
 
 /* The position of the first drain that does not precede the key. */

@@ -339,7 +339,7 @@ def test_an_unknown_host_is_an_error(replica: Any) -> None:
 
 def test_a_host_that_has_asked_in_vain_is_known(replica: Any) -> None:
     job(replica, "report", "a")
-    skipped = callsign("run", "report", "--wait", 0, "--", "true", endpoints=[replica],
+    skipped = callsign("run", "report", "--endpoint", url(replica), "--wait", 0, "--", "true",
                        env={"CALLSIGN_HOLDER_HOST": "b"})
     assert skipped.returncode == REFUSED
     assert call(replica, DONE, "drain", "b").stderr == ""
@@ -380,7 +380,7 @@ def on_hosts(cluster: Any, hosts: str) -> Any:
 
 def test_a_second_drain_waits_for_the_majority(new_cluster: Any) -> None:
     replica = on_hosts(new_cluster(3), "abc")[1]
-    call(replica, DONE, "drain", "b", "--when-safe")
+    call(replica, DONE, "drain", "b")
     assert "majority_at_risk" in call(replica, REFUSED, "drain", "c").stderr
     call(replica, DONE, "drain", "c", "--force")
     call(replica, DONE, "undrain", "c")
@@ -405,6 +405,16 @@ def test_the_majority_is_checked_again_at_the_end(new_cluster: Any) -> None:
         runner.send("release", "report", outcome=SUCCEEDED)
         assert "majority_at_risk" in finish(drain, REFUSED)[1]
     assert not drains(replica)
+
+
+def test_the_host_of_a_missing_replica_is_not_called_unknown(new_cluster: Any) -> None:
+    cluster = on_hosts(new_cluster(3), "abc")
+    cluster[3].kill()
+    cluster[1].kill()
+    cluster[1].start()
+    cluster[1].wait_ready()
+    assert "a missing replica" in call(cluster[1], UNAVAILABLE, "drain", "c").stderr
+    call(cluster[1], DONE, "drain", "c", "--any-host")
 
 
 def test_the_only_replica_gets_a_warning(new_cluster: Any) -> None:

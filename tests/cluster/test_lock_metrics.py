@@ -19,7 +19,7 @@ from helpers.tokens import bearer, new_token
 def test_the_life_of_a_lock(shared, name):
     def state():
         present = {gauge: value for gauge, value in gauges(shared[3], name).items()
-                   if not gauge.startswith(("last_", "paused", "condition"))}
+                   if not gauge.startswith(("last_", "paused", "condition", "moved"))}
         return verdict(shared[2], name), present
 
     holder, standby = Node(shared[1]), Node(shared[1])

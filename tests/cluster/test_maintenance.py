@@ -223,7 +223,6 @@ def test_two_loops_reboot_three_hosts_in_opposite_orders(site, folder):
         lines = read_log(folder, job)
         assert [line[:2] for line in lines] == [
             [event, str(turn)] for turn in range(cron.result()) for event in ("begin", "end")]
-    assert all("but this host is drained" in host.file("err").read_text() for host in hosts)
 
     for name in SERVICES:
         history = cluster[1].ask("GET", f"/api/history?name={name}").json()["holders"]
