@@ -183,7 +183,8 @@ def test_a_receiver_is_refused_as_the_leader(new_scene):
     scene = new_scene(FREQUENT_SNAPSHOTS)
     other = scene.cluster.followers()[1]
     scene.replace_behind_slow_link()
-    scene.await_event(scene.leader, "catchup_began", "phase=snapshot")
+    scene.await_event(scene.leader, "catchup_began")
+    await_progress(scene.leader)
     for replica in scene.leader, other:
         answer = replica.ask("POST", "/api/cluster/transfer-leader", {"to": scene.away.id})
         assert answer.code == "transfer_failed"
