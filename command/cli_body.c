@@ -17,6 +17,7 @@ enum {
 struct body_request {
     const char *method, *path, *json;
     enum transport_kind kind;
+    uint32_t hold_ms; /* for how long the replica may delay its response */
 };
 
 /* The response is buffered, not streamed, so that the client can switch to another endpoint if one
@@ -31,6 +32,7 @@ static bool request_body(struct cli_state *r, const struct body_request *request
     if (!call_check(r->c, &r->answer, NULL, 0) || !call_begin(&call, r->c, 0, &r->answer)) {
         return false;
     }
+    call_hold(&call, request->hold_ms);
     text_put_string(call.target, request->path);
     if (request->json[0] != '\0') {
         text_put_string(call.body, request->json);
@@ -46,7 +48,7 @@ bool cli_change(struct cli_state *r, const char *method, const char *path, const
                 struct cli_body *ret_body)
 {
     const enum transport_kind kind = strcmp(method, "GET") == 0 ? TRANSPORT_READ : TRANSPORT_ONCE;
-    const struct body_request request = {method, path, json, kind};
+    const struct body_request request = {method, path, json, kind, 0};
 
     return request_body(r, &request, ret_body);
 }
@@ -54,14 +56,20 @@ bool cli_change(struct cli_state *r, const char *method, const char *path, const
 bool cli_post_keyed(struct cli_state *r, const char *path, const char *json,
                     struct cli_body *ret_body)
 {
-    const struct body_request request = {"POST", path, json, TRANSPORT_KEYED};
+    return cli_post_held(r, path, json, 0, ret_body);
+}
+
+bool cli_post_held(struct cli_state *r, const char *path, const char *json, uint32_t hold_ms,
+                   struct cli_body *ret_body)
+{
+    const struct body_request request = {"POST", path, json, TRANSPORT_KEYED, hold_ms};
 
     return request_body(r, &request, ret_body);
 }
 
 bool cli_delete_keyed(struct cli_state *r, const char *path, struct cli_body *ret_body)
 {
-    const struct body_request request = {"DELETE", path, "", TRANSPORT_KEYED};
+    const struct body_request request = {"DELETE", path, "", TRANSPORT_KEYED, 0};
 
     return request_body(r, &request, ret_body);
 }

@@ -72,6 +72,9 @@ bool cli_change(struct cli_state *r, const char *method, const char *path, const
 /* Like cli_change(), for a route that takes an idempotency key. The request is retried. */
 bool cli_post_keyed(struct cli_state *r, const char *path, const char *json,
                     struct cli_body *ret_body);
+/* The same if the replica may take `hold_ms` longer. */
+bool cli_post_held(struct cli_state *r, const char *path, const char *json, uint32_t hold_ms,
+                   struct cli_body *ret_body);
 bool cli_delete_keyed(struct cli_state *r, const char *path, struct cli_body *ret_body);
 void cli_free_body(struct cli_body *body);
 /* Reads a member in RFC 3339, without its fraction. Returns 0 if there is none. */

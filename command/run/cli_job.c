@@ -431,9 +431,11 @@ static bool is_cut_off(const struct cli_job *j)
  * not take that time for work. Other outcomes can still change, and a loss is known already. */
 static void report_failure(struct cli_job *j, const struct callsign_leadership *l)
 {
+    /* No move waits for a job, and job_hold.h would take its report for a hold. */
+    const bool is_other_job = j->o->role == CALLSIGN_ROLE_JOB && j->o->hold_ms == 0;
     uint64_t exit_ms;
 
-    if (is_cut_off(j) || !job_ending_find_failed_exit(&j->ending, &exit_ms)) {
+    if (is_other_job || is_cut_off(j) || !job_ending_find_failed_exit(&j->ending, &exit_ms)) {
         return;
     }
     if (clock_now_ms() >= exit_ms + QUICK_CLEANUP_MS) {
@@ -523,6 +525,9 @@ static void on_status(struct cli_job *j, int status)
     j->has_ended = true;
     if (record_exit(j) && j->has_rest) {
         job_rest_begin(&j->rest, j->o, job_ending_is_success(&j->ending));
+        if (j->o->role == CALLSIGN_ROLE_UNSPECIFIED) {
+            job_ending_note_leftovers(&j->ending);
+        }
         job_health_end(j->health);
         cli_notify_set(CLI_NOTIFY_STOPS);
     } else {

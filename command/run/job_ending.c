@@ -162,6 +162,13 @@ void job_ending_note_rest(struct job_ending *e, const char *name, const char *fa
     }
 }
 
+void job_ending_note_leftovers(struct job_ending *e)
+{
+    if (e->report.outcome == FAILED) {
+        append_reason(&e->report, JOB_ENDING_LEFTOVERS);
+    }
+}
+
 void job_ending_withdraw_success(struct job_ending *e, bool is_failure)
 {
     if (job_ending_is_success(e)) {

@@ -21,6 +21,9 @@
 
 #include "client/c/net/attempt.h"
 
+/* Such a failure is reported before the release, although it has no hold. */
+#define JOB_ENDING_LEFTOVERS ", with processes left"
+
 enum job_ending_kill {
     JOB_ENDING_NO_KILL,
     JOB_ENDING_KILLED_COMMAND,
@@ -59,6 +62,8 @@ void job_ending_note_overrun(struct job_ending *e, const char *why);
 bool job_ending_is_success(const struct job_ending *e);
 /* Adds to the reason of a success what happens to the remaining process with this name. */
 void job_ending_note_rest(struct job_ending *e, const char *name, const char *fate);
+/* Adds JOB_ENDING_LEFTOVERS to the reason of a failure. */
+void job_ending_note_leftovers(struct job_ending *e);
 /* Turns a success into a failure or a stop. */
 void job_ending_withdraw_success(struct job_ending *e, bool is_failure);
 /* Records that another process of the job has crashed with this signal. */

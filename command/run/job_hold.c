@@ -6,6 +6,7 @@
 
 #include "base/clock.h"
 #include "client/c/lock/candidate.h"
+#include "command/run/job_ending.h"
 #include "command/singletons/cli_singleton.h"
 
 enum { RETRY_MS = 200 };
@@ -17,8 +18,8 @@ struct job_hold_record {
     char summary[CALLSIGN_MESSAGE_MAX]; /* of that run */
 };
 
-/* Only a run that has begun a hold has `finished`. Others may be other jobs that share the lock. A
- * run that was stopped can have failed too, but its reason begins with that cause. */
+/* Only a run that has begun a hold counts, because others may be other jobs that share the lock. It
+ * has `finished`. A run that was stopped can have failed too, but its reason begins with that. */
 static bool has_run_finished(const struct json_doc *doc, unsigned row)
 {
     char reason[CHANNEL_REASON_MAX + 1] = "";
@@ -27,7 +28,8 @@ static bool has_run_finished(const struct json_doc *doc, unsigned row)
         return false;
     }
     (void)json_doc_string(doc, row, "reason", reason, sizeof(reason));
-    return strncmp(reason, "stopped ", strlen("stopped ")) != 0;
+    return strncmp(reason, "stopped ", strlen("stopped ")) != 0 &&
+           strstr(reason, JOB_ENDING_LEFTOVERS) == NULL;
 }
 
 static void read_record(const struct json_doc *doc, uint64_t token, struct job_hold_record *record)

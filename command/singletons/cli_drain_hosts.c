@@ -17,11 +17,15 @@ struct host_search {
     const char *wanted;
     bool is_found;
     bool has_more;
-    bool is_incomplete; /* an object of the last list had no host */
     unsigned count;
     size_t bytes;
     char hosts[HOSTS_SHOWN][CLI_HOST_BYTES];
     char similar[CLI_HOST_BYTES];
+
+    /* Only about the voters. */
+    bool is_incomplete; /* one has no host */
+    bool has_voter;
+    char similar_voter[CLI_HOST_BYTES];
 };
 
 static void note_known_host(struct host_search *s, const char *host)
@@ -44,6 +48,17 @@ static void note_known_host(struct host_search *s, const char *host)
     (void)snprintf(s->hosts[s->count++], CLI_HOST_BYTES, "%s", host);
 }
 
+static void note_voter(struct host_search *s, const char *host)
+{
+    if (host[0] == '\0') {
+        s->is_incomplete = true;
+    } else if (strcmp(host, s->wanted) == 0) {
+        s->has_voter = true;
+    } else if (cli_spelling_is_similar(host, s->wanted)) {
+        (void)snprintf(s->similar_voter, sizeof(s->similar_voter), "%s", host);
+    }
+}
+
 /* Reads the hosts of the objects in that member of a response. Returns false if that fails. */
 static bool search_list(struct cli_state *r, struct host_search *s, const char *path,
                         const char *member)
@@ -60,12 +75,13 @@ static bool search_list(struct cli_state *r, struct host_search *s, const char *
         }
         for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE;
              i = json_doc_after(doc, list, i)) {
-            char host[CLI_HOST_BYTES];
+            char host[CLI_HOST_BYTES] = "";
 
             if (json_doc_string(doc, i, "host", host, sizeof(host))) {
                 note_known_host(s, host);
-            } else {
-                s->is_incomplete = true;
+            }
+            if (json_doc_equals(doc, i, "role", "voter")) {
+                note_voter(s, host);
             }
         }
     }
@@ -119,13 +135,25 @@ enum drain_host_verdict drain_hosts_judge(struct cli_state *r)
         if (!call_is_unsupported(&r->answer)) {
             return DRAIN_HOST_FAILED;
         }
+        if (r->o->when_safe && !r->o->force) {
+            (void)call_finish(&r->answer, CALLSIGN_UNAVAILABLE, "upgrade_in_progress",
+                              "--when-safe cannot check the majority: upgrade all replicas");
+            return DRAIN_HOST_FAILED;
+        }
         (void)call_finish(&r->answer, CALLSIGN_DONE, "", "");
         return DRAIN_HOST_UNCHECKED;
     }
     if (!s.is_found && !search_list(r, &s, "/api/drains", "drains")) {
         return DRAIN_HOST_FAILED;
     }
-    if (!s.is_found && !search_members(r, &s)) {
+    if (!search_members(r, &s)) {
+        return DRAIN_HOST_FAILED;
+    }
+    if (s.is_found && !s.has_voter && s.similar_voter[0] != '\0' && !r->o->force) {
+        handover_refuse(r, "similar_host",
+                        "a replica calls its host %s, so the majority cannot be checked. Give it "
+                        "and the singletons the same CALLSIGN_HOLDER_HOST, or add --force",
+                        s.similar_voter);
         return DRAIN_HOST_FAILED;
     }
     if (s.is_found) {

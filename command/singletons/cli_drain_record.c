@@ -10,6 +10,7 @@
 #include "command/singletons/cli_spelling.h"
 
 enum {
+    CHECK_MS = 2000, /* the leader may wait nearly this long for its voters */
     TIME_BYTES = 32,
     WORD_BYTES = 257,                                  /* a reason, or the name of a token */
     FAREWELL_BYTES = 4 * DRAIN_RECORD_TEXT_BYTES + 64, /* a byte may be shown as \xNN */
@@ -223,7 +224,7 @@ static bool post_drain(struct cli_state *r, struct drain_record *d, uint64_t ttl
         text_put_string(&json, r->o->force ? ",\"force\":true" : ",\"check\":true");
     }
     text_put_string(&json, must_exist ? ",\"existing\":true}" : "}");
-    if (cli_post_keyed(r, "/api/drains", text_string(&json), &body)) {
+    if (cli_post_held(r, "/api/drains", text_string(&json), is_checked ? CHECK_MS : 0, &body)) {
         take_drain(r->o, d, &body.doc, json_doc_member(&body.doc, 0, "drain"));
         d->left_ms = ttl_ms;
         d->lacks_majority = json_doc_equals(&body.doc, 0, "majority", "impossible");

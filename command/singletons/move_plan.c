@@ -45,7 +45,7 @@ static bool is_stranded(const struct move_item *item, const char *from)
     const bool needs_host =
         item->condition == CLI_CONDITION_DOWN || item->holder.end == MOVE_END_MOVED;
 
-    if (!needs_host || has_cover(item, &anywhere)) {
+    if (!needs_host || item->is_paused || has_cover(item, &anywhere)) {
         return false;
     }
     for (unsigned i = 0; i < item->standbys_listed; i++) {

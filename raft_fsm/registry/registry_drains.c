@@ -16,19 +16,30 @@ struct drain_span registry_drains_list(const struct registry *r, struct singleto
     return (struct drain_span){r->drains.at, r->drains.count};
 }
 
+bool registry_drains_keep_majority(const struct registry *r, const struct command_drain *wish)
+{
+    struct verdict v = {.err = ERR_OK};
+
+    registry_majority_judge(&r->drains, wish, &v);
+    const bool is_kept = v.err == ERR_OK;
+
+    verdict_clear(&v);
+    return is_kept;
+}
+
 /* --- Drained waiters ---------------------------------------------------------------- */
 
 /* Which waiters of a node are drained. */
 enum drain_reach { REACHES_NONE, REACHES_SERVICES, REACHES_ROLES, REACHES_ALL };
 
-static enum drain_reach find_reach(const struct registry *r, uint64_t node_id)
+static enum drain_reach find_reach(const struct registry *r, uint64_t node_id, bool spares_jobs)
 {
     const struct singleton_place place = registry_recording_place(r, node_id);
 
     if (!drains_have_host(&r->drains, place.host)) {
         return REACHES_NONE;
     }
-    if (registry_nesting_has_lease(r, &place)) {
+    if (spares_jobs && registry_nesting_has_lease(r, &place)) {
         return REACHES_SERVICES;
     }
     return place.is_declared ? REACHES_ALL : REACHES_ROLES;
@@ -49,12 +60,22 @@ static bool is_reached(enum drain_reach reach, const struct lock *l)
     return true;
 }
 
-bool registry_drains_cover(const struct registry *r, const struct lock *l)
+static bool is_covered(const struct registry *r, const struct lock *l, bool spares_jobs)
 {
     if (r->drains.count == 0 || !lock_is_waiter(l) || !lock_is_live(l)) {
         return false;
     }
-    return is_reached(find_reach(r, l->record.node_id), l);
+    return is_reached(find_reach(r, l->record.node_id, spares_jobs), l);
+}
+
+bool registry_drains_cover(const struct registry *r, const struct lock *l)
+{
+    return is_covered(r, l, false);
+}
+
+bool registry_drains_withhold(const struct registry *r, const struct lock *l)
+{
+    return is_covered(r, l, true);
 }
 
 bool registry_drains_deny(const struct registry *r, const struct lock *l)
@@ -62,7 +83,7 @@ bool registry_drains_deny(const struct registry *r, const struct lock *l)
     struct record_key name;
     struct owner owner;
 
-    if (!registry_drains_cover(r, l)) {
+    if (!registry_drains_withhold(r, l)) {
         return false;
     }
     name = ticket_key_name(&l->record);
@@ -84,7 +105,7 @@ struct waking {
 static void find_wakeable_of(const struct registry *r, const struct lock_session *s,
                              struct waking *w)
 {
-    const enum drain_reach reach = find_reach(r, s->terms.node_id);
+    const enum drain_reach reach = find_reach(r, s->terms.node_id, true);
 
     if (reach == REACHES_ALL) {
         return;

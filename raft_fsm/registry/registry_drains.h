@@ -2,7 +2,8 @@
  * registry_drains.h - keeps singletons from starting on a drained host (docs/api/drains.md).
  *
  * A waiter is "drained" while its host has a drain, and its lease has callsign.lead or its ticket
- * has a role. If the lease is part of a job (registry_nesting.h), only the ticket of a service is.
+ * has a role. It is then no standby. If the lease is part of a job (registry_nesting.h), and the
+ * ticket is not that of a service, it still gets its lock, and counts as undrained below.
  * That is derived from the present state, and never stored.
  *
  *   WAITS    -> WITHHELD  it is drained when its turn comes    choose_waiter() in registry_locks.c
@@ -36,6 +37,9 @@ struct verdict;
 /* Returns the drains of the host, or all if it is empty. Callers may change only their clocks. */
 struct drain_span registry_drains_list(const struct registry *r, struct singleton_text host);
 
+/* Whether the check of the majority would pass now. `wish` must have voters. */
+bool registry_drains_keep_majority(const struct registry *r, const struct command_drain *wish);
+
 /* Whether COMMAND_DRAIN_WAKE would have an effect. */
 bool registry_drains_can_wake(const struct registry *r);
 
@@ -44,7 +48,10 @@ bool registry_drains_can_wake(const struct registry *r);
 /* Whether the ticket is a drained waiter. */
 bool registry_drains_cover(const struct registry *r, const struct lock *l);
 
-/* Whether it is one, and its lock is free and not paused. */
+/* Whether it is one, and must not get its lock. */
+bool registry_drains_withhold(const struct registry *r, const struct lock *l);
+
+/* Whether that is so, and its lock is free and not paused. */
 bool registry_drains_deny(const struct registry *r, const struct lock *l);
 
 /* Applies a command of COMMAND_FAMILY_DRAIN. */

@@ -309,7 +309,7 @@ static struct lock *choose_waiter(struct registry *r, struct lock *l)
         if (lock_session_reserves(l->session)) {
             return NULL; /* the end of the roll call touches the name again */
         }
-        if (registry_drains_cover(r, l)) {
+        if (registry_drains_withhold(r, l)) {
             registry_locks_set_stage(r, l, LOCK_WITHHELD);
         } else if (l->session->terms.presence == LOCK_CLIENT_AWAY) {
             registry_locks_set_stage(r, l, LOCK_PASSED);

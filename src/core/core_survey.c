@@ -11,9 +11,12 @@
 #include "peer/frame.h"
 #include "peer/net.h"
 #include "raft_fsm/registry/registry.h"
+#include "raft_fsm/registry/registry_drains.h"
 
 /* Rounds follow each other at this interval, because frames get lost and voters become ready. */
 enum { ROUND_MS = 100 };
+/* Until then, a slow voter may still be needed for another drain that is logged first. */
+enum { PATIENCE_MS = 2 * ROUND_MS };
 
 _Static_assert((int)CONSENSUS_MEMBERS_MAX <= (int)DRAIN_VOTERS_MAX, "a command holds all voters");
 
@@ -207,6 +210,26 @@ static bool survey_voters(struct core *c, const struct proposal_survey *s, struc
     return are_ready;
 }
 
+static bool may_release(struct core *c, const struct proposal *p, uint64_t now_ms)
+{
+    struct command_drain wish = p->command->drain;
+    struct buf voters;
+
+    if (now_ms >= p->survey.until_ms || survey_voters(c, &p->survey, NULL)) {
+        return true;
+    }
+    if (now_ms + c->survey.wait_ms < p->survey.until_ms + PATIENCE_MS) {
+        return false;
+    }
+    buf_init(&voters, DRAIN_VOTERS_BYTES_MAX);
+    (void)survey_voters(c, &p->survey, &voters);
+    wish.voters = (struct drain_voters){voters.data, voters.len};
+    const bool is_enough = registry_drains_keep_majority(c->consensus.fsm.registry, &wish);
+
+    buf_fini(&voters);
+    return is_enough;
+}
+
 /* Earlier drains that are still queued get these newer voters too. */
 static void release_surveyed(struct core *c, uint64_t now_ms)
 {
@@ -215,7 +238,7 @@ static void release_surveyed(struct core *c, uint64_t now_ms)
     while (!list_empty(&k->held)) {
         struct proposal *p = LIST_ENTRY(k->held.next, struct proposal, link);
 
-        if (now_ms < p->survey.until_ms && !survey_voters(c, &p->survey, NULL)) {
+        if (!may_release(c, p, now_ms)) {
             return;
         }
         buf_reset(&c->survey.voters);

@@ -6,8 +6,8 @@
  *   1. A voter is logged as ready only if, after the drain has reached this leader, it has said so
  *      and has stored an entry that was not committed before. Earlier contacts never count, so a
  *      new leader needs no special case.
- *   2. A drain waits until all voters are ready, but at most CORE_SURVEY_MS, and at most half of
- *      the timeout of requests.
+ *   2. A drain waits until all voters are ready or, after a moment, enough of them. It waits at
+ *      most CORE_SURVEY_MS, and at most half of the timeout of requests.
  *
  * Threads: the core thread. Memory: none of its own.
  */

@@ -350,6 +350,8 @@ def test_a_service_that_is_moving_to_the_host_needs_another_standby(replica: Any
     with started(replica, "drain", "a"):
         eventually("the request", lambda: item(replica, "web")["state"] == "stopping")
         assert "web: is moving here" in call(replica, REFUSED, "drain", "b").stdout
+        assert replica.ask("POST", "/api/singletons/pause", {"name": "web"}).status == 200
+        call(replica, DONE, "drain", "b", "--dry-run")
     assert list(drains(replica)) == [("a", None)]
 
 
@@ -417,6 +419,27 @@ def test_the_host_of_a_missing_replica_is_not_called_unknown(new_cluster: Any) -
     call(cluster[1], DONE, "drain", "c", "--any-host")
 
 
+def test_a_replica_with_another_spelling_is_not_overlooked(new_cluster: Any) -> None:
+    replica = on_hosts(new_cluster(1), "a")[1]
+    job(replica, "report", "a.example.com").send("release", "report")
+    assert "a replica calls its host a," in call(replica, REFUSED, "drain", "a.example.com").stderr
+    call(replica, DONE, "drain", "a.example.com", "--force")
+
+
+def test_five_replicas_give_an_answer_while_one_is_down(new_cluster: Any) -> None:
+    cluster = on_hosts(new_cluster(5), "abcde")
+    dead, first, second, _ = cluster.followers()
+    dead.kill()
+    for replica, status in (first, DONE), (second, REFUSED):
+        done = callsign("drain", "abcde"[replica.id - 1], endpoints=cluster)
+        assert done.returncode == status, done.stderr
+
+
+def test_a_member_that_never_started_hides_no_typing_error(replica: Any) -> None:
+    call(replica, DONE, "member", "add", 2, "127.0.0.1:1", "127.0.0.1:2")
+    call(replica, NOT_FOUND, "drain", "hots-a", "--when-safe")
+
+
 def test_the_only_replica_gets_a_warning(new_cluster: Any) -> None:
     replica = on_hosts(new_cluster(1), "a")[1]
     assert "no majority without a" in call(replica, DONE, "drain", "a").stderr
@@ -425,6 +448,7 @@ def test_the_only_replica_gets_a_warning(new_cluster: Any) -> None:
 def test_replicas_of_the_last_release_drain_with_a_warning(released_cluster: Any) -> None:
     replica = released_cluster(1).start().wait_ready()[1]
     eventually("its level", lambda: replica.ask("GET", "/api/drains").status == 200)
+    call(replica, UNAVAILABLE, "drain", "a", "--when-safe")
     assert "upgrade all replicas" in call(replica, DONE, "drain", "a").stderr
     call(replica, DONE, "undrain", "a")
     assert not drains(replica)

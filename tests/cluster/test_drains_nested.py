@@ -74,7 +74,7 @@ def test_a_job_that_only_keeps_its_lock_has_no_parts(replica: Any) -> None:
     other.send("acquire", "x")
     Runner(replica, 3, "host-a", parent=parent).send("acquire", "x")
     drain(replica, "host-a")
-    assert "drained" not in singleton(replica, "x")["standbys"][0]
+    assert singleton(replica, "x")["standbys"][0]["drained"]  # no move may rely on it
     job.report("backup", SUCCESS)
     other.send("release", "x")
     item = singleton(replica, "x")

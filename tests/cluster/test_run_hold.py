@@ -129,6 +129,12 @@ def test_a_run_without_a_hold_is_another_job(replica, name, program):
     assert runs_again(replica, name)
 
 
+@pytest.mark.parametrize("options", [(), ("--max-time", "1h")])
+def test_a_failure_that_leaves_processes_is_no_hold(replica, name, options):
+    run(replica, name, *options, "--", "sh", "-c", "sleep 1 & exit 1")
+    assert runs_again(replica, name)
+
+
 @pytest.mark.parametrize("event", ["signal", "pause"])
 def test_a_job_that_has_only_its_daemon_left_has_finished(replica, name, event):
     script = "setsid sleep 600 & until [ $(cat /proc/$!/comm) = sleep ]; do sleep 0.01; done"

@@ -138,7 +138,7 @@ def test_a_wait_that_expires_is_a_failure(shared, name):
         assert "--stop-leftovers" in message
     assert results["longer"] == (DONE, "whole\n", "", *SUCCESS)
     status, _, message, ending = results["failed"]
-    assert (status, ending) == (3, ("failed", "exit status 3"))
+    assert (status, ending) == (3, ("failed", "exit status 3, with processes left"))
     assert "left sleep running" in message
 
 

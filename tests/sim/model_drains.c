@@ -202,14 +202,20 @@ bool model_drains_cover(const struct history *h, const struct model_lock *t)
     if (!n->leads && t->traits.role == SINGLETON_NO_KIND) {
         return false;
     }
-    return model_drains_have_host(h, n->host) && !is_spared(h, t, n);
+    return model_drains_have_host(h, n->host);
+}
+
+bool model_drains_withhold(const struct history *h, const struct model_lock *t)
+{
+    return model_drains_cover(h, t) &&
+           !is_spared(h, t, model_nodes_find(&h->nodes, t->owner.node_id));
 }
 
 static bool can_return(struct history *h, const struct model_lock *t)
 {
     const struct command name = model_name_command(h, t->name);
 
-    if (!t->withheld || t->expiring || model_drains_cover(h, t)) {
+    if (!t->withheld || t->expiring || model_drains_withhold(h, t)) {
         return false;
     }
     return !model_claims_claimed(&h->claims, &name);

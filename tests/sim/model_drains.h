@@ -50,6 +50,8 @@ bool model_drains_have_host(const struct history *h, uint64_t host);
 
 /* Whether the ticket is a waiter that a drain keeps from its lock. */
 bool model_drains_cover(const struct history *h, const struct model_lock *t);
+/* The same, unless it is part of a job. */
+bool model_drains_withhold(const struct history *h, const struct model_lock *t);
 
 /* Whether no drain is left, and no ticket waits in vain for its return to the queue. */
 bool model_drains_are_over(struct history *h);

@@ -366,7 +366,7 @@ static struct model_lock *take_turn(struct history *h, size_t name)
         t = first(h, name, is_in_line);
     }
     for (; t != NULL && !t->missed; t = first(h, name, is_in_line)) {
-        t->withheld = model_drains_cover(h, t);
+        t->withheld = model_drains_withhold(h, t);
         t->passed = t->away && !t->withheld;
         if (is_in_line(t)) {
             break;
@@ -384,7 +384,7 @@ static bool is_denied(struct history *h, const struct model_lock *t)
     if (model_now(h, t->name).held || first(h, t->name, blocks) != NULL) {
         return false;
     }
-    return !h->names[t->name].pause.exists && model_drains_cover(h, t);
+    return !h->names[t->name].pause.exists && model_drains_withhold(h, t);
 }
 
 /* True: the name was granted, at the next revision. */
