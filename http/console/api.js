@@ -1,6 +1,9 @@
 // Requests to this replica. The token stays in this tab: no cookie, no address.
 
-const KEY = "callsign-token";
+// A proxy may serve the consoles of several clusters under different paths of one origin.
+export const BASE = new URL(".", location.origin + location.pathname).href.slice(0, -1);
+
+const KEY = `callsign-token ${BASE}`;
 const LOOKUP_MAX = 30; // even the longest keys then fit in one request
 
 export class Refused extends Error {
@@ -23,7 +26,7 @@ export function setToken(token) {
 
 async function ask(path, signal, request = {}) {
   const headers = hasToken() ? {Authorization: `Bearer ${sessionStorage.getItem(KEY)}`} : {};
-  const answer = await fetch(path, {...request, signal, headers, cache: "no-store", credentials: "omit"});
+  const answer = await fetch(BASE + path, {...request, signal, headers, cache: "no-store", credentials: "same-origin"});
   if (!answer.ok) {
     let problem;
     try {

@@ -6,7 +6,7 @@
 // A browser has only six connections to a replica. So only the page that was used last
 // has a stream. Other visible pages read the list each second, and hidden ones nothing.
 
-import {getStale, hasToken, stream} from "./api.js";
+import {BASE, getStale, hasToken, stream} from "./api.js";
 import {addChange, drawChanges, noteOwner, showReach, startChanges} from "./changes.js";
 import {cluster} from "./cluster.js";
 import {byId, fill, say} from "./dom.js";
@@ -85,7 +85,7 @@ function describe() {
     + (hasToken() ? " -H 'Authorization: Bearer TOKEN'" : "");
   say("none", isEmpty ? describeNone() : "");
   say("first", isEmpty && cluster.ready && cluster.names === 0 && wanted.prefix === "" && wanted.name === null
-    ? `curl${access} ${location.origin}/api/registry -d '{"name":"my/name","node_id":1,"process_id":42}'` : "");
+    ? `curl${access} ${BASE}/api/registry -d '{"name":"my/name","node_id":1,"process_id":42}'` : "");
   byId("more").hidden = !isKnown || last === null;
   byId("more").textContent = `These are the first ${entries.size}. Show more`;
 }
