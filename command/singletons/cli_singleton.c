@@ -295,12 +295,26 @@ static void add_last_end(struct print_sheet *s, const struct json_doc *doc, unsi
     }
 }
 
+/* Returns when the present condition began, or 0. A silent holder may have stopped long before its
+ * lease expired, so the time without a holder counts from its last sign of life. */
+static time_t read_condition_start(const struct json_doc *doc, unsigned item)
+{
+    const enum cli_condition condition = cli_read_condition(doc, item);
+    const bool is_vacant = condition == CLI_CONDITION_FREE || condition == CLI_CONDITION_DOWN;
+    const unsigned last_end = json_doc_member(doc, item, "last_end");
+
+    if (is_vacant && json_doc_has(doc, last_end, "last_alive")) {
+        return cli_read_time(doc, last_end, "last_alive");
+    }
+    return cli_read_time(doc, item, "since");
+}
+
 static void add_singleton(const struct cli_state *r, const struct json_doc *doc, unsigned item)
 {
     struct singleton_list *list = r->page_data;
     struct print_sheet *s = &list->sheet;
     const time_t now = cli_read_time(doc, 0, "now");
-    const time_t since = cli_read_time(doc, item, "since");
+    const time_t since = read_condition_start(doc, item);
     char host[CLI_HOST_BYTES];
     uint64_t env_id = 0;
 

@@ -4,7 +4,7 @@
 import {getStale} from "./api.js";
 import {cluster, showAttention} from "./cluster.js";
 import {byId, clock, fill, say, span} from "./dom.js";
-import {colourOfCondition, describeOperation, hostOf, showTimeline} from "./timeline.js";
+import {colourOfCondition, describeOperation, hostOf, showTimeline, vacantSince} from "./timeline.js";
 import {address, chooseStartPage, currentView} from "./views.js";
 
 const ROWS = 200; // at first, and for each "Show more"
@@ -202,7 +202,9 @@ function endCell(singleton) {
 }
 
 function rowOf(singleton) {
-  const {env_id, name, holder, since, received} = singleton;
+  const {env_id, name, condition, holder, last_end, received} = singleton;
+  const isVacant = ["free", "down"].includes(condition) && last_end !== undefined;
+  const since = isVacant ? vacantSince(last_end) : singleton.since;
   const now = singleton.now + Date.now() - received;
   const bound = holder?.held_before === undefined ? "" : "over ";
   return [

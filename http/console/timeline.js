@@ -12,6 +12,9 @@ export function describeOperation({operation = "pause", time, to, by, reason}) {
   return words.filter(Boolean).join(" ") + (reason ? `: ${reason}` : "");
 }
 
+// When the time without a holder began. A silent holder may have stopped long before its lease expired.
+export const vacantSince = ({last_alive, end}) => last_alive ?? end;
+
 // Such a row ends no gap: its time is a part of the next one.
 const lacksWork = ({work}) => work === "pending" || work === "none";
 
@@ -79,7 +82,7 @@ function gapPeriod(former, {gap_ms, checked}) {
 
 // The time since the last holder.
 function freePeriod(last, now, singleton) {
-  const from = last.last_alive ?? last.end;
+  const from = vacantSince(last);
   const ms = Date.parse(now) - Date.parse(from);
   const colour = singleton.hasAlarm ? "gap bad" : "gap quiet";
   return {ms, colour, label: "no holder", from: clock(from), length: `${span(ms)} so far`};
