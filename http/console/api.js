@@ -45,12 +45,13 @@ function withQuery(path, query) {
   return `${path}?${new URLSearchParams({...query, ids: "string"})}`;
 }
 
-// What this replica knows, also without a majority; `age_ms` is how old that
-// may be.
+// What this replica knows, also without a majority. `heard` is when that was last up to date, by
+// the clock of this page.
 export async function getStale(path, query, signal) {
+  const asked = Date.now();
   const answer = await ask(withQuery(path, {...query, consistency: "stale"}), signal);
   const age_ms = Number(answer.headers.get("Callsign-Staleness-Ms"));
-  return {...await answer.json(), age_ms};
+  return {...await answer.json(), heard: age_ms > asked ? -Infinity : asked - age_ms};
 }
 
 // Returns the entry or value for each of the "names" or "keys", or null if it has none.

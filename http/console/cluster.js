@@ -1,12 +1,14 @@
 // The replicas, as the one that serves this page sees them.
 
 import {byId, duration, fill, say} from "./dom.js";
+import {isCurrent} from "./freshness.js";
 
 const HEALTH = {ok: "good", degraded: "warn", no_quorum: "bad"};
 const EVERYWHERE = ["0.0.0.0", "[::]"];
 
 export let cluster; // the last answer
 let answered; // when that was
+let counted; // the last answer that was given with the registry loaded
 let health; // [text, class, why] in the header
 let alarms; // what is wrong with singletons; "": nothing; undefined: not known
 
@@ -31,11 +33,18 @@ function consoleOf(member) {
     ? undefined : `${location.protocol}//${reached}:${port}/${location.hash}`;
 }
 
+function countOf(member) {
+  if (counted === undefined) {
+    return "unknown";
+  }
+  return isCurrent() ? counted[member] : `was ${counted[member]}`;
+}
+
 function showFacts() {
   const facts = [
     ["Replica", cluster.id], ["Leader", cluster.leader ?? "unknown"],
-    ["Term", cluster.term], ["Revision", cluster.revision], ["Names", cluster.names],
-    ...(cluster.values ? [["Values", cluster.values]] : []),
+    ["Term", cluster.term], ["Revision", countOf("revision")], ["Names", countOf("names")],
+    ...(counted?.values ? [["Values", countOf("values")]] : []),
     ["Commit index", cluster.commit_index], ["Applied index", cluster.applied_index],
     ["Cluster", cluster.cluster_id], ["Identity", cluster.identity ?? "none yet"],
     ["Feature level", cluster.level],
@@ -77,8 +86,10 @@ function showCatchups({catchups = []}) {
     [duration(elapsed_ms), "number"]]));
 }
 
-export function showCluster(answer) {
+// hasData: false if the replica has not caught up since its start, so that its counts mean nothing.
+export function showCluster(answer, hasData) {
   cluster = answer;
+  counted = hasData ? answer : counted;
   answered = Date.now();
   document.body.className = "";
   showHealth(cluster.health.replace("_", " "), HEALTH[cluster.health] ?? "warn", cluster.why);
@@ -105,6 +116,9 @@ export function showUnreachable(why) {
 
 // Withdraws a state that is older than this, even while its next request still waits.
 export function expireCluster(age_ms) {
+  if (cluster !== undefined && !isCurrent()) {
+    showFacts();
+  }
   if (document.body.className === "" && Date.now() - answered > age_ms) {
     showHealth("out of date", "warn", "This page is waiting for the replica. Its last state is below.");
     document.body.className = "old";

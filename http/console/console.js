@@ -1,9 +1,10 @@
 // The page of one replica: the singletons, what it sees of the cluster, and the live registry.
 
-import {getCluster, getText, getUsage, hasToken, setToken} from "./api.js";
+import {getCluster, getStale, getText, getUsage, hasToken, setToken} from "./api.js";
 import {showMetrics} from "./charts.js";
 import {cluster, expireCluster, showCluster, showDenied, showMembers, showUnreachable} from "./cluster.js";
-import {byId, duration, say} from "./dom.js";
+import {byId, say} from "./dom.js";
+import {OLD_MS, describeAge, isCurrent, noteHeard, noteSilence} from "./freshness.js";
 import {getLock, showLock} from "./lock.js";
 import {showLog} from "./log.js";
 import {getNodes, showNodes} from "./nodes.js";
@@ -20,60 +21,72 @@ import {showView} from "./views.js";
 const PERIOD_MS = 1000;
 const HIDDEN_PERIOD_MS = 10000;
 const TIMEOUT_MS = 5000;
-const OLD_MS = 3000;
 
-let heard; // when this replica was last known to be up to date; -Infinity: never since it started
-let reason = ""; // why the data may be old
 let wake = () => {}; // ends the pause before the next turn
 
-// The parts of the page besides the cluster and the names. `show` returns what to
-// say about the part; `every`: asked for in each such turn.
-const singletons = {id: "singletons", every: 1, ask: getSingletons, show: showSingletons};
+// The parts of the page besides the cluster and the names. `show` returns what to say about the
+// part; `every`: asked for in each such turn; `ages`: its last `answer` is shown again while it gets old.
+const singletons = {id: "singletons", every: 1, ages: true, ask: getSingletons, show: showSingletons};
+const values = {id: "values", every: 1, ages: true, ask: getValues, show: showValues};
 const parts = [
   singletons,
-  {id: "nodes", every: 1, ask: askForNodes, show: showNodes},
-  {id: "lock", every: 1, ask: getLock, show: showLock},
-  {id: "values", every: 1, ask: getValues, show: showValues},
+  {id: "nodes", every: 1, ages: true, ask: getNodes, show: showNodes},
+  {id: "lock", every: 1, ages: true, ask: getLock, show: showLock},
+  values,
   {id: "log", every: 2, ask: (signal) => getText("/log", signal), show: showLog},
   {id: "charts", every: 2, ask: (signal) => getText("/metrics", signal), show: showMetrics},
   {id: "usage", every: 2, ask: getUsage, show: showUsage},
 ];
 
-async function askForNodes(signal) {
-  try {
-    const answer = await getNodes(signal);
-    heard = Date.now() - answer.age_ms;
-    return answer;
-  } catch (error) {
-    if (error.code === "not_caught_up") {
-      heard ??= -Infinity; // otherwise the page still shows what it has read before
-    }
-    throw error;
-  }
-}
-
 const isDenied = (error) => error.status === 401 || error.status === 403;
+
+function draw(part) {
+  const hasData = part.answer !== undefined && (part.ages || part.failure === undefined);
+  const note = hasData ? part.show(part.answer) : "";
+  say(`${part.id}-note`, part.failure ?? note);
+}
 
 async function refresh(part) {
   try {
-    say(`${part.id}-note`, part.show(await part.ask(AbortSignal.timeout(TIMEOUT_MS))));
+    part.answer = await part.ask(AbortSignal.timeout(TIMEOUT_MS));
+    part.failure = undefined;
   } catch (error) {
     part.denied = isDenied(error);
-    say(`${part.id}-note`, `Unavailable: ${error.message}`);
+    part.failure = `Unavailable: ${error.message}`;
+  }
+  draw(part);
+}
+
+// Asks how old the replica's data is, with a request that every token for reading may send. Returns
+// whether the replica has data.
+async function probe() {
+  try {
+    const {heard} = await getStale("/api/singletons", {all_envs: true, limit: 1}, AbortSignal.timeout(TIMEOUT_MS));
+    noteHeard(heard);
+    return true;
+  } catch (error) {
+    if (error.code === undefined || isDenied(error)) {
+      throw error;
+    }
+    if (error.code === "not_caught_up") {
+      noteHeard(-Infinity);
+    }
+    return false;
   }
 }
 
 // It also runs on a timer, so that it depends on no request.
 function showAge() {
   expireCluster(TIMEOUT_MS + (document.hidden ? HIDDEN_PERIOD_MS : OLD_MS));
-  const age = heard === undefined ? 0 : Date.now() - heard;
-  const text = age === Infinity ? "It has not heard from a leader since it started, and cannot tell what is registered."
-    : `The data below is ${duration(age)} old and may have changed.`;
   for (const id of ["singletons-age", "names-age", "services-age", "values-age", "nodes-age", "usage-age"]) {
-    say(id, age > OLD_MS ? `${reason} ${text}` : "");
+    say(id, describeAge());
+  }
+  if (!isCurrent()) {
+    parts.filter((part) => part.ages).forEach(draw);
+    redraw();
   }
   expireSingletons();
-  expireServices(heard === undefined || age > OLD_MS);
+  expireServices();
   if (namesAreOld() && byId("names-age").hidden) {
     say("names-age", "The names below may have changed.");
   }
@@ -88,8 +101,8 @@ function askForToken(error) {
 
 async function poll(turn) {
   try {
-    showCluster(await getCluster(AbortSignal.timeout(TIMEOUT_MS)));
-    reason = "This replica may not be up to date.";
+    const hasData = await probe();
+    showCluster(await getCluster(AbortSignal.timeout(TIMEOUT_MS)), hasData);
     surveySingletons();
     for (const part of parts.filter((p) => turn % p.every === 0 && !p.denied)) {
       await refresh(part);
@@ -100,7 +113,7 @@ async function poll(turn) {
       return; // a new token begins again
     }
     showUnreachable(error.status === undefined ? "" : `: ${error.message}`);
-    reason = "This replica does not answer.";
+    noteSilence();
   }
   showAge();
   redraw();

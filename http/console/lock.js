@@ -2,6 +2,7 @@
 
 import {getStale} from "./api.js";
 import {byId, duration, fill, say} from "./dom.js";
+import {mayHaveExpired} from "./freshness.js";
 import {isOfGateway} from "./gateway.js";
 import {liveNode, origin, ownerCells} from "./nodes.js";
 import {colourOfCondition, describeOperation} from "./timeline.js";
@@ -22,10 +23,10 @@ export function startLock({env, name}) {
 // A refusal is shown with the names already.
 async function getList(kind, {env, name}, signal) {
   try {
-    return (await getStale(`/api/${kind}`, {env_id: env, name}, signal))[kind];
+    return await getStale(`/api/${kind}`, {env_id: env, name}, signal);
   } catch (error) {
     if (error.status < 500) {
-      return [];
+      return {[kind]: []};
     }
     throw error;
   }
@@ -38,10 +39,11 @@ export async function getLock(signal) {
   if (of.name === null) {
     return {of, tickets: [], waiters: 0};
   }
-  const [locks, [singleton]] = await Promise.all([getList("locks", of, signal), getList("singletons", of, signal)]);
+  const [{locks, heard}, {singletons: [singleton]}] = await Promise.all(
+    [getList("locks", of, signal), getList("singletons", of, signal)]);
   const waiting = locks.filter(isWaiting);
   const shown = [...locks.filter((t) => !isWaiting(t)), ...waiting.slice(0, WAITERS_MAX)];
-  const tickets = await Promise.all(shown.map(async (t) => ({...t, node: await getNode(t.node_id, signal)})));
+  const tickets = await Promise.all(shown.map(async (t) => ({...t, heard, node: await getNode(t.node_id, signal)})));
   const {pause, condition} = singleton ?? {};
   const isDeserted = locks.every((t) => t.connected === false || t.drained);
   return {of, pause, condition, tickets, waiters: waiting.length, isDeserted};
@@ -75,7 +77,8 @@ function explain({state, node_id, node, ttl_ms}) {
 // A lock that is no singleton has no condition.
 function describe(ticket, place, condition = "running") {
   if (ticket.state === "held") {
-    return [condition === "running" ? "held" : `held, ${condition}`, colourOfCondition(condition)];
+    const text = condition === "running" ? "held" : `held, ${condition}`;
+    return mayHaveExpired(ticket.heard, ticket.node?.ttl_ms) ? [`was ${text}`, "warn"] : [text, colourOfCondition(condition)];
   }
   if (!isWaiting(ticket)) {
     return [ticket.state, "warn"];

@@ -1,8 +1,8 @@
 // Nodes with a lease, and then those whose lease has ended.
 
 import {getStale} from "./api.js";
-import {cluster} from "./cluster.js";
 import {duration, fill} from "./dom.js";
+import {cannotTell, isCurrent, mayHaveExpired} from "./freshness.js";
 import {isOfGateway, isSession} from "./gateway.js";
 
 const [UP_MAX, DOWN_MAX] = [500, 100]; // rows
@@ -36,7 +36,14 @@ async function getFirst(state, count, signal) {
 
 export async function getNodes(signal) {
   const [up, down] = await Promise.all([getFirst("up", UP_MAX, signal), getFirst("down", DOWN_MAX, signal)]);
-  return {up, down, age_ms: Math.max(up.age_ms, down.age_ms)};
+  return {up, down};
+}
+
+function leaseCells({state, ttl_ms, lease_left_ms}, heard) {
+  if (state === "up" && mayHaveExpired(heard, ttl_ms)) {
+    return [["was up", "warn"], ["–", "number"]];
+  }
+  return [[state, state === "up" ? "good" : "bad"], [duration(lease_left_ms), "number"]];
 }
 
 // Returns what to say about the table.
@@ -48,11 +55,11 @@ export function showNodes({up, down}) {
   fill("nodes", shown.map((n) => [
     [origin(n), "pairs"],
     [isOfGateway(n) ? `session ${n.attributes["consul.name"] ?? ""}` : n.node_id],
-    [n.state, n.state === "up" ? "good" : "bad"],
-    [duration(n.lease_left_ms), "number"], [isOfGateway(n) ? "–" : String(n.names), "number"],
+    ...leaseCells(n, up.heard),
+    [isOfGateway(n) ? "–" : String(n.names), "number"],
     [n.address ?? ""]]));
   if (nodes.length === 0) {
-    return cluster.ready ? "No node has taken a lease." : "This replica cannot tell which nodes have a lease.";
+    return isCurrent() ? "No node has taken a lease." : cannotTell("which nodes have a lease");
   }
   const cut = [[up, "live"], [down, "ended"]].filter(([page]) => page.next !== undefined)
     .map(([page, kind]) => `the first ${page.nodes.length} ${kind} nodes`);

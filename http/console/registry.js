@@ -1,7 +1,7 @@
 // The names of one environment that begin with a text, or a single name with its
 // history. The first ones are read as a list, which needs no majority; then
 // GET /api/watch keeps them up to date. When the replica or the majority is lost,
-// the names stay: console.js says how old they are.
+// the names stay: freshness.js says how old they are.
 //
 // A browser has only six connections to a replica. So only the page that was used last
 // has a stream. Other visible pages read the list each second, and hidden ones nothing.
@@ -10,6 +10,7 @@ import {BASE, getStale, hasToken, stream} from "./api.js";
 import {addChange, drawChanges, noteOwner, showReach, startChanges} from "./changes.js";
 import {cluster} from "./cluster.js";
 import {byId, fill, say} from "./dom.js";
+import {cannotTell, isCurrent} from "./freshness.js";
 import {getUsersPage, isInternal} from "./gateway.js";
 import {startLock} from "./lock.js";
 import {liveNode, origin, ownerCells} from "./nodes.js";
@@ -26,9 +27,9 @@ const SILENCE_MS = 12000; // a stream has a bookmark every 5 s
 const otherPages = new BroadcastChannel("stream");
 let hasStream = true;
 let silence; // timer
-let isCurrent = false;
+let isFollowing = false;
 
-export const namesAreOld = () => loaded !== undefined && !isCurrent;
+export const namesAreOld = () => loaded !== undefined && !isFollowing;
 
 let wanted; // {env, prefix, name}; name: null, or the single one
 let pages = 1;
@@ -61,8 +62,8 @@ const historyOf = (name) => addressOf({...wanted, name});
 
 function describeNone() {
   const {env, prefix, name} = wanted;
-  if (!cluster.ready) {
-    return "This replica cannot tell which names are registered.";
+  if (!isCurrent()) {
+    return cannotTell("which names are registered");
   }
   if (name !== null) {
     return `“${name}” is not registered in environment ${env}.`;
@@ -80,11 +81,11 @@ function describeNone() {
 
 function describe() {
   const isKnown = loaded !== undefined && cluster !== undefined;
-  const isEmpty = isKnown && entries.size === 0;
+  const isEmpty = cluster !== undefined && entries.size === 0 && (isKnown || !isCurrent());
   const access = (location.protocol === "https:" ? " --cacert ca.crt" : "")
     + (hasToken() ? " -H 'Authorization: Bearer TOKEN'" : "");
   say("none", isEmpty ? describeNone() : "");
-  say("first", isEmpty && cluster.ready && cluster.names === 0 && wanted.prefix === "" && wanted.name === null
+  say("first", isEmpty && isCurrent() && cluster.names === 0 && wanted.prefix === "" && wanted.name === null
     ? `curl${access} ${BASE}/api/registry -d '{"name":"my/name","node_id":1,"process_id":42}'` : "");
   byId("more").hidden = !isKnown || last === null;
   byId("more").textContent = `These are the first ${entries.size}. Show more`;
@@ -162,7 +163,7 @@ function onEvent({event, data}) {
 // --- Watching -----------------------------------------------------------------
 
 function noteNews() {
-  isCurrent = true;
+  isFollowing = true;
   clearTimeout(silence);
   silence = setTimeout(watch, SILENCE_MS);
 }
@@ -226,7 +227,7 @@ async function watch() {
   controller = new AbortController();
   const {signal} = controller;
   clearTimeout(silence);
-  isCurrent = false;
+  isFollowing = false;
   while (!signal.aborted && !document.hidden) {
     try {
       await follow(signal);
@@ -234,7 +235,7 @@ async function watch() {
       if (signal.aborted) {
         return;
       }
-      isCurrent = false;
+      isFollowing = false;
       byId("stream").textContent = error.status === undefined ? "connecting" : `not watching: ${error.message}`;
       if (error.status < 500) {
         return; // asking again would not help

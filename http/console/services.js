@@ -5,6 +5,7 @@
 
 import {getStale, textOf} from "./api.js";
 import {byId, fill, say} from "./dom.js";
+import {cannotTell, isCurrent} from "./freshness.js";
 import {KEPT, LIVE, NOTE} from "./gateway.js";
 
 const ROWS_MAX = 500;
@@ -15,7 +16,6 @@ const STYLES = {critical: "bad", unknown: "quiet", warning: "warn", passing: "go
 const STATES = Object.keys(STYLES);
 
 let view = {instances: []}; // also env; `revision` and `dueAt` once it is read; `failure` of the last read
-let isReplicaOld = true;
 let wasKnown = false; // at the last drawing
 
 // --- Reading ------------------------------------------------------------------
@@ -100,7 +100,7 @@ async function follow(of) {
 
 // --- Showing ------------------------------------------------------------------
 
-const isKnown = () => !isReplicaOld && view.failure === undefined && Date.now() < view.dueAt;
+const isKnown = () => isCurrent() && view.failure === undefined && Date.now() < view.dueAt;
 
 const {compare} = new Intl.Collator("en", {numeric: true});
 
@@ -142,7 +142,7 @@ function describe(matching) {
       + "Use the filter, or callsign service list.";
   }
   if (!isKnown()) {
-    return "This replica cannot tell which services exist now.";
+    return cannotTell("which services exist now");
   }
   if (view.instances.length === 0) {
     return `No gateway has published a service in environment ${view.env}.`;
@@ -164,9 +164,8 @@ export function drawServices() {
   say("services-note", describe(matching.length));
 }
 
-// Call it on a timer. isOld: the replica may not be up to date.
-export function expireServices(isOld) {
-  isReplicaOld = isOld;
+// Call it on a timer.
+export function expireServices() {
   if (isKnown() !== wasKnown) {
     drawServices();
   }

@@ -2,8 +2,9 @@
 // The header counts the alarms, starts and stops, in every view and whatever the filter is.
 
 import {getStale} from "./api.js";
-import {cluster, showAttention} from "./cluster.js";
+import {showAttention} from "./cluster.js";
 import {byId, clock, fill, say, span} from "./dom.js";
+import {cannotTell, isCurrent, mayHaveExpired} from "./freshness.js";
 import {colourOfCondition, describeOperation, hostOf, showTimeline, vacantSince} from "./timeline.js";
 import {address, chooseStartPage, currentView} from "./views.js";
 
@@ -11,8 +12,6 @@ const ROWS = 200; // at first, and for each "Show more"
 const PAGE_MAX = 1000;
 const TIMEOUT_MS = 5000; // for each page
 const REST_FACTOR = 5; // the pause after a survey, as a multiple of its duration
-const FRESH_MS = 3000; // even data that is read each second gets this old
-const UNKNOWN_TTL_MS = 10000; // below feature level 17
 const SHORT_MS = 120000; // a holder that fails within this time may be folded
 const FOLDED_MIN = 5; // with the first failure, the six changes of CallsignLockUnstable
 
@@ -47,10 +46,7 @@ const addressOf = (filter) => `#${new URLSearchParams({view: "singletons", ...wi
 // The holder with the newest result, which may be a job in its hold.
 const resultOf = ({holder, last_end}) => holder?.finished === undefined ? last_end : holder;
 
-// Whether the holder's lease may have expired since the data was up to date.
-function isOutdated({holder, heard, ttl_ms = UNKNOWN_TTL_MS}) {
-  return holder !== undefined && Date.now() - heard > Math.max(ttl_ms, FRESH_MS);
-}
+const isOutdated = ({holder, heard, ttl_ms}) => holder !== undefined && mayHaveExpired(heard, ttl_ms);
 
 // In a crash loop, the lock may have a holder nearly all the time.
 function isUnstable({kind, condition, last_end, now}) {
@@ -102,9 +98,8 @@ async function getFirst(query, count) {
   let page;
   do {
     const position = {limit: Math.min(count - items.length, PAGE_MAX), ...(page && {cursor: page.next})};
-    const asked = Date.now();
     page = await getStale("/api/singletons", {...query, ...position}, AbortSignal.timeout(TIMEOUT_MS));
-    const times = {now: Date.parse(page.now), received: Date.now(), heard: asked - page.age_ms};
+    const times = {now: Date.parse(page.now), received: Date.now(), heard: page.heard};
     items.push(...page.singletons.map((item) => ({...item, ...times})));
   } while (page.next !== undefined && items.length < count);
   return {items, isCut: page.next !== undefined, drains: page.drains, hasMoreDrains: page.more_drains};
@@ -251,8 +246,8 @@ function draw() {
 }
 
 function describeNone() {
-  if (!cluster.ready) {
-    return "This replica cannot tell which singletons exist.";
+  if (!isCurrent()) {
+    return cannotTell("which singletons exist");
   }
   if (wanted.name !== "") {
     return `The cluster has no record of “${wanted.name}” as a singleton in environment ${wanted.env}.`;
@@ -266,7 +261,7 @@ function describeNone() {
 // Returns what to say about the table.
 export function showSingletons({of, list, history, refusal}) {
   if (of !== wanted) {
-    return ""; // the page has another filter by now
+    return shown.length > 0 || isCurrent() ? "" : describeNone(); // the page has another filter by now
   }
   const hasAny = list?.items.length > 0;
   listed = list;

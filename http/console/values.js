@@ -3,6 +3,7 @@
 
 import {lookUp, textOf} from "./api.js";
 import {fill, say} from "./dom.js";
+import {cannotTell, isCurrent} from "./freshness.js";
 import {NOTE, getUsersPage} from "./gateway.js";
 import {origin} from "./nodes.js";
 
@@ -104,13 +105,14 @@ export async function getValues(signal) {
 
 // Returns what to say about the table.
 export function showValues({of, rows, isCut}) {
+  const doubt = isCurrent() ? undefined : cannotTell("which values exist");
   if (of !== wanted || rows === undefined) {
-    return "";
+    return doubt ?? "";
   }
   fill("values", rows.map((v) => [
     [v.key, "name"], [String(v.size), "number"], [String(v.revision), "number"], [v.holder ?? "", "pairs"]]));
   if (isCut) {
     return `Only the first ${rows.length} values are shown; callsign value list shows all.`;
   }
-  return rows.length === 0 ? "This replica has no value that matches the search." : "";
+  return rows.length === 0 ? doubt ?? "No value matches the search." : "";
 }

@@ -452,7 +452,7 @@ def test_without_a_quorum(browser, new_cluster):
     look_at(browser, three[1])
     clusters.eventually("it says why", lambda: "has not heard from a leader since it started"
                         in text(browser, "names-age"))
-    assert text(browser, "none") == ""
+    clusters.eventually("it claims nothing", lambda: "cannot tell" in text(browser, "none"))
     browser.get_log("browser")  # drops the errors that the outage caused
 
 
