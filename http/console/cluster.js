@@ -125,7 +125,8 @@ export function expireCluster(age_ms) {
   }
 }
 
-export function showDenied() {
+// isFinal: false if the replica may still accept the token. What it has read then stays visible.
+export function showDenied(isFinal) {
   showHealth("no access", "bad", "");
-  document.body.className = "denied";
+  document.body.className = isFinal || cluster === undefined ? "denied" : "old lost";
 }

@@ -1,6 +1,6 @@
 // The page of one replica: the singletons, what it sees of the cluster, and the live registry.
 
-import {getCluster, getStale, getText, getUsage, hasToken, setToken} from "./api.js";
+import {getCluster, getStale, getText, getUsage} from "./api.js";
 import {showMetrics} from "./charts.js";
 import {cluster, expireCluster, showCluster, showDenied, showMembers, showUnreachable} from "./cluster.js";
 import {byId, say} from "./dom.js";
@@ -8,15 +8,16 @@ import {OLD_MS, describeAge, isCurrent, noteHeard, noteSilence} from "./freshnes
 import {getLock, showLock} from "./lock.js";
 import {showLog} from "./log.js";
 import {getNodes, showNodes} from "./nodes.js";
-import {namesAreOld, redraw, search, show, showIfChanged, showMore} from "./registry.js";
+import {namesAreOld, redraw, search, show, showDefault, showIfChanged, showMore} from "./registry.js";
 import {drawServices, expireServices} from "./services.js";
+import {askForToken, isUndecided, stopAskingForToken} from "./signin.js";
 import {
   expireSingletons, filterSingletons, getSingletons, showSingletons, startSingletons, surveySingletons,
   wantMoreSingletons,
 } from "./singletons.js";
 import {showUsage} from "./usage.js";
 import {getValues, showValues} from "./values.js";
-import {showView} from "./views.js";
+import {defaultEnv, setDefaultEnv, showView} from "./views.js";
 
 const PERIOD_MS = 1000;
 const HIDDEN_PERIOD_MS = 10000;
@@ -57,12 +58,22 @@ async function refresh(part) {
   draw(part);
 }
 
+// envs: those to which the token is bound.
+function openOnlyEnv(envs = []) {
+  if (envs.length === 1 && envs[0].env_id !== defaultEnv) {
+    setDefaultEnv(envs[0].env_id);
+    showDefault();
+    startSingletons();
+  }
+}
+
 // Asks how old the replica's data is, with a request that every token for reading may send. Returns
 // whether the replica has data.
 async function probe() {
   try {
-    const {heard} = await getStale("/api/singletons", {all_envs: true, limit: 1}, AbortSignal.timeout(TIMEOUT_MS));
-    noteHeard(heard);
+    const answer = await getStale("/api/singletons", {all_envs: true, limit: 1}, AbortSignal.timeout(TIMEOUT_MS));
+    noteHeard(answer.heard);
+    openOnlyEnv(answer.only_envs);
     return true;
   } catch (error) {
     if (error.code === undefined || isDenied(error)) {
@@ -92,28 +103,30 @@ function showAge() {
   }
 }
 
-function askForToken(error) {
-  showDenied();
-  byId("token-form").hidden = false;
-  say("notice", error.status === 401 && !hasToken()
-    ? "This replica needs a token with the role read." : `Token refused: ${error.message}.`);
+function showFailure(error) {
+  if (isDenied(error) || isUndecided(error)) {
+    showDenied(isDenied(error));
+    askForToken(error);
+  } else {
+    showUnreachable(error.status === undefined ? "" : `: ${error.message}`);
+    noteSilence();
+  }
 }
 
 async function poll(turn) {
   try {
     const hasData = await probe();
     showCluster(await getCluster(AbortSignal.timeout(TIMEOUT_MS)), hasData);
+    stopAskingForToken();
     surveySingletons();
     for (const part of parts.filter((p) => turn % p.every === 0 && !p.denied)) {
       await refresh(part);
     }
   } catch (error) {
+    showFailure(error);
     if (isDenied(error)) {
-      askForToken(error);
-      return; // a new token begins again
+      return; // a new token loads the page again
     }
-    showUnreachable(error.status === undefined ? "" : `: ${error.message}`);
-    noteSilence();
   }
   showAge();
   redraw();
@@ -122,16 +135,6 @@ async function poll(turn) {
     setTimeout(resolve, document.hidden ? HIDDEN_PERIOD_MS : PERIOD_MS);
   });
   poll(turn + 1);
-}
-
-function start() {
-  byId("token-form").hidden = true;
-  say("notice", "");
-  parts.forEach((part) => { part.denied = false; });
-  showView();
-  startSingletons();
-  show();
-  poll(0);
 }
 
 function onNavigation() {
@@ -144,23 +147,6 @@ function onNavigation() {
   }
 }
 
-// A page from this machine is secure, too.
-function maySendToken() {
-  return window.isSecureContext || window.confirm(
-    "This page was loaded without https. Anyone on the network can read the token. Send it?");
-}
-
-byId("token-form").addEventListener("submit", (event) => {
-  const token = byId("token").value.trim().replace(/^Bearer +/i, "");
-  event.preventDefault();
-  if (/[^!-~]/.test(token)) {
-    say("notice", "Invalid token: it must not contain spaces or special characters.");
-  } else if (maySendToken()) {
-    setToken(token);
-    byId("token").value = "";
-    start();
-  }
-});
 byId("search").addEventListener("submit", (event) => {
   event.preventDefault();
   search();
@@ -183,4 +169,7 @@ document.addEventListener("visibilitychange", () => {
 });
 setInterval(showAge, PERIOD_MS);
 
-start();
+showView();
+startSingletons();
+show();
+poll(0);

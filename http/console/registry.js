@@ -16,7 +16,7 @@ import {startLock} from "./lock.js";
 import {liveNode, origin, ownerCells} from "./nodes.js";
 import {startServices} from "./services.js";
 import {startValues} from "./values.js";
-import {address, currentView} from "./views.js";
+import {address, currentView, defaultEnv} from "./views.js";
 
 const PAGE = 500;
 const DRAW_MS = 200;
@@ -270,7 +270,7 @@ function selection() {
     return wanted;
   }
   const query = currentView() === "names" ? address() : new URLSearchParams();
-  return {env: query.get("env") ?? "1", prefix: query.get("prefix") ?? "", name: query.get("name")};
+  return {env: query.get("env") ?? defaultEnv, prefix: query.get("prefix") ?? "", name: query.get("name")};
 }
 
 // A change of the view alone keeps the names, which cannot be read again during an outage.
@@ -278,6 +278,12 @@ export function showIfChanged() {
   if (addressOf(selection()) !== addressOf(wanted)) {
     show();
   }
+}
+
+// Forgets the last selection, for a new default environment.
+export function showDefault() {
+  wanted = undefined;
+  show();
 }
 
 export function show() {
@@ -303,7 +309,7 @@ export function show() {
 }
 
 export function search() {
-  const target = addressOf({env: byId("env").value.trim() || "1", prefix: byId("prefix").value});
+  const target = addressOf({env: byId("env").value.trim() || defaultEnv, prefix: byId("prefix").value});
   if (target !== location.hash) {
     history.pushState(null, "", target);
   }

@@ -6,7 +6,7 @@ import {showAttention} from "./cluster.js";
 import {byId, clock, fill, say, span} from "./dom.js";
 import {cannotTell, isCurrent, mayHaveExpired} from "./freshness.js";
 import {colourOfCondition, describeOperation, hostOf, showTimeline, vacantSince} from "./timeline.js";
-import {address, chooseStartPage, currentView} from "./views.js";
+import {address, chooseStartPage, currentView, defaultEnv} from "./views.js";
 
 const ROWS = 200; // at first, and for each "Show more"
 const PAGE_MAX = 1000;
@@ -280,7 +280,7 @@ export function startSingletons() {
   wanted = Object.fromEntries(["env", "prefix", "host", "name"].map((key) => [key, query.get(key) ?? ""]));
   const isSingle = wanted.name !== "";
   if (isSingle) {
-    wanted.env ||= "1";
+    wanted.env ||= defaultEnv;
   }
   for (const field of byId("filter").querySelectorAll("input")) {
     field.value = wanted[field.name];

@@ -5,6 +5,12 @@ const VIEWS = ["singletons", "names", "replicas", "usage"];
 
 let startsWithNames; // undefined: not known yet
 
+export let defaultEnv = "1"; // for addresses without an environment
+
+export function setDefaultEnv(env) {
+  defaultEnv = env;
+}
+
 export const address = () => new URLSearchParams(location.hash.slice(1));
 
 // The addresses of names need no `view`.
