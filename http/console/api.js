@@ -66,11 +66,13 @@ export async function lookUp(kind, wanted, query, signal) {
   return found;
 }
 
-// The contents of a value, which come in base64, as UTF-8.
-export function textOf({value}) {
+// The contents of a value, which come in base64.
+export function bytesOf({value}) {
   const binary = atob(value);
-  return new TextDecoder().decode(new Uint8Array(binary.length).map((_, i) => binary.charCodeAt(i)));
+  return new Uint8Array(binary.length).map((_, i) => binary.charCodeAt(i));
 }
+
+export const textOf = (value) => new TextDecoder().decode(bytesOf(value));
 
 export async function getCluster(signal) {
   return (await ask(withQuery("/api/cluster", {}), signal)).json();

@@ -16,7 +16,8 @@ import {
   wantMoreSingletons,
 } from "./singletons.js";
 import {showUsage} from "./usage.js";
-import {getValues, showValues} from "./values.js";
+import {getValue, showValue, startValue} from "./value.js";
+import {getValues, showValues, wantMoreValues} from "./values.js";
 import {defaultEnv, setDefaultEnv, showView} from "./views.js";
 
 const PERIOD_MS = 1000;
@@ -29,11 +30,13 @@ let wake = () => {}; // ends the pause before the next turn
 // part; `every`: asked for in each such turn; `ages`: its last `answer` is shown again while it gets old.
 const singletons = {id: "singletons", every: 1, ages: true, ask: getSingletons, show: showSingletons};
 const values = {id: "values", every: 1, ages: true, ask: getValues, show: showValues};
+const value = {id: "value", every: 1, ages: true, ask: getValue, show: showValue};
 const parts = [
   singletons,
   {id: "nodes", every: 1, ages: true, ask: getNodes, show: showNodes},
   {id: "lock", every: 1, ages: true, ask: getLock, show: showLock},
   values,
+  value,
   {id: "log", every: 2, ask: (signal) => getText("/log", signal), show: showLog},
   {id: "charts", every: 2, ask: (signal) => getText("/metrics", signal), show: showMetrics},
   {id: "usage", every: 2, ask: getUsage, show: showUsage},
@@ -64,6 +67,7 @@ function openOnlyEnv(envs = []) {
     setDefaultEnv(envs[0].env_id);
     showDefault();
     startSingletons();
+    startValue();
   }
 }
 
@@ -142,8 +146,9 @@ function onNavigation() {
   showMembers();
   showIfChanged();
   startSingletons();
+  startValue();
   if (cluster !== undefined) {
-    refresh(singletons);
+    [singletons, values, value].forEach(refresh);
   }
 }
 
@@ -160,6 +165,10 @@ byId("singletons-more").addEventListener("click", () => {
   wantMoreSingletons();
   refresh(singletons);
 });
+byId("values-more").addEventListener("click", () => {
+  wantMoreValues();
+  refresh(values);
+});
 byId("services-filter").addEventListener("input", drawServices);
 byId("more").addEventListener("click", showMore);
 window.addEventListener("hashchange", onNavigation);
@@ -172,4 +181,5 @@ setInterval(showAge, PERIOD_MS);
 showView();
 startSingletons();
 show();
+startValue();
 poll(0);

@@ -1,7 +1,7 @@
 // Recognizes what `callsign gateway` stores for itself, so that the page can show keys, sessions and
 // services instead. Other names and keys are the users', whatever characters they contain.
 
-import {getStale} from "./api.js";
+import {getStale, textOf} from "./api.js";
 
 export const NOTE = "\x1f"; // follows a key in the values that have its holder and its parts
 export const LIVE = "\x1eservice/";
@@ -9,6 +9,13 @@ export const KEPT = "\x1ekept/service/";
 
 const FOLDERS = ["holder/", "kept/", "service/", "service-node/", "session/", "upload/"]
   .map((folder) => `\x1e${folder}`);
+
+const NOTE_TEXT = new RegExp('^\\{("flags":\\d+,"locks":\\d+,"created":\\d+'
+  + '(,"session":"(?<session>[0-9a-f-]{36})","ephemeral":(true|false))?'
+  + '(,"upload":(?<upload>\\d+),"parts":(?<parts>[1-9]|1[0-6]),"sha256":"[0-9a-f]{64}")?)?\\} *$');
+
+// Returns {session, upload, parts}, or undefined if no gateway can have written this value as a note.
+export const parseNote = (value) => NOTE_TEXT.exec(textOf(value))?.groups;
 
 const folderOf = (key) => FOLDERS.find((folder) => key.startsWith(folder));
 

@@ -287,7 +287,9 @@ export function showDefault() {
 }
 
 export function show() {
+  const former = wanted;
   wanted = selection();
+  const isSameSearch = wanted.env === former?.env && wanted.prefix === former.prefix;
   byId("to-names").href = addressOf(wanted);
   byId("env").value = wanted.env;
   byId("prefix").value = wanted.prefix;
@@ -302,7 +304,7 @@ export function show() {
   startChanges(wanted.name);
   startLock(wanted);
   startServices(wanted);
-  startValues(wanted);
+  startValues(wanted, isSameSearch);
   byId("stream").textContent = "connecting";
   redraw();
   takeStream();

@@ -1,32 +1,38 @@
 // The keys, sizes and holders of the values that match the search. A gateway stores a key in several
 // values: its bytes or their parts, and a note. Only the contents of notes are requested.
 
-import {lookUp, textOf} from "./api.js";
+import {lookUp} from "./api.js";
 import {fill, say} from "./dom.js";
 import {cannotTell, isCurrent} from "./freshness.js";
-import {NOTE, getUsersPage} from "./gateway.js";
+import {NOTE, getUsersPage, parseNote} from "./gateway.js";
 import {origin} from "./nodes.js";
 
-const ROWS_MAX = 200;
+const ROWS = 200; // at first, and for each "Show more"
+const PAGE_MAX = 1000;
 
 // A value counts as a note or part only if a gateway could have written it exactly so.
 const NOTE_KEY = new RegExp(`^\\P{Cc}+${NOTE}$`, "u");
 const PART_KEY = new RegExp(`^\\P{Cc}+${NOTE}[4-7][0-9a-f]{15}/(\\d|1[0-5])$`, "u");
-const NOTE_TEXT = new RegExp('^\\{("flags":\\d+,"locks":\\d+,"created":\\d+'
-  + '(,"session":"(?<session>[0-9a-f-]{36})","ephemeral":(true|false))?'
-  + '(,"upload":(?<upload>\\d+),"parts":(?<parts>[1-9]|1[0-6]),"sha256":"[0-9a-f]{64}")?)?\\} *$');
 
-let wanted; // {env, prefix}
+let wanted; // {env, prefix, name}; a name stands in for the prefix
+let rowsMax = ROWS;
 
-export function startValues({env, prefix, name}) {
-  wanted = {env, prefix: name ?? prefix};
+// isSameSearch: only the name has changed, so the list keeps its length.
+export function startValues({env, prefix, name}, isSameSearch) {
+  wanted = {env, prefix, name};
+  rowsMax = isSameSearch ? rowsMax : ROWS;
   fill("values", []);
+  say("values-more", "");
   say("values-note", "");
 }
 
-// Returns the first stored values by key. It reads far enough to have the notes and parts of ROWS_MAX keys.
-async function getStored({env, prefix}, signal) {
-  const query = {env_id: env, prefix, keys_only: true, limit: ROWS_MAX};
+export function wantMoreValues() {
+  rowsMax += ROWS;
+}
+
+// Returns the first stored values by key. It reads far enough to have the notes and parts of rowsMax keys.
+async function getStored({env, prefix, name}, signal) {
+  const query = {env_id: env, prefix: name ?? prefix, keys_only: true, limit: Math.min(rowsMax + 1, PAGE_MAX)};
   const stored = new Map();
   let count = 0;
   let page;
@@ -35,7 +41,7 @@ async function getStored({env, prefix}, signal) {
     for (const value of page.items) {
       const hasRow = NOTE_KEY.test(value.key) ? !stored.has(value.key.slice(0, -1)) : !PART_KEY.test(value.key);
       count += Number(hasRow);
-      if (count > ROWS_MAX) {
+      if (count > rowsMax) {
         return {stored, isCut: true};
       }
       stored.set(value.key, value);
@@ -48,7 +54,7 @@ async function getStored({env, prefix}, signal) {
 async function getNotes(env, stored, signal) {
   const keys = [...stored.keys()].filter((key) => NOTE_KEY.test(key));
   const values = await lookUp("keys", keys, {env_id: env}, signal);
-  return new Map(values.map((value, i) => [keys[i], value === null ? {} : NOTE_TEXT.exec(textOf(value))?.groups]));
+  return new Map(values.map((value, i) => [keys[i], value === null ? {} : parseNote(value)]));
 }
 
 function sizeOfParts(noteKey, {upload, parts = 0}, stored) {
@@ -103,6 +109,11 @@ export async function getValues(signal) {
   }
 }
 
+function addressOf(key) {
+  const {env, prefix, name} = wanted;
+  return `#${new URLSearchParams({env, prefix, ...(name !== null && {name}), key})}`;
+}
+
 // Returns what to say about the table.
 export function showValues({of, rows, isCut}) {
   const doubt = isCurrent() ? undefined : cannotTell("which values exist");
@@ -110,9 +121,8 @@ export function showValues({of, rows, isCut}) {
     return doubt ?? "";
   }
   fill("values", rows.map((v) => [
-    [v.key, "name"], [String(v.size), "number"], [String(v.revision), "number"], [v.holder ?? "", "pairs"]]));
-  if (isCut) {
-    return `Only the first ${rows.length} values are shown; callsign value list shows all.`;
-  }
+    [v.key, "name", addressOf(v.key)], [String(v.size), "number"], [String(v.revision), "number"],
+    [v.holder ?? "", "pairs"]]));
+  say("values-more", isCut ? `These are the first ${rows.length}. Show more` : "");
   return rows.length === 0 ? doubt ?? "No value matches the search." : "";
 }

@@ -19,7 +19,7 @@ export function currentView() {
   if (VIEWS.includes(query.get("view"))) {
     return query.get("view");
   }
-  return ["env", "prefix", "name"].some((key) => query.has(key)) ? "names" : "singletons";
+  return ["env", "prefix", "name", "key"].some((key) => query.has(key)) ? "names" : "singletons";
 }
 
 export function showView() {

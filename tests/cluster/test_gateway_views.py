@@ -194,7 +194,7 @@ def test_thousands_of_instances(browser, replica):
                         lambda: "Only 500 of 3000" in text(browser, "services-note"))
     wait_for_table(browser, "entries", (0,), [["printer"]])
     wait_for_table(browser, "values", (0,), [[f"key/{i:03}"] for i in range(200)])
-    assert "Only the first 200" in text(browser, "values-note")
+    assert "the first 200" in text(browser, "values-more")
     lines = callsign("service", "list", "--headers", endpoints=[replica]).stdout.splitlines()
     assert [line.split("\t")[2] for line in lines] == ["HEALTH", *["passing"] * 2999, "critical"]
 
