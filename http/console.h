@@ -20,6 +20,7 @@
     CONSOLE_FILE(console_freshness_js, "freshness.js", "text/javascript; charset=utf-8")           \
     CONSOLE_FILE(console_signin_js, "signin.js", "text/javascript; charset=utf-8")                 \
     CONSOLE_FILE(console_value_js, "value.js", "text/javascript; charset=utf-8")                   \
+    CONSOLE_FILE(console_focus_js, "focus.js", "text/javascript; charset=utf-8")                   \
     CONSOLE_FILE(console_gateway_js, "gateway.js", "text/javascript; charset=utf-8")               \
     CONSOLE_FILE(console_services_js, "services.js", "text/javascript; charset=utf-8")             \
     CONSOLE_FILE(console_lock_js, "lock.js", "text/javascript; charset=utf-8")                     \

@@ -4,6 +4,7 @@ import {getCluster, getStale, getText, getUsage} from "./api.js";
 import {showMetrics} from "./charts.js";
 import {cluster, expireCluster, showCluster, showDenied, showMembers, showUnreachable} from "./cluster.js";
 import {byId, say} from "./dom.js";
+import {noteNavigation} from "./focus.js";
 import {OLD_MS, describeAge, isCurrent, noteHeard, noteSilence} from "./freshness.js";
 import {getLock, showLock} from "./lock.js";
 import {showLog} from "./log.js";
@@ -142,6 +143,7 @@ async function poll(turn) {
 }
 
 function onNavigation() {
+  noteNavigation();
   showView();
   showMembers();
   showIfChanged();

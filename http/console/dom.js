@@ -1,5 +1,7 @@
 // Everything shown goes through textContent: names are hostile input.
 
+import {keepFocus} from "./focus.js";
+
 export const byId = (id) => document.getElementById(id);
 
 // Escapes control characters, also the bidirectional ones, with which a name could look like another one.
@@ -29,19 +31,29 @@ function setCell(td, [value, className = "", href]) {
   td.className = className;
 }
 
-// Makes the rows of a table body these. A row is a list of cells, [text, class,
-// link]. What is equal stays in the page, because a click or a selection is lost
-// with its element.
-export function fill(id, rows) {
-  const body = byId(id);
+// A phone shows no headings of columns, so the style sheet may put the label before the cell.
+function addCell(tr) {
+  const td = tr.insertCell();
+  td.dataset.label = tr.closest("table").tHead.rows[0].cells[td.cellIndex].textContent.toLowerCase();
+  return td;
+}
+
+function setRows(body, rows) {
   rows.forEach((cells, i) => {
     const tr = body.rows[i] ?? body.insertRow();
     tr.className = cells.className ?? "";
-    cells.forEach((cell, j) => setCell(tr.cells[j] ?? tr.insertCell(), cell));
+    cells.forEach((cell, j) => setCell(tr.cells[j] ?? addCell(tr), cell));
   });
   while (body.rows.length > rows.length) {
     body.deleteRow(-1);
   }
+}
+
+// Makes the rows of a table body these. A row is a list of cells, [text, class,
+// link]. What is equal stays in the page, because a click or a selection is lost
+// with its element.
+export function fill(id, rows) {
+  keepFocus(byId(id), () => setRows(byId(id), rows));
 }
 
 export function duration(ms) {

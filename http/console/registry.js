@@ -295,7 +295,7 @@ export function show() {
   byId("prefix").value = wanted.prefix;
   byId("all").hidden = wanted.name === null;
   byId("all").href = addressOf({...wanted, name: null});
-  pages = 1;
+  pages = isSameSearch ? pages : 1;
   hasInternal = false;
   entries.clear();
   loaded = undefined;

@@ -288,7 +288,11 @@ export function startSingletons() {
   byId("filter").hidden = isSingle;
   byId("singleton-links").hidden = !isSingle;
   byId("to-lock").href = `#${new URLSearchParams({env: wanted.env, name: wanted.name})}`;
-  rowsMax = ROWS;
+  const isList = !isSingle && currentView() === "singletons";
+  if (isList && addressOf(wanted) !== byId("to-list").hash) {
+    byId("to-list").href = addressOf(wanted);
+    rowsMax = ROWS;
+  }
   listed = {...overview, items: overview.items.filter(matches)};
   say("singletons-note", "");
   record = undefined;
