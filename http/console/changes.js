@@ -7,6 +7,7 @@ import {liveNode, origin} from "./nodes.js";
 
 const SHOWN_MAX = 200;
 const OWNERS_MAX = 10000;
+const FAULTS = ["lease_expired", "new_incarnation"]; // the other causes are requests
 
 let kept = []; // {event, change, isOld, at}, oldest first
 let holder; // of the single name: its node; null: none; undefined: not known yet
@@ -69,15 +70,16 @@ function newOwner(change) {
 }
 
 function describe(event, change) {
+  const colour = FAULTS.includes(change.cause) ? "bad" : "";
   if (event === "node_down" && isOfGateway(nodeOf(change.node_id))) {
-    return [`session ended (${origin(nodeOf(change.node_id)) || "unknown host"}): its names were removed`, "bad"];
+    return [`session ended (${origin(nodeOf(change.node_id)) || "unknown host"}): its names were removed`, colour];
   }
   if (event === "node_down") {
     const noun = Number(change.removed) === 1 ? "name" : "names";
-    return [`node ${change.node_id} down: ${change.removed} ${noun} removed`, "bad"];
+    return [`node ${change.node_id} down: ${change.removed} ${noun} removed`, colour];
   }
   if (event === "remove") {
-    return [`removed: ${owner(change.previous)}`, "bad"];
+    return [`removed: ${owner(change.previous)}`, colour];
   }
   return [change.previous ? `${owner(change.previous)} → ${newOwner(change)}` : `registered: ${newOwner(change)}`, "good"];
 }
