@@ -14,9 +14,11 @@ from helpers.browser import (
     HOSTILE,
     look_at,
     open_view,
+    reloading,
     rows,
     screenshot,
     shown_names,
+    sign_in,
     text,
 )
 from helpers.holders import acquire, lease
@@ -465,16 +467,14 @@ def test_tokens_that_are_refused(browser, folder):
         look_at(browser, one[1])
 
         def enter(token, element, says):
-            field = browser.find_element("id", "token")
-            field.clear()
-            field.send_keys(token)
-            browser.find_element("css selector", "#token-form button").click()
+            sign_in(browser, token)
             clusters.eventually(says, lambda: says in text(browser, element))
 
         clusters.eventually("it asks", lambda: "needs a token" in text(browser, "notice"))
         enter("wrong", "notice", "Token refused: the token is not known to this replica")
         screenshot(browser, "console-wrong-token.png")
-        enter("wröng", "notice", "Invalid token")
+        browser.find_element("id", "token").send_keys("wröng\n")
+        assert "Invalid token" in text(browser, "notice")
         enter(tokens["metrics"], "notice", "the role of this token does not allow this")
         enter(f"Bearer {tokens['read']}", "health", "ok")
         assert not browser.find_element("id", "token-form").is_displayed()
@@ -484,7 +484,7 @@ def test_tokens_that_are_refused(browser, folder):
         browser.refresh()
         clusters.eventually("it asks", lambda: "needs a token" in text(browser, "notice"))
         # A bound token shows only its environment, and no events.
-        enter(tokens["write"], "stream", "this is outside of the environments")
+        enter(tokens["write"], "none", "in environment 7")
         open_view(browser, "replicas")
         clusters.eventually("no events", lambda: "Unavailable" in text(browser, "log-note"))
         open_view(browser, "names")
@@ -510,11 +510,13 @@ def test_a_token_over_http_needs_consent(browser, folder):
         enter("replica.example")
         browser.switch_to.alert.dismiss()
         assert kept() == 0
-        browser.find_element("css selector", "#token-form button").click()
-        browser.switch_to.alert.accept()
+        with reloading(browser):
+            browser.find_element("css selector", "#token-form button").click()
+            browser.switch_to.alert.accept()
         clusters.eventually("the page says ok", lambda: text(browser, "health") == "ok")
         assert kept() == 1
-        enter(api.HOST)
+        look_at(browser, one[1])
+        sign_in(browser, token)
         clusters.eventually("the page says ok", lambda: text(browser, "health") == "ok")
         browser.get("about:blank")
     browser.get_log("browser")  # drops the errors about 401

@@ -8,7 +8,18 @@ import pytest
 import certs
 import cluster as clusters
 from cluster import eventually
-from helpers.browser import HOSTILE, look_at, open_view, rows, screenshot, shown_names, text
+from helpers.browser import (
+    HOSTILE,
+    await_text,
+    check_fits,
+    look_at,
+    open_view,
+    rows,
+    screenshot,
+    shown_names,
+    sign_in,
+    text,
+)
 from helpers.catchup import FREQUENT_SNAPSHOTS
 from helpers.holders import FAILED, SUCCEEDED, Runner
 from helpers.singletons import drain, serve
@@ -34,10 +45,6 @@ def await_names(page, names):
                lambda: [row[0] for row in rows(page, "singletons")] == names)
 
 
-def await_text(page, identifier, part):
-    eventually(f"{identifier} has {part}", lambda: part in text(page, identifier))
-
-
 def is_green(page):
     return "good" in page.find_element("id", "health").get_attribute("class")
 
@@ -48,17 +55,6 @@ def lanes(page):
         const all = (kind) => [...document.querySelectorAll(kind)];
         return all(".lane").map((lane) => [lane.textContent, ...all(".bar")
             .filter((bar) => bar.offsetTop === lane.offsetTop).map((bar) => bar.textContent)])""")
-
-
-def check_fits(page, name):
-    for device, width, height in ("desktop", 1200, 480), ("phone", 390, 844):
-        page.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", {
-            "width": width, "height": height, "deviceScaleFactor": 1, "mobile": True})
-        try:
-            screenshot(page, f"{name}-{device}.png")
-            assert page.execute_script("return document.documentElement.scrollWidth") == width
-        finally:
-            page.execute_cdp_cmd("Emulation.clearDeviceMetricsOverride", {})
 
 
 def test_bad_ends_come_first_and_have_a_timeline(page, replica):
@@ -319,7 +315,7 @@ def test_a_bound_token_sees_its_environment(page, folder):
         runner.run("ours", FAILED, env=7)
         look_at(page, one[1], "#view=singletons&env=1")
         await_text(page, "notice", "needs a token")
-        page.find_element("id", "token").send_keys(reader, "\n")
+        sign_in(page, reader)
         await_text(page, "singletons-note", "outside of the environments")
         open_view(page, "singletons")
         await_names(page, ["ours"])

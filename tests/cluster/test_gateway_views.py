@@ -11,7 +11,7 @@ import certs
 import cluster as clusters
 import stored
 from command import UNAVAILABLE, callsign
-from helpers.browser import HOSTILE, look_at, rows, screenshot, text
+from helpers.browser import HOSTILE, await_text, look_at, rows, screenshot, sign_in, text
 from helpers.holders import acquire, lease, shown
 
 RECORD = re.compile(r"[\x00-\x08\x0b-\x1f]|\\(x|u00)1[EF]|\b\d{19}\b")
@@ -114,6 +114,10 @@ def test_each_key_is_shown_once_with_its_holder(browser, replica, gateway):
     look_at(browser, replica)
     large = ["large", "100000", ""]
     wait_for_table(browser, "values", (0, 1, 3), [large, ["leader", "7", "db-17"]])
+    for key, element, says in ("large", "value-note", "in several parts"), (
+            "leader", "value-contents", "primary"):
+        browser.find_element("css selector", f"#values a[href$='key={key}']").click()
+        await_text(browser, element, says)
     wait_for_table(browser, "entries", (0, 2, 1), [["leader", "session", "db-17"]])
     wait_for_table(browser, "nodes", (1, 0), [["session patroni", "db-17"]])
     assert re.fullmatch(r"100000 \d+ 1 - large,7 \d+ 1 db-17 leader",
@@ -244,7 +248,7 @@ def test_a_token_that_only_reads_is_enough(browser, folder, new_gateway):
         assert gateway.put(f"leader?acquire={gateway.session()}")
         look_at(browser, one[1])
         clusters.eventually("it asks", lambda: "needs a token" in text(browser, "notice"))
-        browser.find_element("id", "token").send_keys((folder / "read").read_text(), "\n")
+        sign_in(browser, (folder / "read").read_text().strip())
         wait_for_table(browser, "instances", (2,), [["passing"]])
         wait_for_table(browser, "values", (3,), [["db-17"]])
         for noun in "service", "value":

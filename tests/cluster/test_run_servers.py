@@ -16,6 +16,7 @@ from helpers.run_candidates import await_waiters, candidate
 from helpers.run_processes import started
 from helpers.run_records import endings
 from helpers.run_services import remove, steer
+from helpers.servers import find_server
 from helpers.tutorial import manual_line
 
 # A request lasts until its client sends the body.
@@ -36,13 +37,6 @@ http {
 }
 """
 ORDERLY = ("stopped", "stopped at the request of the cluster")
-
-
-def find_server(pattern):
-    found = list((clusters.TOP / "build/tools/servers").glob(pattern))
-    if not found:
-        pytest.skip("tools/get-servers has not run")
-    return found[0]
 
 
 def test_redis_saves_before_its_successor_loads(shared, name, folder):

@@ -1,6 +1,7 @@
 """Opens the console in a browser."""
 
 import base64
+import contextlib
 import os
 import pathlib
 import shutil
@@ -70,3 +71,38 @@ def screenshot(page, name):
 
 def shown_names(page):
     return [row[0] for row in rows(page, "entries")]
+
+
+def await_text(page, identifier, part):
+    clusters.eventually(f"{identifier} has {part}", lambda: part in text(page, identifier))
+
+
+def check_fits(page, name):
+    for device, width, height in ("desktop", 1200, 480), ("phone", 390, 844):
+        page.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", {
+            "width": width, "height": height, "deviceScaleFactor": 1, "mobile": True})
+        try:
+            screenshot(page, f"{name}-{device}.png")
+            assert page.execute_script("return document.documentElement.scrollWidth") == width
+        finally:
+            page.execute_cdp_cmd("Emulation.clearDeviceMetricsOverride", {})
+
+
+@contextlib.contextmanager
+def reloading(page):
+    """Waits after the block until the page has loaded again."""
+    def get_origin():
+        return page.execute_script(
+            "return document.readyState === 'complete' && performance.timeOrigin")
+
+    before = clusters.eventually("the page is loaded", get_origin)
+    yield
+    clusters.eventually("the page has loaded again", lambda: get_origin() not in (False, before))
+
+
+def sign_in(page, token):
+    field = page.find_element("id", "token")
+    clusters.eventually("the page asks for a token", field.is_displayed)
+    field.clear()
+    with reloading(page):
+        field.send_keys(token, "\n")
