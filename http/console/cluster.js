@@ -42,7 +42,7 @@ function countOf(member) {
 
 function showFacts() {
   const hasLeader = isCurrent() && cluster.leader !== null;
-  say("leader", `Replica ${cluster.id}. ${hasLeader ? `The leader is replica ${cluster.leader}.` : "The leader is unknown."}`);
+  say("leader", `This is replica ${cluster.id}.${hasLeader ? ` The leader is replica ${cluster.leader}.` : ""}`);
   const facts = [
     ["Replica", cluster.id], ["Leader", cluster.leader ?? "unknown"],
     ["Term", cluster.term], ["Revision", countOf("revision")], ["Names", countOf("names")],

@@ -28,7 +28,8 @@ const TIMEOUT_MS = 5000;
 let wake = () => {}; // ends the pause before the next turn
 
 // The parts of the page besides the cluster and the names. `show` returns what to say about the
-// part; `every`: asked for in each such turn; `ages`: its last `answer` is shown again while it gets old.
+// part; `every`: asked for in each such turn; `ages`: its last `answer` is shown again while it gets old;
+// `counts`: a replica without data would respond with zeros, so it is not asked.
 const singletons = {id: "singletons", every: 1, ages: true, ask: getSingletons, show: showSingletons};
 const values = {id: "values", every: 1, ages: true, ask: getValues, show: showValues};
 const value = {id: "value", every: 1, ages: true, ask: getValue, show: showValue};
@@ -40,7 +41,7 @@ const parts = [
   value,
   {id: "log", every: 2, ask: (signal) => getText("/log", signal), show: showLog},
   {id: "charts", every: 2, ask: (signal) => getText("/metrics", signal), show: showMetrics},
-  {id: "usage", every: 2, ask: getUsage, show: showUsage},
+  {id: "usage", every: 2, counts: true, ask: getUsage, show: showUsage},
 ];
 
 const isDenied = (error) => error.status === 401 || error.status === 403;
@@ -124,7 +125,8 @@ async function poll(turn) {
     showCluster(await getCluster(AbortSignal.timeout(TIMEOUT_MS)), hasData);
     stopAskingForToken();
     surveySingletons();
-    for (const part of parts.filter((p) => turn % p.every === 0 && !p.denied)) {
+    const isDue = (part) => turn % part.every === 0 && !part.denied && (hasData || !part.counts);
+    for (const part of parts.filter(isDue)) {
       await refresh(part);
     }
   } catch (error) {

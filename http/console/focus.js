@@ -6,10 +6,15 @@ let left; // the address of a name or value that was just left, until its link h
 const linksTo = (body, href) => [...body.querySelectorAll("a")].filter((a) => a.getAttribute("href") === href);
 const titleOfRow = (link) => link.closest("tr").cells[0].textContent;
 
+// 0 for a list. A value may be open within the view of a name.
+function depthOf(hash) {
+  const query = new URLSearchParams(hash.slice(1));
+  return query.has("key") ? 2 : Number(query.has("name"));
+}
+
 // Call it after each change of the address, before any table is filled.
 export function noteNavigation() {
-  const former = new URLSearchParams(present.slice(1));
-  left = present !== location.hash && (former.has("name") || former.has("key")) ? present : undefined;
+  left = depthOf(location.hash) < depthOf(present) ? present : undefined;
   present = location.hash;
 }
 

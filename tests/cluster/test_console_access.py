@@ -11,6 +11,7 @@ import api
 import certs
 import cluster as clusters
 import links
+import teams
 from cluster import eventually
 from helpers.browser import (
     await_text,
@@ -34,7 +35,8 @@ http {
     uwsgi_temp_path d; scgi_temp_path e;
     server {
         listen ADDRESS;
-        if ($http_cookie$arg_login !~ secret) { return 403; }
+        set $login $http_cookie$arg_login;
+        if ($login !~ secret) { return 403; }
         location = /login { add_header Set-Cookie login=secret; return 302 /callsign/; }
         LOCATION
     }
@@ -57,27 +59,27 @@ def has_focus(page, identifier):
     return page.execute_script("return document.activeElement.id") == identifier
 
 
-def test_signing_in_without_a_majority(page, folder):
-    reader = new_token(folder, "reader", "read")
-    with clusters.Cluster(folder, flags=["--tokens", str(folder / "tokens")]) as three:
-        for replica in three.start():
-            replica.wait_ready()
-        three[2].kill()
-        three[3].kill()
-        eventually("it doubts unknown tokens", lambda: three[1].ask(
-            "GET", "/api/cluster", None, {"Authorization": "Bearer wrong"}).status == 503)
-        look_at(page, three[1])
-        await_text(page, "notice", "needs a token")
-        assert has_focus(page, "token")
-        sign_in(page, "wrong")
-        await_text(page, "notice", "the token is not known")
-        page.refresh()
-        await_text(page, "notice", "the token is not known")
-        assert text(page, "health") == "no access" and has_focus(page, "token")
-        check_fits(page, "sign-in")
-        sign_in(page, reader)
-        await_text(page, "names-age", "may not be up to date")
-        assert text(page, "token-form") == text(page, "notice") == ""
+def test_signing_in_without_a_majority(page, new_cluster):
+    three = new_cluster()
+    (operator,) = teams.start(three, {"operator": "admin"})
+    wait_switched(three)
+    operator.create("tenant", "env=7")  # with a replicated token, an unknown one may be new
+    eventually("replica 1 has it", lambda: "tenant" in str(three[1].ask("GET", "/api/tokens").body))
+    three[2].kill()
+    three[3].kill()
+    look_at(page, three[1])
+    await_text(page, "notice", "needs a token")
+    assert has_focus(page, "token")
+    eventually("it is out of date", lambda: three[1].metric("callsign_is_stale") == 1)
+    sign_in(page, "wrong")
+    await_text(page, "notice", "Token not accepted yet")
+    page.refresh()
+    await_text(page, "notice", "Token not accepted yet")
+    assert text(page, "health") == "no access" and has_focus(page, "token")
+    check_fits(page, "sign-in")
+    sign_in(page, operator.access.token)
+    await_text(page, "names-age", "may not be up to date")
+    assert text(page, "token-form") == text(page, "notice") == ""
 
 
 def test_nothing_of_a_former_token_remains(page, folder):
@@ -168,7 +170,7 @@ def test_a_partition_is_never_nothing_found(page, new_cluster):
         await_text(page, "nodes", "was up")
         await_text(page, "values-age", "old and may have changed")
         assert shown_names(page) == ["mailer"]
-        assert text(page, "leader").endswith("The leader is unknown.")
+        assert text(page, "leader") == f"This is replica {deaf.id}."
         check_fits(page, "partition")
 
         link[deaf.id].mend()
@@ -183,12 +185,14 @@ def test_a_replica_that_restarts_alone_counts_no_names(page, new_cluster):
     three = new_cluster().start().wait_ready()
     three[1].ask("PUT", "/api/registry/printer", {"node_id": 1, "process_id": 1})
     look_at(page, three[1], "#view=replicas")
-    eventually("it counts the name", lambda: "Names 1" in facts())
+    eventually("it counts the name", lambda: "Names 1" in facts()
+               and rows(page, "usage-environments"))
     for replica in three:
         replica.kill()
     three[1].start()
     await_text(page, "health", "no quorum")
     eventually("the old count stays", lambda: "Names was 1" in facts())
+    assert rows(page, "usage-environments")
     page.refresh()
     eventually("a new page has no count", lambda: "Names unknown" in facts())
     check_fits(page, "alone")

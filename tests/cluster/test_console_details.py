@@ -69,6 +69,7 @@ def test_a_value_is_text_or_hexadecimal(page, replica):
         open_link(page, "values", key)
         await_text(page, "value-note", f" {len(data)} bytes")
         assert text(page, "value-contents") == contents
+        assert focused(page).startswith(f"Value of {key}")
         assert page.find_elements("css selector", "#value-contents *") == []
     check_fits(page, "value")
     assert replica.ask("DELETE", "/api/values/zeros").status == 200
@@ -101,10 +102,8 @@ def test_an_outage_has_one_length_and_only_a_fault_is_red(page, replica):
 
     write(replica, [put("mailer")])
     assert replica.ask("DELETE", "/api/registry/mailer").status == 200
-    holder = Runner(replica, 1, "host-a", role="service")
+    holder = Runner(replica, 1, "host-a", ttl_ms=5000, role="service")
     holder.send("acquire", "mailer")
-    holder.lease["ttl_ms"] = 4000
-    holder.renew()
     look_at(page, replica, "#view=singletons&name=mailer")
     singleton = eventually("the lease expires", get_end)
     end = singleton["last_end"]
@@ -113,7 +112,7 @@ def test_an_outage_has_one_length_and_only_a_fault_is_red(page, replica):
     now = replica.ask("GET", "/api/singletons").json()["now"]
     silence = datetime.datetime.fromisoformat(now) - datetime.datetime.fromisoformat(
         end["last_alive"])
-    assert seconds(shown(replica, "ps")[1]) >= silence.seconds >= 3
+    assert seconds(shown(replica, "ps")[1]) >= silence.seconds >= 4
 
     def agree():
         row, timeline = rows(page, "singletons")[0][3], rows(page, "holders")[0][4]
