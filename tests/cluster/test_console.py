@@ -484,7 +484,7 @@ def test_tokens_that_are_refused(browser, folder):
         browser.refresh()
         clusters.eventually("it asks", lambda: "needs a token" in text(browser, "notice"))
         # A bound token shows only its environment, and no events.
-        enter(tokens["write"], "none", "in environment 7")
+        enter(tokens["write"], "none", "No names are registered")
         open_view(browser, "replicas")
         clusters.eventually("no events", lambda: "Unavailable" in text(browser, "log-note"))
         open_view(browser, "names")
