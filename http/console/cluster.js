@@ -14,7 +14,7 @@ let alarms; // what is wrong with singletons; "": nothing; undefined: not known
 
 function stateOf(member) {
   if (member.leader) {
-    return ["leader", "good"];
+    return isCurrent() ? ["leader", "good"] : ["was leader", "warn"];
   }
   if (member.id === cluster.id) {
     return [cluster.state, cluster.ready ? "" : "warn"];
@@ -120,6 +120,7 @@ export function showUnreachable(why) {
 export function expireCluster(age_ms) {
   if (cluster !== undefined && !isCurrent()) {
     showFacts();
+    showMembers();
   }
   if (document.body.className === "" && Date.now() - answered > age_ms) {
     showHealth("out of date", "warn", "This page is waiting for the replica. Its last state is below.");

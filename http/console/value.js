@@ -82,6 +82,7 @@ export function showValue({of, value, note, refusal}) {
   const bytes = bytesOf(value);
   const text = asText(bytes);
   showContents(text ?? asHex(bytes));
+  byId("value-contents").classList.toggle("hex", text === undefined);
   const size = bytes.length === 1 ? "1 byte" : `${bytes.length} bytes`;
   return `Revision ${value.revision}, ${size}, ${text === undefined ? "in hexadecimal" : "as text"}.`;
 }

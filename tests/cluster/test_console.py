@@ -75,10 +75,13 @@ def fill_env(replica, env, count):
 
 
 def test_the_replicas(page, shared):
+    def find_leader(table):
+        return any(row[2] == "leader" for row in table) and table
+
     open_view(page, "replicas")
     leader = shared.leader().id
     clusters.eventually("the page says ok", lambda: text(page, "health") == "ok")
-    table = clusters.eventually("the replicas are there", lambda: rows(page, "members"))
+    table = clusters.eventually("the leader is there", lambda: find_leader(rows(page, "members")))
     assert [row[0] for row in table] == ["1", "2", "3"]
     assert [row[0] for row in table if row[2] == "leader"] == [str(leader)]
     assert all(row[1] == "voter" for row in table)

@@ -11,7 +11,16 @@ import certs
 import cluster as clusters
 import stored
 from command import UNAVAILABLE, callsign
-from helpers.browser import HOSTILE, await_text, look_at, rows, screenshot, sign_in, text
+from helpers.browser import (
+    HOSTILE,
+    await_text,
+    check_fits,
+    look_at,
+    rows,
+    screenshot,
+    sign_in,
+    text,
+)
 from helpers.holders import acquire, lease, shown
 
 RECORD = re.compile(r"[\x00-\x08\x0b-\x1f]|\\(x|u00)1[EF]|\b\d{19}\b")
@@ -100,7 +109,7 @@ def test_a_hundred_instances_and_a_dead_host(browser, replica, gateway, new_gate
     wait_for_table(browser, "values", (0,), [["app/bundle"], ["leader"]])
     wait_for_table(browser, "changes", (2, 3), [["leader", "registered: db-17 (session)"]])
     assert_no_records(browser, replica)
-    screenshot(browser, "console-services.png")
+    check_fits(browser, "services")
 
     browser.find_element("id", "services-filter").send_keys("primary")
     wait_for_table(browser, "instances", (1,), [["pg-1"]])
