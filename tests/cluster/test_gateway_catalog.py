@@ -52,8 +52,10 @@ def checks(gateway, path: str) -> list[tuple[str, str]]:
 
 
 def watch(pool, gateway, path: str) -> concurrent.futures.Future:
+    """It may have to outlast hundreds of other requests."""
     separator = "&" if "?" in path else "?"
-    return pool.submit(gateway.call, "GET", f"{path}{separator}index={gateway.index(path)}")
+    target = f"{path}{separator}index={gateway.index(path)}"
+    return pool.submit(gateway.call, "GET", target, wait_s=4 * clusters.LONG_WAIT_S)
 
 
 def leases(cluster, host: str) -> list[int]:

@@ -54,15 +54,15 @@ class Gateway:
         finally:
             self.kill()
 
-    def ask(self, method, path, body=None, headers=None):
+    def ask(self, method, path, body=None, headers=None, wait_s=clusters.WAIT_S):
         """Sends one request on a new connection. A relative path is below /v1/."""
         target = path if path.startswith("/") else f"/v1/{path}"
-        with api.Api(self.port, clusters.WAIT_S) as connection:
+        with api.Api(self.port, wait_s) as connection:
             return connection.request(method, target, body, headers)
 
-    def call(self, method, path, body=None):
+    def call(self, method, path, body=None, wait_s=clusters.WAIT_S):
         """Requires the status 200, and returns the JSON."""
-        response = self.ask(method, path, body)
+        response = self.ask(method, path, body, wait_s=wait_s)
         assert response.status == 200, response
         return response.json()
 
