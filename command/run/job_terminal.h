@@ -12,6 +12,7 @@
 #ifndef CALLSIGN_COMMAND_RUN_JOB_TERMINAL_H
 #define CALLSIGN_COMMAND_RUN_JOB_TERMINAL_H
 
+#include <stdbool.h>
 #include <sys/types.h>
 
 struct job_terminal {
