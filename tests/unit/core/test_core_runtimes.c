@@ -70,6 +70,7 @@ static int set_up(void **state)
     c->consensus.raft.state = RAFT_LEADER;
     c->consensus.started = true;
     list_init(&c->consensus.queue);
+    list_init(&c->consensus.held);
     c->env = (struct core_env){.now_ms = now_ms, .runtime_list = on_runtime_list, .data = f};
     leases_init(&c->leases, &c->consensus, NULL, NULL);
     c->leases.now_ms = now_ms;
