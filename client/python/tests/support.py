@@ -94,9 +94,9 @@ def spawn(*arguments, **options):
             process.kill()
 
 
-def run_python(source):
+def run_python(source, timeout=2 * LIMIT):
     done = subprocess.run([sys.executable, "-c", source], capture_output=True, text=True,
-                          timeout=2 * LIMIT)
+                          timeout=timeout)
     assert (done.returncode, done.stderr) == (0, ""), done.stderr
     return done.stdout
 

@@ -411,6 +411,7 @@ def test_waits_beyond_the_limit_get_their_results(shared, env_id, monkeypatch):
 
 
 def test_many_requests_need_few_descriptors_and_delay_no_heartbeat(program):
+    """The program needs several seconds of CPU time, which takes minutes on a busy machine."""
     hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     assert run_python(program(f"""
         import resource
@@ -443,4 +444,4 @@ def test_many_requests_need_few_descriptors_and_delay_no_heartbeat(program):
                 await session.put("late")
                 print(len(await waits))
         asyncio.run(main())
-    """)).split() == ["1500", "1100"]
+    """), timeout=8 * LIMIT).split() == ["1500", "1100"]
