@@ -410,6 +410,7 @@ def test_waits_beyond_the_limit_get_their_results(shared, env_id, monkeypatch):
     asyncio.run(main())
 
 
+@pytest.mark.timeout(9 * LIMIT)
 def test_many_requests_need_few_descriptors_and_delay_no_heartbeat(program):
     """The program needs several seconds of CPU time, which takes minutes on a busy machine."""
     hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
