@@ -1,5 +1,7 @@
 // Requests to this replica. The token stays in this tab: no cookie, no address.
 
+import {noteHeard} from "./freshness.js";
+
 // A proxy may serve the consoles of several clusters under different paths of one origin.
 export const BASE = new URL(".", location.origin + location.pathname).href.slice(0, -1);
 
@@ -51,7 +53,11 @@ export async function getStale(path, query, signal) {
   const asked = Date.now();
   const answer = await ask(withQuery(path, {...query, consistency: "stale"}), signal);
   const age_ms = Number(answer.headers.get("Callsign-Staleness-Ms"));
-  return {...await answer.json(), heard: age_ms > asked ? -Infinity : asked - age_ms};
+  const heard = age_ms > asked ? -Infinity : asked - age_ms;
+  if (answer.headers.has("Callsign-Staleness-Ms")) {
+    noteHeard(heard); // on a slow link, a whole turn of requests takes too long
+  }
+  return {...await answer.json(), heard};
 }
 
 // Returns the entry or value for each of the "names" or "keys", or null if it has none.

@@ -48,7 +48,7 @@ export function keepFocus(body, change) {
 }
 
 // A row that arrives late must not take the focus from a user who has moved on.
-for (const type of ["keydown", "pointerdown"]) {
+for (const type of ["keydown", "pointerdown", "submit"]) {
   window.addEventListener(type, () => {
     left = undefined;
   });

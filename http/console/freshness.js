@@ -11,7 +11,8 @@ let isAnswering = true;
 
 // time: the `heard` of a response, or -Infinity if the replica has not caught up since its start.
 export function noteHeard(time) {
-  heard = Math.max(heard ?? -Infinity, time);
+  const isKept = heard > time && heard <= Date.now(); // not if the clock was set back
+  heard = isKept ? heard : time;
   isAnswering = true;
 }
 
@@ -19,11 +20,11 @@ export function noteSilence() {
   isAnswering = false;
 }
 
-export const isCurrent = () => Date.now() - heard <= OLD_MS;
+export const isCurrent = () => Math.abs(Date.now() - heard) <= OLD_MS;
 
 // Whether a lease may have expired since `time`, the `heard` of the response in which it was live.
 export function mayHaveExpired(time, ttl_ms = UNKNOWN_TTL_MS) {
-  return Date.now() - time > Math.max(ttl_ms, OLD_MS);
+  return Math.abs(Date.now() - time) > Math.max(ttl_ms, OLD_MS);
 }
 
 // What to say instead of "nothing found" while the data is not current.
@@ -38,5 +39,5 @@ export function describeAge() {
   if (heard === -Infinity) {
     return `${reason} It has not heard from a leader since it started, and cannot tell what is registered.`;
   }
-  return `${reason} The data below is ${duration(Date.now() - heard)} old and may have changed.`;
+  return `${reason} The data below is ${duration(Math.abs(Date.now() - heard))} old and may have changed.`;
 }

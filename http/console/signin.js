@@ -8,6 +8,9 @@ import {byId, say} from "./dom.js";
 export const isUndecided = (error) => ["not_caught_up", "clocks_differ"].includes(error.code);
 
 function describe(error) {
+  if (error.code === undefined) {
+    return `A proxy has refused the request with HTTP ${error.status}. Reload the page to log in again.`;
+  }
   if (!hasToken() && error.status !== 403) {
     return "This replica needs a token with the role read.";
   }

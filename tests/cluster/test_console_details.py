@@ -178,3 +178,35 @@ def test_the_start_page_and_a_phone(page, replica):
     for view in "names", "replicas", "usage":
         open_view(page, view)
         check_fits(page, f"view-{view}")
+
+
+def is_outdated(page):
+    return page.execute_script("return !document.getElementById('names-age').hidden")
+
+
+def test_each_response_shows_that_the_data_is_current(page, replica):
+    """On a slow link, a whole turn of the page's requests takes longer than its data is current."""
+    look_at(page, replica)
+    page.execute_script("""const real = fetch;
+        window.fetch = (url, ...rest) =>
+            url.includes("/api/cluster") ? new Promise(() => {}) : real(url, ...rest);""")
+    eventually("the turn hangs", lambda: is_outdated(page))
+    eventually("another response counts", lambda: page.execute_async_script("""
+        const done = arguments[0];
+        Promise.all([import("./console/api.js"), import("./console/freshness.js")])
+            .then(([api, freshness]) => api.getStale("/api/nodes", {}).then(freshness.isCurrent))
+            .then(done);"""))
+
+
+def test_a_clock_that_is_set_back_hides_no_outage(page, replica):
+    look_at(page, replica)
+    await_text(page, "values-note", "No value")
+    page.execute_script("const real = Date.now; Date.now = () => real() - 600000;")
+    replica.kill()
+    await_text(page, "values-age", "may have changed")
+
+
+def test_a_refusal_by_a_proxy_is_not_blamed_on_the_token(page, replica):
+    look_at(page, replica)
+    page.execute_script("window.fetch = async () => new Response('Forbidden', {status: 403});")
+    await_text(page, "notice", "A proxy has refused")
