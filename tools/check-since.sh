@@ -11,7 +11,7 @@ needs_of() { # PATH
         echo 'test_blocks.py test_chart.py test_deploy.py test_deploy_secrets.py test_examples.py'
         echo 'test_gateway_manual.py test_gateway_monitoring.py test_last_writes.py'
         echo 'test_library*.py test_maintenance.py test_metrics.py test_openapi.py'
-        echo 'test_operations.py test_run_proxy.py'
+        echo 'test_console_access.py test_operations.py test_run_proxy.py'
         echo 'test_run_cron.py test_run_signals.py test_run_watchdog.py test_sandbox.py'
         echo 'test_teams.py test_texts.py test_total_loss.py test_tutorial.py test_command_usage.py'
         ;;

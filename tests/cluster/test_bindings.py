@@ -22,7 +22,7 @@ FOR_ALL = {"getNode", "listNodes", "getCluster", "getMetrics", "getLivez", "getR
            "getCa", "listDrains"}
 # Operations that no bound token may use.
 FOR_UNBOUND = {"addModule", "getModule", "getLog", "listEnvironments", "getSnapshot", "getUsage",
-               "drainHost", "undrainHost"}
+               "drainHost", "undrainHost", "listHosts"}
 # Values for the path, the query and the body.
 VALUES = {"name": "theirs", "env_id": ENV, "node_id": NODE, "process_id": 1, "ttl_ms": 60_000,
           "id": 99, "token": "admin", "file": "console.js", "names": ["theirs"],
@@ -34,7 +34,7 @@ NEUTRAL = {"prefix", "limit", "cursor", "consistency", "at_least", "after", "wai
            "replace", "authority", "credentials", "above", "unleased", "node", "incarnation",
            "if_unlocked", "attributes", "values", "keys_only", "lock", "separator", "linked",
            "if_unused", "client",
-           "attention", "changing", "paused", "reason",
+           "attention", "changing", "paused", "reason", "all",
            "all_envs"}  # test_singletons.py shows that it lists only permitted environments
 
 

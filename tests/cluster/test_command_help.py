@@ -18,7 +18,8 @@ def test_the_examples_work(new_managed, folder):
     assert "value export" in examples
     # A watch does not end by itself.
     examples = re.sub(r"callsign watch .*", r"grep -q synced <(exec \g<0>); kill $!", examples)
-    script("set -x\n" + examples, folder, HOME=cluster.folder, XDG_CONFIG_HOME="")
+    script("set -x\n" + examples, folder, HOME=cluster.folder, XDG_CONFIG_HOME="",
+           CALLSIGN_HOLDER_HOST="host-a")
 
 
 def test_the_numbers_in_the_help_of_an_option_are_accepted():

@@ -189,12 +189,12 @@ def test_each_response_shows_that_the_data_is_current(page, replica):
     look_at(page, replica)
     page.execute_script("""const real = fetch;
         window.fetch = (url, ...rest) =>
-            url.includes("/api/cluster") ? new Promise(() => {}) : real(url, ...rest);""")
+            url.includes("/api/drains") ? real(url, ...rest) : new Promise(() => {});""")
     eventually("the turn hangs", lambda: is_outdated(page))
     eventually("another response counts", lambda: page.execute_async_script("""
         const done = arguments[0];
         Promise.all([import("./console/api.js"), import("./console/freshness.js")])
-            .then(([api, freshness]) => api.getStale("/api/nodes", {}).then(freshness.isCurrent))
+            .then(([api, freshness]) => api.getStale("/api/drains", {}).then(freshness.isCurrent))
             .then(done);"""))
 
 
