@@ -19,12 +19,13 @@ enum {
     AIM_MIN_MS = 10, /* after a step, the program first checks its lock */
     AIM_SPREAD_MS = 50,
     PAUSES_MAX = 3,
-    RELEASE_MS = 300,   /* for a release that was sent just before the exit */
-    REPORT_MS = 200,    /* for the line of a step that has ended together with the release */
-    GRANT_MS = 50,      /* for a new holder to learn of its grant */
-    LAG_PERCENT = 40,   /* of the lease; more than a holder's margin and the delay of an expiry */
-    LAG_SPARE_MS = 500, /* for the delayed response to arrive */
-    ALONE_PERCENT = 75, /* of the lease; the time for which a frozen child may miss its renewals */
+    RELEASE_MS = 300,    /* for a release that was sent just before the exit */
+    REPORT_MS = 200,     /* for the line of a step that has ended together with the release */
+    GRANT_MS = 50,       /* for a new holder to learn of its grant */
+    LAG_PERCENT = 40,    /* of the lease; more than a holder's margin and the delay of an expiry */
+    LATE_WRITE_MS = 500, /* for a write that a cut has held to arrive */
+    LAG_SPARE_MS = 500,  /* for the delayed response to arrive */
+    ALONE_PERCENT = 75,  /* of the lease; the time for which a frozen child may miss its renewals */
 };
 
 /* The death of the holder's first process. */
@@ -452,6 +453,9 @@ static void cut_at_write(struct drill *d)
     await_takeover(d);
     drill_pass_time(d, STEP_MS / 2);
     freeze_holder(d);
+    /* The replicas would refuse the write after a newer request of the same client. */
+    proxy_free_late_writes(d->s->proxy, SANDBOX_GROUP_INSTANCES + first);
+    drill_pass_time(d, LATE_WRITE_MS);
     hand_over_by_crash(d); /* so that no later write repairs the effect of the delayed one */
 }
 

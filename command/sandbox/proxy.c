@@ -110,7 +110,9 @@ static void close_socket(struct proxy *p, struct proxy_socket *s)
 
 static bool is_cut(const struct proxy *p, const struct proxy_connection *c)
 {
-    return p->routes[c->route].cut || c->http.group->fault == PROXY_CUT;
+    const bool is_freed = c->http.had_late_write && c->http.group->frees_late_writes;
+
+    return p->routes[c->route].cut || (c->http.group->fault == PROXY_CUT && !is_freed);
 }
 
 static bool may_receive(const struct proxy_flow *flow)
@@ -609,6 +611,16 @@ void proxy_set_fault(struct proxy *p, unsigned group, enum proxy_fault fault)
     (void)pthread_mutex_lock(&p->lock);
     p->http.groups[group].fault = fault;
     p->http.groups[group].hits = 0;
+    p->http.groups[group].frees_late_writes = false;
+    p->has_new_routes = true;
+    (void)pthread_mutex_unlock(&p->lock);
+    (void)eventfd_write(p->wake, 1);
+}
+
+void proxy_free_late_writes(struct proxy *p, unsigned group)
+{
+    (void)pthread_mutex_lock(&p->lock);
+    p->http.groups[group].frees_late_writes = true;
     p->has_new_routes = true;
     (void)pthread_mutex_unlock(&p->lock);
     (void)eventfd_write(p->wake, 1);

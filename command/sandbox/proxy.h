@@ -55,6 +55,7 @@ struct proxy_group {
     uint64_t lost_writes; /* writes of data whose response was lost, held by a cut, or 5xx */
     uint64_t lag_node_id; /* this and the next are for PROXY_LAG */
     uint32_t lag_ms;
+    bool frees_late_writes; /* see proxy_free_late_writes() */
 };
 
 /* The last request that took or renewed the lease of a node. */
@@ -92,6 +93,8 @@ void proxy_lose_response(struct proxy *p, uint64_t routes);
 uint64_t proxy_count_lost(struct proxy *p);
 
 void proxy_set_fault(struct proxy *p, unsigned group, enum proxy_fault fault);
+/* During PROXY_CUT, ends the cut only for the connections that hold a late write. */
+void proxy_free_late_writes(struct proxy *p, unsigned group);
 /* Sets PROXY_LAG: the next renewal of the node's lease arrives, and its response is delayed. Later
  * renewals do not arrive, and their connections are closed. */
 void proxy_delay_renewal(struct proxy *p, unsigned group, uint64_t node_id, uint32_t delay_ms);

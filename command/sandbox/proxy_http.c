@@ -166,6 +166,7 @@ static bool pass_data_request(struct proxy_http_connection *c, bool writes)
         group->fault = PROXY_CUT;
     }
     c->has_late_write = group->fault == PROXY_CUT && !c->began_in_cut;
+    c->had_late_write = c->has_late_write;
     return true;
 }
 
