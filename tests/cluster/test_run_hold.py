@@ -165,7 +165,8 @@ def test_a_job_whose_rest_is_cut_off_has_not_finished(replica, name):
 
 @pytest.mark.parametrize("trap", ["", "trap 'exit 0' TERM; ", "trap 'kill -KILL $$' TERM; "])
 def test_a_stopped_run_has_not_finished(replica, name, trap):
-    with start(replica, name, trap + STARTED + "sleep 600 & wait", *HOLD) as first:
+    script = trap + STARTED + "while :; do sleep 0.05; done"  # a new child can miss the signal
+    with start(replica, name, script, *HOLD) as first:
         first.stdout.readline()
         first.terminate()
         first.wait(clusters.WAIT_S)
