@@ -45,9 +45,10 @@ ASKED = [("succeeded", "exit status 0, then sleep was asked to stop")]
 @contextlib.contextmanager
 def waiting(replica, name, script, *options):
     """Yields a run whose command has exited, and has left STAGE."""
+    defaults = ["env", "--default-signal=INT,HUP"]  # tests in the background ignore these
     with (Manager() as manager,
           start(replica, name, bash(STAGE + script), *LONG_GRACE, *options,
-                wrapper=manager.wrapper) as process):
+                wrapper=defaults + manager.wrapper) as process):
         process.stage = int(process.stdout.readline().removeprefix("alone"))
         manager.await_status("Stopping")  # run learns of the exit after STAGE does
         yield process
