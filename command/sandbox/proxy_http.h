@@ -39,8 +39,8 @@ struct proxy_http_connection {
     bool is_deaf;        /* its request has met PROXY_DEAF */
     bool is_removing;    /* its request removes a name without a condition */
     bool has_open_write;
-    bool began_in_cut; /* and nothing has passed since */
-    bool had_late_write;
+    bool began_in_cut;   /* and nothing has passed since */
+    bool had_late_write; /* as the next, but it stays set while that write is delivered */
     bool has_late_write; /* it holds a write that must outlast PROXY_CUT */
     uint32_t lag_ms;     /* the delay of the response to its present request */
 };

@@ -12,6 +12,7 @@ from helpers.browser import (
     CHROMIUM,
     DRIVER,
     HOSTILE,
+    await_text,
     look_at,
     open_view,
     reloading,
@@ -492,6 +493,8 @@ def test_tokens_that_are_refused(browser, folder):
         clusters.eventually("no events", lambda: "Unavailable" in text(browser, "log-note"))
         open_view(browser, "names")
         search(browser, 7, "")
+        look_at(browser, one[1], "#env=1")
+        await_text(browser, "stream", "this is outside of the environments")
         browser.get("about:blank")
     browser.get_log("browser")  # drops the errors about 401
 

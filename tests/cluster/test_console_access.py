@@ -5,10 +5,7 @@ import re
 import socket
 import subprocess
 
-import pytest
-
 import api
-import certs
 import cluster as clusters
 import links
 import teams
@@ -26,6 +23,7 @@ from helpers.browser import (
 )
 from helpers.holders import Runner
 from helpers.servers import find_server
+from helpers.tokens import new_token
 from helpers.upgrades import wait_switched
 
 NGINX = """
@@ -42,17 +40,6 @@ http {
     }
 }
 """
-
-
-@pytest.fixture
-def page(browser):
-    yield browser
-    browser.get("about:blank")
-    assert [e for e in browser.get_log("browser") if e["source"] != "network"] == []
-
-
-def new_token(folder, name, *rights):
-    return certs.new_token(clusters.DAEMON, folder / "tokens", name, *rights)
 
 
 def has_focus(page, identifier):
@@ -83,8 +70,8 @@ def test_signing_in_without_a_majority(page, new_cluster):
 
 
 def test_nothing_of_a_former_token_remains(page, folder):
-    writer = new_token(folder, "writer", "write")
-    tenant = new_token(folder, "tenant", "read", "env=7")
+    writer = new_token(folder / "tokens", "writer", "write")
+    tenant = new_token(folder / "tokens", "tenant", "read", "env=7")
     with clusters.Cluster(folder, count=1, flags=["--tokens", str(folder / "tokens")]) as one:
         one.start()[1].wait_ready()
         for name, env in ("classified", 1), ("ours", 7):

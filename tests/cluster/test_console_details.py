@@ -22,13 +22,6 @@ from helpers.upgrades import wait_switched
 
 
 @pytest.fixture
-def page(browser):
-    yield browser
-    browser.get("about:blank")
-    assert [e for e in browser.get_log("browser") if e["source"] != "network"] == []
-
-
-@pytest.fixture
 def replica(new_cluster):
     one = new_cluster(count=1).start().wait_ready()
     wait_switched(one)

@@ -47,6 +47,14 @@ def rows(page, identifier):
         ".map(r => [...r.cells].map(c => c.textContent))", identifier)
 
 
+@pytest.fixture
+def page(browser):
+    """The browser, which must have logged no error of a script by the end of the test."""
+    yield browser
+    browser.get("about:blank")
+    assert [e for e in browser.get_log("browser") if e["source"] != "network"] == []
+
+
 def look_at(browser, replica, address="#view=names"):
     browser.get("about:blank")  # another fragment alone would not load the page again
     browser.get(f"http://{api.HOST}:{replica.http_port}/{address}")
