@@ -1,11 +1,11 @@
 """One endpoint may be several replicas, and its name server may fail."""
 
 import asyncio
+import contextlib
 import socket
 import threading
 
 import pytest
-from aiohttp import web
 from support import LIMIT, by_name, run_python, until
 
 from callsign import AsyncClient, Client, Unavailable
@@ -78,12 +78,13 @@ def test_child_does_not_wait_for_a_lookup_of_its_parent(shared, env_id):
 def test_failed_address_is_tried_last(shared, env_id, monkeypatch, fault, first_call):
     port, requests = int(shared.endpoints[0].rpartition(":")[2]), []
 
-    async def respond(request):
+    async def respond(reader, writer):
         """Keeps the connection open."""
-        requests.append(request)
-        if fault == "frozen":
-            await asyncio.Event().wait()
-        return web.json_response({"code": "no_leader"}, status=503)
+        with contextlib.closing(writer), contextlib.suppress(EOFError, OSError):
+            while True:
+                requests.append(await reader.readuntil(b"\r\n\r\n"))
+                if fault == "cut off":
+                    writer.write(b'HTTP/1.1 503 \r\nContent-Length: 20\r\n\r\n{"code":"no_leader"}')
 
     async def use(call):
         async with AsyncClient(by_name(shared), env_id=env_id, timeout=LIMIT) as client:
@@ -94,8 +95,7 @@ def test_failed_address_is_tried_last(shared, env_id, monkeypatch, fault, first_
                     assert (await watch.next(LIMIT)).kind == "synced"
 
     async def main():
-        server = web.Server(respond, handler_cancellation=True)
-        async with await asyncio.get_running_loop().create_server(server, "127.0.0.2", port):
+        async with await asyncio.start_server(respond, "127.0.0.2", port):
             await use(first_call)
             assert requests
             requests.clear()

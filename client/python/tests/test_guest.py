@@ -35,9 +35,28 @@ def test_plugin_imports_nothing_heavy():
         import sys, pytest
         before = set(sys.modules)
         import callsign.pytest_plugin
-        print(*{"aiohttp", "yarl", "ssl", "asyncio"} & (set(sys.modules) - before))
+        print(*{"httptools", "msgspec", "yarl", "ssl", "asyncio"} & (set(sys.modules) - before))
         from callsign import *
     """) == "\n"
+
+
+@pytest.mark.parametrize("block", [
+    "client.session()",
+    "client.session() as session, session.lock('a')",
+    "client.lead('a')",
+    "client.watch()",
+    "client",
+])
+def test_exit_within_a_generator_with_lazy_imports(program, monkeypatch, block):
+    monkeypatch.setenv("PYTHON_LAZY_IMPORTS", "all")
+    run_python(program(f"""
+        client = connect()
+        def work():
+            with {block}:
+                yield
+        steps = work()
+        next(steps)
+    """))
 
 
 def test_gevent_with_several_clients(program, client):

@@ -189,9 +189,12 @@ def test_client_that_began_at_an_outdated_address_follows(scene):
     scene.run(check)
 
 
-def test_error_names_another_cluster(scene):
+def test_error_names_another_cluster(scene, monkeypatch):
+    # No retry begins. One that is still running at the deadline would make the outcome unknown.
+    monkeypatch.setattr("callsign._transport._WRITE_AGAIN_MIN", LIMIT)
+
     async def check():
-        async with scene.client(timeout=3) as client, client.watch() as watch:
+        async with scene.client() as client, client.watch() as watch:
             await watch.next()
             scene.targets[OLD] = scene.new  # only the watch still reaches the own cluster
             with pytest.raises(Unavailable, match=WARNING):

@@ -5,6 +5,7 @@ Events such as a lost lease go to the logger "callsign".
 """
 
 import importlib
+import sys
 from typing import TYPE_CHECKING
 
 from ._errors import (
@@ -38,7 +39,7 @@ from ._model import (
     ValuePage,
 )
 
-# pytest imports this package for every project, so aiohttp and ssl are loaded on first use.
+# pytest imports this package for every project, so asyncio and ssl are loaded on first use.
 _LAZY = {
     "AsyncClient": "_client",
     "AsyncElection": "_background",
@@ -56,6 +57,7 @@ _LAZY = {
     "Settings": "_settings",
     "Watch": "_blocking",
 }
+_OWN = f"{__name__}._"
 
 if TYPE_CHECKING:
     from ._background import AsyncElection, Election
@@ -71,7 +73,20 @@ else:
     def __getattr__(name):
         if name not in _LAZY:
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-        return getattr(importlib.import_module(f".{_LAZY[name]}", __name__), name)
+        module = importlib.import_module(f".{_LAZY[name]}", __name__)
+        if sys.get_lazy_imports() == "all":
+            _resolve_imports()
+        return getattr(module, name)
+
+    def _resolve_imports():
+        """A cleanup may be the first to use a name, when the interpreter can no longer import."""
+        resolved = set()
+        while pending := {one for one in sys.modules.copy() if one.startswith(_OWN)} - resolved:
+            for one in pending:
+                module = importlib.import_module(one)
+                for name in list(vars(module)):
+                    getattr(module, name)
+            resolved |= pending
 
     def __dir__():
         return [*globals(), *_LAZY]

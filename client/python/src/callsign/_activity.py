@@ -29,6 +29,7 @@ class Scope:
     transport: Transport
     env_id: int
     timeout: float
+    separate_writes: bool
     post_log: Callable[..., None] | None = None  # calls a function where it may block
     activities: set[Activity] = field(default_factory=set)
     closing: bool = False

@@ -342,9 +342,10 @@ class Client(_Facade[AsyncClient]):
 
     def __init__(
         self, endpoints: str | Sequence[str] | Settings | None = None, *, env_id: int = 1,
-        timeout: float = 5.0,
+        timeout: float = 5.0, separate_writes: bool = False,
     ) -> None:
-        self._core = AsyncClient(endpoints, env_id=env_id, timeout=timeout)
+        self._core = AsyncClient(endpoints, env_id=env_id, timeout=timeout,
+                                 separate_writes=separate_writes)
         self._runners: dict[tuple[int, int], Runner] = {}  # by process
         weakref.finalize(self, _close_forgotten, self._core, self._runners).atexit = False
 

@@ -19,7 +19,7 @@ from ._activity import Scope
 from ._errors import Error, OutcomeUnknown, Unavailable
 from ._system import now
 from ._transport import REPEAT_MAX, Request
-from ._writer import Caller, Writer
+from ._writer import Caller
 
 SEND_MIN = 0.1  # a shorter attempt would only turn "unavailable" into "unknown"
 
@@ -42,9 +42,6 @@ class Change[T]:
     @property
     def may_take_effect(self) -> bool:
         return self.request.copies > 0
-
-    def freeze(self, writer: Writer) -> None:
-        writer.freeze(self.request.serial)
 
     async def send(self, scope: Scope, deadline: float) -> T:
         return await scope.send(self.request, max(deadline - now(), SEND_MIN))

@@ -27,10 +27,10 @@ from ._model import (
     SetValue,
     Value,
     ValuePage,
-    with_node,
 )
 from ._session import AsyncSession, OnLost
 from ._settings import Settings
+from ._sharing import Sharing
 from ._target import Target
 from ._tasks import Cleanup
 from ._transport import Request, Transport
@@ -45,11 +45,14 @@ class AsyncClient:
     `Refused` or `Unavailable`. A write may also raise `OutcomeUnknown`, and its outcome is unknown
     as well if it is cancelled. It may then take effect late, but never after a change that this
     client begins afterwards.
+
+    Concurrent calls of `put` and `set_value` share requests, so different names or keys may get the
+    same revision. With `separate_writes`, each one has its own.
     """
 
     def __init__(
         self, endpoints: str | Sequence[str] | Settings | None = None, *, env_id: int = 1,
-        timeout: float = 5.0,
+        timeout: float = 5.0, separate_writes: bool = False,
     ) -> None:
         if not timeout > 0:
             raise ConfigError("the timeout must be positive")
@@ -58,7 +61,7 @@ class AsyncClient:
         else:
             settings = Settings.load(endpoints)
         self._target = Target(settings)
-        self._env_id, self._timeout = env_id, timeout
+        self._env_id, self._timeout, self._separate_writes = env_id, timeout, separate_writes
         self._scope: Scope | None = None
         self._post_log: Callable[..., None] | None = None  # set by the blocking client
         self._closed = False
@@ -105,7 +108,9 @@ class AsyncClient:
             raise Closed("closed", "the client is closed")
         if self._scope is None or self._scope.transport.inherited:
             transport = Transport(self._target)
-            self._scope = Scope(transport, self._env_id, self._timeout, self._post_log)
+            self._scope = Scope(transport, self._env_id, self._timeout, self._separate_writes,
+                                self._post_log)
+            self._sharing = Sharing(self._scope)
             transport.surveyor.start(self._scope)
             _system.protect_in_children(self._scope)
         if self._scope.transport.loop is not asyncio.get_running_loop():
@@ -127,7 +132,8 @@ class AsyncClient:
     ) -> Entry:
         """Registers a name, or replaces its holder. Raises `Conflict` if a condition fails."""
         op = Put(name, node_id, process_id, if_absent=if_absent, if_revision=if_revision)
-        return await self._change(_requests.put(self._env_id, op), [op])
+        self._open().overtake(_requests.check_name(name), node_id, process_id)
+        return await self._sharing.write(op, lambda: _requests.put(self._env_id, op))
 
     async def get(
         self, name: str, *, addresses: bool = False, address: bool = False, wait: float = 0,
@@ -141,14 +147,10 @@ class AsyncClient:
         """
         addresses = addresses or address
         if wait == 0:
-            entry = await self._open().lookups(stale, addresses).get(name, self._timeout)
-        else:
-            entry = await self._open().send_waiting(
-                lambda rest: _requests.get(self._env_id, name, rest, stale, addresses), wait
-            )
-        if addresses:
-            return with_node(entry)
-        return entry
+            return await self._open().lookups(stale, addresses).get(name, self._timeout)
+        return await self._open().send_waiting(
+            lambda rest: _requests.get(self._env_id, name, rest, stale, addresses), wait
+        )
 
     async def remove(
         self, name: str, *, if_revision: int | None = None, if_owner: tuple[int, int] | None = None
@@ -196,8 +198,10 @@ class AsyncClient:
 
         A holder uses this method of its lock or leadership instead.
         """
-        op = SetValue(key, data, if_absent=if_absent, if_revision=if_revision)
-        return await self._open().send(_values.change(self._env_id, op))
+        self._open()
+        op = SetValue(_requests.check_name(key), _requests.check_data(data), if_absent=if_absent,
+                      if_revision=if_revision)
+        return await self._sharing.write(op, lambda: _values.change(self._env_id, op))
 
     async def remove_value(self, key: str, *, if_revision: int | None = None) -> None:
         """Removes a value. Raises `NotFound` or `Conflict`."""

@@ -13,10 +13,17 @@ NAMES_MAX = 128
 BYTES_MAX = 32 << 10
 _BUSY = 2  # with fewer requests in flight, a call is sent immediately
 _REFUSAL_LASTS = 30.0
+_SLACK = 0.02  # a group has one deadline, which may cost a caller this part of its time
+
+
+def pause_after(error: Error) -> float:
+    """Returns for how long calls go alone, because the endpoints may not accept shared requests."""
+    is_refused = isinstance(error, Refused) and not isinstance(error, Conflict)
+    return _REFUSAL_LASTS if is_refused or error.code == "bad_answer" else 0.0
 
 
 class Group(Protocol):
-    error: Error | None  # of its request
+    pause: float  # after its request, calls go alone for this long
 
     def start(self) -> asyncio.Task[None] | None:
         """Sends the request. None: the callers send their own."""
@@ -30,18 +37,22 @@ class Gathering[G: Group]:
         self._in_flight = 0
         self._next: tuple[G, asyncio.TimerHandle] | None = None
         self._names = self._size = 0  # of the next group
-        self._refused_until = 0.0
+        self._deadline = 0.0  # of its first caller
+        self._paused_until = 0.0
 
-    def join(self, name: str, deadline: float) -> G | None:
-        """Returns an unsent group with space for the name, or None if the call should go alone."""
-        if self._in_flight < _BUSY or now() < self._refused_until:
-            return None
-        size = len(name.encode())
-        if self._names == NAMES_MAX or self._size + size > BYTES_MAX:
+    @property
+    def is_busy(self) -> bool:
+        """Whether a call should join a group. Otherwise it goes alone."""
+        return self._in_flight >= _BUSY and now() >= self._paused_until
+
+    def join(self, size: int, deadline: float) -> G:
+        """Returns an unsent group with space for a name or value of this many bytes."""
+        is_full = self._names == NAMES_MAX or self._size + size > BYTES_MAX
+        if is_full or abs(deadline - self._deadline) > _SLACK * (deadline - now()):
             self._flush()
         if self._next is None:
             timer = self._transport.loop.call_later(GATHER_MAX, self._flush)
-            self._next = self._new_group(deadline), timer
+            self._next, self._deadline = (self._new_group(deadline), timer), deadline
         self._names += 1
         self._size += size
         return self._next[0]
@@ -67,10 +78,9 @@ class Gathering[G: Group]:
         task = group.start()
         if task is not None:
             self._in_flight += 1
-            task.add_done_callback(lambda _: self._on_done(group.error))
+            task.add_done_callback(lambda _: self._on_done(group.pause))
 
-    def _on_done(self, error: Error | None) -> None:
-        is_refused = isinstance(error, Refused) and not isinstance(error, Conflict)
-        if is_refused or (error is not None and error.code == "bad_answer"):
-            self._refused_until = now() + _REFUSAL_LASTS
+    def _on_done(self, pause: float) -> None:
+        if pause:
+            self._paused_until = max(self._paused_until, now() + pause)
         self._end_request()

@@ -5,8 +5,9 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 
+from ._entries import parse_entry
 from ._errors import Conflict, Error, Refused
-from ._model import member, parse_entry
+from ._model import member
 from ._transport import Request, Response
 
 ITEMS_MAX = 128  # in one request

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 
 from . import _requests
 from ._errors import Error, NotFound, Unavailable
-from ._gathering import GATHER_MAX, Gathering
+from ._gathering import GATHER_MAX, Gathering, pause_after
 from ._model import Entry
 from ._system import now
 from ._transport import LACKS_FEATURE, Request, Transport
@@ -25,6 +25,7 @@ class _Group:
     done: asyncio.Event = field(default_factory=asyncio.Event)
     entries: dict[str, Entry | None] = field(default_factory=dict)
     error: Error | None = None
+    pause: float = 0.0
 
     def start(self) -> asyncio.Task[None] | None:
         if len(self.names) == 1 or self.transport.closed:
@@ -39,7 +40,7 @@ class _Group:
         try:
             self.entries = await self.transport.send(request, self.deadline - now())
         except Error as error:
-            self.error = error
+            self.error, self.pause = error, pause_after(error)
 
 
 class Lookups:
@@ -51,8 +52,8 @@ class Lookups:
 
     async def get(self, name: str, timeout: float) -> Entry:
         deadline = now() + timeout
-        group = self._gathering.join(_requests.check_name(name), deadline)
-        if group is not None:
+        if self._gathering.is_busy:
+            group = self._gathering.join(len(_requests.check_name(name).encode()), deadline)
             group.names.append(name)
             await group.done.wait()
             entry = group.entries.get(name)

@@ -104,6 +104,9 @@ class Endpoint(int):
     """
 
     url: str
+    authority: str
+    hostname: str
+    is_secure: bool
     address: Address
     host: Host | None  # unless it has an IP address
     cluster: str | None  # to which it must belong; None for a given endpoint
@@ -112,7 +115,9 @@ class Endpoint(int):
         self = super().__new__(cls, number)
         parsed = URL(url, encoded=True)
         self.url, self.cluster = url, cluster
-        self.address = _make_address(parsed.raw_host or "", parsed.port or 0)
+        self.authority, self.hostname = parsed.raw_authority, parsed.raw_host or ""
+        self.is_secure = parsed.scheme == "https"
+        self.address = _make_address(self.hostname, parsed.port or 0)
         self.host = find_host(url, keep=cluster is None)
         return self
 

@@ -2,7 +2,7 @@
 
 import base64
 from collections.abc import Mapping
-from dataclasses import KW_ONLY, dataclass, field, replace
+from dataclasses import KW_ONLY, dataclass, field
 from typing import TYPE_CHECKING, Any, Literal
 
 if TYPE_CHECKING:
@@ -197,30 +197,9 @@ def member[T](document: Any, key: str, kind: type[T]) -> T:
     return value
 
 
-def parse_entry(document: Any, name: str | None = None) -> Entry:
-    """Raises ValueError unless the document is an entry, and one of `name` if that is given."""
-    if member(document, "name", str) != name and name is not None:
-        raise ValueError("the entry of another name")
-    node = document.get("node")
-    node_id = member(document, "node_id", int)
-    process_id = member(document, "process_id", int)
-    revision = member(document, "revision", int)
-    address = attributes = None
-    if node:
-        address = member(node, "address", str)
-        if "attributes" in node:
-            attributes = member(node, "attributes", dict)
-    return Entry(document["name"], node_id, process_id, revision, address, attributes)
-
-
 def parse_value(document: Any) -> Value:
     data = base64.b64decode(member(document, "value", str), validate=True)
     return Value(member(document, "key", str), data, member(document, "revision", int))
-
-
-def with_node(entry: Entry) -> Entry:
-    """Sets an empty address and empty attributes if the entry's node has no lease."""
-    return replace(entry, address=entry.address or "", attributes=entry.attributes or {})
 
 
 def parse_node(document: Any) -> Node:

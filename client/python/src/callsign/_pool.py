@@ -1,9 +1,4 @@
-"""The connections of a client.
-
-The pool of aiohttp ends a handshake with its request, cannot close chosen connections, and in some
-versions takes turns among the idle ones, which keeps all of them open. So each connection has a
-connector of its own, a line, and this module chooses the line for a request.
-"""
+"""The connections of a client. A handshake outlives the request that has begun it."""
 
 import asyncio
 import contextlib
@@ -12,26 +7,26 @@ import math
 import socket
 import ssl
 import weakref
-from collections.abc import Awaitable, Callable, Iterator, Sequence
-from types import SimpleNamespace
+from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
-import aiohttp
-from aiohttp.client_proto import ResponseHandler
-from aiohttp.connector import Connection
+import aiohappyeyeballs
 
 from . import _green
+from ._http import Connection, Disconnected, Reply, Unreachable
 from ._members import Endpoint
 from ._resolver import Host, Resolver, format_address
 from ._system import now
 from ._tasks import Cleanup
 
-NETWORK_ERRORS = (aiohttp.ClientError, aiohttp.http.HttpProcessingError, OSError)
+_NEXT_ADDRESS = 0.25  # of silence, until the next address of a host name is tried as well
 _HANDSHAKE_MAX = 10.0  # after its request has ended
 _ADOPT_MAX = 1.0  # an older handshake may be with a frozen replica, so no request waits for it
 _ORPHANS_MAX = 8  # handshakes without a request, in one pool
 _IDLE_MAX = 3.0
+_SPARE_IDLE_MAX = 15.0  # a firewall may forget an older connection without a word
 _SWEEP_EVERY = 2.0
+_BUFFER_BYTES = 128 << 10
 
 
 def is_shortage(error: Exception) -> bool:
@@ -39,87 +34,90 @@ def is_shortage(error: Exception) -> bool:
     return isinstance(error, OSError) and error.errno in (errno.EMFILE, errno.ENFILE)
 
 
-def _new_socket(address_info: tuple[Any, ...]) -> socket.socket:
+def _new_socket(address_info: aiohappyeyeballs.AddrInfoType) -> socket.socket:
     """A patched socket needs a hub, and gevent can deadlock if two threads make its first ones."""
     family, kind, protocol, *_ = address_info
     unpatched: type[socket.socket] = _green.original("socket", "socket")
     return unpatched(family, kind, protocol)
 
 
-class _Line(aiohttp.TCPConnector):
+class _Line:
     """Has at most one connection."""
 
-    def __init__(self, host: Host | None) -> None:
-        self.resolver = Resolver(host)
-        super().__init__(
-            limit=0, resolver=self.resolver, use_dns_cache=False, socket_factory=_new_socket
-        )
+    def __init__(self, endpoint: Endpoint, host: Host | None, buffer: memoryview) -> None:
+        self.resolver = Resolver(endpoint.hostname, endpoint.address.port, host)
+        self.connection = Connection(buffer)
+        self.tls: ssl.SSLContext | None = None
         self.dialed = 0.0
         self.used = 0.0  # infinite during a request
-        self._own_protocol: ResponseHandler | None = None
-        self._own_transport: asyncio.Transport | None = None
+        self._endpoint, self._buffer = endpoint, buffer
 
     @property
     def is_open(self) -> bool:
-        return self._own_protocol is not None and self._own_protocol.is_connected()
+        return self.connection.is_open
 
-    async def connect(self, *args: Any, **kwargs: Any) -> Connection:
-        connection = await super().connect(*args, **kwargs)
-        transport = connection.transport
-        if transport and transport is not self._own_transport:
-            self.abort()
-            self._own_protocol, self._own_transport = connection.protocol, transport
-            peer = transport.get_extra_info("peername")
-            if peer:
-                self.resolver.note_connection(format_address(peer))
-            context = transport.get_extra_info("sslcontext")
-            if context and context.verify_mode == ssl.CERT_NONE:
-                # aiohttp's choice if a patch has replaced `ssl.SSLContext` during the attempt
-                connection.close()
-                raise ssl.SSLError("the certificate was not verified")
-        return connection
+    async def connect(self) -> None:
+        try:
+            sock = await aiohappyeyeballs.start_connection(
+                await self.resolver.resolve(), happy_eyeballs_delay=_NEXT_ADDRESS,
+                socket_factory=_new_socket,
+            )
+            name = self._endpoint.hostname.rstrip(".") if self.tls else None
+            transport, self.connection = await asyncio.get_running_loop().create_connection(
+                lambda: Connection(self._buffer), sock=sock, ssl=self.tls, server_hostname=name
+            )
+        except OSError as error:
+            reason = str(error) or "the connection has ended"
+            failure = Unreachable(f"Cannot connect to host {self._endpoint.authority}: {reason}")
+            failure.errno = error.errno
+            raise failure from error
+        if peer := transport.get_extra_info("peername"):
+            self.resolver.note_connection(format_address(peer))
 
     def abort(self) -> None:
-        """Ends the connection immediately, whereas `close` may leave TLS to finish."""
-        if self._own_transport is not None:
-            with contextlib.suppress(AttributeError):  # asyncio has already taken it apart
-                self._own_transport.abort()
-        self._own_protocol = self._own_transport = None
+        self.connection.abort()
 
 
-class _Pool(aiohttp.BaseConnector):
+class Pool:
     """Lines to one endpoint. A request gets the one that was used last."""
 
-    def __init__(self, host: Host | None, on_idle: Callable[[], None]) -> None:
-        super().__init__()
+    def __init__(
+        self, endpoint: Endpoint, host: Host | None, buffer: memoryview, on_idle: Callable[[], None]
+    ) -> None:
         self.lines: list[_Line] = []
         self.last_lines = weakref.WeakKeyDictionary[object, _Line]()  # by task
         self.disconnected = -math.inf  # no connection that began before is used
-        self._own_host, self._on_idle = host, on_idle
+        self._endpoint, self._host, self._buffer, self._on_idle = endpoint, host, buffer, on_idle
         self._idle: list[_Line] = []
         self._empty: list[_Line] = []
-        self._handshakes: set[asyncio.Task[Connection]] = set()
-        self._orphans: dict[asyncio.Task[Connection], tuple[_Line, asyncio.TimerHandle]] = {}
+        self._handshakes: set[asyncio.Task[None]] = set()
+        self._orphans: dict[asyncio.Task[None], tuple[_Line, asyncio.TimerHandle]] = {}
 
-    async def connect(self, *args: Any, **kwargs: Any) -> Connection:
-        line = self._take_idle()
-        if line is None:
-            line, connection = await self._dial(lambda new: new.connect(*args, **kwargs))
-        else:
-            self.last_lines[asyncio.current_task()] = line
+    async def request(
+        self, message: bytes, tls: ssl.SSLContext | None, on_send: Callable[[], None] | None = None
+    ) -> Reply:
+        """Returns when the headers of the response have arrived.
+
+        The other side may close an idle connection just when it is used. The request is then sent
+        again on a new one. `on_send` precedes each copy, and prevents it by raising an exception.
+        """
+        if not self._endpoint.is_secure:
+            tls = None
+        began = now()
+        line = self._take_idle(tls, began)
+        while True:
+            is_reused = line is not None
+            line = line or await self._dial(tls)
+            reply = self._send(line, message, on_send)
             try:
-                connection = await line.connect(*args, **kwargs)
-            except BaseException:
-                self._put_back(line)
-                raise
-        line.used = math.inf
-        connection.add_callback(lambda: self._put_back(line))
-        if line.dialed < self.disconnected:
-            line.abort()
-        if not line.is_open:  # closed right after the handshake
-            connection.close()
-            raise aiohttp.ServerDisconnectedError()
-        return connection
+                await reply.await_headers()
+                return reply
+            except BaseException as error:
+                reply.close()
+                was_stale = is_reused and isinstance(error, Disconnected) and not reply.has_begun
+                if not was_stale or began <= self.disconnected:
+                    raise
+            line = None
 
     async def close_lines(self) -> None:
         for handshake in self._handshakes:
@@ -128,26 +126,35 @@ class _Pool(aiohttp.BaseConnector):
             await asyncio.wait(self._handshakes)
         for line in self.lines:
             line.abort()
-        for line in self.lines:
-            await line.close()
+        await asyncio.sleep(0)  # in which asyncio closes the sockets
 
-    def _take_idle(self) -> _Line | None:
+    def _take_idle(self, tls: ssl.SSLContext | None, moment: float) -> _Line | None:
         while self._idle:
             line = self._idle.pop()
-            if line.is_open:
+            if line.is_open and line.tls is tls and moment - line.used < _SPARE_IDLE_MAX:
+                line.used = math.inf
+                self.last_lines[asyncio.current_task()] = line
                 return line
+            line.abort()
             self._empty.append(line)
         return None
+
+    def _send(self, line: _Line, message: bytes, on_send: Callable[[], None] | None) -> Reply:
+        try:
+            if on_send is not None:
+                on_send()
+        except BaseException:
+            self._put_back(line)
+            raise
+        return line.connection.send(message, lambda: self._put_back(line))
 
     def _put_back(self, line: _Line) -> None:
         line.used = now()
         self._idle.append(line)
         self._on_idle()
 
-    async def _dial(
-        self, connect: Callable[[_Line], Awaitable[Connection]]
-    ) -> tuple[_Line, Connection]:
-        line, handshake = self._adopt() or self._begin_handshake(connect)
+    async def _dial(self, tls: ssl.SSLContext | None) -> _Line:
+        line, handshake = self._adopt() or self._begin_handshake(tls)
         self.last_lines[asyncio.current_task()] = line
         try:
             await asyncio.wait([handshake])
@@ -158,26 +165,28 @@ class _Pool(aiohttp.BaseConnector):
             handshake.add_done_callback(self._on_orphan_done)
             raise
         try:
-            return line, handshake.result()
+            handshake.result()
+            if line.dialed < self.disconnected or not line.is_open:
+                line.abort()
+                raise Disconnected("the connection has ended")
+            return line
         except BaseException:
             self._put_back(line)
             raise
 
-    def _begin_handshake(
-        self, connect: Callable[[_Line], Awaitable[Connection]]
-    ) -> tuple[_Line, asyncio.Task[Connection]]:
+    def _begin_handshake(self, tls: ssl.SSLContext | None) -> tuple[_Line, asyncio.Task[None]]:
         if self._empty:
             line = self._empty.pop()
         else:
-            line = _Line(self._own_host)
+            line = _Line(self._endpoint, self._host, self._buffer)
             self.lines.append(line)
-        line.dialed, line.used = now(), math.inf
-        handshake = asyncio.ensure_future(connect(line))
+        line.dialed, line.used, line.tls = now(), math.inf, tls
+        handshake = asyncio.create_task(line.connect())
         self._handshakes.add(handshake)
         handshake.add_done_callback(self._handshakes.discard)
         return line, handshake
 
-    def _adopt(self) -> tuple[_Line, asyncio.Task[Connection]] | None:
+    def _adopt(self) -> tuple[_Line, asyncio.Task[None]] | None:
         for handshake, (line, timer) in self._orphans.items():
             is_running = not handshake.done() and not handshake.cancelling()
             if is_running and now() - line.dialed < _ADOPT_MAX:
@@ -187,51 +196,27 @@ class _Pool(aiohttp.BaseConnector):
                 return line, handshake
         return None
 
-    def _on_orphan_done(self, handshake: asyncio.Task[Connection]) -> None:
+    def _on_orphan_done(self, handshake: asyncio.Task[None]) -> None:
         line, timer = self._orphans.pop(handshake)
         timer.cancel()
-        if not handshake.cancelled() and handshake.exception() is None:
-            handshake.result().release()
+        if not handshake.cancelled():
+            handshake.exception()  # otherwise asyncio logs it
+        if line.dialed < self.disconnected:
+            line.abort()
         self._put_back(line)
-
-
-async def _on_send(_: object, context: SimpleNamespace, __: object) -> None:
-    if context.trace_request_ctx is not None:
-        context.trace_request_ctx()
-
-
-def _make_http(pool: _Pool) -> aiohttp.ClientSession:
-    # The type of an exception does not show whether a request was sent: aiohttp may have sent it
-    # on an old connection before it fails to make a new one.
-    trace = aiohttp.TraceConfig()
-    trace.on_request_headers_sent.append(_on_send)
-    return aiohttp.ClientSession(
-        connector=pool,
-        # A proxy that compresses changes or removes the ETag, and may hold back events.
-        headers={"Accept-Encoding": "identity"},
-        timeout=aiohttp.ClientTimeout(),
-        cookie_jar=aiohttp.DummyCookieJar(),
-        trace_configs=[trace],
-        trust_env=False,
-    )
-
-
-async def _close_pool(pool: _Pool, http: aiohttp.ClientSession) -> None:
-    await pool.close_lines()
-    await http.close()
 
 
 class Pools:
     """Two pools for each endpoint.
 
     Vital requests have their own connections, which also serve while the program has used up all
-    file descriptors. That needs a heartbeat every 15 s, after which aiohttp closes an idle one.
+    file descriptors. That needs a heartbeat every 15 s, after which an idle one is closed.
     """
 
     def __init__(self, endpoints: Sequence[Endpoint]) -> None:
         self._loop = asyncio.get_running_loop()
-        self._pools: dict[tuple[Endpoint, bool], _Pool] = {}
-        self._http: dict[tuple[Endpoint, bool], aiohttp.ClientSession] = {}
+        self._pools: dict[tuple[Endpoint, bool], Pool] = {}
+        self._buffer = memoryview(bytearray(_BUFFER_BYTES))
         self._timer: asyncio.TimerHandle | None = None
         self._closing: set[asyncio.Task[None]] = set()
         self._endpoints: Sequence[Endpoint] = ()
@@ -245,22 +230,20 @@ class Pools:
         self._endpoints = endpoints
         self._close_dropped()
 
-    def http(self, endpoint: Endpoint, vital: bool) -> aiohttp.ClientSession:
+    def pool(self, endpoint: Endpoint, vital: bool) -> Pool:
         key = endpoint, vital
-        if key not in self._http:
-            self._pools[key] = _Pool(endpoint.host, self._plan_sweep)
-            self._http[key] = _make_http(self._pools[key])
-        return self._http[key]
+        if key not in self._pools:
+            self._pools[key] = Pool(endpoint, endpoint.host, self._buffer, self._plan_sweep)
+        return self._pools[key]
 
     @contextlib.contextmanager
-    def separate(self, host: Host | None) -> Iterator[aiohttp.ClientSession]:
+    def separate(self, endpoint: Endpoint, host: Host | None) -> Iterator[Pool]:
         """Provides a new connection, which no other request uses."""
-        pool = _Pool(host, lambda: None)
-        http = _make_http(pool)
+        pool = Pool(endpoint, host, self._buffer, lambda: None)
         try:
-            yield http
+            yield pool
         finally:
-            self._dispose(pool, http)
+            self._dispose(pool)
 
     def peer(self, endpoint: Endpoint) -> str | None:
         """Returns the IP address at which the current task has last reached an endpoint."""
@@ -305,10 +288,10 @@ class Pools:
             self._timer.cancel()
 
     def _begin_close(self, key: tuple[Endpoint, bool]) -> None:
-        self._dispose(self._pools.pop(key), self._http.pop(key))
+        self._dispose(self._pools.pop(key))
 
-    def _dispose(self, pool: _Pool, http: aiohttp.ClientSession) -> None:
-        task = Cleanup(_close_pool(pool, http))
+    def _dispose(self, pool: Pool) -> None:
+        task = Cleanup(pool.close_lines())
         self._closing.add(task)
         task.add_done_callback(self._closing.discard)
 
@@ -334,14 +317,15 @@ class Pools:
             self._timer = self._loop.call_later(_SWEEP_EVERY, self._sweep)
 
     def _sweep(self) -> None:
-        """Closes unused connections, except the one for heartbeats and one spare."""
+        """Closes unused connections. The one for heartbeats and one spare stay longer."""
         self._timer = None
         self._close_dropped()
         for_heartbeats = self._open_lines(lambda _, vital: vital)[-1:]
-        lines = self._open_lines(lambda *_: True)
-        idle = [line for line in lines if line.used < math.inf and line not in for_heartbeats]
-        for line in idle[:-1]:
-            if now() - line.used > _IDLE_MAX:
+        idle = [line for line in self._open_lines(lambda *_: True) if line.used < math.inf]
+        spare = [line for line in idle if line not in for_heartbeats][-1:]
+        for line in idle:
+            limit = _SPARE_IDLE_MAX if line in (*for_heartbeats, *spare) else _IDLE_MAX
+            if now() - line.used > limit:
                 line.abort()
             else:
                 self._plan_sweep()

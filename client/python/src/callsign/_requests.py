@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 from urllib.parse import quote
 
+from ._entries import decode_page, parse_entry
 from ._errors import Refused
 from ._lock_requests import Summary, parse_summary
 from ._model import (
@@ -23,7 +24,6 @@ from ._model import (
     SetValue,
     ValueOp,
     member,
-    parse_entry,
     parse_node,
 )
 from ._system import new_key, now
@@ -110,7 +110,7 @@ def get(
     env_id: int, name: str, wait: float = 0, stale: bool = False, address: bool = False
 ) -> Request[Entry]:
     query = {"env_id": env_id, "name": check_name(name), **read_options(stale, address)}
-    return Request("GET", "/api/registry", lambda r: parse_entry(r.body, name), query,
+    return Request("GET", "/api/registry", lambda r: parse_entry(r.body, name, address), query,
                    wait=_check_wait(wait))
 
 
@@ -122,7 +122,10 @@ def lookup(
     def parse(response: Response) -> dict[str, Entry | None]:
         member(response.body, "revision", int)
         pairs = zip(names, member(response.body, "entries", list), strict=True)
-        return {name: None if entry is None else parse_entry(entry, name) for name, entry in pairs}
+        return {
+            name: None if entry is None else parse_entry(entry, name, address)
+            for name, entry in pairs
+        }
 
     query = {"env_id": env_id, **read_options(stale, address)}
     return Request("POST", "/api/lookup", parse, query, {"names": names}, optional=True)
@@ -136,12 +139,10 @@ def remove(env_id: int, op: Remove, incarnation: int | None = None) -> Request[E
                    headers=headers, key=new_key())
 
 
-def next_cursor(response: Response, cursor: str | None) -> str | None:
-    if response.body.get("next") is None:
-        return None
-    if response.body["next"] == cursor:
+def check_cursor(following: str | None, cursor: str | None) -> str | None:
+    if following is not None and following == cursor:
         raise ValueError("the cursor does not advance")
-    return member(response.body, "next", str)
+    return following
 
 
 def page(
@@ -150,8 +151,8 @@ def page(
     """The result has the cursor of the next page, if there is one."""
 
     def parse(response: Response) -> tuple[list[Entry], str | None]:
-        entries = [parse_entry(entry) for entry in member(response.body, "entries", list)]
-        return entries, next_cursor(response, cursor)
+        entries, following = decode_page(response.data, addresses)
+        return entries, check_cursor(following, cursor)
 
     query = {"env_id": env_id, "prefix": check_name(prefix) if prefix else None,
              "limit": PAGE_ITEMS, "cursor": cursor, **read_options(stale, addresses),

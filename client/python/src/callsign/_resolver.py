@@ -5,22 +5,20 @@ waits for a name server. Lookups have their own threads, because the program can
 executor of an event loop. Nothing here takes a lock, which fork() could leave locked.
 """
 
+import _socket
 import asyncio
 import contextlib
 import ipaddress
 import math
 import os
 import socket
-from typing import TYPE_CHECKING
+from typing import Any
 
-from aiohttp.abc import AbstractResolver
+from aiohappyeyeballs import AddrInfoType
 from yarl import URL
 
 from . import _green, _threads
 from ._system import now
-
-if TYPE_CHECKING:
-    from aiohttp.abc import ResolveResult
 
 _FRESH = 1.0  # for this long after a lookup, a new connection begins no other
 
@@ -34,7 +32,7 @@ class Host:
 
     def __init__(self, name: str, port: int) -> None:
         self._name, self._port = name, port
-        self._addresses: dict[str, ResolveResult] = {}
+        self._addresses: dict[str, AddrInfoType] = {}
         self._failed: dict[str, float] = {}  # when each address has last failed
         self._failure = ""
         self.looked_up = -math.inf  # when the last lookup ended
@@ -70,13 +68,14 @@ class Host:
         """Waits until the running lookup has ended, or has taken `limit`."""
         await self._await_lookup(self._begun + limit - now())
 
-    async def resolve(self) -> list[ResolveResult]:
+    async def resolve(self) -> dict[str, AddrInfoType]:
+        """Returns the addresses in the order in which to try them."""
         self.refresh()
         if not self._addresses:
             await self._await_lookup()
         if not self._addresses:
-            raise OSError(None, f"cannot look up the name: {self._failure}")
-        return sorted(self._addresses.values(), key=lambda a: self._failed.get(a["host"], 0.0))
+            raise OSError(f"cannot look up the name: {self._failure}")
+        return dict(sorted(self._addresses.items(), key=lambda a: self._failed.get(a[0], 0.0)))
 
     def try_last(self, address: str) -> None:
         self._failed[address] = now()
@@ -98,22 +97,16 @@ class Host:
 
     def _look_up(self) -> None:
         """Runs in a thread."""
-        addresses: dict[str, ResolveResult] = {}
+        addresses: dict[str, AddrInfoType] = {}
         failure = "it has no address"
         try:
-            getaddrinfo = _green.original("socket", "getaddrinfo")
-            for family, _, proto, _, address in getaddrinfo(self._name, self._port,
-                                                            type=socket.SOCK_STREAM):
-                host = format_address(address)
-                addresses[host] = {
-                    "hostname": self._name, "host": host, "port": self._port,
-                    "family": family, "proto": proto, "flags": socket.AI_NUMERICHOST,
-                }
+            for info in _get_addresses(self._name, self._port):
+                addresses[format_address(info[4])] = info
         except Exception as error:
             failure = str(error)
         self._on_result(addresses, failure)
 
-    def _on_result(self, addresses: dict[str, ResolveResult], failure: str) -> None:
+    def _on_result(self, addresses: dict[str, AddrInfoType], failure: str) -> None:
         if addresses:
             if self._addresses and addresses != self._addresses:
                 self._changed = now()
@@ -126,11 +119,25 @@ class Host:
                 waiter.get_loop().call_soon_threadsafe(waiter.set_result, None)
 
 
-def format_address(address: tuple[str, int] | tuple[str, int, int, int]) -> str:
+def _get_addresses(name: str, port: int) -> list[AddrInfoType]:
+    getaddrinfo = _green.original("socket", "getaddrinfo")
+    found = getaddrinfo(name, port, type=socket.SOCK_STREAM)
+    return [(family, kind, protocol, "", (address[0], port, *address[2:]))
+            for family, kind, protocol, _, address in found]
+
+
+def _parse_number(name: str, port: int) -> list[AddrInfoType]:
+    """Takes an IP address, for which no name server is asked."""
+    # Neither gevent nor eventlet patches this module.
+    return list(_socket.getaddrinfo(name.encode(), port, 0, socket.SOCK_STREAM, 0,
+                                    socket.AI_NUMERICHOST))
+
+
+def format_address(address: tuple[Any, ...]) -> str:
     """Returns a socket address without its port."""
     if len(address) == 4 and address[3]:
         return f"{address[0]}%{address[3]}"
-    return address[0]
+    return str(address[0])
 
 
 def find_host(endpoint: str, keep: bool) -> Host | None:
@@ -145,20 +152,19 @@ def find_host(endpoint: str, keep: bool) -> Host | None:
     return _hosts.setdefault((name, port), Host(name, port))
 
 
-class Resolver(AbstractResolver):
+class Resolver:
     """Serves one connection. `address` is the one that it has, or else that it tries first."""
 
-    def __init__(self, host: Host | None) -> None:
+    def __init__(self, name: str, port: int, host: Host | None) -> None:
         self.address: str | None = None
-        self._host = host
+        self._name, self._port, self._host = name, port, host
 
-    async def resolve(
-        self, host: str, port: int = 0, family: socket.AddressFamily = socket.AF_UNSPEC
-    ) -> list[ResolveResult]:
-        known = self._host or Host(host, port)  # in case aiohttp looks up an IP address
-        addresses = await known.resolve()
-        self.address = addresses[0]["host"]
-        return addresses
+    async def resolve(self) -> list[AddrInfoType]:
+        if self._host is None:
+            return _parse_number(self._name, self._port)
+        addresses = await self._host.resolve()
+        self.address = next(iter(addresses))
+        return list(addresses.values())
 
     def note_connection(self, address: str) -> None:
         if address != self.address:
@@ -168,6 +174,3 @@ class Resolver(AbstractResolver):
     def note_failure(self) -> None:
         if self._host and self.address:
             self._host.try_last(self.address)
-
-    async def close(self) -> None:
-        """A lookup cannot be interrupted. Its thread ends by itself."""

@@ -12,34 +12,34 @@ from typing import Any
 
 from . import _green, _system, _threads
 from ._errors import Closed, Unavailable
-
+from ._tasks import start_now
 
 _running: set[Runner] = set()
 
 
 class _Call[T]:
-    """A coroutine for the event loop. Its caller creates it; the methods run in the loop."""
+    """A coroutine for the event loop. Its caller creates it, and reads `outcome` after `waiter`."""
 
     def __init__(self, function: Callable[[], Coroutine[Any, Any, T]]) -> None:
         self._function = function
+        self._task: asyncio.Task[None] | None = None
         self.waiter = _threads.Waiter()
-        self.task: asyncio.Task[T] | None = None
+        self.outcome: tuple[T] | BaseException | None = None
 
     def begin(self) -> None:
-        self.task = asyncio.create_task(self._run())
-        self.task.add_done_callback(self._on_done)
+        self._task = start_now(self._run())
 
     def cancel(self) -> None:
-        if self.task is not None:
-            self.task.cancel()
+        if self._task is not None:
+            self._task.cancel()
 
-    async def _run(self) -> T:
-        return await self._function()
-
-    def _on_done(self, task: asyncio.Task[T]) -> None:
-        if not task.cancelled():
-            task.exception()  # otherwise asyncio logs it if the caller was interrupted
-        self.waiter.wake()
+    async def _run(self) -> None:
+        try:
+            self.outcome = (await self._function(),)
+        except (Exception, asyncio.CancelledError) as error:
+            self.outcome = error
+        finally:
+            self.waiter.wake()
 
 
 class Runner:
@@ -81,15 +81,17 @@ class Runner:
                 self.post(call.cancel)
                 raise
             raise
-        if call.task is None or not call.task.done():
-            raise Closed("closed", "the client is closed")
-        return call.task.result()
+        if isinstance(call.outcome, tuple):
+            return call.outcome[0]
+        raise call.outcome or Closed("closed", "the client is closed")
 
     def post(self, function: Callable[..., object], *arguments: object) -> None:
         """Calls a function in the event loop, unless that has ended. Never waits."""
         if self._process == _system.process():
-            with contextlib.suppress(RuntimeError):
+            try:
                 self._loop.call_soon_threadsafe(function, *arguments)
+            except RuntimeError:
+                return
 
     def close(self, on_close: Callable[[], Coroutine[Any, Any, None]] | None = None) -> None:
         """Lets the thread run `on_close` and end. Never waits."""

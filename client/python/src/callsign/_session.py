@@ -20,7 +20,7 @@ from ._lock import Acquisition, AsyncGuard, AsyncLock, AsyncLockSet
 from ._lock_requests import NO_LEASE
 from ._model import Claim, Entry, Put, Remove
 from ._name_check import Kept, NameCheck
-from ._registrations import Registration, gather_batches
+from ._sharing import Registration, Sharing
 from ._system import backoff, now, random_id
 from ._tasks import Cleanup
 from ._tenure import History, check_margin, send_last, send_last_late, with_identity
@@ -73,7 +73,7 @@ class AsyncSession(Activity):
         self._changes = Changes(scope, self._repair_due.set)
         self._name_check = NameCheck(scope, self.node_id, self._kept, self._changes,
                                      self._heartbeat_due.set, self._lose)
-        self._batches = gather_batches(scope, self.incarnation)
+        self._sharing = Sharing(scope, self.incarnation)
         self._dropped = False  # the removal of the node has begun
         self._uses_locks = asyncio.Event()
         self._tickets = Tickets(scope, self.node_id, ttl, History(scope, ttl), self._health,
@@ -277,7 +277,7 @@ class AsyncSession(Activity):
         generation = self._generation
         request = _requests.put(self._scope.env_id, op, self.incarnation)
         alone = self._registration(request, op.name, op.process_id)
-        change = Registration(alone, op, self._batches)
+        change = Registration(alone, op, self._sharing)
         try:
             return await self._changes.send(op.name, change, deadline)
         except Conflict as error:
@@ -392,7 +392,7 @@ class AsyncSession(Activity):
         # A removal can only undo a registration for its own process.
         is_same_owner = change.removes == process_id and node_id in (None, self.node_id)
         if change.removes is None or is_same_owner:
-            change.freeze(self._scope.transport.writer)
+            self._scope.transport.writer.freeze(change.request.serial)
 
     def _on_move(self) -> None:
         self._renewed, self._has_moved = -self._ttl, True
@@ -427,7 +427,7 @@ class AsyncSession(Activity):
                 else:
                     raise
             await asyncio.sleep(_RETRY)
-        self._batches = gather_batches(self._scope, self.incarnation)
+        self._sharing = Sharing(self._scope, self.incarnation)
         self._renewed, self._revision = sent, _requests.revision_of(request) or 0
         self._tickets.renew(self.incarnation, sent, self._ttl, request)
         self._begin_generation()

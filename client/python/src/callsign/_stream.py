@@ -9,17 +9,19 @@ import asyncio
 import contextlib
 import dataclasses
 import itertools
-import json
-from collections.abc import Awaitable, Callable, Mapping
+import operator
+import re
+from collections.abc import Awaitable, Callable, Collection, Mapping
 from typing import Any, NamedTuple
 
-import aiohttp
+import msgspec
 
 from ._activity import Scope
+from ._entries import decode_lines, parse_entry
 from ._errors import Closed, Error, Unavailable
+from ._http import HttpError, Reply
 from ._members import Endpoint, Rank
-from ._model import Entry, Event, Value, member, parse_entry, parse_value, with_node
-from ._pool import NETWORK_ERRORS
+from ._model import Entry, Event, Value, member, parse_value
 from ._system import backoff, between, now
 from ._transport import Request, Response, Scout, Transport
 
@@ -31,6 +33,9 @@ _RETURN = (10.0, 30.0)  # until a watch at another endpoint tries the home again
 _EVENT_BYTES_MAX = 64 << 10
 _KINDS = ("put", "remove", "node_down", "node_up", "node_changed", "bookmark", "reset", "synced",
           "set", "unset")
+_PUT = b"event: put\ndata: "
+_PUTS = re.compile(rb"(?:%s[^\n]*+\n\n)++" % _PUT)  # as a replica lists the names
+_name_of = operator.attrgetter("name")
 
 
 class _NodeChange(NamedTuple):
@@ -106,7 +111,7 @@ class _Names:
     def __init__(self) -> None:
         self.entries: dict[str, Entry] = {}
         self.values: dict[str, Value] = {}
-        self._of_node: dict[int, set[str]] = {}
+        self._by_node: dict[int, set[str]] | None = None  # until an event about a node needs it
 
     def apply(self, change: _Change, revision: int) -> list[Event]:
         if isinstance(change, Entry):
@@ -123,7 +128,7 @@ class _Names:
         if isinstance(change, str):
             names = [change]
         else:
-            names = sorted(self._of_node.get(change, ()))
+            names = sorted(self._of_node(change))
         events = []
         for name in names:
             old = self._remove(name)
@@ -131,20 +136,29 @@ class _Names:
                 events.append(Event("remove", revision, old))
         return events
 
-    def apply_quietly(self, change: _Change) -> None:
-        if isinstance(change, Entry):
-            self._put(change)
+    def put_all(self, entries: list[Entry]) -> None:
+        if self._by_node is None:
+            self.entries.update(zip(map(_name_of, entries), entries, strict=True))
         else:
-            self.apply(change, 0)
+            for entry in entries:
+                self._put(entry)
+
+    def _of_node(self, node_id: int) -> Collection[str]:
+        if self._by_node is None:
+            self._by_node = {}
+            for name, entry in self.entries.items():
+                self._by_node.setdefault(entry.node_id, set()).add(name)
+        return self._by_node.get(node_id, ())
 
     def _put(self, entry: Entry) -> None:
         self._remove(entry.name)
         self.entries[entry.name] = entry
-        self._of_node.setdefault(entry.node_id, set()).add(entry.name)
+        if self._by_node is not None:
+            self._by_node.setdefault(entry.node_id, set()).add(entry.name)
 
     def _describe(self, node: _NodeChange, revision: int) -> list[Event]:
         events = []
-        for name in sorted(self._of_node.get(node.node_id, ())):
+        for name in sorted(self._of_node(node.node_id)):
             old = self.entries[name]
             new = dataclasses.replace(old, address=node.address, attributes=node.attributes)
             if new != old:
@@ -154,10 +168,10 @@ class _Names:
 
     def _remove(self, name: str) -> Entry | None:
         old = self.entries.pop(name, None)
-        if old:
-            self._of_node[old.node_id].remove(name)
-            if not self._of_node[old.node_id]:
-                del self._of_node[old.node_id]
+        if old and self._by_node is not None:
+            self._by_node[old.node_id].remove(name)
+            if not self._by_node[old.node_id]:
+                del self._by_node[old.node_id]
         return old
 
 
@@ -219,7 +233,7 @@ class Stream:
                 turns = _Turns(transport, transport.home.endpoint)
                 failures, verdicts = 0, []
                 continue
-            except NETWORK_ERRORS as error:
+            except OSError as error:
                 if isinstance(error, TimeoutError):
                     transport.pools.distrust(endpoint, now() - min(begin, _SILENCE))
                 code = "broken_stream" if self.connected else "unreachable"
@@ -306,7 +320,7 @@ class Stream:
                 request = Request("GET", "/api/watch", bool, query, headers=headers)
                 response = await self._transport.open(endpoint, request)
                 stack.callback(response.close)
-                if response.status != 200 or response.content_type != "text/event-stream":
+                if response.status != 200 or response.media_type != "text/event-stream":
                     return await Response.read(response)
             self.connected = True
             # If this server's last stream broke without progress, only an event ends the outage.
@@ -326,7 +340,7 @@ class Stream:
                 return
 
     async def _read(
-        self, endpoint: Endpoint, response: aiohttp.ClientResponse, home_is_back: asyncio.Task[None]
+        self, endpoint: Endpoint, response: Reply, home_is_back: asyncio.Task[None]
     ) -> None:
         fields: dict[str, str] = {}
         rest, heard = b"", now()
@@ -334,34 +348,37 @@ class Stream:
             if home_is_back.done() and self._advanced:
                 raise _HomeIsBack
             async with asyncio.timeout(_SILENCE):
-                chunk = await response.content.readany()
+                chunk = await response.read_some()
             if not chunk or endpoint not in self._transport.sync_roster().endpoints:
                 return
             self._transport.surveyor.note_response()
-            *lines, rest = (rest + chunk).split(b"\n")
-            for line in lines:
-                text = line.decode().removesuffix("\r")
-                if text:
-                    key, _, value = text.partition(":")
-                    if key in ("event", "id", "data"):
-                        before = fields.get(key, "") + "\n" if key == "data" else ""
-                        fields[key] = before + value.removeprefix(" ")
+            data, position = rest + chunk, 0
+            while (end := data.find(b"\n", position)) >= 0:
+                if self._place is None and not fields and (puts := _PUTS.match(data, position)):
+                    lines = puts[0].replace(b"\n" + _PUT, b"").removeprefix(_PUT)
+                    self._listing.put_all(decode_lines(lines, self._with_nodes))
+                    position, heard = puts.end(), now()
+                    continue
+                line, position = data[position:end].decode().removesuffix("\r"), end + 1
+                if line:
+                    _add_field(fields, line)
                     continue
                 if fields.get("event") == "unavailable" or self._leaving.done():
                     return
                 if fields.get("event") == "members":
                     self._on_members(endpoint, fields.get("data", ""))
                 if fields.get("event") in _KINDS:
-                    data = json.loads(fields.get("data", ""))
-                    await self._deliver(self._on_event(fields["event"], data, "id" in fields))
+                    event = msgspec.json.decode(fields.get("data", ""))
+                    await self._deliver(self._on_event(fields["event"], event, "id" in fields))
                     heard = now()
                 fields = {}
+            rest = data[position:]
 
     def _on_members(self, endpoint: Endpoint, members: str) -> None:
         if not self._transport.learn(endpoint, members):
             self._place = None  # the earlier events came from there too
             self._transport.reject(endpoint)
-            raise aiohttp.ClientError("the events come from another cluster")
+            raise HttpError("the events come from another cluster")
 
     def _on_event(self, kind: str, data: Any, is_last: bool) -> list[Event]:
         """Raises ValueError if the event is invalid."""
@@ -374,8 +391,7 @@ class Stream:
             if revision < self._place or is_repeated:
                 raise ValueError("the revision does not advance")
         if kind == "put":
-            entry = parse_entry(data)
-            self._step.append(with_node(entry) if self._with_nodes else entry)
+            self._step.append(parse_entry(data, with_node=self._with_nodes))
         elif kind == "remove":
             self._step.append(member(data, "name", str))
         elif kind == "set":
@@ -390,7 +406,7 @@ class Stream:
                                           member(data, "attributes", dict)))
         if self._place is None:
             if self._step:  # applying a whole listing at its end would delay the heartbeats
-                self._listing.apply_quietly(self._step.pop())
+                self._listing.apply(self._step.pop(), 0)
             is_complete = kind == "synced"
         else:
             is_complete = is_last
@@ -413,11 +429,19 @@ class Stream:
         self._names, self._listing = self._listing, _Names()
         return [
             *(Event("remove", revision, entry) for name, entry in old.items() if name not in new),
-            *(Event("put", e.revision, e) for name, e in new.items() if old.get(name) != e),
+            *[Event("put", e.revision, e) for name, e in new.items()
+              if name not in old or old[name] != e],
             *(Event("unset", revision, value=v) for key, v in had.items() if key not in has),
             *(Event("set", v.revision, value=v) for key, v in has.items() if had.get(key) != v),
             Event("synced", revision),
         ]
+
+
+def _add_field(fields: dict[str, str], line: str) -> None:
+    key, _, value = line.partition(":")
+    if key in ("event", "id", "data"):
+        before = fields.get(key, "") + "\n" if key == "data" else ""
+        fields[key] = before + value.removeprefix(" ")
 
 
 def _describe(response: Response | None) -> Error:

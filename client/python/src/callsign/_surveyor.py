@@ -11,11 +11,9 @@ import ssl
 from collections.abc import Callable, Sequence
 from typing import Protocol
 
-import aiohttp
-from yarl import URL
-
+from ._http import Reply, encode_request
 from ._members import NO_VERSION, Address, Endpoint, read_list
-from ._pool import NETWORK_ERRORS, Pools, is_shortage
+from ._pool import Pools, is_shortage
 from ._resolver import Host
 from ._survey import GONE_AFTER, Finding, Kind, Move, Survey, classify, has_own
 from ._system import between, now
@@ -171,7 +169,7 @@ class Surveyor:
                     token = self._target.peek_token()
                     if token != self._target.token:
                         response = await self._request(endpoint, host, token)
-        except NETWORK_ERRORS as error:
+        except OSError as error:
             if is_shortage(error):
                 raise
             is_refused = isinstance(error.__cause__ or error, ssl.SSLError)
@@ -186,21 +184,19 @@ class Surveyor:
             return Finding(endpoint, address, Kind.UNUSABLE)
         return Finding(endpoint, address, kind, members)
 
-    async def _request(
-        self, endpoint: Endpoint, host: Host | None, token: str | None
-    ) -> aiohttp.ClientResponse:
+    async def _request(self, endpoint: Endpoint, host: Host | None, token: str | None) -> Reply:
         """Returns a response that is closed, and has only its status and headers."""
-        headers = {"Callsign-Members": NO_VERSION}
+        headers = {"Host": endpoint.authority, "Callsign-Members": NO_VERSION}
         if token:
             headers["Authorization"] = f"Bearer {token}"
-        url = URL(f"{endpoint.url}/api/registry?limit=1", encoded=True)
+        target = "/api/registry?limit=1"
         if endpoint.cluster:  # as in all requests to a learned address
-            url = url.update_query(cluster=endpoint.cluster)
+            target += f"&cluster={endpoint.cluster}"
         else:
             headers["Callsign-Cluster"] = "*"
         tls = self._target.load_tls()
-        with self._pools.separate(host) as http:
-            response = await http.get(url, headers=headers, ssl=tls or True, allow_redirects=False)
+        with self._pools.separate(endpoint, host) as pool:
+            response = await pool.request(encode_request("GET", target, headers, b""), tls)
             response.close()
         return response
 

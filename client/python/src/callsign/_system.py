@@ -2,6 +2,7 @@
 
 import ctypes
 import os
+import random
 import secrets
 import time
 import weakref
@@ -9,7 +10,7 @@ from collections.abc import Iterable
 
 _CLOCK = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
 _ID_BITS = 53  # JavaScript misreads more
-_random = secrets.SystemRandom()
+_random = random.Random()  # for times and orders; ids and keys come from the kernel
 _protected: weakref.WeakSet[object] = weakref.WeakSet()
 _forks = 0
 
@@ -20,12 +21,12 @@ def now() -> float:
 
 
 def random_id(bits: int = _ID_BITS) -> int:
-    return _random.randrange(1, 1 << bits)
+    return 1 + secrets.randbelow((1 << bits) - 1)
 
 
 def new_key() -> str:
     """Returns an Idempotency-Key."""
-    return secrets.token_hex(16)
+    return os.urandom(16).hex()
 
 
 def between(low: float, high: float) -> float:
@@ -60,6 +61,7 @@ def protect_in_children(owner: object) -> None:
 def _on_fork() -> None:
     global _forks
     _forks += 1
+    _random.seed()
     # A global variable is not enough, because the interpreter clears these when it exits.
     ctypes.pythonapi.Py_IncRef(ctypes.py_object(list(_protected)))
 

@@ -47,7 +47,7 @@ class Target:
             return self.token
 
     def load_tls(self) -> ssl.SSLContext | None:
-        """Returns the context for the present files, or None for the defaults of the system."""
+        """Returns the context for the present files, or None if no endpoint needs TLS."""
         stamp = self._read_stamp()
         if stamp != self._stamp or now() >= self._retry_at:
             self._stamp = stamp
@@ -57,7 +57,7 @@ class Target:
             except ConfigError as error:
                 self.tls_problem, self._retry_at = error, now() + _RETRY
         if self._tls is not None and not isinstance(self._tls, ssl.SSLContext):
-            # gevent has replaced the class. aiohttp would verify nothing with this context.
+            # gevent has replaced the class. asyncio refuses this context.
             raise ssl.SSLError(str(self.tls_problem))
         return self._tls
 

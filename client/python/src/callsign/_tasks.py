@@ -1,7 +1,8 @@
-"""The cancellation of tasks and waits."""
+"""The start and cancellation of tasks and waits."""
 
 import asyncio
 import contextlib
+from collections.abc import Coroutine
 from typing import Any
 
 
@@ -10,6 +11,11 @@ class Cleanup(asyncio.Task[None]):
 
     def cancel(self, msg: object = None) -> bool:
         return False
+
+
+def start_now[T](coroutine: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
+    """Starts a task, which runs up to its first wait within this call."""
+    return asyncio.Task(coroutine, loop=asyncio.get_running_loop(), eager_start=True)
 
 
 async def cancel_all(*tasks: asyncio.Task[Any]) -> None:

@@ -34,12 +34,12 @@ import resource
 from collections.abc import Callable, Collection, Coroutine, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
-from urllib.parse import quote, urlencode
+from urllib.parse import quote
 
-import aiohttp
-from yarl import URL
+import msgspec
 
 from . import _system
+from ._entries import parse_entry
 from ._errors import (
     Closed,
     Conflict,
@@ -51,23 +51,25 @@ from ._errors import (
     Unavailable,
 )
 from ._home import Home
+from ._http import Disconnected, HttpError, Reply, Unreachable, encode_request
 from ._members import Endpoint, Rank, Roster
-from ._model import Guard, parse_entry
-from ._pool import NETWORK_ERRORS, Pools, is_shortage
+from ._model import Guard
+from ._pool import Pools, is_shortage
 from ._sequence import Sequence
 from ._surveyor import Surveyor
 from ._target import Target
-from ._tasks import Cleanup, cancel_all
+from ._tasks import Cleanup, cancel_all, start_now
 from ._writer import Serial, Write, Writer
 
 Probe = asyncio.Task[str | None]  # its result is the reason of a failure
 
-_TRANSIENT = (TimeoutError, aiohttp.ServerDisconnectedError)
+_TRANSIENT = (TimeoutError, Disconnected)
 _OVERTAKEN = ("other changes under this lock have overtaken this one; let their writers pause, "
               "or give this writer its own lock")
 _SUPERSEDED = "a later change by the same client has overtaken this one"
 _FOREIGN_LOCK = "the lock was granted by another cluster than the client uses now"
 _ENV_ADVICE = re.compile(r"--env\b.*")  # ends the refusal of an environment, for the command
+_PLAIN = re.compile(r"[-\w.~]*", re.ASCII)  # needs no escapes in a query
 _PATIENCE = 0.2  # of silence, until the next endpoint is asked as well
 _SILENCE = 1.0  # until the same endpoint is asked again
 REPEAT_MAX = 300.0  # half of the time for which the cluster remembers a key
@@ -75,7 +77,6 @@ _WRITE_AGAIN_MIN = 0.1  # a shorter attempt would only turn "unavailable" into "
 _WAIT_LATE = 0.5  # a replica checks twice a second whether a wait is over
 _PROBE_EVERY = 1.0  # while a replica holds a request
 _CALLS_MAX = 64  # at a time, each with at most two connections to each endpoint
-_BODY_BYTES_MAX = 8 << 20
 _BUSY_CODES = ("no_leader", "overloaded", "shutting_down", "not_caught_up", "disk_low")
 _NO_CLUSTER_CODES = ("no_leader", "shutting_down", "not_caught_up")
 _ABSENT_CODES = ("process_not_found", "node_not_found", "claim_not_found", "value_not_found")
@@ -86,35 +87,28 @@ _LACK_MESSAGES = {
 }
 
 
-@dataclass
 class Response:
-    """A complete response. `body` is empty unless it was a JSON object."""
+    """A complete response. `code` is that of an error, or empty."""
 
-    status: int
-    headers: Mapping[str, str]
-    body: dict[str, Any]
-    data: bytes = field(default=b"", repr=False)
+    def __init__(self, status: int, headers: Mapping[str, str], data: bytes) -> None:
+        self.status, self.headers, self.data = status, headers, data
+        code = self.body.get("code") if status >= 400 else None
+        self.code = code if isinstance(code, str) else ""
 
     @classmethod
-    async def read(cls, response: aiohttp.ClientResponse) -> Response:
-        data = bytearray()
-        while len(data) <= _BODY_BYTES_MAX:
-            chunk = await response.content.readany()
-            if not chunk:
-                break
-            data += chunk
-        try:
-            body = json.loads(data)
-        except (ValueError, RecursionError):
-            body = None
-        if not isinstance(body, dict):
-            body = {}
-        return cls(response.status, response.headers, body, bytes(data))
+    async def read(cls, reply: Reply) -> Response:
+        """Closes the reply."""
+        with reply:
+            return cls(reply.status, reply.headers, await reply.read())
 
-    @property
-    def code(self) -> str:
-        code = self.body.get("code")
-        return code if isinstance(code, str) and self.status >= 400 else ""
+    @functools.cached_property
+    def body(self) -> dict[str, Any]:
+        """Empty unless the response is a JSON object."""
+        try:
+            body = msgspec.json.decode(self.data)
+        except (ValueError, RecursionError):
+            return {}
+        return body if isinstance(body, dict) else {}
 
     @property
     def from_replica(self) -> bool:
@@ -206,6 +200,8 @@ class Request[T]:
     frees: bool = False  # others may wait for it, so its attempts stay frequent in a long outage
     probed: bool = True  # during the wait; otherwise only an overdue response counts as silence
     optional: bool = False  # it fails as soon as each endpoint has failed once
+    stays: bool = False  # it is not sent to another cluster after a move
+    is_abandoned: Callable[[], bool] | None = None  # of a shared write; then no attempt is sent
     data: bytes | None = None  # sent instead of `body`
     guards: Collection[Guard] = ()  # with any, it gets a sequence number
     response: Response | None = None  # the one that decided; set by the transport
@@ -216,15 +212,19 @@ class Request[T]:
     def is_bound(self) -> bool:
         """Whether it has a meaning only in the cluster in which it began."""
         continues_lease = self.vital and not self.key
-        return continues_lease or bool(self.guards or self.query.get("cursor"))
+        return self.stays or continues_lease or bool(self.guards or self.query.get("cursor"))
 
 
-class _WrongCluster(aiohttp.ClientError):
+class _WrongCluster(HttpError):
     """A response does not count, because it may come from another cluster."""
 
     def __init__(self, status: int, reason: str) -> None:
         super().__init__(f"status {status}, {reason}")
         self.harmless = 400 <= status < 500
+
+
+class _GivenUp(Exception):
+    """Keeps an attempt from being sent."""
 
 
 class Transport:
@@ -240,6 +240,7 @@ class Transport:
         self.pools = Pools(roster.endpoints)
         self.surveyor = Surveyor(target, self.pools, self.sync_roster)
         self.writer = Writer()
+        self.is_ordered = False  # the cluster has shown that it applies the writer's floor
         self.last_round_trip = 0.0
         self._round_trip = 0.0
         self._sequence = Sequence()
@@ -270,6 +271,11 @@ class Transport:
         return max(_PATIENCE, 3 * self._round_trip)
 
     @property
+    def round_trip(self) -> float:
+        """The usual time of a request, or that of the last one if it was slower."""
+        return max(self._round_trip, self.last_round_trip)
+
+    @property
     def can_hold(self) -> bool:
         """Whether another request with a wait would be sent immediately."""
         return not self._held_calls.locked()
@@ -293,6 +299,7 @@ class Transport:
     def _leave_cluster(self) -> None:
         self.leaving.set_result(None)
         self.leaving = self.loop.create_future()
+        self.is_ordered = False
         self.pools.disconnect()
         self.responsive.clear()
         self._probes.clear()
@@ -328,14 +335,13 @@ class Transport:
         if not self.closed:
             self.closing.set_result(None)
             self.leaving.set_result(None)
-            # What aiohttp raises in a request whose session is closed depends on its version.
             await cancel_all(*self._tasks)
             await self.surveyor.close()
             await asyncio.wait([Cleanup(self.pools.close())])
 
-    def spawn[T](self, coroutine: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
-        """Starts a task that `close` cancels."""
-        task = asyncio.create_task(coroutine)
+    def spawn[T](self, coroutine: Coroutine[Any, Any, T], now: bool = False) -> asyncio.Task[T]:
+        """Starts a task that `close` cancels. With `now`, it runs up to its first wait."""
+        task = start_now(coroutine) if now else asyncio.create_task(coroutine)
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
         return task
@@ -359,9 +365,8 @@ class Transport:
         begun = _system.now()
         try:
             async with asyncio.timeout(_PROBE_EVERY + self.patience):
-                async with await self.open(endpoint, request) as opened:
-                    await Response.read(opened)
-        except NETWORK_ERRORS as error:
+                opened = await Response.read(await self.open(endpoint, request))
+        except OSError as error:
             if is_shortage(error):  # which says nothing about the endpoint
                 return None
             if self._roster.rank(endpoint) is not Rank.GIVEN:
@@ -378,12 +383,12 @@ class Transport:
 
     async def open(
         self, endpoint: Endpoint, request: Request[Any], on_send: Callable[[], None] | None = None
-    ) -> aiohttp.ClientResponse:
+    ) -> Reply:
         """Makes one attempt, and returns when the headers of the response have arrived."""
         cluster = self._roster.required_cluster(endpoint)
         try:
             response = await self._request(endpoint, cluster, request, on_send)
-        except aiohttp.ClientConnectorError:
+        except Unreachable:
             if endpoint in self._roster.given and self._roster.has_unfamiliar():
                 self._doubt()
             raise
@@ -403,7 +408,7 @@ class Transport:
         return response
 
     async def _find_objection(
-        self, endpoint: Endpoint, required: str | None, response: aiohttp.ClientResponse
+        self, endpoint: Endpoint, required: str | None, response: Reply
     ) -> str | None:
         """Returns why a response does not count, or else learns its list."""
         if response.status == 421 and self._roster.cluster:
@@ -420,14 +425,11 @@ class Transport:
     async def _request(
         self, endpoint: Endpoint, cluster: str | None, request: Request[Any],
         on_send: Callable[[], None] | None,
-    ) -> aiohttp.ClientResponse:
+    ) -> Reply:
         if self.closed:
-            raise aiohttp.ClientConnectionError("the client is closed")
-        parameters = without_none(request.query)
-        if cluster:
-            parameters["cluster"] = cluster
-        query = urlencode(parameters, quote_via=quote)
-        headers = dict(request.headers)
+            raise HttpError("the client is closed")
+        query = _encode_query({**request.query, "cluster": cluster})
+        headers = {"Host": endpoint.authority, **request.headers}
         if self._roster.cluster and not cluster:
             headers["Callsign-Cluster"] = self._roster.cluster
         if not self.target.members.fixed:
@@ -436,20 +438,22 @@ class Transport:
             headers["Authorization"] = f"Bearer {self.target.token}"
         if request.key:
             headers["Idempotency-Key"] = request.key
+        body = request.data or b""
+        if request.body is not None:
+            headers["Content-Type"] = "application/json"
+            body = json.dumps(without_none(request.body)).encode()
+        elif request.data is not None:
+            headers["Content-Type"] = "application/octet-stream"
+        target = f"{request.path}?{query}" if query else request.path
+        message = encode_request(request.method, target, headers, body)
         tls = self.target.load_tls()
-        options: dict[str, Any] = {"ssl": tls} if tls else {}
-        url = URL(f"{endpoint.url}{request.path}?{query}".rstrip("?"), encoded=True)
-        body = None if request.body is None else without_none(request.body)
-        options.update(json=body, data=request.data)
-        options.update(headers=headers, allow_redirects=False, trace_request_ctx=on_send)
         if request.vital:
-            http = self.pools.http(endpoint, vital=True)
             try:
-                return await http.request(request.method, url, **options)
+                return await self.pools.pool(endpoint, vital=True).request(message, tls, on_send)
             except OSError as error:
                 if not is_shortage(error):  # otherwise the other pool may have an idle connection
                     raise
-        return await self.pools.http(endpoint, vital=False).request(request.method, url, **options)
+        return await self.pools.pool(endpoint, vital=False).request(message, tls, on_send)
 
     async def send[T](self, request: Request[T], timeout: float) -> T:
         """Returns the result, or raises an `Error`, within `timeout` plus the request's wait."""
@@ -461,12 +465,7 @@ class Transport:
         if request.vital:
             return await call.run()
         places = self._held_calls if request.wait else self._calls
-        try:
-            async with asyncio.timeout(call.time_left):
-                await places.acquire()
-        except TimeoutError:
-            why = self.last_failure or "the client has too many requests"
-            raise Unavailable("overloaded", f"the request was not sent in time: {why}") from None
+        await self.take_place(places, call.deadline)
         try:
             self._check_open()
             if request.guards:
@@ -474,6 +473,18 @@ class Transport:
             return await call.run()
         finally:
             places.release()
+
+    async def take_place(self, places: asyncio.Semaphore, deadline: float) -> None:
+        """Acquires the semaphore, or raises `Unavailable`."""
+        if not places.locked():
+            await places.acquire()
+            return
+        try:
+            async with asyncio.timeout(deadline - _system.now()):
+                await places.acquire()
+        except TimeoutError:
+            why = self.last_failure or "the client has too many requests"
+            raise Unavailable("overloaded", f"the request was not sent in time: {why}") from None
 
     async def _send_ordered[T](self, request: Request[T], call: _Call[T]) -> T:
         """Sends a guarded change again while a later one overtakes it."""
@@ -506,6 +517,16 @@ class Transport:
 
 def without_none(values: Mapping[str, object]) -> dict[str, object]:
     return {key: value for key, value in values.items() if value is not None}
+
+
+def _encode_query(parameters: Mapping[str, object]) -> str:
+    """Leaves out those that are None."""
+    pairs = []
+    for key, value in parameters.items():
+        if value is not None:
+            text = str(value)
+            pairs.append(f"{key}={text if _PLAIN.fullmatch(text) else quote(text, safe='')}")
+    return "&".join(pairs)
 
 
 class Scout:
@@ -554,13 +575,14 @@ class _Call[T]:
         self._request = request
         self._leaving = transport.leaving
         self._begun = _system.now()
-        self._deadline = self._begun + timeout
+        self.deadline = self._begun + timeout
         self._attempts: list[_Attempt] = []
         self._latest: dict[Endpoint, _Attempt] = {}
         self._repeats: dict[Rank, int] = {}  # attempts at an endpoint that was silent
         self._scout = Scout(transport)
         self._probes: list[Probe] = []  # of the endpoints that this round has passed over
-        self._result: asyncio.Future[Callable[[], T]] = transport.loop.create_future()
+        self._result: Callable[[], T] | None = None
+        self._waiter: asyncio.Future[None] | None = None
         self._write: Write | None = None
         self._lost = False  # a write may have taken effect
         self._worth_a_round = False
@@ -572,7 +594,7 @@ class _Call[T]:
 
     @property
     def time_left(self) -> float:
-        return self._deadline - _system.now()
+        return self.deadline - _system.now()
 
     @property
     def _has_moved(self) -> bool:
@@ -596,8 +618,8 @@ class _Call[T]:
             finally:
                 await self._end_attempts()
         is_outdated = self._has_moved and not self._request.key
-        if self._result.done() and not is_outdated:
-            return self._result.result()()
+        if self._result and not is_outdated:
+            return self._result()
         why = "; ".join(f"{endpoint.url}: {reason}" for endpoint, reason in self._reasons.items())
         if self._lost:
             raise OutcomeUnknown("outcome_unknown", f"the write may have taken effect: {why}")
@@ -619,12 +641,13 @@ class _Call[T]:
         # Only a claim has a key and waits. It replaces nothing, and thousands may be running.
         may_replace = bool(request.key) and not request.wait
         writer = self._transport.writer
-        write = self._write = writer.begin(request.serial, bool(request.key), may_replace)
+        write = writer.begin(request.serial, bool(request.key), may_replace, request.is_abandoned)
+        self._write = write
         try:
             yield
         finally:
             has_succeeded = request.response is not None and not request.response.is_refusal
-            is_decided = self._result.done() and request.response is not None
+            is_decided = bool(self._result) and request.response is not None
             writer.end(write, may_arrive=request.copies > int(has_succeeded), is_decided=is_decided)
 
     async def _end_attempts(self) -> None:
@@ -678,7 +701,7 @@ class _Call[T]:
         silence = attempt.overdue - attempt.begun
         if self._request.wait:
             return silence
-        share = (self._deadline - self._begun) / steps
+        share = (self.deadline - self._begun) / steps
         if self._request.urgency:
             return min(silence, share)
         return min(self._transport.patience, share)
@@ -719,7 +742,7 @@ class _Call[T]:
             overdue += request.wait + _WAIT_LATE
         elif request.wait:
             overdue += self._rest_of_wait()
-        task = self._transport.spawn(self._attempt(endpoint))
+        task = self._transport.spawn(self._attempt(endpoint), now=not request.wait)
         attempt = _Attempt(endpoint, rank, task, begun, overdue)
         self._attempts = [*self._running(), attempt]
         self._latest[endpoint] = attempt
@@ -752,6 +775,8 @@ class _Call[T]:
 
     def _has_failed(self) -> bool:
         """Whether nothing is left to wait for, or to try again."""
+        if self._write is not None and self._write.is_given_up:
+            return not self._running()
         may_succeed = self._worth_a_round and not self._request.optional
         return not (self._running() or self._probes or may_succeed or self._lost)
 
@@ -765,7 +790,7 @@ class _Call[T]:
             if self._has_failed():
                 return
             pause = self._pause(rounds)
-            if _system.now() + pause + spare >= self._deadline:
+            if _system.now() + pause + spare >= self.deadline:
                 for attempt in self._running():
                     await self._wait(None, attempt.task)
                 return
@@ -786,12 +811,32 @@ class _Call[T]:
         left = self.time_left
         if timeout is not None:
             left = min(timeout, left)
-        awaited: list[asyncio.Future[Any]] = [self._result, self._leaving, *tasks]
-        done, _ = await asyncio.wait(awaited, timeout=left, return_when=asyncio.FIRST_COMPLETED)
+        # `asyncio.wait` would need another iteration of the loop.
+        awaited: list[asyncio.Future[Any]] = [self._leaving, *tasks]
+        if not self._result and not any(future.done() for future in awaited):
+            self._waiter = self._transport.loop.create_future()
+            timer = self._transport.loop.call_later(left, self._wake)
+            for future in awaited:
+                future.add_done_callback(self._wake)
+            try:
+                await self._waiter
+            finally:
+                timer.cancel()
+                for future in awaited:
+                    future.remove_done_callback(self._wake)
+        if self._result:
+            return True
         # A program may cancel all tasks, also one that has not begun.
-        self._worth_a_round |= any(future.cancelled() for future in done)
-        has_left = self._has_moved or self._transport.closed
-        return self._result.done() or has_left or _system.now() >= self._deadline
+        self._worth_a_round |= any(task.cancelled() for task in tasks)
+        return self._has_moved or self._transport.closed or _system.now() >= self.deadline
+
+    def _wake(self, _: object = None) -> None:
+        if self._waiter is not None and not self._waiter.done():
+            self._waiter.set_result(None)
+
+    def _finish(self, result: Callable[[], T]) -> None:
+        self._result = result
+        self._wake()
 
     async def _attempt(self, endpoint: Endpoint) -> None:
         """Asks one endpoint, and again without a pause while that finds the number too low."""
@@ -799,7 +844,7 @@ class _Call[T]:
         if write is None:
             await self._exchange(endpoint)
             return
-        while not write.is_given_up and not self._result.done():
+        while not write.is_given_up and not self._result:
             request.headers = {**request.headers, "Callsign-Writer": writer.next_header(write)}
             number = request.serial.number
             response = await self._exchange(endpoint)
@@ -817,40 +862,37 @@ class _Call[T]:
         """Sends the request once, and judges the response. Returns that, if there is one."""
         if self._has_moved:
             return None
-        request, target, begun = self._request, self._transport.target, _system.now()
-        token, sent, harmless = target.token, False, False
+        request, transport, begun = self._request, self._transport, _system.now()
+        token, sent, harmless = transport.target.token, False, False
         connected = begun
 
         def on_send() -> None:
             nonlocal sent, connected
+            if self._write is not None and self._write.is_given_up:  # during the handshake
+                raise _GivenUp
             connected = _system.now()
             if request.key:
                 request.copies += 1
-                self._lost |= sent  # aiohttp sends it again if a kept connection breaks
+                self._lost |= sent  # the pool sends it again if a kept connection breaks
             sent = True
 
         self._reasons.setdefault(endpoint, "no response")
         if request.wait:
             request.query = {**request.query, "wait": self._rest_of_wait()}
         try:
-            async with asyncio.timeout(None) as limit:
-                probes = []
-                if request.wait and request.probed:
-                    probes.append(asyncio.create_task(self._probe(self._latest[endpoint], limit)))
-                try:
-                    opened = await self._transport.open(endpoint, request, on_send)
-                    async with opened:
-                        response = await Response.read(opened)
-                    # Judged before the next await, where the deadline could discard it.
-                    harmless = self._judge(endpoint, response, token)
-                finally:
-                    await cancel_all(*probes)
+            if request.wait and request.probed:
+                response = await self._await_held(endpoint, on_send)
+            else:
+                response = await Response.read(await transport.open(endpoint, request, on_send))
+            harmless = self._judge(endpoint, response, token)
             if request.response is response and not request.wait:
                 self._transport.note_round_trip(_system.now() - begun)
                 if request.urgency and response.status == 200:
                     self._transport.home.note_response(endpoint, _system.now() - connected)
             return response
-        except NETWORK_ERRORS as error:
+        except _GivenUp:
+            pass
+        except OSError as error:
             if request.vital and not is_shortage(error):
                 self._transport.home.note_failure(endpoint)
             self._note(endpoint, self._transport.describe(error))
@@ -862,8 +904,8 @@ class _Call[T]:
             if endpoint.host:
                 self._worth_a_round |= endpoint.host.may_have_moved(begun)
         except Exception as error:  # of the caller, such as a value that is not JSON
-            if not self._result.done():
-                self._result.set_result(functools.partial(_raise, error))
+            if not self._result:
+                self._finish(functools.partial(_raise, error))
         except asyncio.CancelledError:  # perhaps by a program that cancels all tasks
             self._worth_a_round = True
             raise
@@ -877,8 +919,18 @@ class _Call[T]:
 
     def _note(self, endpoint: Endpoint, reason: str) -> None:
         self._reasons[endpoint] = reason
-        if not self._result.done():
+        if not self._result:
             self._transport.last_failure = f"{endpoint.url}: {reason}"
+
+    async def _await_held(self, endpoint: Endpoint, on_send: Callable[[], None]) -> Response:
+        """Awaits nothing after the response, because the deadline could then discard it."""
+        async with asyncio.timeout(None) as limit:
+            probe = self._transport.spawn(self._probe(self._latest[endpoint], limit))
+            try:
+                reply = await self._transport.open(endpoint, self._request, on_send)
+                return await Response.read(reply)
+            finally:
+                probe.cancel()
 
     async def _probe(self, attempt: _Attempt, limit: asyncio.Timeout) -> None:
         """Ends a held attempt if its replica does not respond on another connection either."""
@@ -890,6 +942,8 @@ class _Call[T]:
 
     def _judge(self, endpoint: Endpoint, response: Response, token: str | None) -> bool:
         """Takes note of a response. Returns whether it shows that the attempt had no effect."""
+        if response.status in (200, 201, 304) and self._accept(endpoint, response):
+            return False
         self._note(endpoint, f"status {response.status} {response.code}".rstrip())
         if response.is_denial:  # other replicas may have other tokens
             self._transport.target.reload_token()
@@ -918,14 +972,18 @@ class _Call[T]:
             else:
                 self._retry_after.append(response.number("Retry-After") or 0)
             return response.is_busy
-        with contextlib.suppress(ValueError, TypeError):
-            if response.status in (200, 201, 304):
-                value = self._request.parse(response)
-                self._decide(endpoint, response, lambda: value)
-                return False
         self._code = "bad_answer"
         self._note(endpoint, f"{self._reasons[endpoint]}, not a response of callsign")
         return response.status >= 400
+
+    def _accept(self, endpoint: Endpoint, response: Response) -> bool:
+        """Returns False if a successful response is not one of callsign."""
+        try:
+            value = self._request.parse(response)
+        except (ValueError, TypeError):
+            return False
+        self._decide(endpoint, response, lambda: value)
+        return True
 
     def _prefer(self, endpoint: Endpoint) -> None:
         """Lets further requests of this kind begin with an endpoint."""
@@ -937,12 +995,13 @@ class _Call[T]:
             transport.home.current = endpoint
 
     def _decide(self, endpoint: Endpoint, response: Response, result: Callable[[], T]) -> None:
-        if not self._result.done() and not self._has_moved:
+        if not self._result and not self._has_moved:
             if endpoint in self._transport.sync_roster().endpoints:
                 self._prefer(endpoint)
             self._transport.last_failure = None
+            self._transport.is_ordered |= "Callsign-Ordered" in response.headers
             self._request.response = response
-            self._result.set_result(result)
+            self._finish(result)
 
 
 def _raise(error: Exception) -> Any:

@@ -5,21 +5,19 @@ import re
 from ._activity import Scope
 from ._errors import Error, LockLost
 from ._model import Guard, RemoveValue, SetValue, Value, ValuePage, member, parse_value
-from ._requests import check_data, check_name, next_cursor, read_options
+from ._requests import check_cursor, check_data, check_name, read_options
 from ._system import new_key
 from ._transport import Request, Response
 
 _PATH = "/api/values"
-_DECODED = ("identity", "gzip", "deflate", "br")  # aiohttp decodes these, or fails
 _ETAG = re.compile(r'(?:W/)?"([0-9]+)["-]')  # a proxy may turn "7" into W/"7" or "7-gzip"
 
 
 def get(env_id: int, key: str, stale: bool) -> Request[Value]:
     def parse(response: Response) -> Value:
         media_type = response.headers.get("Content-Type", "").partition(";")[0]
-        tag = _ETAG.match(response.headers.get("ETag", ""))
-        is_encoded = response.headers.get("Content-Encoding", "identity") not in _DECODED
-        if media_type != "application/octet-stream" or tag is None or is_encoded:
+        tag = _ETAG.match(response.headers.get("Etag", ""))
+        if media_type != "application/octet-stream" or tag is None:
             raise ValueError("not a value")
         return Value(key, response.data, int(tag[1]))
 
@@ -53,13 +51,14 @@ def page(
 ) -> Request[ValuePage]:
     def parse(response: Response) -> ValuePage:
         items = member(response.body, "values", list)
+        has_next = response.body.get("next") is not None
         return ValuePage(
             keys=tuple(member(item, "key", str) for item in items),
             sizes=tuple(member(item, "size", int) for item in items),
             revisions=tuple(member(item, "revision", int) for item in items),
             values=() if keys_only else tuple(map(parse_value, items)),
             revision=member(response.body, "revision", int),
-            next=next_cursor(response, cursor),
+            next=check_cursor(member(response.body, "next", str) if has_next else None, cursor),
         )
 
     query = {"env_id": env_id, "prefix": check_name(prefix) if prefix else None,

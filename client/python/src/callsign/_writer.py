@@ -14,6 +14,7 @@ the request is frozen: its copies keep their number, which is below the floor.
 
 import asyncio
 from collections import OrderedDict
+from collections.abc import Callable
 from dataclasses import dataclass
 
 from . import _system
@@ -57,12 +58,18 @@ class Writer:
         self._running: OrderedDict[Write, int] = OrderedDict()
         self._watched: set[Write] = set()  # running, and not known to be cancelled
 
-    def begin(self, serial: Serial, has_key: bool, may_replace: bool) -> Write:
-        """Begins a call of the current task. `may_replace`: a late copy could undo a change."""
+    def begin(
+        self, serial: Serial, has_key: bool, may_replace: bool,
+        is_abandoned: Callable[[], bool] | None = None,
+    ) -> Write:
+        """Begins a call of the current task. `may_replace`: a late copy could undo a change.
+
+        `is_abandoned` tells whether a caller in another task has given it up.
+        """
         # A program that cancels a task has given up its call, before that task runs again.
         for cancelled in [write for write in self._watched if write.is_given_up]:
             self.end(cancelled, may_arrive=True, is_decided=False)
-        write = Write(serial)
+        write = Write(serial, is_abandoned)
         if not serial.is_frozen:
             serial.number = self._take_number()
             if has_key:
@@ -110,12 +117,12 @@ class Writer:
 class Write:
     """One call. It needs `Writer.end`, before its caller continues."""
 
-    def __init__(self, serial: Serial) -> None:
+    def __init__(self, serial: Serial, is_abandoned: Callable[[], bool] | None) -> None:
         self.serial = serial
         self.supersessions = 0  # its responses write_superseded
-        self._caller = Caller()
+        self._caller, self._is_abandoned = Caller(), is_abandoned
 
     @property
     def is_given_up(self) -> bool:
-        """Whether its task was cancelled. A further attempt could then overtake a later call."""
-        return self._caller.has_given_up
+        """Whether a caller has left. A further attempt could then overtake its later call."""
+        return self._caller.has_given_up or bool(self._is_abandoned and self._is_abandoned())

@@ -20,7 +20,7 @@ def callsign_sandbox(
     request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch
 ) -> Iterator["Sandbox"]:  # noqa: UP037 (pytest may evaluate it)
     """A new callsign cluster with methods for faults. The CALLSIGN_* variables lead to it."""
-    from .testing import Sandbox  # only now, because it imports aiohttp and ssl
+    from .testing import Sandbox  # only now, because it imports asyncio and ssl
 
     marker = request.node.get_closest_marker("callsign_sandbox")
     if marker:
