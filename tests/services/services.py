@@ -31,7 +31,7 @@ class Recipe:
 
 
 # A gevent worker of gunicorn looks once a second whether it must stop. uvicorn raises the signal
-# again after its shutdown. With --preload, a Client imports aiohttp before gevent patches ssl.
+# again after its shutdown. With --preload, a Client imports ssl before gevent patches it.
 RECIPES = [
     Recipe("plain", (PYTHON, "plain.py")),
     Recipe("gunicorn-sync", GUNICORN, names=2),

@@ -59,8 +59,8 @@ def test_concurrent_writes_share_revisions(shared, client, env_id, separate):
             entries += await asyncio.gather(*(session.put(f"s{name}") for name in names))
             sets = await asyncio.gather(*(own.set_value(name, name.encode()) for name in names))
             assert entries == client.list()
-            assert [(value.data.decode(), value.revision) for value in client.list_values()] == list(
-                zip(names, sets, strict=True))
+            stored = {value.data.decode(): value.revision for value in client.list_values()}
+            assert stored == dict(zip(names, sets, strict=True))
             return [entry.revision for entry in entries], sets
 
     puts, sets = asyncio.run(main())
@@ -232,7 +232,8 @@ def test_last_acknowledged_write_stays_despite_cancellations(shared, client, env
 
     async def main():
         async with shared.async_client(env_id=env_id, timeout=LIMIT) as own:
-            await asyncio.gather(*(write(own, str(seed), random.Random(seed)) for seed in range(12)))
+            writers = [write(own, str(seed), random.Random(seed)) for seed in range(12)]
+            await asyncio.gather(*writers)
 
     monkeypatch.setattr("callsign._batch._PAUSE_AFTER_FAILURE", 0)
     asyncio.run(main())

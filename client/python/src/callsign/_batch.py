@@ -85,7 +85,7 @@ class Batch:
         self._request = request = _requests.batch(self._scope.env_id, ops, self._incarnation)
         request.optional = request.stays = True
         request.is_abandoned = self._is_abandoned
-        self._sender = self._scope.transport.spawn(self._send(request))
+        self._sender = self._scope.transport.spawn(self._send(request), now=True)
         self._sender.add_done_callback(lambda _: self._on_sent(request))
         return self._sender
 

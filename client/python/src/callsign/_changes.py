@@ -18,6 +18,7 @@ from typing import Any
 from ._activity import Scope
 from ._errors import Error, OutcomeUnknown, Unavailable
 from ._system import now
+from ._tasks import acquire
 from ._transport import REPEAT_MAX, Request
 from ._writer import Caller
 
@@ -75,13 +76,13 @@ class Changes:
     @contextlib.asynccontextmanager
     async def turn(self, name: str, deadline: float) -> AsyncIterator[None]:
         """Waits until all earlier changes of a name are decided, or raises an `Error`."""
+        is_new = name not in self._locks
         lock = self._locks.setdefault(name, asyncio.Lock())
-        try:
-            async with asyncio.timeout(deadline - now()):
-                await lock.acquire()
-        except TimeoutError:
+        if is_new:  # so it needs no timer
+            await lock.acquire()
+        elif not await acquire(lock, deadline):
             why = self._scope.transport.last_failure or "it is still running"
-            raise Unavailable("undecided", f"an earlier change is not decided: {why}") from None
+            raise Unavailable("undecided", f"an earlier change is not decided: {why}")
         try:
             if name in self.open:
                 await self._decide(name, deadline)

@@ -49,6 +49,8 @@ class Reply:
         self.headers: dict[str, str] = {}
         self.has_begun = False
         self._connection, self._on_end = connection, on_end
+        self._raw_headers: dict[bytes, bytes] = {}
+        self.on_header = self._raw_headers.__setitem__
         self._parser: httptools.HttpResponseParser | None = httptools.HttpResponseParser(self)
         self._head_bytes = 0
         self._unread = bytearray()
@@ -128,16 +130,14 @@ class Reply:
         if self._is_complete:
             raise HttpError("there is a second response")
 
-    def on_header(self, name: bytes, value: bytes) -> None:
-        if not self.status:  # otherwise it is a trailer
-            self.headers[name.title().decode()] = value.rstrip().decode(errors="replace")
-
     def on_headers_complete(self) -> None:
         assert self._parser is not None
         status = self._parser.get_status_code()
         if status < 200:  # the final response follows
-            self.headers.clear()
+            self._raw_headers.clear()
             return
+        self.headers = {name.title().decode(): value.rstrip().decode("latin-1")
+                        for name, value in self._raw_headers.items()}
         encoding = self.headers.get("Content-Encoding", "identity").lower()
         if encoding in ("gzip", "deflate"):
             self._inflater = zlib.decompressobj(_ANY_ZLIB_HEADER)

@@ -6,6 +6,7 @@ next response has it again.
 """
 
 import enum
+import functools
 import ipaddress
 import itertools
 import json
@@ -166,9 +167,14 @@ class Roster:
     # The addresses of given endpoints, when these were last known to lead to the own cluster.
     familiar: Mapping[Endpoint, Collection[Address]] = field(default_factory=dict)
 
-    @property
+    @functools.cached_property
     def endpoints(self) -> tuple[Endpoint, ...]:
         return self.given + self.learned
+
+    @functools.cached_property
+    def doubtful(self) -> frozenset[Endpoint]:
+        """The endpoints that may be out of reach."""
+        return self.former.union(self.learned)
 
     @property
     def homes(self) -> tuple[Endpoint, ...]:

@@ -1,6 +1,5 @@
 """The endpoints of a client, and its credentials, which follow their files."""
 
-import contextlib
 import dataclasses
 import math
 import os
@@ -28,6 +27,8 @@ class Target:
             settings, token_file=_absolute(settings.token_file), ca=_absolute(settings.ca),
             cert=_absolute(settings.cert), key=_absolute(settings.key),
         )
+        files = self._settings.ca, self._settings.cert, self._settings.key
+        self._tls_files = [os.fsencode(path) for path in files if path]
         self._stamp = self._read_stamp()
         self._retry_at = math.inf
         self._tls = make_tls(self._settings)
@@ -64,10 +65,12 @@ class Target:
     def _read_stamp(self) -> list[object]:
         """Returns a value that changes whenever a new context is needed."""
         stamp: list[object] = [ssl.SSLContext]
-        for path in filter(None, (self._settings.ca, self._settings.cert, self._settings.key)):
-            with contextlib.suppress(OSError):
+        for path in self._tls_files:
+            try:
                 status = os.stat(path)
-                stamp.append((status.st_ino, status.st_size, status.st_ctime_ns))
+            except OSError:
+                continue
+            stamp.append((status.st_ino, status.st_size, status.st_ctime_ns))
         return stamp
 
 

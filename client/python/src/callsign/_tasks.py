@@ -5,6 +5,8 @@ import contextlib
 from collections.abc import Coroutine
 from typing import Any
 
+from ._system import now
+
 
 class Cleanup(asyncio.Task[None]):
     """A task that ignores cancellation, also that by `asyncio.run`. It must end by itself."""
@@ -23,6 +25,15 @@ async def cancel_all(*tasks: asyncio.Task[Any]) -> None:
     running = [task for task in tasks if task.cancel()]
     if running:
         await asyncio.wait(running)
+
+
+async def acquire(lock: asyncio.Lock | asyncio.Semaphore, deadline: float) -> bool:
+    """Returns False if the deadline has come first."""
+    try:
+        async with asyncio.timeout(deadline - now()):
+            return await lock.acquire()
+    except TimeoutError:
+        return False
 
 
 async def wait_at_most(event: asyncio.Event, seconds: float) -> None:

@@ -31,7 +31,7 @@ import itertools
 import json
 import re
 import resource
-from collections.abc import Callable, Collection, Coroutine, Iterator, Mapping
+from collections.abc import Callable, Collection, Coroutine, Mapping
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 from urllib.parse import quote
@@ -58,7 +58,7 @@ from ._pool import Pools, is_shortage
 from ._sequence import Sequence
 from ._surveyor import Surveyor
 from ._target import Target
-from ._tasks import Cleanup, cancel_all, start_now
+from ._tasks import Cleanup, acquire, cancel_all, start_now
 from ._writer import Serial, Write, Writer
 
 Probe = asyncio.Task[str | None]  # its result is the reason of a failure
@@ -322,7 +322,7 @@ class Transport:
 
     def doubtful(self, order: list[Endpoint]) -> set[Endpoint]:
         """Returns those that may be out of reach. `order` begins with the endpoint in use."""
-        doubtful = {*self._roster.learned, *self._roster.former}
+        doubtful = set(self._roster.doubtful)
         if order[0] in self.responsive:
             doubtful.discard(order[0])
         return doubtful
@@ -476,15 +476,11 @@ class Transport:
 
     async def take_place(self, places: asyncio.Semaphore, deadline: float) -> None:
         """Acquires the semaphore, or raises `Unavailable`."""
-        if not places.locked():
+        if not places.locked():  # so it needs no timer
             await places.acquire()
-            return
-        try:
-            async with asyncio.timeout(deadline - _system.now()):
-                await places.acquire()
-        except TimeoutError:
+        elif not await acquire(places, deadline):
             why = self.last_failure or "the client has too many requests"
-            raise Unavailable("overloaded", f"the request was not sent in time: {why}") from None
+            raise Unavailable("overloaded", f"the request was not sent in time: {why}")
 
     async def _send_ordered[T](self, request: Request[T], call: _Call[T]) -> T:
         """Sends a guarded change again while a later one overtakes it."""
@@ -611,12 +607,16 @@ class _Call[T]:
     async def run(self) -> T:
         if any(map(self._transport.target.members.is_foreign, self._request.guards)):
             raise LockLost("lock_not_held", _FOREIGN_LOCK)
-        with self._numbered():
+        self._begin_write()
+        try:
+            if not self._has_moved:
+                await self._try_rounds()
+        finally:
             try:
-                if not self._has_moved:
-                    await self._try_rounds()
+                if running := self._running():
+                    await self._end_attempts(running)
             finally:
-                await self._end_attempts()
+                self._end_write()
         is_outdated = self._has_moved and not self._request.key
         if self._result and not is_outdated:
             return self._result()
@@ -631,27 +631,27 @@ class _Call[T]:
             raise Unavailable(LACKS_FEATURE, f"{_LACK_MESSAGES[self._code]}: {why}")
         raise Unavailable(self._code, f"no replica could serve the request: {why}")
 
-    @contextlib.contextmanager
-    def _numbered(self) -> Iterator[None]:
-        """Numbers a write. At the end, it tells the writer whether a copy may still arrive."""
+    def _begin_write(self) -> None:
         request = self._request
-        if not request.key and not request.changes:
-            yield
-            return
-        # Only a claim has a key and waits. It replaces nothing, and thousands may be running.
-        may_replace = bool(request.key) and not request.wait
-        writer = self._transport.writer
-        write = writer.begin(request.serial, bool(request.key), may_replace, request.is_abandoned)
-        self._write = write
-        try:
-            yield
-        finally:
-            has_succeeded = request.response is not None and not request.response.is_refusal
-            is_decided = bool(self._result) and request.response is not None
-            writer.end(write, may_arrive=request.copies > int(has_succeeded), is_decided=is_decided)
+        if request.key or request.changes:
+            # Only a claim has a key and waits. It replaces nothing, and thousands may be running.
+            may_replace = bool(request.key) and not request.wait
+            self._write = self._transport.writer.begin(
+                request.serial, bool(request.key), may_replace, request.is_abandoned
+            )
 
-    async def _end_attempts(self) -> None:
-        running = self._running()
+    def _end_write(self) -> None:
+        """Tells the writer whether a copy may still arrive."""
+        if self._write is None:
+            return
+        response = self._request.response
+        has_succeeded = response is not None and not response.is_refusal
+        self._transport.writer.end(
+            self._write, may_arrive=self._request.copies > int(has_succeeded),
+            is_decided=bool(self._result) and response is not None,
+        )
+
+    async def _end_attempts(self, running: list[_Attempt]) -> None:
         for attempt in running:
             if _system.now() >= attempt.overdue:
                 self._transport.pools.distrust(attempt.endpoint, attempt.begun, attempt.task)
