@@ -1,6 +1,6 @@
 """What applications do, through the clients of each system: ./bench jobs.
 
-The programs jobs/ (Go) and jobs_client.py (Python) do the jobs. See docs/internals/benchmarks.md.
+The programs in jobs_run.PROGRAMS do the jobs. See docs/internals/benchmarks.md.
 """
 
 import argparse
@@ -23,28 +23,45 @@ SYSTEMS = {kind.name: kind
            for kind in (jobs_systems.Callsign, jobs_systems.Etcd, jobs_systems.ZooKeeper)}
 HOLD_S = 12  # longer than a lease, which is lost unless its heartbeats get through
 MODES_APART = 2  # runs form two modes if this factor separates the faster from the slower ones
+BUSY_FACTOR = 3  # runs beside a busy program are longer, so that its backlog can form
+WARM_UP_S = 0.3  # of each job
+# A JVM runs the same jobs in longer rounds, until its rate is level.
+ROUND_S = 2
+ROUNDS_MAX = 15
+LEVEL_CALLS_MIN = 40_000  # before that, a rate can be level only because the compiler is busy
+LEVEL_GAIN_MAX = 1.05
 
 
 class Language(NamedTuple):
+    """One table: a client of callsign, and one of another system."""
+
     title: str
     other: str  # the system that callsign is compared with
-    workers: str
+    other_title: str
+    labels: dict[str, str]  # by row, which is also the name of its job; "floor" runs "one-put"
+    warm_up: tuple[str, ...] = ()  # the jobs that precede the first row
+    columns_max: int | None = None  # of those in --through
 
 
-LANGUAGES = {"go": Language("Go", "etcd", "64 goroutines"),
-             "python": Language("Python", "zookeeper", "16 threads")}
-# The labels of the jobs. "one-put" belongs to the floor, and "scale" has a table of its own.
-LABELS = {
-    "put": "puts per second, {workers}",
-    "get": "linearizable gets per second, {workers}",
-    "register": "names registered by one session, per second",
+def name_labels(workers: str) -> dict[str, str]:
+    return {"put": f"puts per second, {workers}",
+            "get": f"linearizable gets per second, {workers}",
+            "register": "names registered by one session, per second"}
+
+
+LOCK_LABELS = {
     "lock": "lock and unlock per second, alone",
     "contended": "the same, 16 programs on one name",
     "shards": "one program takes {shards:,} shards, ms",
     "takeover": "it stops, and a standby has them all, ms",
+}
+FLOOR_LABEL = "floor: one put after the other, ms"
+GO_LABELS = {
+    **name_labels("64 goroutines"),
+    **LOCK_LABELS,
     "handover": "the same, if it releases each lock, ms",
-    "write": "guarded writes of 1 KiB per second, {workers}",
-    "read": "linearizable reads of 1 KiB per second, {workers}",
+    "write": "guarded writes of 1 KiB per second, 64 goroutines",
+    "read": "linearizable reads of 1 KiB per second, 64 goroutines",
     "programs-put": "puts per second, 64 separate programs",
     "programs-get": "linearizable gets per second, 64 separate programs",
     "watcher": "from a write to 1 watcher, ms",
@@ -55,10 +72,43 @@ LABELS = {
     "follow": "watches of 10,000 names that are synced per second, 4 goroutines",
     "busy-lists": "a checkpoint and its read beside 600 goroutines that list 1 MB, ms",
     "busy-writes": "the same beside 600 goroutines that write 16 KB, ms",
+    "floor": FLOOR_LABEL,
 }
-ROWS = (*LABELS, "floor", "scale")
-ONLY_GO = ("handover", "write", "read", "programs-put", "programs-get", "watcher", "watchers",
-           "list-group", "list-names", "list-values", "follow", "scale", *jobs_run.BUSY)
+PYTHON_LABELS = {
+    **name_labels("16 threads"),
+    "tasks-put": "asyncio: puts per second, 16 tasks",
+    "tasks-get": "asyncio: linearizable gets per second, 16 tasks",
+    "tasks-register": "asyncio: names registered by one session, per second",
+    **LOCK_LABELS,
+    "one-get": "one linearizable get after the other, ms",
+    "floor": FLOOR_LABEL,
+}
+PYTHON_LIST_LABELS = {
+    "list-group": "lists of 100 names per second",
+    "list-names": "the same with 10,000 names",
+    "tasks-list": "the same with asyncio",
+    "follow-group": "watches of 100 names that are synced per second; aetcd only lists them",
+    "follow": "the same with 10,000 names",
+    "tasks-follow": "the same with asyncio",
+}
+COMMAND_LABELS = {
+    "put": "`put` per second",
+    "get": "`get` per second",
+    "list-group": "`list` of 100 names per second",
+    "list-names": "the same with 10,000 names",
+    "run": "`run -- true` or `etcdctl lock` per second",
+}
+LANGUAGES = {
+    "go": Language("Go", "etcd", "etcd", GO_LABELS, warm_up=("put", "lock")),
+    "python": Language("Python", "zookeeper", "kazoo, ZooKeeper", PYTHON_LABELS,
+                       warm_up=("put", "get", "register", "lock")),
+    "python-lists": Language("Python's lists", "etcd", "aetcd, etcd", PYTHON_LIST_LABELS,
+                             columns_max=1),
+    "command": Language("The command", "etcd", "etcdctl", COMMAND_LABELS, columns_max=1),
+}
+# "scale" has a table of its own, for Go.
+ROWS = (*dict.fromkeys(row for language in LANGUAGES.values() for row in language.labels), "scale")
+ONE_BY_ONE = ("one-get", "floor")  # rates that are shown as the time of one call
 DONE_ONCE = ("shards", "takeover", "handover")  # in each run, whatever its length
 NOT_RATES = (*DONE_ONCE, "watcher", "watchers", *jobs_run.BUSY)
 # The members that the clients know, and how the titles of their columns begin.
@@ -129,10 +179,11 @@ def add_options(parser: argparse.ArgumentParser, more_rows: Iterable[str],
 def chosen_tables(options: Options) -> dict[str, tuple[list[str], list[str]]]:
     """The systems and the rows of each language that has any."""
     tables = {}
-    chosen_rows = [row for row in ROWS if row in options.rows]
     for language in options.languages:
         names = [n for n in options.systems if n in ("callsign", LANGUAGES[language].other)]
-        rows = [row for row in chosen_rows if language == "go" or row not in ONLY_GO]
+        rows = [row for row in LANGUAGES[language].labels if row in options.rows]
+        if language == "go" and "scale" in options.rows:
+            rows.append("scale")
         if names and rows:
             tables[language] = names, rows
     return tables
@@ -154,6 +205,30 @@ def start(stack: contextlib.ExitStack, folder: pathlib.Path,
     return clusters
 
 
+def is_level(rounds: list[float]) -> bool:
+    """Whether the last two of these numbers of calls have gained little on the earlier ones."""
+    earlier, last = rounds[:-2], rounds[-2:]
+    return (bool(earlier) and sum(rounds) >= LEVEL_CALLS_MIN
+            and max(last) <= LEVEL_GAIN_MAX * max(earlier))
+
+
+def warm_up(options: Options, system: jobs_systems.System, language: str) -> None:
+    def calls_in_round(seconds: float) -> float:
+        series = Series()
+        for name in LANGUAGES[language].warm_up:
+            series.add(options, system, Job(language, name, seconds, 0))
+        return seconds * sum(run["rate"] for run in series.runs)
+
+    if not system.compiles_while_running:
+        calls_in_round(WARM_UP_S)
+        return
+    rounds: list[float] = []
+    while not is_level(rounds) and len(rounds) < ROUNDS_MAX:
+        rounds.append(calls_in_round(ROUND_S))
+    print(f"{system.title} is {'level' if is_level(rounds) else 'NOT level'} after rounds of "
+          f"{', '.join(map(report.figure, rounds))} calls", file=sys.stderr, flush=True)
+
+
 def in_turn(options: Options, clusters: list[jobs_systems.System], jobs: list[Job]) -> BySystem:
     """Runs each of `jobs` on all systems, which take turns in beginning."""
     series = {system.name: Series() for system in clusters}
@@ -169,22 +244,27 @@ def in_turn(options: Options, clusters: list[jobs_systems.System], jobs: list[Jo
 
 def measure_row(options: Options, clusters: list[jobs_systems.System], job: Job) -> Columns:
     return {through: in_turn(options, clusters, [job._replace(through=through)] * options.runs)
-            for through in options.through}
+            for through in options.through[:LANGUAGES[job.language].columns_max]}
+
+
+def job_of(options: Options, language: str, row: str) -> Job:
+    seconds = options.seconds
+    if row in DONE_ONCE:
+        seconds = 0
+    elif row in jobs_run.BUSY:
+        seconds *= BUSY_FACTOR
+    return Job(language, "one-put" if row == "floor" else row, seconds, options.shards)
 
 
 def measure_rows(options: Options, folder: pathlib.Path, language: str) -> dict[str, Columns]:
     names, rows = chosen_tables(options)[language]
-    jobs = {row: Job(language, row, 0 if row in DONE_ONCE else options.seconds, options.shards)
-            for row in rows if row in LABELS}
-    if "floor" in rows:
-        jobs["floor"] = Job(language, "one-put", options.seconds, 0)
+    jobs = {row: job_of(options, language, row) for row in rows if row != "scale"}
     if not jobs:
         return {}
     with contextlib.ExitStack() as stack:
         clusters = start(stack, folder, names)
-        for system in clusters:
-            for name in () if options.quick else ("put", "lock"):
-                Series().add(options, system, Job(language, name, system.warm_up_s, 0))
+        for system in () if options.quick else clusters:
+            warm_up(options, system, language)
         return {row: measure_row(options, clusters, job) for row, job in jobs.items()}
 
 
@@ -247,12 +327,10 @@ def side_by_side(label: str, columns: Columns, figure: Callable[[jobs_run.Figure
 
 def job_rows(language: str, shards: int, measured: dict[str, Columns]) -> Iterable[list[str]]:
     for row, columns in measured.items():
-        if row == "floor":
-            yield side_by_side("floor: one put after the other, ms", columns,
-                               lambda run: 1000 / run["rate"])
-            continue
-        label = LABELS[row].format(workers=LANGUAGES[language].workers, shards=shards)
-        if row in NOT_RATES:
+        label = LANGUAGES[language].labels[row].format(shards=shards)
+        if row in ONE_BY_ONE:
+            yield side_by_side(label, columns, lambda run: 1000 / run["rate"])
+        elif row in NOT_RATES:
             yield side_by_side(label, columns, lambda run: 1000 * run["seconds"])
         else:
             yield side_by_side(label, columns, lambda run: run["rate"], more_is_better=True)
@@ -266,7 +344,8 @@ def job_rows(language: str, shards: int, measured: dict[str, Columns]) -> Iterab
 def jobs_table(language: str, shards: int, measured: dict[str, Columns]) -> str:
     head = [LANGUAGES[language].title]
     for through, by_system in next(iter(measured.values())).items():
-        first, *others = (SYSTEMS[name].title for name in by_system)
+        first, *others = (name if name == "callsign" else LANGUAGES[language].other_title
+                          for name in by_system)
         head.append(THROUGH[through] + first)
         if others:
             head += [*others, "ratio"]
@@ -326,7 +405,8 @@ def run(options: Options, folder: pathlib.Path) -> None:
             page.say(scale_table(measured["scale"]))
 
     synced_ms = sync_ms(folder)
-    page.say(conditions(options, synced_ms))
+    page.say(f"{conditions(options, synced_ms)} "
+             f"The runs beside 600 goroutines take {BUSY_FACTOR} times as long.")
     for problem in problems(every, SYSTEMS):
         page.say(f"{problem}.")
     page.end({"fdatasync_ms": synced_ms, **measured})

@@ -1,41 +1,31 @@
-"""Does one job of an application, through the blocking Python client of callsign or kazoo:
+"""Does one job of an application, through a Python client of callsign or through kazoo.
 
-    jobs_client.py [OPTION...] SYSTEM JOB
-
-Options, jobs and output are those of the Go program in jobs/. Programs that compete are separate
-processes, because threads would share one interpreter lock.
+jobs_driver.py has the usage. Programs that compete are separate processes, because threads would
+share one interpreter lock.
 """
 
-import argparse
-import concurrent.futures
+import asyncio
 import contextlib
 import importlib
-import itertools
-import json
 import multiprocessing
 import os
 import sys
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import AsyncIterator, Callable, Iterator
 from multiprocessing.connection import Connection
 from typing import Any
 
-THREADS = 16  # of the jobs with names
+import jobs_driver
+from jobs_driver import Figures, Options, name, parallel, rate, rate_of_tasks
+
+THREADS = 16  # or tasks, of the jobs with names
 NAMES = 100  # that puts and gets use
 RIVALS = 16  # programs that compete for one lock
 TTL_S = 10
-WARM_UP_S = 0.1
 
-Options = argparse.Namespace
-Figures = dict[str, float]
 Lock = Any  # both clients' locks have release()
 processes = multiprocessing.get_context("fork")
-
-
-def parallel(threads: int, work: Callable[[Any], Any], items: Any) -> list[Any]:
-    with concurrent.futures.ThreadPoolExecutor(threads) as pool:
-        return list(pool.map(work, items))
 
 
 class Callsign:
@@ -46,8 +36,7 @@ class Callsign:
     def __init__(self, options: Options) -> None:
         import callsign
 
-        settings = callsign.Settings(
-            endpoints=options.endpoint.split(","), token=options.token, ca=options.ca)
+        settings = jobs_driver.callsign_settings(options)
         self.opened = contextlib.ExitStack()
         self.client = self.opened.enter_context(callsign.Client(settings))
         self.session = self.opened.enter_context(self.client.session(ttl=TTL_S))
@@ -117,8 +106,74 @@ class Kazoo:
         self.client.close()
 
 
+class AsyncCallsign:
+    """The calls of Callsign for tasks."""
+
+    def __init__(self, client: Any, session: Any) -> None:
+        self.client, self.session = client, session
+
+    @classmethod
+    @contextlib.asynccontextmanager
+    async def running(cls, options: Options) -> AsyncIterator["AsyncCallsign"]:
+        import callsign
+
+        async with (callsign.AsyncClient(jobs_driver.callsign_settings(options)) as client,
+                    client.session(ttl=TTL_S) as session):
+            yield cls(client, session)
+
+    async def create(self, name: str) -> None:
+        await self.put(name, 0)
+
+    async def put(self, name: str, value: int) -> None:
+        await self.client.put(name, 1, value)
+
+    async def get(self, name: str) -> None:
+        await self.client.get(name)
+
+    async def register(self, name: str) -> None:
+        await self.session.put(name, if_absent=True)
+
+
+class AsyncKazoo:
+    """The calls of Kazoo for tasks. kazoo has no interface for asyncio, so each task sends its
+    request without blocking, and a callback wakes it."""
+
+    def __init__(self, client: Any) -> None:
+        self.client = client
+
+    @classmethod
+    @contextlib.asynccontextmanager
+    async def running(cls, options: Options) -> AsyncIterator["AsyncKazoo"]:
+        with running(options) as program:
+            yield cls(program.client)
+
+    @staticmethod
+    async def wait(result: Any) -> None:
+        loop = asyncio.get_running_loop()
+        ready = loop.create_future()
+        result.rawlink(lambda _: loop.call_soon_threadsafe(ready.set_result, None))
+        await ready
+        result.get()
+
+    async def create(self, name: str) -> None:
+        await self.wait(self.client.create_async(name))
+
+    async def put(self, name: str, value: int) -> None:
+        await self.wait(self.client.set_async(name, b"%d" % value))
+
+    async def get(self, name: str) -> None:
+        synced = self.client.sync_async(name)
+        await self.wait(self.client.get_async(name))
+        synced.get()
+
+    async def register(self, name: str) -> None:
+        await self.wait(self.client.create_async(name, b"1", ephemeral=True))
+
+
 Program = Callsign | Kazoo
+AsyncProgram = AsyncCallsign | AsyncKazoo
 SYSTEMS = {"callsign": Callsign, "zookeeper": Kazoo}
+ASYNC_SYSTEMS = {"callsign": AsyncCallsign, "zookeeper": AsyncKazoo}
 
 
 @contextlib.contextmanager
@@ -128,8 +183,10 @@ def running(options: Options) -> Iterator[Program]:
     program.stop([])
 
 
-def in_process(work: Callable[[], float]) -> Connection:
+def in_process(options: Options, work: Callable[[], float]) -> Connection:
     """Starts `work`, whose result arrives on the pipe. Must be called before any client exists."""
+    # Once, instead of in each process that is forked.
+    importlib.import_module(SYSTEMS[options.system].package)
     ours, theirs = processes.Pipe(duplex=False)
     processes.Process(target=lambda: theirs.send(work()), daemon=True).start()
     theirs.close()
@@ -140,27 +197,6 @@ def pause(word: str) -> None:
     """Tells the caller how far the job is, and waits until it may continue."""
     print(word, flush=True)
     input()
-
-
-def name(options: Options, number: int) -> str:
-    return f"{options.prefix}/{number}"
-
-
-def rate(options: Options, threads: int, step: Callable[[int], None]) -> Figures:
-    """Repeats `step` in each thread. Each call gets a new number."""
-    numbers = itertools.count()
-
-    def repeat(until: float) -> int:
-        done = 0
-        while time.monotonic() < until:
-            step(next(numbers))
-            done += 1
-        return done
-
-    parallel(threads, repeat, [time.monotonic() + WARM_UP_S] * threads)
-    began = time.monotonic()
-    done = sum(parallel(threads, repeat, [began + options.seconds] * threads))
-    return {"rate": done / (time.monotonic() - began)}
 
 
 def create_names(options: Options, program: Program, count: int) -> list[str]:
@@ -175,15 +211,41 @@ def puts(options: Options, threads: int, count: int) -> Figures:
         return rate(options, threads, lambda number: program.put(names[number % count], number))
 
 
-def gets(options: Options) -> Figures:
+def gets(options: Options, threads: int) -> Figures:
     with running(options) as program:
         names = create_names(options, program, NAMES)
-        return rate(options, THREADS, lambda number: program.get(names[number % NAMES]))
+        return rate(options, threads, lambda number: program.get(names[number % NAMES]))
 
 
 def registrations(options: Options) -> Figures:
     with running(options) as program:
         return rate(options, THREADS, lambda number: program.register(name(options, number)))
+
+
+async def create_names_in_tasks(options: Options, program: AsyncProgram) -> list[str]:
+    names = [name(options, number) for number in range(NAMES)]
+    await asyncio.gather(*map(program.create, names))
+    return names
+
+
+async def puts_of_tasks(options: Options) -> Figures:
+    async with ASYNC_SYSTEMS[options.system].running(options) as program:
+        names = await create_names_in_tasks(options, program)
+        return await rate_of_tasks(options, THREADS,
+                                   lambda number: program.put(names[number % NAMES], number))
+
+
+async def gets_of_tasks(options: Options) -> Figures:
+    async with ASYNC_SYSTEMS[options.system].running(options) as program:
+        names = await create_names_in_tasks(options, program)
+        return await rate_of_tasks(options, THREADS,
+                                   lambda number: program.get(names[number % NAMES]))
+
+
+async def registrations_of_tasks(options: Options) -> Figures:
+    async with ASYNC_SYSTEMS[options.system].running(options) as program:
+        return await rate_of_tasks(options, THREADS,
+                                   lambda number: program.register(name(options, number)))
 
 
 def lock_cycles(options: Options, count: int) -> Figures:
@@ -211,7 +273,7 @@ def lock_cycles(options: Options, count: int) -> Figures:
             together.wait()
         return done
 
-    rivals = [in_process(compete) for _ in range(count)]
+    rivals = [in_process(options, compete) for _ in range(count)]
     together.wait()
     began = time.monotonic()
     together.wait()
@@ -248,7 +310,7 @@ def take_over(options: Options) -> Figures:
         standby.stop(taken)
         return finished
 
-    finished = in_process(stand_by)
+    finished = in_process(options, stand_by)
     holder = SYSTEMS[options.system](options)
     locks = take_shards(options, holder, THREADS)
     held.set()
@@ -262,8 +324,12 @@ def take_over(options: Options) -> Figures:
 JOBS: dict[str, Callable[[Options], Figures]] = {
     "one-put": lambda options: puts(options, 1, 1),
     "put": lambda options: puts(options, THREADS, NAMES),
-    "get": gets,
+    "one-get": lambda options: gets(options, 1),
+    "get": lambda options: gets(options, THREADS),
     "register": registrations,
+    "tasks-put": lambda options: asyncio.run(puts_of_tasks(options)),
+    "tasks-get": lambda options: asyncio.run(gets_of_tasks(options)),
+    "tasks-register": lambda options: asyncio.run(registrations_of_tasks(options)),
     "lock": lambda options: lock_cycles(options, 1),
     "contended": lambda options: lock_cycles(options, RIVALS),
     "shards": hold_shards,
@@ -271,19 +337,5 @@ JOBS: dict[str, Callable[[Options], Figures]] = {
 }
 
 
-def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("system", choices=SYSTEMS)
-    parser.add_argument("job", choices=JOBS)
-    for option in ("--endpoint", "--ca", "--token", "--cert", "--key", "--prefix"):
-        parser.add_argument(option)
-    parser.add_argument("--seconds", type=float, default=2)
-    parser.add_argument("--shards", type=int, default=1000)
-    options = parser.parse_args()
-    # Once, instead of in each process that is forked.
-    importlib.import_module(SYSTEMS[options.system].package)
-    print(json.dumps(JOBS[options.job](options)))
-
-
 if __name__ == "__main__":
-    main()
+    jobs_driver.main(SYSTEMS, JOBS)

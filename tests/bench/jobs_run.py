@@ -17,9 +17,13 @@ import jobs_systems
 import systems
 
 LIMIT_S = 60  # of one run, in addition to its planned time
+PYTHON = systems.TOOLS / "python" / "bin" / "python"
+# For each key of jobs.LANGUAGES. jobs/main.go describes what such a program takes and prints.
 PROGRAMS = {
     "go": [systems.TOOLS / "jobs"],
-    "python": [systems.TOOLS / "python" / "bin" / "python", "-B", systems.BENCH / "jobs_client.py"],
+    "python": [PYTHON, systems.BENCH / "jobs_client.py"],
+    "python-lists": [PYTHON, systems.BENCH / "jobs_lists.py"],
+    "command": [PYTHON, systems.BENCH / "jobs_command.py"],
 }
 BUSY = ("busy-lists", "busy-writes")  # jobs beside which a quiet program is measured
 run_numbers = itertools.count(1)
@@ -68,7 +72,9 @@ def command(options: argparse.Namespace, system: jobs_systems.System, job: Job,
 @contextlib.contextmanager
 def started(line: list[str], errors: IO[str], limit_s: float) -> Iterator[subprocess.Popen[str]]:
     """The program and its children are killed after `limit_s`, or at the end of the block."""
-    env = {**os.environ, "PYTHONPATH": str(systems.TOP / "client" / "python" / "src")}
+    # Python compiles its modules once, and outside of the source tree.
+    env = {"PYTHONPYCACHEPREFIX": str(systems.BUILD / "pycache"), **os.environ,
+           "PYTHONDONTWRITEBYTECODE": "", "PYTHONPATH": str(systems.TOP / "client/python/src")}
     with subprocess.Popen(line, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=errors,
                           text=True, env=env, start_new_session=True) as program:
         def kill() -> None:

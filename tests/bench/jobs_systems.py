@@ -38,7 +38,7 @@ class Callsign(systems.Callsign):
     """TLS and a token for clients, and certificates on both sides between replicas."""
 
     title = "callsign"
-    warm_up_s = 0.3
+    compiles_while_running = False
 
     def __init__(self, folder: pathlib.Path, network: Network | None = None) -> None:
         super().__init__(folder, secured=True, network=network)
@@ -76,7 +76,7 @@ class Etcd(systems.Etcd):
     """
 
     title = "etcd"
-    warm_up_s = 0.3
+    compiles_while_running = False
 
     def __init__(self, folder: pathlib.Path, network: Network | None = None) -> None:
         super().__init__(folder, secured=True, network=network)
@@ -116,8 +116,8 @@ class Etcd(systems.Etcd):
 class ZooKeeper(systems.ZooKeeper):
     """Certificates on both sides of all connections, and no access lists."""
 
-    title = "kazoo, ZooKeeper"
-    warm_up_s = 5  # the JVM compiles its code while it runs
+    title = "ZooKeeper"
+    compiles_while_running = True
     # Debian's jar does not name all that its TLS needs.
     class_path = ":".join([systems.ZooKeeper.class_path, *(
         f"/usr/share/java/netty-{part}.jar"

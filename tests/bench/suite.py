@@ -4,7 +4,7 @@
     suite.py [--quick] [--runs N] [--seconds S] [OPTION...] [MODE...]
 
 Modes, up to gap by default:
-    jobs          what applications do, through the Go and Python clients
+    jobs          what applications do, through the Go and Python clients and the command
     gap           how long no write gets through when the leader ends, is silent or slow (as root)
     fleet         3,000 programs with locks while one member fails, next to etcd
     size          millions of names, with the disks and links of rented machines (as root)
@@ -56,6 +56,7 @@ BY_DEFAULT = ("jobs", "gap")
 PEERS = {"jobs": ("etcd", "zookeeper"), "fleet": ("etcd",), "gap": ("etcd",), "consul": ("consul",),
          "size": ("etcd",)}
 RUN_S = 5
+SECONDS = {"jobs": 1.5}  # it has hundreds of runs; the other modes have RUN_S
 RUNS = {"gap": 5, "fleet": 2}  # the other modes have three
 
 
@@ -93,8 +94,9 @@ def arguments():
             parser.error(f"the rows {','.join(consul_jobs.LOADS)} need root; --rows selects others")
         if options.publish and consul_jobs.is_partial(options):
             parser.error("--publish needs both systems of consul, and all rows of each table")
-    if options.publish and (options.quick or (options.seconds or RUN_S) < RUN_S):
-        parser.error(f"--publish needs runs of at least {RUN_S} s")
+    usual_s = max(SECONDS.get(mode, RUN_S) for mode in options.modes)
+    if options.publish and (options.quick or (options.seconds or usual_s) < usual_s):
+        parser.error(f"--publish needs runs of at least {usual_s} s")
     if options.publish and options.modes != ["consul"] and jobs.is_partial(options):
         parser.error("--publish needs all rows, columns and systems of jobs")
     return options
@@ -102,7 +104,7 @@ def arguments():
 
 def options_of(mode, options):
     """With the number and the length of the runs."""
-    runs, seconds = (3, 1) if options.quick else (RUNS.get(mode, 3), RUN_S)
+    runs, seconds = (3, 1) if options.quick else (RUNS.get(mode, 3), SECONDS.get(mode, RUN_S))
     return argparse.Namespace(**{**vars(options), "runs": options.runs or runs,
                                  "seconds": options.seconds or seconds})
 

@@ -28,7 +28,9 @@ def built_programs(tmp_path_factory):
     python = subprocess.check_output([TOP / "client/python/check", "--python"], text=True).strip()
     with pytest.MonkeyPatch.context() as patch:
         patch.setitem(jobs_run.PROGRAMS, "go", [go])
-        patch.setitem(jobs_run.PROGRAMS, "python", [python, *jobs_run.PROGRAMS["python"][1:]])
+        for language, (program, *arguments) in jobs_run.PROGRAMS.items():
+            if program == jobs_run.PYTHON:
+                patch.setitem(jobs_run.PROGRAMS, language, [python, *arguments])
         yield
 
 
@@ -50,10 +52,9 @@ def series(*runs, failure=""):
 def test_every_job_has_a_figure(folder, language):
     jobs.run(options(folder, "--languages", language), folder)
     results = json.loads((folder / "results" / "jobs.json").read_text())
-    rows = set(jobs.ROWS) - {"scale", *(jobs.ONLY_GO if language == "python" else ())}
-    assert set(results[language]) == rows
+    assert list(results[language]) == list(jobs.LANGUAGES[language].labels)
     for row, columns in results[language].items():
-        assert list(columns) == ["all", "leader"]
+        assert list(columns) == ["all", "leader"][:jobs.LANGUAGES[language].columns_max]
         for by_system in columns.values():
             (run,) = by_system["callsign"]["runs"]
             assert run["seconds" if row in jobs.NOT_RATES else "rate"] > 0
@@ -127,6 +128,13 @@ def test_fleet_reports_programs_that_ended_between_two_commands(folder):
         programs.processes[0].wait()
         with pytest.raises(jobs_run.Failed):
             programs.ask("count")
+
+
+def test_warm_up_ends_when_two_rounds_have_gained_little():
+    assert not jobs.is_level([30_000, 30_000])
+    assert not jobs.is_level([1_000, 1_000, 1_000])
+    assert not jobs.is_level([10_000, 15_000, 20_000, 19_000])
+    assert jobs.is_level([10_000, 15_000, 20_000, 19_000, 20_500])
 
 
 def test_ratio_of_medians_is_above_one_if_callsign_is_better():
