@@ -103,10 +103,11 @@ func (c *Client) WatchWith(ctx context.Context, name string, opts WatchOptions, 
 // watcher turns the events of successive streams into one sequence of changes. It reports only
 // complete revisions and complete listings, so a broken stream leaves no partial state.
 type watcher struct {
-	t      *transport
-	query  url.Values
-	handle func(NodeEvent)
-	health *health
+	t          *transport
+	query      url.Values
+	withValues bool
+	handle     func(NodeEvent)
+	health     *health
 
 	names     *holdings // as reported to handle
 	values    values    // as reported to handle
@@ -151,7 +152,10 @@ func (e *wireEntry) holding() holding {
 }
 
 func (c *Client) newWatcher(query url.Values, handle func(NodeEvent)) *watcher {
-	return &watcher{t: c.t, query: query, handle: handle, names: newHoldings(), values: values{}, era: c.t.era()}
+	return &watcher{
+		t: c.t, query: query, withValues: query.Has("values"), handle: handle,
+		names: newHoldings(), values: values{}, era: c.t.era(),
+	}
 }
 
 func (w *watcher) report(ctx context.Context, e Event) {
@@ -159,21 +163,29 @@ func (w *watcher) report(ctx context.Context, e Event) {
 	w.flush(ctx)
 }
 
-// deliver reports the event before e, which thus was not the last of its revision or listing.
+// deliver reports e. With values, it keeps e, and reports the event before it, which thus was not
+// the last of its revision or listing.
 func (w *watcher) deliver(ctx context.Context, e NodeEvent) {
+	if !w.withValues {
+		w.call(ctx, e)
+		return
+	}
 	w.last.More = true
 	w.flush(ctx)
 	w.last = e
-	if !w.query.Has("values") {
-		w.flush(ctx)
-	}
 }
 
 func (w *watcher) flush(ctx context.Context) {
-	if w.last.Kind != "" && ctx.Err() == nil {
-		w.handle(w.last)
+	if w.last.Kind != "" {
+		w.call(ctx, w.last)
 	}
 	w.last = NodeEvent{}
+}
+
+func (w *watcher) call(ctx context.Context, e NodeEvent) {
+	if ctx.Err() == nil {
+		w.handle(e)
+	}
 }
 
 func (w *watcher) beginListing() {
@@ -205,7 +217,7 @@ func (w *watcher) onEvent(ctx context.Context, kind string, data []byte, id stri
 		return nil
 	}
 	err := decode(data, &w.decoded)
-	e := w.decoded
+	e := &w.decoded
 	e.kind = kind
 	lacksName := (kind == "put" || kind == "remove") && e.Name == ""
 	if err != nil || lacksName {
@@ -219,15 +231,15 @@ func (w *watcher) onEvent(ctx context.Context, kind string, data []byte, id stri
 		w.resumable, w.partial = false, nil
 		w.beginListing()
 	case w.listing != nil && kind == "synced":
-		w.reconcile(ctx, e)
+		w.reconcile(ctx, *e)
 	case w.listing != nil:
 		w.extendListing(e)
 	case e.Revision < w.revision || (e.Revision == w.revision && kind != "bookmark"):
 		return fmt.Errorf("%s event out of order", kind)
 	default:
-		w.partial = append(w.partial, e)
+		w.partial = append(w.partial, *e)
 		if id != "" {
-			w.commit(ctx, e)
+			w.commit(ctx, *e)
 		}
 	}
 	return nil
@@ -240,7 +252,7 @@ func (w *watcher) commit(ctx context.Context, last streamEvent) {
 		case "put":
 			w.put(ctx, e.holding())
 		case "remove":
-			if old, ok := w.names.byName[e.Name]; ok {
+			if old := w.names.find(e.Name); old != nil {
 				w.remove(ctx, *old, e.Revision)
 			}
 		case "set", "unset":
@@ -279,20 +291,20 @@ func (w *watcher) redescribed(entries *holdings, e streamEvent) []holding {
 
 // extendListing applies an event that precedes "synced". The replica lists the entries as they were
 // a moment ago, and then sends the changes since.
-func (w *watcher) extendListing(e streamEvent) {
+func (w *watcher) extendListing(e *streamEvent) {
 	switch e.kind {
 	case "put":
-		w.listing.put(e.holding())
+		w.listing.putListed(e.holding())
 	case "remove":
 		w.listing.remove(e.Name)
 	case "set", "unset":
-		w.listedValues.apply(e)
+		w.listedValues.apply(*e)
 	case "node_down":
 		for _, old := range w.listing.ofNode(e.NodeID) {
 			w.listing.remove(old.Name)
 		}
 	case "node_up", "node_changed":
-		for _, h := range w.redescribed(w.listing, e) {
+		for _, h := range w.redescribed(w.listing, *e) {
 			w.listing.put(h)
 		}
 	}
@@ -301,13 +313,13 @@ func (w *watcher) extendListing(e streamEvent) {
 // reconcile reports the differences between the known names and a complete listing.
 func (w *watcher) reconcile(ctx context.Context, synced streamEvent) {
 	changed := func(h *holding) bool {
-		old := w.names.byName[h.Name]
+		old := w.names.find(h.Name)
 		return old == nil || !h.equal(*old)
 	}
 	for _, h := range w.listing.matching(changed) {
 		w.reportName(ctx, EventPut, *h)
 	}
-	gone := func(h *holding) bool { return w.listing.byName[h.Name] == nil }
+	gone := func(h *holding) bool { return w.listing.find(h.Name) == nil }
 	for _, old := range w.names.matching(gone) {
 		w.remove(ctx, *old, synced.Revision)
 	}

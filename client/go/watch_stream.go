@@ -312,6 +312,8 @@ func (w *watcher) readEvents(ctx context.Context, from *endpoint, body io.Reader
 		field, value, _ := bytes.Cut(lines.Bytes(), []byte(":"))
 		value = bytes.TrimPrefix(value, []byte(" "))
 		switch {
+		case string(field) == "event" && string(value) == "put": // saves an allocation for each name
+			kind = "put"
 		case string(field) == "event":
 			kind = string(value)
 		case string(field) == "data" && len(data) < bodyBytesMax:
