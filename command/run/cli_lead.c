@@ -28,6 +28,9 @@
 /* Below this CPU limit, the workers of a service can keep this program from running in time. */
 static const double CPUS_MIN = 0.5;
 
+/* For a longer command, the handshake of a second connection is a small part of the time. */
+enum { POLL_DELAY_MS = 50 };
+
 /* Ends the wait. It is static because a signal may arrive until the process exits. */
 static struct cancel withdrawal;
 static struct reaper prepared_reaper; /* until the job takes it */
@@ -281,6 +284,7 @@ enum callsign_result cli_lead(struct cli_state *r)
                              .data = &j,
                              .ending = &j.ending.report,
                              .on_drained = on_drained,
+                             .poll_delay_ms = POLL_DELAY_MS,
                              .parent = inherited_lock};
     struct callsign candidate = call_detach(r->c, &withdrawal);
     enum callsign_result result;

@@ -31,6 +31,7 @@ class Link:
         self.rate: int | None = None  # bytes per second towards the target, over all connections
         self.delay_s = 0.0  # in each direction
         self.delivered_bytes = 0  # towards the target
+        self.connections = 0  # accepted so far
         self._wire = threading.Lock()
         self._listener = socket.create_server(address)
         self.port = self._listener.getsockname()[1]
@@ -59,6 +60,7 @@ class Link:
         with contextlib.suppress(OSError):
             while True:
                 client, _ = self._listener.accept()
+                self.connections += 1
                 threading.Thread(target=self._connect, args=(client,), daemon=True).start()
 
     def _connect(self, client):

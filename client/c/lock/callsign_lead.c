@@ -152,6 +152,7 @@ static bool take_lock(struct callsign_leadership *l, struct callsign_answer *a)
     struct locker_options options = {.locking = &locking, .is_single = true, .cancel = k->c.cancel};
 
     locker_keep_quiet(l->keeper->locker, k->past.quiet_ms);
+    locker_delay_poll(l->keeper->locker, k->poll_delay_ms);
     for (size_t failures = 0;; failures++) {
         const uint64_t now_ms = clock_now_ms();
         const bool is_first = k->c.until_ms == 0;
@@ -237,6 +238,7 @@ enum callsign_result lead_run(struct callsign *c, const struct callsign_lead *le
         .data = task->data,
         .ending = task->ending,
         .on_drained = task->on_drained,
+        .poll_delay_ms = task->poll_delay_ms,
         .parent = task->parent.text,
         .own_ending = {.outcome = "stopped", .has_duration = true},
         .past = task->past,

@@ -224,6 +224,9 @@ void candidate_release(struct callsign_leadership *l, struct callsign_answer *a)
         return; /* `work` has returned in a child */
     }
     cancel_set(&l->ending);
+    if (node.had_lock) {
+        locker_replace_delayed_poll(l->keeper->locker);
+    }
     if (locker_has_foreign(l->keeper->locker)) {
         /* Removing the node would release the locks of another program. */
         if (node.had_lock && node.ending.outcome != NULL) {

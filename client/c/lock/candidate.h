@@ -48,6 +48,7 @@ struct candidate {
     void (*on_drained)(void *data);      /* see struct lead_task */
     const char *parent;                  /* borrowed: the text of struct lead_parent */
     struct channel_ending own_ending;    /* sent if `ending` is NULL */
+    uint32_t poll_delay_ms;              /* see struct lead_task */
     uint64_t until_ms;
     uint64_t unanswered_node_id; /* see struct lead_task */
     struct tickets_past past;

@@ -21,6 +21,9 @@ struct lead_task {
     /* Called by another thread if a drain keeps an acquire from the free lock. It must not block.
      * May be NULL. */
     void (*on_drained)(void *data);
+    /* Work that ends within this time needs no second connection (locker_delay_poll()). In return,
+     * a removal of the name is noticed only after this time. May be 0. */
+    uint32_t poll_delay_ms;
     struct lead_parent parent;
     struct tickets_past past; /* zero before the first call */
     /* After a call: the last node whose creation got no response, or 0. It has no ticket. */

@@ -326,6 +326,26 @@ void locker_keep_quiet(struct locker *l, uint64_t until_ms)
     leave_locker(l);
 }
 
+void locker_delay_poll(struct locker *l, uint32_t delay_ms)
+{
+    enter_locker(l);
+    l->poll_delay_ms = delay_ms;
+    leave_locker(l);
+}
+
+void locker_replace_delayed_poll(struct locker *l)
+{
+    enter_locker(l);
+    if (clock_now_ms() < l->first_poll_ms) {
+        l->tickets.needs_list = true;
+        locker_wake(l);
+    }
+    while (clock_now_ms() < l->first_poll_ms && (l->tickets.needs_list || l->is_listing)) {
+        (void)transport_wait(&l->progress, &l->mutex, l->first_poll_ms);
+    }
+    leave_locker(l);
+}
+
 static bool has_ticket(struct locker *l, enum ticket_state state)
 {
     const struct list *all = &l->tickets.all;

@@ -47,7 +47,7 @@ struct locker {
 
     pthread_mutex_t mutex;
     pthread_cond_t wakes[LOCKER_THREADS_N];
-    pthread_cond_t progress; /* a callback has returned, or releases were answered */
+    pthread_cond_t progress; /* a callback has returned, or the sender has a response */
     pthread_t threads[LOCKER_THREADS_N];
     unsigned threads_count;
     size_t users; /* reference count: the keeper, and each lock */
@@ -64,6 +64,9 @@ struct locker {
     uint64_t long_poll_end_ms; /* when the sender ends that poll; UINT64_MAX: never */
     int64_t wall_lead_ms;      /* how far the wall clock was ahead of the lease clock, at most */
     uint64_t renewals;         /* calls of locker_renew() */
+    uint32_t poll_delay_ms;    /* see locker_delay_poll() */
+    uint64_t first_poll_ms;    /* when that delay ends, or 0 */
+    bool is_listing;           /* the sender waits for a list */
     bool is_used;              /* the cluster has accepted a ticket */
     bool needs_poll;           /* an acquire or a late copy of it may create a ticket */
     bool is_closed;            /* tells the notifier to exit */
@@ -118,6 +121,12 @@ bool locker_minds_foreign(struct locker *l);
 bool locker_sweep(struct locker *l, struct callsign *c, uint64_t incarnation);
 /* Delays all grants to the program until `until_ms`. */
 void locker_keep_quiet(struct locker *l, uint64_t until_ms);
+/* Delays the first poll by `delay_ms`, unless a ticket waits. A poll ends only with its connection,
+ * so this leaves the connection to the request that follows a short work. */
+void locker_delay_poll(struct locker *l, uint32_t delay_ms);
+/* During that delay, lists the tickets, so that locker_has_foreign() knows what a poll would have
+ * shown. Returns with the response, or at the end of the delay. */
+void locker_replace_delayed_poll(struct locker *l);
 
 /* Refuses the locks that wait, marks the held ones as lost, and waits for their callbacks. Returns
  * whether the work of a lock may still run, because it is not released. */

@@ -336,6 +336,9 @@ static void send_batch(struct lock_sender *sender)
     note_lock_answer(&r, &a);
     if (a.result == CALLSIGN_DONE && !l->needs_poll) {
         l->needs_poll = true;
+        if (l->poll_delay_ms != 0 && list_empty(&l->tickets.waiters)) {
+            l->first_poll_ms = clock_now_ms() + l->poll_delay_ms;
+        }
         (void)pthread_cond_signal(&l->wakes[LOCKER_LISTENER]);
     }
     is_settled = settle_batch(sender, &b, &a);
@@ -397,7 +400,10 @@ void *locker_run_sender(void *data)
         uint64_t due_ms;
 
         if (clock_now_ms() >= list_due_ms(&sender)) {
+            l->is_listing = true;
             list_tickets(&sender);
+            l->is_listing = false;
+            (void)pthread_cond_broadcast(&l->progress);
             locker_wake(l);
         }
         if (clock_now_ms() >= send_due_ms(&sender)) {
@@ -566,7 +572,8 @@ void *locker_run_listener(void *data)
     (void)pthread_mutex_lock(&l->mutex);
     while (!l->is_stopped) {
         const bool is_needed = l->needs_poll && l->tickets.lease_end_ms != 0;
-        const uint64_t due_ms = is_needed ? listener.retry.at_ms : UINT64_MAX;
+        const uint64_t due_ms =
+            is_needed ? MAX(listener.retry.at_ms, l->first_poll_ms) : UINT64_MAX;
 
         if (clock_now_ms() >= due_ms) {
             poll_tickets(&listener);
