@@ -1,7 +1,5 @@
 #include "base/decimal.h"
 
-#include <string.h>
-
 bool decimal_parse(const char *text, size_t len, uint64_t *ret_value)
 {
     uint64_t value = 0;
@@ -23,16 +21,15 @@ bool decimal_parse(const char *text, size_t len, uint64_t *ret_value)
 
 size_t decimal_format(uint64_t value, char ret_text[DECIMAL_MAX])
 {
-    char digits[DECIMAL_MAX];
-    size_t at = sizeof(digits);
-    size_t len;
+    size_t len = 1;
 
-    do {
-        digits[--at] = (char)('0' + value % 10);
-        value /= 10;
-    } while (value != 0);
-    len = sizeof(digits) - at;
-    memcpy(ret_text, digits + at, len);
+    for (uint64_t limit = 10; len < DECIMAL_MAX - 1 && value >= limit; limit *= 10) {
+        len++;
+    }
     ret_text[len] = '\0';
+    for (size_t at = len; at > 0; at--) {
+        ret_text[at - 1] = (char)('0' + value % 10);
+        value /= 10;
+    }
     return len;
 }

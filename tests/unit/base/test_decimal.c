@@ -10,7 +10,16 @@
 
 static void round_trips(void **state)
 {
-    static const uint64_t values[] = {0, 1, 9, 10, 99, 9007199254740993, INT64_MAX, UINT64_MAX};
+    static const uint64_t values[] = {0,
+                                      1,
+                                      9,
+                                      10,
+                                      99,
+                                      9007199254740993,
+                                      INT64_MAX,
+                                      9999999999999999999U,
+                                      10000000000000000000U,
+                                      UINT64_MAX};
     char text[DECIMAL_MAX];
 
     (void)state;
