@@ -159,32 +159,32 @@ func (c *Client) newWatcher(query url.Values, handle func(NodeEvent)) *watcher {
 }
 
 func (w *watcher) report(ctx context.Context, e Event) {
-	w.deliver(ctx, NodeEvent{Event: e})
+	w.deliver(ctx, &NodeEvent{Event: e})
 	w.flush(ctx)
 }
 
 // deliver reports e. With values, it keeps e, and reports the event before it, which thus was not
 // the last of its revision or listing.
-func (w *watcher) deliver(ctx context.Context, e NodeEvent) {
+func (w *watcher) deliver(ctx context.Context, e *NodeEvent) {
 	if !w.withValues {
 		w.call(ctx, e)
 		return
 	}
 	w.last.More = true
 	w.flush(ctx)
-	w.last = e
+	w.last = *e
 }
 
 func (w *watcher) flush(ctx context.Context) {
 	if w.last.Kind != "" {
-		w.call(ctx, w.last)
+		w.call(ctx, &w.last)
 	}
 	w.last = NodeEvent{}
 }
 
-func (w *watcher) call(ctx context.Context, e NodeEvent) {
+func (w *watcher) call(ctx context.Context, e *NodeEvent) {
 	if ctx.Err() == nil {
-		w.handle(e)
+		w.handle(*e)
 	}
 }
 
@@ -197,7 +197,7 @@ func (w *watcher) reportName(ctx context.Context, kind EventKind, h holding) {
 	if h.attributes != nil {
 		e.Attributes = copyAttributes(h.attributes)
 	}
-	w.deliver(ctx, e)
+	w.deliver(ctx, &e)
 }
 
 var errNoHistory = errors.New("the replica does not have the missed changes")

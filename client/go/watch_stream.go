@@ -309,11 +309,21 @@ func (w *watcher) readEvents(ctx context.Context, from *endpoint, body io.Reader
 	var data []byte
 	lines := bufio.NewScanner(body)
 	for lines.Scan() {
-		field, value, _ := bytes.Cut(lines.Bytes(), []byte(":"))
+		line := lines.Bytes()
+		if string(line) == "event: put" { // begins each name of a listing
+			kind = "put"
+			continue
+		}
+		if len(line) == 0 {
+			if err := w.dispatch(ctx, from, kind, data, id); err != nil {
+				return err
+			}
+			kind, data, id = "", data[:0], ""
+			continue
+		}
+		field, value, _ := bytes.Cut(line, []byte(":"))
 		value = bytes.TrimPrefix(value, []byte(" "))
 		switch {
-		case string(field) == "event" && string(value) == "put": // saves an allocation for each name
-			kind = "put"
 		case string(field) == "event":
 			kind = string(value)
 		case string(field) == "data" && len(data) < bodyBytesMax:
@@ -321,11 +331,6 @@ func (w *watcher) readEvents(ctx context.Context, from *endpoint, body io.Reader
 			data = append(data, '\n')
 		case string(field) == "id":
 			id = string(value)
-		case len(lines.Bytes()) == 0:
-			if err := w.dispatch(ctx, from, kind, data, id); err != nil {
-				return err
-			}
-			kind, data, id = "", data[:0], ""
 		}
 	}
 	if err := lines.Err(); err != nil {

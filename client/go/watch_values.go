@@ -23,7 +23,7 @@ func (e *streamEvent) value() Value { return Value{Key: e.Key, Data: e.Data, Rev
 
 func (w *watcher) reportValue(ctx context.Context, kind EventKind, v Value) {
 	v.Data = append([]byte(nil), v.Data...)
-	w.deliver(ctx, NodeEvent{Kind: kind, Revision: v.Revision, Value: v})
+	w.deliver(ctx, &NodeEvent{Kind: kind, Revision: v.Revision, Value: v})
 }
 
 // reconcileValues reports the differences to a complete listing. It compares the contents too,
