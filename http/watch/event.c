@@ -109,19 +109,24 @@ struct event *event_of_change(struct buf *scratch, struct history *h,
     return make(scratch, c->revision, mark);
 }
 
-struct event *event_of_entry(struct buf *scratch, const struct entry *e,
-                             const struct registry_view *view)
+void event_add_entry(struct buf *scratch, const struct entry *e, const struct registry_view *view)
 {
     struct node_info holder;
 
-    buf_reset(scratch);
+    if (scratch->len > 0) {
+        buf_put_char(scratch, '\n'); /* ends the previous entry */
+    }
     buf_put_string(scratch, "event: put\ndata: ");
     entry_put_fields(scratch, e);
     if (view != NULL && registry_view_find_node(view, e->owner.node_id, &holder)) {
         put_holder(scratch, &holder);
     }
     buf_put_string(scratch, "}\n");
-    return make(scratch, e->owner.revision, 0);
+}
+
+struct event *event_of_entries(const struct buf *scratch)
+{
+    return make(scratch, 0, 0);
 }
 
 struct event *event_of_value(struct buf *scratch, const struct value *v)

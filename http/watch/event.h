@@ -50,15 +50,17 @@ struct event_forms {
     struct event *at[EVENT_FORMS_COUNT];
 };
 
+/* Appends an entry that exists when the stream begins to `scratch`, which is empty or has other
+ * entries. Unless `view` is NULL, it has the address and attributes of its node in that view. */
+void event_add_entry(struct buf *scratch, const struct entry *e, const struct registry_view *view);
+
 /* These return an event that the caller has to release, and overwrite `scratch`. */
 
 /* Formats a change. Returns NULL if the form needs contents that `h` no longer has. */
 struct event *event_of_change(struct buf *scratch, struct history *h,
                               const struct history_change *c, enum event_form form);
-/* Formats an entry that exists when the stream begins. Unless `view` is NULL, the event has the
- * address and the attributes of the entry's node in that view. */
-struct event *event_of_entry(struct buf *scratch, const struct entry *e,
-                             const struct registry_view *view);
+/* Returns the entries that event_add_entry() has collected, as one event, which has no id. */
+struct event *event_of_entries(const struct buf *scratch);
 /* Formats a value that exists when the stream begins. The event has no contents if v->bytes is
  * NULL. */
 struct event *event_of_value(struct buf *scratch, const struct value *v);

@@ -33,6 +33,7 @@ enum {
     /* Limits of one slice: the bytes that are queued, and the entries that are examined. */
     SLICE_BYTES = 32 * 1024,
     SLICE_ENTRIES = 5000,
+    GROUP_BYTES = 2048, /* entries are queued together until they have this size */
     DIRTY_BYTES = 4096, /* a write of this size leaves buffer pages to release */
     /* libmicrohttpd's own buffer, used for clients without chunked coding. */
     BLOCK_BYTES = 1024,
@@ -365,6 +366,16 @@ static bool walks_on(struct entry_walk *w, const char *name, size_t len)
     return false;
 }
 
+static void push_entries(struct stream *s)
+{
+    struct buf *entries = &hub_of(s)->scratch;
+
+    if (entries->len > 0) {
+        push(s, event_of_entries(entries), false);
+        buf_reset(entries);
+    }
+}
+
 static bool on_entry(void *data, const struct entry *e)
 {
     struct entry_walk *w = data;
@@ -372,7 +383,10 @@ static bool on_entry(void *data, const struct entry *e)
 
     /* Names removed with their node have no owner. There may be millions. */
     if (e->owner.revision != 0 && watchset_has(s->watcher.member.filter, e)) {
-        push(s, event_of_entry(&hub_of(s)->scratch, e, s->with_nodes ? s->view : NULL), false);
+        event_add_entry(&hub_of(s)->scratch, e, s->with_nodes ? s->view : NULL);
+    }
+    if (hub_of(s)->scratch.len >= GROUP_BYTES) {
+        push_entries(s);
     }
     return walks_on(w, e->name, e->name_len);
 }
@@ -432,7 +446,9 @@ static void walk_view(struct stream *s)
     struct entry_walk w = {.stream = s};
 
     if (!s->is_after_names) {
+        buf_reset(&hub_of(s)->scratch);
         registry_view_walk_range(s->view, &range, on_entry, &w);
+        push_entries(s);
         range.after_len = 0;
     }
     if (!w.full && s->with_values) {
