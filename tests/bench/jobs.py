@@ -86,10 +86,10 @@ PYTHON_LABELS = {
 PYTHON_LIST_LABELS = {
     "list-group": "lists of 100 names per second",
     "list-names": "the same with 10,000 names",
-    "tasks-list": "the same with asyncio",
+    "tasks-list": "asyncio: lists of 10,000 names per second",
     "follow-group": "watches of 100 names that are synced per second; aetcd only lists them",
-    "follow": "the same with 10,000 names",
-    "tasks-follow": "the same with asyncio",
+    "follow": "the same with watches of 10,000 names",
+    "tasks-follow": "asyncio: the same with watches of 10,000 names",
 }
 COMMAND_LABELS = {
     "put": "`put` per second",
