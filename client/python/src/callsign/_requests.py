@@ -151,7 +151,7 @@ def page(
     """The result has the cursor of the next page, if there is one."""
 
     def parse(response: Response) -> tuple[list[Entry], str | None]:
-        entries, following = decode_page(response.data, addresses)
+        entries, following = decode_page(response.data)
         return entries, check_cursor(following, cursor)
 
     query = {"env_id": env_id, "prefix": check_name(prefix) if prefix else None,

@@ -9,7 +9,6 @@ import asyncio
 import contextlib
 import dataclasses
 import itertools
-import operator
 import re
 from collections.abc import Awaitable, Callable, Collection, Mapping
 from typing import Any, NamedTuple
@@ -17,7 +16,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from ._activity import Scope
-from ._entries import decode_lines, parse_entry
+from ._entries import decode_lines, parse_entry, put_events
 from ._errors import Closed, Error, Unavailable
 from ._http import HttpError, Reply
 from ._members import Endpoint, Rank
@@ -35,7 +34,6 @@ _KINDS = ("put", "remove", "node_down", "node_up", "node_changed", "bookmark", "
           "set", "unset")
 _PUT = b"event: put\ndata: "
 _PUTS = re.compile(rb"(?:%s[^\n]*+\n\n)++" % _PUT)  # as a replica lists the names
-_name_of = operator.attrgetter("name")
 
 
 class _NodeChange(NamedTuple):
@@ -116,7 +114,7 @@ class _Names:
     def apply(self, change: _Change, revision: int) -> list[Event]:
         if isinstance(change, Entry):
             self._put(change)
-            return [Event("put", change.revision, change)]
+            return put_events([change])
         if isinstance(change, Value):
             self.values[change.key] = change
             return [Event("set", change.revision, value=change)]
@@ -136,11 +134,11 @@ class _Names:
                 events.append(Event("remove", revision, old))
         return events
 
-    def put_all(self, entries: list[Entry]) -> None:
+    def put_all(self, entries: Mapping[str, Entry]) -> None:
         if self._by_node is None:
-            self.entries.update(zip(map(_name_of, entries), entries, strict=True))
+            self.entries.update(entries)
         else:
-            for entry in entries:
+            for entry in entries.values():
                 self._put(entry)
 
     def _of_node(self, node_id: int) -> Collection[str]:
@@ -427,10 +425,10 @@ class Stream:
         old, new = self._names.entries, self._listing.entries
         had, has = self._names.values, self._listing.values
         self._names, self._listing = self._listing, _Names()
+        changed = (entry for name, entry in new.items() if old.get(name) != entry)
         return [
             *(Event("remove", revision, entry) for name, entry in old.items() if name not in new),
-            *[Event("put", e.revision, e) for name, e in new.items()
-              if name not in old or old[name] != e],
+            *put_events(changed if old else new.values()),
             *(Event("unset", revision, value=v) for key, v in had.items() if key not in has),
             *(Event("set", v.revision, value=v) for key, v in has.items() if had.get(key) != v),
             Event("synced", revision),

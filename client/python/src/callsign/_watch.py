@@ -107,14 +107,14 @@ class AsyncWatch(Activity):
         if not self._queue:
             return None
         event = self._queue[0]
-        if event.kind == "remove":
+        if event.kind == "put" and event.entry:
+            self._entries[event.entry.name] = event.entry
+        elif event.kind == "remove":
             self._entries.pop(event.name, None)
         elif event.kind == "unset":
             self._values.pop(event.name, None)
         elif event.value:
             self._values[event.name] = event.value
-        elif event.entry:
-            self._entries[event.name] = event.entry
         return self._queue.popleft()
 
     async def _await_event(self, timeout: float | None) -> None:
