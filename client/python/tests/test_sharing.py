@@ -7,7 +7,7 @@ import random
 import pytest
 from support import LIMIT, problem, relay, scripted
 
-from callsign import AsyncClient, Conflict, OutcomeUnknown, Refused
+from callsign import AsyncClient, Conflict, OutcomeUnknown, Refused, RemoveValue
 
 NAMES = "abcdef"  # the first two go alone
 
@@ -208,6 +208,38 @@ def test_batch_without_a_response_is_unknown(play, client):
         assert batch.deliver() == 409 and revisions(client)["d"] == later
 
     play(script, timeout=5)
+
+
+def test_no_fence_is_sent_when_the_key_may_be_forgotten(play, monkeypatch):
+    async def script(own, server):
+        tasks, _ = await begin_writes(own, server)
+        tasks.pop("d").cancel()
+        with pytest.raises(OutcomeUnknown):
+            await tasks["c"]
+        await asyncio.gather(*tasks.values(), return_exceptions=True)
+        assert sum(request.path.startswith("/api/batch") for request in server.requests) == 1
+
+    monkeypatch.setattr("callsign._batch.REPEAT_MAX", 0)
+    play(script)
+
+
+@pytest.mark.parametrize("later", ["set", "large set", "remove", "batch"])
+def test_later_change_does_not_overtake_a_shared_write(play, client, later):
+    async def script(own, server):
+        tasks, batch = await begin_writes(own, server)
+        change = asyncio.create_task({
+            "set": lambda: own.set_value("d", b"new"),
+            "large set": lambda: own.set_value("d", b"new" * 2000),
+            "remove": lambda: own.remove_value("d"),
+            "batch": lambda: own.batch([RemoveValue("d")]),
+        }[later]())
+        await own.put("d", 1, 1)  # a name is no key, so this does not wait
+        assert not change.done()
+        batch.deliver()
+        await asyncio.gather(change, *tasks.values())
+        assert all(value.data != b"old" for value in client.list_values("d"))
+
+    play(script)
 
 
 def test_closing_the_client_ends_a_batch(play):

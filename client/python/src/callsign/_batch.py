@@ -26,7 +26,7 @@ from ._errors import Error, OutcomeUnknown, Refused
 from ._gathering import pause_after
 from ._model import BatchResult, Entry, Get, Put, SetValue
 from ._system import backoff, now
-from ._transport import Request
+from ._transport import REPEAT_MAX, Request
 from ._writer import Caller
 
 # A conflict or a cancellation costs the other callers further requests, and often recurs.
@@ -51,6 +51,7 @@ class Batch:
         self._results: dict[str, Entry | int | None] = {}
         self._sender: asyncio.Task[None] | None = None
         self._inquiry: asyncio.Task[None] | None = None
+        self._forgotten_at = 0.0  # from then on, its key may no longer show the outcome
         self._is_decided = False  # the cluster has its key
         self._waiting = 0  # callers
         self._stopped = asyncio.Event()  # also set when it is settled
@@ -83,6 +84,7 @@ class Batch:
             return None
         ops = [member.op for member in self._members.values()]
         self._request = request = _requests.batch(self._scope.env_id, ops, self._incarnation)
+        self._forgotten_at = now() + REPEAT_MAX
         request.optional = request.stays = True
         request.is_abandoned = self._is_abandoned
         self._sender = self._scope.transport.spawn(self._send(request), now=True)
@@ -98,7 +100,7 @@ class Batch:
         try:
             await self._stopped.wait()
             if not self._settled.done():
-                await self._await_inquiries(deadline)
+                await self._await_inquiries(min(deadline, self._forgotten_at))
             return self._results.get(name)
         finally:
             self._waiting -= 1

@@ -117,14 +117,14 @@ class AsyncClient:
             raise RuntimeError("the client is in use in another event loop")
         return self._scope
 
-    async def _change[T](self, request: Request[T], ops: Iterable[Op]) -> T:
+    async def _change[T](self, request: Request[T], ops: Sequence[Op]) -> T:
         scope = self._open()
         for op in ops:
             if isinstance(op, Put):
                 scope.overtake(op.name, op.node_id, op.process_id)
             elif isinstance(op, Remove):
                 scope.overtake(op.name)
-        return await scope.send(request)
+        return await self._sharing.change(request, ops)
 
     async def put(
         self, name: str, node_id: int, process_id: int, *, if_absent: bool = False,
@@ -206,7 +206,7 @@ class AsyncClient:
     async def remove_value(self, key: str, *, if_revision: int | None = None) -> None:
         """Removes a value. Raises `NotFound` or `Conflict`."""
         op = RemoveValue(key, if_revision=if_revision)
-        await self._open().send(_values.change(self._env_id, op))
+        await self._change(_values.change(self._env_id, op), [op])
 
     async def list_values(self, prefix: str = "", *, stale: bool = False) -> builtins.list[Value]:
         """Returns the values with a prefix. Each 1000, or each MiB, are read at one revision."""

@@ -3,19 +3,23 @@
 If a batch has no effect, as after a conflict of one name, each of its callers sends its own
 request. Writes share only with replicas that apply the client's floor. Otherwise the next write of
 a caller could overtake its cancelled batch, even at the same replica.
+
+A lone request is faster than a batch, so it would regularly overtake an earlier call. A change of
+a name therefore waits while a call for that name shares, and then goes alone.
 """
 
 import asyncio
-from collections.abc import Callable
-from typing import cast
+from collections.abc import Callable, Iterable
+from typing import NamedTuple, cast
 
 from ._activity import Scope
 from ._batch import Batch
 from ._changes import SEND_MIN, Change
 from ._errors import Unavailable
 from ._gathering import Gathering
-from ._model import Entry, Put, SetValue
+from ._model import Entry, Op, Put, SetValue, ValueOp
 from ._system import now
+from ._tasks import wait_at_most
 from ._transport import Request
 
 _VALUE_BYTES_MAX = 4 << 10  # above that, base64 costs more than sharing saves
@@ -26,6 +30,11 @@ _WRITES_MAX = 64
 _RECOVERY_TRIPS = 10
 
 
+class _Subject(NamedTuple):
+    name: str
+    is_value: bool
+
+
 class Sharing:
     """The writes of one client, or those of one incarnation of a session."""
 
@@ -33,25 +42,54 @@ class Sharing:
         self._scope, self._incarnation = scope, incarnation
         self._places = asyncio.Semaphore(_WRITES_MAX)
         self._gatherings: dict[tuple[type, bool], Gathering[Batch]] = {}
+        self._shared: dict[_Subject, asyncio.Event] = {}  # set at the end of the call that shares
 
     async def write[T: (Entry, int)](
         self, op: Put | SetValue, alone: Callable[[], Request[T]]
     ) -> T:
         """Applies a checked operation. `alone` makes a request with the same effect."""
-        if isinstance(op, SetValue) and len(op.data) > _VALUE_BYTES_MAX:
-            return await self._scope.send(alone())
-        deadline = now() + self._scope.timeout
+        deadline, subject = now() + self._scope.timeout, _subject_of(op)
         await self._scope.transport.take_place(self._places, deadline)
         try:
-            batch = self.join(op, deadline)
-            if batch is not None:
-                result = await batch.outcome(_name_of(op), deadline)
-                if result is not None:
-                    return cast(T, result)
-                self.check_time(deadline)
+            if subject in self._shared:
+                await self._await_shared([subject], deadline)
+            elif batch := self.join(op, deadline):
+                return await self._write_shared(op, alone, batch, deadline)
             return await self.send_alone(op, alone(), deadline - now())
         finally:
             self._places.release()
+
+    async def change[T](self, request: Request[T], ops: Iterable[Op]) -> T:
+        """Sends a request that never shares, after the shared writes of the same names."""
+        deadline = now() + self._scope.timeout
+        await self._scope.transport.take_place(self._places, deadline)
+        try:
+            if self._shared:
+                await self._await_shared(map(_subject_of, ops), deadline)
+            return await self._scope.send(request, deadline - now())
+        finally:
+            self._places.release()
+
+    async def _await_shared(self, subjects: Iterable[_Subject], deadline: float) -> None:
+        for end in [self._shared[subject] for subject in subjects if subject in self._shared]:
+            await wait_at_most(end, deadline - now())
+            self.check_time(deadline)
+
+    async def _write_shared[T: (Entry, int)](
+        self, op: Put | SetValue, alone: Callable[[], Request[T]], batch: Batch, deadline: float
+    ) -> T:
+        subject = _subject_of(op)
+        self._shared[subject] = asyncio.Event()
+        try:
+            result = await batch.outcome(subject.name, deadline)
+            if result is not None:
+                return cast(T, result)
+            self.check_time(deadline)
+            return await self.send_alone(op, alone(), deadline - now())
+        finally:
+            end = self._shared.pop(subject)
+            if not self._scope.transport.loop.is_closed():  # else the garbage collector calls
+                end.set()
 
     def join(self, op: Put | SetValue, deadline: float) -> Batch | None:
         """Adds a write to a batch, whose `outcome` the caller must await. None: it goes alone."""
@@ -63,13 +101,14 @@ class Sharing:
             return None
         if deadline - now() < _RECOVERY_TRIPS * transport.round_trip + SEND_MIN:
             return None
-        name = _name_of(op)
-        size = len(name.encode()) + (len(op.data) if isinstance(op, SetValue) else 0)
-        batch = gathering.join(size, deadline)
+        name, value_bytes = _subject_of(op).name, len(op.data) if isinstance(op, SetValue) else 0
+        if value_bytes > _VALUE_BYTES_MAX:
+            return None
+        batch = gathering.join(len(name.encode()) + value_bytes, deadline)
         return batch if batch.add(name, op, deadline) else None
 
     def check_time(self, deadline: float) -> None:
-        """Raises `Unavailable` if a batch without effect has left no time for another request."""
+        """Raises `Unavailable` if a batch has left no time for another request."""
         if deadline - now() < SEND_MIN:
             why = self._scope.transport.last_failure or "no response"
             raise Unavailable("unreachable", f"no replica could serve the request: {why}")
@@ -87,8 +126,10 @@ class Sharing:
         return self._gatherings[kind]
 
 
-def _name_of(op: Put | SetValue) -> str:
-    return op.name if isinstance(op, Put) else op.key
+def _subject_of(op: Op) -> _Subject:
+    if isinstance(op, ValueOp):
+        return _Subject(op.key, is_value=True)
+    return _Subject(op.name, is_value=False)
 
 
 class Registration(Change[Entry]):
