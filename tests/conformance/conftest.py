@@ -1,5 +1,6 @@
-"""One suite for the clients in C, Go, Python, Rust and Erlang. tests/conformance/build makes a
-driver for each, which reads the usual variables and DRIVER_TIMEOUT_MS:
+"""One suite for the clients in C, Go, Python, Rust, Erlang, Node.js and Java.
+tests/conformance/build makes a driver for each, which reads the usual variables and
+DRIVER_TIMEOUT_MS:
 
     put NAME NODE PROCESS [if-absent] | get NAME | remove NAME | list PREFIX
         prints one of: ok NODE PROCESS REVISION (remove: ok; list: ok COUNT), not_found,
@@ -67,6 +68,12 @@ prints ok PROCESS, or foreign NODE for the name of another client. settings prin
 SCHEME://HOST:PORT, and the four files. watch has no options, and may print no synced. For each line
 of input, it prints one line: copy, and NAME NODE for each name of an Erlang node in its mirror.
 Only this driver has set KEY TEXT, which sets a value without a guard, and prints ok or a failure.
+
+The small clients, for Node.js and Java, have put, get, remove, list, writes, elect, watch without
+options, session without zone and error, and lead without prepare. Their sessions have no locks. So
+in locks, which has no try, each line lock is a concurrent call of lead, whose work returns at the
+line release. Their holders poll their tickets, and are told to stop when a quarter of the ttl is
+left. Their waiters may poll or repeat the acquire.
 """
 
 import contextlib

@@ -1,4 +1,4 @@
-"""Compares the copies of all clients with a list: copy_scene.py FOLDER SEED
+"""Compares the copies of all clients with a list: copy_scene.py FOLDER SEED [SMALL-CLIENT]
 
 In each round, the handlers block, a large revision follows, and a fault hits the streams in the
 middle of it. The seed chooses the changes and the order of the faults. This needs a network of its
@@ -15,7 +15,7 @@ import signal
 import subprocess
 import sys
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Any
 
 import drivers
@@ -239,20 +239,26 @@ def prepare_network() -> None:
         pathlib.Path("/proc/sys/net/ipv4", name).write_text("4096 65536 131072")
 
 
-def main(folder: pathlib.Path, seed: int) -> None:
+def start_watchers(env: dict[str, str], small_client: str | None) -> Iterator[Watcher]:
+    if small_client:
+        yield Watcher(small_client, env)
+        return
+    yield ErlangMirror("erlang", env)
+    for client in drivers.COMPLETE:
+        yield Watcher(client, env)
+        yield Watcher(client, env, "values")
+
+
+def main(folder: pathlib.Path, seed: int, small_client: str | None = None) -> None:
     prepare_network()
     with clusters.Cluster(folder) as cluster, contextlib.ExitStack() as stack:
         cluster.start().wait_ready()
         endpoints = ",".join(f"http://{api.HOST}:{replica.http_port}" for replica in cluster)
         env = {**os.environ, "CALLSIGN_ENDPOINTS": endpoints}
-        watchers = [stack.enter_context(contextlib.closing(ErlangMirror("erlang", env)))]
-        for client in drivers.COMPLETE:
-            for options in ([], ["values"]):
-                watcher = Watcher(client, env, *options)
-                stack.callback(watcher.close)
-                watchers.append(watcher)
+        watchers = [stack.enter_context(contextlib.closing(watcher))
+                    for watcher in start_watchers(env, small_client)]
         Scene(cluster, watchers, seed).play()
 
 
 if __name__ == "__main__":
-    main(pathlib.Path(sys.argv[1]), int(sys.argv[2]))
+    main(pathlib.Path(sys.argv[1]), int(sys.argv[2]), *sys.argv[3:])

@@ -13,6 +13,10 @@ WITH_LOCKS = (*ALL, "erlang")
 # A Locker of these calls lead instead of opening a session. Rust and Erlang have only one way.
 LEADERS = tuple(f"{client}-lead" for client in COMPLETE)
 GO_AND_PYTHON = ("go", "python")
+# These keep only some of the rules, so each test names them.
+SMALL = ("node", "java")
+SMALL_LEADERS = tuple(f"{client}-lead" for client in SMALL)
+ALL_LEADERS = (*LEADERS, *SMALL_LEADERS)
 
 DEFAULT_TTL_S = 10
 DEFAULT_TIMEOUT_S = 5
@@ -169,10 +173,10 @@ class Concurrent(Running):
 
 
 class Locker(Concurrent):
-    """A session with locks, or a caller of lead if `client` is one of LEADERS."""
+    """A session with locks, or a caller of lead if `client` is one of ALL_LEADERS."""
 
     def __init__(self, client, env, path, ttl_s, *node):
-        command = "lead" if client in LEADERS else "locks"
+        command = "lead" if client in ALL_LEADERS else "locks"
         super().__init__(client.removesuffix("-lead"), env, path, command, ttl_s * 1000, *node)
 
     def expect_grant(self, name):

@@ -49,14 +49,15 @@ def scheduled_faults(folder, seed):
 
 
 class Election:
-    """One candidate in each language. A leader is asked to resign, and is replaced."""
+    """One candidate of each client. A leader is asked to resign, and is replaced."""
 
-    def __init__(self, stack, env, folder):
+    def __init__(self, stack, env, folder, clients):
+        self.clients = clients
         self.numbers, self.candidates = itertools.count(), []
         self.start = lambda client: self.candidates.append(stack.enter_context(drivers.Running(
             client, env, folder / f"elect-{next(self.numbers)}", "elect", "leader", TTL_MS)))
         self.resigned = set()
-        for client in drivers.WITH_LEASES:
+        for client in clients:
             self.start(client)
 
     def turn(self):
@@ -67,7 +68,7 @@ class Election:
                 self.start(candidate.client)
 
     def have_all_led(self):
-        return {one.client for one in self.candidates if one.work()} == set(drivers.WITH_LEASES)
+        return {one.client for one in self.candidates if one.work()} == set(self.clients)
 
     def tokens(self):
         """In the order of time."""
@@ -112,11 +113,11 @@ class Changes:
         return seen
 
 
-def check_no_overlap_and_no_missed_change(folder, seed):
+def check_no_overlap_and_no_missed_change(folder, seed, watching_clients, leading_clients):
     with scheduled_faults(folder, seed) as env, contextlib.ExitStack() as stack:
         watchers = [stack.enter_context(drivers.Running(c, env, folder / c, "watch", "w/"))
-                    for c in drivers.COMPLETE]
-        election, changes = Election(stack, env, folder), Changes(env)
+                    for c in watching_clients]
+        election, changes = Election(stack, env, folder, leading_clients), Changes(env)
 
         def have_seen_all():
             return all(changes.count_seen(watcher) == len(changes.events) for watcher in watchers)

@@ -16,6 +16,7 @@ REVOKE = r"^DELETE /api/nodes/"
 LIST = r"^GET /api/nodes/\d+/locks"
 POLL = LIST + r"\S*wait=[0.]*[1-9]"
 ACQUIRE = r'"acquire": ?\[\{'
+WAIT = POLL + r"|^POST /api/locks\S*wait=[0.]*[1-9]"  # a poll, or an acquire that waits
 RELEASE = r'"release": ?\[\{'
 
 # With this ttl, no periodic heartbeat repairs anything during a test.

@@ -33,7 +33,7 @@ def finish_work(scene, client, holder):
     """Returns a time before which no successor may begin."""
     loss = holder.expect_loss("a")
     assert loss.cause == "removed"
-    if client in drivers.LEADERS or client.endswith("erlang"):
+    if client in drivers.ALL_LEADERS or client.endswith("erlang"):
         return loss.time
     if client != "rust":
         holder.save("a", holder.path.name)

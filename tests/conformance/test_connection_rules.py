@@ -26,8 +26,9 @@ WATCH = r"^GET /api/watch"
 LOOKUP = r"^GET /api/registry|^POST /api/lookup"
 
 each_client = pytest.mark.parametrize("client", drivers.WITH_LOCKS)
+each_client_also_small = pytest.mark.parametrize("client", [*drivers.WITH_LOCKS, *drivers.SMALL])
 each_client_with_endpoints = pytest.mark.parametrize("client", drivers.WITH_LEASES)
-each_client_with_watches = pytest.mark.parametrize("client", drivers.COMPLETE)
+each_client_with_watches = pytest.mark.parametrize("client", [*drivers.COMPLETE, *drivers.SMALL])
 each_client_that_shares = pytest.mark.parametrize("client", ["go", "python", "erlang"])
 
 
@@ -154,7 +155,7 @@ def test_a_slow_handshake_is_used(folder, client):
         clusters.eventually("a lookup succeeds", succeeds)
 
 
-@each_client
+@each_client_also_small
 def test_a_slow_replica_gets_few_attempts(scene, client):
     locker = scene.start(client, DEFAULT_TTL_S)
     locker.lock("a")
@@ -178,7 +179,7 @@ def test_a_refused_watch_backs_off(scene, client):
     watcher.wait_for("synced")
 
 
-@each_client
+@each_client_also_small
 @pytest.mark.parametrize("fault", [gateways.LOSE_REQUEST, gateways.IGNORE])
 def test_a_session_in_a_crowd_moves_and_polls_again(scene, client, fault):
     make_crowd(scene.replica, 200)
@@ -196,7 +197,7 @@ def test_a_session_in_a_crowd_moves_and_polls_again(scene, client, fault):
     assert locker.expect_loss("a").cause == "removed"
 
 
-@each_client
+@each_client_also_small
 def test_forgotten_connections_cost_no_lock(scene, client):
     locker = scene.start(client, DEFAULT_TTL_S)
     scene.gateway.latency_s = 0.1  # so that the requests overlap, and fill a pool

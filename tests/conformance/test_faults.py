@@ -27,12 +27,12 @@ def sandbox(folder):
         yield one
 
 
-@pytest.mark.parametrize("client", drivers.ALL)
+@pytest.mark.parametrize("client", [*drivers.ALL, *drivers.SMALL])
 def test_names_arrive_unchanged(sandbox, client):
     check_names_arrive_unchanged(sandbox, client)
 
 
-@pytest.mark.parametrize("client", drivers.COMPLETE)
+@pytest.mark.parametrize("client", [*drivers.COMPLETE, *drivers.SMALL])
 def test_calls_survive_each_fault_of_one_replica(sandbox, client):
     """Replica 1 is the first endpoint. A write that was carried out twice would be refused."""
     for number, fault in enumerate(FAULTS, 1):
@@ -45,7 +45,7 @@ def test_calls_survive_each_fault_of_one_replica(sandbox, client):
         sandbox("heal")
 
 
-@pytest.mark.parametrize("client", drivers.ALL)
+@pytest.mark.parametrize("client", [*drivers.ALL, *drivers.SMALL])
 def test_an_outage_is_not_taken_for_a_free_name(sandbox, client):
     sandbox("lose-quorum")
     printed = drivers.call(client, sandbox.env, "get", "absent", timeout_ms=4000)
@@ -54,7 +54,7 @@ def test_an_outage_is_not_taken_for_a_free_name(sandbox, client):
     assert drivers.call(client, sandbox.env, "get", "absent") == "not_found"
 
 
-@pytest.mark.parametrize("client", drivers.COMPLETE)
+@pytest.mark.parametrize("client", [*drivers.COMPLETE, *drivers.SMALL])
 def test_tls_and_tokens(folder, client):
     with sandboxes.Sandbox(folder, "--secure") as sandbox:
         assert drivers.call(client, sandbox.env, "put", "a", 1, 2).startswith("ok 1 2")
@@ -62,7 +62,7 @@ def test_tls_and_tokens(folder, client):
         assert drivers.call(client, sandbox.env, "get", "a") == "refused unauthorized"
 
 
-@pytest.mark.parametrize("client", drivers.COMPLETE)
+@pytest.mark.parametrize("client", [*drivers.COMPLETE, *drivers.SMALL])
 def test_a_watcher_forgets_the_names_of_a_dead_node(sandbox, folder, client):
     check_that_a_watcher_forgets_a_dead_node(sandbox, folder, client)
 
@@ -122,4 +122,10 @@ def test_erlang_tls_and_tokens(folder):
 
 @pytest.mark.parametrize("seed", fixtures.seeds(ROUNDS))
 def test_no_overlap_and_no_missed_change(folder, seed):
-    check_no_overlap_and_no_missed_change(folder, seed)
+    check_no_overlap_and_no_missed_change(folder, seed, drivers.COMPLETE, drivers.WITH_LEASES)
+
+
+@pytest.mark.parametrize("client", drivers.SMALL)
+@pytest.mark.parametrize("seed", fixtures.seeds(ROUNDS))
+def test_no_overlap_and_no_missed_change_in_a_small_client(folder, seed, client):
+    check_no_overlap_and_no_missed_change(folder, seed, [client], [client, client, "go"])

@@ -13,7 +13,7 @@ from lock_scene import LEASE, LONG_TTL_S, LockScene
 
 import cluster as clusters
 
-LIBRARIES = ["c", "c-lead", "go", "python", "erlang"]
+LIBRARIES = ["c", "c-lead", "go", "python", "erlang", *drivers.SMALL_LEADERS]
 CLIENTS = [*LIBRARIES, "go-lead", "python-lead", "run"]
 INVALID = ["", "x" * 129, "x" * 2000, "two words", "line\n", "\x7f", "m\u00fcnchen",
            os.fsdecode(b"\xff")]

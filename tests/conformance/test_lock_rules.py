@@ -20,6 +20,7 @@ from lock_scene import (
     RELEASE,
     REVOKE,
     RIVAL,
+    WAIT,
     LockScene,
     let_pass,
 )
@@ -30,10 +31,13 @@ TTL_S = 4
 FIXED_NODE = 3
 
 each_client = pytest.mark.parametrize("client", drivers.WITH_LOCKS)
-each_leader = pytest.mark.parametrize("client", drivers.LEADERS)
-each_client_and_leader = pytest.mark.parametrize("client", [*drivers.WITH_LOCKS, *drivers.LEADERS])
+each_leader = pytest.mark.parametrize("client", drivers.ALL_LEADERS)
+each_client_and_leader = pytest.mark.parametrize(
+    "client", [*drivers.WITH_LOCKS, *drivers.ALL_LEADERS])
+each_client_also_small = pytest.mark.parametrize("client", [*drivers.WITH_LOCKS, *drivers.SMALL])
 # Erlang kills a holder that has lost its lock.
-each_client_whose_work_continues = pytest.mark.parametrize("client", drivers.ALL)
+each_client_whose_work_continues = pytest.mark.parametrize(
+    "client", [*drivers.ALL, *drivers.SMALL])
 each_client_with_try = pytest.mark.parametrize("client", drivers.WITH_LEASES)
 each_client_with_fixed_nodes = pytest.mark.parametrize("client", drivers.COMPLETE)
 
@@ -82,7 +86,7 @@ def test_a_shorter_ttl_counts(scene, client):
 
 
 def assert_has_time_to_stop(scene, locker, ttl_s):
-    margin_s = ttl_s / 4 if locker.client == "go" else ttl_s / 10
+    margin_s = ttl_s / 4 if locker.client in ("go", *drivers.SMALL) else ttl_s / 10
     scheduler_s = ttl_s / 20  # what a busy machine may add
     loss = locker.expect_loss("a")
     assert loss.cause == "no_proof"
@@ -127,7 +131,7 @@ def test_a_late_grant_waits_for_a_proof(scene, client):
     assert locker.expect_grant("a").time > healed
 
 
-@pytest.mark.parametrize("client", [*drivers.COMPLETE, *drivers.LEADERS])
+@pytest.mark.parametrize("client", [*drivers.COMPLETE, *drivers.ALL_LEADERS])
 def test_a_late_response_to_an_acquire_waits_for_a_proof(scene, client):
     """Go does not poll while its heartbeats fail, so only this gives it a late grant."""
     locker = scene.start(client, TTL_S)
@@ -146,7 +150,7 @@ def test_a_late_response_to_an_acquire_waits_for_a_proof(scene, client):
 
 @pytest.mark.parametrize(("client", "next_acquire"), [
     *itertools.product(drivers.WITH_LOCKS, [gateways.PASS, gateways.IGNORE]),
-    *itertools.product(drivers.LEADERS, [None]),
+    *itertools.product(drivers.ALL_LEADERS, [None]),
 ])
 def test_four_heartbeats_in_a_ttl(scene, client, next_acquire):
     locker = scene.start(client, TTL_S)
@@ -287,7 +291,7 @@ def test_a_release_outlasts_its_caller(scene, client, fault):
     scene.wait_states("a")
 
 
-@each_client
+@each_client_also_small
 def test_a_lock_is_released_after_its_lease(scene, client):
     without_lease = scene.backup()
     locker = scene.start(client, LONG_TTL_S)
@@ -298,7 +302,7 @@ def test_a_lock_is_released_after_its_lease(scene, client):
     scene.wait_states("a")
 
 
-@each_client
+@each_client_also_small
 def test_a_cancelled_waiter_leaves_the_queue(scene, client):
     locker = scene.start(client, LONG_TTL_S)
     scene.queue(locker, "a")
@@ -307,7 +311,7 @@ def test_a_cancelled_waiter_leaves_the_queue(scene, client):
     scene.wait_states("a", "held")
 
 
-@each_client
+@each_client_also_small
 def test_a_cancelled_acquire_without_response_is_released(scene, client):
     locker = scene.start(client, LONG_TTL_S)
     scene.gateway.set(gateways.LOSE_RESPONSE, f"{ACQUIRE}|{LIST}")
@@ -319,7 +323,7 @@ def test_a_cancelled_acquire_without_response_is_released(scene, client):
     scene.wait_states("a")
 
 
-@each_client
+@each_client_also_small
 @pytest.mark.parametrize("others", [[], ["held"]], ids=["free", "taken"])
 def test_a_late_acquire_is_released(scene, client, others):
     locker = scene.start(client, LONG_TTL_S)
@@ -333,7 +337,7 @@ def test_a_late_acquire_is_released(scene, client, others):
     scene.wait_states("a", *others)
 
 
-@each_client
+@each_client_also_small
 def test_late_copies_do_not_affect_the_next_attempt(scene, client):
     locker = scene.start(client, TTL_S)
     scene.gateway.set(gateways.DUPLICATE, f"{ACQUIRE}|{RELEASE}")
@@ -358,22 +362,23 @@ def wait_connected(scene, name):
                         lambda: all(one.get("connected", True) for one in scene.tickets(name)))
 
 
-@each_client
+@each_client_also_small
 def test_a_waiter_keeps_its_place(scene, client):
     locker = scene.start(client, 10)
     scene.gateway.set(gateways.LOSE_RESPONSE, ACQUIRE)
     scene.queue(locker, "a")
     scene.acquire("a", process=2)
     scene.gateway.set(gateways.PASS)
-    scene.gateway.interrupt(gateways.LOSE_REQUEST, POLL)
-    scene.wait_requests(POLL, 2, since=time.monotonic())
+    poll = WAIT if client in drivers.SMALL else POLL
+    scene.gateway.interrupt(gateways.LOSE_REQUEST, poll)
+    scene.wait_requests(poll, 2, since=time.monotonic())
     wait_connected(scene, "a")
     scene.release("a")
     locker.expect_grant("a")
     assert scene.states("a") == ["held", "waiting"]
 
 
-@each_client
+@each_client_also_small
 def test_a_forgotten_waiter_queues_again(scene, client):
     locker = scene.start(client, TTL_S)
     scene.queue(locker, "a")
@@ -419,7 +424,7 @@ def test_a_forgotten_poll_is_replaced(scene, client):
     locker.expect_grant("a")
 
 
-@each_client
+@each_client_also_small
 def test_a_loss_has_its_cause(scene, client):
     locker = scene.start(client, LONG_TTL_S)
     for name in "removed", "replaced", "kept":

@@ -13,7 +13,7 @@ TTL_MS = 6000
 HEARTBEAT = r"/heartbeat"
 LOOKUP = r"^(GET /api/registry|POST /api/lookup)"
 
-pytestmark = pytest.mark.parametrize("client", drivers.COMPLETE)
+pytestmark = pytest.mark.parametrize("client", [*drivers.COMPLETE, *drivers.SMALL])
 
 
 class Scene(LockScene):

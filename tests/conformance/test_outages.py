@@ -151,7 +151,7 @@ def test_an_outage_is_one_warning_with_its_cause_and_one_line_of_recovery(progra
             assert re.search(cause, session.told("error")[0], re.IGNORECASE)
 
 
-@pytest.mark.parametrize("client", drivers.WITH_LEASES)
+@pytest.mark.parametrize("client", [*drivers.WITH_LEASES, *drivers.SMALL])
 def test_a_timeout_names_the_last_cause(folder, client):
     """The deadline passes during a request that follows the failure."""
     script = Script([NO_LEADER, SILENCE])
@@ -159,7 +159,7 @@ def test_a_timeout_names_the_last_cause(folder, client):
     assert done.stdout == "unavailable\n" and "no_leader" in done.stderr
 
 
-@pytest.mark.parametrize("client", drivers.WITH_LEASES)
+@pytest.mark.parametrize("client", [*drivers.WITH_LEASES, *drivers.SMALL])
 def test_a_timeout_names_the_endpoint_that_refuses_connections(folder, client):
     with socket.socket() as closed:
         closed.bind((api.HOST, 0))

@@ -10,7 +10,7 @@ from lock_scene import LONG_TTL_S, RELEASE, REVOKE, LockScene, let_pass
 
 import cluster as clusters
 
-REPORTERS = (*drivers.LEADERS, "erlang", "rust")
+REPORTERS = (*drivers.ALL_LEADERS, "erlang", "rust")
 ROUNDING_MS = 5
 ENDING = f"{RELEASE}|{REVOKE}"
 

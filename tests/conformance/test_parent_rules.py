@@ -29,7 +29,7 @@ def lead(scene, client, name, variables):
     return leader
 
 
-@pytest.mark.parametrize("client", drivers.LEADERS)
+@pytest.mark.parametrize("client", drivers.ALL_LEADERS)
 def test_a_part_of_a_job_leads_on_a_drained_host(scene, client):
     # With one of these three, the limit of the attribute falls within a character.
     names = ["job:1", *("x" * length + "\u20ac" * 300 for length in range(3))]
@@ -44,7 +44,7 @@ def test_a_part_of_a_job_leads_on_a_drained_host(scene, client):
         lead(scene, client, f"step-{number}", inherited).process.kill()
 
 
-@pytest.mark.parametrize("client", drivers.LEADERS)
+@pytest.mark.parametrize("client", drivers.ALL_LEADERS)
 def test_an_invalid_inherited_lock_is_ignored(scene, client):
     for number, (variable, value) in enumerate(INVALID):
         name = f"name-{number}"

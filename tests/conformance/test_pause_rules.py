@@ -21,7 +21,7 @@ GRACE_S = 3
 SLACK_S = 2  # for the scheduler of a busy machine
 HOUR_S = 3600
 
-pytestmark = pytest.mark.parametrize("client", [*drivers.WITH_LEASES, *drivers.LEADERS, "run"])
+pytestmark = pytest.mark.parametrize("client", [*drivers.WITH_LEASES, *drivers.ALL_LEADERS, "run"])
 
 
 class PauseScene(LockScene):

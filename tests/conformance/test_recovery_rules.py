@@ -126,6 +126,8 @@ def test_a_planned_restart_does_not_pause_a_watch_in_a_crowd(stack, folder):
 
 
 def promised_outage_s(client):
+    if client in drivers.SMALL:  # they leave the same time to stop
+        client = "go"
     page = (clusters.TOP / "docs/locks.md").read_text()
     row = rf"^\|[^|]*\b{MANUAL_NAMES[client]}\b.*\| (\d+) % of `ttl`, less 1 s \| ([\d.]+) s \|$"
     percent, seconds = map(float, re.search(row, page, re.M).groups())
@@ -133,7 +135,7 @@ def promised_outage_s(client):
     return seconds
 
 
-@pytest.mark.parametrize("client", [*MANUAL_NAMES, *drivers.LEADERS])
+@pytest.mark.parametrize("client", [*MANUAL_NAMES, *drivers.ALL_LEADERS])
 @pytest.mark.parametrize("fault", [gateways.NO_LEADER, gateways.IGNORE])
 def test_a_holder_survives_the_outage_that_the_manual_gives(scene, client, fault):
     """The outage begins at the worst moment: with a heartbeat, when the last proof is oldest."""

@@ -52,7 +52,6 @@ def test_a_holder_is_moved_paused_and_resumed(stack, folder, client):
     check_move_pause_and_resume(LockScene(stack, folder), client)
 
 
-def test_clients_of_both_versions_elect_and_watch_under_faults(folder, monkeypatch):
-    monkeypatch.setattr(drivers, "COMPLETE", (*RELEASED, "c"))
-    monkeypatch.setattr(drivers, "WITH_LEASES", drivers.COMPLETE)
-    check_no_overlap_and_no_missed_change(folder, seed=1)
+def test_clients_of_both_versions_elect_and_watch_under_faults(folder):
+    clients = (*RELEASED, "c")
+    check_no_overlap_and_no_missed_change(folder, 1, clients, clients)

@@ -45,7 +45,7 @@ CASES = {
 }
 
 
-@pytest.mark.parametrize("client", drivers.ALL)
+@pytest.mark.parametrize("client", [*drivers.ALL, *drivers.SMALL])
 @pytest.mark.parametrize("case", CASES)
 def test_responses(folder, client, case):
     words, responses, expected = CASES[case]
@@ -80,7 +80,7 @@ class RateLimit(Script):
         return page(429, Retry_After="2")
 
 
-@pytest.mark.parametrize("client", [*drivers.ALL, "erlang"])
+@pytest.mark.parametrize("client", [*drivers.ALL, *drivers.SMALL, "erlang"])
 def test_retry_after_is_honoured(folder, client):
     script = RateLimit()
     assert script.call(client, folder, GET).startswith("ok 3 42")

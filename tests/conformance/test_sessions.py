@@ -1,5 +1,5 @@
 """Sessions of all clients. That of the C library is its keeper, which leaves an undecided change to
-the program, and whose attributes are fixed."""
+the program, and whose attributes are fixed. The same holds for the small clients."""
 
 import contextlib
 import signal
@@ -14,6 +14,8 @@ import sandboxes
 TTL_MS = 3000  # a session notices a lost lease after a third of it
 LONG_TTL_MS = 600_000
 SHORT_MS = 3000  # for calls that end at the deadline
+
+each_client = pytest.mark.parametrize("client", [*drivers.COMPLETE, *drivers.SMALL])
 
 
 class Scene:
@@ -52,7 +54,7 @@ def scene(folder):
         yield Scene(stack, folder)
 
 
-@pytest.mark.parametrize("client", drivers.COMPLETE)
+@each_client
 def test_closing_releases_only_its_names(scene, client):
     session = scene.start(client, LONG_TTL_MS)
     for name in "kept", "removed", "replaced":
@@ -67,7 +69,7 @@ def test_closing_releases_only_its_names(scene, client):
     assert session.log() == []
 
 
-@pytest.mark.parametrize("client", drivers.COMPLETE)
+@each_client
 def test_names_last_as_long_as_the_program(scene, client):
     session = scene.start(client)
     assert session.call("put", "a", 1) == "ok"
@@ -80,7 +82,7 @@ def test_names_last_as_long_as_the_program(scene, client):
     scene.wait_names({})
 
 
-@pytest.mark.parametrize("client", drivers.COMPLETE)
+@each_client
 def test_free_names_return_after_a_lost_lease_and_others_are_reported(scene, client):
     session = scene.start(client)
     for process, name in enumerate(("free", "taken", "removed")):
@@ -92,7 +94,8 @@ def test_free_names_return_after_a_lost_lease_and_others_are_reported(scene, cli
     scene.gateway.set(gateways.PASS)
     session.wait_for("lost")
     scene.wait_names({"free": (session.node, 0), "taken": ("7", 7)})
-    assert drivers.call(client, scene.sandbox.env, "node", session.node) == "ok here:1 a"
+    reader = "c" if client in drivers.SMALL else client  # these cannot read a node
+    assert drivers.call(reader, scene.sandbox.env, "node", session.node) == "ok here:1 a"
 
     # The lost name is forgotten.
     scene.do("remove", "taken")
@@ -123,7 +126,7 @@ def test_new_attributes_keep_the_names_and_outlast_the_lease(scene, client):
     assert drivers.call(client, scene.sandbox.env, "node", session.node) == "ok here:1 b"
 
 
-@pytest.mark.parametrize("client", drivers.GO_AND_PYTHON)
+@pytest.mark.parametrize("client", [*drivers.GO_AND_PYTHON, *drivers.SMALL])
 @pytest.mark.parametrize("later", ["put", "remove"])
 def test_a_cancelled_put_that_arrives_late_undoes_no_later_change(scene, client, later):
     session = scene.start(client, LONG_TTL_MS)

@@ -12,7 +12,7 @@ def scene(stack, folder):
     return LockScene(stack, folder)
 
 
-@pytest.mark.parametrize("client", [*drivers.WITH_LOCKS, *drivers.LEADERS])
+@pytest.mark.parametrize("client", [*drivers.WITH_LOCKS, *drivers.SMALL, *drivers.ALL_LEADERS])
 def test_a_holder_is_moved_paused_and_resumed(scene, client):
     check_move_pause_and_resume(scene, client)
 

@@ -22,7 +22,7 @@ PROXIES = {
     "adds_a_charset": [r"http-response replace-header Content-Type (.*) '\1; charset=utf-8'"],
 }
 
-pytestmark = pytest.mark.parametrize("client", drivers.WITH_LEASES)
+pytestmark = pytest.mark.parametrize("client", [*drivers.WITH_LEASES, *drivers.SMALL])
 
 
 class ProxyScene(LockScene):

@@ -13,7 +13,9 @@ import cluster as clusters
 WRITE = r"^PUT /api/values"
 OTHER_MACHINE = 10**15  # a number above the clock of this machine
 
-pytestmark = pytest.mark.parametrize("client", drivers.WITH_LEASES)
+each_client = pytest.mark.parametrize("client", [*drivers.WITH_LEASES, *drivers.SMALL])
+# The small clients only count.
+each_client_with_a_clock = pytest.mark.parametrize("client", drivers.WITH_LEASES)
 each_origin = pytest.mark.parametrize("is_shared", [False, True], ids=["clock", "shared"])
 
 
@@ -49,6 +51,7 @@ def start_holder(scene, client, is_shared=False, **options):
     return locker
 
 
+@each_client
 @each_origin
 def test_an_abandoned_change_is_not_applied_later(scene, client, is_shared):
     locker = start_holder(scene, client, is_shared, timeout_s=4)
@@ -60,6 +63,7 @@ def test_an_abandoned_change_is_not_applied_later(scene, client, is_shared):
     assert stored(scene) == "third"
 
 
+@each_client
 @each_origin
 def test_a_second_copy_is_not_applied_later(scene, client, is_shared):
     locker = start_holder(scene, client, is_shared)
@@ -73,6 +77,7 @@ def test_a_second_copy_is_not_applied_later(scene, client, is_shared):
     assert stored(scene) == "third"
 
 
+@each_client
 def test_an_overtaken_change_is_sent_again(scene, client):
     locker = start_holder(scene, client)
     scene.gateway.set(gateways.LOSE_REQUEST, WRITE)
@@ -85,6 +90,7 @@ def test_an_overtaken_change_is_sent_again(scene, client):
     assert scene.ask("GET", "/api/values/a").revision == revision + 1
 
 
+@each_client
 def test_concurrent_changes_need_one_request_each(scene, client):
     locker = start_holder(scene, client)
 
@@ -100,6 +106,7 @@ def test_concurrent_changes_need_one_request_each(scene, client):
     clusters.eventually("no change needs a second request", lambda: count_requests() == 20)
 
 
+@each_client
 def test_concurrent_unsettled_changes_raise_the_number_once(scene, client):
     """With a number each, they would overtake each other for as long as the replicas are slow."""
     locker = start_holder(scene, client, is_shared=True)
@@ -124,6 +131,7 @@ def test_concurrent_unsettled_changes_raise_the_number_once(scene, client):
     clusters.eventually("the number rises by one", lambda: measure_rise() == 1)
 
 
+@each_client_with_a_clock
 def test_changes_of_another_process_are_ordered(scene, client):
     locker = start_holder(scene, client)
     abandoned = now_us()

@@ -14,8 +14,8 @@ LONG_MS = clusters.WAIT_S * 1000
 OLD, NEW = 1001, 2002  # no other part of a request ends like this, or has it as a process
 
 each_writer = pytest.mark.parametrize(("client", "verb"), [
-    *((client, "put") for client in drivers.ALL),
-    *((client, "set") for client in drivers.WITH_LEASES)])
+    *((client, "put") for client in (*drivers.ALL, *drivers.SMALL)),
+    *((client, "set") for client in (*drivers.WITH_LEASES, *drivers.SMALL))])
 
 
 class Scene(LockScene):
@@ -66,7 +66,7 @@ def test_an_abandoned_write_does_not_replace_a_later_one(scene, client, verb):
     assert scene.stored(verb) == NEW
 
 
-@pytest.mark.parametrize("client", drivers.ALL)
+@pytest.mark.parametrize("client", [*drivers.ALL, *drivers.SMALL])
 def test_an_abandoned_put_does_not_undo_a_later_removal(scene, client):
     writer = scene.start_writer(client)
     assert writer.succeeds("put", "a", NEW, LONG_MS)
