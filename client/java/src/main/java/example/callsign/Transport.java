@@ -1,0 +1,28 @@
+package example.callsign;
+
+import java.util.List;
+import java.util.function.Function;
+
+/** What the calls of a client share. Any thread may use it. */
+final class Transport {
+    final Settings settings;
+    final List<Endpoint> endpoints;
+    final Writer writer = new Writer();
+    volatile int first; // the endpoint that gave the last result
+    volatile boolean isClosed;
+
+    Transport(Settings settings) {
+        this.settings = settings;
+        endpoints = settings.endpoints().stream().map(uri -> new Endpoint(uri, settings)).toList();
+    }
+
+    /** Gives a successful response to `parse`, which throws Json.Malformed if it is foreign. */
+    <T> T send(Request request, Function<Response, T> parse) {
+        return new Call<>(this, request, parse).run();
+    }
+
+    void close() {
+        isClosed = true;
+        endpoints.forEach(Endpoint::close);
+    }
+}
