@@ -161,8 +161,12 @@ build_erlang() {
     step erlang-build "compiling the client for Erlang" client/erlang/compile "$plain"
 }
 
+build_java() {
+    step java-build "compiling the client for Java" client/java/check --classpath "$plain"
+}
+
 build_drivers() {
-    once build_erlang || return
+    once build_erlang && once build_java && once get_linters || return
     step drivers "building the drivers of the clients" tests/conformance/build "$plain"
 }
 

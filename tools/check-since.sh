@@ -29,7 +29,8 @@ needs_of() { # PATH
     tests/conformance/* | tests/services/*) echo clients compatibility long ;;
     tests/consul/* | consul/examples/* | tools/get-consul) echo consul ;;
     tests/docker/*) echo docker ;;
-    tests/drill/* | tools/get-typescript | tools/typescript/*) echo drill ;;
+    tests/drill/*) echo drill ;;
+    tools/get-typescript | tools/typescript/*) echo node drill ;;
     tests/erlang/*) echo erlang ;;
     tests/generators/*) echo generators ;;
     tests/kubernetes/* | tools/get-kubernetes) echo kubernetes ;;
@@ -69,6 +70,8 @@ needs_of() { # PATH
     client/go/*) echo go clients compatibility ;;
     client/python/*) echo python clients compatibility ;;
     client/erlang/*) echo erlang clients compatibility ;;
+    client/node/*) echo node clients drill ;;
+    client/java/*) echo java clients drill ;;
     client/*) echo all compatibility ;;
     lunatic/registry-api/*) echo lunatic clients compatibility ;;
     lunatic/*) echo lunatic ;;

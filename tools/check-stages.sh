@@ -236,6 +236,7 @@ stage_chaos() {
     if is_chosen erlang && once build_erlang; then
         concurrently stage_erlang
     fi
+    once get_linters && once build_java || return
     chaos locks
 }
 
@@ -329,6 +330,19 @@ stage_erlang() {
     once check_erlang
 }
 
+stage_node() {
+    local -x TMPDIR=$memory_tmp
+    once build_plain && once get_linters && once get_tool typescript || return
+    step_test node "checking and testing the client for Node.js" ' passed' \
+        client/node/check "$plain"
+}
+
+stage_java() {
+    local -x TMPDIR=$memory_tmp
+    once build_plain && once build_java || return
+    step_test java "checking and testing the client for Java" ' passed' client/java/check "$plain"
+}
+
 stage_compatibility() {
     local -x TMPDIR=$memory_tmp
     once build_plain && once build_drivers && once build_release || return
@@ -340,7 +354,7 @@ stage_compatibility() {
 check_drill() { # NAME RUNS
     local -x TMPDIR=$memory_tmp CALLSIGN_DRILL_RUNS=$2
     once build_plain && once build_erlang || return
-    once get_linters && once get_tool typescript || return
+    once get_linters && once get_tool typescript && once build_java || return
     step drill-build "building the programs for the drill" tests/drill/build "$plain" || return
     step_pytest "$1" "drilling the examples, and programs with planted bugs" "$plain" \
         -n $((jobs * 6)) --dist loadgroup --timeout=900 tests/drill

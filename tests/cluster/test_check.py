@@ -10,7 +10,8 @@ import pytest
 import cluster as clusters
 
 DEFAULT = {"lint", "unit", "smoke", "essentials", "go", "python", "sim"}
-CI = DEFAULT | {"cluster", "chaos", "erlang", "asan", "cluster-asan", "tsan", "tidy", "alone"}
+CI = DEFAULT | {"cluster", "chaos", "erlang", "node", "java", "asan", "cluster-asan", "tsan",
+                "tidy", "alone"}
 ALL = CI | {"clients", "lunatic"}
 STAGES = "tools/check-stages.sh"
 SCRIPTS = ("check", STAGES, "tools/check-builds.sh", "tools/check-since.sh",
@@ -103,6 +104,8 @@ def stages_run(done):
     ("client/c/text.c", ALL | {"compatibility"}),
     ("client/go/locker.go", {"clients", "compatibility"}),
     ("client/erlang/callsign/src/callsign.erl", {"erlang", "clients", "compatibility"}),
+    ("client/node/src/index.js", {"node", "clients", "drill"}),
+    ("client/java/pom.xml", {"java", "clients", "drill"}),
     ("lunatic/registry-api/src/lib.rs", {"lunatic", "clients", "compatibility"}),
     ("client/examples/Election.java", ALL | {"drill"}),
     ("tests/cluster/test_operations.py", {"clients", "files", "tests/cluster/test_operations.py"}),
