@@ -55,7 +55,7 @@ func (a *applications) runWords(callsign, name string, first int, options ...str
 	return append(words, "--")
 }
 
-// loopWords returns the command line of a candidate in Go or Python.
+// loopWords returns the command line of a candidate in Go, Python, Node.js or Java.
 func (a *applications) loopWords(program string, first int, mode string, names ...string) func() []string {
 	endpoints := "CALLSIGN_ENDPOINTS=" + strings.Join(a.endpoints(first), ",")
 	return fixed(append([]string{"env", endpoints, program, mode}, names...)...)
@@ -78,8 +78,8 @@ func (a *applications) candidatesInC() []*candidate {
 	return all
 }
 
-// allCandidates returns one of each kind. The self-test has none of a release, and no
-// lunatic node.
+// allCandidates returns one of each kind. The self-test has none of a release, none in Node.js or
+// Java, and no lunatic node.
 func (a *applications) allCandidates() []*candidate {
 	path := func(name string) string { return filepath.Join(a.run.o.candidates, name) }
 	var all []*candidate
@@ -116,6 +116,8 @@ func (a *applications) allCandidates() []*candidate {
 		addRun("slow-run", a.built("callsign"), "--stop-timeout", gracePeriods["slow-run"].String())
 		addRun("released-run", path("released-callsign"))
 		addLoop("released-go", "lock")
+		addLoop("node", "lead")
+		addLoop("java", "lead")
 	}
 	if a.hasSteeredName() {
 		for _, program := range []string{"go", "released-go", "python"} {

@@ -30,7 +30,8 @@ import (
 	"callsign.example/callsign"
 )
 
-// candidate.py has the same values, and ../applications.go the same environment and lease.
+// The other candidates have the same values, and ../applications.go the same environment and
+// lease.
 const (
 	envID = 1
 	ttl   = 3 * time.Second
