@@ -98,6 +98,14 @@ COMMAND_LABELS = {
     "list-names": "the same with 10,000 names",
     "run": "`run -- true` or `etcdctl lock` per second",
 }
+
+
+def small_client_labels(workers: str) -> dict[str, str]:
+    return {"put": f"puts per second, {workers}",
+            "get": f"linearizable gets per second, {workers}",
+            "list-names": "lists of 10,000 names per second"}
+
+
 LANGUAGES = {
     "go": Language("Go", "etcd", "etcd", GO_LABELS, warm_up=("put", "lock")),
     "python": Language("Python", "zookeeper", "kazoo, ZooKeeper", PYTHON_LABELS,
@@ -105,7 +113,12 @@ LANGUAGES = {
     "python-lists": Language("Python's lists", "etcd", "aetcd, etcd", PYTHON_LIST_LABELS,
                              columns_max=1),
     "command": Language("The command", "etcd", "etcdctl", COMMAND_LABELS, columns_max=1),
+    "node": Language("Node.js", "etcd", "etcd3", small_client_labels("16 callers"), columns_max=1),
+    "java": Language("Java", "etcd", "jetcd", small_client_labels("16 threads"), columns_max=1),
 }
+# The tables of each report, by its name. Each can be published without the other.
+REPORTS = {"jobs": ("go", "python", "python-lists", "command"),
+           "jobs --languages node,java": ("node", "java")}
 # "scale" has a table of its own, for Go.
 ROWS = (*dict.fromkeys(row for language in LANGUAGES.values() for row in language.labels), "scale")
 ONE_BY_ONE = ("one-get", "floor")  # rates that are shown as the time of one call
@@ -189,8 +202,16 @@ def chosen_tables(options: Options) -> dict[str, tuple[list[str], list[str]]]:
     return tables
 
 
+def chosen_reports(options: Options) -> dict[str, list[str]]:
+    """The languages of each report that has any."""
+    tables = chosen_tables(options)
+    reports = {name: [one for one in its if one in tables] for name, its in REPORTS.items()}
+    return {name: languages for name, languages in reports.items() if languages}
+
+
 def is_partial(options: Options) -> bool:
-    omitted = {*ROWS, *SYSTEMS, *LANGUAGES} - {*options.rows, *options.systems, *options.languages}
+    languages = {one for name in chosen_reports(options) for one in REPORTS[name]}
+    omitted = {*ROWS, *SYSTEMS, *languages} - {*options.rows, *options.systems, *options.languages}
     return bool(omitted) or options.through != DEFAULT_THROUGH
 
 
@@ -389,11 +410,13 @@ def conditions(options: Options, synced_ms: float) -> str:
             f"One `fdatasync` takes {report.figure(synced_ms)} ms.")
 
 
-def run(options: Options, folder: pathlib.Path) -> None:
-    page = report.Report(options.results, "jobs", "Jobs")
+def run_report(options: Options, folder: pathlib.Path, name: str) -> bool:
+    """Returns whether callsign has done all jobs."""
+    page = report.Report(options.results, name, "Jobs")
     measured: dict[str, dict] = {}
     every: list[BySystem] = []
-    for language, (_, rows) in chosen_tables(options).items():
+    for language in chosen_reports(options)[name]:
+        _, rows = chosen_tables(options)[language]
         if of_language := measure_rows(options, folder, language):
             measured[language] = of_language
             for columns in of_language.values():
@@ -405,10 +428,15 @@ def run(options: Options, folder: pathlib.Path) -> None:
             page.say(scale_table(measured["scale"]))
 
     synced_ms = sync_ms(folder)
-    page.say(f"{conditions(options, synced_ms)} "
-             f"The runs beside 600 goroutines take {BUSY_FACTOR} times as long.")
+    busy = f" The runs beside 600 goroutines take {BUSY_FACTOR} times as long."
+    page.say(conditions(options, synced_ms) + (busy if "go" in measured else ""))
     for problem in problems(every, SYSTEMS):
         page.say(f"{problem}.")
     page.end({"fdatasync_ms": synced_ms, **measured})
-    if problems(every, ["callsign"]):
+    return not problems(every, ["callsign"])
+
+
+def run(options: Options, folder: pathlib.Path) -> None:
+    outcomes = [run_report(options, folder, name) for name in chosen_reports(options)]
+    if not all(outcomes):
         sys.exit("jobs: FAILED")

@@ -24,6 +24,8 @@ PROGRAMS = {
     "python": [PYTHON, systems.BENCH / "jobs_client.py"],
     "python-lists": [PYTHON, systems.BENCH / "jobs_lists.py"],
     "command": [PYTHON, systems.BENCH / "jobs_command.py"],
+    "node": [systems.TOOLS / "node-jobs"],
+    "java": [systems.TOOLS / "java-jobs"],
 }
 BUSY = ("busy-lists", "busy-writes")  # jobs beside which a quiet program is measured
 run_numbers = itertools.count(1)

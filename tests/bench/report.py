@@ -33,7 +33,7 @@ def table(head, rows):
 
 def stem(name: str) -> str:
     """Of the files of a report, whose name is the command that writes it."""
-    return name.replace(" --rows ", "-")
+    return re.sub(r" --\w+ ", "-", name)
 
 
 def publish(results: pathlib.Path, name: str, machine: str, docs: pathlib.Path) -> None:

@@ -118,7 +118,13 @@ def machine(chosen, options):
 
 
 def machines_of_reports(options):
-    machines = {mode: machine({mode}, options) for mode in options.modes if mode != "consul"}
+    machines = {mode: machine({mode}, options) for mode in options.modes
+                if mode not in ("consul", "jobs")}
+    if "jobs" in options.modes:
+        for name, languages in jobs.chosen_reports(options).items():
+            peers = [jobs.LANGUAGES[language].other for language in languages]
+            of_report = argparse.Namespace(**{**vars(options), "systems": peers})
+            machines[name] = machine({"jobs"}, of_report)
     if "consul" in options.modes:
         for name, rows in consul_jobs.chosen_tables(options).items():
             of_table = argparse.Namespace(**{**vars(options), "rows": rows})

@@ -26,8 +26,11 @@ def built_programs(tmp_path_factory):
     subprocess.run(["go", "build", "-buildvcs=false", "-o", go, "."], cwd=systems.BENCH / "jobs",
                    check=True)
     python = subprocess.check_output([TOP / "client/python/check", "--python"], text=True).strip()
+    subprocess.run([systems.BENCH / "build-small-clients", systems.BUILD, go.parent], check=True)
     with pytest.MonkeyPatch.context() as patch:
         patch.setitem(jobs_run.PROGRAMS, "go", [go])
+        for language in "node", "java":
+            patch.setitem(jobs_run.PROGRAMS, language, [go.parent / f"{language}-jobs"])
         for language, (program, *arguments) in jobs_run.PROGRAMS.items():
             if program == jobs_run.PYTHON:
                 patch.setitem(jobs_run.PROGRAMS, language, [python, *arguments])
@@ -51,7 +54,8 @@ def series(*runs, failure=""):
 @pytest.mark.parametrize("language", jobs.LANGUAGES)
 def test_every_job_has_a_figure(folder, language):
     jobs.run(options(folder, "--languages", language), folder)
-    results = json.loads((folder / "results" / "jobs.json").read_text())
+    (report,) = (folder / "results").glob("*.json")
+    results = json.loads(report.read_text())
     assert list(results[language]) == list(jobs.LANGUAGES[language].labels)
     for row, columns in results[language].items():
         assert list(columns) == ["all", "leader"][:jobs.LANGUAGES[language].columns_max]
