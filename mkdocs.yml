@@ -57,6 +57,8 @@ nav:
           - C: client/c/README.md
           - Go: client/go/README.md
           - Python: client/python/README.md
+          - Node.js: client/node/README.md
+          - Java: client/java/README.md
           - Erlang and Elixir: client/erlang/README.md
       - docs/election-over-http.md
       - docs/blocks.md
