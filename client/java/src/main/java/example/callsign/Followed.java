@@ -22,9 +22,10 @@ final class Followed<T> {
 
     private final List<Path> paths;
     private final Parser<T> parser;
-    private final AtomicBoolean isReading = new AtomicBoolean(); // guards the next two
-    private Map<Path, String> texts = Map.of();
-    private String problem = "";
+    private final AtomicBoolean isReading = new AtomicBoolean(); // guards the next three
+    private Map<Path, String> texts = Map.of(); // of the value
+    private Map<Path, String> seen = Map.of(); // also if they are invalid
+    private String problem = ""; // of the last warning
     private volatile long readMs = Clock.nowMs();
     private volatile T value;
 
@@ -52,8 +53,9 @@ final class Followed<T> {
             read();
             problem = "";
         } catch (IOException | GeneralSecurityException e) {
-            if (!problem.equals(e.toString())) {
-                problem = e.toString();
+            String latest = e + " " + seen.hashCode();
+            if (!problem.equals(latest)) {
+                problem = latest;
                 Log.warn("keeping the former content of " + names() + ": " + e.getMessage());
             }
         } finally {
@@ -76,6 +78,7 @@ final class Followed<T> {
                 latest.put(path, bytes.toString(StandardCharsets.UTF_8).replace("\uFEFF", ""));
             }
         }
+        seen = latest;
         if (value == null || !latest.equals(texts)) {
             value = parser.parse(latest);
             texts = latest;

@@ -9,6 +9,7 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.HashMap;
 import java.util.Map;
+import java.util.stream.Stream;
 
 /** The environment variables of a client. An empty one counts as unset. */
 record Variables(Map<String, String> all) {
@@ -38,11 +39,10 @@ record Variables(Map<String, String> all) {
         if (!host.isEmpty()) {
             attributes.put("callsign.host", cut(host));
         }
-        // Java reads invalid bytes as U+FFFD.
         String parent = get("LOCK_ENV") + ":" + get("REVISION");
-        boolean hasLock = !get("LOCK").isEmpty() && !get("LOCK").contains("\uFFFD");
-        if (hasLock && parent.matches("\\d{1,20}:\\d{1,20}")) {
-            attributes.put("callsign.parent", cut(parent + ":" + get("LOCK")));
+        String lock = inheritedLock();
+        if (!lock.isEmpty() && parent.matches("\\d{1,20}:\\d{1,20}")) {
+            attributes.put("callsign.parent", cut(parent + ":" + lock));
         }
         return attributes;
     }
@@ -50,6 +50,22 @@ record Variables(Map<String, String> all) {
     /** `callsign run` sets CALLSIGN_OUTER_X to its own CALLSIGN_X. */
     private boolean isChanged(String name) {
         return !get(name).equals(get("OUTER_" + name));
+    }
+
+    /** Returns "" unless it is UTF-8. In the locale C, Java reads all but ASCII as U+FFFD. */
+    private String inheritedLock() {
+        if (!get("LOCK").contains("\uFFFD")) {
+            return get("LOCK");
+        }
+        try {
+            byte[] bytes = Files.readAllBytes(Path.of("/proc/self/environ"));
+            return Stream.of(new String(bytes, StandardCharsets.UTF_8).split("\0"))
+                    .filter(one -> one.startsWith("CALLSIGN_LOCK=") && !one.contains("\uFFFD"))
+                    .map(one -> one.substring(one.indexOf('=') + 1))
+                    .findFirst().orElse("");
+        } catch (IOException _) {
+            return "";
+        }
     }
 
     private static String cut(String text) {

@@ -128,7 +128,7 @@ class LeadTest {
         Future<?> leader = start(() -> client.lead("a", SHORT, this::sleep));
         long token = elected.get().token();
         Future<Long> waiter = start(() -> client.lead("a", SHORT, Leadership::token));
-        sandbox.run("sandbox", "freeze", "1");
+        sandbox.run("sandbox", "pause", "1");
         assertEquals(Cause.NO_PROOF, failureOf(leader, LeadershipLost.class).cause());
         sandbox.run("sandbox", "heal");
         assertTrue(waiter.get() > token);

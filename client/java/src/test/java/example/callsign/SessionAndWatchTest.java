@@ -90,7 +90,7 @@ class SessionAndWatchTest {
         Entry entry = client.put("a", 1, 1);
         Watch early = client.watch("");
         assertEquals(Map.of("a", entry), early.entries());
-        sandbox.run("sandbox", "freeze", "1");
+        sandbox.run("sandbox", "pause", "1");
         try (var hasty = sandbox.builder().timeout(Duration.ofMillis(200)).build()) {
             assertThrows(Unavailable.class, hasty.watch("")::entries);
         }
