@@ -43,6 +43,7 @@ export class Candidacy {
   /** @type {Cause | undefined} */
   cause;
   isReleased = false;
+  isLeaseGone = false;
   #campaign;
   #nodeId = lease.randomId();
   #deadline;
@@ -97,6 +98,7 @@ export class Candidacy {
 
   /** A lapse that was not noticed yet is the earlier cause. @param {keyof LOSSES} cause */
   loseUnlessLapsed(cause) {
+    this.isLeaseGone ||= cause === "lease_ended";
     this.timeLeft();
     this.#lose(cause);
   }

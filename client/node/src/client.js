@@ -64,6 +64,7 @@ export class Client {
   async list(prefix = "", { address, signal } = {}) {
     /** @type {Entry[]} */
     const entries = [];
+    /** @type {string | undefined} */
     let cursor;
     do {
       const page = await this.#transport.send(this.#requests.list(prefix, cursor, address), signal);

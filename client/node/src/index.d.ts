@@ -114,7 +114,7 @@ export interface Session extends AsyncDisposable {
   readonly nodeId: bigint;
   /** After `OutcomeUnknown`, repeat the call or remove the name. */
   put(name: string, processId: Id, conditions?: Conditions): Promise<Entry>;
-  /** Does nothing if the session does not hold the name. */
+  /** Does nothing if the session does not hold the name. After a failure, repeat the call. */
   remove(name: string, options?: Options): Promise<void>;
   /** Removes all its names. If that fails, it warns, and they expire. */
   close(): Promise<void>;

@@ -43,7 +43,7 @@ function createLeadership({ transport, envId, name }, candidacy) {
   /** @param {Request<bigint>} request @param {Conditions} conditions */
   async function send(request, conditions) {
     // A rebuilt cluster may have given the same token to another holder.
-    if (candidacy.cause === "lease_ended" || candidacy.isReleased) throw notHeld();
+    if (candidacy.isLeaseGone || candidacy.isReleased) throw notHeld();
     try {
       return await transport.send({ ...request, sequence }, conditions.signal);
     } catch (error) {

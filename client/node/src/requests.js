@@ -112,7 +112,7 @@ export class Requests {
    */
   put(name, nodeId, processId, conditions) {
     const body = `{"name":${JSON.stringify(toText(name))},` +
-      `"node_id":"${toId(nodeId)}","process_id":"${toId(processId)}"}`;
+      `"node_id":${toId(nodeId)},"process_id":${toId(processId)}}`;
     const path = `/api/registry?${this.query}`;
     const headers = conditionHeaders(conditions);
     return { method: "POST", path, parse: parseEntry, headers, body, isWrite: true };
