@@ -70,7 +70,8 @@ test("a job uses the cluster of its lock", async (t) => {
 async function makeCertificate(folder, name) {
   const [cert, key] = [join(folder, `${name}.crt`), join(folder, `${name}.key`)];
   await run("openssl", ["req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", `/CN=${name}`,
-    "-addext", "subjectAltName=IP:127.0.0.1", "-config", "/dev/null", "-out", cert, "-keyout", key]);
+    "-addext", "subjectAltName=IP:127.0.0.1", "-config", "/dev/null",
+    "-out", cert, "-keyout", key]);
   return { cert, key };
 }
 
