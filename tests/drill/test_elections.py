@@ -1,6 +1,7 @@
-"""The examples of docs/election-over-http.md, also in what the drill does not cover."""
+"""The examples on the clients for Java and Node.js, also in what the drill does not cover."""
 
 import json
+import operator
 import os
 import pathlib
 import re
@@ -19,8 +20,8 @@ TTL_S = 10  # of the examples
 STEP_S = 0.2
 # Compiling at each start would starve the drills that run at the same time.
 COMMANDS = {
-    "java": ["java", "-XX:TieredStopAtLevel=1", "-cp", BUILD / "drill/java", "Election"],
-    "typescript": [BUILD / "drill/node", BUILD / "drill/election.mjs"],
+    "java": ["java", "-XX:TieredStopAtLevel=1", f"@{BUILD}/drill/java-options", "Election"],
+    "typescript": [BUILD / "drill/node", TOP / "client/examples/election.mts"],
 }
 
 
@@ -174,7 +175,7 @@ def test_it_reports_an_unknown_ca_and_a_missing_token(secure, candidates):
     candidates.start(secure.env | {"CALLSIGN_CA": ""})
     candidates.wait_for_text("certificat(e|ion)")
     candidates.start(secure.env | {"CALLSIGN_TOKEN_FILE": ""})
-    candidates.wait_for_text("401 .*unauthorized")
+    candidates.wait_for_text("unauthorized")
     assert not candidates.tokens()
 
 
@@ -217,7 +218,7 @@ def test_it_works_again_when_a_refused_token_is_replaced(managed, folder, candid
     token = candidates.wait_for_token_above(0)
 
     managed.output("token", "revoke", "shop")
-    candidates.wait_for_text("(?s)401 .*giving up")
+    candidates.wait_for_text("(?s)unauthorized.*giving up")
     replace(folder / "token", managed.output("token", "create", "shop", "write"))
     candidates.wait_for_token_above(token)
 
@@ -227,24 +228,25 @@ def test_it_keeps_the_last_valid_content_of_its_files(managed, folder, candidate
     token = candidates.wait_for_token_above(0)
     secret, pem = (folder / "token").read_text(), (folder / "ca").read_text()
 
-    def wait_for_warnings():
-        for name in "token", "ca":
-            warning = f"keeping the former content of {folder / name}"
-            wanted = candidates.log.read_text().count(warning) + 1
-            eventually(warning, lambda w=warning, n=wanted: candidates.log.read_text().count(w) > n,
-                       LONG_WAIT_S)
+    def count_warnings():
+        log = candidates.log.read_text()
+        return [log.count(f"keeping the former content of {folder / name}")
+                for name in ("token", "ca")]
 
-    (folder / "token").unlink()
-    (folder / "ca").unlink()
-    wait_for_warnings()
-    for bad_token, bad_ca in ("", ""), (f"{secret}\n{secret}", pem[:len(pem) // 2]):
-        replace(folder / "token", bad_token)
-        replace(folder / "ca", bad_ca)
-        wait_for_warnings()
+    # A client warns once for each problem.
+    for contents in (None, None), ("", ""), (f"{secret} {secret}", pem[:len(pem) // 2]):
+        before = count_warnings()
+        for name, content in zip(("token", "ca"), contents, strict=True):
+            if content is None:
+                (folder / name).unlink()
+            else:
+                replace(folder / name, content)
+        eventually("it warns of both files",
+                   lambda b=before: all(map(operator.gt, count_warnings(), b)), LONG_WAIT_S)
 
     # Only the cluster can tell that a token is incomplete.
     replace(folder / "token", secret[:len(secret) // 2])
-    candidates.wait_for_text("401 ")
+    candidates.wait_for_text("unauthorized")
     replace(folder / "token", secret)
 
     candidates.wait_for_work(TTL_S)
@@ -295,12 +297,14 @@ def test_it_reports_a_lease_that_was_not_renewed(single, candidates):
 def test_it_reports_only_the_type_of_an_error(single, folder, candidates, command):
     if command[0] == "java":
         source, step = TOP / "client/examples/Election.java", "Thread.sleep(200);"
-        reason, runner = "java.lang.IllegalStateException", command[:2]
+        reason, runner = "java.lang.IllegalStateException", command[:3]
     else:
         source, step = command[1], "await sleep(200);"
         reason, runner = "RangeError", command[:1]
     failing = folder / source.name
-    failing.write_text(source.read_text().replace(step, f'throw new {reason}("secret");'))
+    text = source.read_text().replace('"../node/', f'"{TOP}/client/node/')
+    assert step in text
+    failing.write_text(text.replace(step, f'throw new {reason}("secret");'))
     candidates.command = [*runner, failing]
     candidates.start(single.env)
     report = report_of(single, candidates.wait_for_token_above(0))
@@ -323,7 +327,9 @@ def test_java_stops_in_time_while_a_lookup_hangs(single, folder, candidates, com
     with open(folder / "pipe", "r+b", buffering=0):
         (folder / "pipe").replace(hosts)
         eventually("the lease expires", lambda: singleton(single)["state"] == "free", LONG_WAIT_S)
-        assert "giving up" in candidates.log.read_text()
+        steps = candidates.tokens()
+        candidates.wait_for_text("giving up scheduler: NO_PROOF")  # after a try to release
+        assert candidates.tokens() == steps
         replace(hosts, record)
     candidates.wait_for_token_above(token)
 
