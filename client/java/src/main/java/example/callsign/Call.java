@@ -27,6 +27,7 @@ import java.util.stream.Collectors;
  */
 final class Call<T> {
     private static final long LAST_ATTEMPT_MS = 100; // a shorter one only makes a write "unknown"
+    private static final long LINGER_MS = 3000; // for the attempts that outlast their call
 
     /** The state of one endpoint within this call. */
     private static final class Turn {
@@ -41,9 +42,16 @@ final class Call<T> {
     private static final class Attempt {
         Turn turn;
         String token;
+        long sentMs;
         CompletableFuture<?> exchange;
         volatile Response response;
         volatile Throwable error;
+
+        void cancel() {
+            if (response == null) {
+                exchange.cancel(true);
+            }
+        }
     }
 
     private final Transport transport;
@@ -159,10 +167,13 @@ final class Call<T> {
             return null;
         });
         // The silence begins only now, because the first request of a program loads many classes.
-        nextMs = Clock.nowMs() + request.waitMs + request.patienceMs;
-        long silenceMs = 2 * request.patienceMs << Math.min(turn.running, request.isUrgent ? 0 : 4);
+        attempt.sentMs = Clock.nowMs();
+        long patienceMs = request.isUrgent ? request.patienceMs
+                : Math.max(request.patienceMs, transport.patienceMs());
+        long silenceMs = 2 * patienceMs << Math.min(turn.running, request.isUrgent ? 0 : 4);
         turn.running++;
-        turn.readyMs = nextMs - request.patienceMs + silenceMs + Clock.backoffMs(2, silenceMs);
+        nextMs = attempt.sentMs + request.waitMs + patienceMs;
+        turn.readyMs = attempt.sentMs + request.waitMs + silenceMs + Clock.backoffMs(2, silenceMs);
     }
 
     private void onEnd(Attempt attempt) {
@@ -192,10 +203,10 @@ final class Call<T> {
         switch (response.kind()) {
             case SUCCESS -> {
                 result = parse.apply(response);
-                decide(turn);
+                decide(attempt);
             }
             case REFUSAL -> {
-                decide(turn);
+                decide(attempt);
                 throw response.toException();
             }
             case OVERTAKEN -> onOvertaken(turn, response);
@@ -224,10 +235,11 @@ final class Call<T> {
         turn.readyMs = Clock.nowMs() + Clock.backoffMs(supersessions, 5L * supersessions);
     }
 
-    private void decide(Turn turn) {
+    private void decide(Attempt attempt) {
         isDecided = true;
-        if (transport.first != turn.index) {
-            transport.first = turn.index;
+        transport.first = attempt.turn.index;
+        if (request.waitMs == 0) {
+            transport.noteRoundTrip(Clock.nowMs() - attempt.sentMs);
         }
     }
 
@@ -276,9 +288,14 @@ final class Call<T> {
         if (request.sequence != null && mayArrive) {
             request.sequence.raise(sequenceNumber + 1);
         }
+        // Cancelling would waste a slow TLS handshake, and the next call would begin another.
+        boolean mayFinish = request.waitMs == 0 && (isDecided || !request.isWrite);
         for (Attempt attempt : running) {
-            if (attempt.response == null) {
-                attempt.exchange.cancel(true);
+            if (mayFinish) {
+                CompletableFuture.delayedExecutor(LINGER_MS, TimeUnit.MILLISECONDS, Runnable::run)
+                        .execute(attempt::cancel);
+            } else {
+                attempt.cancel();
             }
         }
     }

@@ -10,6 +10,7 @@ final class Transport {
     final Writer writer = new Writer();
     volatile int first; // the endpoint that gave the last result
     volatile boolean isClosed;
+    private volatile long roundTripMs; // smoothed; a lost update does no harm
 
     Transport(Settings settings) {
         this.settings = settings;
@@ -19,6 +20,15 @@ final class Transport {
     /** Gives a successful response to `parse`, which throws Json.Malformed if it is foreign. */
     <T> T send(Request request, Function<Response, T> parse) {
         return new Call<>(this, request, parse).run();
+    }
+
+    void noteRoundTrip(long latestMs) {
+        roundTripMs = (3 * roundTripMs + latestMs) / 4;
+    }
+
+    /** A silence this long is usual at present, so further attempts would only add load. */
+    long patienceMs() {
+        return Math.min(3 * roundTripMs, settings.timeoutMs() / 3);
     }
 
     void close() {
