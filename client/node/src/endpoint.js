@@ -16,6 +16,7 @@ function createAgent(isSecure, secureContext) {
   const agent = isSecure
     ? new https.Agent({ keepAlive: true, secureContext })
     : new http.Agent({ keepAlive: true });
+  agent.getName = () => "replica"; // it serves only one, and the usual name is slow to build
   const connect = agent.createConnection.bind(agent);
   agent.createConnection = (options, callback) => {
     const socket = connect(options, callback);
