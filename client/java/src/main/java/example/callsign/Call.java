@@ -42,6 +42,7 @@ final class Call<T> {
     private static final class Attempt {
         Turn turn;
         String token;
+        Body body;
         long sentMs;
         CompletableFuture<?> exchange;
         volatile Response response;
@@ -155,8 +156,9 @@ final class Call<T> {
         var attempt = new Attempt();
         attempt.turn = turn;
         attempt.token = transport.settings.token().get();
-        attempt.exchange = endpoint.send(request, attempt.token, head -> BodySubscribers.mapping(
-                BodySubscribers.ofByteArray(), body -> {
+        attempt.body = new Body(request.body);
+        attempt.exchange = endpoint.send(request, attempt.body, attempt.token,
+                head -> BodySubscribers.mapping(BodySubscribers.ofByteArray(), body -> {
                     attempt.response = new Response(head.statusCode(), head.headers(), body);
                     return ended.add(attempt);
                 }));
@@ -254,8 +256,12 @@ final class Call<T> {
                 && turns.stream().allMatch(turn -> turn.failures > 0);
     }
 
+    /** For the end of the call. Without a result, it withdraws the attempts that are not sent. */
     private boolean mayHaveEffect() {
-        return request.isWrite && (isLost || !running.isEmpty());
+        if (!request.isWrite) {
+            return false;
+        }
+        return isLost || running.stream().anyMatch(one -> isDecided || !one.body.withdraw());
     }
 
     private CallsignException giveUp() {

@@ -5,7 +5,6 @@ import java.net.ConnectException;
 import java.net.URI;
 import java.net.http.HttpClient;
 import java.net.http.HttpRequest;
-import java.net.http.HttpRequest.BodyPublishers;
 import java.net.http.HttpResponse.BodyHandler;
 import java.nio.channels.UnresolvedAddressException;
 import java.util.concurrent.CompletableFuture;
@@ -57,9 +56,7 @@ final class Endpoint {
      * program may keep busy. So callers take the response from their handler, and only failures
      * from the result. Cancelling it closes the connection.
      */
-    CompletableFuture<?> send(Request request, String token, BodyHandler<?> handler) {
-        var body = request.body == null
-                ? BodyPublishers.noBody() : BodyPublishers.ofByteArray(request.body);
+    CompletableFuture<?> send(Request request, Body body, String token, BodyHandler<?> handler) {
         var builder = HttpRequest.newBuilder(URI.create(origin + request.target()))
                 .method(request.method, body);
         request.headers.forEach(builder::header);

@@ -28,7 +28,7 @@ final class EventStream implements Flow.Subscriber<String>, AutoCloseable {
 
     EventStream(Endpoint endpoint, Request request, String token) {
         this.endpoint = endpoint;
-        exchange = endpoint.send(request, token, this::onHead);
+        exchange = endpoint.send(request, new Body(null), token, this::onHead);
         exchange.exceptionally(error -> {
             onError(error);
             return null;

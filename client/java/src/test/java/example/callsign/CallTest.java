@@ -130,6 +130,14 @@ class CallTest {
     }
 
     @Test
+    void aWriteWithoutAHandshakeHasNoEffect() throws Exception {
+        try (var frozen = listen(); var hasty = sandbox.builder().timeout(Duration.ofMillis(300))
+                .endpoints("https://127.0.0.1:" + frozen.getLocalPort()).build()) {
+            assertThrows(Unavailable.class, () -> hasty.put("a", 1, 1));
+        }
+    }
+
+    @Test
     void anInterruptedThreadSendsNothing() {
         Thread.currentThread().interrupt();
         assertThrows(Unavailable.class, () -> client.put("unsent", 1, 1));
@@ -158,7 +166,13 @@ class CallTest {
                 error.complete(Thread.interrupted() ? thrown : null);
             });
             try (Socket connection = server.accept()) {
-                assertTrue(connection.getInputStream().read() > 0);
+                // A put is sent when its body is.
+                var input = connection.getInputStream();
+                boolean hasBody = input.read() == 'P';
+                while (hasBody) {
+                    int next = input.read();
+                    hasBody = next != '}' && next != -1;
+                }
                 caller.interrupt();
                 return error.get();
             }
