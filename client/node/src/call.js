@@ -11,6 +11,8 @@
 //
 // All attempts of a write have one Idempotency-Key, so together they take effect once.
 
+import { Buffer } from "node:buffer";
+
 import { mayHaveArrived } from "./endpoint.js";
 import { messageOf, OutcomeUnknown, Unavailable } from "./errors.js";
 import { readResponse } from "./response.js";

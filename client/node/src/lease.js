@@ -1,7 +1,9 @@
 // The requests for leases and locks, and the attributes of a lease.
 
+import { Buffer } from "node:buffer";
 import { randomInt } from "node:crypto";
 import { hostname } from "node:os";
+import process from "node:process";
 
 import { toNumber, toText } from "./json.js";
 

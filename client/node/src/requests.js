@@ -1,5 +1,7 @@
 // The requests for names and values, and how their responses are read.
 
+import { Buffer } from "node:buffer";
+
 import { toEntry, toText } from "./json.js";
 
 /** @import { Conditions, Entry, Id, Value } from "./index.js" */

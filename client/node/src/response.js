@@ -1,5 +1,7 @@
 // What a response says about its request. A proxy or another server may have sent it.
 
+import { Buffer } from "node:buffer";
+
 import { Conflict, NotFound, Refused } from "./errors.js";
 import { parseJson, toEntry } from "./json.js";
 

@@ -1,6 +1,8 @@
 // A lease with names. It registers them again after a lost lease, and reports those that other
 // programs have taken or removed (rule 46 of docs/internals/clients.md).
 
+import { Buffer } from "node:buffer";
+
 import {
   Closed, Conflict, isLeaseGone, isTransient, messageOf, NotFound, OutcomeUnknown,
 } from "./errors.js";

@@ -1,6 +1,7 @@
 // Where the cluster is, and how to authenticate: from options and variables.
 
 import { BlockList, isIPv6 } from "node:net";
+import process from "node:process";
 
 import { ConfigError } from "./errors.js";
 

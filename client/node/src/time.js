@@ -1,6 +1,7 @@
 // Clocks and pauses. All times are in milliseconds.
 
 import { uptime } from "node:os";
+import process from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
 
 // Linux gives the uptime in hundredths of a second, and other systems in seconds.

@@ -3,6 +3,7 @@
 
 import { once } from "node:events";
 import { writeSync } from "node:fs";
+import process from "node:process";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
 

@@ -5,6 +5,7 @@ import { once } from "node:events";
 import { copyFileSync, readFileSync, writeFileSync } from "node:fs";
 import { createServer } from "node:https";
 import { join } from "node:path";
+import process from "node:process";
 import { test } from "node:test";
 
 import { Client, ConfigError } from "callsign";
