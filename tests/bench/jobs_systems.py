@@ -80,7 +80,7 @@ class Etcd(systems.Etcd):
 
     def __init__(self, folder: pathlib.Path, network: Network | None = None) -> None:
         super().__init__(folder, secured=True, network=network)
-        make_certificate(self.certs, self.members)
+        make_certificate(self.certs, self.members, "etcd.test")
 
     def security_flags(self, member: Member) -> list[object]:
         flags: list[object] = ["--listen-client-http-urls", self.metrics_url(member)]

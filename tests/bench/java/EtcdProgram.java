@@ -18,11 +18,13 @@ final class EtcdProgram implements Jobs.Program {
     private final KV keys;
 
     EtcdProgram(Map<String, String> options) throws SSLException {
+        var ca = new File(options.get("--ca"));
+        var cert = new File(options.get("--cert"));
+        var key = new File(options.get("--key"));
         client = Client.builder()
                 .endpoints(options.get("--endpoint").split(","))
-                .authority("127.0.0.1")
-                .sslContext(tls -> tls.trustManager(new File(options.get("--ca")))
-                        .keyManager(new File(options.get("--cert")), new File(options.get("--key"))))
+                .authority("etcd.test")
+                .sslContext(tls -> tls.trustManager(ca).keyManager(cert, key))
                 .build();
         keys = client.getKVClient();
     }

@@ -39,7 +39,8 @@ function connectEtcd(opened) {
     (path) => readFileSync(path),
   );
   const credentials = { rootCertificate, certChain, privateKey };
-  const client = new Etcd3({ hosts: options.endpoint.split(","), credentials });
+  const grpcOptions = { "grpc.ssl_target_name_override": "etcd.test" }; // TLS takes no IP address
+  const client = new Etcd3({ hosts: options.endpoint.split(","), credentials, grpcOptions });
   opened.defer(() => client.close());
   return {
     put: (name, number) => client.put(name).value(number).exec(),
