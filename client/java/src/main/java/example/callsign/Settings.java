@@ -94,7 +94,7 @@ record Settings(
         }
     }
 
-    private static boolean isSecure(URI endpoint) {
+    static boolean isSecure(URI endpoint) {
         return endpoint.getScheme().equals("https");
     }
 

@@ -5,6 +5,8 @@ import java.util.function.Function;
 
 /** What the calls of a client share. Any thread may use it. */
 final class Transport {
+    private static final long FIRST_TLS_MS = 300; // the first handshakes of a JVM are slow
+
     final Settings settings;
     final List<Endpoint> endpoints;
     final Writer writer = new Writer();
@@ -15,6 +17,7 @@ final class Transport {
     Transport(Settings settings) {
         this.settings = settings;
         endpoints = settings.endpoints().stream().map(uri -> new Endpoint(uri, settings)).toList();
+        roundTripMs = settings.endpoints().stream().anyMatch(Settings::isSecure) ? FIRST_TLS_MS : 0;
     }
 
     /** Gives a successful response to `parse`, which throws Json.Malformed if it is foreign. */
