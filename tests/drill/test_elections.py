@@ -241,8 +241,8 @@ def test_it_keeps_the_last_valid_content_of_its_files(managed, folder, candidate
                 (folder / name).unlink()
             else:
                 replace(folder / name, content)
-        eventually("it warns of both files",
-                   lambda b=before: all(map(operator.gt, count_warnings(), b)), LONG_WAIT_S)
+        eventually("it warns of both files", lambda former=before: all(
+            map(operator.gt, count_warnings(), former, strict=True)), LONG_WAIT_S)
 
     # Only the cluster can tell that a token is incomplete.
     replace(folder / "token", secret[:len(secret) // 2])
