@@ -66,14 +66,17 @@ export class RestoreGuard {
   #noticedAt = -Infinity;
 
   /**
+   * Returns whether the response shows a restore.
    * @param {bigint | undefined} revision of a response
    * @param {bigint | undefined} known when its request was sent
    */
   onRenewal(revision, known) {
-    if (revision === undefined) return;
+    if (revision === undefined) return false;
     const hasFallen = known !== undefined && revision < known;
-    if (hasFallen || this.#isJump(revision)) this.#noticedAt = leaseClock();
+    const isRestored = hasFallen || this.#isJump(revision);
+    if (isRestored) this.#noticedAt = leaseClock();
     if (hasFallen || revision > (this.revision ?? -1n)) this.revision = revision;
+    return isRestored;
   }
 
   /** @param {bigint} token */

@@ -130,7 +130,8 @@ export type WatchEvent =
 
 /**
  * It resumes after outages, and reports each name of a dead node as removed. The iteration ends
- * after `close`. It throws `Refused`, `Closed` when the client is closed, or the signal's reason.
+ * after `close`, and a later loop continues after a `break`.
+ * It throws `Refused`, `Closed` when the client is closed, or the signal's reason.
  */
 export interface Watch extends AsyncIterable<WatchEvent>, Disposable {
   /** As of the end of the last event's revision or listing. It advances only with the iteration. */

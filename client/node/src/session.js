@@ -1,8 +1,9 @@
-// A lease with names. It registers them again after a lost lease, and reports those that other
-// programs have taken or removed (rule 46 of docs/internals/clients.md).
+// A lease with names. It registers them again after a lost lease or a restore, and reports those
+// that other programs have taken or removed (rule 46 of docs/internals/clients.md).
 
 import { Buffer } from "node:buffer";
 
+import { RestoreGuard } from "./deadline.js";
 import {
   Closed, Conflict, isLeaseGone, isTransient, messageOf, NotFound, OutcomeUnknown,
 } from "./errors.js";
@@ -16,7 +17,7 @@ import { withoutRepeats } from "./transport.js";
 /**
  * @typedef {object} Registration
  * @property {bigint} processId
- * @property {bigint} incarnation in which it was made
+ * @property {number} generation in which it was made
  * @property {string} namesChanged that of the last heartbeat before it was made or checked
  */
 
@@ -51,6 +52,8 @@ export class Session {
   #onClose;
   #warn;
   #incarnation = 0n;
+  #generation = 0; // grows whenever the cluster may have forgotten the names
+  #restoreGuard = new RestoreGuard();
   #namesChanged = "";
   /** @type {Map<string, Registration>} */
   #names = new Map();
@@ -173,7 +176,7 @@ export class Session {
   /** @param {string} name @param {bigint} processId @param {Conditions} conditions */
   async #register(name, processId, conditions) {
     const registration = {
-      processId, incarnation: this.#incarnation, namesChanged: this.#namesChanged,
+      processId, generation: this.#generation, namesChanged: this.#namesChanged,
     };
     const request = this.#requests().put(name, this.nodeId, processId, conditions);
     let entry;
@@ -204,7 +207,11 @@ export class Session {
   /** @param {AbortSignal} signal */
   async #takeLease(signal) {
     const request = lease.takeLease(this.nodeId, this.#terms, true);
-    this.#incarnation = (await this.#transport.send(request, signal)).incarnation;
+    const known = this.#restoreGuard.revision;
+    const { incarnation, revision } = await this.#transport.send(request, signal);
+    this.#restoreGuard.onRenewal(revision, known);
+    this.#incarnation = incarnation;
+    this.#generation++;
     this.#namesChanged = "";
   }
 
@@ -239,9 +246,11 @@ export class Session {
   /** Returns false if the lease had ended. The session then has a new one. */
   async #renew() {
     const incarnation = this.#incarnation;
+    const known = this.#restoreGuard.revision;
     const request = lease.heartbeat(this.nodeId, incarnation);
     try {
       const renewal = await this.#transport.send(request, this.#closed.signal, this.#terms.ttl / 2);
+      if (this.#restoreGuard.onRenewal(renewal.revision, known)) this.#generation++;
       if (incarnation === this.#incarnation) this.#namesChanged = renewal.namesChanged;
       return true;
     } catch (error) {
@@ -256,7 +265,7 @@ export class Session {
     if (this.#isRepairing) return;
     this.#isRepairing = true;
     try {
-      const past = this.#select((one) => one.incarnation !== this.#incarnation);
+      const past = this.#select((one) => one.generation !== this.#generation);
       while (past.length > 0) {
         const names = past.splice(0, REPAIRS_AT_A_TIME);
         await Promise.all(names.map((name) => this.#inTurn(name, () => this.#registerAgain(name))));
@@ -279,7 +288,7 @@ export class Session {
   /** @param {string} name */
   async #registerAgain(name) {
     const registration = this.#names.get(name);
-    if (!registration || registration.incarnation === this.#incarnation) return;
+    if (!registration || registration.generation === this.#generation) return;
     const { signal } = this.#closed;
     try {
       await this.#register(name, registration.processId, { ifAbsent: true, signal });
@@ -291,21 +300,21 @@ export class Session {
 
   /** @param {string[]} names */
   async #check(names) {
-    const incarnation = this.#incarnation;
+    const generation = this.#generation;
     const namesChanged = this.#namesChanged;
     const registrations = names.map((name) => this.#names.get(name));
     const request = new Requests(this.#envId).lookUp(names);
     const entries = await this.#transport.send(request, this.#closed.signal);
-    // If the names have ended with the lease, they are not lost.
-    if (!await this.#renew() || incarnation !== this.#incarnation) return;
+    // If the names have ended with the lease or a restore, they are not lost.
+    if (!await this.#renew() || generation !== this.#generation) return;
     for (const [index, name] of names.entries()) {
       const registration = registrations[index];
       const isSettled = registration === this.#names.get(name) && !this.#turns.has(name);
-      if (!isSettled || registration?.incarnation !== incarnation) continue;
+      if (!isSettled || registration?.generation !== generation) continue;
       const own = [registration.processId, ...this.#undecided.get(name) ?? []];
       const processId = own.find((id) => this.#isOwn(entries[index], id));
       if (processId === undefined) this.#lose(name);
-      else this.#names.set(name, { processId, incarnation, namesChanged });
+      else this.#names.set(name, { processId, generation, namesChanged });
     }
   }
 

@@ -27,7 +27,10 @@ export class Watch {
   #warn;
   #copy = new Copy();
   #closed = new AbortController();
+  /** @type {AsyncGenerator<WatchEvent, void, undefined> | undefined} */
   #events;
+  /** The rest of the last step, in reverse order. @type {WatchEvent[]} */
+  #pending = [];
   /** @type {ClientRequest | undefined} */
   #outgoing;
   // These count since a stream has last completed a step.
@@ -44,14 +47,15 @@ export class Watch {
     this.#path = `/api/watch?${requests.query}&prefix=${encode(prefix)}`;
     this.#signal = AbortSignal.any([signal, this.#closed.signal]);
     this.#warn = (/** @type {string} */ text) => transport.warn(`watch of ${prefix}: ${text}`);
-    this.#events = this.#follow();
   }
 
   get entries() {
     return this.#copy.entries;
   }
 
+  // A `break` closes the connection. The next loop resumes with the next event.
   [Symbol.asyncIterator]() {
+    this.#events ??= this.#follow();
     return this.#events;
   }
 
@@ -69,11 +73,11 @@ export class Watch {
     const endpoints = this.#transport.order(true);
     this.#signal.addEventListener("abort", disconnect);
     try {
+      yield* this.#takePending();
       for (let turn = 0; !this.#signal.aborted; turn++) {
         for await (const events of this.#readSteps(endpoints[turn % endpoints.length])) {
-          for (const event of events) {
-            if (!this.#signal.aborted) yield event;
-          }
+          this.#pending = events.toReversed();
+          yield* this.#takePending();
         }
         const pauseMs = backoff(FIRST_BACKOFF + this.#passes(), PAUSE_MAX_MS / endpoints.length);
         await pause(Math.max(pauseMs, this.#retryAfterMs), this.#signal);
@@ -81,6 +85,15 @@ export class Watch {
       if (!this.#closed.signal.aborted) throw this.#signal.reason;
     } finally {
       this.#signal.removeEventListener("abort", disconnect);
+      this.#events = undefined;
+    }
+  }
+
+  *#takePending() {
+    while (!this.#signal.aborted) {
+      const event = this.#pending.pop();
+      if (!event) return;
+      yield event;
     }
   }
 

@@ -3,7 +3,7 @@ import { test } from "node:test";
 
 import { Closed, OutcomeUnknown, Refused } from "callsign";
 
-import { eventually, startSandbox } from "./support.js";
+import { eventually, makeFolder, startSandbox } from "./support.js";
 
 const LONG = { ttl: 600_000 };
 
@@ -24,6 +24,18 @@ test("a put takes a new lease if it notices the loss first", async (t) => {
   await sandbox.callsign("node", "down", "--force", session.nodeId);
   await Promise.all([session.put("a", 1), session.put("b", 1)]);
   assert.equal((await sandbox.client().list()).length, 2);
+});
+
+test("a name that a restore has dropped is registered again", async (t) => {
+  const sandbox = await startSandbox(t);
+  const client = sandbox.client();
+  const backup = `${makeFolder(t)}/backup`;
+  const session = await client.session({ onLost: (name) => assert.fail(`${name} is lost`) });
+  await session.put("before", 1);
+  await sandbox.callsign("snapshot", "save", backup);
+  await session.put("after", 2);
+  await sandbox.callsign("snapshot", "restore", "--replace", backup);
+  await eventually("both names are back", async () => (await client.list()).length === 2);
 });
 
 test("the changes of one name keep their order", async (t) => {

@@ -29,6 +29,17 @@ test("it reports each name of a dead node", async (t) => {
   assert.deepEqual([...watch.entries], [["w/kept", kept]]);
 });
 
+test("a second loop continues after the break of the first", async (t) => {
+  const client = (await startSandbox(t)).client();
+  await client.put("first", 1, 1);
+  using watch = client.watch();
+  for await (const { kind } of watch) if (kind === "put") break;
+  for await (const { kind } of watch) if (kind === "synced") break;
+  await client.put("later", 1, 1);
+  for await (const { kind } of watch) if (kind === "put") break;
+  assert.deepEqual([...watch.entries.keys()], ["first", "later"]);
+});
+
 test("it warns of an outage, and reports the difference to a rebuilt cluster", async (t) => {
   const sandbox = await startSandbox(t);
   const client = sandbox.client();
