@@ -65,6 +65,7 @@ final class Call<T> {
     private long sequenceNumber;
     private int supersessions;
     private long nextMs = Clock.nowMs(); // no attempt begins earlier
+    private boolean hasSlot;
     private boolean isLost;
     private boolean isDecided;
     private Response denial;
@@ -108,6 +109,12 @@ final class Call<T> {
         long timeoutMs = request.timeoutMs > 0 ? request.timeoutMs : transport.settings.timeoutMs();
         long deadlineMs = Clock.nowMs() + timeoutMs;
         long lastStartMs = deadlineMs - Math.min(LAST_ATTEMPT_MS, timeoutMs / 2);
+        if (transport.slots != null) {
+            hasSlot = transport.slots.take(lastStartMs - Clock.nowMs());
+            if (!hasSlot) {
+                throw new Unavailable("overloaded", "earlier calls have had no result in time");
+            }
+        }
         while (!isDecided) {
             if (Thread.interrupted()) {
                 throw new InterruptedException();
@@ -293,6 +300,9 @@ final class Call<T> {
         }
         if (request.sequence != null && mayArrive) {
             request.sequence.raise(sequenceNumber + 1);
+        }
+        if (hasSlot) {
+            transport.slots.giveBack(isDecided);
         }
         // Cancelling would waste a slow TLS handshake, and the next call would begin another.
         boolean mayFinish = request.waitMs == 0 && (isDecided || !request.isWrite);

@@ -34,8 +34,8 @@ public final class Client implements AutoCloseable {
 
     private Client(Builder options) {
         Settings settings = Settings.of(options);
-        registry = new Registry(new Transport(settings), options.envId);
-        leases = new Transport(settings);
+        registry = new Registry(new Transport(settings, new Slots()), options.envId);
+        leases = new Transport(settings, null);
         leases.first = ThreadLocalRandom.current().nextInt(settings.endpoints().size());
         elections = new Elections(leases, registry, options.variables);
     }

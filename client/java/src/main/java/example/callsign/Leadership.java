@@ -66,6 +66,9 @@ public final class Leadership {
     }
 
     private long change(Request request) {
+        if (!tenure.mayBeHeld()) {
+            throw new LeadershipLost(name, tenure.cause());
+        }
         request.sequence = sequence;
         try {
             return registry.change(request.query("lock", name).query("token", token()));

@@ -22,6 +22,7 @@ final class Tenure {
     private long workedMs;
     private Throwable failure;
     private boolean isFinished;
+    private boolean isLeaseGone; // also if that is not the first cause
 
     Tenure(long ttlMs) {
         deadline = new Deadline(ttlMs);
@@ -50,7 +51,13 @@ final class Tenure {
         return cause == null ? Math.max(leftMs, 0) : 0;
     }
 
+    /** Whether the lock may still exist. Otherwise a rebuilt cluster can have reused its token. */
+    synchronized boolean mayBeHeld() {
+        return !isLeaseGone && !isFinished;
+    }
+
     synchronized void end(Cause first) {
+        isLeaseGone |= first == Cause.LEASE_ENDED;
         if (cause != null) {
             return;
         }

@@ -9,13 +9,15 @@ final class Transport {
 
     final Settings settings;
     final List<Endpoint> endpoints;
+    final Slots slots; // null for leases, whose requests wait for no other
     final Writer writer = new Writer();
     volatile int first; // the endpoint that gave the last result
     volatile boolean isClosed;
     private volatile long roundTripMs; // smoothed; a lost update does no harm
 
-    Transport(Settings settings) {
+    Transport(Settings settings, Slots slots) {
         this.settings = settings;
+        this.slots = slots;
         endpoints = settings.endpoints().stream().map(uri -> new Endpoint(uri, settings)).toList();
         roundTripMs = settings.endpoints().stream().anyMatch(Settings::isSecure) ? FIRST_TLS_MS : 0;
     }

@@ -8,6 +8,7 @@ import static org.junit.jupiter.api.Assertions.assertInstanceOf;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import java.io.File;
 import java.net.InetAddress;
 import java.net.ServerSocket;
 import java.net.Socket;
@@ -42,6 +43,18 @@ class CallTest {
         assertEquals(entry, client.remove(name));
         assertThrows(NotFound.class, () -> client.get(name));
         assertThrows(NotFound.class, () -> client.remove(name));
+    }
+
+    @Test
+    void aBurstOnANewClientOpensFewConnections() throws Exception {
+        var descriptors = new File("/proc/self/fd");
+        int before = descriptors.list().length;
+        var calls = IntStream.range(0, 200)
+                .mapToObj(number -> start(() -> client.put("burst/" + number, 1, 1))).toList();
+        for (var call : calls) {
+            call.get();
+        }
+        assertTrue(descriptors.list().length - before < calls.size());
     }
 
     @Test

@@ -65,6 +65,18 @@ class LeadTest {
     }
 
     @Test
+    void aFormerLeaderCannotUseItsTokenInARebuiltCluster() throws Exception {
+        Leadership former = client.lead("a", leader -> leader);
+        sandbox.run("sandbox", "wipe", "1");
+        try (Client successor = sandbox.builder().build()) {
+            successor.lead("a", leader -> {
+                assertEquals(former.token(), leader.token());
+                return assertThrows(LeadershipLost.class, () -> former.setValue("b", new byte[0]));
+            });
+        }
+    }
+
+    @Test
     void anExceptionIsPassedOnAndOnlyItsTypeIsReported() throws Exception {
         var thrown = new IOException("secret");
         assertSame(thrown, assertThrows(IOException.class, () -> client.lead("a", _ -> {
