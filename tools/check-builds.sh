@@ -51,6 +51,10 @@ get_crates() {
             --manifest-path lunatic/runtime/Cargo.toml
 }
 
+get_maven_packages() {
+    step java-get "downloading what the client for Java needs" client/java/check --download
+}
+
 get_porcupine() {
     step porcupine-get "downloading porcupine, unless it is cached" \
         env --chdir=tests/chaos go mod download
@@ -205,6 +209,7 @@ fill_caches() {
     get_engine
     once get_crates
     build_python
+    get_maven_packages
     # The rest mostly compiles.
     # shellcheck disable=SC2034 # for step
     local wrapper=(setsid --wait "${low_priority[@]}")

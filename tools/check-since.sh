@@ -60,6 +60,7 @@ needs_of() { # PATH
     # The product
     command/drill/*) echo drill 'test_drill.py' ;;
     command/run/*) echo chaos drill 'test_run*.py' ;;
+    client/examples/Election.java | client/examples/election.mts) echo node java drill ;;
     command/sandbox/* | client/examples/*) echo all drill ;;
     command/kubernetes/* | src/setup/pod*) echo all kubernetes ;;
     http/console/*) echo 'test_console*.py test_gateway_views.py' ;;

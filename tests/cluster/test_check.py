@@ -107,7 +107,7 @@ def stages_run(done):
     ("client/node/src/index.js", {"node", "clients", "drill"}),
     ("client/java/pom.xml", {"java", "clients", "drill"}),
     ("lunatic/registry-api/src/lib.rs", {"lunatic", "clients", "compatibility"}),
-    ("client/examples/Election.java", ALL | {"drill"}),
+    ("client/examples/Election.java", {"node", "java", "drill"}),
     ("tests/cluster/test_operations.py", {"clients", "files", "tests/cluster/test_operations.py"}),
     ("consul/examples/café.hcl", {"consul"}),
     ("tests/docker/test_new.py", {"docker"}),

@@ -27,6 +27,7 @@ GO_TESTS = {
 
 # In client/python/tests.
 PYTHON = {
+    "test_addresses.py": "takes a server from aiohttp; the stage python has the same tests",
     "test_election.py::test_competes_with_the_command[0.3.0]": "builds release 0.3.0",
     "test_election.py::test_released_command_waits_for_a_leader_whose_name_was_removed":
         "builds release 0.3.0",
