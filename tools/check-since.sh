@@ -30,7 +30,7 @@ needs_of() { # PATH
     tests/consul/* | consul/examples/* | tools/get-consul) echo consul ;;
     tests/docker/*) echo docker ;;
     tests/drill/*) echo drill ;;
-    tools/get-typescript | tools/typescript/*) echo node drill ;;
+    tools/get-typescript | tools/typescript/*) echo node ;;
     tests/erlang/*) echo erlang ;;
     tests/generators/*) echo generators ;;
     tests/kubernetes/* | tools/get-kubernetes) echo kubernetes ;;

@@ -354,7 +354,7 @@ stage_compatibility() {
 check_drill() { # NAME RUNS
     local -x TMPDIR=$memory_tmp CALLSIGN_DRILL_RUNS=$2
     once build_plain && once build_erlang || return
-    once get_linters && once get_tool typescript && once build_java || return
+    once get_linters && once build_java || return
     step drill-build "building the programs for the drill" tests/drill/build "$plain" || return
     step_pytest "$1" "drilling the examples, and programs with planted bugs" "$plain" \
         -n $((jobs * 6)) --dist loadgroup --timeout=900 tests/drill

@@ -196,6 +196,7 @@ export class Call {
 
   /** @param {Endpoint} endpoint */
   #begin(endpoint) {
+    this.#request.check?.();
     const sentAt = performance.now();
     const outgoing = endpoint.open(this.#request.method, this.#request.path, this.#headers());
     const overdueAt = sentAt + this.#heldMs() + this.#silenceMs();

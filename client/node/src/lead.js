@@ -40,12 +40,16 @@ function createLeadership({ transport, envId, name }, candidacy) {
   const notHeld = () => new LeadershipLost("lock_not_held",
     `the lock ${name} is not held, so nothing was changed`, { cause: signal.reason });
 
+  // A rebuilt cluster may have given the same token to another holder.
+  function check() {
+    if (candidacy.isLeaseGone || candidacy.isReleased) throw notHeld();
+  }
+
   /** @param {Request<bigint>} request @param {Conditions} conditions */
   async function send(request, conditions) {
-    // A rebuilt cluster may have given the same token to another holder.
-    if (candidacy.isLeaseGone || candidacy.isReleased) throw notHeld();
+    check();
     try {
-      return await transport.send({ ...request, sequence }, conditions.signal);
+      return await transport.send({ ...request, sequence, check }, conditions.signal);
     } catch (error) {
       if (!(error instanceof Refused && error.code === "lock_not_held")) throw error;
       candidacy.loseUnlessLapsed("removed");

@@ -20,6 +20,7 @@ import { toEntry, toText } from "./json.js";
  * @property {boolean} [isVital] a lease depends on it, so it waits for no other call
  * @property {number} [waitS] for which a replica may hold it
  * @property {Sequence} [sequence] of the lock that guards it
+ * @property {() => void} [check] precedes each attempt, and ends the call by throwing
  */
 
 const PAGE_NAMES = 1000;

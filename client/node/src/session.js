@@ -290,8 +290,14 @@ export class Session {
     const registration = this.#names.get(name);
     if (!registration || registration.generation === this.#generation) return;
     const { signal } = this.#closed;
+    const { processId } = registration;
     try {
-      await this.#register(name, registration.processId, { ifAbsent: true, signal });
+      await this.#register(name, processId, { ifAbsent: true, signal }).catch((error) => {
+        // A restore may have brought back an earlier process of this session.
+        const holder = error instanceof Conflict ? error.current : undefined;
+        if (holder?.nodeId !== this.nodeId) throw error;
+        return this.#register(name, processId, { ifRevision: holder.revision, signal });
+      });
     } catch (error) {
       if (signal.aborted || isTransient(error) || isLeaseGone(error)) throw error;
       this.#lose(name);

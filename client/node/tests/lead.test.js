@@ -85,6 +85,18 @@ test("checkpoints need the lock", async (t) => {
   await assert.rejects(client.getValue("removed"), NotFound);
 });
 
+test("a checkpoint is not retried after the end of its lock", async (t) => {
+  const sandbox = await startSandbox(t);
+  let refused;
+  await sandbox.client().lead("a", async ({ setValue }) => {
+    await sandbox.callsign("sandbox", "kill", 1);
+    refused = assert.rejects(setValue("late", "1"), /is not held/)
+      .finally(() => sandbox.callsign("sandbox", "restart", 1));
+  }, LONG);
+  await refused;
+  await assert.rejects(sandbox.client().getValue("late"), NotFound);
+});
+
 test("closing waits for the work, which can save a last checkpoint", async (t) => {
   const sandbox = await startSandbox(t);
   const [first, second] = [sandbox.client(), sandbox.client()];

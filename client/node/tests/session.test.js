@@ -33,9 +33,10 @@ test("a name that a restore has dropped is registered again", async (t) => {
   const session = await client.session({ onLost: (name) => assert.fail(`${name} is lost`) });
   await session.put("before", 1);
   await sandbox.callsign("snapshot", "save", backup);
-  await session.put("after", 2);
+  for (const name of ["before", "after"]) await session.put(name, 2);
   await sandbox.callsign("snapshot", "restore", "--replace", backup);
-  await eventually("both names are back", async () => (await client.list()).length === 2);
+  await eventually("both names are back", async () =>
+    (await client.list()).filter((entry) => entry.processId === 2n).length === 2);
 });
 
 test("the changes of one name keep their order", async (t) => {

@@ -242,6 +242,27 @@ def test_later_change_does_not_overtake_a_shared_write(play, client, later):
     play(script)
 
 
+def test_change_that_has_waited_is_sent_before_the_next_one(play):
+    async def script(own, server):
+        async def first_and_third():
+            await own.set_value("key", b"1")
+            sent.append(b"3")
+
+        async def send(request, timeout):
+            sent.append(request.data)
+            return await send_really(request, timeout)
+
+        sent, send_really = [], own._scope.transport.send
+        others = [own.set_value(name, b"") for name in NAMES]
+        calls = asyncio.gather(*others, first_and_third(), own.set_value("key", b"2"))
+        own._scope.transport.send = send
+        deliver_further(server)
+        await calls
+        assert sent.index(b"2") < sent.index(b"3")
+
+    play(script)
+
+
 def test_closing_the_client_ends_a_batch(play):
     async def script(own, server):
         tasks, _ = await begin_writes(own, server)

@@ -35,6 +35,12 @@ class _Subject(NamedTuple):
     is_value: bool
 
 
+class _SharedCall:
+    def __init__(self) -> None:
+        self.end = asyncio.Event()
+        self.is_awaited = False
+
+
 class Sharing:
     """The writes of one client, or those of one incarnation of a session."""
 
@@ -42,7 +48,7 @@ class Sharing:
         self._scope, self._incarnation = scope, incarnation
         self._places = asyncio.Semaphore(_WRITES_MAX)
         self._gatherings: dict[tuple[type, bool], Gathering[Batch]] = {}
-        self._shared: dict[_Subject, asyncio.Event] = {}  # set at the end of the call that shares
+        self._shared: dict[_Subject, _SharedCall] = {}
 
     async def write[T: (Entry, int)](
         self, op: Put | SetValue, alone: Callable[[], Request[T]]
@@ -71,25 +77,28 @@ class Sharing:
             self._places.release()
 
     async def _await_shared(self, subjects: Iterable[_Subject], deadline: float) -> None:
-        for end in [self._shared[subject] for subject in subjects if subject in self._shared]:
-            await wait_at_most(end, deadline - now())
+        for call in [self._shared[subject] for subject in subjects if subject in self._shared]:
+            call.is_awaited = True
+            await wait_at_most(call.end, deadline - now())
             self.check_time(deadline)
 
     async def _write_shared[T: (Entry, int)](
         self, op: Put | SetValue, alone: Callable[[], Request[T]], batch: Batch, deadline: float
     ) -> T:
         subject = _subject_of(op)
-        self._shared[subject] = asyncio.Event()
+        call = self._shared[subject] = _SharedCall()
         try:
             result = await batch.outcome(subject.name, deadline)
-            if result is not None:
-                return cast(T, result)
-            self.check_time(deadline)
-            return await self.send_alone(op, alone(), deadline - now())
+            if result is None:
+                self.check_time(deadline)
+                result = await self.send_alone(op, alone(), deadline - now())
         finally:
-            end = self._shared.pop(subject)
+            del self._shared[subject]
             if not self._scope.transport.loop.is_closed():  # else the garbage collector calls
-                end.set()
+                call.end.set()
+        if call.is_awaited:
+            await asyncio.sleep(0)  # the changes that have waited precede this caller's next one
+        return cast(T, result)
 
     def join(self, op: Put | SetValue, deadline: float) -> Batch | None:
         """Adds a write to a batch, whose `outcome` the caller must await. None: it goes alone."""

@@ -133,6 +133,9 @@ final class Call<T> {
             if (attempt != null) {
                 onEnd(attempt);
             } else if (startMs <= nowMs) {
+                if (!request.mayBeSent.getAsBoolean()) {
+                    throw undecided("lock_not_held", "the lock is not held any longer");
+                }
                 start(turn);
             }
         }

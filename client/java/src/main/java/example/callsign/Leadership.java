@@ -70,6 +70,7 @@ public final class Leadership {
             throw new LeadershipLost(name, tenure.cause());
         }
         request.sequence = sequence;
+        request.mayBeSent = tenure::mayBeHeld;
         try {
             return registry.change(request.query("lock", name).query("token", token()));
         } catch (Conflict e) {

@@ -4,6 +4,7 @@ import java.net.URLEncoder;
 import java.nio.charset.StandardCharsets;
 import java.util.HashMap;
 import java.util.Map;
+import java.util.function.BooleanSupplier;
 
 /** What a call sends, and how patient it is. One thread builds and sends it. */
 final class Request {
@@ -13,6 +14,7 @@ final class Request {
     boolean isWrite; // it gets an idempotency key and a number
     boolean isUrgent; // its attempts stay frequent, because a holder must soon stop
     Sequence sequence; // of a guarded write
+    BooleanSupplier mayBeSent = () -> true; // is asked before each attempt
     long timeoutMs; // 0 for that of the client
     long waitMs; // for which a replica may hold it
     long patienceMs = 500; // of silence, until the next endpoint is asked as well

@@ -77,6 +77,22 @@ class LeadTest {
     }
 
     @Test
+    void aCheckpointIsNotRetriedAfterTheEndOfItsLock() throws Exception {
+        Future<Long> late = client.lead("a", leader -> {
+            sandbox.run("sandbox", "kill", "1");
+            var caller = new CompletableFuture<Thread>();
+            Future<Long> call = start(() -> {
+                caller.complete(Thread.currentThread());
+                return leader.setValue("late", new byte[0]);
+            });
+            eventually("it retries", () -> caller.get().getState() == Thread.State.TIMED_WAITING);
+            return call;
+        });
+        Throwable error = assertThrows(ExecutionException.class, late::get).getCause();
+        assertTrue(error.getMessage().contains("not held"), error.getMessage());
+    }
+
+    @Test
     void anExceptionIsPassedOnAndOnlyItsTypeIsReported() throws Exception {
         var thrown = new IOException("secret");
         assertSame(thrown, assertThrows(IOException.class, () -> client.lead("a", _ -> {
