@@ -2,7 +2,7 @@
 // It uses only the public interface.
 
 import { once } from "node:events";
-import { writeSync } from "node:fs";
+import { appendFileSync, openSync } from "node:fs";
 import process from "node:process";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -13,6 +13,8 @@ import {
 
 /** @import { Entry, Leadership } from "callsign" */
 
+// Node.js makes its own descriptor non-blocking, but a slow reader must stall the driver.
+const OUTPUT = openSync("/dev/stdout", "a");
 const WORK_PERIOD_MS = 20;
 const WRITE_TIMEOUT_MS = 300_000; // of the client, so that the limit of each line ends its call
 
@@ -21,7 +23,7 @@ const timeout = Number(process.env.DRIVER_TIMEOUT_MS ?? 5000);
 
 /** Blocks while the output is full, as a slow handler does. @param {unknown[]} parts */
 function say(...parts) {
-  writeSync(1, `${parts.join(" ")}\n`);
+  appendFileSync(OUTPUT, `${parts.join(" ")}\n`);
 }
 
 async function* readLines() {
