@@ -116,10 +116,12 @@ def test_an_outage_has_one_length_and_only_a_fault_is_red(page, replica):
     eventually("the row and the timeline agree", agree)
 
     page.find_element("id", "to-lock").click()
+    # Until the history is drawn, the table shows the recent changes, which have the expiry too.
+    await_text(page, "changes", "removed: 1 / 1")
     await_text(page, "changes", "lease expired")
     red = page.execute_script("""return [...document.querySelectorAll("#changes .bad")]
         .map((cell) => cell.nextElementSibling.textContent)""")
-    assert set(red) == {"lease expired"} and "removed: 1 / 1" in text(page, "changes")
+    assert set(red) == {"lease expired"}
     check_fits(page, "history")
 
 
