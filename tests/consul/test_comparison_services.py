@@ -1,6 +1,6 @@
 """A real Consul and a gateway get the same random requests about services. Their responses must be
-equal, and after each change also their checks and services. Every exception in this file is a
-difference that docs/consul/services.md lists.
+equal, and after each change also their checks and services. This file has all exceptions, and
+docs/consul/services.md lists those that can affect a program.
 """
 
 import os
