@@ -8,6 +8,13 @@ import (
 
 // Compares the records with what the holders did. Each bound follows from the order of two events,
 // so a slow machine makes the comparison less sharp, but never wrong.
+//
+//   - A gap begins no later than the hang, the release or the last_alive of the last holder that
+//     worked. If that holder has reported, the gap also begins before its lead returned or its run
+//     exited. A lunatic guest cannot observe that moment.
+//   - A gap lasts until the next grant or, with a health check, until the first step of work.
+//   - The outcome is what the holder did, and a failure has its type but not its text. A cause
+//     blames an operator only if one has acted.
 
 const (
 	// A gap is computed from several times, each cut to milliseconds.

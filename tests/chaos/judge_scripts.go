@@ -7,6 +7,13 @@ import (
 
 // Judges each status 0 of `callsign move` and `pause` by the holders' logs of work. The time of a
 // command is read before its start and after its exit, so a slow machine causes no finding.
+//
+//   - After pause has exited, no holder works until resume starts.
+//   - When move exits, the former holder has stopped, and the successor has worked with the printed
+//     token.
+//   - Only a successor that has no check, and is neither frozen nor cut off, may take its first
+//     step later. If it loses the name before that, the move counts as unproven. So does a
+//     move --from that finds its host empty.
 
 // statuses counts scripts, by their kind of standby unless a comment says otherwise.
 type statuses struct {
