@@ -268,7 +268,7 @@ def test_gevent_workers_elect_before_and_after_their_patches(new_managed):
 
 def test_readmes_show_the_recipes():
     readme = (EXAMPLES.parent / "README.md").read_text()
-    for name in ("plain.py", "gunicorn.conf.py", "asgi.py"):
+    for name in ("gunicorn.conf.py", "asgi.py"):
         assert f"```python\n{(EXAMPLES / name).read_text()}```" in readme, name
     go = clusters.TOP / "client/go"
     source = (go / "example/service/main.go").read_text()

@@ -29,6 +29,7 @@
 
 %% @doc Gives the name to a process of this node. The process is killed if it loses the name.
 %% If the present holder is dead or unreachable, the call waits for about one lease at most.
+%% After a restore of the cluster, it waits for one lease.
 -spec register_name(name(), pid()) -> yes | no.
 register_name(Name, Pid) when is_pid(Pid), node(Pid) =:= node() ->
     callsign_names:register(Name, Pid);
@@ -42,6 +43,7 @@ unregister_name(Name) ->
     callsign_names:unregister(Name).
 
 %% @doc A pid of another node may be up to `max_age_ms' out of date. `undefined' never is.
+%% A suspension of the machine may not count towards that age.
 %% While a singleton moves, this waits for its successor if it is part of a call of a behaviour.
 -spec whereis_name(name()) -> pid() | undefined.
 whereis_name(Name) ->
@@ -49,6 +51,8 @@ whereis_name(Name) ->
 
 %% @doc Returns the holder, or starts it as a temporary child of a supervisor on this node. The
 %% child must register itself. A `simple_one_for_one' supervisor takes a list of arguments.
+%% Otherwise the name is the child's id. The result is `ignore' only if the name has no holder.
+%% A child that does not register itself is stopped, with the reason `{not_registered, Name}'.
 -spec whereis_or_start(name(), supervisor(), child() | [term()]) ->
     {ok, pid()} | ignore | {error, term()}.
 whereis_or_start(Name, Supervisor, Child) ->
@@ -120,6 +124,17 @@ why_killed(Pid) ->
 %% @doc A child specification that runs `Child' on one node at a time. Its process gets the
 %% name, unless it registers itself under it. A move or pause stops the child as its supervisor
 %% would. If the name is lost otherwise, the whole tree is killed.
+%%
+%% The start does not wait for a paused name, nor for a free one on a drained host. An exit with
+%% `{callsign, {unavailable, _}}' or `{callsign, {unknown, _}}' is no crash: the node waits again.
+%% The child's `shutdown' limits a stop, also during `init'.
+%%
+%% The singleton appears as a supervisor, so a hot upgrade reaches a child that has started, by its
+%% `modules' and `type'. A changed child specification applies when the singleton is restarted.
+%%
+%% The history has one row for each time that a node runs it, including its restarts. Only the exit
+%% of the child counts there. A supervisor that exits with `shutdown' by itself has given up, which
+%% includes `auto_shutdown'. A kill by `brutal_kill' counts as an orderly stop.
 -spec singleton(name(), supervisor:child_spec()) -> supervisor:child_spec().
 singleton(Name, #{id := Id, start := {_, _, _}} = Child) ->
     Inherited = maps:with([restart, significant], Child),

@@ -3,6 +3,8 @@
 %%
 %% ssl sets a connection up in about ten steps of processes with normal priority. On a busy node,
 %% that can take longer than the lease, so it must be done before the present replica fails.
+%% After a sudden overload in which processes wait a second to run, the node cannot open a spare.
+%% The failure of its replica can then cost its names.
 -module(callsign_spare).
 
 -export([tend/3, take/2, close/1, endpoint/1]).
