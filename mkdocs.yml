@@ -46,6 +46,8 @@ nav:
   - Run a service:
       - docs/run.md
       - Services under systemd: docs/operations/services.md
+      - docs/containers.md
+      - docs/jobs.md
       - docs/operations/singletons.md
       - docs/operations/maintenance.md
       - docs/run-reference.md
