@@ -124,7 +124,7 @@ def test_commands_get_the_environment_of_the_user(unpacked, tmp_path):
 
 def test_the_recipe_for_an_unchanged_image(unpacked, inside, tmp_path):
     """The image has only BusyBox and a service that ignores SIGTERM. `run` is its process 1."""
-    page = (clusters.TOP / "docs/run.md").read_text(encoding="utf-8")
+    page = (clusters.TOP / "docs/containers.md").read_text(encoding="utf-8")
     recipe = re.search(r"^docker run .*?(?=```)", page, re.M | re.S)[0]
     words = shlex.split(recipe.replace("\\\n", ""))
     volume = words[words.index("--volume") + 1].split(":")[1]

@@ -1,4 +1,4 @@
-"""The examples in blocks.md, run.md, safety.md and locks.md print what the pages show."""
+"""The examples in blocks.md, run.md, jobs.md, safety.md and locks.md print what they show."""
 
 import contextlib
 import os
@@ -22,8 +22,8 @@ EXAMPLE = re.compile(r"^## ([^\n]*)\n(?:(?!^## ).)*?^```sh\n(.*?)^```\n```text\n
                      re.M | re.S)
 TASKS = read_page("blocks.md") + read_page("run.md")
 SHELL = EXAMPLE.findall(TASKS + read_page("safety.md"))
-TRANSCRIPTS = re.findall(r"^## ([^\n]*)\n(?:(?!^## ).)*?^```console\n(.*?)^```$", TASKS,
-                         re.M | re.S)
+TRANSCRIPT = re.compile(r"^## ([^\n]*)\n(?:(?!^## ).)*?^```console\n(.*?)^```$", re.M | re.S)
+TRANSCRIPTS = TRANSCRIPT.findall(TASKS + read_page("jobs.md"))
 # A command, which continues after a backslash, and the lines that it prints.
 STEP = re.compile(r"^\$ ((?:.*\\\n)*.*\n)((?:(?!\$ ).*\n)*)", re.M)
 PROMPT = "the shell is ready"
@@ -32,7 +32,8 @@ LINES_MAX = 30
 
 def test_each_heading_has_a_short_example():
     headings = [*re.findall("^## (.*)$", TASKS, re.M), "Fencing tokens"]
-    assert sorted(heading for heading, *_ in SHELL + TRANSCRIPTS) == sorted(headings)
+    examples = SHELL + TRANSCRIPT.findall(TASKS)
+    assert sorted(heading for heading, *_ in examples) == sorted(headings)
     for block in re.findall(r"^```\w+\n(.*?)^```$", TASKS, re.M | re.S):
         assert len(block.splitlines()) <= LINES_MAX, block
 

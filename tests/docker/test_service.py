@@ -1,4 +1,4 @@
-"""The recipe "A service in a container" of docs/run.md, with Redis, Celery and nginx."""
+"""The recipe "Run a service" of docs/containers.md, with Redis, Celery and nginx."""
 
 import concurrent.futures
 import platform
@@ -12,7 +12,8 @@ import cluster as clusters
 import roots
 from engine import HOST_NAME, SERVICE_PACKAGES, SUITE, Engine
 
-RECIPE, = re.findall(r"(?ms)^docker run .*?(?=```)", (clusters.TOP / "docs/run.md").read_text())
+PAGE = (clusters.TOP / "docs/containers.md").read_text()
+RECIPE, = re.findall(r"(?ms)^docker run .*?(?=```)", PAGE)
 ITS_IMAGE = "redis:7"
 ITS_COMMAND = "-- docker-entrypoint.sh redis-server"
 HOST_ADDRESS = "172.17.0.1"  # in Docker's default network

@@ -175,7 +175,7 @@ def without_times(output):
 
 
 def manual_line(program):
-    """Returns the options and the command of the line in run.md that starts this program."""
-    page = (clusters.TOP / "docs/run.md").read_text()
+    """Returns the options and the command of the manual's line that starts this program."""
+    page = "".join((clusters.TOP / "docs" / name).read_text() for name in ("run.md", "jobs.md"))
     line = re.search(rf"callsign run \w+ (.*) -- ({program}.*)", page)
     return shlex.split(line[1]), shlex.split(line[2])
