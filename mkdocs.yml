@@ -92,7 +92,6 @@ nav:
       - docs/operations/recovery.md
       - The gateway for Consul:
           - docs/consul/operations.md
-          - docs/consul/inspect.md
           - docs/consul/keys.md
       - docs/operations/lunatic.md
   - Reference:
@@ -138,8 +137,6 @@ nav:
           - docs/internals/metrics.md
       - Clients:
           - docs/internals/clients.md
-          - docs/internals/overtaken-writes.md
-          - docs/internals/paused-machines.md
           - docs/internals/erlang.md
       - The gateway:
           - docs/internals/gateway.md
