@@ -99,13 +99,6 @@ static const char head[] =
     "the output is JSON; lists and streams have one object on each line. With\n"
     ".B \\-\\-headers\n"
     "there are headings in other output, too.\n"
-    ".PP\n"
-    "All replicas need release 0.11.0 or later. If one lacks a route that a command needs, the\n"
-    "command says so and exits with 4. For the upgrade of an older cluster,\n"
-    ".BR status \", \" doctor \", \" member\n"
-    "and\n"
-    ".B snapshot save\n"
-    "work with any release.\n"
     ".SH COMMANDS\n";
 
 static const char batches[] =
@@ -126,55 +119,36 @@ static const char batches[] =
     "all lines are checked first, and then applied in groups of up to 128 operations,\n"
     "64 KiB of values, and 128 KiB with all keys and names. If a group fails, those\n"
     "before it stay applied, and the message names the lines that are not; the exit status is 5\n"
-    "where it would otherwise say that nothing was changed.\n"
-    ".SH LEADERS\n"
-    ".B run\nwaits for the lock on the name, in the order of arrival, and runs the\n"
-    "command. Its environment has the revision of the registration in\n.BR CALLSIGN_REVISION ,\n"
-    "which is higher for each later holder: a fencing token. When the command and its descendants\n"
-    "have exited, the name is free. Descendants that outlive the command are killed.\n"
-    "Signals are passed on to the command, and SIGTERM to all descendants unless\n.B "
-    "\\-\\-kill\\-mode\nis mixed.\n"
-    "During the wait, SIGHUP, SIGUSR1 and SIGUSR2 have no effect. SIGTERM, SIGINT, SIGQUIT and a\n"
-    "hangup of the terminal end the wait, and give up the place in the queue.\n"
-    ".PP\nIn the command,\n.B callsign value set\n"
-    "stores state for the next holder. Each change of a value in the cluster and the environment\n"
-    "of the innermost lock is refused once that lock is lost, unless it has\n"
-    ".BR \\-\\-unguarded .\nIt finds the lock in\n"
-    ".B CALLSIGN_LOCK\nand\n.BR CALLSIGN_LOCK_ENV .\n"
-    "After a move or a pause, it works until the command has ended, for a last checkpoint.\n"
-    ".PP\nIf the lease cannot be renewed, all of them get SIGTERM when a third of\n"
-    ".B \\-\\-ttl\nis left, and SIGKILL when a tenth is, before another process can get the name. "
-    "If the name is\nmoved, paused, removed or replaced, they get SIGTERM too.\n"
-    ".B \\-\\-stop\\-signal\nreplaces each SIGTERM for the command, also one that is passed on.\n"
-    "Each such stop ends with SIGKILL after\n"
-    ".BR \\-\\-stop\\-timeout .\nIf the lease has ended, or\n.B callsign run\nis killed, they get "
-    "SIGKILL immediately.\n"
-    "The next command begins only after they have ended, unless\n.B node down \\-\\-force\n"
-    "revokes the lease: that counts as a release.\n"
-    ".PP\nA job ends with its last process. Unless the command is a service,\n.B run\n"
-    "waits for what it has left, for a minute or a longer\n.BR \\-\\-stop\\-timeout .\n"
-    "Daemons get 5 s. If other work has to be stopped, status 0 becomes 124.\n"
-    ".PP\nWith\n.BR \\-\\-hold ,\n.B run\n"
-    "keeps the name and exits only when that time has passed since the start of the command,\n"
-    "also if the command has failed. After SIGTERM, SIGINT, SIGHUP, SIGQUIT or the loss of the\n"
-    "name, it exits earlier. A job that has finished still does not run again within that time,\n"
-    "unless its name is removed. The exit status is still that of the command.\n"
-    "Without\n.BR \\-\\-json ,\nonly the command writes to standard output.\n";
+    "where it would otherwise say that nothing was changed.\n";
 
-static const char jobs[] =
+static const char running[] =
+    ".SH RUNNING A COMMAND\n"
+    "\\fBrun\\fR waits for the lock on the name, in the order of arrival, and runs the command.\n"
+    "It releases the lock when the command and its descendants have exited. The command finds\n"
+    "the name in \\fBCALLSIGN_LOCK\\fR, the environment of the lock in\n"
+    "\\fBCALLSIGN_LOCK_ENV\\fR, and a fencing token in \\fBCALLSIGN_REVISION\\fR.\n"
+    "Without \\fB\\-\\-json\\fR, only the command writes to standard output.\n"
+    ".PP\n"
+    "Signals are passed on to the command, and SIGTERM also to its descendants. While\n"
+    "\\fBrun\\fR waits for the lock, SIGTERM, SIGINT and SIGQUIT end the wait.\n"
+    ".PP\n"
+    "If the name is moved, paused, removed or replaced, the processes get SIGTERM, and SIGKILL\n"
+    "after \\fB\\-\\-stop\\-timeout\\fR. If the lease cannot be renewed, they get SIGTERM when\n"
+    "a third of \\fB\\-\\-ttl\\fR is left, and SIGKILL when a tenth is. If the lease has ended,\n"
+    "or \\fBrun\\fR is killed, they get SIGKILL immediately.\n"
+    ".PP\n"
+    "After a job has succeeded, \\fBrun\\fR waits for the processes that it has left, for a\n"
+    "minute or a longer \\fB\\-\\-stop\\-timeout\\fR. Daemons get 5 s. A service gets no wait.\n"
+    ".PP\n"
+    "Write \\-\\- between the name and the program, so that the program gets its own options.\n"
     ".SH JOBS\n"
-    "In the command of\n.BR run ,\n"
-    "this program and the clients for Go and Python use the cluster and the credentials of the\n"
-    "lock. The job's own options, and variables that it changes, have precedence. If they name\n"
-    "endpoints or a profile, none of the lock's settings is used.\n"
-    "The same holds if the job's \\fBHOME\\fR or \\fBXDG_CONFIG_HOME\\fR leads to another file,\n"
-    "which has the profile that the job would use outside of \\fBrun\\fR.\n"
-    ".PP\nOn an endpoint of the lock, the default environment of\n.B value\n"
-    "(also in a batch) and of\n.B \\-\\-values\nis that of the lock. For names it is 1.\n"
-    "A value that is missing, but exists in the other of the two environments, causes a warning.\n"
-    ".PP\nAn option after the program is refused, unless \\-\\- comes before it.\n"
-    "Write \\-\\- between the name and the program. After the program, it causes a warning,\n"
-    "because the program does not get it.\n";
+    "In the command of \\fBrun\\fR, this program and the clients for Go and Python use the\n"
+    "cluster and the credentials of the lock, unless they are given others.\n"
+    ".PP\n"
+    "There, \\fBcallsign value set\\fR stores state for the next holder. On an endpoint of the\n"
+    "lock, values are in the environment of the lock by default, and their changes are refused\n"
+    "once the lock is lost, unless they have \\fB\\-\\-unguarded\\fR. For names, and for values\n"
+    "on other endpoints, the default environment is 1.\n";
 
 static const char other_topics[] =
     ".SH VALUES IN BULK\n"
@@ -224,17 +198,9 @@ static const char other_topics[] =
     "is used if neither\n.B \\-\\-endpoint\nnor one of the variables is given.\n"
     ".SH ENVIRONMENT\n"
     "A variable that nearly matches one of these causes a warning. If it resembles\n"
-    ".BR CALLSIGN_ENDPOINTS \" or \" CALLSIGN_PROFILE ,\n"
-    "it can also keep these commands from changing the default cluster:\n"
-    ".BR \"env remove\" \", \" \"value remove \\-\\-prefix\" \", \" \"node down\" ,\n"
-    ".BR \"node sweep\" \", \" \"member remove\" \" and \" \"snapshot restore \\-\\-replace\" .\n"
-    "If no option, correctly spelt variable or enclosing\n.B run\n"
-    "selects their cluster, they ask the addresses to which the variable leads for the identity\n"
-    "of their cluster. They send no credentials there, and wait for up to 5 s.\n"
-    "They exit with 2 if that identity differs from that of the default cluster.\n"
-    "If no address reports an identity, they also exit with 2, unless one of the addresses is an\n"
-    "endpoint or a member of the default cluster.\n"
-    "On a terminal, they always name their cluster.\n"
+    "\\fBCALLSIGN_ENDPOINTS\\fR or \\fBCALLSIGN_PROFILE\\fR, and may mean another cluster than\n"
+    "the default one, a destructive command such as \\fBenv remove\\fR exits with 2. Correct\n"
+    "the variable, or select the cluster with an option.\n"
     ".TP\n.B CALLSIGN_PROFILE\nDefault of \\fB\\-\\-profile\\fR.\n"
     ".TP\n.B CALLSIGN_ENDPOINTS\nDefault of \\fB\\-\\-endpoint\\fR; separated by commas.\n"
     ".TP\n.B CALLSIGN_TOKEN_FILE\nDefault of \\fB\\-\\-token\\-file\\fR.\n"
@@ -266,20 +232,16 @@ static const char members[] =
     "learn with those too. Commands in a job use the members that their \\fBrun\\fR knows.\n"
     ".B \\-\\-fixed\\-endpoints\nswitches the learning off, for \\fBrun\\fR also in its job.\n"
     ".PP\n"
-    "A running command follows if its host names lead to another cluster, or if its cluster is\n"
-    "gone and another has its addresses. A job is stopped then, and its commands never follow.\n"
+    "A running command moves to another cluster if its host names lead there, or if its own is\n"
+    "gone and the other has its addresses. A job is stopped then.\n"
     ".PP\n"
     "The members are remembered for each list of endpoints, in\n.I callsign/members\n"
     "below the first of\n.IR $CACHE_DIRECTORY \", \" $XDG_CACHE_HOME \" and \" ~/.cache .\n"
     "A new command uses them if all its endpoints are down, and their names resolve as before.\n"
-    "A silent endpoint is down after 1.5 seconds; one that refuses a certificate or token is not.\n"
-    "An endpoint on loopback may have been a forwarded port, so it needs a replica of this "
-    "machine.\n"
-    "The cache may be deleted at any time.\n"
-    "It is ignored if it is damaged, or if another user can change it.\n"
+    "The cache may be deleted at any time. It is ignored if another user can change it.\n"
     ".PP\n"
-    ".BR run \" and \" gateway\n"
-    "warn once if none of their endpoints is a member any longer. Then change their settings.\n";
+    "If \\fBrun\\fR or \\fBgateway\\fR warns that none of its endpoints is a member, change\n"
+    "them.\n";
 
 static void put_statuses(FILE *out)
 {
@@ -347,7 +309,7 @@ void manual_page(FILE *out)
     }
     (void)fprintf(out, ".SH TOKENS\n.nf\n%s.fi\n", options_token_rights);
     (void)fputs(batches, out);
-    (void)fputs(jobs, out);
+    (void)fputs(running, out);
     (void)fputs(other_topics, out);
     (void)fputs(members, out);
     put_statuses(out);
