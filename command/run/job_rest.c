@@ -68,7 +68,7 @@ static void announce(struct job_rest *r)
     }
     r->is_announced = true;
     (void)snprintf(what, sizeof(what), "the command has exited and left %s running", r->name);
-    cli_warn(what, "waiting for it; --stop-leftovers would stop it");
+    cli_warn(what, "waiting for it");
 }
 
 uint64_t job_rest_step(struct job_rest *r, const struct descendants_guard *guard)
@@ -121,8 +121,9 @@ static void report_unfinished(const struct job_rest *r, struct job_ending *endin
     (void)snprintf(what, sizeof(what), "the command %s left %s running",
                    job_ending_is_success(ending) ? "itself succeeded, but" : "failed, and",
                    r->name);
-    cli_warn(what, has_expired ? "stopping it, because it has not finished in time; if it was left "
-                                 "on purpose, add --stop-leftovers"
+    /* --stop-leftovers is no advice for an unknown job: it also stops the rest of a pipeline. */
+    cli_warn(what, has_expired ? "stopping it, because it has not finished in time; if it would "
+                                 "never exit, let the job stop it (docs/jobs.md)"
                                : "stopping it, because the wait for it was interrupted");
     job_ending_note_rest(ending, r->name, fates[r->cut]);
     job_ending_withdraw_success(ending, r->cut != JOB_REST_REQUESTED);

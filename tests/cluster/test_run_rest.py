@@ -3,6 +3,7 @@
 import concurrent.futures
 import contextlib
 import os
+import re
 import shutil
 import signal
 import sys
@@ -136,11 +137,20 @@ def test_a_wait_that_expires_is_a_failure(shared, name):
         assert status == UNFINISHED
         assert ending == ("failed", "exit status 0, then sleep did not finish in time")
         assert "itself succeeded, but left sleep running" in message
-        assert "--stop-leftovers" in message
+        assert "let the job stop it" in message and "--stop-leftovers" not in message
     assert results["longer"] == (DONE, "whole\n", "", *SUCCESS)
     status, _, message, ending = results["failed"]
     assert (status, ending) == (3, ("failed", "exit status 3, with processes left"))
     assert "left sleep running" in message
+
+
+def test_a_job_that_stops_its_server_keeps_the_rest_of_its_pipeline(shared, name):
+    page = (clusters.TOP / "docs/jobs.md").read_text(encoding="utf-8")
+    recipe, = re.findall(r"^server &\n.*?(?=```)", page, re.M | re.S)
+    server = "server() { exec sleep 600 >/dev/null; }\n"
+    with waiting(shared[1], name, server + recipe + ": > >(stage)") as job:
+        finish(job)
+    assert endings(shared[2], name) == SUCCESS
 
 
 @pytest.mark.parametrize("script", [SERVER, DAEMON])
