@@ -107,7 +107,8 @@ static enum err submit_command(struct upload *u, const struct command *c)
 }
 
 /* Retries a command until it has an outcome, ERR_OK or a refusal, or the time is over. Retrying is
- * safe: the commands of a restore may be applied twice. */
+ * safe: the commands of a restore may be applied twice. A low disk is left to the client's retries:
+ * an operator who interrupts those and frees some space does not expect the restore any more. */
 static enum err submit_with_retries(struct upload *u, const struct command *c)
 {
     const uint64_t end_ms = clock_awake_ms() + RETRY_TIMEOUT_MS;
@@ -121,7 +122,7 @@ static enum err submit_with_retries(struct upload *u, const struct command *c)
             return err;
         }
         unknown = unknown || err == ERR_OUTCOME_UNKNOWN;
-        if (err == ERR_SHUTTING_DOWN || clock_awake_ms() >= end_ms ||
+        if (err == ERR_SHUTTING_DOWN || err == ERR_DISK_LOW || clock_awake_ms() >= end_ms ||
             atomic_load_explicit(&u->cancelled, memory_order_relaxed)) {
             return unknown ? ERR_OUTCOME_UNKNOWN : err;
         }

@@ -4,6 +4,7 @@ import contextlib
 import http.server
 import json
 import os
+import re
 import subprocess
 import threading
 
@@ -11,7 +12,7 @@ import pytest
 
 import api
 import cluster as clusters
-from command import DONE, FAILED, USAGE, callsign, on_terminal, script, url
+from command import DONE, FAILED, UNAVAILABLE, USAGE, callsign, on_terminal, script, url
 
 
 @pytest.fixture
@@ -219,6 +220,33 @@ def test_a_restore_does_not_take_another_cluster_for_a_damaged_one(new_replica, 
     refused = restore(production, tmp_path)
     assert refused.returncode == FAILED and origin(production) == 1
     assert f"{own.name} cannot be read" in refused.stderr and foreign.name in refused.stderr
+
+
+def test_a_restore_fails_while_the_disk_is_low(one, tmp_path):
+    """The replica used to retry for 20 s, even after its client had gone."""
+    save(one, tmp_path / "backup")
+    set_origin(one, 2)
+    assert one.terminate() == 0
+    one.flags += ["--disk-low-mib", "1048576"]
+    one.start()
+    clusters.eventually("it leads", lambda: (one.state() or {}).get("state") == "leader")
+    clusters.eventually("writes are refused", lambda: one.ask(
+        "PUT", "/api/registry/origin", {"node_id": 1, "process_id": 2}).code == "disk_low")
+    refused = callsign("snapshot", "restore", tmp_path / "backup", "--replace", "--timeout", 1,
+                       endpoints=[one])
+    assert refused.returncode == UNAVAILABLE and "disk_low" in refused.stderr
+    assert origin(one) == 2
+
+
+def test_the_recipe_for_a_pipe_keeps_the_last_backup_in_an_outage(one, tmp_path):
+    page = (clusters.TOP / "docs/operations/backup-and-upgrade.md").read_text(encoding="utf-8")
+    recipe = re.search(r"^set -o pipefail.*\n.*\n", page, re.M)[0]
+    line = "key=unused; age() { cat; }\n" + recipe
+    script(line, tmp_path, CALLSIGN_ENDPOINTS=url(one))
+    saved = revision_in(tmp_path / "callsign.backup.age")
+    one.kill()
+    script(line + f"test $? = {UNAVAILABLE}", tmp_path, CALLSIGN_ENDPOINTS=url(one))
+    assert revision_in(tmp_path / "callsign.backup.age") == saved
 
 
 def test_a_save_writes_into_an_open_file(one, tmp_path):
