@@ -87,7 +87,7 @@ void registry_majority_judge(const struct drains *drains, const struct command_d
     needed = t.majority.voters / 2U + 1;
     if (t.majority.remaining >= needed || t.on_host + t.unknown == 0) {
         v->majority.outcome = VERDICT_MAJORITY_KEPT;
-    } else if (t.majority.voters - t.on_host < needed) {
+    } else if (t.on_host == t.majority.voters) {
         v->majority.outcome = VERDICT_MAJORITY_IMPOSSIBLE;
     } else {
         v->err = ERR_MAJORITY_AT_RISK;

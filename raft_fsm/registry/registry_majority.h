@@ -5,7 +5,7 @@
  * host may be switched off if the voters that count are a majority. There are two exceptions:
  *
  *   - Every voter is known to be on another host, so this one does not matter.
- *   - The voters that can be on other hosts are no majority, so waiting would not help.
+ *   - Every voter is on this host, so the cluster was never meant to outlast it.
  *
  * Threads: as registry.h.
  */

@@ -103,7 +103,8 @@ def test_one_of_simultaneous_drains_succeeds(new_cluster: Any) -> None:
 
 def test_a_host_with_most_voters_cannot_keep_the_majority(new_cluster: Any) -> None:
     one = start(new_cluster, "aab")[1]
-    assert majority(one, "a") == "impossible"
+    assert "1 of 3 voters would remain" in refusal(one, "a")
+    assert majority(one, "a", force=True) == "unchecked"
     assert refusal(one, "b").endswith("0 of 3 voters would remain, and a majority needs 2; "
                                       "drained already: a")
 

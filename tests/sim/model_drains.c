@@ -111,7 +111,7 @@ static struct verdict judge_model_majority(struct history *h, const struct comma
             ready += !is_drained && voters[i].state == DRAIN_VOTER_READY;
         }
     }
-    if (2 * here >= count) {
+    if (here == count) {
         return (struct verdict){.majority.outcome = VERDICT_MAJORITY_IMPOSSIBLE};
     }
     if (elsewhere == count || 2 * ready > count) {

@@ -87,16 +87,16 @@ static void a_drain_needs_a_majority_of_ready_voters_elsewhere(void **state)
         const char *voters, *drained;
         unsigned outcome; /* of a drain of "a" */
     } cases[] = {
-        {"abc", "", KEPT},       {"abc", "x", KEPT},     {"abc", "a", KEPT},
-        {"abc", "b", REFUSED},   {"abc", "ab", REFUSED}, {"aBc", "", REFUSED},
-        {"Abc", "", KEPT},       {"Abc", "b", REFUSED},  {"a?c", "", REFUSED},
-        {"a!c", "", REFUSED},    {"?bc", "", KEPT},      {"?bc", "b", REFUSED},
-        {"bCd", "b", KEPT},      {"abb", "", KEPT},      {"abb", "b", REFUSED},
-        {"aab", "", IMPOSSIBLE}, {"a", "", IMPOSSIBLE},  {"ab", "b", IMPOSSIBLE},
-        {"aa?", "", IMPOSSIBLE}, {"b", "", KEPT},        {"abcd", "", KEPT},
-        {"abcd", "b", REFUSED},  {"abcde", "b", KEPT},   {"abcde", "bc", REFUSED},
-        {"ABcde", "", KEPT},     {"aBcde", "b", KEPT},   {"aBcde", "c", REFUSED},
-        {"aabcD", "", REFUSED},
+        {"abc", "", KEPT},        {"abc", "x", KEPT},     {"abc", "a", KEPT},
+        {"abc", "b", REFUSED},    {"abc", "ab", REFUSED}, {"aBc", "", REFUSED},
+        {"Abc", "", KEPT},        {"Abc", "b", REFUSED},  {"a?c", "", REFUSED},
+        {"a!c", "", REFUSED},     {"?bc", "", KEPT},      {"?bc", "b", REFUSED},
+        {"bCd", "b", KEPT},       {"abb", "", KEPT},      {"abb", "b", REFUSED},
+        {"aaa", "", IMPOSSIBLE},  {"a", "", IMPOSSIBLE},  {"ab", "", REFUSED},
+        {"aab", "", REFUSED},     {"aa?", "", REFUSED},   {"b", "", KEPT},
+        {"abcd", "", KEPT},       {"abcd", "b", REFUSED}, {"abcde", "b", KEPT},
+        {"abcde", "bc", REFUSED}, {"ABcde", "", KEPT},    {"aBcde", "b", KEPT},
+        {"aBcde", "c", REFUSED},  {"aabcD", "", REFUSED},
     };
 
     (void)state;
