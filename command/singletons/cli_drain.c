@@ -144,10 +144,26 @@ static void warn_of_local_job(struct cli_state *r, const struct move_item *item)
     cli_free_body(&history);
 }
 
+/* A holder elsewhere that has missed its heartbeat may be dead, although its lease still lasts. */
+static enum move_verdict judge_before_drain(const struct cli_state *r, struct evacuation *e,
+                                            const struct move_item *item)
+{
+    const enum move_verdict verdict = judge_unless_own(r, e, item);
+    const bool is_service_elsewhere = item->is_service && move_facts_is_running(item) &&
+                                      strcmp(item->holder.host, r->o->host) != 0;
+
+    if (!is_service_elsewhere || !move_plan_has_only_standby_on(item, r->o->host)) {
+        return verdict;
+    }
+    const struct move_node *holder = move_read_node(r, &e->nodes, item->holder.node_id);
+
+    return move_facts_is_overdue(&holder->lease) ? MOVE_VERDICT_STRANDED : verdict;
+}
+
 static void check_singleton(struct cli_state *r, struct evacuation *e, const struct move_item *item)
 {
     struct drain_call *d = (struct drain_call *)e;
-    const enum move_verdict verdict = judge_unless_own(r, e, item);
+    const enum move_verdict verdict = judge_before_drain(r, e, item);
     const struct handover h = evacuation_name(item);
     const char *wait = explain_wait(verdict);
 
@@ -621,7 +637,7 @@ static bool await_safety(const struct cli_state *r, const struct drain_call *d,
 static void warn_of_majority(const struct options *o, const struct drain_record *record)
 {
     if (!record->is_modern) {
-        cli_warn("warning: neither the host's name nor the majority was checked",
+        cli_warn("warning: neither the host's name nor the drains of other hosts were checked",
                  "upgrade all replicas");
     } else if (record->lacks_majority) {
         print_say(stderr,

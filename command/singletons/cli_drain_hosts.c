@@ -127,6 +127,24 @@ static void refuse_host(struct cli_state *r, const struct host_search *s)
     text_fini(&message);
 }
 
+/* Stands in for the check of the majority until all replicas are upgraded. */
+static bool require_health(struct cli_state *r)
+{
+    struct cli_body body;
+
+    if (cli_fetch(r, "/api/cluster", &body) && !json_doc_equals(&body.doc, 0, "health", "ok")) {
+        char why[CALLSIGN_MESSAGE_MAX] = "";
+
+        (void)json_doc_string(&body.doc, 0, "why", why, sizeof(why));
+        handover_refuse(r, "majority_at_risk",
+                        "%.300s; until all replicas are upgraded, a drain needs a healthy cluster, "
+                        "or --force",
+                        why);
+    }
+    cli_free_body(&body);
+    return r->answer.result == CALLSIGN_DONE;
+}
+
 enum drain_host_verdict drain_hosts_judge(struct cli_state *r)
 {
     struct host_search s = {.wanted = r->o->host};
@@ -141,7 +159,7 @@ enum drain_host_verdict drain_hosts_judge(struct cli_state *r)
             return DRAIN_HOST_FAILED;
         }
         (void)call_finish(&r->answer, CALLSIGN_DONE, "", "");
-        return DRAIN_HOST_UNCHECKED;
+        return r->o->force || require_health(r) ? DRAIN_HOST_UNCHECKED : DRAIN_HOST_FAILED;
     }
     if (!s.is_found && !search_list(r, &s, "/api/drains", "drains")) {
         return DRAIN_HOST_FAILED;

@@ -12,7 +12,7 @@
 #include "command/singletons/cli_handover.h"
 
 enum drain_host_verdict {
-    DRAIN_HOST_FAILED, /* r->answer says that it is unknown, or why the lists cannot be read */
+    DRAIN_HOST_FAILED, /* r->answer has the reason */
     DRAIN_HOST_KNOWN,
     DRAIN_HOST_ACCEPTED,  /* by --any-host */
     DRAIN_HOST_UNCHECKED, /* the cluster has the feature level of release 0.11.0 */

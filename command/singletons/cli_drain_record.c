@@ -299,6 +299,10 @@ bool drain_record_end(struct cli_state *r, struct drain_record *d, bool *ret_has
     } else if (r->answer.result != CALLSIGN_UNKNOWN) {
         set_state(r->o, d, former);
     }
+    if (r->o->all && strcmp(r->answer.code, "bad_query") == 0) {
+        (void)call_finish(&r->answer, CALLSIGN_UNAVAILABLE, "upgrade_in_progress",
+                          "--all needs upgraded replicas; until then, give each --reason");
+    }
     cli_free_body(&body);
     text_fini(&path);
     return r->answer.result == CALLSIGN_DONE;

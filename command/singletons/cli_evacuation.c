@@ -235,6 +235,9 @@ static const char *explain_remaining(const struct evacuation *e, const struct mo
         if (item->holder.end == MOVE_END_MOVED) {
             return "is moving here, and no other host without a drain has a connected standby";
         }
+        if (move_facts_is_running(item)) {
+            return "has a silent holder, and no other host without a drain has a connected standby";
+        }
         return "runs nowhere, and no other host without a drain has a connected standby";
     case MOVE_VERDICT_JOB:
         return "remains until the job ends, because a standby would run it again";

@@ -39,13 +39,11 @@ static bool has_cover(const struct move_item *item, const struct move_terms *ter
     return item->standby_count > known;
 }
 
-static bool is_stranded(const struct move_item *item, const char *from)
+bool move_plan_has_only_standby_on(const struct move_item *item, const char *from)
 {
     const struct move_terms anywhere = {.from = from};
-    const bool needs_host =
-        item->condition == CLI_CONDITION_DOWN || item->holder.end == MOVE_END_MOVED;
 
-    if (!needs_host || item->is_paused || has_cover(item, &anywhere)) {
+    if (item->is_paused || has_cover(item, &anywhere)) {
         return false;
     }
     for (unsigned i = 0; i < item->standbys_listed; i++) {
@@ -54,6 +52,14 @@ static bool is_stranded(const struct move_item *item, const char *from)
         }
     }
     return false;
+}
+
+static bool is_stranded(const struct move_item *item, const char *from)
+{
+    const bool needs_host =
+        item->condition == CLI_CONDITION_DOWN || item->holder.end == MOVE_END_MOVED;
+
+    return needs_host && move_plan_has_only_standby_on(item, from);
 }
 
 enum move_verdict move_plan_judge(const struct move_item *item, const struct move_terms *terms,

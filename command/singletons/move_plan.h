@@ -52,6 +52,8 @@ struct move_candidates {
 bool move_plan_accepts_host(const struct move_terms *terms, const char *host);
 /* Whether the holder is a job, and has not only inherited that kind. `lease` is the holder's. */
 bool move_plan_is_job(const struct move_item *item, const struct move_lease *lease);
+/* Whether the name is not paused, and only `from` has a standby that can take over. */
+bool move_plan_has_only_standby_on(const struct move_item *item, const char *from);
 /* `is_job` is the result of move_plan_is_job(). */
 enum move_verdict move_plan_judge(const struct move_item *item, const struct move_terms *terms,
                                   bool is_job);

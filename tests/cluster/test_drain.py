@@ -355,6 +355,18 @@ def test_a_service_that_is_moving_to_the_host_needs_another_standby(replica: Any
     assert list(drains(replica)) == [("a", None)]
 
 
+def test_a_service_whose_holder_is_silent_keeps_its_only_standby(replica: Any) -> None:
+    holder = Runner(replica, next(NODES), "a", ttl_ms=15000, role="service")
+    holder.send("acquire", "web")
+    Runner(replica, next(NODES), "b", role="service").send("acquire", "web")
+    eventually("the heartbeat is overdue", lambda: replica.ask(
+        "GET", f"/api/nodes/{holder.node}").json()["lease_left_ms"] < 9500)
+    assert "web: has a silent holder" in call(replica, REFUSED, "drain", "b").stdout
+    holder.lease["ttl_ms"] = 600000
+    holder.renew()
+    call(replica, DONE, "drain", "b")
+
+
 def test_when_safe_waits_for_a_standby_without_a_drain(replica: Any) -> None:
     a, = service(replica, "web", "a")
     assert "no_standby" in call(replica, REFUSED, "drain", "a", "--when-safe", "--wait", 1).stderr
@@ -440,6 +452,11 @@ def test_a_member_that_never_started_hides_no_typing_error(replica: Any) -> None
     call(replica, NOT_FOUND, "drain", "hots-a", "--when-safe")
 
 
+def test_one_of_two_voters_is_needed(new_cluster: Any) -> None:
+    replica = on_hosts(new_cluster(2), "ab")[1]
+    assert "majority_at_risk" in call(replica, REFUSED, "drain", "a").stderr
+
+
 def test_the_only_replica_gets_a_warning(new_cluster: Any) -> None:
     replica = on_hosts(new_cluster(1), "a")[1]
     assert "no majority without a" in call(replica, DONE, "drain", "a").stderr
@@ -450,8 +467,20 @@ def test_replicas_of_the_last_release_drain_with_a_warning(released_cluster: Any
     eventually("its level", lambda: replica.ask("GET", "/api/drains").status == 200)
     call(replica, UNAVAILABLE, "drain", "a", "--when-safe")
     assert "upgrade all replicas" in call(replica, DONE, "drain", "a").stderr
+    assert "upgraded replicas" in call(replica, UNAVAILABLE, "undrain", "a", "--all").stderr
     call(replica, DONE, "undrain", "a")
     assert not drains(replica)
+
+
+def test_replicas_of_the_last_release_must_be_healthy(released_cluster: Any) -> None:
+    cluster = released_cluster(3).start().wait_healthy()
+    replica = cluster.leader()
+    eventually("its level", lambda: replica.ask("GET", "/api/drains").status == 200)
+    cluster.followers()[0].kill()
+    eventually("it is missed", lambda: replica.state()["health"] != "ok")
+    assert "majority_at_risk" in call(replica, REFUSED, "drain", "a").stderr
+    assert not drains(replica)
+    call(replica, DONE, "drain", "a", "--force")
 
 
 def test_moves_do_not_make_a_service_unstable(replica: Any) -> None:
