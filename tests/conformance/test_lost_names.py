@@ -17,8 +17,8 @@ pytestmark = pytest.mark.parametrize("client", [*drivers.COMPLETE, *drivers.SMAL
 
 
 class Scene(LockScene):
-    def start_session(self, client, *names):
-        running = drivers.Session(client, self.environment(), self.folder / "session", TTL_MS)
+    def start_session(self, client, *names, path="session"):
+        running = drivers.Session(client, self.environment(), self.folder / path, TTL_MS)
         session = self.stack.enter_context(running)
         session.wait_for("node")
         for name in names:
@@ -73,3 +73,13 @@ def test_own_changes_cause_no_report_and_no_lookup(scene, client):
     scene.wait_more_heartbeats(2)
     assert session.told("lost") == []
     assert scene.gateway.seen(LOOKUP) == []
+
+
+def test_a_restore_revives_no_closed_session(scene, client):
+    former = scene.start_session(client, "a")
+    backup = scene.backup()
+    former.close()
+    session = scene.start_session(client, "a", path="successor")
+    scene.restore(backup)
+    clusters.eventually("it registers again", lambda: scene.names() == {"a": session.node})
+    assert session.told("lost") == []

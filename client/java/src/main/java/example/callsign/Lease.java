@@ -10,6 +10,7 @@ final class Lease {
     private final Transport transport;
     private final RestoreGuard guard;
     private final Map<String, ?> description;
+    private volatile long incarnation; // 0 if it has begun none
 
     Lease(Transport transport, RestoreGuard guard, Duration ttl, String address,
             Map<String, String> attributes) {
@@ -47,9 +48,19 @@ final class Lease {
         return renew(request);
     }
 
+    /** Takes the lease as a new incarnation, which no restore revives after its end. */
+    void incarnate() {
+        Request request = Request.write("PUT", path).query("incarnation", "new").json(description);
+        incarnation = renew(request).number("incarnation");
+    }
+
+    long incarnation() {
+        return incarnation;
+    }
+
     /** It gives up early, so that the caller's next one counts from a later time. */
     Json heartbeat(long ttlMs) {
-        var request = new Request("POST", path + "/heartbeat");
+        var request = new Request("POST", path + "/heartbeat").incarnation(incarnation);
         request.timeoutMs = Math.min(ttlMs / 3 + 200, 10_000);
         request.patienceMs = Math.min(ttlMs / 12, 400);
         request.isUrgent = true;

@@ -17,6 +17,7 @@ public sealed class Refused extends CallsignException permits Conflict {
     }
 
     boolean isLeaseGone() {
-        return code().equals("node_not_found") || code().equals("node_down");
+        return code().equals("node_not_found") || code().equals("node_down")
+                || code().equals("incarnation_ended");
     }
 }

@@ -52,7 +52,11 @@ record Registry(Transport transport, long envId) {
     }
 
     Entry put(String name, long nodeId, long processId, Condition condition) {
-        Request request = write("POST", "/api/registry", condition);
+        return put(name, nodeId, processId, condition, 0);
+    }
+
+    Entry put(String name, long nodeId, long processId, Condition condition, long incarnation) {
+        Request request = write("POST", "/api/registry", condition).incarnation(incarnation);
         request.json(Map.of("name", name, "node_id", nodeId, "process_id", processId));
         return transport.send(request, Response::entry);
     }
@@ -62,9 +66,9 @@ record Registry(Transport transport, long envId) {
         return transport.send(request, Response::entry);
     }
 
-    void removeIfHeld(String name, long nodeId, long processId) {
+    void removeIfHeld(String name, long nodeId, long processId, long incarnation) {
         Request request = write("DELETE", "/api/registry", Condition.NONE).query("name", name);
-        request.query("node_id", nodeId).query("process_id", processId);
+        request.query("node_id", nodeId).query("process_id", processId).incarnation(incarnation);
         transport.send(request, Response::entry);
     }
 

@@ -56,6 +56,11 @@ final class Request {
         return query(key, Long.toUnsignedString(value));
     }
 
+    /** Restricts it to that incarnation of its node, unless the number is 0. */
+    Request incarnation(long number) {
+        return number == 0 ? this : query("incarnation", number);
+    }
+
     Request headers(Map<String, String> more) {
         headers.putAll(more);
         return this;

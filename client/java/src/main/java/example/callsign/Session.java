@@ -33,8 +33,8 @@ public final class Session implements AutoCloseable {
         this.onClose = onClose;
         ttlMs = options.ttl().toMillis();
         lease = new Lease(transport, guard, options.ttl(), options.address(), options.attributes());
-        names = new SessionNames(registry, lease.nodeId, this::generation, options.onLost());
-        lease.take(0);
+        names = new SessionNames(registry, lease, this::generation, options.onLost());
+        lease.incarnate();
         renewer = Lease.background("heartbeats", this::keepLease);
         repairer = Lease.background("names", this::keepNames);
     }
@@ -52,7 +52,7 @@ public final class Session implements AutoCloseable {
     /** Like {@link #put(String, long)}, with a condition. */
     public Entry put(String name, long processId, Condition condition) {
         checkOpen();
-        long known = leases.get();
+        long known = lease.incarnation();
         try {
             return names.put(name, processId, condition);
         } catch (Refused e) {
@@ -116,9 +116,9 @@ public final class Session implements AutoCloseable {
         leaseLock.lock();
         try {
             checkOpen();
-            if (leases.get() == known) {
-                leases.incrementAndGet(); // first, because a lost request may take the lease too
-                lease.take(0);
+            if (lease.incarnation() == known) {
+                leases.incrementAndGet(); // first, so that no name of the new lease is outdated
+                lease.incarnate();
             }
         } finally {
             leaseLock.unlock();
@@ -126,7 +126,7 @@ public final class Session implements AutoCloseable {
     }
 
     private void renew() {
-        long known = leases.get();
+        long known = lease.incarnation();
         try {
             names.onHeartbeat(lease.heartbeat(ttlMs).numberOrZero("names_changed"));
         } catch (Refused e) {

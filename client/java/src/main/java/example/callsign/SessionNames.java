@@ -15,6 +15,7 @@ final class SessionNames {
     private record Kept(long processId, long generation) { }
 
     private final Registry registry;
+    private final Lease lease;
     private final long nodeId;
     private final LongSupplier generation;
     private final Consumer<String> onLost;
@@ -23,9 +24,10 @@ final class SessionNames {
     private final Set<String> unchecked = new HashSet<>();
     private long namesChanged;
 
-    SessionNames(Registry registry, long nodeId, LongSupplier generation, Consumer<String> onLost) {
+    SessionNames(Registry registry, Lease lease, LongSupplier generation, Consumer<String> onLost) {
         this.registry = registry;
-        this.nodeId = nodeId;
+        this.lease = lease;
+        this.nodeId = lease.nodeId;
         this.generation = generation;
         this.onLost = onLost;
     }
@@ -124,7 +126,7 @@ final class SessionNames {
     /** An earlier put with an unknown outcome may have registered the same process. */
     private Entry register(String name, long processId, Condition condition) {
         try {
-            return registry.put(name, nodeId, processId, condition);
+            return registry.put(name, nodeId, processId, condition, lease.incarnation());
         } catch (Conflict e) {
             return e.current().filter(entry -> entry.belongsTo(nodeId, processId))
                     .orElseThrow(() -> e);
@@ -143,7 +145,7 @@ final class SessionNames {
 
     private void removeOwn(String name, long processId) {
         try {
-            registry.removeIfHeld(name, nodeId, processId);
+            registry.removeIfHeld(name, nodeId, processId, lease.incarnation());
         } catch (NotFound _) {
             // It is gone already.
         } catch (Conflict e) {
