@@ -59,6 +59,7 @@ type nodeInfo struct {
 	State       string            `json:"state"`
 	TTLMillis   int64             `json:"ttl_ms"`
 	LongMillis  int64             `json:"long_ttl_ms"`
+	Revision    uint64            `json:"revision"`
 	Incarnation uint64            `json:"incarnation"`
 	Address     string            `json:"address"`
 	Attributes  map[string]string `json:"attributes"`

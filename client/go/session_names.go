@@ -41,6 +41,7 @@ type change struct {
 	op         Op
 	attributes map[string]string // if op.name is attributesKey
 	automatic  bool              // no caller waits for the result
+	isTrial    bool              // restoreName decides about a holder on the session's own node
 
 	identified bool // the attributes were sent after the first lock
 	r          *request
@@ -275,6 +276,8 @@ func (s *Session) record(ch *change, err error) {
 		}
 	case err == nil, holder != nil && holder.NodeID == s.id && holder.ProcessID == processID:
 		s.keep(ch, ch.epoch)
+	case ch.isTrial && holder != nil && holder.NodeID == s.id:
+		// The name stays in its earlier epoch.
 	case isSuperseded(err):
 		if !isKept {
 			s.reportLoss(name, errOvertaken)

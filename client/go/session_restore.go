@@ -86,10 +86,33 @@ func (s *Session) restoreName(ctx context.Context, name string) error {
 		return nil
 	}
 	_, err = s.begin(ctx, t, ch)
+	if holder := refusal(err).Current; holder != nil && holder.NodeID == s.id && holder.ProcessID != ch.op.processID {
+		err = s.replaceRestored(ctx, t, ch.op, err)
+	}
 	if _, needed := s.restoration(name); needed {
 		return err
 	}
 	return nil // a refusal was reported as the loss of the name
+}
+
+// replaceRestored follows a put that was refused because of another process of this node. A restore
+// may have brought back an earlier one of the session. It gives the lease the revision of the names,
+// so a newer entry is that of another program.
+func (s *Session) replaceRestored(ctx context.Context, t *turn, put Op, taken error) error {
+	node, err := s.c.getNode(ctx, s.id, "")
+	if err != nil {
+		return err
+	}
+	revision := refusal(taken).Current.Revision
+	ch := change{op: PutOp(put.name, s.id, put.processID, IfRevision(revision)), automatic: true}
+	if revision <= node.Revision {
+		_, err = s.begin(ctx, t, ch)
+		return err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.record(&ch, taken)
+	return taken
 }
 
 // restoration returns the change that a name needs if it is from an earlier epoch.
@@ -103,5 +126,5 @@ func (s *Session) restoration(name string) (_ change, needed bool) {
 	if name == attributesKey {
 		return change{op: Op{name: name}, attributes: s.attributes, automatic: true}, true
 	}
-	return change{op: PutOp(name, s.id, kept.processID, IfAbsent()), automatic: true}, true
+	return change{op: PutOp(name, s.id, kept.processID, IfAbsent()), automatic: true, isTrial: true}, true
 }

@@ -1,6 +1,7 @@
 """The rule about lost names in docs/internals/clients.md."""
 
 import contextlib
+import signal
 
 import drivers
 import gateway as gateways
@@ -28,6 +29,9 @@ class Scene(LockScene):
     def names(self):
         entries = self.ask("GET", "/api/registry").json()["entries"]
         return {entry["name"]: str(entry["node_id"]) for entry in entries}
+
+    def process_of(self, name):
+        return self.ask("GET", f"/api/registry/{name}").json()["process_id"]
 
     def wait_more_heartbeats(self, count):
         self.wait_requests(HEARTBEAT, len(self.gateway.seen(HEARTBEAT)) + count)
@@ -83,3 +87,18 @@ def test_a_restore_revives_no_closed_session(scene, client):
     scene.restore(backup)
     clusters.eventually("it registers again", lambda: scene.names() == {"a": session.node})
     assert session.told("lost") == []
+
+
+def test_a_session_replaces_its_restored_process_but_no_later_one(scene, client):
+    session = scene.start_session(client, "restored", "replaced")
+    backup = scene.backup()
+    assert session.call("put", "restored", 2) == "ok"
+    session.process.send_signal(signal.SIGSTOP)  # so that it notices both changes together
+    scene.restore(backup)
+    scene.ask("PUT", "/api/registry/replaced", {"node_id": int(session.node), "process_id": 7})
+    session.process.send_signal(signal.SIGCONT)
+    session.wait_for("lost")
+    clusters.eventually("it registers again", lambda: scene.process_of("restored") == 2)
+    scene.wait_more_heartbeats(1)
+    assert session.told("lost") == ["replaced"]
+    assert scene.process_of("replaced") == 7

@@ -197,6 +197,24 @@ static bool is_temporary(const struct callsign_answer *a)
     return callsign_outcome(a->result) != CALLSIGN_OUTCOME_DECIDED;
 }
 
+/* Follows a put that was refused because of another process of this node. A restore may have
+ * brought back an earlier one of the keeper. Only then does the entry have the revision of the
+ * lease. Updates k->answer. */
+static void replace_restored(struct callsign_keeper *k, struct callsign_put put)
+{
+    struct callsign_node_info node;
+    struct callsign_answer a;
+
+    if (callsign_node_get(&k->hurried, put.node_id, &node, &a) != CALLSIGN_DONE) {
+        k->answer = a;
+    } else if (node.revision == k->answer.entry.revision) {
+        put.if_absent = false;
+        put.has_if_revision = true;
+        put.if_revision = node.revision;
+        (void)callsign_put(&k->hurried, &put, &k->answer);
+    }
+}
+
 static enum keeper_progress register_one(struct callsign_keeper *k, struct holding *i)
 {
     const struct callsign_put put = {.env_id = i->env_id,
@@ -208,6 +226,9 @@ static enum keeper_progress register_one(struct callsign_keeper *k, struct holdi
     struct callsign_answer *a = &k->answer;
 
     (void)callsign_put(&k->hurried, &put, a);
+    if (a->has_entry && a->entry.node_id == put.node_id && a->entry.process_id != put.process_id) {
+        replace_restored(k, put);
+    }
     if (has_name(k, i->process_id, a)) {
         holdings_give(&k->holdings, i, i->process_id, HOLDING_KEPT);
         k->together = CALLSIGN_BATCH_MAX;

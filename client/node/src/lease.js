@@ -92,6 +92,12 @@ export function heartbeat(nodeId, incarnation) {
   return { method: "POST", path, parse: parseRenewal, isVital: true };
 }
 
+/** A restore gives all names this revision too. @param {bigint} nodeId */
+export function readRevision(nodeId) {
+  const parse = (/** @type {Response} */ response) => BigInt(response.json().revision);
+  return { method: "GET", path: `/api/nodes/${nodeId}`, parse };
+}
+
 /** @param {bigint} nodeId @param {string[]} [headers] @returns {Request<number>} */
 export function revokeLease(nodeId, headers) {
   const parse = (/** @type {Response} */ response) => toNumber(response.json().removed);

@@ -292,11 +292,13 @@ export class Session {
     const { signal } = this.#closed;
     const { processId } = registration;
     try {
-      await this.#register(name, processId, { ifAbsent: true, signal }).catch((error) => {
+      await this.#register(name, processId, { ifAbsent: true, signal }).catch(async (error) => {
         // A restore may have brought back an earlier process of this session.
         const holder = error instanceof Conflict ? error.current : undefined;
         if (holder?.nodeId !== this.nodeId) throw error;
-        return this.#register(name, processId, { ifRevision: holder.revision, signal });
+        const revision = await this.#transport.send(lease.readRevision(this.nodeId), signal);
+        if (holder.revision !== revision) throw error;
+        return await this.#register(name, processId, { ifRevision: revision, signal });
       });
     } catch (error) {
       if (signal.aborted || isTransient(error) || isLeaseGone(error)) throw error;

@@ -221,6 +221,10 @@ def get_node(node_id: int, stale: bool = False) -> Request[Node]:
                    read_options(stale, False))
 
 
+def get_lease_revision(node_id: int) -> Request[int]:
+    return Request("GET", f"/api/nodes/{node_id:d}", lambda r: member(r.body, "revision", int))
+
+
 def take_lease(
     node_id: int, ttl: float, address: str | None, attributes: Mapping[str, str] | None,
     incarnate: bool,

@@ -307,6 +307,9 @@ class AsyncSession(Activity):
                                or error.code in (*NO_LEASE, "write_superseded"))
             if holder and self._holds(holder, process_id):
                 self._keep(name, process_id, generation)
+            elif (holder and holder.node_id == self.node_id and self._keeps(name, process_id)
+                  and self._is_past(name)):
+                self._repair_due.set()  # the holder may come from a backup
             elif not is_inconclusive:
                 self._lose(name, process_id, error)
             elif not request.serial.is_frozen:
@@ -530,11 +533,26 @@ class AsyncSession(Activity):
                 return
             process_id = self._kept[name].process_id
             try:
-                await self._register(Put(name, self.node_id, process_id, if_absent=True), deadline)
+                await self._register_again(name, process_id, deadline)
             except Conflict as error:
                 if error.code != "name_taken":
                     raise
                 self._lose(name, process_id, error)
+
+    async def _register_again(self, name: str, process_id: int, deadline: float) -> None:
+        try:
+            await self._register(Put(name, self.node_id, process_id, if_absent=True), deadline)
+        except Conflict as error:
+            # A restore may have brought back an earlier process of this session. It gives the lease
+            # the revision of the names, so a newer entry is that of another program.
+            holder = error.current
+            if holder is None or holder.node_id != self.node_id:
+                raise
+            request = _requests.get_lease_revision(self.node_id)
+            if holder.revision > await self._scope.send(request):
+                raise
+            op = Put(name, self.node_id, process_id, if_revision=holder.revision)
+            await self._register(op, deadline)
 
 
 def _process_id(given: int | None) -> int:

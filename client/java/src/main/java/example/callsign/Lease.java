@@ -58,6 +58,11 @@ final class Lease {
         return incarnation;
     }
 
+    /** Returns the revision of its last change. A restore gives all names the same one. */
+    long readRevision() {
+        return transport.send(new Request("GET", path), found -> found.json().number("revision"));
+    }
+
     /** It gives up early, so that the caller's next one counts from a later time. */
     Json heartbeat(long ttlMs) {
         var request = new Request("POST", path + "/heartbeat").incarnation(incarnation);

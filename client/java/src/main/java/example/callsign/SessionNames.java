@@ -138,7 +138,8 @@ final class SessionNames {
         try {
             register(name, processId, Condition.ifAbsent());
         } catch (Conflict e) {
-            Entry own = e.current().filter(entry -> entry.nodeId() == nodeId).orElseThrow(() -> e);
+            Entry own = e.current().filter(entry -> entry.nodeId() == nodeId)
+                    .filter(entry -> entry.revision() == lease.readRevision()).orElseThrow(() -> e);
             register(name, processId, Condition.ifRevision(own.revision()));
         }
     }
