@@ -73,7 +73,7 @@ public final class Leadership {
         request.mayBeSent = tenure::mayBeHeld;
         try {
             return registry.change(request.query("lock", name).query("token", token()));
-        } catch (Conflict e) {
+        } catch (Conflict | Unavailable e) {
             if (!e.code().equals("lock_not_held")) {
                 throw e;
             }

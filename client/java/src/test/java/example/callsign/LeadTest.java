@@ -89,7 +89,7 @@ class LeadTest {
             return call;
         });
         Throwable error = assertThrows(ExecutionException.class, late::get).getCause();
-        assertTrue(error.getMessage().contains("not held"), error.getMessage());
+        assertInstanceOf(LeadershipLost.class, error);
     }
 
     @Test
