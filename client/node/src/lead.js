@@ -38,7 +38,7 @@ function createLeadership({ transport, envId, name }, candidacy) {
   const guarded = new Requests(envId, `&lock=${encode(name)}&token=${token}`);
   const sequence = new Sequence();
   const notHeld = () => new LeadershipLost("lock_not_held",
-    `the lock ${name} is not held, so nothing was changed`, { cause: signal.reason });
+    `the lock ${name} is not held`, { cause: signal.reason });
 
   // A rebuilt cluster may have given the same token to another holder.
   function check() {

@@ -90,7 +90,7 @@ test("a checkpoint is not retried after the end of its lock", async (t) => {
   let refused;
   await sandbox.client().lead("a", async ({ setValue }) => {
     await sandbox.callsign("sandbox", "kill", 1);
-    refused = assert.rejects(setValue("late", "1"), /is not held/)
+    refused = assert.rejects(setValue("late", "1"), /is not held$/)
       .finally(() => sandbox.callsign("sandbox", "restart", 1));
   }, LONG);
   await refused;
