@@ -227,6 +227,11 @@ static bool begin_drain(struct cli_state *r, struct drain_call *d)
     if (d->record.left_ms >= choose_ttl(r->o)) {
         return true;
     }
+    const bool is_new = d->record.state == DRAIN_RECORD_ABSENT;
+
+    if (is_new && !d->record.is_modern && !r->o->force && !drain_hosts_require_health(r)) {
+        return false;
+    }
     return drain_record_begin(r, &d->record, choose_ttl(r->o));
 }
 
@@ -637,7 +642,7 @@ static bool await_safety(const struct cli_state *r, const struct drain_call *d,
 static void warn_of_majority(const struct options *o, const struct drain_record *record)
 {
     if (!record->is_modern) {
-        cli_warn("warning: neither the host's name nor the drains of other hosts were checked",
+        cli_warn("warning: neither the host's name nor the majority was checked",
                  "upgrade all replicas");
     } else if (record->lacks_majority) {
         print_say(stderr,

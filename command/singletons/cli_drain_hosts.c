@@ -127,19 +127,35 @@ static void refuse_host(struct cli_state *r, const struct host_search *s)
     text_fini(&message);
 }
 
-/* Stands in for the check of the majority until all replicas are upgraded. */
-static bool require_health(struct cli_state *r)
+static unsigned count_voters(const struct json_doc *doc)
 {
+    const unsigned list = json_doc_member(doc, 0, "members");
+    unsigned voters = 0;
+
+    for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE;
+         i = json_doc_after(doc, list, i)) {
+        voters += json_doc_equals(doc, i, "role", "voter");
+    }
+    return voters;
+}
+
+bool drain_hosts_require_health(struct cli_state *r)
+{
+    char why[CALLSIGN_MESSAGE_MAX] = "the cluster needs both of its voters";
     struct cli_body body;
 
-    if (cli_fetch(r, "/api/cluster", &body) && !json_doc_equals(&body.doc, 0, "health", "ok")) {
-        char why[CALLSIGN_MESSAGE_MAX] = "";
+    if (cli_fetch(r, "/api/cluster", &body)) {
+        const bool is_healthy = json_doc_equals(&body.doc, 0, "health", "ok");
 
-        (void)json_doc_string(&body.doc, 0, "why", why, sizeof(why));
-        handover_refuse(r, "majority_at_risk",
-                        "%.300s; until all replicas are upgraded, a drain needs a healthy cluster, "
-                        "or --force",
-                        why);
+        if (!is_healthy) {
+            (void)json_doc_string(&body.doc, 0, "why", why, sizeof(why));
+        }
+        if (!is_healthy || count_voters(&body.doc) == 2) {
+            handover_refuse(r, "majority_at_risk",
+                            "%.300s; until all replicas are upgraded, any host may have a "
+                            "voter. --force skips this check",
+                            why);
+        }
     }
     cli_free_body(&body);
     return r->answer.result == CALLSIGN_DONE;
@@ -159,7 +175,7 @@ enum drain_host_verdict drain_hosts_judge(struct cli_state *r)
             return DRAIN_HOST_FAILED;
         }
         (void)call_finish(&r->answer, CALLSIGN_DONE, "", "");
-        return r->o->force || require_health(r) ? DRAIN_HOST_UNCHECKED : DRAIN_HOST_FAILED;
+        return DRAIN_HOST_UNCHECKED;
     }
     if (!s.is_found && !search_list(r, &s, "/api/drains", "drains")) {
         return DRAIN_HOST_FAILED;

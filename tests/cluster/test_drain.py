@@ -480,7 +480,15 @@ def test_replicas_of_the_last_release_must_be_healthy(released_cluster: Any) -> 
     eventually("it is missed", lambda: replica.state()["health"] != "ok")
     assert "majority_at_risk" in call(replica, REFUSED, "drain", "a").stderr
     assert not drains(replica)
+    call(replica, DONE, "drain", "a", "--dry-run")
     call(replica, DONE, "drain", "a", "--force")
+    call(replica, DONE, "drain", "a", "--for", "8h")  # a renewal
+
+
+def test_two_voters_of_the_last_release_are_both_needed(released_cluster: Any) -> None:
+    replica = released_cluster(2).start().wait_healthy().leader()
+    eventually("its level", lambda: replica.ask("GET", "/api/drains").status == 200)
+    assert "both of its voters" in call(replica, REFUSED, "drain", "a").stderr
 
 
 def test_moves_do_not_make_a_service_unstable(replica: Any) -> None:
