@@ -12,6 +12,7 @@ needs_of() { # PATH
         echo 'test_gateway_manual.py test_gateway_monitoring.py test_last_writes.py'
         echo 'test_library*.py test_maintenance.py test_metrics.py test_openapi.py'
         echo 'test_console_access.py test_operations.py test_run_proxy.py'
+        echo 'test_run_rest.py test_snapshot_files.py'
         echo 'test_run_cron.py test_run_signals.py test_run_watchdog.py test_sandbox.py'
         echo 'test_teams.py test_texts.py test_total_loss.py test_tutorial.py test_command_usage.py'
         ;;
