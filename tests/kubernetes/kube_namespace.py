@@ -1,6 +1,7 @@
 """A namespace of Kubernetes, as its administrator uses it."""
 
 import contextlib
+import ctypes
 import json
 import os
 import shutil
@@ -18,6 +19,13 @@ WAIT_S = 300  # several pods in sequence, each of which may wait for the cache o
 NOT_RUNNING = 125
 LOG_LINES = 60
 NODE_SELECTOR = "scheduler.alpha.kubernetes.io/node-selector"
+
+
+def signal_process(descriptor: int, number: signal.Signals) -> None:
+    """conda-forge builds Python without signal.pidfd_send_signal."""
+    if ctypes.CDLL(None, use_errno=True).pidfd_send_signal(descriptor, number, None, 0) != 0:
+        error = ctypes.get_errno()
+        raise OSError(error, os.strerror(error))
 
 
 def wait_for[T](what: str, condition: Callable[[], T], pause_s: float = 1) -> T:
@@ -90,7 +98,7 @@ class Namespace:
             with contextlib.suppress(FileNotFoundError, ProcessLookupError, ValueError):
                 process = os.open(self.node / f"root/proc/{int(file.read_text())}", os.O_RDONLY)
                 try:
-                    signal.pidfd_send_signal(process, number)
+                    signal_process(process, number)
                 finally:
                     os.close(process)
 
