@@ -139,18 +139,26 @@ static unsigned count_voters(const struct json_doc *doc)
     return voters;
 }
 
-bool drain_hosts_require_health(struct cli_state *r)
+bool drain_hosts_check_majority(struct cli_state *r)
 {
-    char why[CALLSIGN_MESSAGE_MAX] = "the cluster needs both of its voters";
+    struct host_search drained = {.wanted = r->o->host};
     struct cli_body body;
 
+    if (!search_list(r, &drained, "/api/drains", "drains")) {
+        return false;
+    }
     if (cli_fetch(r, "/api/cluster", &body)) {
         const bool is_healthy = json_doc_equals(&body.doc, 0, "health", "ok");
+        const unsigned voters = count_voters(&body.doc);
+        const unsigned hosts = drained.count + drained.has_more + !drained.is_found;
+        char why[CALLSIGN_MESSAGE_MAX];
 
+        (void)snprintf(why, sizeof(why), "the cluster can spare %u of its %u voters%s",
+                       (voters - 1) / 2, voters, hosts > 1 ? ", and other hosts are drained" : "");
         if (!is_healthy) {
             (void)json_doc_string(&body.doc, 0, "why", why, sizeof(why));
         }
-        if (!is_healthy || count_voters(&body.doc) == 2) {
+        if (!is_healthy || (voters > 1 && 2 * hosts >= voters)) {
             handover_refuse(r, "majority_at_risk",
                             "%.300s; until all replicas are upgraded, any host may have a "
                             "voter. --force skips this check",

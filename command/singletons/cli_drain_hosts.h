@@ -20,7 +20,8 @@ enum drain_host_verdict {
 
 enum drain_host_verdict drain_hosts_judge(struct cli_state *r);
 /* Stands in for the cluster's check of its majority after DRAIN_HOST_UNCHECKED. Returns false and
- * sets r->answer if the cluster is not healthy, or has two voters. */
-bool drain_hosts_require_health(struct cli_state *r);
+ * sets r->answer if the cluster is not healthy, or could not spare a voter on this host and on each
+ * drained one. */
+bool drain_hosts_check_majority(struct cli_state *r);
 
 #endif

@@ -482,13 +482,39 @@ def test_replicas_of_the_last_release_must_be_healthy(released_cluster: Any) -> 
     assert not drains(replica)
     call(replica, DONE, "drain", "a", "--dry-run")
     call(replica, DONE, "drain", "a", "--force")
-    call(replica, DONE, "drain", "a", "--for", "8h")  # a renewal
+    # A retry looks like a renewal. It extends the drain, but does not call the host safe.
+    assert "stays drained" in call(replica, REFUSED, "drain", "a", "--for", "8h").stderr
+    assert drains(replica)["a", None] > 7 * HOUR_S
+
+
+def test_replicas_of_the_last_release_are_checked_after_the_wait(released_cluster: Any) -> None:
+    cluster = released_cluster(3).start().wait_healthy()
+    replica = cluster.leader()
+    eventually("its level", lambda: replica.ask("GET", "/api/drains").status == 200)
+    report = job(replica, "report", "a")
+    with started(replica, "drain", "a") as process:
+        eventually("the drain", lambda: drains(replica))
+        cluster.followers()[0].kill()
+        eventually("it is missed", lambda: replica.state()["health"] != "ok")
+        report.send("release", "report", outcome=SUCCEEDED)
+        assert process.wait(clusters.WAIT_S) == REFUSED
+    assert not drains(replica)
+
+
+def test_replicas_of_the_last_release_spare_one_host_of_three(released_cluster: Any) -> None:
+    replica = released_cluster(3).start().wait_healthy().leader()
+    eventually("its level", lambda: replica.ask("GET", "/api/drains").status == 200)
+    call(replica, DONE, "drain", "a")
+    call(replica, DONE, "drain", "a", "--reason", "disk")
+    assert "other hosts are drained" in call(replica, REFUSED, "drain", "b").stderr
+    assert {host for host, _ in drains(replica)} == {"a"}
+    call(replica, DONE, "drain", "b", "--force")
 
 
 def test_two_voters_of_the_last_release_are_both_needed(released_cluster: Any) -> None:
     replica = released_cluster(2).start().wait_healthy().leader()
     eventually("its level", lambda: replica.ask("GET", "/api/drains").status == 200)
-    assert "both of its voters" in call(replica, REFUSED, "drain", "a").stderr
+    assert "0 of its 2 voters" in call(replica, REFUSED, "drain", "a").stderr
 
 
 def test_moves_do_not_make_a_service_unstable(replica: Any) -> None:
