@@ -238,10 +238,21 @@ def test_a_restore_fails_while_the_disk_is_low(one, tmp_path):
     assert origin(one) == 2
 
 
-def test_the_recipe_for_a_pipe_keeps_the_last_backup_in_an_outage(one, tmp_path):
+def recipe_for_a_pipe(age="cat"):
     page = (clusters.TOP / "docs/operations/backup-and-upgrade.md").read_text(encoding="utf-8")
     recipe = re.search(r"^set -o pipefail.*\n.*\n", page, re.M)[0]
-    line = "key=unused; age() { cat; }\n" + recipe
+    return f"key=unused; age() {{ {age}; }}\n{recipe}"
+
+
+def test_the_recipe_for_a_pipe_survives_an_overlap(one, tmp_path):
+    (tmp_path / "second").write_text(recipe_for_a_pipe())
+    first = recipe_for_a_pipe("cat >/dev/null; bash second; echo late; false")
+    script(first + "test $? = 1", tmp_path, CALLSIGN_ENDPOINTS=url(one))
+    assert revision_in(tmp_path / "callsign.backup.age") == one.state()["revision"]
+
+
+def test_the_recipe_for_a_pipe_keeps_the_last_backup_in_an_outage(one, tmp_path):
+    line = recipe_for_a_pipe()
     script(line, tmp_path, CALLSIGN_ENDPOINTS=url(one))
     saved = revision_in(tmp_path / "callsign.backup.age")
     one.kill()
