@@ -144,11 +144,20 @@ def test_a_wait_that_expires_is_a_failure(shared, name):
     assert "left sleep running" in message
 
 
-def test_a_job_that_stops_its_server_keeps_the_rest_of_its_pipeline(shared, name):
+def recipe_for_a_server(server):
     page = (clusters.TOP / "docs/jobs.md").read_text(encoding="utf-8")
     recipe, = re.findall(r"^server &\n.*?(?=```)", page, re.M | re.S)
-    server = "server() { exec sleep 600 >/dev/null; }\n"
-    with waiting(shared[1], name, server + recipe + ": > >(stage)") as job:
+    return f"server() {{ {server}; }}\n{recipe}"
+
+
+def test_a_job_succeeds_although_its_server_has_already_ended(shared, name):
+    done = run(shared[1], name, "--", "bash", "-ec", recipe_for_a_server("true") + "wait")
+    assert (done.returncode, done.stderr) == (DONE, "")
+
+
+def test_a_job_that_stops_its_server_keeps_the_rest_of_its_pipeline(shared, name):
+    recipe = recipe_for_a_server("exec sleep 600 >/dev/null")
+    with waiting(shared[1], name, recipe + ": > >(stage)") as job:
         finish(job)
     assert endings(shared[2], name) == SUCCESS
 
