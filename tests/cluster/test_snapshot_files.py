@@ -240,7 +240,7 @@ def test_a_restore_fails_while_the_disk_is_low(one, tmp_path):
 
 def recipe_for_a_pipe(age="cat"):
     page = (clusters.TOP / "docs/operations/backup-and-upgrade.md").read_text(encoding="utf-8")
-    recipe = re.search(r"^set -o pipefail.*\n.*\n", page, re.M)[0]
+    recipe = re.search(r"^set -o pipefail.*?(?=```)", page, re.M | re.S)[0]
     return f"key=unused; age() {{ {age}; }}\n{recipe}"
 
 
@@ -258,6 +258,7 @@ def test_the_recipe_for_a_pipe_keeps_the_last_backup_in_an_outage(one, tmp_path)
     one.kill()
     script(line + f"test $? = {UNAVAILABLE}", tmp_path, CALLSIGN_ENDPOINTS=url(one))
     assert revision_in(tmp_path / "callsign.backup.age") == saved
+    assert not list(tmp_path.glob("new.*"))
 
 
 def test_a_save_writes_into_an_open_file(one, tmp_path):
