@@ -1,6 +1,7 @@
-"""The recipe "Run a service" of docs/containers.md, with Redis, Celery and nginx."""
+"""The recipes of docs/containers.md: a service with Redis, Celery and nginx, and a job."""
 
 import concurrent.futures
+import json
 import platform
 import re
 import subprocess
@@ -14,6 +15,7 @@ from engine import HOST_NAME, SERVICE_PACKAGES, SUITE, Engine
 
 PAGE = (clusters.TOP / "docs/containers.md").read_text()
 RECIPE, = re.findall(r"(?ms)^docker run .*?(?=```)", PAGE)
+JOB_SCRIPT, = re.findall(r"(?ms)^#!/bin/sh\n.*?(?=```)", PAGE)
 ITS_IMAGE = "redis:7"
 ITS_COMMAND = "-- docker-entrypoint.sh redis-server"
 HOST_ADDRESS = "172.17.0.1"  # in Docker's default network
@@ -38,14 +40,17 @@ IMAGES = {
     ITS_IMAGE: "",
     "celery": "COPY tasks.py /srv\nWORKDIR /srv\nUSER nobody",
     "nginx": f"RUN truncate --size={DOWNLOAD_BYTES} /var/www/html/large\nSTOPSIGNAL SIGQUIT",
+    "my-report-image": "RUN ln -s /bin/true /usr/local/bin/report",
 }
 CLUSTER = f"""
-    mkdir -p /etc/callsign/cache /srv/secrets
+    mkdir -p /etc/callsign/cache /etc/callsign/report /srv/secrets
     cd /srv
     /opt/callsign/share/callsignd/make-certificates secrets http {HOST_ADDRESS}
     /opt/callsign/bin/callsignd token new secrets/tokens admin admin >secrets/admin.token
     /opt/callsign/bin/callsignd token new secrets/tokens cache write >secrets/cache.token
     install -m 644 secrets/ca.crt secrets/cache.token /etc/callsign/cache
+    /opt/callsign/bin/callsignd token new secrets/tokens report write >secrets/report.token
+    install -m 600 secrets/ca.crt secrets/report.token /etc/callsign/report
 """
 
 
@@ -114,6 +119,11 @@ class Hosts:
             {recipe}
         """)
         self.engine.run("docker", "rename", container.strip(), host)
+
+    def start_job(self, host: str) -> None:
+        """Returns when the script has succeeded."""
+        script = re.sub(r"(?<=CALLSIGN_ENDPOINTS=)\S+", ENDPOINT, JOB_SCRIPT)
+        self.engine.type(f"hostname() {{ echo {host}; }}\n{script}")
 
     def runs(self, host: str, program: str) -> bool:
         return program in self.engine.run("docker", "top", host, "-o", "pid,comm").split()
@@ -245,3 +255,16 @@ def test_a_container_returns_only_after_the_reload_of_the_checklist(hosts: Hosts
     engine.start_daemon()
     wait_until("the service runs again", lambda: hosts.runs("host-a", "redis-server"))
     assert engine.inspect("host-b", ".State.Status") == "exited"
+
+
+def test_one_host_runs_the_job_and_the_other_skips_it(
+        hosts: Hosts, background: concurrent.futures.Executor) -> None:
+    first = background.submit(hosts.start_job, "host-a")
+    wait_until("the job has ended", lambda: '"holding"' in hosts.callsign("ps", "--json"))
+    hosts.start_job("host-b")
+
+    # This ends the hold.
+    hosts.engine.type("docker stop $(docker ps --quiet --filter ancestor=my-report-image)")
+    first.result()
+    holders = json.loads(hosts.callsign("history", "report", "--json"))["holders"]
+    assert [(each["host"], each["outcome"]) for each in holders] == [("host-a", "succeeded")]
