@@ -96,12 +96,13 @@ class Hosts:
         self.engine = engine
 
     def start_cluster(self) -> None:
-        self.engine.type(f"""
+        container = self.engine.type(f"""
             docker run --detach --restart unless-stopped --network host --user 0 \
                 --no-healthcheck --volume /srv/secrets:/secrets:ro callsign \
                 --http {HOST_ADDRESS}:8101 --tokens /secrets/tokens \
                 --http-cert /secrets/http.crt --http-key /secrets/http.key
         """)
+        self.wait_for_log(container.strip(), "event=ready")
 
     def callsign(self, *words: str) -> str:
         return str(self.engine.run(
