@@ -11,7 +11,7 @@ enum {
     FEATURE_LEVEL_RELEASED = 1, /* the level of a cluster that never raised it */
     /* The level of the previous release. Programs that do not support it are refused as peers, and
      * a cluster below it serves no clients. Lower levels remain for what clusters have stored. */
-    FEATURE_LEVEL_OLDEST = 18,
+    FEATURE_LEVEL_OLDEST = 19,
     FEATURE_LEVEL_MAX = 19, /* the highest level in feature.def; this program understands it */
 };
 

@@ -7,7 +7,7 @@
 
   <groupId>example.callsign</groupId>
   <artifactId>callsign</artifactId>
-  <version>0.12.0</version>
+  <version>0.13.0</version>
   <name>callsign</name>
   <description>A client for callsign, a replicated process registry</description>
   <licenses>

@@ -12,9 +12,9 @@ import shutil
 import subprocess
 import sys
 
-VERSION = "0.11.0"
-COMMIT = "cd2793409330ede84c38e29c9fa879831b681cbe"
-LEVEL = 18  # its highest feature level
+VERSION = "0.12.0"
+COMMIT = "bdd23d32918a0f6aa54a500b79b4975f6003f993"
+LEVEL = 19  # its highest feature level
 TOP = pathlib.Path(__file__).resolve().parents[2]
 CACHE = pathlib.Path(os.environ.get("XDG_CACHE_HOME") or pathlib.Path.home() / ".cache", "callsign")
 
