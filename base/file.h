@@ -45,6 +45,11 @@ bool file_write_all(int fd, const void *bytes, size_t n);
  * failure, returns false and sets errno. */
 bool file_sync(int fd);
 
+/* Syncs and closes a file that was written, and checks both: some file systems store it only when
+ * it is closed. A pipe or a device without a cache needs no sync. On failure, returns false and
+ * sets errno. `fd` is closed in any case. */
+bool file_sync_and_close(int fd);
+
 /* Syncs the directory that contains `path`, so that this name survives a power failure. `path` must
  * not end with a slash. On failure, returns false and sets errno. */
 bool file_sync_parent(const char *path);

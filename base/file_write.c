@@ -33,11 +33,11 @@ bool file_write_all(int fd, const void *bytes, size_t n)
     return true;
 }
 
-static bool is_directory(int fd)
+static bool has_type(int fd, mode_t type)
 {
     struct stat st;
 
-    return fstat(fd, &st) == 0 && S_ISDIR(st.st_mode);
+    return fstat(fd, &st) == 0 && (st.st_mode & S_IFMT) == type;
 }
 
 bool file_sync(int fd)
@@ -47,7 +47,20 @@ bool file_sync(int fd)
     do {
         rv = fsync(fd);
     } while (rv != 0 && errno == EINTR);
-    return rv == 0 || (errno == EINVAL && is_directory(fd));
+    return rv == 0 || (errno == EINVAL && has_type(fd, S_IFDIR));
+}
+
+bool file_sync_and_close(int fd)
+{
+    int error;
+
+    if (file_sync(fd) || (errno == EINVAL && !has_type(fd, S_IFREG))) {
+        return close(fd) == 0;
+    }
+    error = errno;
+    (void)close(fd);
+    errno = error;
+    return false;
 }
 
 bool file_sync_parent(const char *path)
@@ -120,10 +133,10 @@ static bool set_access(int fd, int dir_fd, const struct file_access *access)
     return fchmod(fd, (mode_t)access->mode) == 0;
 }
 
-/* Syncs the open file `from`, renames it, and syncs its directory. */
+/* Syncs and closes the open file `from`, renames it, and syncs its directory. */
 static bool sync_and_rename(int fd, int dir_fd, const char *from, const char *to)
 {
-    if (!file_sync(fd)) {
+    if (!file_sync_and_close(fd)) {
         return false;
     }
     if (renameat(dir_fd, from, dir_fd, to) != 0) {
@@ -136,7 +149,7 @@ static bool replace(int dir_fd, const char *name, const void *bytes, size_t n,
                     const struct file_access *access)
 {
     char next[NAME_MAX + 1];
-    bool is_done;
+    bool is_written;
     int fd, error;
 
     if ((size_t)snprintf(next, sizeof next, "%s.new", name) >= sizeof next) {
@@ -149,20 +162,20 @@ static bool replace(int dir_fd, const char *name, const void *bytes, size_t n,
     if (fd < 0) {
         return false;
     }
-    is_done = set_access(fd, dir_fd, access);
-    if (is_done) {
-        is_done = file_write_all(fd, bytes, n);
+    is_written = set_access(fd, dir_fd, access);
+    if (is_written) {
+        is_written = file_write_all(fd, bytes, n);
     }
-    if (is_done) {
-        is_done = sync_and_rename(fd, dir_fd, next, name);
+    if (is_written && sync_and_rename(fd, dir_fd, next, name)) {
+        return true;
     }
     error = errno;
-    (void)close(fd);
-    if (!is_done) {
-        (void)unlinkat(dir_fd, next, 0);
+    if (!is_written) {
+        (void)close(fd);
     }
+    (void)unlinkat(dir_fd, next, 0);
     errno = error;
-    return is_done;
+    return false;
 }
 
 bool file_replace(int dir_fd, const char *name, const void *bytes, size_t n, unsigned mode)

@@ -8,16 +8,20 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/file.h>
+#include <sys/stat.h>
 #include <sys/vfs.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "base/file.h"
 
-#define DRAFT_PREFIX "callsign-unfinished-"
+#define DRAFT_PREFIX "callsign-draft-"
 #define DRAFT_SUFFIX ".part"
 
-enum { LINKS_MAX = 40 }; /* the limit of Linux */
+enum {
+    LINKS_MAX = 40,          /* the limit of Linux */
+    ABANDONED_S = 24 * 3600, /* a running command changes its draft far more often */
+};
 
 /* Writes the path of `name`, which is absolute or else in the same directory as `path`. */
 static bool name_sibling(const char *path, const char *name, char ret_sibling[PATH_MAX])
@@ -71,21 +75,17 @@ bool backup_draft_find_target(const char *path, char ret_target[PATH_MAX])
     return false;
 }
 
-static void remove_if_abandoned(int dir_fd, const char *name)
+static void remove_if_abandoned(int dir_fd, const char *name, time_t now)
 {
-    const int fd = openat(dir_fd, name, O_RDWR | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+    struct stat st;
 
-    if (fd < 0) {
-        return;
-    }
-    if (flock(fd, LOCK_EX | LOCK_NB) == 0) {
+    if (fstatat(dir_fd, name, &st, AT_SYMLINK_NOFOLLOW) == 0 && st.st_mtime < now - ABANDONED_S) {
         (void)unlinkat(dir_fd, name, 0);
     }
-    (void)close(fd);
 }
 
 /* Frees the space that killed commands have taken. */
-static void remove_abandoned(const char *target)
+static void remove_abandoned(const char *target, time_t now)
 {
     const struct dirent *entry;
     char directory[PATH_MAX];
@@ -100,36 +100,45 @@ static void remove_abandoned(const char *target)
     }
     while ((entry = readdir(listing)) != NULL) {
         if (fnmatch(DRAFT_PREFIX "??????" DRAFT_SUFFIX, entry->d_name, 0) == 0) {
-            remove_if_abandoned(dirfd(listing), entry->d_name);
+            remove_if_abandoned(dirfd(listing), entry->d_name, now);
         }
     }
     (void)closedir(listing);
 }
 
+/* A file server dates files by its own clock, which a new file shows. */
+static time_t read_storage_clock(int new_fd)
+{
+    struct stat st;
+
+    if (new_fd < 0 || fstat(new_fd, &st) != 0) {
+        return time(NULL);
+    }
+    return st.st_mtime;
+}
+
 bool backup_draft_init(struct backup_draft *d, const char *target)
 {
+    int error;
+
     (void)snprintf(d->target, sizeof(d->target), "%s", target);
-    remove_abandoned(target);
-    for (;;) {
-        if (!name_sibling(target, DRAFT_PREFIX "XXXXXX" DRAFT_SUFFIX, d->path)) {
-            return false;
-        }
-        d->fd = mkostemps(d->path, sizeof(DRAFT_SUFFIX) - 1, O_CLOEXEC);
-        if (d->fd < 0) {
-            return false;
-        }
-        (void)flock(d->fd, LOCK_EX);
-        if (access(d->path, F_OK) == 0 || errno != ENOENT) {
-            return true;
-        }
-        /* Another command has found the draft before it was locked. */
-        (void)close(d->fd);
+    if (!name_sibling(target, DRAFT_PREFIX "XXXXXX" DRAFT_SUFFIX, d->path)) {
+        return false;
     }
+    d->fd = mkostemps(d->path, sizeof(DRAFT_SUFFIX) - 1, O_CLOEXEC);
+    error = errno;
+    /* Also after a failure: abandoned drafts may have filled the disk. */
+    remove_abandoned(target, read_storage_clock(d->fd));
+    errno = error;
+    return d->fd >= 0;
 }
 
 bool backup_draft_publish(struct backup_draft *d)
 {
-    if (!file_sync(d->fd) || rename(d->path, d->target) != 0) {
+    const int fd = d->fd;
+
+    d->fd = -1;
+    if (!file_sync_and_close(fd) || rename(d->path, d->target) != 0) {
         return false;
     }
     d->path[0] = '\0';
@@ -138,8 +147,10 @@ bool backup_draft_publish(struct backup_draft *d)
 
 void backup_draft_fini(struct backup_draft *d)
 {
+    if (d->fd >= 0) {
+        (void)close(d->fd);
+    }
     if (d->path[0] != '\0') {
         (void)unlink(d->path);
     }
-    (void)close(d->fd);
 }

@@ -4,7 +4,9 @@
  * Invariants
  *   1. Each draft has a name of its own in the directory of its target. So a command renames only
  *      its own bytes, whatever other commands do, also on other hosts.
- *   2. A draft is locked while its command runs. The next command removes those that are not.
+ *   2. A draft is abandoned after a day without a change, and the next command removes it. A lock
+ *      could not show that, because many shared file systems have none across hosts.
+ *   3. A draft is renamed only after its storage has accepted it.
  *
  * Functions that return false have set errno.
  *
@@ -17,7 +19,7 @@
 #include <stdbool.h>
 
 struct backup_draft {
-    int fd;                /* open for reading and writing; only the owner has access */
+    int fd;                /* only the owner has access; -1 once it is closed */
     char path[PATH_MAX];   /* "" once it is renamed */
     char target[PATH_MAX]; /* not a symbolic link */
 };
@@ -28,7 +30,7 @@ bool backup_draft_find_target(const char *path, char ret_target[PATH_MAX]);
 
 /* Creates an empty draft for `target`. After a success, call backup_draft_fini(). */
 bool backup_draft_init(struct backup_draft *d, const char *target);
-/* Syncs the draft, and replaces the target by it atomically. */
+/* Syncs and closes the draft, and replaces the target by it atomically. */
 bool backup_draft_publish(struct backup_draft *d);
 /* Closes the draft, and removes it unless it was published. */
 void backup_draft_fini(struct backup_draft *d);

@@ -88,7 +88,7 @@ def test_a_restore_from_a_directory_takes_the_newest_complete_backup(folder: Pat
             succeed("put", "printer", "7", process)
             succeed("snapshot", "save", backups, "--keep=5")
         succeed("put", "printer", "7", "3")
-        (backups / "callsign-unfinished-000000.part").touch()
+        (backups / "callsign-draft-000000.part").touch()
         succeed("snapshot", "restore", backups, "--replace")
         assert json.loads(succeed("get", "printer", "--json"))["process_id"] == 2
     finally:

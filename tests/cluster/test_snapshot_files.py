@@ -132,13 +132,71 @@ def test_overlapping_saves_publish_only_their_own_bytes(one, tmp_path):
     assert list(tmp_path.iterdir()) == [path]
 
 
-def test_the_next_save_removes_what_a_killed_one_has_left(one, tmp_path):
+def make_older(path, hours):
+    changed = path.stat().st_mtime - hours * 3600
+    os.utime(path, (changed, changed))
+
+
+def test_a_draft_is_removed_after_a_day_without_a_change(one, tmp_path):
+    """Another host cannot tell a killed save from a running one."""
     with held_save(one, tmp_path / "first"):
         pass
     [draft] = tmp_path.iterdir()
     assert draft.suffix == ".part" and draft.stat().st_mode & 0o777 == 0o600
+    make_older(draft, hours=23)
+    save(one, tmp_path / "second")
+    assert draft.exists()
+    make_older(draft, hours=2)
     save(one, tmp_path / "second")
     assert list(tmp_path.iterdir()) == [tmp_path / "second"]
+
+
+def test_the_last_release_leaves_a_running_draft(one, tmp_path, released):
+    with held_save(one, tmp_path, "--keep=2") as held:
+        done = callsign("snapshot", "save", tmp_path, "--keep=2", endpoints=[one],
+                        program=released.COMMAND)
+        assert done.returncode == DONE, done.stderr
+        finish(held)
+    assert len(list(tmp_path.glob("*.backup"))) == 2
+
+
+@pytest.fixture(scope="module")
+def storage(tmp_path_factory):
+    """Gives the variables with which a directory has a fault of tests/lib/storageshim.c."""
+    library = tmp_path_factory.mktemp("shim") / "storageshim.so"
+    built = clusters.run("cc", "-shared", "-fPIC", "-o", library,
+                         clusters.TOP / "tests/lib/storageshim.c", "-ldl")
+    assert built.returncode == 0, built.stderr
+
+    def variables(directory, fault):
+        sanitizer = os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"
+        return {"LD_PRELOAD": str(library), "ASAN_OPTIONS": sanitizer,
+                "STORAGESHIM": fault, "STORAGESHIM_DIRECTORY": str(directory.resolve())}
+    return variables
+
+
+def test_the_age_of_a_draft_is_that_on_its_file_server(one, tmp_path, storage):
+    with held_save(one, tmp_path / "first") as held:
+        done = callsign("snapshot", "save", tmp_path / "second", endpoints=[one],
+                        env=storage(tmp_path, "clock"))
+        assert done.returncode == DONE, done.stderr
+        finish(held)
+
+
+@pytest.mark.parametrize("fault", ["fsync", "close"])
+@pytest.mark.parametrize("words", [
+    "snapshot save . --keep 1", "snapshot save former", "snapshot save - >new",
+    "snapshot save /dev/fd/3 3>new", "value export '' former", "value export '' - >new"])
+def test_a_file_that_its_storage_refuses_replaces_nothing(one, tmp_path, storage, words, fault):
+    assert callsign("value", "set", "offset", "100", endpoints=[one]).returncode == DONE
+    add_to_series(one, tmp_path)
+    (tmp_path / "former").write_text("former")
+    before = {path: path.read_bytes() for path in tmp_path.iterdir()}
+    printed = script(f"callsign 2>&1 {words} || echo $?", tmp_path, CALLSIGN_ENDPOINTS=url(one),
+                     **storage(tmp_path, fault))
+    assert printed.endswith(f"No space left on device\n{FAILED}\n")
+    (tmp_path / "new").unlink(missing_ok=True)
+    assert {path: path.read_bytes() for path in tmp_path.iterdir()} == before
 
 
 def test_overlapping_rotations_do_not_remove_each_other(one, tmp_path):
@@ -259,6 +317,13 @@ def test_the_recipe_for_a_pipe_keeps_the_last_backup_in_an_outage(one, tmp_path)
     script(line + f"test $? = {UNAVAILABLE}", tmp_path, CALLSIGN_ENDPOINTS=url(one))
     assert revision_in(tmp_path / "callsign.backup.age") == saved
     assert not list(tmp_path.glob("new.*"))
+
+
+def test_the_recipe_for_a_pipe_keeps_the_last_backup_if_close_fails(one, tmp_path, storage):
+    (tmp_path / "callsign.backup.age").write_text("former")
+    script(recipe_for_a_pipe() + "test $? = 1", tmp_path, CALLSIGN_ENDPOINTS=url(one),
+           **storage(tmp_path, "close"))
+    assert (tmp_path / "callsign.backup.age").read_text() == "former"
 
 
 def test_a_save_writes_into_an_open_file(one, tmp_path):
