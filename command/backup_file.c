@@ -355,6 +355,62 @@ bool backup_file_read(int fd, int copy_fd, struct backup_file *ret_file,
     return is_complete;
 }
 
+/* Reads and judges the expected part, at the offset that the reader has reached. */
+static bool read_part(struct backup_reader *in, int fd)
+{
+    const ssize_t got = pread(fd, in->piece, in->wanted, (off_t)in->file.bytes);
+
+    if (got < 0) {
+        return fail(in, strerror(errno));
+    }
+    if ((size_t)got < in->wanted) {
+        return fail(in, "the file ends too early");
+    }
+    in->have = in->wanted;
+    in->file.bytes += in->wanted;
+    return take_part(in);
+}
+
+static bool seek_identity(struct backup_reader *in, int fd)
+{
+    if (!read_part(in, fd)) {
+        return false;
+    }
+    while (read_part(in, fd)) {
+        const uint64_t kind = number(in->section_head, 4);
+
+        if (number(in->section_head + SNAPSHOT_SECTION_COUNT_AT, 4) == 0) {
+            return kind == SNAPSHOT_END || fail_section(in);
+        }
+        if (kind >= SNAPSHOT_ORIGIN) {
+            return read_part(in, fd);
+        }
+        in->file.bytes += in->wanted;
+        expect_section(in);
+    }
+    return false;
+}
+
+bool backup_file_identify(int fd, char ret_identity[BACKUP_IDENTITY_MAX],
+                          char ret_why[BACKUP_WHY_MAX])
+{
+    struct backup_reader *in = backup_reader_new();
+    bool is_known;
+
+    if (in == NULL) {
+        (void)snprintf(ret_why, BACKUP_WHY_MAX, "out of memory");
+        return false;
+    }
+    is_known = seek_identity(in, fd);
+    if (is_known) {
+        memcpy(ret_identity, in->file.identity, BACKUP_IDENTITY_MAX);
+    } else {
+        memcpy(ret_why, in->why, BACKUP_WHY_MAX);
+    }
+    backup_reader_free(in);
+    return is_known;
+}
+
 void backup_file_fini(struct backup_file *file)
 {
     while (file->pauses != NULL) {

@@ -59,6 +59,10 @@ bool backup_reader_end(struct backup_reader *in, struct backup_file *ret_file,
  * backup_reader_end(), and also fails if a read or a write does. */
 bool backup_file_read(int fd, int copy_fd, struct backup_file *ret_file,
                       char ret_why[BACKUP_WHY_MAX]);
+/* Seeks to the identity of the backup in a regular file, and checks only what it reads on its way.
+ * Returns false with the reason if it cannot tell the identity, or that there is none. */
+bool backup_file_identify(int fd, char ret_identity[BACKUP_IDENTITY_MAX],
+                          char ret_why[BACKUP_WHY_MAX]);
 /* Frees the pauses. The other members stay valid. */
 void backup_file_fini(struct backup_file *file);
 

@@ -16,29 +16,42 @@ static int is_of_series(const struct dirent *e)
 }
 
 /* Returns false if the file no longer exists, because a rotation has removed it. */
-static bool read_item(int dir_fd, const char *name, struct backup_series_item *ret_item)
+static bool read_item(int dir_fd, struct backup_series_item *item, enum backup_series_depth depth)
 {
-    const int fd = openat(dir_fd, name, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    const int fd = openat(dir_fd, item->name, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
     const int error = errno;
     struct backup_file file;
+    bool is_known;
 
-    if (fd < 0 && faccessat(dir_fd, name, F_OK, AT_SYMLINK_NOFOLLOW) != 0 && errno == ENOENT) {
+    if (fd < 0 && faccessat(dir_fd, item->name, F_OK, AT_SYMLINK_NOFOLLOW) != 0 &&
+        errno == ENOENT) {
         return false;
     }
-    (void)snprintf(ret_item->name, sizeof(ret_item->name), "%s", name);
     if (fd < 0) {
-        (void)snprintf(ret_item->why, sizeof(ret_item->why), "%s", strerror(error));
+        item->is_forbidden = error == EACCES;
+        (void)snprintf(item->why, sizeof(item->why), "%s", strerror(error));
         return true;
     }
-    if (backup_file_read(fd, -1, &file, ret_item->why)) {
-        memcpy(ret_item->identity, file.identity, sizeof(file.identity));
+    is_known = backup_file_identify(fd, item->identity, item->why);
+    if (is_known && depth == BACKUP_SERIES_WHOLE && backup_file_read(fd, -1, &file, item->why)) {
         backup_file_fini(&file);
     }
     (void)close(fd);
     return true;
 }
 
-static bool read_items(struct backup_series *s, const char *directory)
+static void add_item(struct backup_series *s, const char *name, enum backup_series_depth depth)
+{
+    struct backup_series_item *item = &s->items[s->count];
+
+    (void)snprintf(item->name, sizeof(item->name), "%s", name);
+    if (read_item(s->dir_fd, item, depth)) {
+        s->count++;
+    }
+}
+
+static bool read_items(struct backup_series *s, const char *directory,
+                       enum backup_series_depth depth)
 {
     struct dirent **found = NULL;
     const int count = scandir(directory, &found, is_of_series, alphasort);
@@ -48,8 +61,8 @@ static bool read_items(struct backup_series *s, const char *directory)
     }
     s->items = calloc((size_t)count + 1, sizeof(s->items[0]));
     for (int i = count - 1; i >= 0; i--) {
-        if (s->items != NULL && read_item(s->dir_fd, found[i]->d_name, &s->items[s->count])) {
-            s->count++;
+        if (s->items != NULL) {
+            add_item(s, found[i]->d_name, depth);
         }
         free(found[i]);
     }
@@ -57,7 +70,8 @@ static bool read_items(struct backup_series *s, const char *directory)
     return s->items != NULL;
 }
 
-bool backup_series_init(struct backup_series *s, const char *directory)
+bool backup_series_init(struct backup_series *s, const char *directory,
+                        enum backup_series_depth depth)
 {
     int error;
 
@@ -65,7 +79,7 @@ bool backup_series_init(struct backup_series *s, const char *directory)
     if (s->dir_fd < 0) {
         return false;
     }
-    if (read_items(s, directory)) {
+    if (read_items(s, directory, depth)) {
         return true;
     }
     error = errno;
@@ -78,6 +92,11 @@ void backup_series_fini(struct backup_series *s)
 {
     free(s->items);
     (void)close(s->dir_fd);
+}
+
+bool backup_series_verify(const struct backup_series *s, struct backup_series_item *item)
+{
+    return read_item(s->dir_fd, item, BACKUP_SERIES_WHOLE);
 }
 
 /* Two hosts whose timers fire together would soon choose the same millisecond. */

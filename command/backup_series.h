@@ -2,7 +2,7 @@
  * backup_series.h - the backups in a directory of `snapshot save --keep`.
  *
  * The name of a backup gives its time, and only its content gives its cluster. Several clusters may
- * share the directory.
+ * share the directory. A file that this user may not open counts as a backup of another cluster.
  *
  * Threads: one. Memory: about 600 bytes for each backup.
  */
@@ -17,9 +17,13 @@
 
 struct backup_series_item {
     char name[NAME_MAX + 1];
-    char identity[BACKUP_IDENTITY_MAX]; /* "" if it has none, or cannot be read */
-    char why[BACKUP_WHY_MAX];           /* why it cannot be read, or "" */
+    char identity[BACKUP_IDENTITY_MAX]; /* "" if it has none, or that cannot be read */
+    char why[BACKUP_WHY_MAX];           /* the fault in what was read so far, or "" */
+    bool is_forbidden;                  /* this user may not open it */
 };
+
+/* How much of a backup is read and checked. */
+enum backup_series_depth { BACKUP_SERIES_IDENTITY, BACKUP_SERIES_WHOLE };
 
 struct backup_series {
     int dir_fd;                       /* owned */
@@ -27,10 +31,15 @@ struct backup_series {
     size_t count;
 };
 
-/* Reads and checks each backup in the directory. Returns false and sets errno if that cannot be
- * listed. After a success, call backup_series_fini(). */
-bool backup_series_init(struct backup_series *s, const char *directory);
+/* Reads each backup in the directory. Returns false and sets errno if that cannot be listed. After
+ * a success, call backup_series_fini(). */
+bool backup_series_init(struct backup_series *s, const char *directory,
+                        enum backup_series_depth depth);
 void backup_series_fini(struct backup_series *s);
+
+/* Checks the whole backup, and sets its `why` if it is damaged. Returns false if the file no longer
+ * exists. */
+bool backup_series_verify(const struct backup_series *s, struct backup_series_item *item);
 
 /* The name for a backup that begins now. */
 void backup_series_name(char ret_name[NAME_MAX + 1]);

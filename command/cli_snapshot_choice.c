@@ -100,7 +100,7 @@ bool cli_choose_backup(struct cli_state *r, const char *directory, char *ret_pat
     struct backup_series series;
     bool is_chosen;
 
-    if (!backup_series_init(&series, directory)) {
+    if (!backup_series_init(&series, directory, BACKUP_SERIES_WHOLE)) {
         (void)cli_fail_here(r, directory, strerror(errno));
         return false;
     }

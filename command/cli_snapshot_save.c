@@ -249,20 +249,64 @@ static void mention_others(size_t count)
     cli_warn(text, "");
 }
 
-/* Removes the earlier backups of the cluster `identity`, except the newest `keep`. */
-static void remove_old(const struct backup_series *earlier, const char *identity, uint64_t keep)
+static void mention_damage(const char *outcome, const struct backup_series_item *item)
 {
+    char text[CALLSIGN_MESSAGE_MAX];
+
+    (void)snprintf(text, sizeof(text), "--keep has %s: %s", outcome, item->name);
+    cli_warn(text, item->why);
+}
+
+static bool is_of_cluster(const struct backup_series_item *item, const char *identity)
+{
+    return item->identity[0] != '\0' && strcmp(item->identity, identity) == 0;
+}
+
+/* Returns the newest backup that may be of the cluster `identity`, after verifying it, or NULL. */
+static const struct backup_series_item *verify_newest(struct backup_series *s, const char *identity)
+{
+    for (size_t i = 0; i < s->count; i++) {
+        struct backup_series_item *item = &s->items[i];
+
+        if (item->why[0] != '\0' && !item->is_forbidden) {
+            return item;
+        }
+        if (is_of_cluster(item, identity) && backup_series_verify(s, item)) {
+            return item;
+        }
+    }
+    return NULL;
+}
+
+static void remove_if_intact(const struct backup_series *s, const struct backup_series_item *item)
+{
+    if (item->why[0] != '\0') {
+        mention_damage("left a damaged backup", item);
+    } else if (unlinkat(s->dir_fd, item->name, 0) != 0 && errno != ENOENT) {
+        cli_warn("an old backup cannot be removed", strerror(errno));
+    }
+}
+
+/* Removes the earlier backups of the cluster `identity`, except the newest `keep`. Storage that has
+ * damaged the last backup may do the same to the new one, so then all of them stay. */
+static void remove_old(struct backup_series *earlier, const char *identity, uint64_t keep)
+{
+    const struct backup_series_item *newest = verify_newest(earlier, identity);
     size_t others = 0;
 
+    if (newest != NULL && newest->why[0] != '\0') {
+        mention_damage("removed nothing, because the previous backup is damaged", newest);
+        return;
+    }
     for (size_t i = 0; i < earlier->count; i++) {
-        const struct backup_series_item *item = &earlier->items[i];
+        struct backup_series_item *item = &earlier->items[i];
 
-        if (item->identity[0] == '\0' || strcmp(item->identity, identity) != 0) {
+        if (!is_of_cluster(item, identity)) {
             others++;
         } else if (keep > 0) {
             keep--;
-        } else if (unlinkat(earlier->dir_fd, item->name, 0) != 0 && errno != ENOENT) {
-            cli_warn("an old backup cannot be removed", strerror(errno));
+        } else if (item == newest || backup_series_verify(earlier, item)) {
+            remove_if_intact(earlier, item);
         }
     }
     if (others > 0) {
@@ -280,7 +324,7 @@ static enum callsign_result add_to_series(struct cli_state *r)
     struct backup_series earlier;
     enum callsign_result result;
 
-    if (!backup_series_init(&earlier, r->o->name)) {
+    if (!backup_series_init(&earlier, r->o->name, BACKUP_SERIES_IDENTITY)) {
         return cli_fail_here(r, r->o->name, strerror(errno));
     }
     backup_series_name(name);

@@ -215,14 +215,71 @@ def test_a_rotation_removes_only_backups_of_its_cluster(new_replica, tmp_path):
     kept = {add_to_series(production, tmp_path) for _ in range(3)}
     add_to_series(staging, tmp_path)
     kept.add(add_to_series(staging, tmp_path))
-    damaged = add_to_series(staging, tmp_path)
-    damaged.write_bytes(damaged.read_bytes()[:-1])
-    kept.add(damaged)
 
     done = save(staging, tmp_path, "--keep", 2)
-    assert "has left 4 backups" in done.stderr
+    assert "has left 3 backups" in done.stderr
     left = set(tmp_path.iterdir())
     assert kept < left and len(left) == len(kept) + 1
+
+
+def cut(path, end=-1):
+    """By default, the identity is still readable."""
+    path.write_bytes(path.read_bytes()[:end])
+
+
+@pytest.mark.parametrize("end", [-1, 80, 0])
+def test_a_rotation_removes_nothing_after_a_damaged_backup(one, tmp_path, end):
+    *good, damaged = [add_to_series(one, tmp_path) for _ in range(3)]
+    cut(damaged, end)
+    done = save(one, tmp_path, "--keep", 2)
+    assert f"removed nothing, because the previous backup is damaged: {damaged.name}" in done.stderr
+    [previous] = set(tmp_path.iterdir()) - {*good, damaged}
+    assert all(path.exists() for path in good)
+
+    newest = add_to_series(one, tmp_path, keep=2)
+    assert set(tmp_path.iterdir()) == {damaged, previous, newest}
+
+
+def test_a_rotation_names_a_damaged_backup_instead_of_removing_it(one, tmp_path):
+    damaged, _ = add_to_series(one, tmp_path), add_to_series(one, tmp_path)
+    cut(damaged)
+    done = save(one, tmp_path, "--keep", 1)
+    assert f"has left a damaged backup: {damaged.name}" in done.stderr
+    assert damaged.exists() and len(list(tmp_path.iterdir())) == 2
+
+
+def callsign_without_privileges(replica, *words):
+    """Even root cannot open a file with mode 0 then."""
+    wrapper = ["setpriv", "--bounding-set=-all", "--inh-caps=-all"] if os.geteuid() == 0 else []
+    return callsign(*wrapper, clusters.COMMAND, *words, endpoints=[replica], program="env")
+
+
+def test_bad_backups_of_another_cluster_do_not_stop_a_rotation(new_replica, tmp_path):
+    production, staging = new_replica(), new_replica()
+    old = add_to_series(production, tmp_path)
+    cut(add_to_series(staging, tmp_path))
+    add_to_series(staging, tmp_path).chmod(0)
+    done = callsign_without_privileges(production, "snapshot", "save", tmp_path, "--keep=1")
+    assert "has left 2 backups" in done.stderr and not old.exists()
+
+
+def test_a_rotation_does_not_read_the_backups_that_it_keeps(one, tmp_path):
+    def bytes_read():
+        """The counters of a shell include its finished children."""
+        printed = script("callsign snapshot save . --keep 50; cat /proc/$$/io; true", tmp_path,
+                         CALLSIGN_ENDPOINTS=url(one))
+        return int(re.search(r"rchar: (\d+)", printed)[1])
+
+    if not os.path.exists("/proc/self/io"):
+        pytest.skip("the kernel does not count the bytes that a process reads")
+    for number in range(200):  # names precede the identity in a backup
+        owner = {"node_id": 1, "process_id": number}
+        assert one.ask("PUT", f"/api/registry/{number:0>900}", owner).status == 201
+    alone = bytes_read()
+    [first] = tmp_path.iterdir()
+    for second in range(20):
+        os.link(first, tmp_path / f"callsign-20200101T0000{second:02}.000000000Z.backup")
+    assert bytes_read() - alone < 3 * first.stat().st_size
 
 
 def test_a_rotation_of_one_cluster_prints_nothing(one, tmp_path):
@@ -273,7 +330,7 @@ def test_a_restore_skips_no_damaged_backup(one, tmp_path):
 def test_a_restore_does_not_take_another_cluster_for_a_damaged_one(new_replica, tmp_path):
     production, staging = new_replica(), new_replica()
     own = add_to_series(production, tmp_path)
-    own.write_bytes(own.read_bytes()[:-1])
+    cut(own)
     foreign = add_to_series(staging, tmp_path)
     refused = restore(production, tmp_path)
     assert refused.returncode == FAILED and origin(production) == 1
