@@ -2,6 +2,9 @@
  * Which backup `snapshot restore` takes from a directory: the newest one of the cluster that it
  * restores. A new cluster has none, and takes the newest one if all backups there are of one
  * cluster. A file that cannot be read may be of any cluster.
+ *
+ * If this cluster's backups begin after those of another have ended, it may be the replacement of a
+ * lost cluster, and its own backups may be empty. The operator then has to name the file.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -31,6 +34,26 @@ static bool is_any_newer_unreadable(const struct backup_series *s,
 {
     for (const struct backup_series_item *item = s->items; item != chosen; item++) {
         if (!is_readable(item)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Whether all backups of the cluster `identity` are newer than the last one of another cluster. */
+static bool follows_another_cluster(const struct backup_series *s, const char *identity)
+{
+    const struct backup_series_item *end = &s->items[s->count], *older = end;
+
+    while (older > s->items && strcmp(older[-1].identity, identity) != 0) {
+        older--;
+    }
+    for (const struct backup_series_item *item = older; item < end; item++) {
+        const struct backup_series_item *last = backup_series_newest(s, item->identity);
+        const bool has_cluster =
+            is_readable(item) || item->identity[0] != '\0' || item->is_forbidden;
+
+        if (has_cluster && (last == NULL || last >= older)) {
             return true;
         }
     }
@@ -72,6 +95,7 @@ static const struct backup_series_item *choose(struct cli_state *r, const char *
                                                const struct backup_series *s)
 {
     const struct backup_series_item *own;
+    const char *why;
 
     if (s->count == 0) {
         (void)cli_fail_here(r, directory, "it has no backup of 'snapshot save --keep'");
@@ -84,13 +108,17 @@ static const struct backup_series_item *choose(struct cli_state *r, const char *
         (void)cli_fail(r);
         return NULL;
     }
-    if (own != NULL && !is_any_newer_unreadable(s, own)) {
+    if (own == NULL || is_any_newer_unreadable(s, own)) {
+        why = "no file there is known to be the newest backup of this cluster; name the file to "
+              "restore";
+    } else if (follows_another_cluster(s, own->identity)) {
+        why = "this cluster's backups begin after the last one of another cluster, which it may "
+              "have replaced; name the file to restore";
+    } else {
         return own;
     }
     list_choices(s);
-    (void)cli_fail_here(r, directory,
-                        "no file there is known to be the newest backup of this cluster; name the "
-                        "file to restore");
+    (void)cli_fail_here(r, directory, why);
     return NULL;
 }
 

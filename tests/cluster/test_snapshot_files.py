@@ -313,6 +313,35 @@ def test_a_new_cluster_does_not_choose_among_others(new_replica, tmp_path):
     assert origin(new) == 1
 
 
+@pytest.mark.parametrize("is_shared", [False, True])
+def test_a_restore_does_not_take_the_backup_of_a_replacement(new_replica, tmp_path, is_shared):
+    lost, staging, new = new_replica(), new_replica(), new_replica()
+    last = add_to_series(lost, tmp_path)
+    for _ in range(2):
+        if is_shared:
+            add_to_series(staging, tmp_path)
+        add_to_series(new, tmp_path)
+    set_origin(new, 4)
+    refused = restore(new, tmp_path)
+    assert refused.returncode == FAILED and origin(new) == 4
+    assert last.name in refused.stderr and "name the file" in refused.stderr
+
+    # A cluster that still saves has not been replaced.
+    last.unlink()
+    assert restore(new, tmp_path).returncode == DONE
+    assert origin(new) == 3
+
+
+@pytest.mark.parametrize("spoil", [cut, lambda path: path.chmod(0)], ids=["damaged", "forbidden"])
+def test_a_restore_names_the_unreadable_backup_of_a_lost_cluster(new_replica, tmp_path, spoil):
+    lost, new = new_replica(), new_replica()
+    last = add_to_series(lost, tmp_path)
+    add_to_series(new, tmp_path)
+    spoil(last)
+    refused = callsign_without_privileges(new, "snapshot", "restore", tmp_path, "--replace")
+    assert refused.returncode == FAILED and f"{last.name} cannot be read" in refused.stderr
+
+
 def test_a_restore_skips_no_damaged_backup(one, tmp_path):
     assert "has no backup" in restore(one, tmp_path).stderr
     older, newer = add_to_series(one, tmp_path), add_to_series(one, tmp_path)
