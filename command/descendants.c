@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "command/open_pipes.h"
 
 enum {
     PROCESSES_MIN = 256,
@@ -391,8 +392,20 @@ bool descendants_exist(void)
     return waitid(P_ALL, 0, &child, WEXITED | WNOHANG | WNOWAIT) == 0;
 }
 
+/* The processes outside of the first group get their signal later, and one after the other. Until
+ * then, they must not take the death of a writer for the end of their input. */
+static void keep_pipes_open(const struct process_table *t, struct open_pipes *pipes)
+{
+    for (size_t i = 0; t->order.first_group > 0 && i < t->count && may_scan(t); i++) {
+        if (t->at[i].descends && !is_in_first_group(t, &t->at[i])) {
+            open_pipes_add(pipes, dirfd(t->proc), t->at[i].pid);
+        }
+    }
+}
+
 static enum descendants_result signal_table(struct process_table *t, int number)
 {
+    struct open_pipes pipes = {.count = 0};
     enum descendants_result result = DESCENDANTS_SIGNALLED;
 
     if (!find_descendants(t, number) && descendants_exist()) {
@@ -402,6 +415,7 @@ static enum descendants_result signal_table(struct process_table *t, int number)
     if (number != SIGKILL) {
         mark_hidden_groups(t);
     }
+    keep_pipes_open(t, &pipes);
     if (!signal_first_group(t, number)) {
         result = DESCENDANTS_DENIED;
     }
@@ -413,6 +427,7 @@ static enum descendants_result signal_table(struct process_table *t, int number)
             result = DESCENDANTS_DENIED;
         }
     }
+    open_pipes_fini(&pipes);
     return result;
 }
 

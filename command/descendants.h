@@ -42,7 +42,8 @@ struct descendants_order {
      * kill(), or if it shares its group with a hidden process. */
     pid_t spared;
     /* Unless 0, a process group that gets the signal first and in one step, so that no member acts
-     * on the end of another. Ignored if /proc has other ids than kill(). */
+     * on the end of another. Ignored if /proc has other ids than kill(). With a group, the pipes of
+     * the other processes also stay open until all have the signal, which takes time. */
     pid_t first_group;
     const struct descendants_guard *guard; /* may be NULL */
 };

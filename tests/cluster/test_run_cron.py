@@ -80,6 +80,25 @@ def test_a_stopped_job_stores_no_incomplete_output(shared, name, tmp_path, stop)
         assert "stored" not in process.stdout.read()
 
 
+@pytest.mark.parametrize("reader", ["timeout 1h sh -c \"$store\" <&3",
+                                    "setsid sh -c \"exec </dev/fd/3; $store\""])
+def test_a_reader_in_another_group_stores_no_incomplete_output(shared, name, reader):
+    """The processes between the two ends of the pipe delay the reader's signal."""
+    script = f"""
+        store='echo reading; read -r line; echo stored'
+        sleep 600 | {{
+            for i in $(seq 200); do setsid sleep 600 & done
+            exec 3<&0 </dev/null
+            {reader}
+            exit
+        }}
+    """
+    with start(shared[1], name, script, "--stop-timeout", "1h") as process:
+        assert process.stdout.readline() == "reading\n"
+        process.terminate()
+        assert process.stdout.read() == ""
+
+
 def test_a_job_that_is_killed_after_its_time_limit_is_held(shared, name):
     with start(shared[1], name, "trap '' TERM; exec sleep 600", "--max-time", "1",
                "--stop-timeout", "0.1", "--hold", "1h") as process:
