@@ -475,6 +475,46 @@ static bool is_daemon(const struct process_table *t, const struct process *p)
     return false;
 }
 
+static bool is_listed(const char *list, const char *name)
+{
+    char entries[DESCENDANTS_LIST_BYTES + 3];
+    char entry[DESCENDANTS_NAME_BYTES + 3];
+
+    (void)snprintf(entries, sizeof(entries), ", %s,", list);
+    (void)snprintf(entry, sizeof(entry), ", %s,", name);
+    return strstr(entries, entry) != NULL;
+}
+
+static void list_name(char list[DESCENDANTS_LIST_BYTES], const char *name)
+{
+    const size_t len = strlen(list);
+    const bool has_room = len + strlen(name) + sizeof(", , ...") <= DESCENDANTS_LIST_BYTES;
+
+    if (is_listed(list, name) || is_listed(list, "...")) {
+        return;
+    }
+    (void)snprintf(list + len, DESCENDANTS_LIST_BYTES - len, "%s%s", len > 0 ? ", " : "",
+                   has_room ? name : "...");
+}
+
+static void survey_process(const struct process_table *t, const struct process *p,
+                           struct descendants_survey *survey)
+{
+    const char *name = p->name[0] != '\0' ? p->name : DESCENDANTS_UNKNOWN_NAME;
+    const bool is_worker = !is_daemon(t, p);
+
+    list_name(survey->all, name);
+    if (is_worker) {
+        survey->has_worker = true;
+    } else {
+        list_name(survey->daemons, name);
+    }
+    /* The last process is named, because the first one is often only a shell. */
+    if (is_worker || !survey->has_worker) {
+        (void)snprintf(survey->name, sizeof(survey->name), "%s", name);
+    }
+}
+
 static bool survey_table(struct process_table *t, struct descendants_survey *ret)
 {
     if (!descend_to_reaper(t)) {
@@ -485,11 +525,9 @@ static bool survey_table(struct process_table *t, struct descendants_survey *ret
         return false;
     }
     *ret = (struct descendants_survey){};
-    /* The last process is named, because the first one is often only a shell. */
     for (const struct process *p = t->at; p < t->at + t->count; p++) {
         if (p->descends && !p->is_zombie) {
-            (void)snprintf(is_daemon(t, p) ? ret->daemon : ret->worker, DESCENDANTS_NAME_BYTES,
-                           "%s", p->name[0] != '\0' ? p->name : DESCENDANTS_UNKNOWN_NAME);
+            survey_process(t, p, ret);
         }
     }
     return true;

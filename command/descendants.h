@@ -28,7 +28,7 @@ enum descendants_result {
     DESCENDANTS_HIDDEN, /* /proc cannot be read, or shows none of them; no signal was sent */
 };
 
-enum { DESCENDANTS_NAME_BYTES = 16 };
+enum { DESCENDANTS_NAME_BYTES = 16, DESCENDANTS_LIST_BYTES = 80 };
 
 /* Ends a scan of /proc, which can take seconds under a CPU limit. It is asked at each process. */
 struct descendants_guard {
@@ -52,8 +52,11 @@ struct descendants_order {
  * another session is none: `su -c` puts the whole work of a job there. The names may have any
  * bytes, and are "" if there is no such process. */
 struct descendants_survey {
-    char daemon[DESCENDANTS_NAME_BYTES];
-    char worker[DESCENDANTS_NAME_BYTES]; /* any other process */
+    bool has_worker;                   /* a process that is no daemon */
+    char name[DESCENDANTS_NAME_BYTES]; /* of one process; of a worker if there is one */
+    /* Each name once, as in "nginx, gpg-agent". A list that is too long ends with "...". */
+    char all[DESCENDANTS_LIST_BYTES];
+    char daemons[DESCENDANTS_LIST_BYTES];
 };
 
 /* A process that begins during the call may be missed. Except for SIGKILL, SIGSTOP and SIGCONT, a

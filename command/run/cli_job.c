@@ -439,6 +439,7 @@ static void report_failure(struct cli_job *j, const struct callsign_leadership *
         return;
     }
     if (clock_now_ms() >= exit_ms + QUICK_CLEANUP_MS) {
+        job_rest_note_left(&j->rest, &j->ending); /* the cluster keeps only the first report */
         errand_report(&j->report, l, &j->ending.report);
     }
 }
@@ -487,7 +488,9 @@ static uint64_t await_rest(struct cli_job *j)
     }
     const uint64_t step_ms = job_rest_step(&j->rest, &guard);
 
-    if (step_ms == 0) {
+    if (j->rest.is_leaving) {
+        reaper_leave(&j->reaper);
+    } else if (step_ms == 0) {
         stop_rest(j);
         job_rest_end(&j->rest, &j->ending);
     }
@@ -559,6 +562,9 @@ static bool take_reports(struct cli_job *j)
         switch ((enum reaper_word)m.word) {
         case REAPER_EMPTY:
             return false;
+        case REAPER_LEAVES:
+            job_rest_leave(&j->rest, &j->ending);
+            return false;
         case REAPER_LEFT:
             j->has_rest = true;
             break;
@@ -590,6 +596,7 @@ static bool take_reports(struct cli_job *j)
         case REAPER_START:
         case REAPER_SIGNAL:
         case REAPER_RESET:
+        case REAPER_LEAVE:
             break;
         }
     }
@@ -634,7 +641,7 @@ static bool start(struct cli_job *j, const struct callsign_leadership *l)
     return true;
 }
 
-/* Keeps the name until `until_ms` (--hold), after the command and its descendants have exited. */
+/* Keeps the name until `until_ms` (--hold), when the job is over. */
 static void hold_name(struct cli_job *j, const struct callsign_leadership *l, uint64_t until_ms)
 {
     uint64_t now_ms = clock_now_ms();

@@ -12,7 +12,8 @@
  *
  * Each state ends when no process is left. Entering `asked` or `stopping` sends the stop signal,
  * once. A stop is never taken back. `asked` has no limit, because the supervisor has its own.
- * `waiting` is for the processes that the command has left (job_rest.h).
+ * `waiting` is for the processes that the command has left (job_rest.h). A job that leaves them
+ * running ends with that state.
  *
  * In any state, all get SIGKILL a tenth of the lease before a successor can begin: the
  * rest is for the kernel to end them. The name is released when the last one has ended. They are
@@ -80,7 +81,7 @@ struct cli_job {
     struct errand report; /* of the outcome, before the release */
 };
 
-/* The callsign_work_cb for the job in `data`. Returns when no descendant is left and --hold is
+/* The callsign_work_cb for the job in `data`. Returns when the last state and --hold are
  * over. If the command is not started, `pid` stays 0, and the caller must finish the reaper. */
 void cli_job_work(void *data, const struct callsign_leadership *l);
 

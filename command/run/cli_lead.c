@@ -247,6 +247,7 @@ bool cli_lead_prepare(const struct options *o)
         cli_warn("warning: with less than half a CPU, a busy command may be killed too late",
                  "raise the CPU limit, or --ttl (docs/safety.md)");
     }
+    job_rest_prepare();
     inherited_lock = lead_parent_read(); /* before the lock of this run replaces it */
     if (!cli_export_lock(o)) {
         return false;

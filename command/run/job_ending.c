@@ -162,6 +162,13 @@ void job_ending_note_rest(struct job_ending *e, const char *name, const char *fa
     }
 }
 
+void job_ending_note_left(struct job_ending *e, const char *names)
+{
+    append_reason(&e->report, ", and left ");
+    append_reason(&e->report, names);
+    append_reason(&e->report, " running");
+}
+
 void job_ending_note_leftovers(struct job_ending *e)
 {
     if (e->report.outcome == FAILED) {

@@ -4,12 +4,13 @@
  * Invariants
  *   1. The first cause begins the reason, and the first failure is final.
  *   2. A job has succeeded only if its command exited with status 0 before any stop began, and
- *      the wait for what it has left was not cut short (job_rest.h).
+ *      no work that it has left had to be stopped (job_rest.h).
  *   3. A stop or a success becomes a failure if a process has to be killed or crashes afterwards.
  *      A success stays one if no process was within reach of that kill.
  *      So the outcome is known only when the last descendant has gone.
  *   4. The duration ends with the command, because what it leaves behind may do no work.
- *   5. Once the command has exited and the outcome is a failure, `report` no longer changes.
+ *   5. Once the command has exited and the outcome is a failure, only the two functions that note
+ *      what it has left change `report`.
  *
  * Threads: the main thread. Memory: that of the caller.
  */
@@ -62,6 +63,8 @@ void job_ending_note_overrun(struct job_ending *e, const char *why);
 bool job_ending_is_success(const struct job_ending *e);
 /* Adds to the reason of a success what happens to the remaining process with this name. */
 void job_ending_note_rest(struct job_ending *e, const char *name, const char *fate);
+/* Adds to the reason that the command has left the processes with these names. */
+void job_ending_note_left(struct job_ending *e, const char *names);
 /* Adds JOB_ENDING_LEFTOVERS to the reason of a failure. */
 void job_ending_note_leftovers(struct job_ending *e);
 /* Turns a success into a failure or a stop. */
@@ -70,7 +73,7 @@ void job_ending_withdraw_success(struct job_ending *e, bool is_failure);
 void job_ending_note_crash(struct job_ending *e, int number);
 /* Finds when the command has exited. Returns false if it runs, or the job has not failed yet. */
 bool job_ending_find_failed_exit(const struct job_ending *e, uint64_t *ret_ms);
-/* Decides and logs the outcome. Call it after job_ending_note_exit(), when no process is left. */
+/* Decides and logs the outcome. Call it after job_ending_note_exit(), when the job is over. */
 void job_ending_finish(struct job_ending *e);
 
 #endif

@@ -46,6 +46,7 @@ struct reaping {
     bool has_killed;        /* SIGKILL was sent at least once */
     bool has_reported_kill; /* a report for each process could fill the socket */
     bool denied;
+    bool must_leave;
     /* The orders that need a scan of /proc, and have not been carried out. */
     sigset_t pending;
 };
@@ -156,6 +157,8 @@ static void take_orders(struct reaping *r)
             r->deadline_ms = m.value;
         } else if (m.word == REAPER_START) {
             start_command(r, m.value);
+        } else if (m.word == REAPER_LEAVE) {
+            r->must_leave = true;
         } else if (m.value == SIGKILL) {
             r->kill_again_ms = KILL_AGAIN_MS;
         } else {
@@ -330,17 +333,22 @@ static bool await_reset(struct reaping *r)
     return false;
 }
 
-/* Reaps children. Returns false if there is no descendant, and the owner has closed its socket. */
+/* Reaps children. Returns false if the descendants may stay, or if there is none and the owner has
+ * closed its socket. */
 static bool keep_serving(struct reaping *r)
 {
     if (r->command == 0) {
         return r->owner.fd >= 0;
     }
-    if (reap(r)) {
-        watch_group(r);
-        return true;
+    if (!reap(r)) {
+        return await_reset(r);
     }
-    return await_reset(r);
+    watch_group(r);
+    if (r->must_leave && !must_kill(r, clock_now_ms())) {
+        reaper_send(&r->owner, REAPER_LEAVES, 0);
+        return false;
+    }
+    return true;
 }
 
 /* The main loop of the reaper. All signals are blocked. */
@@ -389,6 +397,13 @@ bool reaper_start(struct reaper *r, const struct reaper_job *job)
         serve_owner(&own);
     }
     return r->pid > 0;
+}
+
+void reaper_leave(const struct reaper *r)
+{
+    /* This process reaps nothing during a hold, and a zombie would look like a running server. */
+    (void)prctl(PR_SET_CHILD_SUBREAPER, 0);
+    reaper_send(r, REAPER_LEAVE, 0);
 }
 
 enum reaper_end reaper_finish(struct reaper *r, pid_t command)

@@ -29,6 +29,7 @@ enum reaper_word {
     REAPER_START,  /* fork the command with this fencing token; it waits for SIGCONT */
     REAPER_SIGNAL, /* send this signal to all descendants, first to the command's group */
     REAPER_RESET,  /* after REAPER_EMPTY: prepare for another start */
+    REAPER_LEAVE,  /* exit and leave the descendants running, unless they must be killed */
     /* Reports */
     REAPER_STARTED, /* the id of the command, which is also that of its process group */
     REAPER_LEFT,    /* precedes the last status if the command has left descendants */
@@ -39,6 +40,7 @@ enum reaper_word {
     REAPER_KILLING, /* descendants were left, and get SIGKILL now */
     REAPER_KILLED,  /* an orphaned descendant has ended by that SIGKILL */
     REAPER_DENIED,  /* a descendant cannot be killed */
+    REAPER_LEAVES,  /* it exits for REAPER_LEAVE */
     REAPER_EMPTY,   /* no descendant is left; orders are ignored until REAPER_RESET */
 };
 
@@ -66,14 +68,17 @@ void reaper_send(const struct reaper *r, enum reaper_word word, uint64_t value);
  * -1 if the reaper has ended. */
 bool reaper_receive(struct reaper *r, bool waits, struct reaper_message *ret);
 
+/* Orders REAPER_LEAVE. The descendants then belong to init, and not to this process. */
+void reaper_leave(const struct reaper *r);
+
 enum reaper_end {
     REAPER_END_ORDERLY,
     REAPER_END_KILLED, /* the reaper was killed, so this process has killed the descendants */
     REAPER_END_DENIED, /* the reaper was killed, and has left a descendant that cannot be killed */
 };
 
-/* Returns when the reaper and, except with REAPER_END_DENIED, all descendants have ended.
- * `command` is the id from REAPER_STARTED, or 0. */
+/* Returns when the reaper and, except with REAPER_END_DENIED or REAPER_LEAVES, all descendants have
+ * ended. `command` is the id from REAPER_STARTED, or 0. */
 enum reaper_end reaper_finish(struct reaper *r, pid_t command);
 
 #endif

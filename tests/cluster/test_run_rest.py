@@ -13,6 +13,7 @@ import pytest
 import cluster as clusters
 from command import DONE, REFUSED, USAGE, callsign
 from helpers.run import run, start
+from helpers.run_processes import AS_PROCESS_1, children
 from helpers.run_records import endings
 from helpers.run_services import Manager, remove
 
@@ -41,6 +42,12 @@ def await_program(program):
 SERVER = f"sleep 600 >/dev/null & {await_program('sleep')}"
 DAEMON = f"setsid {SERVER}"
 ASKED = [("succeeded", "exit status 0, then sleep was asked to stop")]
+JOB = ("--role", "job")
+# It repeats a line of input, and ends.
+ECHO = f"exec 3<&0; head -n 1 <&3 & {await_program('head')}"
+ECHO_DAEMON = ECHO.replace("head -n", "setsid head -n")
+AS_CHILD_OF_INIT = [*AS_PROCESS_1, "sh", "-c", '"$@"; exit', "init"]
+AS_UNIT_OF_USER = ["sh", "-c", 'SYSTEMD_EXEC_PID=$$ exec "$@"', "systemd"]
 
 
 @contextlib.contextmanager
@@ -85,11 +92,13 @@ if os.fork() == 0:
 
 
 def run_together(replica, name, jobs):
-    """Returns the status, the output and the ending of each job. They mostly sleep."""
+    """Returns the status, the output and the ending of each job. They mostly sleep. Processes that
+    outlive `callsign run` then get a line of input."""
     def run_one(key):
-        options, script = jobs[key]
-        with start(replica, f"{name}-{key}", script, *options) as process:
-            out, err = process.communicate(timeout=60 + clusters.WAIT_S)
+        options, script, *wrapper = jobs[key]
+        with start(replica, f"{name}-{key}", script, *options, wrapper=wrapper) as process:
+            process.wait(60 + clusters.WAIT_S)
+            out, err = process.communicate("outlived\n", timeout=clusters.WAIT_S)
         return key, (process.returncode, out, err, *endings(replica, f"{name}-{key}"))
 
     with concurrent.futures.ThreadPoolExecutor(len(jobs)) as pool:
@@ -107,11 +116,57 @@ def test_slow_work_is_not_taken_for_a_daemon(shared, name, folder):
         jobs, (DONE, "whole\n", "", *SUCCESS))
 
 
-def test_a_daemon_is_stopped_without_a_failure_or_a_message(shared, name):
-    parent = f"setsid --fork sh -c 'sleep 600 & wait'; {DAEMON}"
+def test_a_job_leaves_its_daemons_without_a_message(shared, name):
+    jobs = {"succeeds": (JOB, ECHO_DAEMON),
+            "fails": (JOB, f"{ECHO_DAEMON}; exit 3"),
+            "fails-with-hold": (("--hold", "1"), f"{ECHO_DAEMON}; exit 3"),
+            "below-a-unit": (JOB, ECHO_DAEMON, "env", "SYSTEMD_EXEC_PID=1")}
+    success = (DONE, "outlived\n", "", ("succeeded", "exit status 0, and left head running"))
+    failure = (3, "outlived\n", "", ("failed", "exit status 3, and left head running"))
+    assert run_together(shared[1], name, jobs) == {
+        "succeeds": success, "fails": failure, "fails-with-hold": failure, "below-a-unit": success}
+
+
+def test_the_lock_passes_on_while_the_daemon_of_a_job_runs(shared, name):
+    with start(shared[1], name, f"{ECHO_DAEMON}; echo $!", "--hold", "1h") as job:
+        daemon = int(job.stdout.readline())
+        clusters.eventually("the reaper has exited", lambda: not children(job.pid))
+        job.terminate()
+        assert job.wait(clusters.WAIT_S) == DONE
+        assert run(shared[2], name, "--wait", 0, "--", "sh", "-c",
+                   f"kill -0 {daemon}").returncode == DONE
+
+
+def test_a_job_stops_its_daemons_where_its_exit_would_kill_them(shared, name):
     slow = "setsid --fork sh -c 'trap \"sleep 3\" TERM; sleep 600 & wait'"
-    jobs = {"alone": (LONG_GRACE, DAEMON), "with-child": (LONG_GRACE, parent), "slow": ((), slow)}
+    jobs = {"process-1": (JOB, DAEMON, *AS_PROCESS_1),
+            "with-init": (JOB, slow, *AS_CHILD_OF_INIT),
+            "unit-of-user": (JOB, DAEMON, *AS_UNIT_OF_USER)}
     assert run_together(shared[1], name, jobs) == dict.fromkeys(jobs, (DONE, "", "", *ASKED))
+
+
+def test_a_stop_ends_the_daemons_of_a_job(shared, name):
+    with start(shared[1], name, f"{ECHO_DAEMON}; echo; exec sleep 600", *JOB) as job:
+        job.stdout.readline()
+        job.terminate()
+        job.wait(clusters.WAIT_S)
+        assert job.communicate("outlived\n", timeout=clusters.WAIT_S)[0] == ""
+
+
+def test_a_command_without_a_role_names_the_daemons_that_it_loses(shared, name):
+    script = f"setsid --fork sh -c 'sleep 600 & wait'; {DAEMON}"
+    done = run(shared[1], name, *LONG_GRACE, "--", "sh", "-c", script)
+    assert done.returncode == DONE
+    assert "left sh, sleep running" in done.stderr and "stay in the foreground" in done.stderr
+    assert endings(shared[2], name) == ASKED
+
+
+def test_a_long_list_of_daemons_ends_with_dots(shared, name, folder):
+    for number in range(9):
+        (folder / f"long-daemon-{number}").symlink_to(shutil.which("sleep"))
+    done = run(shared[1], name, "--", "sh", "-c",
+               'for daemon in "$0"/long-*; do setsid --fork "$daemon" 600; done', folder)
+    assert re.search(r"left (long-daemon-\d, ){5}\.\.\. running", done.stderr)
 
 
 def test_the_agent_of_gpg_is_a_daemon(shared, name, folder):
@@ -119,20 +174,27 @@ def test_the_agent_of_gpg_is_a_daemon(shared, name, folder):
         pytest.skip("gpg is not installed")
     done = run(shared[1], name, *LONG_GRACE, "--", "gpg-connect-agent", "--quiet",
                "--homedir", folder, "/bye")
-    assert (done.returncode, done.stderr) == (DONE, "")
+    assert done.returncode == DONE and "left gpg-agent running" in done.stderr
     assert endings(shared[2], name) == [
         ("succeeded", "exit status 0, then gpg-agent was asked to stop")]
 
 
-def test_a_wait_that_expires_is_a_failure(shared, name):
+def test_the_end_of_the_wait_for_work(shared, name):
     """This takes the whole minute. Neither a check nor the time limit applies to it."""
     limits = ("--max-time", "20", "--health-cmd", "false", "--health-interval", "20")
     results = run_together(shared[1], name, {
-        "server": (limits, SERVER),
-        "daemon": (("--let-finish",), DAEMON),
+        "job": (limits, ECHO),
+        "job-with-daemon": (("--let-finish",), ECHO_DAEMON),
+        "no-role": ((), SERVER),
+        "container": (limits, SERVER, *AS_CHILD_OF_INIT),
         "longer": (("--stop-timeout", "2m"), "(sleep 62; echo whole) &"),
         "failed": (LONG_GRACE, f"{SERVER}; exit 3")})
-    for key in ("server", "daemon"):
+    for key in ("job", "job-with-daemon"):
+        status, output, message, ending = results[key]
+        assert (status, output) == (DONE, "outlived\n")
+        assert ending == ("succeeded", "exit status 0, and left head running")
+        assert "left head running" in message and "without the lock" in message
+    for key in ("no-role", "container"):
         status, _, message, ending = results[key]
         assert status == UNFINISHED
         assert ending == ("failed", "exit status 0, then sleep did not finish in time")
@@ -183,9 +245,10 @@ def test_a_service_never_waits(shared, name, options):
     assert endings(shared[2], name) == ASKED
 
 
+@pytest.mark.parametrize("role", [(), JOB], ids=["no-role", "job"])
 @pytest.mark.parametrize("stop", ["SIGTERM", "SIGINT", "SIGHUP", "pause", "remove", "systemd"])
-def test_an_interrupted_wait_is_no_success(shared, name, stop):
-    with waiting(shared[1], name, "seq 100000 > >(stage)") as process:
+def test_an_interrupted_wait_is_no_success(shared, name, stop, role):
+    with waiting(shared[1], name, "seq 100000 > >(stage)", *role) as process:
         if stop == "pause":
             assert callsign("pause", name, endpoints=[shared[2]]).returncode == DONE
         elif stop == "remove":

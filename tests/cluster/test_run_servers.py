@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import re
 import shutil
 import signal
 import socket
@@ -12,6 +13,7 @@ import pytest
 import cluster as clusters
 from cluster import eventually
 from command import DONE, callsign, url
+from helpers.run import run
 from helpers.run_candidates import await_waiters, candidate
 from helpers.run_processes import started
 from helpers.run_records import endings
@@ -36,6 +38,7 @@ http {
     server { listen 127.0.0.1:PORT; root .; }
 }
 """
+NOT_ROOT = ["unshare", "--map-user=65534"] if os.geteuid() == 0 else []
 ORDERLY = ("stopped", "stopped at the request of the cluster")
 
 
@@ -111,15 +114,51 @@ def test_nginx_finishes_its_download_when_it_is_moved(shared, name, folder):
             assert endings(shared[1], name)[0] == ORDERLY
 
 
-def test_postgresql_shuts_down_cleanly_despite_a_client(shared, name, folder):
+def test_nginx_outlives_the_job_that_has_started_it(shared, name, folder):
+    port = clusters.free_port()
+    (folder / "page").write_text("whole")
+    (folder / "nginx.conf").write_text(NGINX.replace("PORT", str(port)))
+    nginx = (find_server("usr/sbin/nginx"), "-e", "stderr", "-p", folder, "-c", "nginx.conf")
+    page = (clusters.TOP / "docs/jobs.md").read_text(encoding="utf-8")
+    recipe, = re.findall(r"^(env .*) nginx$", page, re.M)
+    try:
+        done = run(shared[1], name, "--role", "job", "--", "sh", "-c", f'{recipe} "$@"', "", *nginx)
+        assert (done.returncode, done.stderr) == (DONE, "")
+        with begin_download(port) as response:
+            assert response.read().endswith(b"whole")
+    finally:
+        clusters.run(*nginx, "-s", "stop")
+    assert endings(shared[1], name) == [("succeeded", "exit status 0, and left nginx running")]
+
+
+def create_database(data):
+    """Returns the directory of the programs."""
     programs = find_server("usr/lib/postgresql/*/bin")
-    not_root = ["unshare", "--map-user=65534"] if os.geteuid() == 0 else []
-    data, port = folder / "data", str(clusters.free_port())
-    created = clusters.run(*not_root, programs / "initdb", "--no-sync", "--no-locale",
+    created = clusters.run(*NOT_ROOT, programs / "initdb", "--no-sync", "--no-locale",
                            "--username=shop", data)
     assert created.returncode == 0, created.stderr
+    return programs
+
+
+def test_postgresql_outlives_the_job_that_has_started_it(shared, name, folder):
+    data, port = folder / "data", str(clusters.free_port())
+    programs = create_database(data)
+    pg_ctl = (*NOT_ROOT, programs / "pg_ctl", "--silent", "-D", data, "-l", folder / "log",
+              "-o", f"-h 127.0.0.1 -p {port} -k ''")
+    try:
+        done = run(shared[1], name, "--role", "job", "--", *pg_ctl, "start")
+        assert (done.returncode, done.stderr) == (DONE, "")
+        assert clusters.run(programs / "pg_isready", "-h", "127.0.0.1", "-p", port).returncode == 0
+    finally:
+        clusters.run(*pg_ctl, "stop", "--mode", "immediate")
+    assert endings(shared[1], name) == [("succeeded", "exit status 0, and left postgres running")]
+
+
+def test_postgresql_shuts_down_cleanly_despite_a_client(shared, name, folder):
+    data, port = folder / "data", str(clusters.free_port())
+    programs = create_database(data)
     options, _ = manual_line("postgres")
-    server = (*options, "--", *not_root, programs / "postgres", "-D", data, "-h", "127.0.0.1",
+    server = (*options, "--", *NOT_ROOT, programs / "postgres", "-D", data, "-h", "127.0.0.1",
               "-p", port, "-k", "", "--logging-collector=on", "--log-filename=log")
     psql = (programs / "psql", "-XAtq", f"postgresql://shop@127.0.0.1:{port}/postgres")
 
