@@ -33,3 +33,14 @@ void holder_host_find(char *ret_host, size_t size)
         ret_host[0] = '\0';
     }
 }
+
+void holder_host_find_for_replica(char *ret_host, size_t size)
+{
+    const char *given = getenv("CALLSIGN_HOLDER_HOST");
+
+    if (given != NULL && !holder_host_valid(given)) {
+        ret_host[0] = '\0';
+        return;
+    }
+    holder_host_find(ret_host, size);
+}

@@ -136,6 +136,7 @@ struct doctor_state {
     struct call_levels levels;
     char digest[32];
     struct doctor_trouble trouble;
+    bool lacks_host;                                /* the replica lists itself without a host */
     struct doctor_link links[CALLSIGN_MEMBERS_MAX]; /* in the order of `cluster` */
     /* The clock of each member minus that of this replica, in the order of `cluster`. */
     struct doctor_offset clocks[CALLSIGN_MEMBERS_MAX];

@@ -266,7 +266,7 @@ static struct doctor_offset read_offset(const struct json_doc *doc, unsigned mem
 }
 
 /* Release 0.1.0 does not report `why`, and releases before 0.4.0 do not report clock offsets. */
-static void read_links(const struct json_doc *doc, struct doctor_state *s)
+static void read_members(const struct json_doc *doc, struct doctor_state *s)
 {
     unsigned members = json_doc_member(doc, 0, "members");
     unsigned n = 0;
@@ -275,6 +275,9 @@ static void read_links(const struct json_doc *doc, struct doctor_state *s)
          i = json_doc_after(doc, members, i)) {
         doctor_read_link(doc, i, &s->links[n]);
         s->clocks[n] = read_offset(doc, i);
+        if (s->cluster.members[n].id == s->cluster.replica_id) {
+            s->lacks_host = !json_doc_has(doc, i, "host");
+        }
         n++;
     }
 }
@@ -288,7 +291,7 @@ static void ask_state(const struct asking *a, struct doctor_state *s)
         call_parse_levels(&answer->doc, &s->levels);
         (void)json_doc_string(&answer->doc, 0, "digest", s->digest, sizeof(s->digest));
         doctor_read_trouble(&answer->doc, &s->trouble);
-        read_links(&answer->doc, s);
+        read_members(&answer->doc, s);
     } else if (answer->status != 0) {
         (void)snprintf(a->look->refused, sizeof(a->look->refused), "%s",
                        answer->code[0] != '\0' ? answer->code : "not a callsign response");

@@ -496,10 +496,26 @@ static void judge_load(struct doctor *d, const struct doctor_look *l)
     }
 }
 
+static void judge_own_host(struct doctor *d, const struct doctor_look *l)
+{
+    struct doctor_finding *f;
+
+    if (!l->first.lacks_host) {
+        return;
+    }
+    f = doctor_find(d, DOCTOR_NOTE, "host_unknown");
+    doctor_say(f->what, "%s reports no host, so callsign drain cannot count on it", doctor_name(l));
+    doctor_say(f->why, "its CALLSIGN_HOLDER_HOST is empty, as in the container image, or invalid");
+    doctor_say(f->advice, "start it with the name of its machine in CALLSIGN_HOLDER_HOST, and then "
+                          "check again");
+    doctor_add_retry(d, f->command, &d->access);
+}
+
 void doctor_judge_replica(struct doctor *d, const struct doctor_look *l)
 {
     judge_reach(d, l);
     judge_access(d, l);
+    judge_own_host(d, l);
     doctor_judge_credentials(d, l);
     if (l->first.counted) {
         judge_disk(d, l);

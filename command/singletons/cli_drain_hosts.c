@@ -108,7 +108,8 @@ static void refuse_host(struct cli_state *r, const struct host_search *s)
 
     text_init(&message, HANDOVER_TEXT_MAX);
     text_put_string(&message, s->is_incomplete
-                                  ? "this host is unknown, unless a missing replica runs there"
+                                  ? "this host is unknown, unless it has a missing replica, or one "
+                                    "that needs CALLSIGN_HOLDER_HOST"
                                   : "the cluster does not know this host");
     text_put_string(&message, ", so nothing was changed; ");
     if (s->similar[0] != '\0') {

@@ -31,6 +31,9 @@ RUN apt-get update \
 COPY --from=build /image/usr/ /usr/
 USER 65532
 ENV CALLSIGN_DATA_DIR=/var/lib/callsignd
+# Set this to the name of the machine. While it is empty, a replica reports no host, and not the id
+# of its container, with which `callsign drain` would overlook it.
+ENV CALLSIGN_HOLDER_HOST=""
 VOLUME /var/lib/callsignd
 EXPOSE 7101 8101
 STOPSIGNAL SIGTERM

@@ -1,6 +1,7 @@
 # Three replicas on one machine, with TLS and tokens. This needs only Docker with Compose:
 #
 #   cd deploy/container
+#   echo "CALLSIGN_HOLDER_HOST=$(hostname)" >>.env
 #   docker compose up --build --wait
 #   docker compose run --rm client doctor
 #
@@ -46,6 +47,8 @@ x-replica: &replica
     start_period: 60s
 
 x-environment: &environment
+  # The name of this machine, for `callsign drain`.
+  CALLSIGN_HOLDER_HOST: &host "${CALLSIGN_HOLDER_HOST:-localhost}"
   CALLSIGN_PEER: "[::]:7101"
   CALLSIGN_PEER_CA: /etc/callsignd/ca.crt
   CALLSIGN_HTTP: "[::]:8101"
@@ -116,6 +119,7 @@ services:
       CALLSIGN_ENDPOINTS: https://callsign-1:8101,https://callsign-2:8101,https://callsign-3:8101
       CALLSIGN_CA: /etc/callsignd/ca.crt
       CALLSIGN_TOKEN_FILE: /etc/callsignd/admin.token
+      CALLSIGN_HOLDER_HOST: *host
     group_add: ["65532", "65500"]
     networks: [replicas]
     volumes:

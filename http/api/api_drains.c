@@ -110,7 +110,7 @@ void api_drains_post(struct exchange *x)
 static void refuse_for_majority(struct exchange *x)
 {
     static const char *const troubles[DRAIN_VOTER_STATES] = {
-        [DRAIN_VOTER_READY] = "does not know the name of its host",
+        [DRAIN_VOTER_READY] = "reports no host; set its CALLSIGN_HOLDER_HOST",
         [DRAIN_VOTER_UNREACHABLE] = "is unreachable",
         [DRAIN_VOTER_BEHIND] = "is behind, or its disk stores nothing",
         [DRAIN_VOTER_STOPPING] = "is stopping",

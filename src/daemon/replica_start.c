@@ -613,7 +613,7 @@ int replica_start_core(struct replica *r)
     }
     random_bytes(&config.life, sizeof config.life);
     random_bytes(config.identity, sizeof config.identity);
-    holder_host_find(host, sizeof host);
+    holder_host_find_for_replica(host, sizeof host);
     config.host = (struct singleton_text){host, strlen(host)};
     config.members = ids;
     config.members_count = get_contacts(r->config, ids);

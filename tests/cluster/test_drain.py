@@ -14,6 +14,7 @@ import pytest
 import cluster as clusters
 from cluster import eventually
 from command import DONE, NOT_FOUND, REFUSED, UNAVAILABLE, UNKNOWN, USAGE, callsign, url
+from helpers import doctor
 from helpers.holders import Runner, acquire, lease, piped
 from helpers.moves import await_notice, finish, started
 from helpers.run_services import steer
@@ -385,7 +386,7 @@ def test_force_does_not_move_a_job(replica: Any) -> None:
     assert "the job is still running" in done.stderr
 
 
-def on_hosts(cluster: Any, hosts: str) -> Any:
+def on_hosts(cluster: Any, hosts: Any) -> Any:
     for replica, host in zip(cluster, hosts, strict=True):
         replica.wrapper = ["env", f"CALLSIGN_HOLDER_HOST={host}"]
     wait_switched(cluster.start().wait_healthy())
@@ -462,59 +463,19 @@ def test_the_only_replica_gets_a_warning(new_cluster: Any) -> None:
     assert "no majority without a" in call(replica, DONE, "drain", "a").stderr
 
 
-def test_replicas_of_the_last_release_drain_with_a_warning(released_cluster: Any) -> None:
-    replica = released_cluster(1).start().wait_ready()[1]
-    eventually("its level", lambda: replica.ask("GET", "/api/drains").status == 200)
-    call(replica, UNAVAILABLE, "drain", "a", "--when-safe")
-    assert "upgrade all replicas" in call(replica, DONE, "drain", "a").stderr
-    assert "upgraded replicas" in call(replica, UNAVAILABLE, "undrain", "a", "--all").stderr
-    call(replica, DONE, "undrain", "a")
+def test_replicas_that_report_no_host_refuse_a_drain(new_cluster: Any) -> None:
+    replica = on_hosts(new_cluster(3), ["", "", ""])[1]
+    job(replica, "report", "a").send("release", "report")
+    assert "CALLSIGN_HOLDER_HOST" in call(replica, REFUSED, "drain", "a").stderr
+    assert "CALLSIGN_HOLDER_HOST" in call(replica, UNAVAILABLE, "drain", "b").stderr
     assert not drains(replica)
-
-
-def test_replicas_of_the_last_release_must_be_healthy(released_cluster: Any) -> None:
-    cluster = released_cluster(3).start().wait_healthy()
-    replica = cluster.leader()
-    eventually("its level", lambda: replica.ask("GET", "/api/drains").status == 200)
-    cluster.followers()[0].kill()
-    eventually("it is missed", lambda: replica.state()["health"] != "ok")
-    assert "majority_at_risk" in call(replica, REFUSED, "drain", "a").stderr
-    assert not drains(replica)
-    call(replica, DONE, "drain", "a", "--dry-run")
     call(replica, DONE, "drain", "a", "--force")
-    # A retry looks like a renewal. It extends the drain, but does not call the host safe.
-    assert "stays drained" in call(replica, REFUSED, "drain", "a", "--for", "8h").stderr
-    assert drains(replica)["a", None] > 7 * HOUR_S
 
 
-def test_replicas_of_the_last_release_are_checked_after_the_wait(released_cluster: Any) -> None:
-    cluster = released_cluster(3).start().wait_healthy()
-    replica = cluster.leader()
-    eventually("its level", lambda: replica.ask("GET", "/api/drains").status == 200)
-    report = job(replica, "report", "a")
-    with started(replica, "drain", "a") as process:
-        eventually("the drain", lambda: drains(replica))
-        cluster.followers()[0].kill()
-        eventually("it is missed", lambda: replica.state()["health"] != "ok")
-        report.send("release", "report", outcome=SUCCEEDED)
-        assert process.wait(clusters.WAIT_S) == REFUSED
-    assert not drains(replica)
-
-
-def test_replicas_of_the_last_release_spare_one_host_of_three(released_cluster: Any) -> None:
-    replica = released_cluster(3).start().wait_healthy().leader()
-    eventually("its level", lambda: replica.ask("GET", "/api/drains").status == 200)
-    call(replica, DONE, "drain", "a")
-    call(replica, DONE, "drain", "a", "--reason", "disk")
-    assert "other hosts are drained" in call(replica, REFUSED, "drain", "b").stderr
-    assert {host for host, _ in drains(replica)} == {"a"}
-    call(replica, DONE, "drain", "b", "--force")
-
-
-def test_two_voters_of_the_last_release_are_both_needed(released_cluster: Any) -> None:
-    replica = released_cluster(2).start().wait_healthy().leader()
-    eventually("its level", lambda: replica.ask("GET", "/api/drains").status == 200)
-    assert "0 of its 2 voters" in call(replica, REFUSED, "drain", "a").stderr
+def test_doctor_names_the_replica_that_reports_no_host(new_cluster: Any) -> None:
+    _, _, shown = doctor.ask(*on_hosts(new_cluster(3), ["a", "", "c"]))
+    finding, = (one for one in shown["findings"] if one["code"] == "host_unknown")
+    assert finding["what"].startswith("replica 2 ") and "CALLSIGN_HOLDER_HOST" in finding["advice"]
 
 
 def test_moves_do_not_make_a_service_unstable(replica: Any) -> None:

@@ -7,19 +7,20 @@ from typing import Any
 
 from cluster import eventually
 from helpers.tokens import bearer, new_token
-from helpers.upgrades import upgrade, wait_switched
+from helpers.upgrades import wait_switched
 
 HOUR_MS = 3600 * 1000
 
 
-def place(cluster: Any, hosts: str) -> Any:
-    """Starts each replica on the host that its letter names."""
+def place(cluster: Any, hosts: Any) -> Any:
+    """Starts each replica on the host that its letter names, or with None on this machine."""
     for replica, host in zip(cluster, hosts, strict=True):
-        replica.wrapper = ["env", f"CALLSIGN_HOLDER_HOST={host}"]
+        if host is not None:
+            replica.wrapper = ["env", f"CALLSIGN_HOLDER_HOST={host}"]
     return cluster.start().wait_healthy()
 
 
-def start(new_cluster: Any, hosts: str, flags: Any = ()) -> Any:
+def start(new_cluster: Any, hosts: Any, flags: Any = ()) -> Any:
     cluster = place(new_cluster(len(hosts), flags), hosts)
     wait_switched(cluster)
     return cluster
@@ -56,8 +57,8 @@ def hosts_of(replica: Any) -> list[str | None]:
 
 
 def test_each_replica_shows_the_hosts_that_it_has_heard(new_cluster: Any) -> None:
-    cluster = start(new_cluster, "ab ")  # a space is no valid name
-    expected = ["a", "b", socket.gethostname()]
+    cluster = start(new_cluster, ["a", "b", None, "", "two words"])
+    expected = ["a", "b", socket.gethostname(), None, None]
     eventually("all hosts are known", lambda: all(hosts_of(r) == expected for r in cluster))
     cluster[2].kill()
     eventually("the loss", lambda: not cluster[1].state()["members"][1]["connected"])
@@ -164,25 +165,14 @@ def test_a_drain_without_a_reason_belongs_to_its_token(new_cluster: Any, folder:
     assert drains(one, ann) == [other]
 
 
-def test_drains_are_checked_after_the_last_upgrade(new_cluster: Any, released: Any) -> None:
+def test_drains_are_checked_during_an_upgrade(new_cluster: Any, released: Any) -> None:
     cluster = new_cluster(3)
-    for replica in cluster:
-        replica.daemon = released.DAEMON
-    place(cluster, "abc")
-    wait_switched(cluster)
-    assert post(cluster[1], "a").status == 200
-    upgrade(cluster[1])
-    upgrade(cluster[2])
+    cluster[2].daemon = cluster[3].daemon = released.DAEMON
+    place(cluster, ["", "b", "c"])
+    eventually("the level", lambda: all(r.state()["level"] >= released.LEVEL for r in cluster))
     for leader in cluster[1], cluster[3]:
         cluster.lead(leader)
-        assert post(cluster[3], "b").status == 200
-        assert majority(cluster[2], "b", check=True) == "unchecked"
-        assert majority(cluster[1], "c", force=True) == "unchecked"
-        assert cluster[2].ask("DELETE", "/api/drains?host=c&all=true").code == "upgrade_in_progress"
-        assert end(cluster[2], "host=b") and end(cluster[3], "host=c")
+        assert majority(cluster[2], "a", check=True) == "kept"
+        assert refusal(cluster[1], "b").endswith("set its CALLSIGN_HOLDER_HOST")
     cluster.wait_same()
-    upgrade(cluster[3])
-    wait_switched(cluster)
-    assert "drained already: a" in refusal(cluster[3], "b")
-    assert end(cluster[3], "host=a")
     assert not any("peer_nonsense" in replica.log for replica in cluster)

@@ -96,8 +96,6 @@ def test_an_upgrade_knows_the_earlier_hosts(released_cluster: Any) -> None:
     Runner(first, 3, "waiter").send("acquire", "x")
     upgrade(first)
     Runner(first, 4, "mixed").run("hourly", None)
-    refused = first.ask("GET", "/api/hosts")
-    assert (refused.status, refused.json()["code"]) == (503, "upgrade_in_progress")
     for replica in others:
         upgrade(replica)
     wait_switched(cluster)

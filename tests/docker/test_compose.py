@@ -125,6 +125,7 @@ def test_the_commands_of_the_manual(project: Project) -> None:
     project.type(doctor)
     project.type(f"{rest}\nuntil {request}; do sleep 0.1; done")
     project.run("client", "put", "printer", "7", "42")
+    project.type('docker compose run --rm client drain "$(hostname)"')
     project.follow("--wait callsign-1")
     project.follow("build client")
     assert "event=" in project.follow("logs")
@@ -141,6 +142,7 @@ def test_a_slow_first_start_needs_no_action(project: Project) -> None:
     assert unhealthy.returncode != 0
     project.up()
     project.follow("doctor")
+    project.run("client", "drain", "localhost")
     for name in REPLICAS:
         for line in re.findall(r".*(?:action=|level=error|restore| --).*", project.read_log(name)):
             # LIMITS may have lowered the limit of open files.

@@ -33,6 +33,8 @@ def test_without_options_a_replica_is_private(engine: Engine) -> None:
     engine.type("docker run --detach --name replica callsign")
     engine.wait_healthy("replica")
     assert engine.type("docker exec replica id --user") == "65532\n"
+    refused = engine.attempt("docker", "exec", "replica", "callsign", "drain", "a", "--any-host")
+    assert refused.returncode != 0 and "CALLSIGN_HOLDER_HOST" in refused.stderr
     address = engine.inspect("replica", ".NetworkSettings.IPAddress")
     assert engine.attempt("curl", f"http://{address}:8101").returncode == REFUSED
 
@@ -46,6 +48,7 @@ def test_the_command_in_the_dockerfile_serves_its_port(engine: Engine) -> None:
 def test_a_replica_keeps_its_names(engine: Engine) -> None:
     engine.type(MANUAL)
     engine.wait_healthy("replica")
+    engine.type('docker exec replica callsign drain "$(hostname)"')
     restart(engine, "replica")
     assert '"process_id":42' in curl(engine, f"{REPLICA}/api/registry/printer")
 

@@ -25,6 +25,9 @@ spec:
                 secretKeyRef: {name: {{ $name }}-client, key: endpoints}
             - {name: CALLSIGN_CA, value: /etc/callsign/ca.crt}
             - {name: CALLSIGN_TOKEN_FILE, value: /etc/callsign/token}
+            - name: CALLSIGN_HOLDER_HOST
+              valueFrom:
+                fieldRef: {fieldPath: spec.nodeName}
           volumeMounts:
             - {name: callsign, mountPath: /etc/callsign, readOnly: true}
       volumes:
