@@ -2,6 +2,7 @@
 #include "core/core_internal.h"
 #include "core/core_space.h"
 #include "peer/frame.h"
+#include "raft_fsm/registry/registry_drains.h"
 
 /* --- Events of the links -------------------------------------------------------- */
 
@@ -155,6 +156,18 @@ static enum members_space space_of(void *data, uint64_t id)
     return core_space_of(data, id);
 }
 
+static enum members_drain drain_of(void *data, uint64_t id)
+{
+    const struct core *c = data;
+    const struct singleton_text host = core_survey_host_of(c, id);
+
+    /* For an unknown host, this lists all drains. */
+    if (registry_drains_list(c->consensus.fsm.registry, host).count == 0) {
+        return MEMBERS_UNDRAINED;
+    }
+    return host.len > 0 ? MEMBERS_DRAINED : MEMBERS_MAYBE_DRAINED;
+}
+
 void core_links_init(struct core *c, const struct core_config *config,
                      void (*answer)(void *data, struct service_request *r))
 {
@@ -167,6 +180,7 @@ void core_links_init(struct core *c, const struct core_config *config,
         .clock = c->env.data,
         .heard = heard_ms,
         .space_of = space_of,
+        .drain_of = drain_of,
         .places = c->env.places,
         .places_data = c->env.data,
         .answer = answer,

@@ -201,13 +201,27 @@ static enum err await_member(const struct members *m, struct service_members *as
     return refusal;
 }
 
+/* H1: whether voter `id` does not count because of a drain. The removal of a silent or drained
+ * voter takes nothing from the majority that the drain has left. */
+static bool is_lost_to_drain(const struct members *m, const struct service_members *ask,
+                             uint64_t id)
+{
+    const struct members_config *k = &m->config;
+
+    if (!consensus_is_voter(k->consensus, ask->id) || !answers(m, ask->id)) {
+        return false;
+    }
+    return k->drain_of(k->data, id) != MEMBERS_UNDRAINED &&
+           k->drain_of(k->data, ask->id) != MEMBERS_DRAINED;
+}
+
 /* H1: whether a majority of the voters that remain without ask->id answers. H3: if only one voter
  * remains, ask->id has to answer too. If the result is false, ask->why says why. */
 static bool may_lose(const struct members *m, struct service_members *ask)
 {
     const struct consensus *c = m->config.consensus;
     unsigned voters = 0, there = 0;
-    uint64_t away = 0;
+    uint64_t away = 0, drained = 0;
     int role;
 
     for (unsigned i = 0; i < consensus_members(c); i++) {
@@ -217,10 +231,12 @@ static bool may_lose(const struct members *m, struct service_members *ask)
             continue;
         }
         voters++;
-        if (answers(m, id)) {
-            there++;
-        } else {
+        if (!answers(m, id)) {
             away = id;
+        } else if (is_lost_to_drain(m, ask, id)) {
+            drained = id;
+        } else {
+            there++;
         }
     }
     if (consensus_is_voter(c, ask->id) && voters == 1 && !answers(m, ask->id) &&
@@ -238,6 +254,14 @@ static bool may_lose(const struct members *m, struct service_members *ask)
     if (voters == 0) {
         snprintf(ask->why, sizeof ask->why,
                  "replica %" PRIu64 " is the only voter; add another one first", ask->id);
+    } else if (drained != 0) {
+        const bool is_known = m->config.drain_of(m->config.data, drained) == MEMBERS_DRAINED;
+
+        snprintf(ask->why, sizeof ask->why,
+                 "without replica %" PRIu64 " %u of %u voters would remain and %u are needed, "
+                 "because replica %" PRIu64 " %s on a drained host; end the drain first",
+                 ask->id, there, voters, voters / 2 + 1, drained,
+                 is_known ? "is" : "needs CALLSIGN_HOLDER_HOST, and may be");
     } else {
         snprintf(ask->why, sizeof ask->why,
                  "without replica %" PRIu64 " %u of %u voters answer and %u are needed; bring "
@@ -299,7 +323,7 @@ static uint64_t find_needed_laggard(const struct members *m, const struct servic
             continue;
         }
         voters++;
-        if (!answers(m, id)) {
+        if (!answers(m, id) || is_lost_to_drain(m, ask, id)) {
             continue;
         }
         if (is_too_full(m, ask, id)) {

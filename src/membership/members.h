@@ -9,7 +9,8 @@
  *   H1   Removal of a voter: a majority of the remaining voters answers and keeps up. A voter
  *        keeps up if it stores, within a few seconds, an entry that was not committed when the
  *        request arrived. One that reports a full disk does not count, unless the voter to remove
- *        is silent or full too. The target of a transfer of leadership must have what was
+ *        is silent or full too. Nor does one that may be on a drained host, unless the voter to
+ *        remove is silent or drained. The target of a transfer of leadership must have what was
  *        committed.
  *   H2   Promotion to voter: all voters answer, the new one answers too, it has caught up, and its
  *        probation is over. Voters on probation could not help to elect the next leader.
@@ -73,6 +74,13 @@ enum members_space {
     MEMBERS_HAS_SPACE,      /* also if that is unknown */
 };
 
+/* Whether the host of a member is drained, and so may be switched off at any moment. */
+enum members_drain {
+    MEMBERS_UNDRAINED,
+    MEMBERS_MAYBE_DRAINED, /* its host is unknown, and some host is drained */
+    MEMBERS_DRAINED,
+};
+
 /* Adds the addresses of member `id` that the owner knows (members_address.h). */
 typedef void (*members_places_cb)(void *data, uint64_t id, struct members_places *ret);
 
@@ -85,6 +93,7 @@ struct members_config {
     void *clock; /* argument for now_ms() */
     members_heard_cb heard;
     enum members_space (*space_of)(void *data, uint64_t id);
+    enum members_drain (*drain_of)(void *data, uint64_t id);
     struct consent *consent;
     const struct probation *probation;
     members_places_cb places; /* NULL: only the addresses in the configuration are known */
@@ -92,7 +101,7 @@ struct members_config {
     /* Called when a request is answered; r->err is set. The callback may only queue the
      * response. */
     void (*answer)(void *data, struct service_request *r);
-    void *data; /* argument for heard(), space_of() and answer() */
+    void *data; /* argument for heard(), space_of(), drain_of() and answer() */
 };
 
 struct members {

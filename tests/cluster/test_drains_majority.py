@@ -5,6 +5,8 @@ import socket
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
+import pytest
+
 from cluster import eventually
 from helpers.tokens import bearer, new_token
 from helpers.upgrades import wait_switched
@@ -143,6 +145,43 @@ def test_a_voter_that_delays_its_stop_does_not_count(new_cluster: Any) -> None:
     cluster[4].signal(signal.SIGTERM)
     eventually("the signal", lambda: "stopping" in cluster[4].log)
     assert refusal(cluster[1], "a", check=True).endswith("; replica 4 is stopping")
+
+
+def remove(leader: Any, replica: Any) -> Any:
+    return leader.ask("DELETE", f"/api/cluster/members/{replica.id}")
+
+
+@pytest.mark.parametrize(("host", "reason"), [("a", "replica 1 is on a drained host"),
+                                              ("", "replica 1 needs CALLSIGN_HOLDER_HOST")])
+def test_a_removal_keeps_the_majority_of_a_drain(new_cluster: Any, host: str, reason: str) -> None:
+    cluster = start(new_cluster, [host, "b", "c"])
+    leader = cluster[3]
+    cluster.lead(leader)
+    assert majority(leader, "a") == "kept"
+    for replica in cluster[2], leader:
+        refused = remove(leader, replica)
+        assert refused.code == "would_lose_quorum" and reason in refused.json()["message"]
+    assert end(leader, "host=a")
+    assert remove(leader, cluster[2]).status == 200
+
+
+def test_a_removal_may_take_a_voter_that_the_drain_can_spare(new_cluster: Any) -> None:
+    cluster = start(new_cluster, "abcde")
+    cluster.lead(cluster[5])
+    assert majority(cluster[5], "a") == "kept"
+    assert remove(cluster[5], cluster[2]).status == 200
+
+
+def test_a_drained_or_dead_voter_can_always_be_removed(new_cluster: Any) -> None:
+    cluster = start(new_cluster, "abcd")
+    leader = cluster[4]
+    cluster.lead(leader)
+    for host in "ab":
+        assert majority(leader, host, force=True) == "unchecked"
+    cluster[3].kill()
+    eventually("the loss", lambda: not leader.state()["members"][2]["connected"])
+    assert remove(leader, cluster[3]).status == 200
+    assert remove(leader, cluster[1]).status == 200
 
 
 def test_a_drain_without_a_reason_belongs_to_its_token(new_cluster: Any, folder: Any) -> None:
