@@ -103,7 +103,7 @@ enum service_class {
          lock_metrics_bytes)                                                                       \
     /* Returns a page of singletons, as command.env_id and `list` say. */                          \
     KIND(SERVICE_SINGLETONS, READ, scan_lane, read_singletons, expire_read, singletons_bytes)      \
-    /* Returns the known hosts. */                                                                 \
+    /* Returns the known hosts, or only list.host. */                                              \
     KIND(SERVICE_HOSTS, READ, scan_lane, read_hosts, expire_read, hosts_bytes)                     \
     /* Returns the drains of list.host, or all. */                                                 \
     KIND(SERVICE_DRAINS, READ, page_lane, read_drains, expire_read, drains_bytes)                  \

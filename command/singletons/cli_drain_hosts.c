@@ -89,6 +89,18 @@ static bool search_list(struct cli_state *r, struct host_search *s, const char *
     return r->answer.result == CALLSIGN_DONE;
 }
 
+/* Finds a host for which the list has no room. A query that the replica refuses finds nothing. */
+static bool search_records(struct cli_state *r, struct host_search *s)
+{
+    struct text_buf path;
+
+    text_init(&path, HANDOVER_TEXT_MAX);
+    call_put_text(&path, "/api/hosts?host=", s->wanted);
+    (void)search_list(r, s, text_string(&path), "hosts");
+    text_fini(&path);
+    return r->answer.result == CALLSIGN_DONE || strcmp(r->answer.code, "bad_query") == 0;
+}
+
 static bool search_members(struct cli_state *r, struct host_search *s)
 {
     const uint64_t until_ms = clock_now_ms() + HEARD_WITHIN_MS;
@@ -187,6 +199,9 @@ enum drain_host_verdict drain_hosts_judge(struct cli_state *r)
         return DRAIN_HOST_UNCHECKED;
     }
     if (!s.is_found && !search_list(r, &s, "/api/drains", "drains")) {
+        return DRAIN_HOST_FAILED;
+    }
+    if (!s.is_found && !search_records(r, &s)) {
         return DRAIN_HOST_FAILED;
     }
     if (!search_members(r, &s)) {

@@ -2,7 +2,8 @@
  * cli_drain_hosts.h - refuses to drain a host that the cluster does not know. After a typing error,
  * a script would switch off a host that still works.
  *
- * A host is known if it has a replica or a drain, or is in /api/hosts.
+ * A host is known if it has a replica or a drain, is in /api/hosts, or is named by the record of a
+ * singleton.
  *
  * Threads: one. Memory: that of a response.
  */

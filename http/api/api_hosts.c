@@ -6,6 +6,7 @@
 
 void api_hosts_list(struct exchange *x)
 {
+    x->request.list = (struct service_list){.host = x->query.host, .host_len = x->query.host_len};
     x->request.consistency = x->query.consistency;
     x->request.at_least = x->query.at_least;
     exchange_prepare(x, SERVICE_HOSTS);

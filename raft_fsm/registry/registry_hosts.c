@@ -1,5 +1,7 @@
 #include "raft_fsm/registry/registry_hosts.h"
 
+#include <sys/param.h>
+
 #include "raft_fsm/registry/registry_internal.h"
 #include "raft_fsm/registry/registry_singletons.h"
 
@@ -66,6 +68,50 @@ struct hosts registry_hosts_list(const struct registry *r, uint64_t now_ms)
     }
     see_present_hosts(r, &known, now_ms, UINT64_MAX);
     return known;
+}
+
+struct host_lookup {
+    struct singleton_text name;
+    uint64_t now_ms;
+    uint64_t seen_ms; /* 0 until the host is found */
+};
+
+static bool on_record_searched(void *data, const struct record *record)
+{
+    struct host_lookup *lookup = data;
+    const struct singleton *s = singletons_of_record(record);
+
+    for (unsigned i = 0; i < s->head.count; i++) {
+        const struct singleton_holder h = singletons_holder(s, i);
+        const uint64_t seen_ms = h.end_ms != 0 ? h.end_ms : lookup->now_ms;
+
+        if (singleton_text_equals(h.host, lookup->name)) {
+            lookup->seen_ms = MAX(lookup->seen_ms, seen_ms);
+        }
+    }
+    return true;
+}
+
+struct hosts registry_hosts_find(const struct registry *r, struct singleton_text name,
+                                 uint64_t now_ms)
+{
+    struct host_lookup lookup = {.name = name, .now_ms = now_ms};
+    struct hosts listed = registry_hosts_list(r, now_ms);
+    struct hosts found = {.count = 0};
+
+    for (unsigned i = 0; i < listed.count; i++) {
+        if (singleton_text_equals(hosts_name_of(&listed.at[i]), name)) {
+            lookup.seen_ms = listed.at[i].seen_ms;
+        }
+    }
+    hosts_fini(&listed);
+    if (lookup.seen_ms == 0) {
+        registry_tree_walk(r->singletons.tree.root, NULL, on_record_searched, &lookup);
+    }
+    if (lookup.seen_ms != 0) {
+        (void)hosts_see(&found, name, lookup.seen_ms, 0);
+    }
+    return found;
 }
 
 /* Stops at a full table, because replacing a host for each holder could take seconds. */

@@ -23,6 +23,11 @@ struct registry;
  * at `now_ms`, which must not be 0. This may visit each ticket. */
 struct hosts registry_hosts_list(const struct registry *r, uint64_t now_ms);
 
+/* The same for one host, which is also known if a record names it. Records can name more hosts than
+ * a list has room for. This may also visit each holder of each record. */
+struct hosts registry_hosts_find(const struct registry *r, struct singleton_text name,
+                                 uint64_t now_ms);
+
 /* --- For the rest of the registry ---------------------------------------------- */
 
 /* The node asks for a lock, with a ticket of that role. */

@@ -170,11 +170,18 @@ static void read_singletons(struct core *c, struct service_request *r)
 
 static void read_hosts(struct core *c, struct service_request *r)
 {
+    const struct singleton_text host = {r->list.host, r->list.host_len};
+    const uint64_t now_ms = MAX(c->env.time_ms(c->env.data), 1);
+
     if (!registry_has(registry(c), FEATURE_KNOWN_HOSTS)) {
         core_answer(c, r, ERR_UPGRADE_IN_PROGRESS);
         return;
     }
-    r->hosts = registry_hosts_list(registry(c), MAX(c->env.time_ms(c->env.data), 1));
+    if (host.len > 0) {
+        r->hosts = registry_hosts_find(registry(c), host, now_ms);
+    } else {
+        r->hosts = registry_hosts_list(registry(c), now_ms);
+    }
     answer_read(c, r, ERR_OK);
 }
 

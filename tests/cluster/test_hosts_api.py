@@ -1,9 +1,10 @@
 """/api/hosts: the hosts on which a drain could have an effect."""
 
 from typing import Any
+from urllib.parse import quote
 
 from cluster import eventually
-from command import callsign, url
+from command import DONE, NOT_FOUND, callsign, url
 from helpers.holders import Runner, acquire, lease
 from helpers.openapi import check_answer
 from helpers.singletons import start
@@ -66,12 +67,19 @@ def test_a_restore_keeps_the_hosts_of_the_cluster(new_cluster: Any) -> None:
     assert hosts(replica) == ["earlier", "later"]
 
 
-def test_the_longest_list_fits_in_one_response(new_cluster: Any) -> None:
+def test_the_longest_list_fits_and_records_keep_other_hosts_known(new_cluster: Any) -> None:
     replica = start(new_cluster)[1]
+    Runner(replica, 2, "former").run("weekly", None)
+    Runner(replica, 3, "last").run("weekly", None)
     names = [f"{number:04}".ljust(128, '"') for number in range(2050)]
     for name in names:
         Runner(replica, 1, name).send("acquire", "x")
     assert hosts(replica) == names[2:]
+    for host in "former", "last", names[5]:
+        assert [one["host"] for one in listed(replica, f"?host={quote(host)}")] == [host]
+        assert callsign("drain", host, endpoints=[replica]).returncode == DONE
+    assert listed(replica, "?host=form") == []
+    assert callsign("drain", "form", endpoints=[replica]).returncode == NOT_FOUND
 
 
 def test_bound_tokens_are_refused(new_cluster: Any, folder: Any) -> None:
@@ -96,6 +104,8 @@ def test_an_upgrade_knows_the_earlier_hosts(released_cluster: Any) -> None:
     Runner(first, 3, "waiter").send("acquire", "x")
     upgrade(first)
     Runner(first, 4, "mixed").run("hourly", None)
+    for replica in first, others[0]:
+        assert callsign("drain", "typo", endpoints=[replica]).returncode == NOT_FOUND
     for replica in others:
         upgrade(replica)
     wait_switched(cluster)

@@ -129,6 +129,35 @@ static void churn_replaces_the_least_recently_seen_host(void **state)
     registry_free(r);
 }
 
+static unsigned count_found(const struct registry *r, const char *host)
+{
+    struct hosts found =
+        registry_hosts_find(r, (struct singleton_text){host, strlen(host)}, NOW_MS);
+    const unsigned count = found.count;
+
+    hosts_fini(&found);
+    return count;
+}
+
+static void records_may_name_more_hosts_than_the_list(void **state)
+{
+    struct registry *r = testlocks_new(0);
+    char pod[32];
+
+    (void)state;
+    for (unsigned i = 0; i < HOSTS_MAX + 10; i++) {
+        advance_to(r, 10 + i);
+        snprintf(pod, sizeof pod, "pod-%u", i);
+        lease_on(r, 1, pod, true);
+        assert_int_equal(testlocks_acquire(r, pod, 1, 1), ERR_OK);
+        assert_int_equal(testlocks_release(r, pod, 1, 1), ERR_OK);
+    }
+    assert_int_equal(count_found(r, "pod-0"), 1);
+    assert_int_equal(count_found(r, "pod-100"), 1);
+    assert_int_equal(count_found(r, "pod-"), 0);
+    registry_free(r);
+}
+
 static void an_upgrade_takes_the_hosts_of_tickets_and_records(void **state)
 {
     const struct command upgrade = {.op = COMMAND_LEVEL, .origin.level = FEATURE_LEVEL_MAX};
@@ -206,6 +235,7 @@ int main(void)
         cmocka_unit_test(a_try_in_vain_counts_but_a_mutex_does_not),
         cmocka_unit_test(a_host_expires_unless_it_waits_or_holds),
         cmocka_unit_test(churn_replaces_the_least_recently_seen_host),
+        cmocka_unit_test(records_may_name_more_hosts_than_the_list),
         cmocka_unit_test(an_upgrade_takes_the_hosts_of_tickets_and_records),
         cmocka_unit_test(a_name_that_no_drain_can_have_is_left_out),
         cmocka_unit_test(a_snapshot_must_have_valid_hosts_in_order),
