@@ -591,11 +591,31 @@ static int run(const struct config *config, const struct replica_front *front, b
     return rc;
 }
 
+/* The estimate is that of docs/operations/sizing.md. libuv returns 0 for an unknown amount. */
+static void warn_of_memory(const struct config *config)
+{
+    const uint64_t quotas_mib = (uint64_t)config->names_max_mib + config->values_max_mib;
+    const uint64_t needed_mib = 340 + quotas_mib * 17 / 2;
+    const uint64_t limit_mib = uv_get_constrained_memory() >> 20;
+    uint64_t memory_mib = uv_get_total_memory() >> 20;
+
+    if (limit_mib != 0 && limit_mib < memory_mib) {
+        memory_mib = limit_mib;
+    }
+    if (memory_mib != 0 && memory_mib < needed_mib) {
+        log_event(LOG_WARN, "memory_low", "memory_mib=%" PRIu64 " needed_mib=%" PRIu64 " action=%s",
+                  memory_mib, needed_mib,
+                  LOG_Q("full quotas would exhaust the memory; lower names-max-mib and "
+                        "values-max-mib on every replica, or add memory"));
+    }
+}
+
 int replica_run(const struct config *config, const struct replica_front *front)
 {
     bool again;
     int rc;
 
+    warn_of_memory(config);
     do {
         rc = run(config, front, &again);
     } while (again);

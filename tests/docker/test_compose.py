@@ -145,6 +145,8 @@ def test_a_slow_first_start_needs_no_action(project: Project) -> None:
     project.run("client", "drain", "localhost")
     for name in REPLICAS:
         for line in re.findall(r".*(?:action=|level=error|restore| --).*", project.read_log(name)):
+            if "event=memory_low" in line:  # this depends on the machine
+                continue
             # LIMITS may have lowered the limit of open files.
             wanted = re.search(r"event=file_limit_low .*wanted=(\d+)", line)
             assert wanted, line
