@@ -1,4 +1,4 @@
-"""Present features meet the data of releases that lacked them (tests/stored)."""
+"""Single features meet the data of releases (tests/stored), also of those that lacked them."""
 
 import os
 import shutil
@@ -49,6 +49,25 @@ def test_prefixes_cover_the_values_of_an_old_backup(folder, new_cluster):
     response = cluster[2].ask("POST", f"/api/batch?env_id={old[0]['env_id']}", {"ops": ops})
     assert response.json()["results"][1]["removed"] == len(old) + 1
     cluster.wait_same()
+
+
+def test_an_upgrade_knows_the_earlier_hosts(folder, new_cluster):
+    """Release 0.11.0 kept no list of hosts. host-c is only in the records of singletons, and
+    drained-1000 only has a waiter."""
+    scene = stored.Scene("0.11.0", "three", folder)
+    for replica in stored.wait_upgraded(scene.adopt(new_cluster(3)).start()):
+        hosts = [row["host"] for row in replica.ask("GET", "/api/hosts").json()["hosts"]]
+        assert hosts == ["drained-1000", "ended-1000", "host-a", "host-b", "host-c"]
+
+
+@pytest.mark.parametrize("version", stored.releases(since="0.12.0"))
+@pytest.mark.parametrize("name", ["log", "snapshot"])
+def test_the_floor_of_a_writer_is_kept(version, name, folder, new_cluster):
+    scene = stored.Scene(version, name, folder)
+    replica = stored.wait_upgraded(scene.adopt(new_cluster(1)).start())[1]
+    for number, status in (4, 409), (5, 201):
+        headers = {"Callsign-Writer": f"{1000:016x} {number} 0", "Idempotency-Key": "late"}
+        assert replica.ask("PUT", "/api/values/late", b"", headers).status == status
 
 
 def test_a_literal_configuration_finds_its_data(folder, new_cluster):

@@ -23,7 +23,7 @@ RECORDED_IN = "/srv"
 # Data directories remember the addresses of their peers. No service uses the ports 225 to 241.
 FIRST_PORT = 225
 # Members of responses that depend on the time of the request.
-PASSING = ("now", "lease_left_ms", "expires_in_ms")
+PASSING = ("now", "lease_left_ms", "expires_in_ms", "last_seen")
 # Judgements of a holder, which are not stored. Releases differ on a waiter that never worked.
 DERIVED = ("gap_ms", "bad")
 # Members that a restore or a recovery changes.

@@ -87,10 +87,18 @@ def tell_story(r: Recorder) -> None:
         story_locks.guard_values(r)
     if r.level >= 11 and r.tokens:
         story_locks.guard_with_bound_token(r, f"bound-{r.first}", r.first - 1)
+    colleague = f"colleague-{r.first}" if r.tokens else None
     if r.level >= 16:
-        story_locks.steer_singletons(r, f"colleague-{r.first}" if r.tokens else None)
+        story_locks.steer_singletons(r, colleague)
     if r.level >= 18:
         story_locks.store_drains(r)
+    if r.level >= 19:
+        story.order_writes(r)
+        story_locks.guard_full_batch(r)
+        story_locks.skip_turns(r)
+        story_locks.store_own_drains(r, colleague)
+        story_locks.nest_locks(r)
+        story_locks.drain_voters(r, [member["host"] for member in r.replica.state()["members"]])
     story.store_nodes(r)
 
 
@@ -140,6 +148,8 @@ def record_backup(programs: Programs, backup: bytes, source: Recorder) -> None:
 def record_three(programs: Programs) -> None:
     """Without tokens, so that clients are known by their addresses."""
     with prepared(programs, "three", 3) as cluster:
+        for replica in cluster:
+            replica.wrapper = ["env", f"CALLSIGN_HOLDER_HOST=voter-{replica.id}", *replica.wrapper]
         wait_settled(cluster.start())
         r = Recorder(cluster.leader())
         tell_story(r)

@@ -137,6 +137,21 @@ def store_values(r: Recorder) -> None:
             {"op": "unset_prefix", "prefix": "tree/1"}]})
 
 
+def order_writes(r: Recorder) -> None:
+    """WRITERS: a floor refuses a write that its client has given up."""
+    env = r.new_id()
+    r.read_later(f"/api/values?env_id={env}")
+
+    def ordered(number: int, floor: int) -> dict:
+        return {"Callsign-Writer": f"{r.first:016x} {number} {floor}"}
+
+    target = f"/api/values/ordered?env_id={env}"
+    r.write("PUT", target, b"first", ordered(1, 0))
+    r.write("PUT", target, b"later", ordered(3, 3))
+    r.refused("PUT", target, b"given up", ordered(2, 0))
+    r.plain("PUT", target, b"without a key", ordered(5, 5))
+
+
 def store_lunatic(r: Recorder) -> None:
     """A node that runs, one that has stopped, one that has not started, and a module."""
     nodes = []

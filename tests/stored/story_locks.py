@@ -2,11 +2,14 @@
 
 import api
 from recorder import LEASE_MS, Recorder
-from story import UNLEASED, new_environment, owner
+from story import UNLEASED, new_environment, owner, set_value
 
 SUCCESS = {"Callsign-Outcome": "succeeded", "Callsign-Duration-Ms": "0"}
 FAILURE = {"Callsign-Outcome": "failed", "Callsign-Reason": "exit status 9"}
+SKIP = {"Callsign-Outcome": "stopped", "Callsign-Duration-Ms": "0",
+        "Callsign-Reason": "skipped: it has just run"}
 HANG = {"Callsign-Outcome": "failed", "Callsign-Reason": "the health check failed"}
+DAY_MS = 86_400_000
 
 
 class Holder:
@@ -128,6 +131,18 @@ def guard_values(r: Recorder) -> None:
         r.plain("PUT", f"{target}{token}", b"late", {"Callsign-Sequence": "1"}, is_refused=True)
 
 
+def guard_full_batch(r: Recorder) -> None:
+    """UNCOUNTED_GUARD, and BOUNDED_KEYS: the key keeps 129 results in their short encoding."""
+    env = new_environment(r)
+    r.read_later(f"/api/values?env_id={env}")
+    holder = Holder(r, env)
+    ops = [{"op": "guard", "name": "full", "token": holder.acquire("full")}]
+    ops += [{"op": "put", "name": f"{node_id}/{i}", **owner(node_id, 1 + i // 2)}
+            for node_id in (UNLEASED, holder.id) for i in range(60)]
+    ops += [set_value(str(i), b"full") for i in range(8)]
+    r.write("POST", f"/api/batch?env_id={env}", {"ops": ops})
+
+
 def guard_with_bound_token(r: Recorder, token_name: str, node_id: int) -> None:
     env = new_environment(r)
     r.read_later(f"/api/values?env_id={env}")
@@ -214,8 +229,58 @@ def store_drains(r: Recorder) -> None:
     r.read_later("/api/drains")
     drained, ended = f"drained-{r.first}", f"ended-{r.first}"
     for host in drained, ended:
-        r.write("POST", "/api/drains", {"host": host, "reason": "kernel", "ttl_ms": 86_400_000})
+        r.write("POST", "/api/drains", {"host": host, "reason": "kernel", "ttl_ms": DAY_MS})
         new_singleton(r, env, "service", host).acquire(f"on-{host}", "waiting")
     r.write("DELETE", f"/api/drains?host={ended}")
     traits = {"Callsign-Role": "service", "Callsign-Start": "checked"}
     Holder(r, env).acquire("checked", headers=traits)
+
+
+def skip_turns(r: Recorder) -> None:
+    """SKIPPED_TURNS: such a holder leaves the record, unless it is the only one."""
+    env = new_environment(r)
+    r.read_later(f"/api/singletons?env_id={env}")
+    job = new_singleton(r, env, "job")
+    for name, report in ("skipped", SUCCESS), ("skipped", SKIP), ("only-skipped", SKIP):
+        job.acquire(name)
+        job.release(name, report)
+
+
+def drain(r: Recorder, host: str, token: str | None = None, is_refused: bool = False,
+          **terms) -> dict:
+    body = {"host": host, "ttl_ms": DAY_MS, **terms}
+    return r.write("POST", "/api/drains", body, token=token, is_refused=is_refused).json()
+
+
+def store_own_drains(r: Recorder, other_token: str | None) -> None:
+    """OWN_DRAINS, and the conditions of SAFE_DRAINS."""
+    kept, ended = f"own-{r.first}", f"all-ended-{r.first}"
+    for host in kept, ended:
+        drain(r, host)
+        drain(r, host, other_token, check=True)
+        drain(r, host, reason="forced", force=True)
+    r.write("DELETE", f"/api/drains?host={ended}")
+    r.write("DELETE", f"/api/drains?host={ended}&all=true")
+
+
+def drain_voters(r: Recorder, hosts: list[str]) -> None:
+    """SAFE_DRAINS: `hosts` are those of all voters."""
+    majority = drain(r, hosts[0], reason="voter")["majority"]
+    assert majority == ("impossible" if len(hosts) == 1 else "kept"), majority
+    for host in hosts[1:]:
+        assert drain(r, host, is_refused=True, reason="voter")["code"] == "majority_at_risk"
+
+
+def nest_locks(r: Recorder) -> None:
+    """NESTED_LOCKS: on a drained host, only a part of a running job gets a lock.
+    KNOWN_HOSTS: the list has this host, and those of the other chapters."""
+    env = new_environment(r)
+    r.read_later(f"/api/singletons?env_id={env}")
+    r.read_later("/api/hosts")
+    host = f"nesting-{r.first}"
+    token = new_singleton(r, env, "job", host).acquire("outer")
+    drain(r, host, reason="nested")
+    for name, parent, state in ("inner", token, "held"), ("orphan", token - 1, "waiting"):
+        attributes = {"callsign.lead": name, "callsign.host": host,
+                      "callsign.parent": f"{env}:{parent}:outer"}
+        Holder(r, env, attributes=attributes).acquire(name, state)
