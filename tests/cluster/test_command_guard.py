@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from command import DONE, REFUSED, UNAVAILABLE, USAGE, script, url
-from helpers.upgrades import upgrade, wait_switched
+from command import DONE, REFUSED, USAGE, script, url
+from helpers.upgrades import wait_switched
 
 CHANGES = ["value set k new", "value remove k", "value remove --prefix k", "value import export",
            "batch sets", "batch removes", "batch full", "batch long --chunk"]
@@ -124,18 +124,8 @@ def test_only_a_guard_that_comes_first_is_not_counted(job):
     assert job.replica.ask(*request).json() == first
 
 
-def test_a_full_batch_needs_the_upgrade_of_all_replicas(released_cluster, folder):
-    cluster = released_cluster().start().wait_ready()
-    wait_switched(cluster)
-    job = Job(cluster[1], folder)
-    status, shown = job.ask("callsign batch full")
-    assert status == USAGE and "--chunk" in shown and job.is_unchanged()
-    assert job.ask("callsign batch long --chunk", is_lost=True)[0] == REFUSED
-    assert job.ask("callsign batch long --chunk")[0] == DONE
-    upgrade(cluster[1])
-    assert job.ask("callsign batch full --timeout 2 --fixed-endpoints")[0] == UNAVAILABLE
-    upgrade(cluster[2])
-    upgrade(cluster[3])
-    wait_switched(cluster)
-    for job.replica in cluster:
-        assert job.ask("callsign batch full")[0] == DONE
+def test_followers_take_a_full_batch(new_cluster, folder):
+    cluster = new_cluster().start().wait_ready()
+    job = Job(cluster.leader(), folder)
+    for job.replica in cluster.followers():
+        assert job.ask("callsign batch full --fixed-endpoints")[0] == DONE

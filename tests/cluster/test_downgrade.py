@@ -1,5 +1,6 @@
 """Replicas are downgraded to the last release. This works until the feature level is raised.
-Later the old program ends or is refused, logs the reason, and does not disturb the others."""
+Later the old program ends or is refused, logs the reason, and does not disturb the others.
+A version without a new level can always go back."""
 
 import shutil
 import time
@@ -9,7 +10,7 @@ import pytest
 import cluster as clusters
 from command import DONE, callsign
 from contents import Contents
-from helpers.upgrades import upgrade, wait_switched
+from helpers.upgrades import HAS_NEW_LEVEL, upgrade, wait_switched
 
 TOO_OLD = "a program that is too old for this cluster: start a newer one"
 
@@ -59,8 +60,9 @@ def test_before_all_are_upgraded(released, released_cluster, who):
         check_all(cluster)
 
 
-def test_after_all_are_upgraded(released, upgraded):
-    leader, (replica, other) = upgraded.leader(), upgraded.followers()
+def check_is_refused(replica, upgraded, released):
+    leader = upgraded.leader()
+    other, = (one for one in upgraded.followers() if one is not replica)
     term = leader.state()["term"]
     log = go_back(replica, released)
     clusters.eventually("it ends or is refused", lambda: not replica.running or TOO_OLD in log())
@@ -78,6 +80,15 @@ def test_after_all_are_upgraded(released, upgraded):
     for one in leader, other:
         assert one.running and one.state()["term"] == term
         upgraded.contents.check(one)
+
+
+def test_after_all_are_upgraded(released, upgraded):
+    replica = upgraded.followers()[0]
+    if HAS_NEW_LEVEL:
+        check_is_refused(replica, upgraded, released)
+    else:
+        go_back(replica, released)
+        check_all(upgraded)
     upgrade(replica)
     check_all(upgraded)
 
@@ -86,11 +97,14 @@ def test_all_go_back_and_return(released, upgraded):
     for replica in upgraded:
         assert replica.terminate() == 0
     logs = {replica: go_back(replica, released) for replica in upgraded}
-    clusters.eventually("a majority ends", lambda: len(upgraded.running()) <= 1,
-                        clusters.LONG_WAIT_S)
+    if HAS_NEW_LEVEL:
+        clusters.eventually("a majority ends", lambda: len(upgraded.running()) <= 1,
+                            clusters.LONG_WAIT_S)
+    else:
+        check_all(upgraded)
     upgraded.stop()
     for replica, log in logs.items():
-        assert "event=ready" not in log()
+        assert ("event=ready" not in log()) == HAS_NEW_LEVEL
         replica.daemon = clusters.DAEMON
     check_all(upgraded.start())
 
@@ -124,9 +138,9 @@ def test_while_the_last_one_is_upgraded(released, released_cluster, rng):
     check_all(cluster)
 
 
-def test_backups_do_not_go_back(released, released_cluster, upgraded, tmp_path):
+def test_backups_go_back_only_at_the_same_level(released, released_cluster, upgraded, tmp_path):
     """The command of the last release can save and read the backups. Replicas of the last release
-    refuse to restore them, and keep their names."""
+    refuse to restore those of a higher level, and keep their names."""
     path = tmp_path / "backup"
     saved = callsign("snapshot", "save", path, program=released.COMMAND, endpoints=upgraded)
     assert saved.returncode == DONE, saved.stderr
@@ -135,6 +149,12 @@ def test_backups_do_not_go_back(released, released_cluster, upgraded, tmp_path):
     old = released_cluster(name="old").start().wait_ready()
     contents = Contents(old)
     done = old[1].ask("PUT", "/api/snapshot?replace=true", path.read_bytes())
-    assert (done.status, done.code) == (400, "bad_backup")
-    for replica in old:
-        contents.check(replica)
+    if HAS_NEW_LEVEL:
+        assert (done.status, done.code) == (400, "bad_backup")
+        for replica in old:
+            contents.check(replica)
+    else:
+        assert done.status == 200, done
+        old.wait_same()
+        for replica in old:
+            upgraded.contents.check_names(replica, done.json()["revision"])

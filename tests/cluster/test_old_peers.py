@@ -1,4 +1,4 @@
-"""Replicas refuse programs before 0.11.0, and raise the level of such a cluster when they can.
+"""Replicas refuse programs before 0.12.0, and raise the level of such a cluster when they can.
 
 For the new replicas, a refused one is like one that does not run. So the stored data of the old
 releases stands for their clusters.
@@ -46,7 +46,7 @@ def test_an_older_program_is_refused_at_any_level_of_the_cluster(folder, new_clu
     clusters.eventually("it logs the reason", lambda: TOO_OLD in replica.log)
 
 
-@pytest.mark.parametrize("version", ["0.2.0", "0.10.0"])
+@pytest.mark.parametrize("version", ["0.2.0", "0.11.0"])
 def test_a_majority_raises_the_level_without_the_rest(version, folder, new_cluster):
     scene = stored.Scene(version, "three", folder)
     cluster = scene.adopt(new_cluster(3, IMPATIENT))

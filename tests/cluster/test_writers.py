@@ -103,15 +103,13 @@ def test_the_floor_outlasts_snapshots_restarts_and_a_restore(new_cluster, writer
     cluster.wait_same()
 
 
-def test_writes_are_ordered_only_when_all_replicas_are_upgraded(released_cluster, writer):
+def test_writes_stay_ordered_throughout_an_upgrade(released_cluster, writer):
     cluster = released_cluster().start().wait_ready()
-    wait_switched(cluster)
-    for upgraded in cluster:
-        for replica in cluster.wait_ready():
-            response = write(replica, "a", b"", writer.headers(5, floor=5))
-            assert response.status in (200, 201) and "callsign-ordered" not in response.headers
-        cluster.wait_same()
-        upgrade(upgraded)
-    wait_switched(cluster)
     assert "callsign-ordered" in write(cluster[1], "a", b"", writer.headers(5, floor=5)).headers
+    for upgraded in cluster:
+        upgrade(upgraded)
+        for replica in cluster.wait_ready():
+            assert write(replica, "a", b"", writer.headers(4)).code == "write_superseded"
+            assert "callsign-ordered" in write(replica, "a", b"", writer.headers(5)).headers
+    wait_switched(cluster)
     assert write(cluster[2], "a", b"", writer.headers(4)).code == "write_superseded"

@@ -263,7 +263,7 @@ static void extend(struct history *h, struct node *n, uint64_t index, struct com
         model_singletons_begin(h, &command);
         if (command_originates(command.op)) { /* proposed by a leader */
             model_originate(h, &command);
-        } else if (!h->drains.enabled) { /* they begin at FEATURE_LEVEL_OLDEST */
+        } else if (!h->may_serve) {
             world_fail(h->world, "a command of a client precedes the level, at %" PRIu64, index);
             return;
         } else {

@@ -111,6 +111,7 @@ struct history {
     size_t commands_count, commands_capacity;
     struct model_nodes nodes;
     bool has_reserves; /* FEATURE_RESERVES */
+    bool may_serve;    /* the log has reached FEATURE_LEVEL_OLDEST */
     struct model_spare spare;
     struct model_vault vault;
     uint64_t revision;      /* of the model */

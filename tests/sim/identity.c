@@ -54,13 +54,13 @@ void identity_preset(struct node *n)
 
         registry_apply(n->core->consensus.fsm.registry, &preamble[i], 0, &verdict);
         verdict_clear(&verdict);
-        if (!n->world->history.drains.enabled) {
+        if (!n->world->history.may_serve) {
             model_originate(&n->world->history, &preamble[i]);
         }
     }
 }
 
-/* Some runs begin with the previous release, so that the level rises under load. */
+/* Some runs begin with the previous release, so that a newer level begins under load. */
 static unsigned offered_level(const struct node *n)
 {
     const struct world *w = n->world;

@@ -626,6 +626,7 @@ void model_originate(struct history *h, const struct command *c)
     if (c->op == COMMAND_RAISE) {
         apply_raise(h, c);
     }
+    h->may_serve |= c->op == COMMAND_LEVEL && c->origin.level >= FEATURE_LEVEL_OLDEST;
     h->restore.keyed |=
         c->op == COMMAND_LEVEL && c->origin.level >= feature_level(FEATURE_KEYED_RESTORES);
     h->keys.scoped |=

@@ -1,5 +1,7 @@
 """Upgrades replicas of the last release, while clients of every kind work."""
 
+import re
+
 import cluster as clusters
 import release
 import watch
@@ -11,6 +13,9 @@ from writers import Register, Writers
 
 # More entries than the load writes, so that no snapshot ends the history of a watch.
 WITHOUT_SNAPSHOTS = ["--snapshot-threshold", "1000000"]
+_FEATURE_H = (clusters.TOP / "raft_fsm/feature.h").read_text(encoding="utf-8")
+# False until this version gets a feature level that the last release lacks.
+HAS_NEW_LEVEL = int(re.search(r"FEATURE_LEVEL_MAX = (\d+)", _FEATURE_H)[1]) > release.LEVEL
 
 
 def upgrade(replica):
