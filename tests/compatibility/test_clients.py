@@ -60,11 +60,6 @@ class Tree:
         if skips:
             pytest.skip(f"the release has skipped {len(skips)} tests: {skips[0]}")
 
-    def force_commands(self) -> None:
-        for name, (old, new) in left_out.FORCED.items():
-            path = self.top / name
-            path.write_text(path.read_text().replace(old, new))
-
     def replace_go_packages(self) -> None:
         """The tests, the examples and the driver remain those of the release."""
         def sources(top: Path) -> list[Path]:
@@ -124,7 +119,6 @@ def test_go(tree: Tree, differences: Differences) -> None:
     if not differences.changed(files):
         print("The stages go and clients run the same tests.")
         return
-    tree.force_commands()
     tree.replace_go_packages()
     for name in left_out.GO:
         (tree.top / "client/go" / name).unlink()
@@ -140,7 +134,6 @@ def test_python(tree: Tree, differences: Differences, python: str) -> None:
         print("The stage python runs the same tests.")
         return
     paths = sorted(name.removeprefix("client/python/") for name in modules)
-    tree.force_commands()
     shutil.rmtree(tree.top / "client/python/src")
     tree.run_pytest(python, *paths, *deselect("tests", left_out.PYTHON), cwd="client/python")
 
@@ -150,7 +143,6 @@ def test_erlang(tree: Tree, differences: Differences) -> None:
     if not differences.changed(files):
         print("The stage erlang runs the same tests.")
         return
-    tree.force_commands()
     tests = tree.top / "client/erlang/test"
     modules = [path for path in tests.glob("*_tests.erl")
                if path.stem not in left_out.ERLANG_MODULES]
@@ -158,7 +150,6 @@ def test_erlang(tree: Tree, differences: Differences) -> None:
         for function in left_out.ERLANG_FUNCTIONS:
             delete_matches(path, rf"fun {function}/0,|,\s*fun {function}/0(?!,)")
     helpers = [tests / f"callsign_{name}.erl" for name in ("burst", "fixture", "test_epmd")]
-    helpers.append(tests / "callsign_roster_tests.erl")  # the tests of routes call it
     tree.run("erlc", "-W0", "-o", tests, *modules, *helpers)
     names = ", ".join(path.stem for path in modules)
     tree.run("callsign", "sandbox", "run", "--replicas", "1", "--",
@@ -181,7 +172,6 @@ def test_conformance(tree: Tree, differences: Differences, python: str) -> None:
     modules.add(DRIVER_TESTS)
     modules -= {f"tests/conformance/{name}" for name in left_out.CONFORMANCE}
     tree.compile_c("driver", "drivers/c")
-    tree.force_commands()
     tree.replace_go_packages()
     tree.run("go", "build", "-o", tree.build / "drivers/go", "./internal/driver", cwd="client/go")
     command = shlex.join([python, str(tree.top / "client/python/tests/driver.py")])
