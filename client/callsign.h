@@ -13,7 +13,7 @@
  * callsign_outcome() returns which of the three. An outage is never reported as
  * NOT_FOUND.
  *
- * All replicas need release 0.11.0 or later. If one does not know the route of a call,
+ * All replicas need release 0.12.0 or later. If one does not know the route of a call,
  * or the cluster lacks the necessary feature level until the deadline, the result is
  * UNAVAILABLE "upgrade_in_progress". A write is UNKNOWN instead if an earlier attempt
  * got no response.

@@ -20,7 +20,7 @@
 #include "client/c/net/transport.h"
 #include "client/callsign.h"
 
-#define CALL_UNSUPPORTED_MESSAGE "all replicas need release 0.11.0 or later"
+#define CALL_UNSUPPORTED_MESSAGE "all replicas need release 0.12.0 or later"
 
 struct cancel;
 struct leftovers;

@@ -15,6 +15,6 @@ func missingFeature(code string) error {
 func replicaTooOld() error {
 	return &RefusedError{
 		Status: http.StatusServiceUnavailable, Code: "upgrade_in_progress",
-		Message: "all replicas need release 0.11.0 or later",
+		Message: "all replicas need release 0.12.0 or later",
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -18,7 +19,7 @@ import (
 	"callsign.example/callsign/callsigntest"
 )
 
-const tooOldMessage = "all replicas need release 0.11.0 or later"
+const tooOldMessage = "all replicas need release 0.12.0 or later"
 
 func expectUpgrade(t *testing.T, call string, err error) {
 	t.Helper()
@@ -73,7 +74,7 @@ func TestNoLeaderWithoutLocks(t *testing.T) {
 	result(c.Get(ctx, "a"))(t, "not_found")
 }
 
-// A new cluster of release 0.11.0 raises its level only after its first election.
+// A cluster raises its level only after an election.
 func TestLockOutlastsAnEarlyRefusalOfTheLevel(t *testing.T) {
 	t.Parallel()
 	proxy := newProxy(t, callsigntest.Start(t, callsigntest.Replicas(1)))
@@ -96,10 +97,33 @@ func TestPutOutlastsAnEarlyRefusalOfTheLevel(t *testing.T) {
 	result(c.Put(testContext(t), "a", 1, 2))(t, "ok")
 }
 
+func putTogether(t *testing.T, c *callsign.Client) {
+	t.Helper()
+	together(t, 200, func(i int) error { return errorOf(c.Put(testContext(t), fmt.Sprint(i), 1, 1)) })()
+}
+
+func TestNoSharedWritesWithoutAnOrder(t *testing.T) {
+	t.Parallel()
+	proxy := newProxy(t, callsigntest.Start(t, callsigntest.Replicas(1)))
+	withoutOrder := func(w http.ResponseWriter, r *http.Request) {
+		if isBatch(r) {
+			t.Error("writes share a request")
+		}
+		r.Header.Del("Callsign-Writer")
+		proxy.ServeHTTP(w, r)
+	}
+	server := httptest.NewServer(http.HandlerFunc(withoutOrder))
+	t.Cleanup(server.Close)
+	c := newClient(t, callsign.Config{Endpoints: []string{server.URL}, Timeout: limit})
+	for range 3 {
+		putTogether(t, c)
+	}
+}
+
 // released returns a program of the last release, which tests/lib/release.py builds.
 func released(t *testing.T, program string) string {
 	t.Helper()
-	const version = "0.11.0"
+	const version = "0.12.0"
 	if testing.Short() {
 		t.Skip("needs release " + version)
 	}
@@ -131,14 +155,12 @@ func TestLastReleaseServesLocksAndValues(t *testing.T) {
 	}
 }
 
-func TestLastReleaseGetsNoSharedWrites(t *testing.T) {
+func TestLastReleaseGetsSharedWrites(t *testing.T) {
 	t.Parallel()
 	box := callsigntest.Start(t, callsigntest.Replicas(1), callsigntest.Daemon(released(t, "callsignd")))
 	c, batches := countingBatches(t, box)
-	for range 3 {
-		together(t, 200, func(i int) error { return errorOf(c.Put(testContext(t), fmt.Sprint(i), 1, 1)) })()
-	}
-	if batches.Load() != 0 {
-		t.Fatal(batches.Load(), "batches")
-	}
+	eventually(t, "writes have shared a request", func() bool {
+		putTogether(t, c)
+		return batches.Load() > 0
+	})
 }

@@ -107,13 +107,19 @@ static void judge_standing(struct doctor *d, const struct standing *s,
     }
 }
 
-/* Whether `source` has refused member `at` for being below FEATURE_LEVEL_OLDEST. */
-static bool is_refused(const struct doctor_look *source, unsigned at)
+/* Whether one of `source` and member `at` has refused the other for being below
+ * FEATURE_LEVEL_OLDEST. Both ends of the link report this fault. */
+static bool has_refusal(const struct doctor_look *source, unsigned at)
 {
     const struct doctor_state *s = state_of(source);
 
     return !s->cluster.members[at].connected && s->links[at].fault == LINK_FAULT_TOO_OLD &&
-           own_level(source) > FEATURE_LEVEL_OLDEST && s->levels.cluster <= FEATURE_LEVEL_OLDEST;
+           s->levels.cluster <= FEATURE_LEVEL_OLDEST;
+}
+
+static bool is_refused(const struct doctor_look *source, unsigned at)
+{
+    return has_refusal(source, at) && own_level(source) >= FEATURE_LEVEL_OLDEST;
 }
 
 static bool is_too_old(const struct standing *s)
@@ -124,13 +130,14 @@ static bool is_too_old(const struct standing *s)
 static void advise_upgrade(struct doctor_finding *f, bool is_split)
 {
     if (is_split) {
-        doctor_say(f->why, "other replicas run a release after 0.11.0, and refuse older ones");
+        doctor_say(f->why, "other replicas run a later release, and refuse older ones");
         doctor_say(f->advice, "install this release on all replicas, and restart them");
     } else {
-        doctor_say(f->why, "the clients and replicas of this release need 0.11.0 or later");
+        doctor_say(f->why, "the clients and replicas of this release need 0.12.0 or later");
         doctor_say(f->advice,
-                   "upgrade one replica at a time to 0.11.0, and continue when the cluster has "
-                   "feature level %d. Or accept a short outage, and replace all replicas together",
+                   "upgrade one replica at a time to 0.12.0 (from before 0.11.0, first to that), "
+                   "and continue at feature level %d. Or accept a short outage, and replace all "
+                   "replicas together",
                    FEATURE_LEVEL_OLDEST);
     }
     doctor_add(f->advice, "; the levels are shown by");
@@ -148,7 +155,8 @@ bool doctor_judge_releases(struct doctor *d, const struct doctor_look *source, b
         size_t len = strlen(ids);
 
         fill_standing(d, source, i, &s);
-        has_newer |= level_of(&s) > FEATURE_LEVEL_OLDEST;
+        /* A release that adds no level shows only by its refusal. */
+        has_newer |= level_of(&s) > FEATURE_LEVEL_OLDEST || has_refusal(source, i);
         if (is_too_old(&s) || (s.own == 0 && is_refused(source, i))) {
             (void)snprintf(ids + len, sizeof(ids) - len, "%s%" PRIu64, too_old > 0 ? ", " : "",
                            s.member->id);
@@ -160,7 +168,7 @@ bool doctor_judge_releases(struct doctor *d, const struct doctor_look *source, b
     }
     f = doctor_find(d, has_newer && !has_leader ? DOCTOR_BROKEN : DOCTOR_WARNING,
                     "release_too_old");
-    doctor_say(f->what, "replica%s %s run%s a release before 0.11.0", too_old > 1 ? "s" : "", ids,
+    doctor_say(f->what, "replica%s %s run%s a release before 0.12.0", too_old > 1 ? "s" : "", ids,
                too_old > 1 ? "" : "s");
     advise_upgrade(f, has_newer);
     doctor_add_call(d, f->command, "member list", source->url);

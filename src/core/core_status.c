@@ -96,7 +96,7 @@ static void fill_low_level(const struct core *c, struct service_cluster *ret_clu
     ret_cluster->trouble = SERVICE_LEVEL_TOO_LOW;
     snprintf(ret_cluster->why, sizeof ret_cluster->why,
              "the cluster has feature level %u, and this replica serves only from level %d on: "
-             "start each member with release 0.11.0 or later, or remove it",
+             "start each member with release 0.12.0 or later, or remove it",
              ret_cluster->level, FEATURE_LEVEL_OLDEST);
 }
 

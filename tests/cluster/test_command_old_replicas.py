@@ -1,4 +1,4 @@
-"""The command and libcallsign with replicas before release 0.11.0. These are no longer built, so a
+"""The command and libcallsign with replicas before release 0.12.0. These are no longer built, so a
 scripted server sends responses that were recorded from them."""
 
 import base64
@@ -14,7 +14,7 @@ import pytest
 import api
 from command import DONE, UNAVAILABLE, UNKNOWN, callsign
 
-MESSAGE = "all replicas need release 0.11.0 or later"
+MESSAGE = "all replicas need release 0.12.0 or later"
 NO_ROUTE = {"status": 404, "code": "route_not_found", "message": "no such route"}
 # Release 0.1.0 has written it, for one name.
 BACKUP = base64.b64decode(
@@ -156,7 +156,7 @@ def test_members_can_be_changed(old: OldReplica) -> None:
 
 def test_doctor_asks_for_an_upgrade(old: OldReplica) -> None:
     done = old.run("doctor")
-    assert "replica 1 runs a release before 0.11.0" in done.stdout
+    assert "replica 1 runs a release before 0.12.0" in done.stdout
     assert done.stderr == ""
 
 

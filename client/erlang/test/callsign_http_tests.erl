@@ -114,7 +114,7 @@ a_missing_route_names_the_release() ->
     %% With this pause, the request ends after its first attempt.
     Get = #{target => "/api/values?key=a", expect => bytes, pause_ms => 4 * ?WAIT_MS},
     {{error, {unavailable, Cause}}, _} = callsign_request:send(Client, Get, deadline()),
-    ?assertNotEqual(nomatch, string:find(Cause, "all replicas need release 0.11.0 or later")),
+    ?assertNotEqual(nomatch, string:find(Cause, "all replicas need release 0.12.0 or later")),
     ?assertEqual(nomatch, string:find(Cause, "not_found")).
 
 any_certificate_of_the_chain_can_be_trusted() ->

@@ -10,7 +10,7 @@ from support import LIMIT, problem, scripted
 from callsign import AsyncClient, Client, OutcomeUnknown, Unavailable
 
 NO_ROUTE = problem(404, "route_not_found")
-NEEDS_RELEASE = "all replicas need release 0.11.0 or later"
+NEEDS_RELEASE = "all replicas need release 0.12.0 or later"
 # Serves each request about a node.
 NODE = 200, {"incarnation": 1, "revision": 1, "ttl_ms": 600_000, "removed": 0}
 

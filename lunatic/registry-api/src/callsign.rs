@@ -658,7 +658,7 @@ impl Answer {
 
     pub fn error(&self) -> anyhow::Error {
         if self.lacks_route() {
-            return anyhow!("a replica lacks a feature: all replicas need release 0.11.0 or later");
+            return anyhow!("a replica lacks a feature: all replicas need release 0.12.0 or later");
         }
         match (self.body["code"].as_str(), self.body["detail"].as_str()) {
             (Some(code), Some(detail)) => anyhow!("{detail} ({} {code})", self.status.as_u16()),

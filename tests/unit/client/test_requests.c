@@ -160,7 +160,7 @@ static void assert_needs_upgrade(enum callsign_result result)
 {
     assert_int_equal(result, CALLSIGN_UNAVAILABLE);
     assert_string_equal(answer.code, "upgrade_in_progress");
-    assert_string_equal(answer.message, "all replicas need release 0.11.0 or later");
+    assert_string_equal(answer.message, "all replicas need release 0.12.0 or later");
 }
 
 static void a_missing_route_asks_for_an_upgrade_without_retries(void **state)

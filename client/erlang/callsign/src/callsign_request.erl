@@ -25,7 +25,7 @@
 %% How late the response to start/2 may be, in addition to the patience.
 -define(OVERDUE_MS, 1500).
 -define(TYPE, <<"content-type">>).
--define(TOO_OLD, <<"all replicas need release 0.11.0 or later">>).
+-define(TOO_OLD, <<"all replicas need release 0.12.0 or later">>).
 -define(ENV_ADVICE, "choose one with the setting env_id of the application callsign").
 
 -record(client, {
@@ -532,7 +532,7 @@ back_off(#client{failed_at = none}, Ms) ->
 back_off(#client{failed_at = Time}, Ms) ->
     timer:sleep(callsign_clock:left(Time + Ms)).
 
-%% The failure for a response that lacks something which release 0.11.0 sends.
+%% The failure for a response that lacks something which release 0.12.0 sends.
 -spec too_old() -> callsign:reason().
 too_old() ->
     {unavailable, ?TOO_OLD}.

@@ -82,7 +82,7 @@ _NO_CLUSTER_CODES = ("no_leader", "shutting_down", "not_caught_up")
 _ABSENT_CODES = ("process_not_found", "node_not_found", "claim_not_found", "value_not_found")
 LACKS_FEATURE = "upgrade_in_progress"  # the code of the error for each of these responses:
 _LACK_MESSAGES = {
-    "route_not_found": "the cluster lacks a feature: all replicas need release 0.11.0 or later",
+    "route_not_found": "the cluster lacks a feature: all replicas need release 0.12.0 or later",
     "upgrade_in_progress": "the cluster lacks a feature until all replicas have been upgraded",
 }
 

@@ -16,7 +16,7 @@ use crate::{
 };
 
 const HOLDER: Holder = Holder { node: 3, process: 42 };
-const MESSAGE: &str = "a replica lacks a feature: all replicas need release 0.11.0 or later";
+const MESSAGE: &str = "a replica lacks a feature: all replicas need release 0.12.0 or later";
 
 fn candidate() -> Candidate {
     Candidate { env: 1, name: "name".into(), process: HOLDER }

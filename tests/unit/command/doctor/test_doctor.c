@@ -1,5 +1,6 @@
 /* What the doctor finds in looks that no healthy daemon can be made to give. */
 #include "command/doctor/doctor.h"
+#include "raft_fsm/feature.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -235,6 +236,9 @@ static void finds_who_is_cut_off(void **state)
     expect("replica_in_doubt", DOCTOR_WARNING, "replica 2 ");
 }
 
+/* The level of the previous release, a later one, and one that is refused. */
+enum { LAST = FEATURE_LEVEL_OLDEST, NEXT = LAST + 1, OLD = LAST - 1 };
+
 /* What each of the three says of its own program and of the cluster; the leader knows them all. */
 static void set_levels(const uint64_t own[3], uint64_t cluster)
 {
@@ -256,30 +260,30 @@ static void finds_who_holds_the_level(void **state)
 {
     (void)state;
     make_healthy();
-    set_levels((uint64_t[]){19, 19, 19}, 19);
+    set_levels((uint64_t[]){NEXT, NEXT, NEXT}, NEXT);
     assert_null(judge(""));
     assert_int_equal(d.findings_count, 0);
 
-    set_levels((uint64_t[]){19, 18, 19}, 18);
+    set_levels((uint64_t[]){NEXT, LAST, NEXT}, LAST);
     assert_non_null(judge("level_held"));
-    assert_non_null(strstr(d.findings[0].why, "too old and understands level 18"));
-    expect("level_held", DOCTOR_NOTE, "replica 2 keeps the cluster at feature level 18");
+    assert_non_null(strstr(d.findings[0].why, "too old and understands level 19"));
+    expect("level_held", DOCTOR_NOTE, "replica 2 keeps the cluster at feature level 19");
 
     /* It runs, but the leader has no word of it. */
-    set_levels((uint64_t[]){19, 19, 19}, 2);
+    set_levels((uint64_t[]){NEXT, NEXT, NEXT}, 2);
     d.looks[0].last.levels.members[2] = 0;
     assert_non_null(judge("level_held"));
     assert_non_null(strstr(d.findings[0].why, "has not heard from it"));
     expect("level_held", DOCTOR_NOTE, "callsign member remove 3");
 
-    set_levels((uint64_t[]){19, 19, 19}, 2);
+    set_levels((uint64_t[]){NEXT, NEXT, NEXT}, 2);
     d.looks[1].last.levels.identity[0] = '\0';
     assert_non_null(judge("level_held"));
     assert_non_null(strstr(d.findings[0].why, "does not have the identity"));
     expect("level_held", DOCTOR_NOTE, "replica 2 ");
 
     /* Nobody is to blame: it is about to be raised. */
-    set_levels((uint64_t[]){19, 19, 19}, 2);
+    set_levels((uint64_t[]){NEXT, NEXT, NEXT}, 2);
     assert_null(judge("level_held"));
     make_healthy();
 }
@@ -289,33 +293,41 @@ static void tells_an_older_cluster_how_to_upgrade(void **state)
     (void)state;
     make_healthy();
     set_levels((uint64_t[]){1, 1, 1}, 1);
-    expect("release_too_old", DOCTOR_WARNING, "replicas 1, 2, 3 run a release before 0.11.0");
-    set_levels((uint64_t[]){18, 18, 17}, 17);
-    expect("release_too_old", DOCTOR_WARNING, "replica 3 runs a release before 0.11.0");
-    set_levels((uint64_t[]){17, 17, 17}, 17);
-    expect("release_too_old", DOCTOR_WARNING, "one replica at a time to 0.11.0");
-    set_levels((uint64_t[]){18, 18, 18}, 18);
+    expect("release_too_old", DOCTOR_WARNING, "replicas 1, 2, 3 run a release before 0.12.0");
+    set_levels((uint64_t[]){LAST, LAST, OLD}, OLD);
+    expect("release_too_old", DOCTOR_WARNING, "replica 3 runs a release before 0.12.0");
+    set_levels((uint64_t[]){OLD, OLD, OLD}, OLD);
+    expect("release_too_old", DOCTOR_WARNING, "one replica at a time to 0.12.0");
+    set_levels((uint64_t[]){1, 1, 1}, 1);
+    expect("release_too_old", DOCTOR_WARNING, "from before 0.11.0, first to that");
+    set_levels((uint64_t[]){LAST, LAST, LAST}, LAST);
     assert_null(judge(""));
     make_healthy();
 }
 
+static void refuse_third(void)
+{
+    d.looks[0].first.cluster.members[2].connected = false;
+    d.looks[0].first.links[2].fault = LINK_FAULT_TOO_OLD;
+    d.looks[0].last = d.looks[0].first;
+}
+
+/* The release that refuses may have a new level or none. */
 static void a_refused_release_explains_the_missing_links(void **state)
 {
     (void)state;
-    make_healthy();
-    set_levels((uint64_t[]){17, 17, 19}, 17);
-    d.looks[0].first.cluster.members[2].connected = false;
-    d.looks[0].first.links[2].fault = LINK_FAULT_TOO_OLD;
-    d.looks[0].last = d.looks[0].first;
-    expect("release_too_old", DOCTOR_WARNING, "install this release on all replicas");
+    for (uint64_t level = LAST; level <= NEXT; level++) {
+        make_healthy();
+        set_levels((uint64_t[]){OLD, OLD, level}, OLD);
+        refuse_third();
+        expect("release_too_old", DOCTOR_WARNING, "install this release on all replicas");
 
-    /* Only the refusal shows the release of a replica that doctor cannot reach. */
-    set_levels((uint64_t[]){19, 19, 0}, 18);
-    d.looks[0].first.cluster.members[2].connected = false;
-    d.looks[0].first.links[2].fault = LINK_FAULT_TOO_OLD;
-    d.looks[0].last = d.looks[0].first;
-    d.looks_count = 2;
-    expect("release_too_old", DOCTOR_WARNING, "replica 3 runs a release before 0.11.0");
+        /* Only the refusal shows the release of a replica that doctor cannot reach. */
+        set_levels((uint64_t[]){level, level, 0}, LAST);
+        refuse_third();
+        d.looks_count = 2;
+        expect("release_too_old", DOCTOR_WARNING, "replica 3 runs a release before 0.12.0");
+    }
 }
 
 static void tells_clusters_apart(void **state)
