@@ -45,10 +45,13 @@ bool file_write_all(int fd, const void *bytes, size_t n);
  * failure, returns false and sets errno. */
 bool file_sync(int fd);
 
-/* Syncs and closes a file that was written, and checks both: some file systems store it only when
- * it is closed. A pipe or a device without a cache needs no sync. On failure, returns false and
- * sets errno. `fd` is closed in any case. */
-bool file_sync_and_close(int fd);
+/* Syncs a file that was written, and closes a copy of `fd`: some file systems store the file, or
+ * refuse it, only at a close. A pipe or a device without a cache needs no sync. On failure, returns
+ * false and sets errno.
+ *
+ * Rename the file before you close `fd` itself. At the last close, a mount with a cache starts an
+ * upload in the background, and a rename during that can lose the file. */
+bool file_commit(int fd);
 
 /* Syncs the directory that contains `path`, so that this name survives a power failure. `path` must
  * not end with a slash. On failure, returns false and sets errno. */

@@ -50,17 +50,14 @@ bool file_sync(int fd)
     return rv == 0 || (errno == EINVAL && has_type(fd, S_IFDIR));
 }
 
-bool file_sync_and_close(int fd)
+bool file_commit(int fd)
 {
-    int error;
-
-    if (file_sync(fd) || (errno == EINVAL && !has_type(fd, S_IFREG))) {
-        return close(fd) == 0;
+    if (!file_sync(fd) && (errno != EINVAL || has_type(fd, S_IFREG))) {
+        return false;
     }
-    error = errno;
-    (void)close(fd);
-    errno = error;
-    return false;
+    const int copy = fcntl(fd, F_DUPFD_CLOEXEC, 0);
+
+    return copy >= 0 && close(copy) == 0;
 }
 
 bool file_sync_parent(const char *path)
@@ -133,10 +130,10 @@ static bool set_access(int fd, int dir_fd, const struct file_access *access)
     return fchmod(fd, (mode_t)access->mode) == 0;
 }
 
-/* Syncs and closes the open file `from`, renames it, and syncs its directory. */
+/* Commits the open file `from`, renames it, and syncs its directory. */
 static bool sync_and_rename(int fd, int dir_fd, const char *from, const char *to)
 {
-    if (!file_sync_and_close(fd)) {
+    if (!file_commit(fd)) {
         return false;
     }
     if (renameat(dir_fd, from, dir_fd, to) != 0) {
@@ -149,7 +146,7 @@ static bool replace(int dir_fd, const char *name, const void *bytes, size_t n,
                     const struct file_access *access)
 {
     char next[NAME_MAX + 1];
-    bool is_written;
+    bool is_done;
     int fd, error;
 
     if ((size_t)snprintf(next, sizeof next, "%s.new", name) >= sizeof next) {
@@ -162,20 +159,20 @@ static bool replace(int dir_fd, const char *name, const void *bytes, size_t n,
     if (fd < 0) {
         return false;
     }
-    is_written = set_access(fd, dir_fd, access);
-    if (is_written) {
-        is_written = file_write_all(fd, bytes, n);
+    is_done = set_access(fd, dir_fd, access);
+    if (is_done) {
+        is_done = file_write_all(fd, bytes, n);
     }
-    if (is_written && sync_and_rename(fd, dir_fd, next, name)) {
-        return true;
+    if (is_done) {
+        is_done = sync_and_rename(fd, dir_fd, next, name);
     }
     error = errno;
-    if (!is_written) {
-        (void)close(fd);
+    (void)close(fd);
+    if (!is_done) {
+        (void)unlinkat(dir_fd, next, 0);
     }
-    (void)unlinkat(dir_fd, next, 0);
     errno = error;
-    return false;
+    return is_done;
 }
 
 bool file_replace(int dir_fd, const char *name, const void *bytes, size_t n, unsigned mode)

@@ -135,10 +135,7 @@ bool backup_draft_init(struct backup_draft *d, const char *target)
 
 bool backup_draft_publish(struct backup_draft *d)
 {
-    const int fd = d->fd;
-
-    d->fd = -1;
-    if (!file_sync_and_close(fd) || rename(d->path, d->target) != 0) {
+    if (!file_commit(d->fd) || rename(d->path, d->target) != 0) {
         return false;
     }
     d->path[0] = '\0';
@@ -147,9 +144,7 @@ bool backup_draft_publish(struct backup_draft *d)
 
 void backup_draft_fini(struct backup_draft *d)
 {
-    if (d->fd >= 0) {
-        (void)close(d->fd);
-    }
+    (void)close(d->fd);
     if (d->path[0] != '\0') {
         (void)unlink(d->path);
     }

@@ -19,7 +19,7 @@
 #include <stdbool.h>
 
 struct backup_draft {
-    int fd;                /* only the owner has access; -1 once it is closed */
+    int fd;                /* open for reading and writing; only the owner has access */
     char path[PATH_MAX];   /* "" once it is renamed */
     char target[PATH_MAX]; /* not a symbolic link */
 };
@@ -30,7 +30,7 @@ bool backup_draft_find_target(const char *path, char ret_target[PATH_MAX]);
 
 /* Creates an empty draft for `target`. After a success, call backup_draft_fini(). */
 bool backup_draft_init(struct backup_draft *d, const char *target);
-/* Syncs and closes the draft, and replaces the target by it atomically. */
+/* Commits the draft (file.h), and replaces the target by it atomically. */
 bool backup_draft_publish(struct backup_draft *d);
 /* Closes the draft, and removes it unless it was published. */
 void backup_draft_fini(struct backup_draft *d);

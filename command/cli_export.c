@@ -268,7 +268,7 @@ enum callsign_result cli_value_export(struct cli_state *r)
     } else if (strcmp(path, "-") == 0 || strcmp(path, "/dev/stdout") == 0) {
         (void)fputs(text_string(&e.text), stdout);
         /* main() reports a failure of the flush. */
-        if (fflush(stdout) == 0 && !file_sync_and_close(dup(STDOUT_FILENO))) {
+        if (fflush(stdout) == 0 && !file_commit(STDOUT_FILENO)) {
             (void)cli_fail_here(r, path, strerror(errno));
         }
     } else if (!write_export(path, &e.text)) {

@@ -217,8 +217,8 @@ static enum callsign_result save_stream(struct cli_state *r, int fd)
     } else {
         result = fetch(r, fd, true, &file);
     }
-    /* Storage reports some errors only now. It does so for a copy of the descriptor too. */
-    if (result == CALLSIGN_DONE && !file_sync_and_close(dup(fd))) {
+    /* Storage reports some errors only now. */
+    if (result == CALLSIGN_DONE && !file_commit(fd)) {
         return cli_fail_here(r, r->o->name, strerror(errno));
     }
     return result;

@@ -183,6 +183,12 @@ def test_the_age_of_a_draft_is_that_on_its_file_server(one, tmp_path, storage):
         finish(held)
 
 
+def test_a_draft_is_renamed_before_a_mount_with_a_cache_uploads_it(one, tmp_path, storage):
+    done = callsign("snapshot", "save", tmp_path / "backup", endpoints=[one],
+                    env=storage(tmp_path, "upload"))
+    assert done.returncode == DONE, done.stderr
+
+
 @pytest.mark.parametrize("fault", ["fsync", "close"])
 @pytest.mark.parametrize("words", [
     "snapshot save . --keep 1", "snapshot save former", "snapshot save - >new",

@@ -4,6 +4,7 @@
  *
  *   STORAGESHIM_DIRECTORY=PATH   the directory, without symbolic links
  *   STORAGESHIM=fsync or close   this call fails with ENOSPC for a written file there
+ *   STORAGESHIM=upload           rename() fails for a file that this process has closed for good
  *   STORAGESHIM=clock            time() is a week ahead of the clock that dates the files
  */
 #define _GNU_SOURCE
@@ -18,7 +19,7 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { WEEK_S = 7 * 24 * 3600 };
+enum { WEEK_S = 7 * 24 * 3600, DESCRIPTORS_MAX = 64 };
 
 static bool has_fault(const char *name)
 {
@@ -61,6 +62,21 @@ int fsync(int fd)
 int close(int fd)
 {
     return call_and_refuse("close", fd);
+}
+
+/* A mount with a cache starts its upload at the last close, and a rename can then lose the file. */
+int rename(const char *from, const char *to)
+{
+    bool is_open = false;
+
+    for (int fd = 0; fd < DESCRIPTORS_MAX; fd++) {
+        is_open |= is_written_there(fd);
+    }
+    if (has_fault("upload") && !is_open) {
+        errno = EIO;
+        return -1;
+    }
+    return renameat(AT_FDCWD, from, AT_FDCWD, to);
 }
 
 time_t time(time_t *ret_now)
