@@ -439,7 +439,7 @@ static void report_failure(struct cli_job *j, const struct callsign_leadership *
         return;
     }
     if (clock_now_ms() >= exit_ms + QUICK_CLEANUP_MS) {
-        job_rest_note_left(&j->rest, &j->ending); /* the cluster keeps only the first report */
+        job_rest_note_early(&j->rest, &j->ending); /* the cluster keeps only the first report */
         errand_report(&j->report, l, &j->ending.report);
     }
 }

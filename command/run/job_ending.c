@@ -162,11 +162,10 @@ void job_ending_note_rest(struct job_ending *e, const char *name, const char *fa
     }
 }
 
-void job_ending_note_left(struct job_ending *e, const char *names)
+void job_ending_note_left(struct job_ending *e, const char *phrase)
 {
-    append_reason(&e->report, ", and left ");
-    append_reason(&e->report, names);
-    append_reason(&e->report, " running");
+    append_reason(&e->report, ", ");
+    append_reason(&e->report, phrase);
 }
 
 void job_ending_note_leftovers(struct job_ending *e)

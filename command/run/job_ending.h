@@ -63,8 +63,8 @@ void job_ending_note_overrun(struct job_ending *e, const char *why);
 bool job_ending_is_success(const struct job_ending *e);
 /* Adds to the reason of a success what happens to the remaining process with this name. */
 void job_ending_note_rest(struct job_ending *e, const char *name, const char *fate);
-/* Adds to the reason that the command has left the processes with these names. */
-void job_ending_note_left(struct job_ending *e, const char *names);
+/* Adds a phrase about the remaining processes to the reason, whatever the outcome is. */
+void job_ending_note_left(struct job_ending *e, const char *phrase);
 /* Adds JOB_ENDING_LEFTOVERS to the reason of a failure. */
 void job_ending_note_leftovers(struct job_ending *e);
 /* Turns a success into a failure or a stop. */

@@ -20,11 +20,14 @@ static bool is_main_process; /* of a container or a unit, whose other processes 
 
 void job_rest_prepare(void)
 {
+    /* After `callsign run ... &`, process 1 may have adopted this one from another session. */
+    const bool is_adopted = getsid(0) > 1 && getsid(0) != getpid();
+    const bool is_child_of_init = getppid() == 1 && !is_adopted;
     /* The systemd of a user is not process 1. */
     const char *of_unit = getenv("SYSTEMD_EXEC_PID");
     const bool is_unit = of_unit != NULL && strtol(of_unit, NULL, 10) == getpid();
 
-    is_main_process = getpid() == 1 || getppid() == 1 || is_unit;
+    is_main_process = getpid() == 1 || is_child_of_init || is_unit;
 }
 
 static bool may_leave(const struct job_rest *r)
@@ -186,11 +189,23 @@ void job_rest_end(struct job_rest *r, struct job_ending *ending)
     }
 }
 
-void job_rest_note_left(struct job_rest *r, struct job_ending *ending)
+/* The first call freezes the reason, because another thread may be sending it. */
+static void note_names(struct job_rest *r, struct job_ending *ending, const char *before,
+                       const char *after)
 {
-    if (r->is_waiting && may_leave(r) && !r->is_noted) {
+    char phrase[2 * DESCENDANTS_LIST_BYTES];
+
+    if (!r->is_noted) {
         r->is_noted = true;
-        job_ending_note_left(ending, r->seen.all);
+        (void)snprintf(phrase, sizeof(phrase), "%s %s %s", before, r->seen.all, after);
+        job_ending_note_left(ending, phrase);
+    }
+}
+
+void job_rest_note_early(struct job_rest *r, struct job_ending *ending)
+{
+    if (r->is_waiting && may_leave(r)) {
+        note_names(r, ending, "with", "still running at that time");
     }
 }
 
@@ -200,7 +215,7 @@ void job_rest_leave(struct job_rest *r, struct job_ending *ending)
     if (!job_rest_has_only_daemons(r)) {
         warn_of_rest(r->seen.all, "the wait is over; that work continues without the lock");
     }
-    job_rest_note_left(r, ending);
+    note_names(r, ending, "and left", "running");
     r->is_waiting = false;
     r->cut = JOB_REST_NOT_CUT; /* an interruption has come too late to stop anything */
 }

@@ -66,8 +66,8 @@ bool job_rest_interrupt(struct job_rest *r, enum job_rest_cut cut);
 /* Ends the wait. Records and reports what has to be stopped. */
 void job_rest_end(struct job_rest *r, struct job_ending *ending);
 
-/* Adds the processes to the reason of a job that may leave them, at most once. */
-void job_rest_note_left(struct job_rest *r, struct job_ending *ending);
+/* Names the present processes in a reason that is reported before it is known whether they stay. */
+void job_rest_note_early(struct job_rest *r, struct job_ending *ending);
 
 /* Ends the wait, after the reaper has left the processes. Records and reports them. */
 void job_rest_leave(struct job_rest *r, struct job_ending *ending);

@@ -47,6 +47,9 @@ JOB = ("--role", "job")
 ECHO = f"exec 3<&0; head -n 1 <&3 & {await_program('head')}"
 ECHO_DAEMON = ECHO.replace("head -n", "setsid head -n")
 AS_CHILD_OF_INIT = [*AS_PROCESS_1, "sh", "-c", '"$@"; exit', "init"]
+# As after a line of cron that ends with &. Process 1 waits for the end of the output of `run`.
+ADOPTED = '(while [ -e /proc/$$ ]; do sleep 0.01; done; exec "$@") &'
+AS_ADOPTED_BY_INIT = [*AS_PROCESS_1, "sh", "-c", 'setsid sh -c "$0" cron "$@" | cat', ADOPTED]
 AS_UNIT_OF_USER = ["sh", "-c", 'SYSTEMD_EXEC_PID=$$ exec "$@"', "systemd"]
 
 
@@ -120,11 +123,14 @@ def test_a_job_leaves_its_daemons_without_a_message(shared, name):
     jobs = {"succeeds": (JOB, ECHO_DAEMON),
             "fails": (JOB, f"{ECHO_DAEMON}; exit 3"),
             "fails-with-hold": (("--hold", "1"), f"{ECHO_DAEMON}; exit 3"),
-            "below-a-unit": (JOB, ECHO_DAEMON, "env", "SYSTEMD_EXEC_PID=1")}
+            "below-a-unit": (JOB, ECHO_DAEMON, "env", "SYSTEMD_EXEC_PID=1"),
+            "adopted": (JOB, f"{DAEMON} # it ends with its namespace", *AS_ADOPTED_BY_INIT)}
     success = (DONE, "outlived\n", "", ("succeeded", "exit status 0, and left head running"))
     failure = (3, "outlived\n", "", ("failed", "exit status 3, and left head running"))
+    early = (*failure[:3], ("failed", "exit status 3, with head still running at that time"))
     assert run_together(shared[1], name, jobs) == {
-        "succeeds": success, "fails": failure, "fails-with-hold": failure, "below-a-unit": success}
+        "succeeds": success, "fails": failure, "fails-with-hold": early, "below-a-unit": success,
+        "adopted": (DONE, "", "", ("succeeded", "exit status 0, and left sleep running"))}
 
 
 def test_the_lock_passes_on_while_the_daemon_of_a_job_runs(shared, name):
