@@ -48,7 +48,7 @@ x-replica: &replica
 
 x-environment: &environment
   # The name of this machine, for `callsign drain`.
-  CALLSIGN_HOLDER_HOST: &host "${CALLSIGN_HOLDER_HOST:-localhost}"
+  CALLSIGN_HOLDER_HOST: &host "${CALLSIGN_HOLDER_HOST:-}"
   CALLSIGN_PEER: "[::]:7101"
   CALLSIGN_PEER_CA: /etc/callsignd/ca.crt
   CALLSIGN_HTTP: "[::]:8101"

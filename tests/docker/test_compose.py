@@ -142,7 +142,8 @@ def test_a_slow_first_start_needs_no_action(project: Project) -> None:
     assert unhealthy.returncode != 0
     project.up()
     project.follow("doctor")
-    project.run("client", "drain", "localhost")
+    refused = project.attempt("client", "drain", "a", "--any-host")
+    assert refused.returncode != 0 and "CALLSIGN_HOLDER_HOST" in refused.stdout + refused.stderr
     for name in REPLICAS:
         for line in re.findall(r".*(?:action=|level=error|restore| --).*", project.read_log(name)):
             if "event=memory_low" in line:  # this depends on the machine

@@ -78,3 +78,11 @@ def wait_for_verdict(engine: Engine, container: str) -> str:
 
     clusters.eventually("it was checked", lambda: read() != "starting", clusters.LONG_WAIT_S)
     return read()
+
+
+def test_work_under_an_init_process_is_waited_for(engine: Engine) -> None:
+    engine.type("docker run --detach --name replica callsign")
+    engine.wait_healthy("replica")
+    assert engine.type("docker run --rm --init --network container:replica --entrypoint callsign "
+                       "callsign run report --role job -- sh -c '(sleep 7; echo whole) &'"
+                       ) == "whole\n"
