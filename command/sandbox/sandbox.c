@@ -195,6 +195,17 @@ static int send_command(const struct sandbox_options *o, const char *given, int 
     return status;
 }
 
+/* In the container image, the replicas would report no host, although they share that of the
+ * programs that they serve. */
+static void forget_empty_host(void)
+{
+    const char *host = getenv("CALLSIGN_HOLDER_HOST");
+
+    if (host != NULL && host[0] == '\0') {
+        (void)unsetenv("CALLSIGN_HOLDER_HOST");
+    }
+}
+
 /* Checks the options, and runs the command. `given` has the letter of each option that was
  * given. */
 static int dispatch(struct sandbox_options *o, const char *given, int count, char **words)
@@ -227,6 +238,7 @@ static int dispatch(struct sandbox_options *o, const char *given, int count, cha
     if (!o->has_seed) {
         o->seed = clock_now_ms() % SEEDS;
     }
+    forget_empty_host();
     return sandbox_supervise(o);
 }
 

@@ -134,6 +134,7 @@ static void refuse_host(struct cli_state *r, const struct host_search *s)
         text_put_string(&message, i > 0 ? ", " : "");
         text_put_string(&message, s->hosts[i]);
     }
+    text_put_string(&message, s->count == 0 ? "none" : "");
     text_put_string(&message, s->has_more ? ", and others" : "");
     (void)call_finish(&r->answer, s->is_incomplete ? CALLSIGN_UNAVAILABLE : CALLSIGN_NOT_FOUND,
                       "unknown_host", text_string(&message));

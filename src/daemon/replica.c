@@ -602,7 +602,8 @@ static void warn_of_memory(const struct config *config)
     if (limit_mib != 0 && limit_mib < memory_mib) {
         memory_mib = limit_mib;
     }
-    if (memory_mib != 0 && memory_mib < needed_mib) {
+    /* The estimate is for the nominal size of a host, of which Linux reports up to a tenth less. */
+    if (memory_mib != 0 && memory_mib < needed_mib - needed_mib / 10) {
         log_event(LOG_WARN, "memory_low", "memory_mib=%" PRIu64 " needed_mib=%" PRIu64 " action=%s",
                   memory_mib, needed_mib,
                   LOG_Q("full quotas would exhaust the memory; lower names-max-mib and "

@@ -14,12 +14,14 @@ shift
 exec "$@"
 """
 CHART = ["--names-max-mib", "70", "--values-max-mib", "16"]
+FOR_2_GIB = ["--names-max-mib", "150", "--values-max-mib", "50"]
 UNLIMITED_MIB = 1 << 40
 
 
 @pytest.mark.parametrize(("host_mib", "limit_mib", "flags", "warning"), [
     (2048, UNLIMITED_MIB, [], "memory_mib=2048 needed_mib=7412"),
-    (8192, 1024, CHART, "memory_mib=1024 needed_mib=1071"),
+    (1953, UNLIMITED_MIB, FOR_2_GIB, None),
+    (8192, 900, CHART, "memory_mib=900 needed_mib=1071"),
     (8192, 1100, CHART, None),
     (8192, UNLIMITED_MIB, [], None),
 ])

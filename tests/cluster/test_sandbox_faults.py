@@ -168,3 +168,11 @@ def test_a_long_lease_is_expired_and_the_timeline_shows_it(folder):
 ])
 def test_a_run_says_what_it_has_not_tested(folder, faults, script, warning):
     assert warning in under_faults(folder, faults, script)
+
+
+def test_the_replicas_have_a_host_in_the_container_image(folder):
+    done = clusters.run(clusters.COMMAND, "sandbox", "run", "--replicas", "1", "--",
+                        clusters.COMMAND, "drain", socket.gethostname(),
+                        env=sandboxes.environment(folder) | {"CALLSIGN_HOLDER_HOST": ""},
+                        timeout=2 * clusters.LONG_WAIT_S)
+    assert done.returncode == 0, done.stderr
