@@ -18,7 +18,7 @@ needs_of() { # PATH
         ;;
 
     # The files of one stage
-    tests/cluster/test_operations.py) echo clients "${1##*/}" ;;
+    tests/cluster/setup/test_operations.py) echo clients "${1##*/}" ;;
     tests/cluster/test_*.py) echo "${1##*/}" ;;
     check | .ci/* | tools/check-*.sh) echo all ;;
     tests/unit/* | tests/sim/* | tests/fuzz/*) echo asan tsan ;;

@@ -126,7 +126,7 @@ tsan_modules() {
     once build_tsan || return
     with_fixed_addresses step_pytest tsan-modules "copying modules between daemons under TSan" \
         "$top/build/check-tsan" -n "$jobs" --dist loadgroup \
-        -k "not a_large_module" tests/cluster/test_modules.py
+        -k "not a_large_module" tests/cluster/lunatic/test_modules.py
 }
 
 stage_tsan() {
@@ -145,7 +145,7 @@ stage_sim() {
 }
 
 # It needs the drivers, so it belongs to the stage `clients`.
-rehearsal=tests/cluster/test_operations.py::test_programs_keep_working
+rehearsal=tests/cluster/setup/test_operations.py::test_programs_keep_working
 
 stage_cluster() {
     local -x TMPDIR=$memory_tmp
@@ -165,7 +165,7 @@ stage_files() {
     local -x TMPDIR=$memory_tmp CALLSIGN_ASAN_BUILDDIR=$top/build/check-asan
     local lone
     once build_plain || return
-    if is_among tests/cluster/test_hostile.py "${test_files[@]}"; then
+    if is_among tests/cluster/limits/test_hostile.py "${test_files[@]}"; then
         once build_asan || return
     fi
     once build_release

@@ -1,4 +1,4 @@
-/* The examples of `callsign help COMMAND`. tests/cluster/test_command_help.py runs them in this
+/* The examples of `callsign help COMMAND`. tests/cluster/command/test_command_help.py runs them in this
  * order, in one shell. */
 #include "command/options/options.h"
 

@@ -1,6 +1,6 @@
 /*
  * diskshim.c - shortens disk writes of a daemon, or lets them fail. The daemon is started with this
- * library in LD_PRELOAD (tests/cluster/test_disk_errors.py, test_power.py).
+ * library in LD_PRELOAD (tests/cluster/storage/test_disk_errors.py, test_power.py).
  *
  * strace can let a call fail but not shorten it. Here the kernel really gets fewer bytes, so the
  * rest is on the disk only if the daemon writes it again.

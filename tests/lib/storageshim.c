@@ -1,6 +1,6 @@
 /*
  * storageshim.c - gives a directory the faults of remote storage. The command is started with this
- * library in LD_PRELOAD (tests/cluster/test_snapshot_files.py).
+ * library in LD_PRELOAD (tests/cluster/backups/test_snapshot_files.py).
  *
  *   STORAGESHIM_DIRECTORY=PATH   the directory, without symbolic links
  *   STORAGESHIM=fsync or close   this call fails with ENOSPC for a written file there

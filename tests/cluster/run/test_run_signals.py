@@ -29,7 +29,7 @@ from helpers.run_signals import (
 )
 from signal_job import ROLES
 
-PAGE = pathlib.Path(__file__).parents[2] / "docs/run-reference.md"
+PAGE = pathlib.Path(__file__).parents[3] / "docs/run-reference.md"
 RECEIVERS = {"to all": ROLES, "to the group": ROLES[:2], "to the command": ROLES[:1]}
 HANGUP = "hangup"
 STATES_OF_COLUMN = {

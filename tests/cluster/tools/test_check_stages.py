@@ -59,10 +59,10 @@ def test_the_stage_seeded_collects_each_file_that_uses_the_seed():
     expected = {str(path.relative_to(TOP)) for directory in SHARED
                 for path in (TOP / directory).glob("test_*.py") if using.search(path.read_text())}
     expected.remove("tests/conformance/test_layouts.py")  # layouts-more runs it
-    expected.remove("tests/cluster/test_run.py")  # its seeded test needs the whole machine
+    expected.remove("tests/cluster/run/test_run.py")  # its seeded test needs the whole machine
     collected = collected_files("seeded")
     assert collected >= expected
-    assert "tests/cluster/test_api.py" not in collected
+    assert "tests/cluster/api/test_api.py" not in collected
 
 
 def test_a_stage_is_selected_by_its_own_directory():

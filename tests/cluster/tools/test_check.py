@@ -16,8 +16,8 @@ ALL = CI | {"clients", "lunatic"}
 STAGES = "tools/check-stages.sh"
 SCRIPTS = ("check", STAGES, "tools/check-builds.sh", "tools/check-since.sh",
            "tools/check-steps.sh", "tests/long-tests", "tests/lib/release.py")
-TESTS = ("tests/cluster/test_console.py", "tests/cluster/test_console_singletons.py",
-         "tests/cluster/test_drill.py", "tests/cluster/test_tutorial.py")
+TESTS = ("tests/cluster/console/test_console.py", "tests/cluster/console/test_console_singletons.py",
+         "tests/cluster/sandbox/test_drill.py", "tests/cluster/setup/test_tutorial.py")
 # Replaces the work of all stages. The one that FAILING names fails, and the one that OFFLINE names
 # fails in a download. The one that PROGRAM_OF names runs PROGRAM.
 QUICK_STAGES = """
@@ -108,7 +108,7 @@ def stages_run(done):
     ("client/java/pom.xml", {"java", "clients", "drill"}),
     ("lunatic/registry-api/src/lib.rs", {"lunatic", "clients", "compatibility"}),
     ("client/examples/Election.java", {"node", "java", "drill"}),
-    ("tests/cluster/test_operations.py", {"clients", "files", "tests/cluster/test_operations.py"}),
+    ("tests/cluster/setup/test_operations.py", {"clients", "files", "tests/cluster/setup/test_operations.py"}),
     ("consul/examples/café.hcl", {"consul"}),
     ("tests/docker/test_new.py", {"docker"}),
     ("tests/kubernetes/test_new.py", {"kubernetes"}),
