@@ -44,8 +44,12 @@ get_mkdocs() {
     step mkdocs-get "installing MkDocs, unless it is cached" tools/build-site --prepare
 }
 
+check_rust() {
+    step rust-version "checking the version of Rust" lunatic/runtime/check-rust
+}
+
 get_crates() {
-    step rust-version "checking the version of Rust" lunatic/runtime/check-rust &&
+    once check_rust &&
         step crates-get "downloading the crates of lunatic, unless they are cached" \
             cargo fetch --locked --target "$(cargo -vV | sed -n 's/^host: //p')" \
             --manifest-path lunatic/runtime/Cargo.toml
@@ -134,7 +138,7 @@ sanitized=(--disable-static CFLAGS='-O1 -g1' LDFLAGS=-fuse-ld=lld)
 
 build_asan() {
     local targets=all
-    if is_chosen asan; then
+    if is_chosen sanitizers; then
         targets="check TESTS=" # also builds the unit tests
     fi
     configure_and_make asan "with ASan and UBSan" "$targets" \
@@ -170,8 +174,15 @@ build_java() {
 }
 
 build_drivers() {
+    once check_rust && once build_python || return
     once build_erlang && once build_java && once get_linters || return
     step drivers "building the drivers of the clients" tests/conformance/build "$plain"
+}
+
+build_released_programs() {
+    once build_release && once build_drivers || return
+    step released-programs "building the programs of the last release with both libraries" \
+        tests/compatibility/build "$plain"
 }
 
 build_services() {

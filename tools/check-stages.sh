@@ -19,9 +19,9 @@ set_up_languages() {
 # Each stage installs only what it needs, so that the first tests run early.
 set_up_stage() { # STAGE
     local needed=release
-    if is_among "$1" "${default[@]}" site; then
+    if is_among "$1" "${default[@]}"; then
         needed= # set_up_languages has installed it
-    elif is_among "$1" "${thorough[@]}" compatibility files; then
+    elif is_among "$1" "${ci[@]}" lunatic manual tests/cluster/*; then
         needed="test"
     fi
     [ -z "$needed" ] || once install_deps "$needed" || return
@@ -32,21 +32,23 @@ set_up_stage() { # STAGE
     fi
     once generate_configure || return
     if [ "$needed" = release ]; then
-        start_background_work packages systemd archives docker
+        start_background_work packages systemd docker
     fi
 }
 
 # Starts the work of these stages that needs only CPU time and has no time limits.
 start_background_work() { # STAGE...
     local stage
+    [ "$mode" != soak ] || return 0
     for stage; do
         is_chosen "$stage" || continue
         case $stage in
         go | python) concurrently "build_$stage" ;;
-        tsan | archives) in_background "build_$stage" ;;
+        sanitizers) in_background build_tsan ;;
         docker) in_background build_archives ;;
         lunatic) once get_crates && in_background build_lunatic ;;
-        packages | systemd) in_background build_debs ;;
+        packages) in_background build_debs && in_background build_archives ;;
+        systemd) in_background build_debs ;;
         lint) in_background lint_sources ;;
         *) once build_plain && in_background "stage_$stage" ;;
         esac
@@ -77,7 +79,7 @@ stage_unit() {
 
 # pytest then need not import all other files.
 files_with_mark() { # MARK
-    grep -lF "mark.$1" tests/cluster/test_*.py
+    grep -lF "mark.$1" tests/cluster/*/test_*.py
 }
 
 stage_smoke() {
@@ -108,7 +110,7 @@ stage_essentials() {
         "${files[@]}"
 }
 
-stage_asan() {
+check_unit_with_asan() {
     once build_asan || return
     step_make asan "running the unit tests under ASan and UBSan" build/check-asan check
 }
@@ -129,7 +131,7 @@ tsan_modules() {
         -k "not a_large_module" tests/cluster/lunatic/test_modules.py
 }
 
-stage_tsan() {
+check_threads() {
     once build_tsan || return
     with_fixed_addresses step_make tsan "running the tests with threads under TSan" \
         build/check-tsan check-threads
@@ -147,51 +149,44 @@ stage_sim() {
 # It needs the drivers, so it belongs to the stage `clients`.
 rehearsal=tests/cluster/setup/test_operations.py::test_programs_keep_working
 
-stage_cluster() {
-    local -x TMPDIR=$memory_tmp
-    once build_plain && once build_asan || return
+prepare_cluster_tests() {
+    once build_plain || return
     once build_release
-    start_background_work tsan lunatic tidy # an earlier start would delay these builds
-    once get_tool prometheus && once get_tool servers && once get_tool libmicrohttpd || return
-    # test_hostile.py uses the daemon with sanitizers.
-    CALLSIGN_ASAN_BUILDDIR=$top/build/check-asan \
-        step_pytest cluster "running the tests on real daemons" "$plain" \
+    once get_tool prometheus && once get_tool servers && once get_tool libmicrohttpd
+}
+
+stage_cluster() {
+    local -x TMPDIR=$memory_tmp CALLSIGN_ASAN_BUILDDIR=$top/build/check-asan # for test_hostile.py
+    once prepare_cluster_tests && once build_asan || return
+    start_background_work sanitizers lunatic tidy # an earlier start would delay these builds
+    step_pytest cluster "running the tests on real daemons" "$plain" \
         -n "$waiting" --dist loadgroup -m "not (alone or smoke) and (released or not essential)" \
         "${without_long[@]}" --deselect "$rehearsal" tests/cluster
 }
 
-# The files of tests/cluster that ./check since has chosen, with their long tests.
-stage_files() {
+# Runs a part of tests/cluster, with its long tests.
+check_subject() { # NAME MARK-OR-NOTHING DIRECTORY
     local -x TMPDIR=$memory_tmp CALLSIGN_ASAN_BUILDDIR=$top/build/check-asan
-    local lone
-    once build_plain || return
-    if is_among tests/cluster/limits/test_hostile.py "${test_files[@]}"; then
+    once prepare_cluster_tests || return
+    if [ "$1" = limits ]; then
         once build_asan || return
     fi
-    once build_release
-    once get_tool prometheus && once get_tool servers && once get_tool libmicrohttpd || return
-    # Status 5 means that no test has the marks.
-    local wrapper=(sh -c '"$@" || [ $? -eq 5 ]' sh)
-    step_pytest files "running ${#test_files[@]} files of tests/cluster" "$plain" \
-        -n "$waiting" --dist loadgroup -m "not alone" --deselect "$rehearsal" "${test_files[@]}"
-    mapfile -t lone < <(grep -lF mark.alone "${test_files[@]}")
-    [ "${#lone[@]}" -ne 0 ] || return 0
-    step_pytest files-alone "running those that need the whole machine" "$plain" \
-        -m alone "${lone[@]}"
+    step_pytest "subject-$1" "running the tests on real daemons" "$plain" \
+        -n "$waiting" --dist loadgroup -m "${2:+$2 and }not alone" --deselect "$rehearsal" "$3"
+    local wrapper=(sh -c '"$@" || [ $? -eq 5 ]' sh) # 5 means that no test has the marks
+    step_pytest "subject-$1-alone" "running those that need the whole machine" "$plain" \
+        -m "${2:+$2 and }alone" "$3"
 }
 
-# The two suites of a release mostly wait, so they can share the machine with each other.
-run_released_tests() { # NAME
-    step_pytest "$1" "running the tests of the release" "$plain" \
-        -n 2 --dist loadgroup -m "alone and released" tests/cluster
+stage_manual() {
+    check_subject manual manual tests/cluster
 }
 
 stage_alone() {
     local -x TMPDIR=$memory_tmp
     once build_plain || return
-    once build_release
     step_pytest alone "running the tests that need the whole machine" "$plain" \
-        -m "alone and not released" tests/cluster
+        -m alone tests/cluster
 }
 
 run_long_tests() { # SUITE
@@ -206,8 +201,9 @@ stage_long() {
     once build_plain && once build_drivers && once build_release || return
     run_long_tests cluster
     run_long_tests conformance
+    run_long_tests compatibility
     tsan_modules
-    run_released_tests released
+    chaos_long_modes
 }
 
 # The longest partition lasts 15 s here, and a minute by default.
@@ -217,6 +213,12 @@ chaos() { # MODE
     step_test "chaos-$1" \
         "faults on real daemons: tests/chaos/run $1" '^chaos: (seed=|link |planted |FOUND |FAIL)' \
         env CALLSIGN_BUILDDIR="$plain" CHAOS_SECONDS=15 tests/chaos/run "$1"
+}
+
+chaos_long_modes() {
+    chaos links
+    chaos values
+    chaos self-test
 }
 
 chaos_short() {
@@ -233,7 +235,7 @@ stage_chaos() {
     chaos gateways
     chaos sharing
     # The run with locks leaves a core free.
-    if is_chosen erlang && once build_erlang; then
+    if [ "$mode" != soak ] && is_chosen erlang && once build_erlang; then
         concurrently stage_erlang
     fi
     once get_linters && once build_java || return
@@ -258,22 +260,14 @@ stage_lunatic() {
 }
 
 # The stage lint runs go vet.
-check_go() { # NAME WHAT OPTION...
-    step_test "$1" "$2" '^ok ' env --chdir=client/go CALLSIGN_BIN="$plain/callsign" \
-        go test -vet=off -count=1 -parallel "$waiting" "${@:3}" ./...
-}
-
 stage_go() {
     local -x TMPDIR=$memory_tmp
     once build_plain || return
     start_python
     once build_go || return
-    check_go go "testing the client for Go" -short
-}
-
-# The tests that -short leaves out.
-check_go_with_releases() {
-    check_go go-released "testing the client for Go with the last release" -run '^TestLastRelease'
+    step_test go "testing the client for Go" '^ok ' \
+        env --chdir=client/go CALLSIGN_BIN="$plain/callsign" \
+        go test -vet=off -count=1 -parallel "$waiting" ./...
 }
 
 stage_python() {
@@ -283,11 +277,6 @@ stage_python() {
         client/python/check "$plain" -n "$waiting"
 }
 
-check_services() {
-    step_pytest services "running the recipes in real servers" "$plain" \
-        -m "not alone" tests/services
-}
-
 # Each test starts 22 programs, and its replicas have the default election timeout.
 check_layouts() { # NAME SEEDS
     CALLSIGN_LAYOUT_SEEDS=$2 \
@@ -295,20 +284,27 @@ check_layouts() { # NAME SEEDS
         -n $((jobs * 3)) tests/conformance/test_layouts.py
 }
 
-stage_clients() {
+# Without loadgroup, one worker gets dozens of consecutive slow tests, and the others end early.
+stage_conformance() {
     local -x TMPDIR=$memory_tmp
     once build_plain && once build_drivers || return
-    once build_release && step released-drivers "building the drivers of the last release" \
-        tests/conformance/build-released "$plain"
-    concurrently check_go_with_releases
-    once check_go_with_releases
-    once build_services && concurrently check_services
-    # Without loadgroup, one worker gets dozens of consecutive slow tests, and the others end early.
     step_pytest conformance "running all clients through the same responses and faults" "$plain" \
         -n "$waiting" --dist loadgroup "${without_long[@]}" \
         --ignore tests/conformance/test_layouts.py tests/conformance
-    once build_services || return
-    once check_services
+}
+
+check_generators() {
+    get_generators || return
+    step_test generators "generating clients from openapi.json, and running them" '^ok' \
+        tests/generators/run "$plain"
+}
+
+stage_clients() {
+    local -x TMPDIR=$memory_tmp
+    once build_plain && once build_drivers && once build_services || return
+    check_generators
+    step_pytest services "running the recipes in real servers" "$plain" \
+        -m "not alone" tests/services
     check_layouts layouts 1
     step_pytest rehearsal "running the procedures of the manual while programs work" "$plain" \
         "$rehearsal"
@@ -345,34 +341,19 @@ stage_java() {
 
 stage_compatibility() {
     local -x TMPDIR=$memory_tmp
-    once build_plain && once build_drivers && once build_release || return
-    step_pytest compatibility "running the tests of the last release with the new clients" \
-        "$plain" -rfEsP tests/compatibility
+    once build_plain && once build_released_programs || return
+    step_pytest compatibility "running the last release beside this version" "$plain" \
+        -n "$waiting" --dist loadgroup "${without_long[@]}" tests/compatibility
 }
 
 # A drill mostly waits for leases, but gives no verdict on a starved machine.
-check_drill() { # NAME RUNS
-    local -x TMPDIR=$memory_tmp CALLSIGN_DRILL_RUNS=$2
+stage_drill() {
+    local -x TMPDIR=$memory_tmp
     once build_plain && once build_erlang || return
     once get_linters && once build_java || return
     step drill-build "building the programs for the drill" tests/drill/build "$plain" || return
-    step_pytest "$1" "drilling the examples, and programs with planted bugs" "$plain" \
+    step_pytest drill "drilling the examples, and programs with planted bugs" "$plain" \
         -n $((jobs * 6)) --dist loadgroup --timeout=900 tests/drill
-}
-
-stage_drill() {
-    check_drill drill 1
-}
-
-stage_site() {
-    get_mkdocs || return
-    step_test site "building the manual as a site" '^site:' tools/build-site
-}
-
-stage_generators() {
-    once build_plain && get_generators || return
-    step_test generators "generating clients from openapi.json, and running them" '^ok' \
-        tests/generators/run "$plain"
 }
 
 stage_tidy() {
@@ -381,10 +362,16 @@ stage_tidy() {
         env TIDY_CACHE="$passes/tidy" make --no-print-directory -C "$plain" tidy
 }
 
+check_site() {
+    get_mkdocs || return
+    step_test site "building the manual as a site" '^site:' tools/build-site
+}
+
 # It tests the archive, not the optimizer.
 stage_dist() {
     local -x DISTCHECK_CONFIGURE_FLAGS="--with-pic CFLAGS='$unoptimized'" CONFIG_SHELL=/bin/sh
     once build_plain || return
+    check_site
     step musl "checking the syntax with musl's headers" tools/check-musl "$plain"
     rm -f "$plain"/callsign-*.tar.xz
     step_make distcheck "building and testing from the release archive" "$plain" distcheck &&
@@ -401,26 +388,24 @@ run_sanitized_commands() {
     mkdir "$reports"
     step_pytest commands-asan "testing the gateway and callsign run with ASan and UBSan" \
         "$top/build/check-asan" -n "$waiting" --dist loadgroup -m "not (alone or released)" \
-        tests/cluster/test_{gateway,run}*.py
+        tests/cluster/{gateway/test_gateway,run/test_run}*.py
     # shellcheck disable=SC2016 # an argument of sh
     step_test asan-reports "looking for reports of the sanitizers" . \
         sh -c '! grep -rE -A 30 "ERROR: |runtime error:" "$1"' sh "$reports"
 }
 
-stage_cluster-asan() {
+check_daemons_with_asan() {
     once build_asan && once get_tool prometheus && once get_tool servers || return
     step_pytest cluster-asan "running tests on daemons with ASan and UBSan" \
         "$top/build/check-asan" -n "$waiting" --dist loadgroup \
-        tests/cluster/test_{api,datadir,failover,names,process}.py
+        tests/cluster/*/test_{api,datadir,failover,names,process}.py
     run_sanitized_commands
 }
 
-stage_chaos-more() {
-    once build_plain || return
-    once build_release
-    chaos links
-    chaos values
-    chaos self-test
+stage_sanitizers() {
+    check_unit_with_asan
+    check_daemons_with_asan
+    check_threads
 }
 
 stage_consul() {
@@ -440,12 +425,19 @@ stage_kubernetes() {
         -n "$waiting" tests/kubernetes
 }
 
-stage_packages() {
+check_debs() {
     once get_system bookworm && once get_system trixie && once get_engine || return
     once build_debs || return
     once build_release
     step_pytest packages "installing and purging packages; the commands for installing" "$plain" \
         tests/packages
+}
+
+stage_packages() {
+    check_debs
+    once build_plain && once build_archives || return
+    step_pytest archives "running the archives on a system without libraries" "$plain" \
+        tests/archives
 }
 
 # The first test also builds the image.
@@ -463,84 +455,11 @@ stage_systemd() {
         --exitfirst --timeout=1800 tests/systemd
 }
 
-stage_archives() {
-    once build_plain && once build_archives || return
-    step_pytest archives "running the archives on a system without libraries" "$plain" \
-        tests/archives
-}
-
-stage_conda-forge() {
-    once get_system bookworm || return
+stage_newcomer() {
+    once get_system bookworm && once get_system trixie || return
     step_test conda-forge "with conda-forge, as a user without sudo, apt and dpkg" \
         '^== ([0-9]+ passed|conda-forge)' \
         tests/systems/run --bare bookworm tests/systems/conda-forge
-}
-
-stage_debian13() {
-    once get_system trixie || return
     step_test debian13 "installing as an ordinary user on a minimal Debian 13" '^== newcomer' \
         tests/systems/run trixie tests/systems/newcomer
-}
-
-# --- Stages that only ./check soak runs ---------------------------------------------
-
-stage_clients-more() {
-    local -x TMPDIR=$memory_tmp
-    once build_plain && once build_drivers || return
-    CALLSIGN_CONFORMANCE_ROUNDS=100 \
-        step_pytest clients-more "running elections and watchers under 100 seeds of faults" \
-        "$plain" -n "$waiting" -k no_overlap tests/conformance
-    CALLSIGN_CONFORMANCE_PROGRAMS=300 \
-        step_pytest balancer "freezing a follower behind a balancer with 300 programs" \
-        "$plain" -k behind_a_balancer tests/conformance
-}
-
-stage_layouts-more() {
-    local -x TMPDIR=$memory_tmp
-    once build_plain && once build_drivers || return
-    check_layouts layouts-more 20
-}
-
-stage_erlang-more() {
-    local -x TMPDIR=$memory_tmp
-    once build_plain && once build_drivers || return
-    CALLSIGN_ERLANG_ROUNDS=50 \
-        step_pytest erlang-more "running Erlang singletons under 50 seeds of faults" "$plain" \
-        -n 3 tests/erlang/test_rounds.py
-}
-
-stage_drill-more() {
-    check_drill drill-more 3
-}
-
-stage_lunatic-more() {
-    local -x TMPDIR=$memory_tmp
-    once build_plain && once build_lunatic || return
-    CALLSIGN_LUNATIC_ROUNDS=30 \
-        step_pytest lunatic-more "running the chat under 30 seeds of faults" "$plain" \
-        -n 3 tests/lunatic/test_chat_rounds.py
-}
-
-run_seeded_tests() { # SUITE OPTION...
-    step_pytest "seeded-$1" "running the tests of tests/$1 that use the seed" "$plain" \
-        -p tests.lib.only_seeded -n "$waiting" --dist loadgroup -m "not alone" \
-        "${without_long[@]}" "${@:2}" "tests/$1"
-}
-
-stage_seeded() {
-    local -x TMPDIR=$memory_tmp
-    once build_plain && once build_asan && once build_drivers || return
-    once build_release
-    once get_tool prometheus && get_tool consul || return
-    CALLSIGN_ASAN_BUILDDIR=$top/build/check-asan run_seeded_tests cluster
-    # The stage layouts-more runs that file.
-    run_seeded_tests conformance --ignore tests/conformance/test_layouts.py
-    run_seeded_tests consul
-}
-
-stage_debian13-more() {
-    once get_system trixie || return
-    step_test debian13-more "testing on a minimal Debian 13" '^== [0-9]+ passed' \
-        tests/systems/run trixie env CALLSIGN_SEED="${CALLSIGN_SEED:-1}" \
-        ./check unit smoke essentials lint sim cluster erlang
 }

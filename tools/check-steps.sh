@@ -56,9 +56,9 @@ report_times() {
     [ "${#times[@]}" -ne 0 ] || return 0
     printf '%s\n' "${times[@]}" | awk '
         function row(name, elapsed, cpu) {
-            printf "   %-14s %7.1f %7.1f\n", name, elapsed / 60, cpu / 60
+            printf "   %-24s %7.1f %7.1f\n", name, elapsed / 60, cpu / 60
         }
-        BEGIN { printf "== %-14s %7s %7s\n", "minutes", "elapsed", "CPU" }
+        BEGIN { printf "== %-24s %7s %7s\n", "minutes", "elapsed", "CPU" }
         { row($1, $2, $3); all_elapsed += $2; all_cpu += $3 }
         END { row("total", all_elapsed, all_cpu) }'
 }

@@ -67,7 +67,9 @@ def pytest_configure(config):
         os.setsid()
     config.addinivalue_line("markers", "alone: measures how soon something happens, or uses "
                                        "all cores, so that nothing else may run beside it")
-    config.addinivalue_line("markers", "smoke: one of the quick tests that ./check fast runs")
+    config.addinivalue_line("markers", "smoke: one of the quick tests that ./check runs first")
+    config.addinivalue_line("markers", "manual: runs or reads pages of the manual, so that a "
+                                       "change of a page selects it")
     config.addinivalue_line("markers", "essential: ./check runs it, unless it needs a release or "
                                        "the whole machine")
     config.addinivalue_line("markers", "released: uses the programs of a release (automatic)")

@@ -15,6 +15,8 @@ import pytest
 import api
 import cluster as clusters
 
+pytestmark = pytest.mark.manual
+
 PAGES = [clusters.TOP / "docs/api.md", *sorted((clusters.TOP / "docs/api").glob("*.md"))]
 ROUTE = re.compile(r'^ROUTE\(\w+,\s+"(\w+)",\s+"([^"]+)",\s+\w+,\s+ROLE_(\w+)', re.M)
 # A section about a route begins with its method, its path and the token that it needs.

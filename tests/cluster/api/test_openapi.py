@@ -20,6 +20,8 @@ import cluster as clusters
 import fixtures
 from helpers.openapi import DOCUMENT, METHODS, OPERATIONS, check_answer, jsonschema, resolve
 
+pytestmark = pytest.mark.manual
+
 hypothesis = pytest.importorskip("hypothesis")
 st = hypothesis.strategies
 # Hypothesis stores its tables of Unicode here instead of in the current folder.

@@ -14,6 +14,8 @@ import api
 import cluster as clusters
 from command import DONE, FAILED, UNAVAILABLE, USAGE, callsign, on_terminal, script, url
 
+pytestmark = pytest.mark.manual
+
 
 @pytest.fixture
 def new_replica(new_cluster):

@@ -15,6 +15,8 @@ from command import FAILED, UNAVAILABLE, callsign
 from managed import Managed
 from operations import PAGES, READY, commands
 
+pytestmark = pytest.mark.manual
+
 HEADING = "After the loss of all hosts"
 HOLDER = {"node_id": 3, "process_id": 42}
 

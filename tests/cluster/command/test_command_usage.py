@@ -8,6 +8,8 @@ import pytest
 import cluster as clusters
 from command import DONE, UNAVAILABLE, USAGE, callsign, on_terminal, script, url
 
+pytestmark = pytest.mark.manual
+
 
 def test_each_time_of_the_command_takes_a_sum():
     page = (clusters.TOP / "docs/callsign.1").read_text().replace("\\-", "-")

@@ -6,6 +6,8 @@ import pytest
 
 import cluster as clusters
 
+pytestmark = pytest.mark.manual
+
 
 def statuses(program):
     """Returns {status: text} from the help of the program."""

@@ -5,6 +5,8 @@ import re
 import socket
 import subprocess
 
+import pytest
+
 import api
 import cluster as clusters
 import links
@@ -25,6 +27,8 @@ from helpers.holders import Runner
 from helpers.servers import find_server
 from helpers.tokens import new_token
 from helpers.upgrades import wait_switched
+
+pytestmark = pytest.mark.manual
 
 NGINX = """
 daemon off; master_process off; pid nginx.pid; events {}

@@ -12,6 +12,8 @@ import yaml
 import api
 import cluster as clusters
 
+pytestmark = pytest.mark.manual
+
 CHART = clusters.TOP / "deploy/helm/callsign"
 INVALID = 2
 

@@ -24,6 +24,8 @@ import cluster as clusters
 import lunatic
 from helpers.monitoring import DEPLOY, names_exposed, names_in, needs, read_all_metrics
 
+pytestmark = pytest.mark.manual
+
 TESTS = sorted((DEPLOY / "prometheus").glob("*.test.yaml"))
 SO_TIMESTAMP = 29
 

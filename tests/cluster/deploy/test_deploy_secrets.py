@@ -12,6 +12,8 @@ import pytest
 import api
 import cluster as clusters
 
+pytestmark = pytest.mark.manual
+
 TOP = clusters.TOP
 SHOWN = [TOP / name for name in ("README.md", "CONTRIBUTING.md", "quickstart")] + [
     path for folder in ("deploy", "docs") for path in sorted((TOP / folder).rglob("*"))

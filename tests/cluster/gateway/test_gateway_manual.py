@@ -13,6 +13,8 @@ import cluster as clusters
 from helpers.monitoring import needs
 from helpers.tutorial import BLOCK, COMMAND, Reader, Terminal
 
+pytestmark = pytest.mark.manual
+
 DOCS = clusters.TOP / "docs"
 PAGES = [page for page in sorted(DOCS.glob("consul/*.md"))
          if "```console" in page.read_text(encoding="utf-8")]

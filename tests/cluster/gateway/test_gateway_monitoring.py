@@ -13,6 +13,8 @@ from helpers.gateway_keys import fill_quota, logged, wait_logged
 from helpers.monitoring import DEPLOY, names_exposed, names_in, needs
 from helpers.tokens import token_file
 
+pytestmark = pytest.mark.manual
+
 
 def metric(gateway: Gateway, series: str) -> float:
     with api.Api(gateway.port) as connection:

@@ -14,6 +14,8 @@ import sandboxes
 from command import UNAVAILABLE
 from helpers.c_programs import ANSWERS, HAMMER, is_sanitized, needs_check, urls
 
+pytestmark = pytest.mark.manual
+
 EXAMPLES = clusters.BUILD / "client" / "examples"
 # The release was tested for two minutes, with a leader killed every five seconds.
 SECONDS = int(os.environ.get("CALLSIGN_HAMMER_SECONDS", "14"))

@@ -8,6 +8,8 @@ import pytest
 import api
 import cluster as clusters
 
+pytestmark = pytest.mark.manual
+
 PAGE = (clusters.TOP / "client/c/README.md").read_text(encoding="utf-8")
 IS_SANITIZED = "-fsanitize" in (clusters.BUILD / "config.log").read_text(errors="replace")
 

@@ -17,6 +17,8 @@ from helpers.locks import queue
 from helpers.upgrades import wait_switched
 from teams import request_bytes
 
+pytestmark = pytest.mark.manual
+
 TERMS = {"ttl_ms": teams.TTL_MS}
 
 

@@ -23,6 +23,8 @@ from helpers.monitoring import (
 from helpers.upgrades import wait_switched
 from members import Grown, join, put_member, remove_member
 
+pytestmark = pytest.mark.manual
+
 # The metrics for finding the cause of a slow request, in the order of its way.
 PARTS = {
     "request": ["callsign_http_requests_total", "callsign_http_request_duration_seconds_count"],

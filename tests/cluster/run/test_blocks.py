@@ -13,6 +13,8 @@ import cluster as clusters
 from command import url
 from helpers.c_programs import is_sanitized
 
+pytestmark = pytest.mark.manual
+
 
 def read_page(name: str) -> str:
     return (clusters.TOP / "docs" / name).read_text(encoding="utf-8")

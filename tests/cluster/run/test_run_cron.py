@@ -15,6 +15,8 @@ from helpers.run_candidates import await_waiters
 from helpers.run_records import endings
 from helpers.tutorial import manual_line
 
+pytestmark = pytest.mark.manual
+
 OVERRUN = 124
 
 

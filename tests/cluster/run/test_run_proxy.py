@@ -8,12 +8,16 @@ import subprocess
 import sys
 from collections.abc import Iterator
 
+import pytest
+
 import cluster as clusters
 from command import callsign, url
 from helpers.monitoring import needs
 from helpers.run_candidates import await_waiters, candidate
 from helpers.run_services import steer
 from helpers.tutorial import manual_line
+
+pytestmark = pytest.mark.manual
 
 HOST = "127.0.0.1"
 UNAVAILABLE = "status 503"

@@ -17,6 +17,8 @@ from helpers.run_processes import AS_PROCESS_1, children
 from helpers.run_records import endings
 from helpers.run_services import Manager, remove
 
+pytestmark = pytest.mark.manual
+
 UNFINISHED = 124
 SUCCESS = [("succeeded", "exit status 0")]
 LONG_GRACE = ("--stop-timeout", "1h")

@@ -21,6 +21,8 @@ from helpers.run_services import remove, steer
 from helpers.servers import find_server
 from helpers.tutorial import manual_line
 
+pytestmark = pytest.mark.manual
+
 # A request lasts until its client sends the body.
 APPLICATION = """
 import os

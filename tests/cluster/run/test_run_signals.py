@@ -29,6 +29,8 @@ from helpers.run_signals import (
 )
 from signal_job import ROLES
 
+pytestmark = pytest.mark.manual
+
 PAGE = pathlib.Path(__file__).parents[3] / "docs/run-reference.md"
 RECEIVERS = {"to all": ROLES, "to the group": ROLES[:2], "to the command": ROLES[:1]}
 HANGUP = "hangup"

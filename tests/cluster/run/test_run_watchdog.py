@@ -15,6 +15,8 @@ from command import DONE, UNHEALTHY, url
 from helpers.run_services import Manager
 from helpers.run_signals import Run, occupy
 
+pytestmark = pytest.mark.manual
+
 PING = "WATCHDOG=1"
 NOBODY = 65534
 # It prints its socket, and sends each line of its input there. "|" stands for a newline.

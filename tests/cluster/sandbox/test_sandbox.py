@@ -19,6 +19,8 @@ import cluster as clusters
 import sandboxes
 from sandboxes import processes_in
 
+pytestmark = pytest.mark.manual
+
 PAGE = (clusters.TOP / "docs" / "failover-testing.md").read_text()
 ENTRY = {"name": "a", "node_id": 1, "process_id": 1}
 

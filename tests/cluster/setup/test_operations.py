@@ -13,6 +13,8 @@ import release
 from helpers.monitoring import needs
 from operations import BOOTSTRAP, READY
 
+pytestmark = pytest.mark.manual
+
 RUN_ELSEWHERE = (operations.LUNATIC_PAGE, operations.SERVICES_PAGE, operations.SHARING_PAGE,
                  operations.MAINTENANCE_PAGE)
 PAGES = [page for page in operations.PAGES if page not in RUN_ELSEWHERE]

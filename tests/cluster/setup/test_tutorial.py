@@ -16,6 +16,8 @@ import api
 import cluster as clusters
 from helpers.tutorial import BLOCK, Reader, Terminal, without_times
 
+pytestmark = pytest.mark.manual
+
 PAGE = (clusters.TOP / "docs/tutorial.md").read_text(encoding="utf-8")
 SHOWN = re.compile(r"^#> (.*\n)", re.M)
 KILLED_JOB = re.compile(r"^bash: line \d+: +\d+ Killed .*\n", re.M)

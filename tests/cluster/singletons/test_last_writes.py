@@ -10,6 +10,8 @@ from command import script, url
 from helpers.run_services import service
 from helpers.upgrades import wait_switched
 
+pytestmark = pytest.mark.manual
+
 # It prints its checkpoint at each start. Its last write is late, and has no guard.
 SERVICE = f"""
 trap 'sleep 1; "{clusters.COMMAND}" value set offset last --unguarded >/dev/null &&

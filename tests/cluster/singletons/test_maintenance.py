@@ -21,6 +21,8 @@ from cluster import eventually
 from command import DONE, callsign, url
 from helpers.upgrades import wait_switched
 
+pytestmark = pytest.mark.manual
+
 PAGE = (clusters.TOP / "docs/operations/maintenance.md").read_text(encoding="utf-8")
 SERVICES = ["mailer", "indexer", "billing", "search", "scheduler", "importer"]
 JOBS = ["report", "backup"]

@@ -10,20 +10,22 @@ import pytest
 import cluster as clusters
 
 DEFAULT = {"lint", "unit", "smoke", "essentials", "go", "python", "sim"}
-CI = DEFAULT | {"cluster", "chaos", "erlang", "node", "java", "asan", "cluster-asan", "tsan",
-                "tidy", "alone"}
+CI = DEFAULT | {"cluster", "conformance", "compatibility", "chaos", "erlang", "node", "java",
+                "sanitizers", "tidy", "alone"}
 ALL = CI | {"clients", "lunatic"}
+OF_A_CLIENT = {"conformance", "compatibility", "clients"}
 STAGES = "tools/check-stages.sh"
-SCRIPTS = ("check", STAGES, "tools/check-builds.sh", "tools/check-since.sh",
+SOAK = "tools/check-soak.sh"  # ./check reads it last
+SCRIPTS = ("check", STAGES, SOAK, "tools/check-builds.sh", "tools/check-since.sh",
            "tools/check-steps.sh", "tests/long-tests", "tests/lib/release.py")
-TESTS = ("tests/cluster/console/test_console.py", "tests/cluster/console/test_console_singletons.py",
-         "tests/cluster/sandbox/test_drill.py", "tests/cluster/setup/test_tutorial.py")
+CONSOLE, GATEWAY, SANDBOX, SETUP = (
+    f"tests/cluster/{subject}" for subject in ("console", "gateway", "sandbox", "setup"))
+TESTS = tuple(f"{subject}/test_old.py" for subject in (CONSOLE, GATEWAY, SANDBOX, SETUP))
 # Replaces the work of all stages. The one that FAILING names fails, and the one that OFFLINE names
 # fails in a download. The one that PROGRAM_OF names runs PROGRAM.
 QUICK_STAGES = """
 needing_root=()
 machine_lock=$top/../lock
-SECONDS=${BEGINS_AT:-0}
 set_up_languages() { true; }
 set_up_stage() { true; }
 quick() {
@@ -33,10 +35,10 @@ quick() {
     "${PROGRAM_OF-}") step_test "$1" what . sh -c "$PROGRAM" ;;
     esac
 }
-for name in "${default[@]}" "${thorough[@]}" "${extensive[@]}" "${searching[@]}" "${seeded[@]}"; do
-    eval "stage_$name() { quick $name; }"
+for name in "${default[@]}" "${ci[@]}" "${programs[@]}" "${systems[@]}"; do
+    eval "stage_$name() { quick $name; }; soak_$name() { quick $name; }"
 done
-stage_files() { echo "files: ${test_files[*]}"; }
+check_subject() { echo "subject: $*"; }
 """
 
 
@@ -51,7 +53,7 @@ class Checkout:
         for name in SCRIPTS:
             self.write(name, (clusters.TOP / name).read_text())
         (self.top / "check").chmod(0o755)
-        self.write(STAGES, (self.top / STAGES).read_text() + QUICK_STAGES)
+        self.write(SOAK, (self.top / SOAK).read_text() + QUICK_STAGES)
         self.write(".gitignore", "build\n")
         self.git("init")
         self.commit(*TESTS)
@@ -101,21 +103,21 @@ def stages_run(done):
     ("src/core/core.c", ALL),
     ("an unknown/file", ALL),
     ("raft_fsm/snapshots/snapshot.c", ALL),
-    ("client/c/text.c", ALL | {"compatibility"}),
-    ("client/go/locker.go", {"clients", "compatibility"}),
-    ("client/erlang/callsign/src/callsign.erl", {"erlang", "clients", "compatibility"}),
-    ("client/node/src/index.js", {"node", "clients", "drill"}),
-    ("client/java/pom.xml", {"java", "clients", "drill"}),
-    ("lunatic/registry-api/src/lib.rs", {"lunatic", "clients", "compatibility"}),
+    ("client/c/text.c", ALL),
+    ("client/go/locker.go", OF_A_CLIENT),
+    ("client/erlang/callsign/src/callsign.erl", OF_A_CLIENT | {"erlang"}),
+    ("client/node/src/index.js", OF_A_CLIENT | {"node", "drill"}),
+    ("client/java/pom.xml", OF_A_CLIENT | {"java", "drill"}),
+    ("lunatic/registry-api/src/lib.rs", {"lunatic", "conformance", "clients"}),
     ("client/examples/Election.java", {"node", "java", "drill"}),
-    ("tests/cluster/setup/test_operations.py", {"clients", "files", "tests/cluster/setup/test_operations.py"}),
+    (f"{SETUP}/test_operations.py", {"clients", SETUP}),
     ("consul/examples/café.hcl", {"consul"}),
     ("tests/docker/test_new.py", {"docker"}),
     ("tests/kubernetes/test_new.py", {"kubernetes"}),
-    ("command/drill/judge.c", {"drill", "files", TESTS[2]}),
-    ("http/console/dom.js", {"files", *TESTS[:2]}),
-    ("docs/tutorial.md", {"files", TESTS[3]}),
-    ("tests/cluster/test_new.py", {"files", "tests/cluster/test_new.py"}),
+    ("command/drill/judge.c", {"drill", SANDBOX}),
+    ("http/console/dom.js", {CONSOLE, GATEWAY}),
+    ("docs/tutorial.md", {"manual"}),
+    ("tests/cluster/new/test_new.py", {"tests/cluster/new"}),
     ("CHANGELOG.md", set()),
 ])
 def test_what_a_change_needs(checkout, path, needed):
@@ -130,22 +132,26 @@ def test_uncommitted_and_deleted_files_count(checkout):
     checkout.git("rm", TESTS[0])
     checkout.write("tests/generators/new")
     checkout.write(TESTS[3], "changed again")
-    assert checkout.listed("since", "HEAD") >= {"erlang", "generators", TESTS[3]}
-    assert TESTS[0] not in checkout.listed("since", "HEAD")
+    assert checkout.listed("since", "HEAD") >= {"erlang", "clients", SETUP}
+    assert CONSOLE not in checkout.listed("since", "HEAD")
 
 
-def test_each_stage_and_file_runs_once(checkout):
+def test_each_stage_and_folder_runs_once(checkout):
     checkout.commit("src/main.c", "client/go/lock.go", "command/drill/judge.c")
     checkout.write(TESTS[2], "changed again")
     done = checkout.check("since", "HEAD~")
     assert done.returncode == 0
-    assert sorted(stages_run(done)) == sorted(ALL | {"compatibility", "drill", "files"})
-    assert f"files: {TESTS[2]}\n" in done.stdout
+    assert sorted(stages_run(done)) == sorted(ALL | {"drill", SANDBOX})
+    assert f"subject: sandbox  {SANDBOX}\n" in done.stdout
+
+
+def test_a_folder_can_be_named_as_a_shell_completes_it(checkout):
+    assert stages_run(checkout.check(f"{SETUP}/")) == [SETUP]
 
 
 def test_ci_runs_its_whole_list_each_time(checkout):
-    late = checkout.check("ci", BEGINS_AT="5000")
-    assert (late.returncode, set(stages_run(late))) == (0, CI)
+    done = checkout.check("ci")
+    assert (done.returncode, set(stages_run(done))) == (0, CI)
     failed = checkout.check("ci", FAILING="chaos")
     assert (failed.returncode, set(stages_run(failed))) == (1, CI)
 
@@ -192,43 +198,37 @@ def test_steps_run_under_the_lock(checkout, program):
     assert "== 1 passed, 0 failed" in done.stdout
 
 
-def test_soak_draws_new_seeds_until_a_failure(checkout, folder):
-    done = checkout.check("soak", "60", PROGRAM_OF="clients-more",
-                          PROGRAM="echo $CALLSIGN_SEED >>../seeds; [ $(wc -l <../seeds) = 1 ]")
-    assert done.returncode == 1
-    first, second = (folder / "seeds").read_text().split()
-    assert first != second
-    assert f"to repeat this stage: CALLSIGN_SEED={second} ./check clients-more" in done.stdout
-    assert set(re.findall(r"== soak: .* (\S+)", done.stdout)) == checkout.listed("soak")
+def test_soak_draws_a_seed_and_says_how_to_repeat_it(checkout):
+    seeds = set()
+    for _ in range(2):
+        done = checkout.check("soak", PROGRAM_OF="chaos", PROGRAM='echo "got $CALLSIGN_SEED"; false')
+        assert (done.returncode, set(stages_run(done))) == (1, checkout.listed("soak"))
+        seed = re.search(r"got (\d+)", done.stdout)[1]
+        assert f"to repeat this stage: CALLSIGN_SEED={seed} ./check soak chaos" in done.stdout
+        seeds.add(seed)
+    assert len(seeds) == 2
 
 
-def test_the_soak_of_a_release_runs_each_seeded_stage_once(checkout):
-    done = checkout.check("soak", "release")
-    assert done.returncode == 0
-    stages = re.findall(r"== soak: CALLSIGN_SEED=\d+ ./check (\S+)", done.stdout)
-    assert sorted(stages) == sorted(checkout.listed("soak", "release"))
-    assert "cluster" not in stages
-    assert checkout.check("soak", "release", FAILING="chaos").returncode == 1
+def test_soak_repeats_a_stage_with_a_given_seed(checkout):
+    done = checkout.check("soak", "chaos", CALLSIGN_SEED="17", PROGRAM_OF="chaos",
+                          PROGRAM='[ "$CALLSIGN_SEED" = 17 ]')
+    assert (done.returncode, stages_run(done)) == (0, ["chaos"])
 
 
-def test_soak_begins_nothing_after_its_time(checkout):
-    done = checkout.check("soak", "1", BEGINS_AT="60")
-    assert done.returncode == 0
-    assert done.stdout.startswith("== soak: no time was left for clients-more ")
-
-
-@pytest.mark.parametrize("words", ["soak", "soak 0", "soak 1h", "soak 5 unit", "prepare unit",
-                                   "soak release 5", "upgrade-0.0.1", "since", "since absent",
-                                   "since --cached", "since HEAD unit", "files"])
+@pytest.mark.parametrize("words", ["soak 5", "soak unit", "prepare unit", "upgrade-0.0.1", "since",
+                                   "since absent", "since --cached", "since HEAD unit",
+                                   "tests/cluster/absent"])
 def test_wrong_arguments_are_refused(checkout, words):
     assert checkout.check(*words.split()).returncode == 2
 
 
-def test_stages_outside_of_the_levels_have_names(checkout):
-    assert checkout.listed("tidy-all") == {"tidy"}
+def test_each_stage_is_in_one_list_and_in_the_help(checkout):
+    stages = re.findall(r"^stage_(\S+)\(\)", (checkout.top / STAGES).read_text(), re.M)
+    listed = checkout.check("--list", "ci", "programs", "systems").stdout.split()
+    assert sorted([*listed, "manual"]) == sorted(stages)  # manual is a part of cluster
+    assert set(stages) <= set(re.findall(r"\w+", checkout.check("--help").stdout))
 
 
-def test_full_and_soak_have_every_stage(checkout):
-    stages = re.findall(r"^stage_(\S+)\(\)", (checkout.top / STAGES).read_text(), re.MULTILINE)
-    listed = checkout.listed("full") | checkout.listed("soak") | checkout.listed("soak", "release")
-    assert listed == set(stages) - {"files"}
+def test_soak_has_all_its_stages(checkout):
+    stages = re.findall(r"^soak_(\S+)\(\)", (checkout.top / SOAK).read_text(), re.M)
+    assert checkout.listed("soak") == set(stages)
