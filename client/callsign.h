@@ -33,7 +33,7 @@
  *      CALLSIGN_AT_LEAST, and wait_ms of a get only with has_after or until_registered.
  *   5. A write of a name or value whose call has returned, even as UNKNOWN, never
  *      replaces a later change by the same handle or its branches. Concurrent calls
- *      have no order. This needs a cluster that is newer than release 0.11.0.
+ *      have no order.
  *
  * Local mode: a handle without endpoints has its own registry in this process.
  * The calls for names, claims, nodes and watches work there too, and never return
@@ -784,9 +784,9 @@ uint64_t callsign_keeper_incarnation(const struct callsign_keeper *k);
  * same process. After UNKNOWN the name is not registered again.
  *
  * If another client replaces or removes a remembered name, the keeper reports NAME_TAKEN within
- * ttl_ms, and does not take it back. This needs a cluster that is newer than release 0.11.0, and
- * does not apply in local mode. To find such names, the keeper looks up all of its own. It also
- * does so after it has itself removed one without has_if_owner.
+ * ttl_ms, and does not take it back. This does not apply in local mode. To find such names, the
+ * keeper looks up all of its own. It also does so after it has itself removed one without
+ * has_if_owner.
  */
 enum callsign_result callsign_keeper_put(struct callsign_keeper *k, const struct callsign_put *put,
                                          struct callsign_answer *ret_answer);

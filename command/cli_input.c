@@ -153,8 +153,6 @@ static bool sets_whole_key(const struct cli_input *f, size_t i)
 /* Returns the index after the last operation of the group that begins at `from`. */
 static size_t find_group_end(const struct options *o, const struct cli_input *f, size_t from)
 {
-    /* Replicas of 0.11.0 count the guard. */
-    const size_t count_max = CALLSIGN_BATCH_MAX - count_guards(f);
     size_t values_bytes = 0;
     size_t names_bytes = 0;
     size_t to;
@@ -165,7 +163,7 @@ static size_t find_group_end(const struct options *o, const struct cli_input *f,
     if (f->guard.name != NULL) {
         names_bytes = strnlen(f->guard.name, CALLSIGN_NAME_MAX);
     }
-    for (to = from; to < f->count && to - from < count_max; to++) {
+    for (to = from; to < f->count && to - from < CALLSIGN_BATCH_MAX; to++) {
         if (sets_whole_key(f, to)) {
             break;
         }
@@ -230,11 +228,6 @@ static enum callsign_result run_group(struct cli_state *r, const struct cli_inpu
     ops[0] = f->guard;
     memcpy(ops + guards, f->ops + from, (to - from) * sizeof(ops[0]));
     if (callsign_batch(r->c, &batch, results, &refused, &r->answer) != CALLSIGN_DONE) {
-        if (batch.ops_count > CALLSIGN_BATCH_MAX && strcmp(r->answer.code, "bad_json") == 0) {
-            (void)call_finish(&r->answer, CALLSIGN_INVALID, "bad_request",
-                              "replicas of 0.11.0 take only 127 operations with a guard: upgrade "
-                              "them, or use --chunk or --unguarded");
-        }
         cli_explain_guard(r);
         if (r->answer.result == CALLSIGN_REFUSED && refused >= guards) {
             (void)cli_input_refuse(r, CALLSIGN_REFUSED, f->numbers[from + refused - guards],

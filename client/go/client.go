@@ -16,7 +16,7 @@
 //
 // If the context ended the request, the last two also match the error of the context. Test for
 // ErrUnknown first: a cancelled write may have been applied. But a write whose call has returned never
-// replaces a later change by the same client, unless the replicas still run release 0.11.0.
+// replaces a later change by the same client.
 //
 // # Time limits
 //

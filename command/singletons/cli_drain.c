@@ -218,12 +218,6 @@ static bool check_host(struct cli_state *r, struct drain_call *d)
     return true;
 }
 
-/* During an upgrade, the replicas cannot make this check. */
-static bool check_old_cluster(struct cli_state *r, const struct drain_call *d)
-{
-    return d->record.is_modern || r->o->force || drain_hosts_check_majority(r);
-}
-
 /* Never shortens a drain that exists. */
 static bool begin_drain(struct cli_state *r, struct drain_call *d)
 {
@@ -232,9 +226,6 @@ static bool begin_drain(struct cli_state *r, struct drain_call *d)
     }
     if (d->record.left_ms >= choose_ttl(r->o)) {
         return true;
-    }
-    if (d->record.state == DRAIN_RECORD_ABSENT && !check_old_cluster(r, d)) {
-        return false;
     }
     return drain_record_begin(r, &d->record, choose_ttl(r->o));
 }
@@ -451,7 +442,7 @@ static enum drain_progress take_turn(struct cli_state *r, struct drain_call *d)
     if (has_open_move(e)) {
         return DRAIN_WORKING;
     }
-    if (!check_old_cluster(r, d) || !drain_record_confirm(r, &d->record, r->o->for_ms)) {
+    if (!drain_record_confirm(r, &d->record, r->o->for_ms)) {
         return drain_record_risks_majority(r) ? DRAIN_RISKY : DRAIN_UNREADABLE;
     }
     return d->record.state == DRAIN_RECORD_PRESENT ? DRAIN_EMPTY : DRAIN_ENDED;
@@ -619,7 +610,6 @@ static bool identify_host(struct cli_state *r, struct drain_call *d)
 {
     const enum drain_host_verdict verdict = drain_hosts_judge(r);
 
-    d->record.is_modern = verdict != DRAIN_HOST_UNCHECKED;
     d->evacuation.is_host_listed = verdict == DRAIN_HOST_KNOWN;
     d->evacuation.is_host_known = r->o->any_host;
     return verdict != DRAIN_HOST_FAILED;
@@ -645,10 +635,7 @@ static bool await_safety(const struct cli_state *r, const struct drain_call *d,
 
 static void warn_of_majority(const struct options *o, const struct drain_record *record)
 {
-    if (!record->is_modern) {
-        cli_warn("warning: the replicas can check neither the host's name nor the majority",
-                 "upgrade all replicas");
-    } else if (record->lacks_majority) {
+    if (record->lacks_majority) {
         print_say(stderr,
                   "callsign: warning: the cluster has no majority without %s, so all singletons "
                   "stop if that is switched off",

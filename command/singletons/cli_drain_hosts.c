@@ -141,63 +141,12 @@ static void refuse_host(struct cli_state *r, const struct host_search *s)
     text_fini(&message);
 }
 
-static unsigned count_voters(const struct json_doc *doc)
-{
-    const unsigned list = json_doc_member(doc, 0, "members");
-    unsigned voters = 0;
-
-    for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE;
-         i = json_doc_after(doc, list, i)) {
-        voters += json_doc_equals(doc, i, "role", "voter");
-    }
-    return voters;
-}
-
-bool drain_hosts_check_majority(struct cli_state *r)
-{
-    struct host_search drained = {.wanted = r->o->host};
-    struct cli_body body;
-
-    if (!search_list(r, &drained, "/api/drains", "drains")) {
-        return false;
-    }
-    if (cli_fetch(r, "/api/cluster", &body)) {
-        const bool is_healthy = json_doc_equals(&body.doc, 0, "health", "ok");
-        const unsigned voters = count_voters(&body.doc);
-        const unsigned hosts = drained.count + drained.has_more + !drained.is_found;
-        char why[CALLSIGN_MESSAGE_MAX];
-
-        (void)snprintf(why, sizeof(why), "the cluster can spare %u of its %u voters%s",
-                       (voters - 1) / 2, voters, hosts > 1 ? ", and other hosts are drained" : "");
-        if (!is_healthy) {
-            (void)json_doc_string(&body.doc, 0, "why", why, sizeof(why));
-        }
-        if (!is_healthy || (voters > 1 && 2 * hosts >= voters)) {
-            handover_refuse(r, "majority_at_risk",
-                            "%.300s; until all replicas are upgraded, any host may have a "
-                            "voter. --force skips this check",
-                            why);
-        }
-    }
-    cli_free_body(&body);
-    return r->answer.result == CALLSIGN_DONE;
-}
-
 enum drain_host_verdict drain_hosts_judge(struct cli_state *r)
 {
     struct host_search s = {.wanted = r->o->host};
 
     if (!search_list(r, &s, "/api/hosts", "hosts")) {
-        if (!call_is_unsupported(&r->answer)) {
-            return DRAIN_HOST_FAILED;
-        }
-        if (r->o->when_safe && !r->o->force) {
-            (void)call_finish(&r->answer, CALLSIGN_UNAVAILABLE, "upgrade_in_progress",
-                              "--when-safe cannot check the majority: upgrade all replicas");
-            return DRAIN_HOST_FAILED;
-        }
-        (void)call_finish(&r->answer, CALLSIGN_DONE, "", "");
-        return DRAIN_HOST_UNCHECKED;
+        return DRAIN_HOST_FAILED;
     }
     if (!s.is_found && !search_list(r, &s, "/api/drains", "drains")) {
         return DRAIN_HOST_FAILED;

@@ -15,14 +15,9 @@
 enum drain_host_verdict {
     DRAIN_HOST_FAILED, /* r->answer has the reason */
     DRAIN_HOST_KNOWN,
-    DRAIN_HOST_ACCEPTED,  /* by --any-host */
-    DRAIN_HOST_UNCHECKED, /* the cluster has the feature level of release 0.11.0 */
+    DRAIN_HOST_ACCEPTED, /* by --any-host */
 };
 
 enum drain_host_verdict drain_hosts_judge(struct cli_state *r);
-/* Stands in for the cluster's check of its majority after DRAIN_HOST_UNCHECKED. Returns false and
- * sets r->answer if the cluster is not healthy, or could not spare a voter on this host and on each
- * drained one. */
-bool drain_hosts_check_majority(struct cli_state *r);
 
 #endif

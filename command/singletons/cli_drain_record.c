@@ -148,8 +148,7 @@ static bool fetch_drains(struct cli_state *r, const char *host, struct cli_body 
     return r->answer.result == CALLSIGN_DONE;
 }
 
-static bool is_own_drain(const struct options *o, const struct drain_record *d,
-                         const struct json_doc *doc, unsigned drain)
+static bool is_own_drain(const struct options *o, const struct json_doc *doc, unsigned drain)
 {
     char by[WORD_BYTES] = "", token_name[WORD_BYTES] = "";
 
@@ -158,7 +157,7 @@ static bool is_own_drain(const struct options *o, const struct drain_record *d,
     }
     (void)json_doc_string(doc, drain, "by", by, sizeof(by));
     (void)json_doc_string(doc, 0, "token_name", token_name, sizeof(token_name));
-    return !json_doc_has(doc, drain, "reason") && (!d->is_modern || strcmp(by, token_name) == 0);
+    return !json_doc_has(doc, drain, "reason") && strcmp(by, token_name) == 0;
 }
 
 static void take_drain(const struct options *o, struct drain_record *d, const struct json_doc *doc,
@@ -183,7 +182,7 @@ static void take_drains(const struct options *o, struct drain_record *d, const s
     d->others = 0;
     for (unsigned i = json_doc_first(doc, list); i != JSON_DOC_NONE;
          i = json_doc_after(doc, list, i)) {
-        if (is_own_drain(o, d, doc, i)) {
+        if (is_own_drain(o, doc, i)) {
             own = i;
         } else {
             d->others++;
@@ -220,7 +219,7 @@ static bool post_drain(struct cli_state *r, struct drain_record *d, uint64_t ttl
     handover_put_given(&json, "{\"host\":", r->o->host);
     handover_put_given(&json, ",\"reason\":", r->o->reason);
     call_put_number(&json, ",\"ttl_ms\":", ttl_ms);
-    if (is_checked && d->is_modern) {
+    if (is_checked) {
         text_put_string(&json, r->o->force ? ",\"force\":true" : ",\"check\":true");
     }
     text_put_string(&json, must_exist ? ",\"existing\":true}" : "}");
@@ -298,10 +297,6 @@ bool drain_record_end(struct cli_state *r, struct drain_record *d, bool *ret_has
         set_state(r->o, d, DRAIN_RECORD_ABSENT);
     } else if (r->answer.result != CALLSIGN_UNKNOWN) {
         set_state(r->o, d, former);
-    }
-    if (r->o->all && strcmp(r->answer.code, "bad_query") == 0) {
-        (void)call_finish(&r->answer, CALLSIGN_UNAVAILABLE, "upgrade_in_progress",
-                          "--all needs upgraded replicas; until then, give each --reason");
     }
     cli_free_body(&body);
     text_fini(&path);

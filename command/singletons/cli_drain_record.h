@@ -22,7 +22,6 @@ enum drain_record_state {
 /* The drain as it was last seen. Begins zeroed. Times are those of the cluster. */
 struct drain_record {
     enum drain_record_state state;
-    bool is_modern;      /* set by the caller: the cluster checks its majority, and knows owners */
     bool lacks_majority; /* the cluster has none without this host, whatever is done */
     bool is_created;     /* by this process */
     int64_t since_ms;
