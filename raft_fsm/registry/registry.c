@@ -273,9 +273,6 @@ bool registry_may_serve(const struct registry *r)
 
 bool registry_permits(const struct registry *r, const struct command *c)
 {
-    if (c->op == COMMAND_VALUES && c->ops.count > COMMAND_OPS_MAX) {
-        return registry_has(r, FEATURE_UNCOUNTED_GUARD);
-    }
     return r->origin.level >= command_level_of(c->op);
 }
 

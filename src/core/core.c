@@ -150,22 +150,9 @@ static void on_written(struct proposal *p, enum err err, const struct verdict *v
     }
 }
 
-/* Whether the command has a choice that the level applied here cannot log. */
-static bool lacks_drain_check(const struct core *c, const struct command *command)
-{
-    return command->op == COMMAND_DRAIN_SET && command->drain.check != DRAIN_CHECK_IF_NEW &&
-           !registry_has(registry(c), FEATURE_SAFE_DRAINS);
-}
-
 void core_propose(struct core *c, struct service_request *r)
 {
-    if (!registry_has(registry(c), FEATURE_WRITERS)) {
-        r->command.context.writer = (struct command_writer){.id = 0};
-    }
     r->is_ordered = command_has_writer(&r->command);
-    if (lacks_drain_check(c, &r->command)) {
-        r->command.drain.check = DRAIN_CHECK_IF_NEW;
-    }
     r->proposal.command = &r->command;
     r->proposal.done = on_written;
     r->proposal.forwarded = false;
@@ -207,14 +194,8 @@ static bool must_catch_up(const struct core *c, const struct service_request *r)
     if (r->command.op == COMMAND_LOCKS_STEER) {
         return true; /* this replica may not know the last keys of the gateway */
     }
-    if (lacks_drain_check(c, &r->command)) {
-        return true; /* the choice is dropped only if the cluster lacks the level */
-    }
     if (r->tenant.is_guest) {
         return true; /* this replica may not know the last tickets of the node */
-    }
-    if (command_has_writer(&r->command) && !registry_has(registry(c), FEATURE_WRITERS)) {
-        return !c->was_caught_up; /* the writer is dropped only if the cluster lacks the level */
     }
     return !c->was_caught_up && r->names_max != 0;
 }

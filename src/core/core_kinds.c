@@ -173,10 +173,6 @@ static void read_hosts(struct core *c, struct service_request *r)
     const struct singleton_text host = {r->list.host, r->list.host_len};
     const uint64_t now_ms = MAX(c->env.time_ms(c->env.data), 1);
 
-    if (!registry_has(registry(c), FEATURE_KNOWN_HOSTS)) {
-        core_answer(c, r, ERR_UPGRADE_IN_PROGRESS);
-        return;
-    }
     if (host.len > 0) {
         r->hosts = registry_hosts_find(registry(c), host, now_ms);
     } else {

@@ -255,12 +255,8 @@ void core_survey_turn(struct core *c)
     const struct proposal *newest;
     uint64_t now_ms;
 
-    /* Before its barrier, a leader may not know the level of its cluster. */
+    /* Before its barrier, a leader may not have applied the earlier drains. */
     if (list_empty(&k->held) || !consensus_leads_for_sure(k) || c->before_pause_ms != 0) {
-        return;
-    }
-    if (!registry_has(k->fsm.registry, FEATURE_SAFE_DRAINS)) {
-        list_splice_back(&k->queue, &k->held);
         return;
     }
     now_ms = c->env.now_ms(c->env.data);

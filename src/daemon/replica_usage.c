@@ -3,8 +3,7 @@
  * the host of this replica (core_condition.h, core_survey.h).
  *
  *   USAGE   u8 is_truncated, u8 count, and for each client: u8 name_len, name, u64 requests,
- *           u64 refusals, u64 streams, u64 connections; then u8 condition, and from
- *           level 19 on u8 host_len, host
+ *           u64 refusals, u64 streams, u64 connections; then u8 condition, u8 host_len, host
  */
 #include "daemon/replica_internal.h"
 #include "peer/frame.h"
@@ -20,9 +19,7 @@ enum err replica_on_usage(struct replica *r, uint64_t from, const struct frame *
     cursor_init(&in, f->payload, f->payload_len);
     usage_code(codec_reader(&in), &usage);
     condition = cursor_u8(&in);
-    if (cursor_left(&in) > 0) {
-        command_code_text(codec_reader(&in), &host);
-    }
+    command_code_text(codec_reader(&in), &host);
     if (in.bad) {
         return ERR_MALFORMED;
     }
