@@ -6,14 +6,15 @@
   <version>1</version>
   <properties>
     <!-- For dependency:copy. This jar contains its own Jackson, so it is not a dependency. -->
-    <artifact>org.openapitools:openapi-generator-cli:7.27.0</artifact>
+    <artifact>org.openapitools:openapi-generator-cli:7.29.0</artifact>
   </properties>
   <dependencies>
     <dependency>
       <groupId>com.fasterxml.jackson.datatype</groupId>
       <artifactId>jackson-datatype-jsr310</artifactId>
-      <version>2.21.8</version>
+      <version>2.23.1</version>
     </dependency>
+    <!-- The generated code imports javax.annotation, which later versions lack. -->
     <dependency>
       <groupId>jakarta.annotation</groupId>
       <artifactId>jakarta.annotation-api</artifactId>
@@ -34,7 +35,7 @@
     <plugins>
       <plugin>
         <artifactId>maven-dependency-plugin</artifactId>
-        <version>3.8.1</version>
+        <version>3.11.0</version>
       </plugin>
     </plugins>
   </build>
