@@ -310,19 +310,16 @@ func TestLeadersDoNotOverlap(t *testing.T) {
 	}
 }
 
+// A name passes from Lead to the command and back.
 func TestLeadWithCallsignRun(t *testing.T) {
 	t.Parallel()
-	competeWithRun(t, callsigntest.Command())
-}
-
-// competeWithRun passes a name from Lead to the given command and back.
-func competeWithRun(t *testing.T, program string) {
 	box := callsigntest.Start(t, callsigntest.Replicas(1))
 	c := box.Client()
 	terms, _ := campaign(t, c, time.Minute)
 	first := receive(t, "the leader in Go", terms)
 
-	run := exec.Command(program, "run", "leader", "--ttl", "30", "--", "sh", "-c", "echo $$; exec sleep 100")
+	run := exec.Command(callsigntest.Command(), "run", "leader", "--ttl", "30", "--",
+		"sh", "-c", "echo $$; exec sleep 100")
 	run.Env = box.Environ()
 	lines := startProgram(t, run)
 	eventually(t, "the command competes", func() bool {

@@ -1,6 +1,6 @@
 package callsign_test
 
-// These tests concern clusters that lack a feature, and the programs of the last release.
+// These tests concern clusters that lack a feature.
 
 import (
 	"context"
@@ -8,9 +8,6 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -118,49 +115,4 @@ func TestNoSharedWritesWithoutAnOrder(t *testing.T) {
 	for range 3 {
 		putTogether(t, c)
 	}
-}
-
-// released returns a program of the last release, which tests/lib/release.py builds.
-func released(t *testing.T, program string) string {
-	t.Helper()
-	const version = "0.12.0"
-	if testing.Short() {
-		t.Skip("needs release " + version)
-	}
-	pattern := filepath.Join(ok(os.UserCacheDir())(t), "callsign/release-"+version+"-*/build/work", program)
-	for _, path := range ok(filepath.Glob(pattern))(t) {
-		if exec.Command(path, "--version").Run() == nil { // it may be built for another system
-			return path
-		}
-	}
-	t.Skip("release " + version + " is not built")
-	return ""
-}
-
-func TestLastReleaseCompetesWithLead(t *testing.T) {
-	t.Parallel()
-	competeWithRun(t, released(t, "callsign"))
-}
-
-func TestLastReleaseServesLocksAndValues(t *testing.T) {
-	t.Parallel()
-	box := callsigntest.Start(t, callsigntest.Replicas(1), callsigntest.Daemon(released(t, "callsignd")))
-	c, ctx := box.Client(), testContext(t)
-	lock := ok(newSession(t, c, long).Lock(ctx, "shard"))(t)
-	ok(lock.SetValue(ctx, "shard", []byte("7")))(t)
-	result(nil, lock.Release(ctx))(t, "ok")
-	result(lock.SetValue(ctx, "shard", []byte("8")))(t, "refused lock_not_held")
-	if saved := ok(c.GetValue(ctx, "shard"))(t); string(saved.Data) != "7" {
-		t.Fatal(saved)
-	}
-}
-
-func TestLastReleaseGetsSharedWrites(t *testing.T) {
-	t.Parallel()
-	box := callsigntest.Start(t, callsigntest.Replicas(1), callsigntest.Daemon(released(t, "callsignd")))
-	c, batches := countingBatches(t, box)
-	eventually(t, "writes have shared a request", func() bool {
-		putTogether(t, c)
-		return batches.Load() > 0
-	})
 }

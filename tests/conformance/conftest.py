@@ -98,7 +98,6 @@ pytest_configure = fixtures.pytest_configure
 pytest_runtest_makereport = fixtures.pytest_runtest_makereport
 folder = fixtures.folder
 new_managed = fixtures.new_managed
-released = fixtures.released
 
 
 @pytest.fixture

@@ -173,10 +173,10 @@ class Concurrent(Running):
 
 
 class Locker(Concurrent):
-    """A session with locks, or a caller of lead if `client` is one of ALL_LEADERS."""
+    """A session with locks, or a caller of lead if `client` ends with "-lead"."""
 
     def __init__(self, client, env, path, ttl_s, *node):
-        command = "lead" if client in ALL_LEADERS else "locks"
+        command = "lead" if client.endswith("-lead") else "locks"
         super().__init__(client.removesuffix("-lead"), env, path, command, ttl_s * 1000, *node)
 
     def expect_grant(self, name):
@@ -208,8 +208,8 @@ class Job(Concurrent):
                 echo held $0 $CALLSIGN_REVISION
                 wait"""
 
-    def __init__(self, env, path, name, *options):
-        super().__init__(clusters.COMMAND, env, path, "run", name, *options, "--",
+    def __init__(self, env, path, name, *options, command=clusters.COMMAND):
+        super().__init__(command, env, path, "run", name, *options, "--",
                          "sh", "-c", self.SCRIPT, name)
 
 

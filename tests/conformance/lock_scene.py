@@ -38,9 +38,11 @@ def make_crowd(replica, leases):
 
 
 class LockScene:
-    def __init__(self, stack, folder):
+    def __init__(self, stack, folder, daemon=clusters.DAEMON):
         self.stack, self.folder = stack, folder
-        self.replica = stack.enter_context(clusters.Cluster(folder, 1)).start().wait_ready()[1]
+        cluster = stack.enter_context(clusters.Cluster(folder, 1))
+        cluster[1].daemon = daemon
+        self.replica = cluster.start().wait_ready()[1]
         self.gateways = []
         self.gateway = self.add_gateway()
         self.numbers = itertools.count()

@@ -2,7 +2,6 @@
 
 import time
 
-import drivers
 from lock_scene import LONG_TTL_S
 
 import cluster as clusters
@@ -33,7 +32,7 @@ def finish_work(scene, client, holder):
     """Returns a time before which no successor may begin."""
     loss = holder.expect_loss("a")
     assert loss.cause == "removed"
-    if client in drivers.ALL_LEADERS or client.endswith("erlang"):
+    if client.endswith(("-lead", "erlang")):
         return loss.time
     if client != "rust":
         holder.save("a", holder.path.name)
