@@ -1,4 +1,4 @@
-# Runs ./check full: weekly, and before release.yml packages a tag.
+# Runs all stages of ./check: weekly, and before release.yml packages a tag.
 # Each stage has its own job, because together they take hours on a new machine.
 name: all-stages
 
@@ -23,7 +23,9 @@ jobs:
           persist-credentials: false
       - id: list
         shell: bash  # with pipefail
-        run: ./check --list full | jq -Rr '"stages=" + (split(" ") | tojson)' >>"$GITHUB_OUTPUT"
+        run: |
+          ./check --list ci programs systems |
+            jq -Rr '"stages=" + (split(" ") | tojson)' >>"$GITHUB_OUTPUT"
 
   stage:
     needs: list

@@ -5,7 +5,7 @@ on:
   workflow_call:
     inputs:
       stage:
-        description: A stage of ./check, or "soak MINUTES". Without one, the job runs .ci/run.
+        description: A stage of ./check, or "soak". Without one, the job runs .ci/run.
         type: string
       minutes:
         description: The time limit.
@@ -38,6 +38,10 @@ jobs:
         with:
           distribution: temurin
           java-version: 25
+      - name: Install Rust, which the client for lunatic needs
+        run: |
+          curl --proto '=https' -sSf https://sh.rustup.rs | sh -s -- -y --profile minimal
+          echo "$HOME/.cargo/bin" >>"$GITHUB_PATH"
       - if: ${{ !inputs.stage }}
         run: .ci/run
       - if: inputs.stage

@@ -13,5 +13,5 @@ jobs:
   soak:
     uses: ./.github/workflows/job.yml
     with:
-      stage: soak 240
-      minutes: 330  # the last stage may begin just before the end
+      stage: soak
+      minutes: 240
