@@ -26,15 +26,15 @@ jobs:
       options: --privileged --init --volume /tmp --shm-size=10g
     steps:
       - run: mount -o remount,exec /dev/shm  # Docker mounts it with noexec
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0  # the tests build earlier releases
           persist-credentials: false
       - run: git config --system safe.directory '*'
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
-      - uses: actions/setup-java@v5
+      - uses: actions/setup-java@v6
         with:
           distribution: temurin
           java-version: 25
@@ -54,7 +54,7 @@ jobs:
         env:
           STAGE: ${{ inputs.stage }}
       - if: failure()
-        uses: actions/upload-artifact@v5
+        uses: actions/upload-artifact@v7
         with:
           name: check-logs-${{ inputs.stage || 'ci' }}
           path: build/check-logs
