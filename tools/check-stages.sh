@@ -284,12 +284,16 @@ check_layouts() { # NAME SEEDS
         -n $((jobs * 3)) tests/conformance/test_layouts.py
 }
 
+# CI has no time for the rules about finding a cluster and about watches. `clients` runs them.
+rules_of_clients=(tests/conformance/test_{cluster,member,connection}_rules.py
+    tests/conformance/test_{settings,outages,value_proxies,watch_copies,watches}.py)
+
 # Without loadgroup, one worker gets dozens of consecutive slow tests, and the others end early.
 stage_conformance() {
     local -x TMPDIR=$memory_tmp
     once build_plain && once build_drivers || return
-    step_pytest conformance "running all clients through the same responses and faults" "$plain" \
-        -n "$waiting" --dist loadgroup "${without_long[@]}" \
+    step_pytest conformance "running the rules of locks, leases and sessions" "$plain" \
+        -n "$waiting" --dist loadgroup "${without_long[@]}" "${rules_of_clients[@]/#/--ignore=}" \
         --ignore tests/conformance/test_layouts.py tests/conformance
 }
 
@@ -303,6 +307,8 @@ stage_clients() {
     local -x TMPDIR=$memory_tmp
     once build_plain && once build_drivers && once build_services || return
     check_generators
+    step_pytest client-rules "running the other rules that all clients obey" "$plain" \
+        -n "$waiting" --dist loadgroup "${rules_of_clients[@]}"
     step_pytest services "running the recipes in real servers" "$plain" \
         -m "not alone" tests/services
     check_layouts layouts 1

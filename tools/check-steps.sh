@@ -254,7 +254,7 @@ step_pytest() { # NAME WHAT BUILD-DIRECTORY ARGUMENT...
     shift 3
     step "$name" "$what" env CALLSIGN_BUILDDIR="$builddir" \
         python3 -m pytest -p no:cacheprovider -rfEs --tb=short --durations=50 \
-        --timeout=900 "$@"
+        --timeout=900 --junitxml="$logs/$name.xml" "$@"
     status=$?
     report_skips "$name" < <(grep -E '^SKIPPED ' "$log")
     # shellcheck disable=SC2046 # three numbers

@@ -1,5 +1,5 @@
-/* The examples of `callsign help COMMAND`. tests/cluster/command/test_command_help.py runs them in this
- * order, in one shell. */
+/* The examples of `callsign help COMMAND`. tests/cluster/command/test_command_help.py runs them
+ * in this order, in one shell. */
 #include "command/options/options.h"
 
 const char *const options_examples[OPTIONS_COMMANDS_N] = {

@@ -201,7 +201,7 @@ def test_steps_run_under_the_lock(checkout, program):
 def test_soak_draws_a_seed_and_says_how_to_repeat_it(checkout):
     seeds = set()
     for _ in range(2):
-        done = checkout.check("soak", PROGRAM_OF="chaos", PROGRAM='echo "got $CALLSIGN_SEED"; false')
+        done = checkout.check("soak", PROGRAM_OF="chaos", PROGRAM="echo got $CALLSIGN_SEED; false")
         assert (done.returncode, set(stages_run(done))) == (1, checkout.listed("soak"))
         seed = re.search(r"got (\d+)", done.stdout)[1]
         assert f"to repeat this stage: CALLSIGN_SEED={seed} ./check soak chaos" in done.stdout
