@@ -55,6 +55,14 @@ get_crates() {
             --manifest-path lunatic/runtime/Cargo.toml
 }
 
+# Unlike `cargo fetch`, this leaves out the runtime of lunatic.
+get_driver_crates() {
+    once check_rust &&
+        step driver-crates-get "downloading the crates of the client, unless they are cached" \
+            cargo tree --locked --no-default-features \
+            --manifest-path lunatic/registry-api/Cargo.toml
+}
+
 get_maven_packages() {
     step java-get "downloading what the client for Java needs" client/java/check --download
 }
@@ -174,7 +182,7 @@ build_java() {
 }
 
 build_drivers() {
-    once check_rust && once build_python || return
+    once get_driver_crates && once build_python || return
     once build_erlang && once build_java && once get_linters || return
     step drivers "building the drivers of the clients" tests/conformance/build "$plain"
 }

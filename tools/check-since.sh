@@ -63,6 +63,7 @@ needs_of() { # PATH
     client/erlang/*) echo erlang conformance compatibility clients ;;
     client/node/*) echo node conformance compatibility clients drill ;;
     client/java/*) echo java conformance compatibility clients drill ;;
+    client/c/* | client/*.h) echo all long ;;
     lunatic/registry-api/*) echo lunatic conformance clients ;;
     lunatic/*) echo lunatic ;;
     *) echo all ;;

@@ -21,7 +21,7 @@ set_up_stage() { # STAGE
     local needed=release
     if is_among "$1" "${default[@]}"; then
         needed= # set_up_languages has installed it
-    elif is_among "$1" "${ci[@]}" lunatic manual tests/cluster/*; then
+    elif is_among "$1" "${ci[@]}" clients lunatic manual tests/cluster/*; then
         needed="test"
     fi
     [ -z "$needed" ] || once install_deps "$needed" || return
@@ -306,6 +306,7 @@ check_generators() {
 stage_clients() {
     local -x TMPDIR=$memory_tmp
     once build_plain && once build_drivers && once build_services || return
+    once build_release
     check_generators
     step_pytest client-rules "running the other rules that all clients obey" "$plain" \
         -n "$waiting" --dist loadgroup "${rules_of_clients[@]}"
@@ -394,7 +395,8 @@ run_sanitized_commands() {
     mkdir "$reports"
     step_pytest commands-asan "testing the gateway and callsign run with ASan and UBSan" \
         "$top/build/check-asan" -n "$waiting" --dist loadgroup -m "not (alone or released)" \
-        tests/cluster/{gateway/test_gateway,run/test_run}*.py
+        tests/cluster/{gateway/test_gateway,run/test_run}*.py \
+        tests/compatibility/test_gateway_upgrade.py
     # shellcheck disable=SC2016 # an argument of sh
     step_test asan-reports "looking for reports of the sanitizers" . \
         sh -c '! grep -rE -A 30 "ERROR: |runtime error:" "$1"' sh "$reports"

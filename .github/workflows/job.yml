@@ -40,7 +40,8 @@ jobs:
           java-version: 25
       - name: Install Rust, which the client for lunatic needs
         run: |
-          curl --proto '=https' -sSf https://sh.rustup.rs | sh -s -- -y --profile minimal
+          curl --proto '=https' -sSf https://sh.rustup.rs |
+            sh -s -- -y --profile minimal --component clippy,rustfmt
           echo "$HOME/.cargo/bin" >>"$GITHUB_PATH"
       - if: ${{ !inputs.stage }}
         run: .ci/run

@@ -22,6 +22,8 @@ from command import callsign, url
 from helpers.locks import Node
 from helpers.monitoring import ALERTS, RULES, blocks, needs
 
+pytestmark = pytest.mark.manual
+
 MINUTE_S = int(os.environ.get("CALLSIGN_ALERT_MINUTE_S", "2"))
 WAIT_S = 15 * MINUTE_S + clusters.LONG_WAIT_S
 LOCK = 'the "mailer" \\ ü'

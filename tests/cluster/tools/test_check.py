@@ -103,7 +103,7 @@ def stages_run(done):
     ("src/core/core.c", ALL),
     ("an unknown/file", ALL),
     ("raft_fsm/snapshots/snapshot.c", ALL),
-    ("client/c/text.c", ALL),
+    ("client/c/text.c", ALL | {"long"}),
     ("client/go/locker.go", OF_A_CLIENT),
     ("client/erlang/callsign/src/callsign.erl", OF_A_CLIENT | {"erlang"}),
     ("client/node/src/index.js", OF_A_CLIENT | {"node", "drill"}),

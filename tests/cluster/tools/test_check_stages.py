@@ -79,7 +79,7 @@ def test_a_stage_is_selected_by_its_own_directory():
 
 def test_the_tests_that_read_pages_have_their_mark():
     reading = re.compile(r'(TOP / |read_page\()f?"[^"]*\.md"|^(import|from) operations ?'
-                         r"|^from helpers\.tutorial ", re.M)
+                         r"|^from helpers\.(tutorial |monitoring .*ALERTS)", re.M)
     texts = {path.name: path.read_text() for path in (TOP / SHARED[0]).rglob("test_*.py")}
     readers = {name for name, text in texts.items() if reading.search(text)}
     assert "test_tutorial.py" in readers

@@ -16,7 +16,8 @@ pytestmark = pytest.mark.skipif(os.uname().machine != "x86_64",
 GO_MODULE = "golang.org/toolchain/@v/v0.0.1-go1.27.0.linux-amd64.zip"
 FILES = ("check", ".python-version", "tests/lib/release.py", "tests/long-tests",
          "tests/requirements.txt", "tools/check-builds.sh", "tools/check-since.sh",
-         "tools/check-stages.sh", "tools/check-steps.sh", "tools/get-toolchain", "tools/toolchains")
+         "tools/check-soak.sh", "tools/check-stages.sh", "tools/check-steps.sh",
+         "tools/get-toolchain", "tools/toolchains")
 
 
 def write_program(path, script):
