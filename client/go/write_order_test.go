@@ -355,8 +355,8 @@ func TestCancelledBatchDelaysNoWriteInAnotherCluster(t *testing.T) {
 		w.cancel()
 		w.expect("unknown")
 	}
+	c.pointTo(secondIP) // first: a write that the former cluster gets has an unknown outcome
 	_, later := background(t, func(ctx context.Context) error { _, err := c.Put(ctx, "a", 2, 2); return err })
-	c.pointTo(secondIP)
 	ok(c.Get(ctx, "in/second"))(t)
 	result(nil, receive(t, "the later write", later))(t, "ok")
 	if e := ok(c.second.Get(ctx, "a"))(t); e.NodeID != 2 {
