@@ -203,6 +203,7 @@ stage_long() {
     run_long_tests conformance
     run_long_tests compatibility
     tsan_modules
+    run_sanitized_commands
     chaos_long_modes
 }
 
@@ -391,6 +392,7 @@ run_sanitized_commands() {
     local reports=$logs/asan-reports
     local -x TMPDIR=$memory_tmp ASAN_OPTIONS="log_path='$reports/report'"
     local -x UBSAN_OPTIONS=$ASAN_OPTIONS
+    once build_asan && once get_tool prometheus && once get_tool servers || return
     rm -rf "$reports"
     mkdir "$reports"
     step_pytest commands-asan "testing the gateway and callsign run with ASan and UBSan" \
@@ -403,11 +405,10 @@ run_sanitized_commands() {
 }
 
 check_daemons_with_asan() {
-    once build_asan && once get_tool prometheus && once get_tool servers || return
+    once build_asan || return
     step_pytest cluster-asan "running tests on daemons with ASan and UBSan" \
         "$top/build/check-asan" -n "$waiting" --dist loadgroup \
         tests/cluster/*/test_{api,datadir,failover,names,process}.py
-    run_sanitized_commands
 }
 
 stage_sanitizers() {
