@@ -140,7 +140,8 @@ def test_the_next_holder_loads_the_saved_value(stack, folder, client):
     assert second.expect("loaded", "a")[1] == "state"
 
 
-@pytest.mark.parametrize("kind", KINDS)
-def test_clients_of_both_versions_elect_and_watch_under_faults(folder, kind):
-    watching = ["c", *(f"{kind}-{client}" for client in (*drivers.COMPLETE, *drivers.SMALL))]
-    check_no_overlap_and_no_missed_change(folder, 1, watching, [*watching, f"{kind}-erlang"])
+@each_driver(*drivers.WITH_LEASES, *drivers.SMALL)
+def test_clients_of_both_versions_elect_and_watch_under_faults(folder, client):
+    """The programs of one test share its CPU time, so it has only one language."""
+    watcher = "c" if client.endswith("erlang") else client
+    check_no_overlap_and_no_missed_change(folder, 1, [watcher], [client, "c"])
