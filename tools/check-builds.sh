@@ -146,7 +146,7 @@ sanitized=(--disable-static CFLAGS='-O1 -g1' LDFLAGS=-fuse-ld=lld)
 
 build_asan() {
     local targets=all
-    if is_chosen sanitizers; then
+    if is_chosen asan; then
         targets="check TESTS=" # also builds the unit tests
     fi
     configure_and_make asan "with ASan and UBSan" "$targets" \

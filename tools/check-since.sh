@@ -2,7 +2,7 @@
 # What ./check since REV runs in addition to the default level.
 
 # Prints the stages and the folders of tests/cluster that a change of PATH needs; `all` stands for
-# ci, clients and lunatic. The first row that matches counts. In its patterns, * matches a slash.
+# ci, clients, lunatic and sanitizers. The first row that matches counts; * also matches a slash.
 needs_of() { # PATH
     case $1 in
     # Pages
@@ -13,7 +13,7 @@ needs_of() { # PATH
     tests/cluster/setup/test_operations.py) echo clients tests/cluster/setup ;;
     tests/cluster/*/*) echo "${1%/*}" ;;
     check | .ci/* | tools/check-*.sh) echo all ;;
-    tests/unit/* | tests/sim/* | tests/fuzz/*) echo sanitizers ;;
+    tests/unit/* | tests/sim/* | tests/fuzz/*) echo asan sanitizers ;;
     tests/archives/* | tests/packages/*) echo packages ;;
     deploy/archive/* | deploy/build-archive) echo packages docker ;;
     tests/bench/*) echo long tests/cluster/tools ;;

@@ -42,8 +42,8 @@ soak_chaos() {
     chaos_long_modes
 }
 
-soak_sanitizers() {
-    check_unit_with_asan
+soak_asan() {
+    stage_asan
 }
 
 soak_sim() {

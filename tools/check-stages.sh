@@ -21,7 +21,7 @@ set_up_stage() { # STAGE
     local needed=release
     if is_among "$1" "${default[@]}"; then
         needed= # set_up_languages has installed it
-    elif is_among "$1" "${ci[@]}" clients lunatic manual tests/cluster/*; then
+    elif is_among "$1" "${ci[@]}" clients lunatic sanitizers manual tests/cluster/*; then
         needed="test"
     fi
     [ -z "$needed" ] || once install_deps "$needed" || return
@@ -110,7 +110,7 @@ stage_essentials() {
         "${files[@]}"
 }
 
-check_unit_with_asan() {
+stage_asan() {
     once build_asan || return
     step_make asan "running the unit tests under ASan and UBSan" build/check-asan check
 }
@@ -124,7 +124,7 @@ with_fixed_addresses() { # STEP-FUNCTION ARGUMENT...
 
 # With TSan, parsing the largest module can take longer than the daemon allows.
 tsan_modules() {
-    local -x TSAN_OPTIONS="suppressions='$top/tests/tsan-suppressions'"
+    local -x TMPDIR=$memory_tmp TSAN_OPTIONS="suppressions='$top/tests/tsan-suppressions'"
     once build_tsan || return
     with_fixed_addresses step_pytest tsan-modules "copying modules between daemons under TSan" \
         "$top/build/check-tsan" -n "$jobs" --dist loadgroup \
@@ -202,8 +202,6 @@ stage_long() {
     run_long_tests cluster
     run_long_tests conformance
     run_long_tests compatibility
-    tsan_modules
-    run_sanitized_commands
     chaos_long_modes
 }
 
@@ -412,9 +410,10 @@ check_daemons_with_asan() {
 }
 
 stage_sanitizers() {
-    check_unit_with_asan
     check_daemons_with_asan
+    run_sanitized_commands
     check_threads
+    tsan_modules
 }
 
 stage_consul() {

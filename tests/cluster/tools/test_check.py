@@ -11,8 +11,8 @@ import cluster as clusters
 
 DEFAULT = {"lint", "unit", "smoke", "essentials", "go", "python", "sim"}
 CI = DEFAULT | {"cluster", "conformance", "compatibility", "chaos", "erlang", "node", "java",
-                "sanitizers", "tidy", "alone"}
-ALL = CI | {"clients", "lunatic"}
+                "asan", "tidy", "alone"}
+ALL = CI | {"clients", "lunatic", "sanitizers"}
 OF_A_CLIENT = {"conformance", "compatibility", "clients"}
 STAGES = "tools/check-stages.sh"
 SOAK = "tools/check-soak.sh"  # ./check reads it last
