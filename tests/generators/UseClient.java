@@ -1,5 +1,6 @@
 // Uses the client from openapi-generator under `callsign run scheduler`, and reads the ids of that.
 
+import java.math.BigInteger;
 import org.openapitools.client.ApiClient;
 import org.openapitools.client.ApiException;
 import org.openapitools.client.api.DefaultApi;
@@ -19,7 +20,7 @@ final class UseClient {
         var api = new DefaultApi(client);
 
         var entry = api.getName("scheduler", null, null, null, null, null, null, null, null);
-        check(entry.getRevision() == Long.parseLong(System.getenv("CALLSIGN_REVISION")), entry);
+        check(entry.getRevision().toString().equals(System.getenv("CALLSIGN_REVISION")), entry);
 
         // Only the exact id finds the lease.
         var node = api.getNode(entry.getNodeId(), null, null, null);
@@ -31,10 +32,11 @@ final class UseClient {
         check(holder.getNodeId().equals(entry.getNodeId()), holder);
         check(holder.getProcessId().equals(entry.getProcessId()), holder);
 
-        var largest = new U64Input(Long.MAX_VALUE);
+        var largestId = new BigInteger("18446744073709551615");
+        var largest = new U64Input(largestId);
         var owner = new Owner().nodeId(largest).processId(largest);
         var written = api.putName("w/a", owner, null, null, null, null, null);
-        check(written.getNodeId() == Long.MAX_VALUE, written);
+        check(written.getNodeId().equals(largestId), written);
 
         System.out.println("openapi-generator: passed");
     }
